@@ -56,9 +56,11 @@ contract Migrations is IMigrations, EIP712 {
 
     /// @dev Puts the machine into its new place, if it was in the old one.
     function _follow(Migration calldata m) private {
+        // Read once: each look at call data checks its bits.
+        (uint64 stoppedAt, uint64 startedAt) = (m.stoppedAt, m.startedAt);
         if (m.toLease == m.fromLease || m.toLease == m.machine) revert SameLease(m.toLease);
-        if (m.startedAt > block.timestamp) revert InTheFuture(m.startedAt, block.timestamp);
-        if (m.startedAt < m.stoppedAt) revert TimeRunsBackwards(m.stoppedAt, m.startedAt);
+        if (startedAt > block.timestamp) revert InTheFuture(startedAt, block.timestamp);
+        if (startedAt < stoppedAt) revert TimeRunsBackwards(stoppedAt, startedAt);
         uint256 place = _places[m.machine];
         // Before its first move a machine is in the lease that names it.
         uint256 current = place == 0 ? uint256(m.machine) : place;
@@ -66,19 +68,17 @@ contract Migrations is IMigrations, EIP712 {
             revert NotThere(bytes27(m.fromLease), bytes27(bytes32(current)));
         }
         // forge-lint: disable-next-line(unsafe-typecast)
-        if (m.stoppedAt < place & TIME) revert TimeRunsBackwards(uint64(place & TIME), m.stoppedAt);
-        _places[m.machine] = (uint256(m.toLease) & ~TIME) | m.startedAt;
+        if (stoppedAt < place & TIME) revert TimeRunsBackwards(uint64(place & TIME), stoppedAt);
+        _places[m.machine] = (uint256(m.toLease) & ~TIME) | startedAt;
     }
 
     /// @dev The providers of both leases, which must belong together.
     function _parties(bytes32 fromLease, bytes32 toLease) private view returns (address giver, address taker) {
-        bytes32[] memory ids = new bytes32[](2);
-        (ids[0], ids[1]) = (fromLease, toLease);
-        IMarket.LeaseView[] memory leases = MARKET.leases(ids);
-        (giver, taker) = (leases[0].provider, leases[1].provider);
+        address fromBuyer;
+        address toBuyer;
+        (fromBuyer, giver, toBuyer, taker) = MARKET.makersOf(fromLease, toLease);
         if (giver == address(0)) revert NoLease(fromLease);
         if (taker == address(0)) revert NoLease(toLease);
-        (address fromBuyer, address toBuyer) = (leases[0].buyer, leases[1].buyer);
         if (toBuyer != fromBuyer && toBuyer != giver) revert OtherBuyer(toBuyer, fromBuyer, giver);
     }
 

@@ -42,4 +42,53 @@ contract InfraGasTest is InfraFixture {
         said(nth(1), 1);
         VM.snapshotGasLastCall("infra", "report one worker, later");
     }
+
+    function test_gas_of_what_managers_and_hosts_change() public {
+        joined(nth(1), 1);
+        VM.startPrank(FOUNDER);
+        IApplication.Settings memory settings = app.settings();
+        ++settings.pay;
+        app.change(settings);
+        VM.snapshotGasLastCall("infra", "change the settings");
+        app.publish(new bytes(400));
+        VM.snapshotGasLastCall("infra", "publish 400 bytes of artifacts");
+        app.setBlocked("a certificate", true);
+        VM.snapshotGasLastCall("infra", "block");
+        app.expel(nth(1), SEAT / 2);
+        VM.snapshotGasLastCall("infra", "expel");
+        address[] memory members = new address[](3);
+        (members[0], members[1], members[2]) = (nth(1), nth(2), nth(3));
+        app.setCommittee(members, 2);
+        VM.snapshotGasLastCall("infra", "name a committee of three");
+        app.entrust(IApplication.Module.Core, address(app));
+        VM.snapshotGasLastCall("infra", "entrust");
+        VM.startPrank(nth(1));
+        app.resign();
+        VM.snapshotGasLastCall("infra", "leave");
+        VM.warp(block.timestamp + LEAVE);
+        app.withdraw();
+        VM.snapshotGasLastCall("infra", "withdraw");
+    }
+
+    function test_gas_of_a_vote() public {
+        joined(nth(1), 1);
+        VM.prank(FOUNDER);
+        app.entrust(IApplication.Module.Security, address(0));
+        (address[] memory targets, uint256[] memory values) = (new address[](1), new uint256[](1));
+        bytes[] memory calls = new bytes[](1);
+        (targets[0], calls[0]) = (address(app), abi.encodeCall(app.setBlocked, ("a certificate", true)));
+        VM.warp(START + 1 minutes);
+        VM.startPrank(nth(1));
+        uint256 id = governance.propose(targets, values, calls, "why");
+        VM.snapshotGasLastCall("infra", "propose to block");
+        VM.warp(START + 20 minutes);
+        governance.castVote(id, 1);
+        VM.snapshotGasLastCall("infra", "vote");
+        VM.warp(START + 2 hours);
+        governance.queue(targets, values, calls, keccak256("why"));
+        VM.snapshotGasLastCall("infra", "queue a proposal");
+        VM.warp(START + 3 hours);
+        governance.execute(targets, values, calls, keccak256("why"));
+        VM.snapshotGasLastCall("infra", "execute a proposal to block");
+    }
 }

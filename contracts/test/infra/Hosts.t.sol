@@ -157,6 +157,26 @@ contract HostsTest is InfraFixture {
         app.join(1, "", "a bad certificate");
     }
 
+    function test_a_host_whose_credential_or_did_is_blocked_later_cannot_stay() public {
+        token.transfer(nth(5), SEAT);
+        VM.startPrank(nth(5));
+        token.approve(address(app), SEAT);
+        app.join(1, "did:web:five", "its certificate");
+        VM.stopPrank();
+        open(close(), "a");
+        bytes32[2] memory shown = [bytes32("its certificate"), keccak256("did:web:five")];
+        for (uint256 i = 0; i < shown.length; ++i) {
+            VM.prank(FOUNDER);
+            app.setBlocked(shown[i], true);
+            VM.prank(nth(5));
+            VM.expectRevert(abi.encodeWithSelector(IApplication.IsBlocked.selector, shown[i]));
+            app.report("node", new IApplication.Report[](0));
+            VM.prank(FOUNDER);
+            app.setBlocked(shown[i], false);
+        }
+        said(nth(5), 1);
+    }
+
     /// @dev Where nobody specifies anything, or the chain's headers cannot be checked, no epoch ever opens.
     function test_a_stake_comes_back_also_where_no_epoch_ever_opens() public {
         VM.prank(nth(1));

@@ -38,15 +38,9 @@ abstract contract InfraFixture is MarketFixture {
 
     function deployInfra() internal returns (Infra) {
         address of_ = address(market);
-        if (fromSource()) {
-            treasury = new Treasury(of_, attesting());
-            address application = address(new Application(of_, address(treasury)));
-            return new Infra(of_, application, address(new Governance(of_)));
-        }
-        treasury = Treasury(create(abi.encodePacked(released("Treasury"), abi.encode(of_, attesting()))));
-        address made = create(abi.encodePacked(released("Application"), abi.encode(of_, treasury)));
-        bytes memory arguments = abi.encode(of_, made, deployCompanion("Governance", of_));
-        return Infra(create(abi.encodePacked(released("Infra"), arguments)));
+        treasury = Treasury(deployWith("Treasury", abi.encode(of_, attesting())));
+        address application = deployWith("Application", abi.encode(of_, treasury));
+        return Infra(deployWith("Infra", abi.encode(of_, application, deployCompanion("Governance", of_))));
     }
 
     function newApplication(address manager) internal returns (Application) {

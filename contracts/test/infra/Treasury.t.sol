@@ -196,6 +196,11 @@ contract TreasuryTest is TrustFixture, InfraFixture {
         reports[1].addressHash = "here";
         VM.prank(nth(6));
         app.report("node", reports);
+        uint256 inTime = VM.snapshotState();
+        nextRound();
+        VM.expectRevert(abi.encodeWithSelector(ITreasury.NoContradiction.selector));
+        treasury.contradict(address(app), nth(6), 0, 1);
+        VM.revertToState(inTime);
         VM.prank(stranger);
         treasury.contradict(address(app), nth(6), 0, 1);
         assertEq(token.balanceOf(DEAD), 2 * uint256(SEAT), "burned");
@@ -240,7 +245,19 @@ contract TreasuryTest is TrustFixture, InfraFixture {
 
     /// @dev Two validators are no committee, whatever they agree on.
     function test_two_validators_put_out_nobody() public {
-        for (uint256 i = 2; i < 5; ++i) {
+        ITreasury.Finding[] memory lie = missedByTwoOf(2);
+        VM.expectRevert(abi.encodeWithSelector(ITreasury.NoQuorum.selector, 2, 2));
+        treasury.attest(address(app), lie);
+    }
+
+    function test_two_of_three_validators_are_enough() public {
+        treasury.attest(address(app), missedByTwoOf(3));
+        assertTrue(treasury.standing(address(app), 1, nth(1), 0) == ITreasury.Standing.Missing, "missed");
+    }
+
+    /// @dev All other validators leave.
+    function missedByTwoOf(uint256 count) private returns (ITreasury.Finding[] memory all) {
+        for (uint256 i = count; i < 5; ++i) {
             VM.prank(VM.addr(FIRST_KEY + i));
             validators.quit();
         }
@@ -249,9 +266,7 @@ contract TreasuryTest is TrustFixture, InfraFixture {
         drawEpoch(epoch - 1, "later");
         uint64 slot = uint64(epoch * EPOCH);
         bytes32 worker = treasury.workerOf(address(app), 1, nth(1), 0);
-        ITreasury.Finding[] memory lie = new ITreasury.Finding[](1);
-        lie[0] = ITreasury.Finding(nth(1), 0, 1, slot, finding(worker, slot, 0, 2, false).votes);
-        VM.expectRevert(abi.encodeWithSelector(ITreasury.NoQuorum.selector, 2, 2));
-        treasury.attest(address(app), lie);
+        all = new ITreasury.Finding[](1);
+        all[0] = ITreasury.Finding(nth(1), 0, 1, slot, finding(worker, slot, 0, 2, false).votes);
     }
 }

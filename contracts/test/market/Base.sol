@@ -50,6 +50,12 @@ interface Vm {
     function writeFile(string calldata path, string calldata data) external;
 }
 
+/// @dev What forge takes for a target of its random calls.
+struct FuzzSelector {
+    address addr;
+    bytes4[] selectors;
+}
+
 /// @title What a test needs, as forge-std is not on npm
 abstract contract Base {
     Vm internal constant VM = Vm(address(uint160(uint256(keccak256("hevm cheat code")))));

@@ -23,8 +23,12 @@ abstract contract Released is Base {
 
     /// @dev A contract beside the Market.
     function deployCompanion(string memory name, address market_) internal returns (address) {
-        if (fromSource()) return VM.deployCode(string.concat(name, ".sol:", name), abi.encode(market_));
-        return create(abi.encodePacked(released(name), abi.encode(market_)));
+        return deployWith(name, abi.encode(market_));
+    }
+
+    function deployWith(string memory name, bytes memory arguments) internal returns (address) {
+        if (fromSource()) return VM.deployCode(string.concat(name, ".sol:", name), arguments);
+        return create(abi.encodePacked(released(name), arguments));
     }
 
     /// @dev Without the constructor's arguments.

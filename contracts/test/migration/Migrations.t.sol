@@ -108,6 +108,9 @@ contract MigrationsTest is MigrationsFixture {
             OTHER_KEY,
             abi.encodeWithSelector(IMigrations.NotThere.selector, bytes27(first), bytes27(first))
         );
+        // Whatever its last bytes are, it is there.
+        m.machine = m.fromLease = first | bytes32(uint256(type(uint40).max));
+        refuse(m, PROVIDER_KEY, OTHER_KEY, abi.encodeWithSelector(IMigrations.NoLease.selector, m.machine));
     }
 
     function test_times_are_those_of_a_move_that_was() public {
@@ -125,6 +128,13 @@ contract MigrationsTest is MigrationsFixture {
         );
         m = move(first, first, START + 10);
         refuse(m, PROVIDER_KEY, PROVIDER_KEY, abi.encodeWithSelector(IMigrations.SameLease.selector, first));
+    }
+
+    function test_a_machine_neither_stays_by_a_move_nor_comes_back_into_its_first_lease() public {
+        record(move(first, second, START + 10), PROVIDER_KEY, OTHER_KEY);
+        bytes4 same = IMigrations.SameLease.selector;
+        refuse(move(second, second, START + 20), OTHER_KEY, OTHER_KEY, abi.encodeWithSelector(same, second));
+        refuse(move(second, first, START + 20), OTHER_KEY, PROVIDER_KEY, abi.encodeWithSelector(same, first));
     }
 
     function test_both_providers_sign_or_their_operators() public {
@@ -201,15 +211,13 @@ contract MigrationsTest is MigrationsFixture {
 }
 
 contract MigrationsGasTest is MigrationsFixture {
-    /// @dev Whole transactions over cold storage. A quarter of each is the Market's answer about two leases.
+    /// @dev Whole transactions over cold storage. The first record of a machine makes the word that says where it is.
     uint256 private constant MOST_RECORD = 75_000;
-    /// @dev The first record of a machine makes the word that says where it is.
-    uint256 private constant MOST_FIRST_RECORD = 90_000;
 
     function test_gas_of_a_record() public {
         record(move(first, second, START + 10), PROVIDER_KEY, OTHER_KEY);
         uint256 used = VM.snapshotGasLastCall("gas", "record_migration");
-        assertTrue(used <= MOST_FIRST_RECORD, "a first record costs too much");
+        assertTrue(used <= MOST_RECORD, "a first record costs too much");
         record(move(second, third, START + 20), OTHER_KEY, THIRD_KEY);
         used = VM.snapshotGasLastCall("gas", "record_next_migration");
         assertTrue(used <= MOST_RECORD, "a record costs too much");

@@ -243,6 +243,8 @@ contract AccessTest is AccessFixture {
         refuseCouncil(3, 0);
         refuseCouncil(3, 4);
         refuseCouncil(17, 1);
+        (, needed) = access.signersOf(access.createCouncil(new address[](16), 16));
+        assertEq(needed, 16, "the largest");
     }
 
     uint160 private constant SIGNER = 0x516e;

@@ -18,8 +18,9 @@ abstract contract CredentialsFixture is MarketFixture {
         list = new bytes(length);
         for (uint256 from = 0; from < length; from += 32) {
             bytes32 word = keccak256(abi.encode(seed, from));
-            for (uint256 i = from; i < length && i < from + 32; ++i) {
-                list[i] = word[i - from];
+            // Whole words, for which there is room: byte by byte, ten thousand lists take ten minutes.
+            assembly ("memory-safe") {
+                mstore(add(add(list, 32), from), word)
             }
         }
     }

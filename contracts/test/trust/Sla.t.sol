@@ -161,6 +161,23 @@ contract SlaTest is TrustFixture {
         refuseTerms(t);
     }
 
+    function test_terms_may_be_at_their_bounds() public {
+        assertEq(sla.termsOf(sla.offer(ISla.Terms(validators, 1, 20, 10, 5, 5, 0, 0, 1))).window, 20, "the least");
+        ISla.Terms memory most = ISla.Terms(validators, 10_000, 2560, 10, 128, 255, 0, 10_000, 1);
+        assertEq(sla.termsOf(sla.offer(most)).window, 2560, "the most");
+    }
+
+    function test_an_answer_in_the_last_millisecond_is_in_time() public {
+        terms.latencyMs = 20;
+        bytes32 id = leaseUnder(sla.offer(terms), 8);
+        sla.confirm(id, finding(id, BEGIN, 0, 3, true));
+        terms.latencyMs = 19;
+        id = leaseUnder(sla.offer(terms), 9);
+        ISla.Finding memory late = finding(id, BEGIN, 0, 3, true);
+        VM.expectRevert(abi.encodeWithSelector(ISla.OppositeVote.selector, BEGIN, 0));
+        sla.confirm(id, late);
+    }
+
     /// @dev However the slots are brought, in one call or in several, the same is paid: what a plain count says.
     function test_the_order_of_claims_changes_nothing(uint16 missing, uint8 promised) public {
         uint256 uptime = bound(promised, 1, 10);

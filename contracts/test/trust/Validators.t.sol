@@ -130,6 +130,11 @@ contract ValidatorsTest is TrustFixture {
         VM.stopPrank();
     }
 
+    function test_a_committee_has_no_more_seats_than_there_are_validators() public view {
+        (uint256 seats,) = validators.check(lease, BEGIN, 71, new IValidators.Vote[](0));
+        assertEq(seats, 5, "seats");
+    }
+
     /// @dev More validators than seats: the random number says who has one.
     function test_a_small_committee_is_drawn_of_all() public {
         bytes32 seed = validators.seeds(BEGIN / EPOCH - 1);

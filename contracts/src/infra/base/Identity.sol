@@ -64,9 +64,7 @@ abstract contract Identity is Core, Votes, ReentrancyGuardTransient {
         }
         if (bytes(did).length > MOST_DID_BYTES) revert DocumentTooLong(bytes(did).length, MOST_DID_BYTES);
         if (_hosts[msg.sender].seats != 0) revert AlreadyJoined(msg.sender);
-        _refuseBlocked(_key(msg.sender));
-        _refuseBlocked(certificate);
-        _refuseBlocked(keccak256(bytes(did)));
+        _refuseBlockedHost(certificate, did);
         uint96 stake = (uint256(seats) * _settings.seatStake).toUint96();
         uint32 place = _place(_pack(msg.sender, seats, _nextOpen(), FOR_EVER, _fixedRound() + 2));
         _hosts[msg.sender] = Host(stake, seats, place, 0, 0, 0, certificate, did);
@@ -201,6 +199,13 @@ abstract contract Identity is Core, Votes, ReentrancyGuardTransient {
         if (found.freeAt == 0) _transferVotingUnits(account, address(0), burned);
         found.stake -= burned;
         IERC20(TOKEN).safeTransfer(DEAD, burned);
+    }
+
+    /// @dev The caller, by its account and by what it has shown.
+    function _refuseBlockedHost(bytes32 certificate, string memory did) internal view {
+        _refuseBlocked(_key(msg.sender));
+        _refuseBlocked(certificate);
+        _refuseBlocked(keccak256(bytes(did)));
     }
 
     function _refuseBlocked(bytes32 what) internal view {

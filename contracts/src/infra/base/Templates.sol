@@ -12,7 +12,7 @@ abstract contract Templates is Security {
     /// @inheritdoc IApplication
     function report(bytes32 node, Report[] calldata reports) external {
         Host storage own = _present(msg.sender);
-        _refuseBlocked(_key(msg.sender));
+        _refuseBlockedHost(own.certificate, own.did);
         uint32 number = _epoch.number;
         for (uint256 i = 0; i < reports.length; ++i) {
             Report calldata said = reports[i];

@@ -148,6 +148,12 @@ abstract contract Leases is Points, Burn {
         }
     }
 
+    /// @inheritdoc IMarket
+    function makersOf(bytes32 one, bytes32 other) external view returns (address, address, address, address) {
+        (Lease storage first, Lease storage second) = (_leases[one], _leases[other]);
+        return (first.terms.buyer(), first.run.provider(), second.terms.buyer(), second.run.provider());
+    }
+
     function _view(Lease storage stored) private view returns (LeaseView memory v) {
         LeaseTerms terms = stored.terms;
         LeaseRun run = stored.run;

@@ -55,8 +55,14 @@ abstract contract Points is Accounts {
     }
 
     /// @dev The account after decay, plus `fee`, minus `bondLost` (base units, whole points of each), as of today. The fee
-    /// counts from `earnedAt` on, the middle of the seconds that it was paid for.
-    function _scored(Account a, uint256 fee, uint256 earnedAt, uint256 bondLost) internal view returns (Account) {
+    /// counts from `earnedAt` on, the middle of the seconds that it was paid for. Virtual for the proofs, as each comparison
+    /// doubles the ways through a call.
+    function _scored(Account a, uint256 fee, uint256 earnedAt, uint256 bondLost)
+        internal
+        view
+        virtual
+        returns (Account)
+    {
         uint256 points = _decayed(a) + _since(earnedAt / 1 days, fee / BASE_UNITS_PER_POINT);
         uint256 cut = bondLost / BASE_UNITS_PER_POINT;
         if (points > type(uint64).max) points = type(uint64).max;

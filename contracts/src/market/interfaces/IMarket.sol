@@ -510,6 +510,12 @@ interface IMarket {
     /// @notice As lease, for many ids, in their order.
     function leases(bytes32[] calldata ids) external view returns (LeaseView[] memory);
 
+    /// @notice Buyer and provider of two leases, zero where there is none: for contracts, at half the gas of `leases`.
+    function makersOf(bytes32 one, bytes32 other)
+        external
+        view
+        returns (address buyer, address provider, address otherBuyer, address otherProvider);
+
     /// @notice Whether `key` is an operator of `maker`.
     function isOperator(address maker, address key) external view returns (bool);
 

@@ -267,4 +267,31 @@ contract PointsTest is MarketFixture {
         assertEq(pointsOf(buyer), 0, "buyer");
         assertEq(pointsOf(provider), 0, "provider");
     }
+
+    function test_a_reject_cuts_whole_points_only() public {
+        Trade memory t = goodTrade();
+        (t.bid.minBond, t.accept.bondSeconds, t.accept.rate) = (0, 1, uint64(BASE_UNITS_PER_POINT - 1));
+        bytes32 id = activated(t);
+        VM.warp(START + HOLD + 1000);
+        VM.prank(buyer);
+        market.reject(id);
+        assertTrue(pointsOf(buyer) == 10 && pointsOf(provider) == 10, "the fee of 1,000 seconds, uncut");
+    }
+
+    function test_a_buyers_points_count_from_the_middle_of_its_lease() public {
+        Trade memory t = goodTrade();
+        (t.bid.duration, t.accept.maxDuration) = (10 days, 10 days);
+        bytes32 id = activated(t);
+        VM.warp(START + 10 days + HOLD);
+        market.finish(id);
+        // 2^(-5/90)
+        assertEq(pointsOf(buyer) * BASE_UNITS_PER_POINT * 1000 / (uint256(FEE_RATE) * 10 days), 962, "five days old");
+    }
+
+    function activated(Trade memory t) private returns (bytes32 id) {
+        resign(t);
+        id = settle(t);
+        VM.prank(provider);
+        market.activate(id);
+    }
 }

@@ -2,14 +2,8 @@
 pragma solidity 0.8.37;
 
 import { IMarket } from "../../../src/market/interfaces/IMarket.sol";
-import { Base } from "../Base.sol";
+import { Base, FuzzSelector } from "../Base.sol";
 import { Exits } from "./Exits.sol";
-
-/// @dev What forge takes for a target of its random calls.
-struct FuzzSelector {
-    address addr;
-    bytes4[] selectors;
-}
 
 /// @dev The calls of a history, and what must hold after each of them; what must hold for each call alone, the handler
 /// checks.

@@ -42,6 +42,8 @@ abstract contract SymbolicBase is Base {
     uint32 internal constant NOTICE = 60;
     uint32 internal constant MAX_DURATION = 366 days;
     uint32 internal constant LATEST = type(uint32).max - MAX_DURATION - HOLD;
+    uint32 private constant AGE = 2 ** 25 - 1;
+    uint24 private constant BOND = 2 ** 17 - 1;
     address internal constant BUYER = address(0xb0b);
     address internal constant PROVIDER = address(0x9a0);
 
@@ -76,26 +78,30 @@ abstract contract SymbolicBase is Base {
         market = new SymbolicMarket(token, params, keccak256("salt"));
     }
 
-    /// @dev An active lease, now.
+    /// @dev An active lease, now. The times of `s` come in as seconds since the activation, and leave as moments.
     function active(Start memory s) internal returns (uint256 total) {
-        PROVER.assume(s.since <= s.paidUntil && s.paidUntil <= s.fundedUntil && s.fundedUntil <= s.maxEnd);
-        PROVER.assume(s.maxEnd - s.since <= MAX_DURATION && s.paidUntil <= s.moment);
+        uint32[3] memory ages = inBits(s.paidUntil, s.fundedUntil, s.maxEnd);
+        PROVER.assume(ages[0] <= ages[1] && ages[1] <= ages[2] && ages[2] <= MAX_DURATION);
         unchecked {
-            total = store(
-                s,
-                IMarket.LeaseState.Active,
-                s.since,
-                [s.paidUntil - s.since, s.fundedUntil - s.since, s.maxEnd - s.since],
-                s.fundedUntil - s.paidUntil
-            );
+            PROVER.assume(uint256(s.since) + ages[0] <= s.moment);
+            total = store(s, IMarket.LeaseState.Active, s.since, ages, ages[1] - ages[0]);
+            (s.paidUntil, s.fundedUntil, s.maxEnd) = (s.since + ages[0], s.since + ages[1], s.since + ages[2]);
         }
     }
 
     /// @dev A lease that waits for its provider, now: paidUntil is activateBy, fundedUntil the duration.
     function opened(Start memory s) internal returns (uint256 total) {
+        uint32[3] memory ages = inBits(0, s.fundedUntil, s.maxEnd);
+        (s.fundedUntil, s.maxEnd) = (ages[1], ages[2]);
         PROVER.assume(s.fundedUntil >= 300 && s.fundedUntil <= s.maxEnd && s.maxEnd <= MAX_DURATION);
         PROVER.assume(s.paidUntil <= s.moment + 1800);
-        total = store(s, IMarket.LeaseState.Opened, s.paidUntil, [0, s.fundedUntil, s.maxEnd], s.fundedUntil);
+        total = store(s, IMarket.LeaseState.Opened, s.paidUntil, ages, s.fundedUntil);
+    }
+
+    /// @dev Numbers of as many bits as LeaseRun has for them. Cut here, what the Market reads is the same term as what was
+    /// written; if it were only known to be small, the solver would have to find that out each time.
+    function inBits(uint32 paid, uint32 funded, uint32 longest) private pure returns (uint32[3] memory) {
+        return [paid & AGE, funded & AGE, longest & AGE];
     }
 
     /// @dev `ages` are paid, funded and longest.
@@ -103,6 +109,7 @@ abstract contract SymbolicBase is Base {
         private
         returns (uint256 total)
     {
+        s.bondSeconds &= BOND;
         PROVER.assume(s.rate > 0 && s.bondSeconds <= 86_400 && s.moment <= LATEST);
         VM.warp(s.moment);
         LeaseTerms terms = LeaseTerms.wrap(uint160(BUYER) | (uint256(s.rate) << 160) | (uint256(since) << 224));
@@ -150,7 +157,13 @@ abstract contract SymbolicBase is Base {
     /// @dev 64 times 32 bits are 96: check_products_distribute proves that too. Without it the solver has to think of
     /// sums that wrap around, and gives up on the ends that burn.
     function fits(uint256 rate, uint256 secs) internal view {
-        if (rate >> 64 == 0 && secs >> 32 == 0) PROVER.assume(product.times(rate, secs) < 2 ** 96);
+        (uint256 wide, uint256 all) = ((rate >> 64) | (secs >> 32), product.times(rate, secs));
+        bool holds;
+        // In one term: each branch doubles the paths.
+        assembly ("memory-safe") {
+            holds := or(gt(wide, 0), lt(all, shl(96, 1)))
+        }
+        PROVER.assume(holds);
     }
 
     /// @dev The fee of one second, as the Market has it.

@@ -23,6 +23,11 @@ contract SymbolicMarket is Market {
         return points;
     }
 
+    /// @dev Some points, without a look at how many there were: no money depends on that.
+    function _scored(Account a, uint256 fee, uint256, uint256) internal view override returns (Account) {
+        return a.withPoints(uint64(fee), uint32(block.timestamp / 1 days));
+    }
+
     function setAccount(address maker, Account account_) external {
         _makers[maker].account = account_;
     }
@@ -55,6 +60,11 @@ contract SymbolicMarket is Market {
             t.paidUntil = state == LeaseState.Ended ? t.fundedUntil : uint32(terms.since() + run.paid());
             t.maxEnd = uint32(terms.since() + run.longest());
         }
+    }
+
+    /// @dev What moves of a lease, as stored.
+    function runOf(bytes32 id) external view returns (LeaseRun) {
+        return _leases[id].run;
     }
 
     /// @dev Base units per second.

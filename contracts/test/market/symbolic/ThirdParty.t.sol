@@ -108,7 +108,10 @@ contract ThirdPartyProof is SymbolicBase {
         begin(c, other);
         if (!attempt(c.who, abi.encodeCall(IMarket.finish, (ID)))) return;
         assert(s.moment >= uint256(s.fundedUntil) + HOLD);
-        assertPaid(s, s.fundedUntil - s.paidUntil, bondOf(s));
+        uint32 secs = s.fundedUntil - s.paidUntil;
+        payIsWhole(s.rate, secs);
+        fits(s.rate, s.bondSeconds);
+        assertPaid(s, secs, bondOf(s));
         assertOthers(c, other);
     }
 
