@@ -124,6 +124,8 @@ make_initrd() {
   add_program usr/bin/wg
   # Work for whoever tries how large the machine is.
   add_program usr/bin/argon2
+  # What the end of a thread loads: without it, work by two processors is aborted.
+  cp -L "$tree/usr/lib/x86_64-linux-gnu/libgcc_s.so.1" "$root/usr/lib/x86_64-linux-gnu/"
   add_modules
   cp "$here/init" "$root/init"
   cp "$here/ssh-door" "$root/usr/sbin/ssh-door"

@@ -140,7 +140,7 @@ pub(crate) async fn boots(
     let scratch = std::path::absolute(&config.state_dir).ok().filter(|dir| dir.is_dir());
     let mut child = Command::from(child::command(qemu))
         .envs(scratch.map(|dir| ("TMPDIR", dir)))
-        .args(arguments::base_arguments(Arch::here(), accel, image, memory_mib, 1))
+        .args(arguments::base_arguments(Arch::here(), accel, image, u64::from(memory_mib) << 10, 1))
         .args(["-no-reboot", "-serial", "stdio", "-drive", &disk])
         .current_dir(image::dir(&config.images_dir, &image.name))
         .stdin(Stdio::null())

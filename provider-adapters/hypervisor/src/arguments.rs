@@ -33,10 +33,16 @@ pub(crate) const VARS: &str = "uefi-vars.fd";
 /// How much translated code of the guest is kept under software emulation, MiB. QEMU's own choice is up to a gigabyte.
 const TRANSLATED_MIB: u32 = 64;
 
+/// What an emulated machine has more of memory, KiB. Where that is a multiple of 64 pages, QEMU 7.2 collects written pages in a
+/// way that misses later writes, and a machine that moves while it runs loses them (decision 180).
+const ODD_KIB: u64 = 8;
+
 /// All arguments of a lease's machine, whose folder is the working directory.
 pub(crate) fn arguments(machine: &Machine<'_>) -> Vec<OsString> {
     let Resources { memory_mib, vcpus, .. } = machine.total;
-    let mut arguments = base_arguments(machine.arch, machine.accel, machine.image, memory_mib, vcpus);
+    let odd = if machine.accel == Accel::Tcg && !machine.hugepages { ODD_KIB } else { 0 };
+    let memory_kib = (u64::from(memory_mib) << 10) + odd;
+    let mut arguments = base_arguments(machine.arch, machine.accel, machine.image, memory_kib, vcpus);
     let mut drive = format!("if=none,id={DRIVE},file={DISK},format=qcow2,discard=unmap");
     if machine.total.disk_iops > 0 {
         let most = machine.total.disk_iops;
@@ -145,7 +151,7 @@ pub(crate) fn base_arguments(
     arch: Arch,
     accel: Accel,
     image: &Image,
-    memory_mib: u32,
+    memory_kib: u64,
     vcpus: u32,
 ) -> Vec<OsString> {
     // Under KVM the real processor is the fastest.
@@ -161,7 +167,7 @@ pub(crate) fn base_arguments(
         ("-accel", accel),
         ("-cpu", cpu.to_owned()),
         ("-smp", vcpus.to_string()),
-        ("-m", format!("{memory_mib}M")),
+        ("-m", format!("{memory_kib}K")),
     ];
     let pairs = pairs.into_iter().chain(boot(arch, image));
     arguments.extend(pairs.flat_map(|(option, value)| [option.into(), value.into()]));
@@ -220,7 +226,7 @@ mod tests {
         let line = line(total, Accel::Tcg, Link::Host);
         for part in [
             "|-smp|3|",
-            "|-m|768M|",
+            "|-m|786440K|",
             "|restrict=on,",
             "iops-total=500,throttling.iops-size=262144",
             "|tcg,tb-size=64|",

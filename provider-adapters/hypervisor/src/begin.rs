@@ -132,12 +132,13 @@ pub(crate) fn guest_files(
     Ok(files.into_iter().chain(setup).collect())
 }
 
-/// A tenant's hand is in the start by user data, by a disk that is its own or was root before, and by files and variables: one
+/// A tenant's hand is in the start by user data, by a disk that is its own or that it has written, and by files and variables: one
 /// of them can take the place of the ssh server.
 fn ready_by(order: &LeaseOrder, image: &Image, base: &Base) -> ReadyBy {
     let is_its_disk = is_own(&order.manifest.image) || matches!(base, Base::Kept(_));
-    let is_tenants = setup::is_needed(&order.manifest)
-        || image.cloud_init && (order.manifest.user_data.is_some() || is_its_disk);
+    let is_tenants = is_its_disk
+        || setup::is_needed(&order.manifest)
+        || image.cloud_init && order.manifest.user_data.is_some();
     if matches!(base, Base::Nothing(_)) {
         return ReadyBy::Running;
     }

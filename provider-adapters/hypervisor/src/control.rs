@@ -27,12 +27,13 @@ const TURN_POLL: Duration = Duration::from_millis(2);
 /// An open conversation. QEMU has one at a time: whoever else asks waits until this is dropped.
 pub(crate) struct Control(BufReader<UnixStream>);
 
-/// What QEMU says; events have neither.
-#[derive(Deserialize)]
+/// What QEMU says: one of these at most.
+#[derive(Default, Deserialize)]
 struct Said {
     #[serde(rename = "return")]
     answer: Option<Value>,
     error: Option<Refusal>,
+    event: Option<String>,
 }
 
 #[derive(Deserialize)]
@@ -89,20 +90,32 @@ impl Control {
                     }
                 }
             }
-            let mut line = String::new();
             loop {
-                line.clear();
-                // One that a guest has taken over may say anything.
-                if (&mut self.0).take(MOST_BYTES).read_line(&mut line).await? == 0 {
-                    return Err(QmpError::Io(ErrorKind::UnexpectedEof.into()));
-                }
-                match serde_json::from_str(&line) {
-                    Ok(Said { error: Some(error), .. }) => return Err(QmpError::Refused(error.desc)),
-                    Ok(Said { answer: Some(answer), .. }) => return Ok(answer),
+                match self.hear().await? {
+                    Said { error: Some(error), .. } => return Err(QmpError::Refused(error.desc)),
+                    Said { answer: Some(answer), .. } => return Ok(answer),
                     _ => {}
                 }
             }
         };
         timeout(ANSWER_WITHIN, conversation).await.map_err(|_| QmpError::Silent)?
+    }
+
+    /// Whether QEMU tells of an event within some time. If not, the conversation is over: a line may be half read.
+    pub(crate) async fn tells(&mut self, event: &str, within: Duration) -> Result<bool, QmpError> {
+        let told = async {
+            while self.hear().await?.event.as_deref() != Some(event) {}
+            Ok(true)
+        };
+        timeout(within, told).await.unwrap_or(Ok(false))
+    }
+
+    async fn hear(&mut self) -> Result<Said, QmpError> {
+        let mut line = String::new();
+        // One that a guest has taken over may say anything.
+        if (&mut self.0).take(MOST_BYTES).read_line(&mut line).await? == 0 {
+            return Err(QmpError::Io(ErrorKind::UnexpectedEof.into()));
+        }
+        Ok(serde_json::from_str(&line).unwrap_or_default())
     }
 }

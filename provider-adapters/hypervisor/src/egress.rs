@@ -14,7 +14,7 @@ use sublet_adapter::support::NOT_PUBLIC;
 
 use crate::{
     bridge,
-    uplink::{self, DNS, GATEWAY, SSH_PORT},
+    uplink::{self, DNS, SSH_PORT},
 };
 
 /// More new connections a second than a busy server opens; a port scan needs thousands.
@@ -165,7 +165,7 @@ impl Egress {
              \x20 chain input {{ type filter hook input priority 0; policy drop;\n\
              \x20   iifname \"lo\" accept\n{limit}\
              \x20   ct state established,related accept\n\
-             \x20   iifname \"{uplink}\" ip saddr {GATEWAY} tcp dport {SSH_PORT} accept\n  }}\n}}\n"
+             \x20   iifname \"{uplink}\" tcp dport {SSH_PORT} accept\n  }}\n}}\n"
         )
     }
 

@@ -88,7 +88,8 @@ async fn keep(dir: &Path) -> io::Result<()> {
     hex::decode_to_slice(name, lease.as_mut_slice())
         .map_err(|_| io::Error::other(format!("{} is not the folder of a machine", dir.display())))?;
     let Some(machine) = Process::find(lease, dir)? else { return Ok(()) };
-    let mut addresses = egress::host_addresses();
+    // They may have changed while there was no keeper.
+    let mut addresses = Vec::new();
     for look in 1_u32.. {
         if let Ok(ended) = timeout(LOOK_EVERY, machine.ended()).await {
             // It is in its machine's group.
@@ -100,6 +101,8 @@ async fn keep(dir: &Path) -> io::Result<()> {
         let _ = uplink::restore(dir, &machine).await;
         if look.is_multiple_of(METER_EVERY) {
             let _ = meter::read(dir, Some(&machine)).await;
+        }
+        if look % METER_EVERY == 1 {
             follow_host(&machine, &mut addresses);
         }
         for log in [CONSOLE, qemu::LOG] {

@@ -253,12 +253,18 @@ async fn begin_migration(dir: &Path, socket: OwnedFd, speed: u64) -> Result<(), 
 
 /// Waits until the machine stands still, and brings the rest of it over. Gives since when it does.
 async fn switch(dir: &Path) -> Result<Instant, QmpError> {
-    while !is_at_switch(&mut Control::open(dir).await?).await? {
-        // Others ask this machine too.
-        sleep(LOOK_EVERY).await;
-    }
+    let mut qemu = loop {
+        // Each time anew, as others ask this machine too.
+        let mut qemu = Control::open(dir).await?;
+        // A full disk stops it as well.
+        if is_at_switch(&mut qemu).await?
+            || qemu.tells("STOP", LOOK_EVERY).await? && qemu.state().await? == "finish-migrate"
+        {
+            break qemu;
+        }
+    };
     let still_since = Instant::now();
-    timeout(SWITCH_WITHIN, finish(dir)).await.map_err(|_| QmpError::Silent)??;
+    timeout(SWITCH_WITHIN, finish(&mut qemu)).await.map_err(|_| QmpError::Silent)??;
     Ok(still_since)
 }
 
@@ -272,12 +278,14 @@ async fn is_at_switch(qemu: &mut Control) -> Result<bool, QmpError> {
     }
 }
 
-async fn finish(dir: &Path) -> Result<(), QmpError> {
-    let mut qemu = Control::open(dir).await?;
+async fn finish(qemu: &mut Control) -> Result<(), QmpError> {
+    while !is_at_switch(qemu).await? {
+        sleep(LOOK_SOON).await;
+    }
     // Of a job that has copied all, this is the good end.
     qemu.ask("block-job-cancel", json!({ "device": JOB })).await?;
     loop {
-        match job(&mut qemu).await? {
+        match job(qemu).await? {
             Some(Job::Ended(None)) => break,
             Some(Job::Ended(Some(why))) => return Err(QmpError::Refused(why)),
             None => return Err(QmpError::Refused("its disk was not copied to the end".to_owned())),
@@ -286,7 +294,7 @@ async fn finish(dir: &Path) -> Result<(), QmpError> {
     }
     qemu.ask("migrate-continue", json!({ "state": "pre-switchover" })).await?;
     loop {
-        match migration(&mut qemu).await?.as_str() {
+        match migration(qemu).await?.as_str() {
             "completed" => return Ok(()),
             "failed" | "cancelled" => return Err(QmpError::Refused("its migration has failed".to_owned())),
             _ => sleep(LOOK_SOON).await,

@@ -91,8 +91,8 @@ impl Shared {
         self.ensure_keeper(record.lease);
         failpoint::reach(&["hypervisor.booted"]);
         record.ready = true;
-        if record.ready_by == ReadyBy::Greeting && self.image_of(&record).await?.cloud_init {
-            // From now on the tenant is root on the disk that it starts from.
+        if record.ready_by == ReadyBy::Greeting {
+            // From now on the tenant is root on a disk that each start reads, be it the root or not.
             record.ready_by = ReadyBy::Patience;
         }
         self.save(&record).await?;

@@ -226,7 +226,7 @@ impl Shared {
             host_key: key.public_line()?,
             machine: Some(identity.machine),
             // Its tenant has been root on the disk that it starts from.
-            ready_by: if image.cloud_init { ReadyBy::Patience } else { record.ready_by },
+            ready_by: ReadyBy::Patience,
             ..record
         };
         let _guard = self.locks.lock(lease).await;

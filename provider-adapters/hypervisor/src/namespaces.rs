@@ -3,7 +3,6 @@
 use std::env;
 use std::fs::{self, DirBuilder};
 use std::io;
-use std::net::Ipv4Addr;
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
@@ -19,7 +18,7 @@ use crate::{
     bridge::Bridge,
     config::HypervisorConfig,
     console,
-    egress::{Egress, Network, host_addresses},
+    egress::{Egress, Network, Subnet, host_addresses},
     host,
     launch::{self, NFT, Plan},
     limits::Limits,
@@ -117,18 +116,16 @@ impl Shared {
 }
 
 fn egress(config: &HypervisorConfig, total: &Resources) -> Egress {
-    let mut host = host_addresses();
-    // Behind a cloud's address translation, no interface has it.
-    host.extend(config.public_host().parse::<Ipv4Addr>().ok());
-    host.sort_unstable();
-    host.dedup();
+    let mut blocked = config.blocked_networks.clone();
+    // Behind a cloud's address translation no interface has it, so it is not among those that the keeper follows.
+    blocked.extend(config.public_host().parse::<Subnet>());
     Egress {
         network: config.network,
         mbps: total.net_mbps,
-        blocked: config.blocked_networks.clone(),
+        blocked,
         allowed: config.allowed_networks.clone(),
         blocked_ports: config.blocked_ports.clone(),
-        host,
+        host: host_addresses(),
     }
 }
 

@@ -66,7 +66,7 @@ impl Shared {
             machine: Some(who.machine),
             arriving: true,
             // Its tenant has been root on the disk that it starts from next time.
-            ready_by: if image.cloud_init { ReadyBy::Patience } else { record.ready_by },
+            ready_by: ReadyBy::Patience,
             ..record
         };
         let new = record.clone();

@@ -38,8 +38,6 @@ pub(crate) const DEVICE: &str = "up0";
 pub(crate) const SUBNET: &str = "10.0.3.0/24";
 /// The machine's end of it.
 const MACHINE: Ipv4Addr = Ipv4Addr::new(10, 0, 3, 100);
-/// The uplink's end: from there, the host's forwarded connections come.
-pub(crate) const GATEWAY: Ipv4Addr = Ipv4Addr::new(10, 0, 3, 2);
 /// Asks the resolvers of the host.
 pub(crate) const DNS: Ipv4Addr = Ipv4Addr::new(10, 0, 3, 3);
 /// Where QEMU takes connections to the guest's ssh port; those to the ports that its manifest opens follow.

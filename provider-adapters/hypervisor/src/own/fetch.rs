@@ -145,3 +145,42 @@ fn cut(error: reqwest::Error) -> Cut {
     let why: Vec<String> = causes.iter().map(ToString::to_string).collect();
     Cut::Lost(format!("it cannot be loaded: {}", why.join(": ")))
 }
+
+#[cfg(test)]
+mod tests {
+    use sublet_market::Resources;
+    use tokio::{io::AsyncReadExt as _, net::TcpListener};
+
+    use super::*;
+    use crate::HypervisorConfig;
+
+    /// Why nothing of at most four bytes is loaded from a server that may be asked, and answers so.
+    async fn refused(answer: &'static str) -> String {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let address = format!("http://{}/disk", listener.local_addr().unwrap());
+        tokio::spawn(async move {
+            let (mut stream, _) = listener.accept().await.unwrap();
+            assert_ne!(stream.read(&mut [0; 1_024]).await.unwrap(), 0);
+            stream.write_all(answer.as_bytes()).await.unwrap();
+        });
+        let mut config = HypervisorConfig::new("/x".into(), "/y".into(), Resources::default());
+        config.allowed_networks = vec!["127.0.0.1".parse().unwrap()];
+        let dir = tempfile::tempdir().unwrap();
+        match fetch(&Arc::new(Guard::of(&config)), &address, &dir.path().join("disk"), 4).await {
+            Err(Fault::Image(why)) => why,
+            other => panic!("{other:?}"),
+        }
+    }
+
+    #[tokio::test]
+    async fn a_server_neither_sends_the_node_inside_nor_fills_its_disk() {
+        for (answer, reason) in [
+            ("HTTP/1.1 302 Found\r\nlocation: http://127.0.0.2/admin\r\n\r\n", "public IPv4 addresses only"),
+            ("HTTP/1.1 200 OK\r\ncontent-length: 5\r\n\r\n", "that are taken here"),
+            ("HTTP/1.1 200 OK\r\n\r\nwithout a length", "that are taken here"),
+        ] {
+            let why = refused(answer).await;
+            assert!(why.contains(reason), "{answer}: {why}");
+        }
+    }
+}

@@ -2,6 +2,7 @@
 //! real ssh client.
 
 use std::fs;
+use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::sync::Arc;
@@ -110,6 +111,26 @@ impl HypervisorBench {
     /// The numbers of all other processes there: what looks after the machine.
     pub(crate) fn keepers(&self, lease: B256) -> Vec<i32> {
         self.sorted(lease).1
+    }
+
+    /// All that a machine of so many MiB has in its memory, read out of its QEMU.
+    pub(crate) fn memory(&self, lease: B256, mib: u32) -> Vec<u8> {
+        let bytes = u64::from(mib) << 20;
+        let read = |pid: i32, what| fs::read_to_string(format!("/proc/{pid}/{what}")).unwrap_or_default();
+        let mut processes = processes_in(&self.lease_dir(lease)).into_iter();
+        let qemu = processes.find(|pid| read(*pid, "comm").starts_with("qemu")).unwrap();
+        let maps = read(qemu, "maps");
+        let start = maps.lines().find_map(|line| {
+            let (from, to) = line.split_once(" rw-p ")?.0.split_once('-')?;
+            let [from, to] = [from, to].map(|address| u64::from_str_radix(address, 16).unwrap());
+            ((to - from) >> 20 == u64::from(mib)).then_some(from)
+        });
+        let mut memory = vec![0; bytes.try_into().unwrap()];
+        fs::File::open(format!("/proc/{qemu}/mem"))
+            .unwrap()
+            .read_exact_at(&mut memory, start.unwrap())
+            .unwrap();
+        memory
     }
 
     fn sorted(&self, lease: B256) -> (Vec<i32>, Vec<i32>) {

@@ -1,10 +1,13 @@
 //! The image that most tenants take: a whole Debian, set up by cloud-init. One test, since one boot takes most of a minute
 //! under software emulation.
 
-use std::time::Duration;
+use std::{
+    io::{self, Write as _},
+    time::{Duration, Instant, UNIX_EPOCH},
+};
 
-use sublet_adapter::{LeaseOrder, conformance::Bench};
-use sublet_market::{Manifest, Resources, manifest::MachineFile};
+use sublet_adapter::{Adapter, LeaseOrder, conformance::Bench};
+use sublet_market::{Access, Manifest, Resources, manifest::MachineFile};
 
 use crate::bench::HypervisorBench;
 
@@ -15,6 +18,14 @@ const USER_DATA: &str =
     "#!/bin/sh\necho \"started as $(hostname) $API_KEY $(cat /etc/app/my.conf)\" >>/root/started\n";
 /// In ssh logins, services and cron's jobs, whatever is in it.
 const VALUE: &str = "it's 50% of \"#1\" \\ $HOME";
+
+/// Says how long it takes.
+async fn boot(adapter: &dyn Adapter, order: &LeaseOrder) -> Access {
+    let begun = Instant::now();
+    let access = adapter.provision(order).await.unwrap().access.unwrap();
+    let _ = writeln!(io::stderr(), "{IMAGE} greets after {} s", begun.elapsed().as_secs());
+    access
+}
 
 #[tokio::test]
 async fn a_debian_is_its_tenants_own_and_stays_so() {
@@ -41,7 +52,7 @@ async fn a_debian_is_its_tenants_own_and_stays_so() {
         ..order.manifest
     };
     let order = LeaseOrder { unit, manifest, ..order };
-    let access = adapter.provision(&order).await.unwrap().access.unwrap();
+    let access = boot(&*adapter, &order).await;
 
     // It fails where cloud-init did; `--wait` is for all that starts with the machine.
     let state = "cloud-init status --wait >/dev/null && systemctl is-system-running --wait";
@@ -54,6 +65,10 @@ async fn a_debian_is_its_tenants_own_and_stays_so() {
     let given = "printf '%s|' \"$API_KEY\" \"$PLAIN\"; su - -c 'printf \"%s|\" \"$PLAIN\"'; stat -c %a /etc/app/my.conf; \
                  systemd-run --quiet --wait --pipe sh -c 'printf %s \"$API_KEY\"'";
     assert_eq!(bench.ssh(&access, given).await.unwrap(), format!("{VALUE}|a b|a b|600\n{VALUE}"));
+    let basics = "getent ahostsv4 localhost | head -c 10; su - -c 'locale charmap'; cat /proc/sys/kernel/random/entropy_avail";
+    assert_eq!(bench.ssh(&access, basics).await.unwrap(), "127.0.0.1 UTF-8\n256");
+    let clock: u64 = bench.ssh(&access, "date +%s").await.unwrap().parse().unwrap();
+    assert!(clock.abs_diff(UNIX_EPOCH.elapsed().unwrap().as_secs()) < 30, "its clock says {clock}");
     let root_mib = bench.ssh(&access, "df --output=size -BM / | tail -n 1 | tr -dc 0-9").await.unwrap();
     assert!(root_mib.parse::<u32>().unwrap() > 3_800, "{root_mib} MiB of 4 GiB, less the file system's own");
     bench.sftp(&access, "put /etc/hostname /root/sent\nget /root/sent /dev/null").await.unwrap();
@@ -61,7 +76,7 @@ async fn a_debian_is_its_tenants_own_and_stays_so() {
     // Whatever ends the machine, its root is there again, and it is not set up anew.
     bench.ssh(&access, "sync").await.unwrap();
     bench.crash(order.lease).await;
-    let access = adapter.provision(&order).await.unwrap().access.unwrap();
+    let access = boot(&*adapter, &order).await;
     let again = "test -s /root/sent && cat /root/started && printf %s \"$API_KEY\"";
     let expected = format!("started as web1 {VALUE} port = 80\n{VALUE}");
     assert_eq!(bench.ssh(&access, again).await.unwrap(), expected);

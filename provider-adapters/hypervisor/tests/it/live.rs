@@ -76,6 +76,36 @@ async fn a_machine_goes_over_while_it_runs_and_counts_on() {
 }
 
 #[tokio::test]
+async fn a_busy_machine_arrives_with_every_byte_of_its_memory() {
+    /// One process that never sleeps, and writes more pages again and again than the last round has room for.
+    const WRITE: &str = "dd if=/dev/urandom of=/dev/null bs=12M </dev/null >/dev/null 2>&1 &";
+    const PAGE_BYTES: usize = 4096;
+    let (here, there) = (HypervisorBench::new(), HypervisorBench::new());
+    let (from, to) = (here.open(), there.open());
+    let first = here.order("first host").await;
+    let access = from.provision(&first).await.unwrap().access.unwrap();
+    here.ssh(&access, WRITE).await.unwrap();
+    let (leaves, comes) = (from.mover().unwrap().live().unwrap(), to.mover().unwrap().live().unwrap());
+    let order = LeaseOrder { manifest: first.manifest.clone(), ..there.order("second host").await };
+    to.mover().unwrap().expect(&order).await.unwrap();
+    let who = leaves.traveller(first.lease).await.unwrap();
+    let mut lost = Vec::new();
+    for _ in 0..3 {
+        sends(&*from, &first, comes.stand_by(&order, &who).await.unwrap()).await.unwrap();
+        comes.arrived(order.lease).await.unwrap();
+        // Both stand still.
+        let mib = first.unit.memory_mib;
+        let (left, come) = (here.memory(first.lease, mib), there.memory(order.lease, mib));
+        assert!(left.iter().any(|byte| *byte != 0));
+        lost.push(left.chunks(PAGE_BYTES).zip(come.chunks(PAGE_BYTES)).filter(|(a, b)| a != b).count());
+        leaves.stay(first.lease).await.unwrap();
+    }
+    assert_eq!(lost, [0; 3], "pages that differ");
+    to.deprovision(order.lease).await.unwrap();
+    from.deprovision(first.lease).await.unwrap();
+}
+
+#[tokio::test]
 async fn a_machine_runs_on_whose_way_is_cut_off() {
     let (here, there) = (HypervisorBench::new(), HypervisorBench::new());
     let (from, to) = (here.open(), there.open());
