@@ -11,6 +11,9 @@ export SUBLET_IMAGES ?= $(CACHE)/images
 BIN := $(CARGO_TARGET_DIR)/debug
 # Optimised, and without the cloud's SDKs, which have no part in what is measured.
 MEASURE_WITH := cargo run --release --locked --package sublet-tests --no-default-features
+# Of the whole workspace: for some packages alone, dependencies would be compiled anew with other features.
+NEXTEST := runner=$$(scripts/cargo-tool cargo-nextest 0.9.143 "runs the tests in parallel, one process each") && \
+  $$runner nextest run --locked --workspace --profile report
 
 .PHONY: help
 help: ## This list
@@ -27,8 +30,7 @@ guest: tools ## Build the small image that tests and demo use, from Debian packa
 .PHONY: debian-test
 debian-test: tools build ## Build a whole Debian 12, boot it as tenants get it, install packages: some minutes under emulation
 	@guest/debian-12/build.sh $(SUBLET_IMAGES)/debian-12
-	@runner=$$(scripts/cargo-tool cargo-nextest 0.9.143 "runs the tests in parallel, one process each") && \
-	  $$runner nextest run --locked --package sublet-adapter-hypervisor --package sublet-tests --ignore-default-filter \
+	@$(NEXTEST) --ignore-default-filter --test-threads 1 --success-output final \
 	  -E 'test(/^debian::/) | test(/^machines::packages::/)'
 
 .PHONY: build
@@ -62,8 +64,7 @@ interop-test: tools guest build ## js-libp2p, viem, eth-account and did-jwt-vc: 
 .PHONY: cluster-test
 cluster-test: tools guest build ## Machines of an Incus or LXD server, and of a cluster of three: reports/cluster.json, and the experiments; needs root
 	@scripts/incus-up >/dev/null && scripts/incus-cluster-up >/dev/null && rm -rf reports/cluster
-	@runner=$$(scripts/cargo-tool cargo-nextest 0.9.143 "runs the tests in parallel, one process each") && \
-	  $$runner nextest run --locked --workspace --ignore-default-filter -E 'binary_id(sublet-adapter-incus::it)'
+	@$(NEXTEST) --ignore-default-filter -E 'binary_id(sublet-adapter-incus::it)'
 	@scripts/report-rows cluster && $(BIN)/experiments --adapter incus
 
 .PHONY: console
@@ -95,8 +96,9 @@ infra-test: tools guest build ## Eight hosts run an application on chain, and th
 	@$(BIN)/suite infra
 
 .PHONY: trust-test
-trust-test: tools guest build ## An outage is attested by five validators of which two lie, and credited: reports/trust.json, 2 minutes
+trust-test: tools guest build ## An outage is attested by five validators of which two lie, and credited; credentials; grants: reports/trust.json, 3 minutes
 	@$(BIN)/suite trust
+	@$(NEXTEST) -E 'binary_id(sublet-tests::it) & test(/^(identity|access)::/)' && scripts/report-tests trust
 
 .PHONY: chaos
 chaos: tools guest build ## Trades under crashes, a failing RPC, reorganisations, faults of the host, attacks; a good hour (PART=rpc: one part)
@@ -105,18 +107,22 @@ chaos: tools guest build ## Trades under crashes, a failing RPC, reorganisations
 .PHONY: attack-test
 attack-test: tools guest build ## What strangers, partners, endpoints and tenants try, and what they get: reports/attacks.json
 	@rm -rf reports/attacks
-	@runner=$$(scripts/cargo-tool cargo-nextest 0.9.143 "runs the tests in parallel, one process each") && \
-	  $$runner nextest run --locked --package sublet-tests -E 'test(/^attacks::/)' && scripts/report-rows attacks
+	@$(NEXTEST) -E 'test(/^attacks::/)' && scripts/report-rows attacks
 
 .PHONY: machine-test
 machine-test: tools guest build ## What a tenant gets of a machine, seen from inside real ones: reports/machine.json
 	@rm -rf reports/machine
-	@runner=$$(scripts/cargo-tool cargo-nextest 0.9.143 "runs the tests in parallel, one process each") && \
-	  $$runner nextest run --locked --package sublet-tests -E 'test(/^machines::/)' && scripts/report-rows machine
+	@$(NEXTEST) -E 'test(/^(machines|own_image)::/) | binary_id(sublet-adapter-hypervisor::it) & test(/^(images|uefi)::/)'
+	@scripts/report-rows machine && scripts/report-tests machine
+
+.PHONY: soak
+soak: machine-test debian-test ## All that is tried of machines, also what is too slow for CI: a whole Debian, built twice; a quarter of an hour
+	@scripts/report-tests machine
+	@guest/debian-12/check.sh $(SUBLET_IMAGES)/debian-12
 
 .PHONY: bench
 bench: ## What the book, the checks of orders and the network cost: reports/bench.json, 15 minutes (QUICK=1: fewer; ONLY=tunnel: one part, no report)
-	@$(if $(filter infra,$(ONLY)),$(MAKE) --no-print-directory build && $(BIN)/bench,$(MEASURE_WITH) --bin bench --) $(if $(QUICK),--quick) $(if $(ONLY),--only $(ONLY))
+	@$(if $(filter infra sizes,$(ONLY)),$(MAKE) --no-print-directory build && $(BIN)/bench,$(MEASURE_WITH) --bin bench --) $(if $(QUICK),--quick) $(if $(ONLY),--only $(ONLY))
 
 .PHONY: scale
 scale: ## What one peer needs at 1,000 to 100,000 peers, as docs/scale.md says it (MEASURE=1: measures first, 15 minutes)
@@ -179,7 +185,7 @@ contracts-test: ## Format, build, ABI and tests of the contracts
 	@contracts/bin/test
 
 .PHONY: contracts-prove
-contracts-prove: tools ## Long fuzzing, proofs, mutants, static analysis, coverage of the contracts (half an hour at most; PATIENCE=4: two hours, for a busy machine)
+contracts-prove: tools ## Long fuzzing, proofs, mutants, static analysis, coverage of the contracts (an hour at most; PATIENCE=4: four hours, for a busy machine)
 	@contracts/bin/prove
 
 .PHONY: manual

@@ -79,6 +79,9 @@ policy_types:
     description: A machine moves when another offer costs less by this much.
     properties:
       percent: { type: integer, description: "of what it costs now, from 5 to 90" }
+  sublet.policies.Migration:
+    derived_from: tosca.policies.Root
+    description: A machine that changes its provider takes its disk along, and a provider may ask it to leave.
   sublet.policies.Budget:
     derived_from: tosca.policies.Root
     description: What all machines of the deployment together may cost.

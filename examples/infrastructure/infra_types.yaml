@@ -87,7 +87,7 @@ node_types:
     derived_from: tosca.nodes.Root
     description: What is tested of the workers of a group.
     properties:
-      tests: { type: list, entry_schema: { type: string }, description: 'as in "tcp 22" or "http 8080 /health"' }
+      tests: { type: list, entry_schema: { type: string }, description: 'as in "tcp 22", "http 8080 /health", "command pgrep nginx" or "work 64 1 10"' }
     requirements:
       - validates:
           capability: sublet.capabilities.Tested

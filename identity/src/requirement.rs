@@ -37,11 +37,11 @@ pub enum ClaimError {
     TooMany,
 }
 
-/// What a bid wants credentials to say.
+/// What a bid or a provider wants credentials to say.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Requirements {
-    /// Each must be said by a valid credential of the provider.
+    /// Each must be said by a valid credential of the other side.
     #[serde(default)]
     pub claims: Vec<Claim>,
     /// Whose credentials count.

@@ -82,6 +82,9 @@ pub struct Group {
     /// A machine moves to an offer that is so many percent cheaper.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub saving_percent: Option<u32>,
+    /// A machine that changes its provider takes its disk along, and a provider may ask it to leave.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub migrates: bool,
 }
 
 /// One machine of a group.
@@ -158,6 +161,12 @@ impl Machine {
 }
 
 impl Template {
+    /// Whether the machines of a group take their disks from provider to provider.
+    #[must_use]
+    pub fn migrates(&self, group: &str) -> bool {
+        self.groups.get(group).is_some_and(|group| group.migrates)
+    }
+
     /// The name of a machine of a group; the first has the number 1.
     #[must_use]
     pub fn host_name(&self, group: &str, number: u32) -> String {

@@ -212,6 +212,9 @@ impl Template {
             if group.at_once != 1 {
                 add(format!("{name}_update"), "Update", target(), vec![("at_once", number(group.at_once))]);
             }
+            if group.migrates {
+                add(format!("{name}_migration"), "Migration", target(), Vec::new());
+            }
             if let Some(percent) = group.saving_percent {
                 add(format!("{name}_saving"), "Saving", target(), vec![("percent", number(percent))]);
             }

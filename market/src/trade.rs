@@ -116,6 +116,9 @@ pub enum TradeRequest {
         /// What is wanted.
         action: GrantedAction,
     },
+    /// A buyer proves something of itself to a provider that has declined for want of it: a verifiable presentation as a JWT, whose
+    /// audience is the DID of the provider's node, and whose nonce that of the buyer's.
+    Present(String),
 }
 
 /// The answer to a [`TradeRequest`].

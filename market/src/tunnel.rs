@@ -59,7 +59,8 @@ pub enum TunnelTarget {
     UdpPort(u16),
     /// The key exchange of its ssh server, and no more: for validators, where a lease is under terms of service.
     Probe,
-    /// A unit that nobody has leased: in place of the lease stands the digest of an offer. It says how large it is, and proves it.
+    /// A unit that nobody has leased: in place of the lease stands the digest of an offer. It says how large it is, and proves it. A
+    /// worker of an application, named by its id, answers what is tested inside.
     Trial,
 }
 

@@ -130,7 +130,7 @@ impl Internet {
             ip addr add {HOST}/24 dev eth0; ip addr add 192.168.77.1/24 dev eth0; ip link set eth0 up
             there() {{ nsenter --target {pid} --net ip \"$@\"; }}
             there link set lo up; there addr add {SERVER}/24 dev eth0; there link set eth0 up
-            for a in 192.168.77.20/24 10.9.9.9/32 172.16.5.5/32 169.254.169.254/32 100.64.0.1/32 198.51.100.5/32 \
+            for a in 192.168.77.2/24 192.168.77.20/24 10.9.9.9/32 172.16.5.5/32 169.254.169.254/32 100.64.0.1/32 198.51.100.5/32 \
                 {PACKAGES_ADDRESS}/32
             do there addr add $a dev eth0; done
             ip route add default via {SERVER}
@@ -150,6 +150,23 @@ impl Internet {
             ip address add {HOST}/24 dev {name}; ip address add 192.168.77.1/24 dev {name}; ip link set {name} up
             ip route add default via {SERVER}"
         ))
+    }
+
+    /// Gives the server outside one address more, of this host's public network.
+    ///
+    /// # Errors
+    /// It has that one.
+    pub fn add_to_server(&self, address: &str) -> anyhow::Result<()> {
+        let pid = self.servers.first().context("nobody is outside")?.id();
+        run(&format!("nsenter --target {pid} --net ip address add {address}/24 dev eth0"))
+    }
+
+    /// The same for this host.
+    ///
+    /// # Errors
+    /// It has that one.
+    pub fn add_to_host(&self, address: &str) -> anyhow::Result<()> {
+        run(&format!("ip address add {address}/24 dev eth0"))
     }
 
     /// Serves a mirror with the one package `greeting` at [`PACKAGES`].

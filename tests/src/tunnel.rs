@@ -26,6 +26,10 @@ use crate::{
     shaper::{Relay, Shape},
 };
 
+mod sealed;
+
+pub use sealed::sealed;
+
 /// What is written at a time, and what the copying parts hold.
 const CHUNK: usize = 64 * 1_024;
 /// What the one stream carries.
@@ -81,8 +85,10 @@ pub async fn proxy() -> anyhow::Result<(f64, f64)> {
         Ok(copy_bidirectional_with_sizes(&mut visitor, &mut machine, CHUNK, CHUNK).await?)
     };
     let started = Instant::now();
-    let give = async { send(TcpStream::connect(to).await?, BYTES).await };
-    let (_, (), sent) = tokio::try_join!(forward(), async { take(sink.accept().await?.0).await }, give)?;
+    // Each on any core, as the parts of two nodes are.
+    let give = tokio::spawn(async move { send(TcpStream::connect(to).await?, BYTES).await });
+    let taken = async { tokio::spawn(take(sink.accept().await?.0)).await? };
+    let (_, (), sent) = tokio::try_join!(forward(), taken, async { give.await? })?;
     let mib_per_s = rate(sent, started);
     let ask = async { round_trip(TcpStream::connect(to).await?).await };
     let (_, (), round_trip_us) =

@@ -61,6 +61,7 @@ pub(crate) fn trade_request(bytes: &[u8]) -> bool {
         TradeRequest::Access { .. }
         | TradeRequest::Console { .. }
         | TradeRequest::Power { .. }
+        | TradeRequest::Present(_)
         | TradeRequest::Ports { .. } => return true,
         TradeRequest::Snapshots { action, .. } => {
             assert!(action.check().is_ok());

@@ -106,6 +106,7 @@ pub(super) fn read(scope: &Scope<'_>, name: &str, node: &Node) -> Result<Group, 
         scaling: None,
         at_once: 1,
         saving_percent: None,
+        migrates: false,
     })
 }
 

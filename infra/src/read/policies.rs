@@ -16,7 +16,7 @@ use crate::{
     yaml::{Node, Value},
 };
 
-const KNOWN: &str = "sublet.policies.Placement, AntiAffinity, Scaling, Update, Saving and Budget";
+const KNOWN: &str = "sublet.policies.Placement, AntiAffinity, Scaling, Update, Saving, Migration and Budget";
 /// Less is no reason to move; nobody sells for a tenth.
 const SAVING_PERCENT: std::ops::RangeInclusive<u32> = 5..=90;
 /// Shorter averages would follow single requests.
@@ -72,6 +72,7 @@ pub(super) fn read(scope: &Scope<'_>, node: &Node, template: &mut Template) -> R
                 }
                 each(template, &targets, |group| group.saving_percent = Some(percent));
             }
+            "Migration" => each(template, &targets, |group| group.migrates = true),
             "Budget" => template.budget = read_budget(&values, &mut properties)?,
             _ => {
                 let found = kind.scalar().unwrap_or_default();

@@ -66,6 +66,7 @@ fn the_canonical_text_reads_back_and_is_the_same_again() {
     - f: { type: sublet.policies.AntiAffinity, targets: [ db ] }
     - g: { type: sublet.policies.AntiAffinity, targets: [] }
     - d: { type: sublet.policies.Saving, properties: { percent: 20 } }
+    - h: { type: sublet.policies.Migration, targets: [ db ] }
     - e: { type: sublet.policies.Placement, properties: { prefer: points, spread: region } }
 ";
     for text in

@@ -15,7 +15,10 @@ mod tests;
 use alloy_primitives::B256;
 use serde::{Deserialize, Serialize};
 
-pub use self::{probe::Probe, rent::RentTerms};
+pub use self::{
+    probe::{Probe, Work},
+    rent::RentTerms,
+};
 use crate::{Change, allot::Groups, model::Machine};
 
 /// Longest document, bytes: what fits into the code of one contract.

@@ -167,12 +167,18 @@ impl Reader<'_> {
                 Ok(())
             }
             VALIDATOR => {
-                let tests = read_tests(&values, &mut fields)?;
+                let (tests, place) = read_tests(&values, &mut fields)?;
                 let target = self.target(&mut fields, "validates", &[GROUP, PROXY])?;
                 fields.end()?;
                 for group in self.groups.iter_mut().filter(|group| group.name == target) {
+                    if let Some(test) = tests.iter().find(|test| !test.fits(&group.machine.unit)) {
+                        return Err(place.error(format!(
+                            "no worker of {target} can pass `{test}`: it has {} processors and {} MiB, and its system needs some of that",
+                            group.machine.unit.vcpus, group.machine.unit.memory_mib
+                        )));
+                    }
                     // What is tested has to be open.
-                    let ports = tests.iter().map(|test| test.port).filter(|port| *port != SSH_PORT);
+                    let ports = tests.iter().filter_map(Probe::port).filter(|port| *port != SSH_PORT);
                     group.machine.ports.extend(ports);
                     group.machine.ports.sort_unstable();
                     group.machine.ports.dedup();
@@ -280,7 +286,11 @@ fn read_artifact(values: &Values<'_>, node: &Node) -> Result<Artifact, DocumentE
     Ok(artifact)
 }
 
-fn read_tests(values: &Values<'_>, fields: &mut Fields<'_>) -> Result<Vec<Probe>, DocumentError> {
+/// Some tests, and where they stand.
+fn read_tests<'a>(
+    values: &Values<'_>,
+    fields: &mut Fields<'a>,
+) -> Result<(Vec<Probe>, &'a Node), DocumentError> {
     let mut properties = Fields::of(fields.need("properties")?, format!("the properties of {}", values.own))?;
     let tests = properties.need("tests")?;
     properties.end()?;
@@ -290,7 +300,8 @@ fn read_tests(values: &Values<'_>, fields: &mut Fields<'_>) -> Result<Vec<Probe>
             tests.error(format!("there are more than {MOST_TESTS} tests: let one answer for several"))
         );
     }
-    all.iter().map(|item| values.parse(item, str::parse::<Probe>)).collect()
+    let read = all.iter().map(|item| values.parse(item, str::parse::<Probe>));
+    Ok((read.collect::<Result<_, _>>()?, tests))
 }
 
 fn read_policies(scope: &Scope<'_>, policies: Option<&Node>) -> Result<Terms, DocumentError> {

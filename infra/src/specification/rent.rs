@@ -86,6 +86,7 @@ fn rented(group: &WorkerGroup, terms: &RentTerms<'_>) -> Result<Group, String> {
         scaling: None,
         at_once: 1,
         saving_percent: None,
+        migrates: false,
     })
 }
 

@@ -1,4 +1,9 @@
+use std::collections::HashSet;
+
+use alloy_primitives::Address;
+
 use super::*;
+use crate::allot::{Member, allot};
 
 const SHARDS: &str = include_str!("../../../examples/infrastructure/shards.yaml");
 const VAULT: &str = include_str!("../../../examples/infrastructure/confidential.yaml");
@@ -7,6 +12,18 @@ fn applied(splice: &Splice, old: &str) -> String {
     let (from, to) = (splice.offset as usize, (splice.offset + splice.removed) as usize);
     let bytes = [&old.as_bytes()[..from], &splice.inserted, &old.as_bytes()[to..]].concat();
     String::from_utf8(bytes).unwrap()
+}
+
+#[test]
+fn the_examples_are_placed_and_no_host_is_twice_in_a_group() {
+    for (example, hosts, seats) in [(SHARDS, 1_000_u32, 5), (VAULT, 15, 1)] {
+        let example = Specification::read(example).unwrap();
+        let member = |n: u32| Member { host: Address::left_padding_from(&n.to_be_bytes()), seats };
+        let groups: Vec<_> = example.groups.iter().map(|one| one.size).collect();
+        let workers = allot(&(1..=hosts).map(member).collect::<Vec<_>>(), B256::repeat_byte(7), &groups);
+        let apart: HashSet<_> = workers.iter().map(|one| (one.group, one.instance, one.host)).collect();
+        assert_eq!([workers.len(), apart.len()], [usize::try_from(example.workers()).unwrap(); 2]);
+    }
 }
 
 #[test]

@@ -254,6 +254,7 @@ pub(super) enum Request {
     WithdrawTicket(Word, u64),
     Usage(usage::SignedRecord),
     Granted(Word, grant::Voucher, grant::Action),
+    Present(String),
 }
 
 impl From<TradeRequest> for Request {
@@ -273,6 +274,7 @@ impl From<TradeRequest> for Request {
             TradeRequest::Granted { lease, voucher, action } => {
                 Self::Granted(lease.into(), voucher.into(), action.into())
             }
+            TradeRequest::Present(jwt) => Self::Present(jwt),
             TradeRequest::Console { lease } => Self::Console(lease.into()),
             TradeRequest::Quote { bid, offer, rate } => Self::Quote(bid.into(), offer.into(), rate),
             TradeRequest::Power { lease, power } => Self::Power(lease.into(), power.into()),
@@ -316,6 +318,7 @@ impl TryFrom<Request> for TradeRequest {
             Request::Granted(lease, voucher, action) => {
                 Self::Granted { lease: lease.into(), voucher: voucher.try_into()?, action: action.into() }
             }
+            Request::Present(jwt) => Self::Present(jwt),
             Request::Console(lease) => Self::Console { lease: lease.into() },
             Request::Quote(bid, offer, rate) => {
                 Self::Quote { bid: bid.into(), offer: offer.try_into()?, rate }

@@ -169,6 +169,7 @@ pub(crate) fn request() -> impl Strategy<Value = TradeRequest> {
             offer: signed(offer),
             rate
         }),
+        ".{0,200}".prop_map(TradeRequest::Present),
         (word(), power()).prop_map(|(lease, power)| TradeRequest::Power { lease, power }),
         (word(), snapshot_action()).prop_map(|(lease, action)| TradeRequest::Snapshots { lease, action }),
         (word(), port_action()).prop_map(|(lease, action)| TradeRequest::Ports { lease, action }),

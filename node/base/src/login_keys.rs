@@ -126,6 +126,7 @@ mod tests {
             assert_eq!(check(&made(kind, bits)), Ok(()), "{kind} {bits}");
         }
         assert_eq!(check(&format!("ssh-rsa {} me@laptop", rsa(16_384))), Ok(()));
+        assert_eq!(check(&format!("{ED25519} Иван@笔记本\r\n")), Ok(()));
         for key in SECURITY_KEYS {
             assert_eq!(check(key), Ok(()), "{key}");
         }

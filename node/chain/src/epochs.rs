@@ -82,9 +82,20 @@ impl Chain {
         Ok(Some(TrustCall::Draw(EpochBlock { epoch, parent, header })))
     }
 
-    /// The first block of an epoch, if there is one: found from the head backwards, as it is mostly young.
+    /// The hash of the first block since a moment, if there is one: nobody knew it before.
+    ///
+    /// # Errors
+    /// The RPC does not answer.
+    pub async fn first_hash_since(&self, moment: u64) -> Result<Option<B256>, ChainError> {
+        Ok(self.first_block_since(moment).await?.map(|first| first.header.hash))
+    }
+
     async fn first_block(&self, epoch: u64) -> Result<Option<Block>, ChainError> {
-        let begin = epoch.saturating_mul(EPOCH);
+        self.first_block_since(epoch.saturating_mul(EPOCH)).await
+    }
+
+    /// Found from the head backwards, as it is mostly young.
+    async fn first_block_since(&self, begin: u64) -> Result<Option<Block>, ChainError> {
         let head = self.head().await?;
         if head.timestamp < begin {
             return Ok(None);

@@ -73,8 +73,10 @@ pub struct Proposal {
     pub targets: Vec<Address>,
     /// How.
     pub calls: Vec<Bytes>,
-    /// Why.
-    pub description: String,
+    /// Wei for each call.
+    pub values: Vec<U256>,
+    /// Why, in its proposer's words: any bytes.
+    pub description: Bytes,
     /// Voting begins and ends, Unix seconds.
     pub voting: (u64, u64),
 }
@@ -258,19 +260,7 @@ impl Application {
     /// As [`Application::ask`], or they are no list of images.
     pub async fn artifacts(&self) -> Result<(u32, Vec<Artifact>), ChainError> {
         let found = self.ask(Contract::artifactsCall {}).await?;
-        if found.encoded.is_empty() {
-            return Ok((found.release, Vec::new()));
-        }
-        let decoded = <Vec<SolArtifact>>::abi_decode(&found.encoded);
-        let decoded = decoded
-            .map_err(|error| ChainError::Decode { what: "the images on chain", reason: error.to_string() })?;
-        let read = |one: SolArtifact| Artifact {
-            name: String::from_utf8_lossy(&one.name.0).trim_end_matches('\0').to_owned(),
-            kind: one.kind,
-            uri: one.uri,
-            sha256: (one.sha256Digest != B256::ZERO).then_some(one.sha256Digest),
-        };
-        Ok((found.release, decoded.into_iter().map(read).collect()))
+        Ok((found.release, artifacts_in(&found.encoded)?))
     }
 
     /// A block's header in RLP, by which an epoch is opened.
@@ -301,20 +291,34 @@ impl Application {
             .event_signature(Governance::ProposalCreated::SIGNATURE_HASH);
         let logs = self.chain.past(&[made]).await?;
         let read = |log: &alloy::rpc::types::Log| {
-            let said = Governance::ProposalCreated::decode_log(&log.inner)
-                .map_err(|error| wrong(error.to_string()))?
-                .data;
-            Ok(Proposal {
-                id: said.proposalId,
-                proposer: said.proposer,
-                targets: said.targets,
-                calls: said.calldatas,
-                description: said.description,
-                voting: (said.voteStart.saturating_to(), said.voteEnd.saturating_to()),
-            })
+            // The description as bytes: it need not be UTF-8, and the proposal is known by the hash of just these.
+            type Said = (U256, Address, Vec<Address>, Vec<U256>, Vec<Bytes>, Vec<Bytes>, U256, U256, Bytes);
+            let (id, proposer, targets, values, _, calls, start, end, description) =
+                Said::abi_decode_params(&log.data().data).map_err(|error| wrong(error.to_string()))?;
+            let voting = (start.saturating_to(), end.saturating_to());
+            Ok(Proposal { id, proposer, targets, values, calls, description, voting })
         };
         logs.iter().map(read).collect()
     }
+}
+
+/// The images of a release, as the contract keeps them.
+///
+/// # Errors
+/// They are no list of images.
+pub fn artifacts_in(encoded: &[u8]) -> Result<Vec<Artifact>, ChainError> {
+    if encoded.is_empty() {
+        return Ok(Vec::new());
+    }
+    let decoded = <Vec<SolArtifact>>::abi_decode(encoded)
+        .map_err(|error| ChainError::Decode { what: "the images on chain", reason: error.to_string() })?;
+    let read = |one: SolArtifact| Artifact {
+        name: String::from_utf8_lossy(&one.name.0).trim_end_matches('\0').to_owned(),
+        kind: one.kind,
+        uri: one.uri,
+        sha256: (one.sha256Digest != B256::ZERO).then_some(one.sha256Digest),
+    };
+    Ok(decoded.into_iter().map(read).collect())
 }
 
 /// What the contract decides by, of a document.

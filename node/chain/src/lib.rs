@@ -54,7 +54,7 @@ pub use epochs::{Committees, EpochBlock};
 pub use error::ChainError;
 pub use faucet::{faucet, gas_money};
 pub use history::{LeaseHistory, Transfer};
-pub use infra::{Application, InfraOrder, InfraPart, Proposal, settings_of, specify};
+pub use infra::{Application, InfraOrder, InfraPart, Proposal, artifacts_in, settings_of, specify};
 pub use lease::{Balances, LeaseView};
 pub use migrations::Moved;
 pub use rpc::Head;

@@ -11,7 +11,8 @@ use libp2p::identity::Keypair;
 use serde_json::{Map, Value, json};
 use sublet_chain::{Call, Chain, ChainError};
 use sublet_identity::{
-    Credential, Did, Expected, Presentation, Refusal, Status, StatusList, Unsigned, credential_id, disclose,
+    Credential, Did, Expected, MAX_PRESENTED, Presentation, Refusal, Status, StatusList, Unsigned,
+    credential_id, disclose,
 };
 use sublet_store::HeldCredential;
 
@@ -21,6 +22,8 @@ use super::{Core, EngineError, random};
 const VOUCHED_FOR: u64 = 86_400;
 /// How long a presentation holds, seconds: long enough to be sent, too short to be of use to who finds it.
 const PRESENTED_FOR: u64 = 600;
+/// How far behind this node's the chain's time may be for who is shown one, seconds.
+const BEHIND: u64 = 60;
 
 /// What is to be issued.
 #[derive(Debug, Clone)]
@@ -138,10 +141,30 @@ impl Core {
                 "the credential is about {subject}: only that account's own key can present it, and this node's is {holder}"
             )));
         }
-        let (now, jwts) = (self.now(), [disclose(&held.jwt, disclosed).map_err(refused)?]);
-        let times = (now, now.saturating_add(PRESENTED_FOR));
-        let what = Presentation::to_sign(&holder, &jwts, audience, nonce, times).map_err(refused)?;
-        self.sign_jwt(what).await
+        self.present(&[disclose(&held.jwt, disclosed).map_err(refused)?], audience, nonce).await
+    }
+
+    /// A presentation for another node that tells the claims of these names and no others; `None` where this account has none.
+    pub(crate) async fn present_claims(
+        &self,
+        to: B256,
+        names: &[String],
+    ) -> Result<Option<String>, EngineError> {
+        let own = Expected { issuers: &[], subject: Some(self.did_of(self.account.key())), now: self.now() };
+        let held = self.store.all::<HeldCredential>()?;
+        let told = held.iter().filter_map(|held| telling_only(&held.jwt, names, &own));
+        let told: Vec<_> = told.take(MAX_PRESENTED).collect();
+        // What is said of an operator's key is not said of the buyer.
+        if told.is_empty() || self.account.key() != self.account.maker() {
+            return Ok(None);
+        }
+        self.present(&told, &Did::Node(to).to_string(), &Did::Node(self.node).to_string()).await.map(Some)
+    }
+
+    async fn present(&self, jwts: &[String], audience: &str, nonce: &str) -> Result<String, EngineError> {
+        let (holder, now) = (self.did_of(self.account.key()), self.now());
+        let times = (now.saturating_sub(BEHIND), now.saturating_add(PRESENTED_FOR));
+        self.sign_jwt(Presentation::to_sign(&holder, jwts, audience, nonce, times).map_err(refused)?).await
     }
 
     /// The word of the wallet's key for the node, and that of the node for the account: whoever has both knows that one party
@@ -214,6 +237,14 @@ impl Core {
             all.filter_map(|held| Credential::read(&held.jwt).ok()).filter(|one| one.issuer == *issuer);
         Ok(issued.filter_map(|credential| credential.status).map(|status| status.index).collect())
     }
+}
+
+/// A valid credential with the claims of these names. `None` if it has none of them, or others that it cannot hide.
+fn telling_only(jwt: &str, names: &[String], expected: &Expected<'_>) -> Option<String> {
+    let is_hidden = |name: &&String| disclose(jwt, std::slice::from_ref(*name)).is_ok();
+    let told = disclose(jwt, &names.iter().filter(is_hidden).cloned().collect::<Vec<_>>()).ok()?;
+    let seen = Credential::read(&told).ok().filter(|seen| seen.check(expected).is_ok())?;
+    (!seen.claims.is_empty() && seen.claims.keys().all(|name| names.contains(name))).then_some(told)
 }
 
 fn refused(refusal: Refusal) -> EngineError {

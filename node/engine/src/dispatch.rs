@@ -176,7 +176,7 @@ impl Lanes {
     fn of(&self, request: &TradeRequest) -> &Lane {
         match request {
             TradeRequest::Quote { .. } => &self.quotes,
-            TradeRequest::Ask { .. } | TradeRequest::Buy { .. } => &self.asks,
+            TradeRequest::Ask { .. } | TradeRequest::Buy { .. } | TradeRequest::Present(_) => &self.asks,
             TradeRequest::Access { .. }
             | TradeRequest::Console { .. }
             | TradeRequest::Send { .. }
@@ -332,6 +332,9 @@ async fn answer(core: &Core, buyer: &Buyer, provider: Option<&Provider>, trade: 
             let offer = mandate.order.offer;
             answer_to_ask(core, provider.ask(node, bid, spec, offer, &manifest, Some(*mandate)).await)
         }
+        (Some(provider), TradeRequest::Present(jwt)) => provider
+            .take_presentation(node, &jwt)
+            .map_or_else(TradeResponse::Declined, |()| TradeResponse::Noted),
         (Some(provider), TradeRequest::Access { lease }) => match provider.access(node, lease).await {
             Ok(access) => TradeResponse::Access(access),
             Err(decline) => TradeResponse::Declined(decline),

@@ -15,7 +15,7 @@ use sublet_base::{
     phase::{BuyerPhase, ProviderPhase},
     wall::{self, Skew},
 };
-use sublet_chain::{ChainEvent, Cursor};
+use sublet_chain::{ChainError, ChainEvent, Cursor, LeaseView};
 use sublet_market::{LeaseState, LoggedEvent, MarketEvent};
 use sublet_store::{ChainLease, LeaseEnd, Promise, Purchase};
 use tokio::sync::mpsc;
@@ -281,7 +281,7 @@ async fn note_lease_event(core: &Core, id: B256, logged: &LoggedEvent) -> Result
     if !ours {
         return Ok(());
     }
-    let (view, height) = core.chain.lease_at_head(id).await?;
+    let (view, height) = credible_lease(core, id).await?;
     if known.is_none() {
         let changed_at = Some(height);
         let (view, events) = (view.clone(), Vec::new());
@@ -312,9 +312,27 @@ pub async fn refresh_lease(core: &Core, id: B256) -> Result<(), EngineError> {
 }
 
 async fn read_lease(core: &Core, id: B256, read: u64) -> Result<(), EngineError> {
-    let (view, height) = core.chain.lease_at_head(id).await?;
+    let (view, height) = credible_lease(core, id).await?;
     core.store.update::<ChainLease>(id.as_slice(), |lease| lease.saw(view, height, read))?;
     Ok(())
+}
+
+/// A lease, and the height that it was read at. While endpoints disagree about its end it stays as it was known: on the word of one,
+/// its buyer would be shut out of a machine that it pays for.
+async fn credible_lease(core: &Core, id: B256) -> Result<(LeaseView, u64), EngineError> {
+    let (view, height) = core.chain.lease_at_head(id).await?;
+    if view.state != LeaseState::Ended {
+        return Ok((view, height));
+    }
+    let known = core.store.get::<ChainLease>(id.as_slice())?;
+    let Some(known) = known.filter(|known| known.view.state != LeaseState::Ended) else {
+        return Ok((view, height));
+    };
+    match core.chain.undisputed_lease(id).await {
+        Ok(seen) => Ok((seen.view, seen.height)),
+        Err(ChainError::LeaseDisputed { .. }) => Ok((known.view, height)),
+        Err(error) => Err(error.into()),
+    }
 }
 
 /// Reads those leases again that had changed in a block that was read by now: another may stand in its place,

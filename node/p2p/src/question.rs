@@ -94,6 +94,7 @@ fn is_repeatable(request: &TradeRequest) -> bool {
         | TradeRequest::Console { .. }
         | TradeRequest::Quote { .. }
         | TradeRequest::Usage(_)
+        | TradeRequest::Present(_)
         | TradeRequest::Ports { .. } => true,
         // Sent twice, it costs gas twice.
         TradeRequest::Send { .. } => false,

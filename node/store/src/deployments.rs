@@ -93,6 +93,9 @@ pub struct DeployedMachine {
     /// The deployment does not need it any more: that its lease ends is no failure.
     #[serde(default)]
     pub released: bool,
+    /// Its provider empties its host.
+    #[serde(default)]
+    pub asked_to_leave: bool,
     /// What it has cost, once it is over.
     #[serde(default)]
     pub cost: Option<Promised>,

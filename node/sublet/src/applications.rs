@@ -1,5 +1,7 @@
 //! What the chain says of applications, and votes on them: for the command line and the local API.
 
+mod effects;
+
 use std::collections::HashMap;
 
 use alloy::sol_types::SolCall as _;
@@ -12,9 +14,14 @@ use sublet_api::{
 use sublet_chain::{Application, Chain, ChainError, InfraOrder, InfraPart, Proposal, WorkerPlace};
 use sublet_contracts::{Application as Contract, Governance, IApplication, Treasury};
 use sublet_infra::allot::Worker;
+use sublet_market::Token;
+
+pub(crate) use self::effects::effect;
 
 /// Questions to the chain at a time.
 const AT_ONCE: usize = 32;
+/// Calls of one proposal that are read: each may take questions to the chain.
+const MOST_EXPLAINED: usize = 8;
 
 /// All applications of a network, the oldest first.
 pub(crate) async fn all(chain: &Chain) -> Result<Vec<ApplicationInfo>, ChainError> {
@@ -78,7 +85,7 @@ pub(crate) async fn status(
         document: application.specification(version).await?.map(|found| found.text).unwrap_or_default(),
         workers: workers(application, &epoch, dealt).await?,
         hosts: hosts.buffered(AT_ONCE).try_collect().await?,
-        proposals: proposals(application, amount).await?,
+        proposals: proposals(application, &token, amount).await?,
     })
 }
 
@@ -114,6 +121,7 @@ async fn workers(
 
 async fn proposals(
     application: &Application,
+    token: &Token,
     amount: &(impl Fn(U256) -> Amount + Sync),
 ) -> Result<Vec<ProposalInfo>, ChainError> {
     let mut all = Vec::new();
@@ -122,7 +130,7 @@ async fn proposals(
         all.push(ProposalInfo {
             id: shown_id(one.id),
             state: state_of(application, one.id).await?.to_owned(),
-            description: without_proposer(&one.description).to_owned(),
+            description: described(application, token, &one).await?,
             voting_until: one.voting.1,
             votes_for: amount(votes.forVotes),
             votes_against: amount(votes.againstVotes),
@@ -136,8 +144,23 @@ pub(crate) fn proposer_mark(proposer: Address) -> String {
     format!("\n#proposer={proposer:#x}")
 }
 
-fn without_proposer(description: &str) -> &str {
-    description.rsplit_once("\n#proposer=").map_or(description, |(text, _)| text)
+/// What a proposal would do, by its calls; then its proposer's words, in one line that cannot pass for those.
+async fn described(
+    application: &Application,
+    token: &Token,
+    proposal: &Proposal,
+) -> Result<String, ChainError> {
+    let mut lines = Vec::new();
+    for call in proposal.calls.iter().take(MOST_EXPLAINED) {
+        lines.push(effect(application, token, call).await?);
+    }
+    if proposal.calls.len() > MOST_EXPLAINED {
+        lines.push(format!("WARNING: these are {MOST_EXPLAINED} of its {} calls", proposal.calls.len()));
+    }
+    let words = String::from_utf8_lossy(&proposal.description);
+    let words = words.rsplit_once("\n#proposer=").map_or(&*words, |(text, _)| text);
+    lines.push(format!("its proposer says: {words:?}"));
+    Ok(lines.join("\n"))
 }
 
 /// A vote.
@@ -157,8 +180,8 @@ pub(crate) fn carry_out(
     proposal: Proposal,
     state: &str,
 ) -> Option<(InfraOrder, &'static str)> {
-    let Proposal { targets, calls: calldatas, description, .. } = proposal;
-    let (values, hash) = (vec![U256::ZERO; targets.len()], keccak256(&description));
+    let Proposal { targets, values, calls: calldatas, description, .. } = proposal;
+    let hash = keccak256(&description);
     match state {
         "succeeded" => {
             let call = Governance::queueCall { targets, values, calldatas, descriptionHash: hash };

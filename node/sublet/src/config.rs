@@ -236,6 +236,8 @@ pub struct BuyerConfig {
     /// How long quotes for a new bid are collected before the best provider is asked; 0 to ask at once.
     #[serde(with = "human")]
     pub collect_for: Duration,
+    /// The names of the claims that are proved to a provider that asks.
+    pub disclose: Vec<String>,
     /// Whether machines may be at private addresses although their providers' nodes are not.
     pub private_machines: bool,
 }
@@ -335,6 +337,7 @@ impl Default for BuyerConfig {
     fn default() -> Self {
         Self {
             give_up_after: Duration::from_secs(120),
+            disclose: Vec::new(),
             collect_for: Duration::from_secs(1),
             private_machines: false,
         }

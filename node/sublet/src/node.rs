@@ -311,6 +311,7 @@ fn orchestrating(section: &OrchestratorConfig, config: &Config) -> OrchestratorS
     OrchestratorSettings {
         application: section.application,
         ipfs_gateway: section.ipfs_gateway.clone(),
+        traits: section.traits.clone(),
         capacity: is_elsewhere.then_some(section.capacity),
     }
 }

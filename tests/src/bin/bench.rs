@@ -14,11 +14,13 @@ use anyhow::{Context as _, ensure};
 use clap::{Parser, ValueEnum};
 use serde_json::{Map, Value, json};
 use sublet_tests::{
+    committees,
     hostile::Role,
     infra,
     network::{Ended, conclude},
     propagation, raise_descriptors,
     shaper::Shape,
+    sizes,
     story::say,
     sync, tunnel, validation, write_report,
 };
@@ -59,6 +61,8 @@ enum Part {
     Propagation,
     Tunnel,
     Infra,
+    Committees,
+    Sizes,
 }
 
 #[tokio::main]
@@ -92,6 +96,19 @@ async fn run() -> anyhow::Result<Ended> {
         say(&serde_json::to_string_pretty(&seen)?)?;
         write_report("infra-bench", &seen)?;
         figures.insert("infra".to_owned(), seen);
+    }
+    if wanted(Part::Committees) {
+        say("committees of a thousand validators, with liars, outages and partitions…")?;
+        let seen = committees::simulate(if arguments.quick { 10_000 } else { 100_000 })?;
+        for outcome in &seen {
+            say(&format!("  {}", json!(outcome)))?;
+        }
+        figures.insert("committees".to_owned(), json!(seen));
+    }
+    // A quarter of an hour by itself.
+    if arguments.only == Some(Part::Sizes) {
+        say("units that have all that is offered, tried again and again…")?;
+        write_report("sizes", &sizes::measure().await?)?;
     }
     if arguments.only.is_some() {
         return Ok(Ended::Told);
@@ -161,10 +178,12 @@ async fn synchronise(quick: bool, figures: &mut Map<String, Value>) -> anyhow::R
 async fn carry(figures: &mut Map<String, Value>) -> anyhow::Result<()> {
     say(&format!("streams to a machine: one, {} at a time, {} in a row…", tunnel::MANY, tunnel::OPENED))?;
     let (proxy, proxy_us) = tunnel::proxy().await?;
+    let sealed = tunnel::sealed().await?;
     tell(
         figures,
         [
             ("tunnel_proxy_mib_per_s", json!(proxy.round())),
+            ("tunnel_cipher_alone_to_proxy", json!(rounded(sealed / proxy, 3))),
             ("tunnel_proxy_round_trip_us", json!(proxy_us.round())),
         ],
     )?;

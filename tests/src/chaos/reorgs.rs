@@ -116,6 +116,8 @@ async fn take_back(
         }
         _ => {
             let id = lease.context("there is no lease")?;
+            // Its settlement may have been sent again a moment ago. Taken back too, it stays so: its owner wants no lease.
+            stage.bury().await?;
             stage.close(id).await?;
             let (dropped, events) = ends_again(stage, id, depth, "closed").await?;
             let leases = afresh::compare(stage).await?;

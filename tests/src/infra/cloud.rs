@@ -144,13 +144,20 @@ async fn measure_one(moto: &Moto, net: &mut Devnet, extra_gib: u32) -> anyhow::R
 async fn until_running(client: &Client, count: usize) -> anyhow::Result<()> {
     let begun = Instant::now();
     loop {
-        let seen = client.describe_instances().send().await?;
-        let states =
-            seen.reservations().iter().flat_map(|one| one.instances()).filter_map(|one| one.state()?.name());
-        if states.filter(|state| **state == InstanceStateName::Running).count() >= count {
+        // In pages, of two here.
+        let pages =
+            client.describe_instances().into_paginator().send().collect::<Result<Vec<_>, _>>().await?;
+        let all = pages.iter().flat_map(|page| page.reservations()).flat_map(|one| one.instances());
+        let states: Vec<_> =
+            all.filter_map(|one| Some((one.instance_id()?, one.state()?.name()?.as_str()))).collect();
+        if states.iter().filter(|(_, state)| *state == InstanceStateName::Running.as_str()).count() >= count {
             return Ok(());
         }
-        anyhow::ensure!(begun.elapsed() < LIMIT, "not {count} instances within {} s", LIMIT.as_secs());
+        anyhow::ensure!(
+            begun.elapsed() < LIMIT,
+            "not {count} instances within {} s: {states:?}",
+            LIMIT.as_secs()
+        );
         tokio::time::sleep(LOOK).await;
     }
 }

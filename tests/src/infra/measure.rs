@@ -29,17 +29,24 @@ const READS_AT_ONCE: usize = 32;
 
 /// Milliseconds, but for rates a second.
 #[derive(Debug, Default, Serialize)]
-pub(super) struct Measured {
-    /// One transaction with a document of so many bytes, until it is mined, where each makes a block at once.
+struct OnChain {
+    /// One transaction with a document of so many bytes, until it is mined.
     import_ms: Vec<(usize, f64)>,
-    /// The largest of them with a block each two seconds.
-    import_2s_blocks_ms: f64,
     /// The largest of them back, with its hash and groups checked.
     export_ms: f64,
     /// Records of workers that are created, a second.
     creations_per_s: f64,
     /// Records that are read, a second.
     reads_per_s: f64,
+}
+
+/// All figures.
+#[derive(Debug, Serialize)]
+pub(super) struct Measured {
+    /// Where each transaction makes a block at once.
+    #[serde(flatten)]
+    at_once: OnChain,
+    blocks_of_2s: OnChain,
     /// The seats of 1,000 hosts dealt to 5,000 workers, in a build that is not optimised.
     lot_of_5000_ms: f64,
 }
@@ -102,9 +109,9 @@ async fn import(
     Ok((new, ms(begun)))
 }
 
-pub(super) async fn measure() -> anyhow::Result<Measured> {
-    let mut seen = Measured::default();
-    let (anvil, chain) = market(None).await?;
+async fn on_chain(block_time: Option<Duration>) -> anyhow::Result<OnChain> {
+    let mut seen = OnChain::default();
+    let (anvil, chain) = market(block_time).await?;
     let shop = application(&chain).await?;
     let mut old = String::new();
     for (version, bytes) in [(0, 700), (1, 2_700), (2, 5_400)] {
@@ -142,17 +149,16 @@ pub(super) async fn measure() -> anyhow::Result<Measured> {
     stream::iter(reads).buffer_unordered(READS_AT_ONCE).try_collect::<Vec<_>>().await?;
     seen.reads_per_s = (f64::from(u32::try_from(READS)?) / begun.elapsed().as_secs_f64()).round();
     anvil.stop().await;
+    Ok(seen)
+}
 
-    let (anvil, chain) = market(Some(Duration::from_secs(2))).await?;
-    let shop = application(&chain).await?;
-    seen.import_2s_blocks_ms = import(&shop, 0, "", 5_400).await?.1;
-    anvil.stop().await;
-
+pub(super) async fn measure() -> anyhow::Result<Measured> {
+    let (at_once, blocks_of_2s) = (on_chain(None).await?, on_chain(Some(Duration::from_secs(2))).await?);
     let member = |n: u64| Member { host: Address::left_padding_from(&n.to_be_bytes()), seats: 5 };
     let members: Vec<_> = (1..=1_000).map(member).collect();
     let begun = Instant::now();
     let workers = allot(&members, B256::repeat_byte(1), &[Groups { count: 20, workers: 250 }]);
-    seen.lot_of_5000_ms = ms(begun);
+    let lot_of_5000_ms = ms(begun);
     anyhow::ensure!(workers.len() == 5_000, "{} workers", workers.len());
-    Ok(seen)
+    Ok(Measured { at_once, blocks_of_2s, lot_of_5000_ms })
 }

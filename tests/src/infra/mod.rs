@@ -99,7 +99,11 @@ fn document(groups: &[(&str, u32)]) -> String {
             "    {name}:\n      type: sublet.nodes.Group\n      properties: {{ workers: {workers} }}\n      requirements: [ composed_of: node ]\n"
         )
     };
-    let groups: String = groups.iter().map(group).collect();
+    let mut all: String = groups.iter().map(group).collect();
+    // One group is asked inside as well.
+    if groups.iter().any(|(name, _)| *name == "db") {
+        all += "    checks:\n      type: sublet.nodes.Validator\n      properties: { tests: [ tcp 22, command test -d /data, work 24 1 20 ] }\n      requirements: [ validates: db ]\n";
+    }
     format!(
         "tosca_definitions_version: tosca_simple_yaml_1_3
 metadata: {{ template_name: shop }}
@@ -111,7 +115,7 @@ topology_template:
       type: sublet.nodes.Worker
       capabilities: {{ host: {{ properties: {{ num_cpus: 1, mem_size: 128 MiB, disk_size: 1 GiB }} }} }}
       requirements: [ operated_by: hosts ]
-{groups}  policies:
+{all}  policies:
     - stake: {{ type: sublet.policies.Stake, properties: {{ seat: 1 CTK }} }}
     - lot: {{ type: sublet.policies.Decentralization, properties: {{ epoch: 20m }} }}
     - pay: {{ type: sublet.policies.Pay, properties: {{ worker: 0.5 CTK }} }}
@@ -234,7 +238,7 @@ impl Infra {
 }
 
 /// Lets validators look: they do once in a slot, and say what they found within some seconds of this machine's time.
-async fn pass(net: &Devnet) -> anyhow::Result<()> {
+pub async fn pass(net: &Devnet) -> anyhow::Result<()> {
     tokio::time::sleep(Duration::from_secs(3)).await;
     Ok(net.anvil.advance(STEP).await?)
 }
@@ -353,7 +357,7 @@ impl Shop {
 }
 
 /// Three nodes that look at machines, and have joined so long ago that they are drawn.
-async fn add_validators(net: &mut Devnet) -> anyhow::Result<()> {
+pub async fn add_validators(net: &mut Devnet) -> anyhow::Result<()> {
     let mut addresses = Vec::new();
     for name in VALIDATORS {
         let path = net.add_node(name, VALIDATOR_FUNDS, None).await?.home().config();

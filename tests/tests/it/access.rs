@@ -19,7 +19,7 @@ use tokio::{
     time::timeout,
 };
 
-use crate::support::{SOON, ask, devnet, host, post_offer, told, unit, until_offers};
+use crate::support::{SOON, ask, devnet, host, post_offer, told, unit, until_active, until_offers};
 
 /// What was taken back holds no longer than that after its block.
 const AT_ONCE: Duration = Duration::from_secs(5);
@@ -113,6 +113,24 @@ async fn is_agreed_to(buyer: &NodeProcess, manager: &NodeProcess, colleague: &No
     assert!(own.contains("NotSigner"), "{own}");
 }
 
+async fn operates_and_pays(buyer: &NodeProcess, colleague: &NodeProcess, lease: &str) {
+    let account = colleague.address().unwrap().to_string();
+    let top_up = ["lease", "top-up", lease, "--for", "10m"];
+    let before = until_active(buyer, lease).await.funded_until;
+    refused(colleague, &top_up).await;
+    told(buyer, &["grant", "add", "web1", "--to", &account, "--role", "operate,pay"]).await;
+    for command in [&top_up[..], &["stop", lease]] {
+        let done = ask(colleague, command).await;
+        assert_eq!(done.code, Some(0), "{done:?}");
+    }
+    until("the lease is as it was", SOON, async || {
+        let now = until_active(buyer, lease).await;
+        Ok((now.stopped && now.funded_until > before).then_some(()))
+    })
+    .await
+    .unwrap();
+}
+
 /// All of it is in the buyer's log, and nothing can be taken out of that.
 async fn is_on_record(buyer: &NodeProcess) {
     let events = until("the audit log does not tell of all", SOON, async || {
@@ -152,5 +170,6 @@ async fn a_colleague_uses_a_machine_as_long_as_its_buyer_lets_him() {
     ends_with_its_time_and_membership(&buyer, &colleague, lease).await;
     is_agreed_to(&buyer, &provider, &colleague, lease).await;
     is_on_record(&buyer).await;
+    operates_and_pays(&buyer, &colleague, lease).await;
     net.down().await.unwrap();
 }

@@ -35,8 +35,8 @@ const BY_HAND: [&str; 17] = [
 ];
 /// Opens a partner's lease and the one that its machine is sold by, both or none. No test ends a node there yet.
 const SOLD_ON: &str = "multicall";
-/// No test ends a node there yet: a machine that is taken back from a provider that has never started it.
-const NOT_TRIED: &str = "provider.take_back.free";
+/// A machine is taken back from a provider that has never started it: moves.rs ends a node there.
+const TAKEN_BACK: &str = "provider.take_back.free";
 /// Steps and transactions of a machine's move: `make federation-test` ends both nodes in the middle of them.
 const OF_MOVES: [&str; 4] = ["fetch", "pack", "take_back", "recordMove"];
 
@@ -113,7 +113,7 @@ fn the_table_knows_every_named_place_in_the_sources() {
     });
     for place in places {
         let is_known = CASES.iter().any(|case| case.failpoint == place)
-            || place == NOT_TRIED
+            || place == TAKEN_BACK
             || federation::places().any(|known| known == place);
         assert!(is_known, "no case ends a node at {place}");
     }

@@ -18,7 +18,7 @@ use sublet_tests::command::until;
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
-use crate::support::{SOON, ask, devnet, host, post_offer, told, unit, until_offers};
+use crate::support::{SOON, ask, devnet, host, post_offer, reconfigured, told, unit, until_offers};
 
 /// Base units a second.
 const PRICE: u64 = 1_000_000_000_000_000;
@@ -124,6 +124,9 @@ async fn only_a_provider_whose_certificate_holds_gets_the_bid() {
     }
     told(&buyer, &["bid", "cancel", id]).await;
 
+    let green = [&bid("certification=iso27001")[..], &["--energy", "renewable"]].concat();
+    until_declined(&buyer, &green, "says energy=renewable").await;
+
     let wanted = told(&buyer, &bid("certification=iso27001")).await;
     let taken = until("somebody accepts", SOON, async || {
         let bid = told(&buyer, &["bid", "show", text(&wanted["id"])]).await;
@@ -131,6 +134,59 @@ async fn only_a_provider_whose_certificate_holds_gets_the_bid() {
     });
     let provider = taken.await.unwrap()["provider"].to_string().to_lowercase();
     assert!(provider.contains(&good.address().unwrap().to_string().to_lowercase()), "{provider}");
+    net.down().await.unwrap();
+}
+
+/// Posts a bid, which is declined for a reason, and takes it back.
+async fn until_declined(buyer: &NodeProcess, bid: &[&str], why: &str) {
+    let posted = told(buyer, bid).await;
+    let declined = until(why, SOON, async || {
+        let bid = told(buyer, &["bid", "show", text(&posted["id"])]).await;
+        assert!(bid["provider"].is_null(), "{bid}");
+        Ok(bid["declines"].to_string().contains(why).then_some(()))
+    });
+    declined.await.unwrap();
+    told(buyer, &["bid", "cancel", text(&posted["id"])]).await;
+}
+
+/// Has an issuer say where a buyer lives and who it is. Gives the credential's id.
+async fn identify(issuer: &NodeProcess, buyer: &NodeProcess, more: &[&str]) -> String {
+    let address = buyer.address().unwrap().to_string();
+    let issue =
+        ["credential", "issue", "--to", &address, "--claim", "resident=EU", "--claim", "legal_name=Ada"];
+    let issued = told(issuer, &[&issue[..], more].concat()).await;
+    let file = buyer.home().path().join("person.jwt");
+    fs::write(&file, text(&issued["jwt"])).unwrap();
+    told(buyer, &["credential", "add", file.to_str().unwrap()]).await;
+    text(&issued["id"]).to_owned()
+}
+
+#[tokio::test]
+async fn a_provider_that_asks_is_shown_what_its_buyer_allows_and_sells_by_that() {
+    const BID: [&str; 8] = ["bid", "post", "--memory", "256MiB", "--max-rate", "0.005 CTK/s", "--for", "10m"];
+    const WANTS: &str = "wants a valid credential that says resident=EU";
+    let (_dir, mut net) = devnet().await;
+    let bank = net.add_node("bank", 0, None).await.unwrap();
+    let did = told(&bank, &["id", "show"]).await["account"]["did"].clone();
+    add_provider(&mut net, "provider").await;
+    let requires =
+        |text| format!("{text}\n[provider.require]\nclaims = [\"resident=EU\"]\nissuers = [{did}]\n");
+    offer(&reconfigured(&mut net, "provider", requires).await, 1, None).await;
+    let buyer = net.add_node("buyer", BUYER_FUNDS, None).await.unwrap();
+    deposit(&buyer, BUYER_FUNDS).await.unwrap();
+    // Nothing is told that its owner has not allowed.
+    let first = identify(&bank, &buyer, &["--private"]).await;
+    until_declined(&buyer, &BID, WANTS).await;
+
+    // One that is revoked, one by itself, and one that cannot be shown without the name.
+    let buyer = reconfigured(&mut net, "buyer", |text| text + "\n[buyer]\ndisclose = [\"resident\"]\n").await;
+    told(&bank, &["credential", "revoke", &first]).await;
+    identify(&buyer, &buyer, &["--private"]).await;
+    identify(&bank, &buyer, &[]).await;
+    until_declined(&buyer, &BID, WANTS).await;
+
+    identify(&bank, &buyer, &["--private"]).await;
+    assert!(told(&buyer, &[&BID[..], &["--wait"]].concat()).await["provider"].is_string());
     net.down().await.unwrap();
 }
 

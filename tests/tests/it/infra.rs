@@ -1,5 +1,8 @@
 //! Infrastructure on chain: what a document says is staked for, dealt, run, and changed by a vote.
 
+mod attacks;
+mod managers;
+
 use std::{fs, path::Path};
 
 use alloy_primitives::Address;
@@ -178,16 +181,20 @@ async fn a_specification_is_fulfilled_by_leases_of_the_market() {
     net.down().await.unwrap();
 }
 
-/// A host whose node runs an orchestrator beside its market. Its node dies once, when it is about to start its worker.
+/// A host whose node runs an orchestrator beside its market. Its node dies before it starts its worker, and when it has reported
+/// it; and will once more before it removes one.
 async fn worker_host(net: &mut Devnet, name: &str, application: &str) -> NodeProcess {
     let node = net.add_node(name, 10 * BASE_UNITS_PER_CTK, Some(host(1, 256, 2))).await.unwrap();
     told(&node, &["infra", "join", application]).await;
     let path = node.home().config();
     let room = "{ vcpus = 2, memory_mib = 256, disk_gib = 2 }";
-    let section = format!("\n[orchestrator]\napplication = \"{application}\"\ncapacity = {room}\n");
+    let section = format!(
+        "\n[orchestrator]\napplication = \"{application}\"\ncapacity = {room}\ntraits = [\"region=eu\"]\n"
+    );
     fs::write(&path, fs::read_to_string(&path).unwrap() + &section).unwrap();
     let node = net.restart(name, Some("infra.run")).unwrap();
-    let node = until_dead(net, &node, None).await;
+    let node = until_dead(net, &node, Some("infra.reported")).await;
+    let node = until_dead(net, &node, Some("infra.remove")).await;
     node.wait_until_up().await.unwrap();
     node
 }
@@ -196,7 +203,8 @@ async fn worker_host(net: &mut Devnet, name: &str, application: &str) -> NodePro
 async fn a_worker_runs_where_the_lot_puts_it_and_is_gone_when_its_host_leaves() {
     let (dir, mut net) = devnet().await;
     let founder = net.add_node("founder", 0, None).await.unwrap();
-    let file = write(dir.path(), &document(1, "1h"));
+    let file =
+        write(dir.path(), &document(1, "1h").replace("image: tiny", "image: tiny, traits: [ region=eu ]"));
     let made = told(&founder, &[&["infra", "create", &file][..], &QUICK].concat()).await;
     let application = made["application"].as_str().unwrap().to_owned();
     let ada = worker_host(&mut net, "ada", &application).await;
@@ -225,6 +233,7 @@ async fn a_worker_runs_where_the_lot_puts_it_and_is_gone_when_its_host_leaves() 
     })
     .await
     .unwrap();
+    let ada = until_dead(&mut net, &ada, None).await;
     until("the old machine is still there", SOON, async || Ok((count() == 0).then_some(()))).await.unwrap();
     told(&ada, &["infra", "withdraw", "shop"]).await;
     let wallet = told(&ada, &["wallet", "balance"]).await;

@@ -10,7 +10,10 @@ use sublet::devnet::{
 use sublet_tests::{command::until, images};
 use tempfile::TempDir;
 
-use crate::support::{SOON, ask, devnet, told, until_offers};
+use crate::{
+    deployments::until_dead,
+    support::{SOON, ask, devnet, told, until_offers},
+};
 
 const SECOND: &str = "dora";
 
@@ -191,6 +194,8 @@ async fn a_move_that_both_providers_nodes_die_in_comes_to_its_end() {
 async fn a_machine_whose_new_provider_never_starts_it_runs_at_its_first_one_again() {
     let mut stage = Stage::new(&[]).await;
     stage.second = stage.net.restart(SECOND, Some("provider.fetch.released")).unwrap();
+    stage.first = stage.net.restart(SELLERS[2].name, Some("provider.take_back.free")).unwrap();
+    stage.first.wait_until_up().await.unwrap();
     stage.second.wait_until_up().await.unwrap();
     until_offers(&stage.buyer, 1).await;
     let new = stage.migrate(&[]).await;
@@ -202,6 +207,7 @@ async fn a_machine_whose_new_provider_never_starts_it_runs_at_its_first_one_agai
     tokio::time::sleep(Duration::from_secs(3)).await;
     assert_eq!(running(&stage.first).await, 0);
     stage.net.anvil.advance(300).await.unwrap();
+    until_dead(&mut stage.net, &stage.first, None).await;
     assert_eq!(in_guest(&stage.buyer, &stage.lease, "cat /data/note").await, "from the first host");
     stage.until_over(&new).await;
     let failed: Value = told(&stage.buyer, &["lease", "show", &new]).await;
@@ -233,5 +239,34 @@ async fn a_host_is_emptied_of_the_machines_whose_buyers_allow_it_and_sells_again
     assert_eq!(left["machines"][0]["lease"], bid["id"], "{left}");
     assert!(left["machines"][0]["state"].as_str().unwrap().contains("has not allowed"), "{left}");
     assert_eq!(running(first).await, 1);
+    stage.net.down().await.unwrap();
+}
+
+#[tokio::test]
+async fn a_deployment_takes_a_machine_along_by_its_policy_and_rents_no_second_one() {
+    let stage = Stage::new(&[]).await;
+    let (first, buyer) = (&stage.first, &stage.buyer);
+    let imported = ask(buyer, &["deploy", "import", "shop", "web1"]).await;
+    assert_eq!(imported.code, Some(0), "{imported:?}");
+    let by_hand = ask(buyer, &["lease", "migrate", &stage.lease]).await;
+    assert!(by_hand.stderr.contains("sublet.policies.Migration"), "{by_hand:?}");
+    let file = buyer.home().path().join("shop.yaml");
+    std::fs::write(
+        &file,
+        imported.stdout + "  policies:\n    - along: { type: sublet.policies.Migration }\n",
+    )
+    .unwrap();
+    told(buyer, &["deploy", "apply", file.to_str().unwrap(), "--yes"]).await;
+
+    told(first, &["provider", "drain", "--wait"]).await;
+    let shop = until("the old lease stays", SOON, async || {
+        let shop = told(buyer, &["deploy", "show", "shop"]).await;
+        Ok((shop["groups"][0]["machines"].as_array().unwrap().len() == 1).then_some(shop))
+    });
+    let shop = shop.await.unwrap();
+    let new = shop["groups"][0]["machines"][0]["lease"].as_str().unwrap();
+    assert!(new != stage.lease && !shop.to_string().contains("is gone"), "{shop}");
+    assert_eq!(in_guest(buyer, new, "cat /data/note").await, "from the first host");
+    assert_eq!((running(first).await, running(&stage.second).await), (0, 1));
     stage.net.down().await.unwrap();
 }

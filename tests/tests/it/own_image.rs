@@ -13,7 +13,7 @@ use sublet::devnet::{
     NodeProcess,
     market::{BUYER_FUNDS, SELLER_FUNDS, deposit, offer_of},
 };
-use sublet_tests::command::until;
+use sublet_tests::{command::until, trial::Trial};
 
 use crate::support::{ask, devnet, host, post_offer, reconfigured, told, unit, until_offers};
 
@@ -27,7 +27,7 @@ const SECTOR: [u8; 21] = [
 const BID: [&str; 9] =
     ["bid", "post", "--memory", "256MiB", "--for", "10m", "--max-rate", "0.0025 CTK/s", "--image"];
 
-fn disk() -> Vec<u8> {
+pub(crate) fn disk() -> Vec<u8> {
     let mut disk = [&SECTOR[..], WORD.as_bytes(), b"\r\n"].concat();
     disk.resize(1 << 20, 0);
     disk[510..512].copy_from_slice(&[0x55, 0xaa]);
@@ -41,7 +41,7 @@ fn sha256(bytes: &[u8]) -> String {
 }
 
 /// Serves a file, but cuts the first connection in the middle. Returns what parts were asked for.
-fn serve(file: Vec<u8>) -> (SocketAddr, Arc<Mutex<Vec<usize>>>) {
+pub(crate) fn serve(file: Vec<u8>) -> (SocketAddr, Arc<Mutex<Vec<usize>>>) {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = listener.local_addr().unwrap();
     let asked = Arc::new(Mutex::new(Vec::new()));
@@ -132,6 +132,9 @@ async fn a_buyer_boots_a_disk_of_its_own_and_bears_its_faults() {
     })
     .await
     .unwrap();
+    let got =
+        "a raw disk is loaded once, over a cut, and boots by BIOS; another checksum boots nothing".to_owned();
+    Trial { name: "a buyer's own image", got }.record().unwrap();
     net.down().await.unwrap();
 }
 

@@ -76,6 +76,9 @@ async fn a_stopped_machine_stays_so_and_its_lease_goes_on_until_it_is_started() 
     told(&buyer, &["lease", "reboot", id]).await;
     assert_ne!(in_guest(&buyer, id, boot).await, first);
     assert!(runs(&provider, id));
+    let shown = told(&provider, &["lease", "show", id, "--usage"]).await;
+    let is_counted = |counter: &str| shown[counter].as_u64() > Some(0);
+    assert!(is_counted("cpu_ms") && is_counted("disk_written_bytes"), "{shown}");
 
     told(&buyer, &["lease", "stop", id]).await;
     assert_eq!(ask(&buyer, &["lease", "close", id]).await.code, Some(0));

@@ -24,6 +24,9 @@ use crate::support::{SOON, devnet, reconfigured, until_offers};
 /// As cleo of the demo, and a little dearer.
 const DORA: Seller = Seller { name: "dora", price_per_second: 2_600_000_000_000_000, ..SELLERS[2] };
 
+/// As QEMU is told it.
+pub(crate) const MEMORY_OF_256_MIB: &str = "262152K";
+
 /// QEMU whose machine gets something else than was asked for: in the word that begins with FROM, TO takes its place.
 const OTHER: &str = r#"#!/bin/sh
 [ "$1" = --version ] && exec qemu-system-x86_64 "$@"
@@ -35,7 +38,7 @@ done
 exec qemu-system-x86_64 "$@"
 "#;
 
-fn other_qemu(path: PathBuf, from: &str, to: &str) -> String {
+pub(crate) fn other_qemu(path: PathBuf, from: &str, to: &str) -> String {
     fs::write(&path, OTHER.replace("FROM", from).replace("TO", to)).unwrap();
     fs::set_permissions(&path, fs::Permissions::from_mode(0o755)).unwrap();
     // It reads files that no machine may see.
@@ -81,7 +84,7 @@ async fn a_smaller_machine_is_closed_and_another_one_is_rejected() {
     let buyer = configure(&mut net, &buyer, "[buyer]", "give_up_after = \"10s\"").await;
     deposit(&buyer, BUYER_FUNDS).await.unwrap();
     let (stingy, _) = add_seller(&mut net, &SELLERS[2], &images().unwrap()).await.unwrap();
-    let qemu = other_qemu(dir.path().join("stingy"), "256M", "160M");
+    let qemu = other_qemu(dir.path().join("stingy"), MEMORY_OF_256_MIB, "160M");
     configure(&mut net, &stingy, "[provider.hypervisor]", &qemu).await;
     let (false_one, _) = add_seller(&mut net, &DORA, &images().unwrap()).await.unwrap();
     let key = dir.path().join("key");

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use sublet_market::{Accept, DeclineCode, Quote, Signed, TradeRequest, TradeResponse, check_accept};
+use sublet_market::{Accept, DeclineCode, Quote, Rule, Signed, TradeRequest, TradeResponse, check_accept};
 use sublet_store::{DeclineReason, Purchase};
 
 use super::Buyer;
@@ -33,7 +33,16 @@ impl Buyer {
         };
         // Who cannot pay for a settlement asks only for what its provider settles.
         let at_once = if purchase.without_gas { self.buy(purchase, quote).await? } else { None };
-        let mut answer = self.request(quote, at_once.unwrap_or(request)).await;
+        let request = at_once.unwrap_or(request);
+        let mut answer = self.request(quote, request.clone()).await;
+        if matches!(&answer, Ok(TradeResponse::Declined(no)) if no.code == DeclineCode::Rule(Rule::Credentials))
+            && let Some(jwt) = self.core.present_claims(quote.offer.order.node, &self.disclose).await?
+        {
+            answer = match self.request(quote, TradeRequest::Present(jwt)).await {
+                Ok(TradeResponse::Noted) => self.request(quote, request).await,
+                other => other,
+            };
+        }
         if !purchase.without_gas
             && matches!(&answer, Ok(TradeResponse::Declined(no)) if no.code == DeclineCode::Mandate)
             && let Some(request) = self.buy(purchase, quote).await?

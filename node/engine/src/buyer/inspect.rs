@@ -84,7 +84,7 @@ pub(super) async fn inspect(
 }
 
 /// What a script for `sh` prints as root of a machine, to which `place` leads; or why it failed.
-pub(super) async fn run(
+pub(crate) async fn run(
     home: &Home,
     lease: B256,
     named: &Access,

@@ -18,7 +18,7 @@ pub mod fund;
 pub(crate) mod gauge;
 mod grants;
 mod inside;
-mod inspect;
+pub(crate) mod inspect;
 mod machines;
 mod mandates;
 mod moves;
@@ -33,7 +33,7 @@ mod rebid;
 mod revive;
 mod seek;
 mod subleases;
-mod trial;
+pub(crate) mod trial;
 mod tunnel;
 mod usage;
 
@@ -59,7 +59,12 @@ use self::{
     tunnel::Tunnels,
 };
 pub use self::{
-    console::fetch_console, end::Ended, moves::Destination, nets::Member, post::NewBid, trial::Tried,
+    console::fetch_console,
+    end::Ended,
+    moves::Destination,
+    nets::Member,
+    post::NewBid,
+    trial::{Tried, try_unit},
 };
 use super::{
     Core, EngineError, PASS_INTERVAL,
@@ -83,6 +88,8 @@ pub struct BuyerSettings {
     pub collect_for: Duration,
     /// Whether machines may be at private addresses whose providers are not.
     pub private_machines: bool,
+    /// The names of the claims that are proved to a provider that asks.
+    pub disclose: Vec<String>,
 }
 
 /// The buyer engine.
@@ -104,6 +111,8 @@ pub struct Buyer {
     probes: Probes,
     /// Whether machines may be at private addresses whose providers are not.
     private_machines: bool,
+    /// The names of the claims that are proved to a provider that asks.
+    disclose: Vec<String>,
     /// The warnings that were given.
     told: Mutex<fund::Told>,
     /// The way to machines through their providers' nodes.
@@ -138,6 +147,7 @@ impl Buyer {
             auctions: Auctions::new(settings.collect_for),
             probes: Probes::default(),
             private_machines: settings.private_machines,
+            disclose: settings.disclose.clone(),
             told: Mutex::default(),
             nets: Nets::default(),
             carried: Carried::default(),

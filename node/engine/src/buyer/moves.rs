@@ -12,7 +12,7 @@ use sublet_market::{
     EndReason, Explanation, LeaseState, MoveAnswer, MoveOrder, MoveRequest, Traits,
     limits::{MAX_ACTIVATE_WITHIN_SECONDS, MIN_DURATION_SECONDS},
 };
-use sublet_store::{ChainLease, Ending, Purchase};
+use sublet_store::{ChainLease, DeployedMachine, Deployment, Ending, Purchase};
 
 use super::{Buyer, NewBid, rebid::like};
 use crate::{EngineError, jobs::JobEnd, moves::ask};
@@ -56,6 +56,12 @@ impl Buyer {
                 other.id
             )));
         }
+        if let Some(DeployedMachine { deployment, .. }) = self.core.store.get(id.as_slice())? {
+            return Err(EngineError::Invalid(format!(
+                "the deployment {deployment} decides where this machine runs, and would rent another one: give its group the \
+                 policy sublet.policies.Migration"
+            )));
+        }
         if purchase.stopped {
             return Err(EngineError::Invalid(format!(
                 "the machine is stopped: run `sublet lease start {id}` first"
@@ -85,14 +91,14 @@ impl Buyer {
         self.post_bid(new).await
     }
 
-    /// The providers that were to take a machine, and have given up.
-    fn have_not_taken(&self, id: B256) -> Result<Vec<Address>, EngineError> {
+    /// The providers that were to take a machine, and have given up or brought another one.
+    pub(crate) fn have_not_taken(&self, id: B256) -> Result<Vec<Address>, EngineError> {
         let all = self.core.store.all_and_past::<Purchase>()?.into_iter();
         let mut providers = Vec::new();
         for tried in all.filter(|purchase| purchase.manifest.migrate_from == Some(id)) {
             let lease = self.core.store.find::<ChainLease>(tried.id.as_slice())?;
             let has_given_up =
-                |lease: &ChainLease| lease.end.as_ref().is_some_and(|end| end.reason == EndReason::Aborted);
+                |lease: &ChainLease| lease.end.as_ref().is_some_and(|end| end.reason != EndReason::Closed);
             providers.extend(lease.filter(has_given_up).map(|lease| lease.view.provider));
         }
         Ok(providers)
@@ -108,7 +114,18 @@ impl Buyer {
             let Some(purchase) = purchase.filter(|_| is_its) else {
                 return Ok(MoveAnswer::Refused("this node has leased no such machine from you".to_owned()));
             };
-            if !purchase.allow_evacuation {
+            let deployed = self.core.store.get::<DeployedMachine>(lease.as_slice())?;
+            if let Some(machine) = &deployed
+                && let Some(deployment) = self.core.store.get::<Deployment>(machine.deployment.as_bytes())?
+                && deployment.template.migrates(&machine.group)
+            {
+                // Its deployment bids, within its budget and where its policies allow.
+                self.core
+                    .store
+                    .update::<DeployedMachine>(lease.as_slice(), |one| one.asked_to_leave = true)?;
+                return Ok(MoveAnswer::Noted);
+            }
+            if !purchase.allow_evacuation || deployed.is_some() {
                 let no = "its buyer has not allowed that it is moved";
                 return Ok(MoveAnswer::Refused(no.to_owned()));
             }
@@ -179,6 +196,8 @@ impl Buyer {
             }
         } else {
             tracing::info!(lease = %old, "the machine runs at its new provider: the old lease is closed");
+            // To its deployment that is no loss.
+            self.core.store.update::<DeployedMachine>(old.as_slice(), |old| old.released = true)?;
             self.core.store.update::<Purchase>(old.as_slice(), |old| old.ending = Some(Ending::Close))?;
             self.core.wake.buyer.notify_one();
         }

@@ -16,9 +16,8 @@ use std::{
 use alloy_primitives::B256;
 use argon2::{Algorithm, Argon2, Params, Version};
 use sublet_market::{Resources, TunnelRequest, TunnelTarget};
-use sublet_p2p::TunnelStream;
 use tokio::{
-    io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader},
+    io::{AsyncBufReadExt as _, AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, BufReader},
     time::timeout,
 };
 
@@ -26,7 +25,7 @@ use super::Buyer;
 use crate::{EngineError, random};
 
 /// What every hash is salted with; `guest/prove` has the same.
-const SALT: &[u8] = b"sublet-trial";
+pub(crate) const SALT: &str = "sublet-trial";
 /// An answer is a hash in hexadecimal at most, or why there is none.
 const MOST_ANSWERED: u64 = 512;
 /// A machine boots first, maybe under emulation.
@@ -41,8 +40,11 @@ const SYSTEM_MIB: u32 = 96;
 const SYSTEM_PART: u32 = 10;
 /// How much slower the work may get once it needs all of the memory, for each MiB.
 const SLOWER: f64 = 2.0;
-/// How much of a further processor counts at least.
+/// How much of a further processor counts at least. One in turns for two adds nothing.
 const PROCESSOR: f64 = 0.6;
+/// A unit that seems to have less works again, and the best of each work counts: what it lacks is missing each time, and a busy
+/// moment of its host is not.
+const ATTEMPTS: u32 = 3;
 /// What passes for the way and a busy moment.
 const SLACK: Duration = Duration::from_millis(700);
 /// Words on the disk, whose sectors have 512 bytes.
@@ -66,17 +68,35 @@ pub struct Tried {
     pub missing: Option<String>,
 }
 
-/// What a unit has said and done.
+/// What a unit says that it has.
 #[derive(Debug, Clone, Copy)]
-struct Seen {
+struct Size {
     vcpus: u32,
     /// Filled at once, MiB.
     filled_mib: u32,
     sectors: u64,
+}
+
+/// How long a unit worked.
+#[derive(Debug, Clone, Copy)]
+struct Times {
     /// A small work by one thread, the same by all, and one over all of the memory by all.
     alone: Duration,
     together: Duration,
     whole: Duration,
+    /// The last one, done here.
+    here: Duration,
+}
+
+impl Times {
+    fn least(self, other: Self) -> Self {
+        Self {
+            alone: self.alone.min(other.alone),
+            together: self.together.min(other.together),
+            whole: self.whole.min(other.whole),
+            here: self.here.min(other.here),
+        }
+    }
 }
 
 impl Buyer {
@@ -92,47 +112,58 @@ impl Buyer {
             })?
             .order;
         let request = TunnelRequest { lease: offer, target: TunnelTarget::Trial };
-        let mut unit = Unit(BufReader::new(self.tunnels.open_vouched(order.node, request).await?));
-        let size = unit.ask("size", BOOTS_WITHIN).await?;
-        let mut numbers = size.split(' ').map(str::parse::<u64>);
-        let (Some(Ok(vcpus)), Some(Ok(free)), Some(Ok(sectors))) =
-            (numbers.next(), numbers.next(), numbers.next())
-        else {
-            return Err(unclear(&size));
-        };
-        let small = |number: u64| u32::try_from(number).unwrap_or(u32::MAX);
-        // More than is offered proves nothing more.
-        let vcpus = small(vcpus).clamp(1, order.unit.vcpus.max(1));
-        let free_mib = small(free).saturating_sub(LEFT_MIB).min(order.unit.memory_mib).max(SMALL);
-        may_check(free_mib)?;
-        let kept =
-            unit.keeps(sectors.min(u64::from(order.unit.disk_gib).saturating_mul(SECTORS_PER_GIB))).await?;
-        let (alone, _) = unit.work(free_mib / SMALL, 1).await?;
-        let (together, _) = unit.work(free_mib / SMALL, vcpus).await?;
-        let (whole, here) = unit.work(free_mib, vcpus).await?;
-        let seen = Seen { vcpus, filled_mib: free_mib, sectors, alone, together, whole };
-        let missing = if kept {
-            missing(&order.unit, &seen)
-        } else {
-            Some("a disk that keeps what is written".to_owned())
-        };
-        let speed =
-            |took: Duration, by: u32| f64::from(free_mib) / took.as_secs_f64().max(0.001) / f64::from(by);
-        Ok(Tried {
-            vcpus,
-            memory_mib: free_mib,
-            disk_gib: small(sectors / SECTORS_PER_GIB),
-            speed: speed(whole, vcpus),
-            here: speed(here, 1),
-            missing,
-        })
+        try_unit(self.tunnels.open_vouched(order.node, request).await?, &order.unit).await
     }
 }
 
-/// The one question and answer after the other with a unit.
-struct Unit(BufReader<TunnelStream>);
+/// Has the unit at the other end of `stream` prove that it is as large as one that is `sold`.
+///
+/// # Errors
+/// It does not answer, or this host cannot check what it says.
+pub async fn try_unit(
+    stream: impl AsyncRead + AsyncWrite + Unpin,
+    sold: &Resources,
+) -> Result<Tried, EngineError> {
+    let mut unit = Unit(BufReader::new(stream));
+    let size = unit.size(sold).await?;
+    may_check(size.filled_mib)?;
+    let kept = unit.keeps(size.sectors.min(sectors(sold.disk_gib))).await?;
+    let mut missing =
+        if kept { smaller(sold, &size) } else { Some("a disk that keeps what is written".to_owned()) };
+    let mut times = unit.works(&size).await?;
+    if missing.is_none() {
+        for _ in 1..ATTEMPTS {
+            if slower(size.vcpus, &times).is_none() {
+                break;
+            }
+            times = times.least(unit.works(&size).await?);
+        }
+        missing = slower(size.vcpus, &times);
+    }
+    let speed =
+        |took: Duration, by: u32| f64::from(size.filled_mib) / took.as_secs_f64().max(0.001) / f64::from(by);
+    Ok(Tried {
+        vcpus: size.vcpus,
+        memory_mib: size.filled_mib,
+        disk_gib: narrow(size.sectors / SECTORS_PER_GIB),
+        speed: speed(times.whole, size.vcpus),
+        here: speed(times.here, 1),
+        missing,
+    })
+}
 
-impl Unit {
+fn narrow(number: u64) -> u32 {
+    u32::try_from(number).unwrap_or(u32::MAX)
+}
+
+fn sectors(gib: u32) -> u64 {
+    u64::from(gib).saturating_mul(SECTORS_PER_GIB)
+}
+
+/// The one question and answer after the other with a unit.
+struct Unit<S>(BufReader<S>);
+
+impl<S: AsyncRead + AsyncWrite + Unpin> Unit<S> {
     async fn ask(&mut self, question: &str, limit: Duration) -> Result<String, EngineError> {
         let asked = async {
             self.0.write_all(format!("{question}\n").as_bytes()).await?;
@@ -153,6 +184,26 @@ impl Unit {
         }
     }
 
+    /// Waits until the unit has booted. More than is offered proves nothing more.
+    async fn size(&mut self, sold: &Resources) -> Result<Size, EngineError> {
+        let said = self.ask("size", BOOTS_WITHIN).await?;
+        let mut numbers = said.split(' ').map(str::parse::<u64>);
+        let (Some(Ok(vcpus)), Some(Ok(free)), Some(Ok(sectors))) =
+            (numbers.next(), numbers.next(), numbers.next())
+        else {
+            return Err(unclear(&said));
+        };
+        let filled_mib = narrow(free).saturating_sub(LEFT_MIB).min(sold.memory_mib).max(SMALL);
+        Ok(Size { vcpus: narrow(vcpus).clamp(1, sold.vcpus.max(1)), filled_mib, sectors })
+    }
+
+    async fn works(&mut self, size: &Size) -> Result<Times, EngineError> {
+        let (alone, _) = self.work(size.filled_mib / SMALL, 1).await?;
+        let (together, _) = self.work(size.filled_mib / SMALL, size.vcpus).await?;
+        let (whole, here) = self.work(size.filled_mib, size.vcpus).await?;
+        Ok(Times { alone, together, whole, here })
+    }
+
     /// Has work done, and does it here. Gives what both took.
     async fn work(&mut self, mib: u32, lanes: u32) -> Result<(Duration, Duration), EngineError> {
         let (secret, kib) = (B256::from(random::<32>()?).to_string(), mib.saturating_mul(1024));
@@ -160,8 +211,7 @@ impl Unit {
         let answer = self.ask(&format!("work {secret} {kib} {lanes}"), ANSWERS_WITHIN).await?;
         let took = begun.elapsed();
         let begun = Instant::now();
-        let right = tokio::task::spawn_blocking(move || hash(&secret, kib, lanes)).await;
-        let right = right.map_err(|error| EngineError::Invalid(error.to_string()))??;
+        let right = hash(secret, kib, lanes).await?;
         if answer == right { Ok((took, begun.elapsed())) } else { Err(unclear(&answer)) }
     }
 
@@ -188,13 +238,26 @@ impl Unit {
     }
 }
 
-fn hash(secret: &str, kib: u32, lanes: u32) -> Result<String, EngineError> {
-    let failed = |error: argon2::Error| EngineError::Invalid(format!("the work cannot be checked: {error}"));
-    let parameters = Params::new(kib, 1, lanes, Some(32)).map_err(failed)?;
-    let mut out = [0; 32];
+/// What comes of some work, where this host has the memory to check it.
+///
+/// # Errors
+/// It has not.
+pub(crate) async fn solve(secret: String, mib: u32, lanes: u32) -> Result<String, EngineError> {
+    may_check(mib)?;
+    hash(secret, mib.saturating_mul(1024), lanes).await
+}
+
+async fn hash(secret: String, kib: u32, lanes: u32) -> Result<String, EngineError> {
+    let failed =
+        |error: &dyn std::fmt::Display| EngineError::Invalid(format!("the work cannot be checked: {error}"));
+    let parameters = Params::new(kib, 1, lanes, Some(32)).map_err(|error| failed(&error))?;
     let argon2 = Argon2::new(Algorithm::Argon2id, Version::V0x13, parameters);
-    argon2.hash_password_into(secret.as_bytes(), SALT, &mut out).map_err(failed)?;
-    Ok(alloy_primitives::hex::encode(out))
+    let work = move || {
+        let mut out = [0; 32];
+        argon2.hash_password_into(secret.as_bytes(), SALT.as_bytes(), &mut out).map(|()| out)
+    };
+    let done = tokio::task::spawn_blocking(work).await.map_err(|error| failed(&error))?;
+    Ok(alloy_primitives::hex::encode(done.map_err(|error| failed(&error))?))
 }
 
 /// Checking takes as much memory as the work itself.
@@ -210,32 +273,34 @@ fn may_check(mib: u32) -> Result<(), EngineError> {
     }
 }
 
-/// What of a unit is less than what is offered.
-fn missing(sold: &Resources, seen: &Seen) -> Option<String> {
+/// What a unit has less of than is offered.
+fn smaller(sold: &Resources, size: &Size) -> Option<String> {
     let system = SYSTEM_MIB.saturating_add(sold.memory_mib / SYSTEM_PART);
-    let faster = seen.alone.as_secs_f64() / seen.together.saturating_sub(SLACK / 4).as_secs_f64().max(0.001);
-    let in_proportion = seen.together.mul_f64(f64::from(SMALL) * SLOWER).saturating_add(SLACK);
-    let least_faster = 1.0 + PROCESSOR * f64::from(seen.vcpus.saturating_sub(1));
-    if seen.vcpus < sold.vcpus {
-        return Some(format!("{} of {} processors", seen.vcpus, sold.vcpus));
+    if size.vcpus < sold.vcpus {
+        return Some(format!("{} of {} processors", size.vcpus, sold.vcpus));
     }
-    if seen.filled_mib < sold.memory_mib.saturating_sub(system) {
-        return Some(format!("{} of {} MiB can be filled", seen.filled_mib, sold.memory_mib));
+    if size.filled_mib < sold.memory_mib.saturating_sub(system) {
+        return Some(format!("{} of {} MiB can be filled", size.filled_mib, sold.memory_mib));
     }
-    if seen.sectors < u64::from(sold.disk_gib).saturating_mul(SECTORS_PER_GIB) {
-        return Some(format!("{} of {} GiB of disk", seen.sectors / SECTORS_PER_GIB, sold.disk_gib));
+    (size.sectors < sectors(sold.disk_gib))
+        .then(|| format!("{} of {} GiB of disk", size.sectors / SECTORS_PER_GIB, sold.disk_gib))
+}
+
+/// What a unit seems to lack, as its work took so long.
+fn slower(vcpus: u32, times: &Times) -> Option<String> {
+    let faster =
+        times.alone.as_secs_f64() / times.together.saturating_sub(SLACK / 4).as_secs_f64().max(0.001);
+    if vcpus > 1 && faster < 1.0 + PROCESSOR * f64::from(vcpus.saturating_sub(1)) {
+        return Some(format!("{vcpus} processors work {faster:.1} times as fast as one"));
     }
-    if seen.vcpus > 1 && faster < least_faster {
-        return Some(format!("{} processors work {faster:.1} times as fast as one", seen.vcpus));
-    }
-    if seen.whole > in_proportion {
-        return Some(format!(
+    let in_proportion = times.together.mul_f64(f64::from(SMALL) * SLOWER).saturating_add(SLACK);
+    (times.whole > in_proportion).then(|| {
+        format!(
             "all of the memory at once: it took {:.1} s, and {:.1} s would be in proportion",
-            seen.whole.as_secs_f64(),
-            seen.together.as_secs_f64() * f64::from(SMALL)
-        ));
-    }
-    None
+            times.whole.as_secs_f64(),
+            times.together.as_secs_f64() * f64::from(SMALL)
+        )
+    })
 }
 
 fn silent(why: &dyn std::fmt::Display) -> EngineError {
@@ -252,37 +317,52 @@ mod tests {
 
     const SOLD: Resources =
         Resources { vcpus: 2, memory_mib: 1_024, disk_gib: 10, gpus: 0, disk_iops: 0, net_mbps: 0 };
-    const SEEN: Seen = Seen {
-        vcpus: 2,
-        filled_mib: 900,
-        sectors: 10 << 21,
+    const SIZE: Size = Size { vcpus: 2, filled_mib: 900, sectors: 10 << 21 };
+    const TIMES: Times = Times {
         alone: Duration::from_millis(2_000),
         together: Duration::from_millis(1_100),
         whole: Duration::from_millis(9_000),
+        here: Duration::from_millis(9_000),
     };
 
     #[test]
     fn a_unit_has_what_is_offered_or_it_shows() {
-        assert_eq!(missing(&SOLD, &SEEN), None);
-        let lacks = |seen: Seen| missing(&SOLD, &seen).unwrap();
-        assert!(lacks(Seen { vcpus: 1, ..SEEN }).contains("1 of 2 processors"));
-        assert!(lacks(Seen { filled_mib: 500, ..SEEN }).contains("500 of 1024 MiB"));
-        assert!(lacks(Seen { sectors: 5 << 21, ..SEEN }).contains("5 of 10 GiB"));
+        assert_eq!(smaller(&SOLD, &SIZE), None);
+        let lacks = |size: Size| smaller(&SOLD, &size).unwrap();
+        assert!(lacks(Size { vcpus: 1, ..SIZE }).contains("1 of 2 processors"));
+        assert!(lacks(Size { filled_mib: 500, ..SIZE }).contains("500 of 1024 MiB"));
+        assert!(lacks(Size { sectors: 5 << 21, ..SIZE }).contains("5 of 10 GiB"));
+    }
+
+    #[test]
+    fn what_a_unit_only_claims_to_have_takes_its_time() {
+        assert_eq!(slower(SIZE.vcpus, &TIMES), None);
+        let lacks = |times: Times| slower(SIZE.vcpus, &times).unwrap();
         // One processor in turns for two.
-        assert!(
-            lacks(Seen { together: SEEN.alone, whole: SEEN.alone * 8, ..SEEN }).contains("processors work")
-        );
+        let in_turns = Times { together: TIMES.alone, whole: TIMES.alone * 8, ..TIMES };
+        assert!(lacks(in_turns).contains("processors work"));
+        // Eight that are worth four.
+        let halves = Times { alone: TIMES.alone * 4, together: TIMES.alone, ..TIMES };
+        assert!(slower(8, &halves).unwrap().contains("8 processors work"));
         // Memory that is on a disk.
-        assert!(lacks(Seen { whole: Duration::from_secs(30), ..SEEN }).contains("in proportion"));
+        assert!(lacks(Times { whole: Duration::from_secs(30), ..TIMES }).contains("in proportion"));
+        // Two busy moments of an honest host, and the same of one that lacks a processor.
+        let busy = Times { together: TIMES.alone, ..TIMES };
+        let again = Times { whole: Duration::from_secs(30), ..TIMES };
+        assert!(lacks(busy).contains("processors work") && slower(2, &busy.least(again)).is_none());
+        assert!(
+            lacks(in_turns.least(Times { alone: TIMES.alone * 3, ..in_turns })).contains("processors work")
+        );
     }
 
     /// As the program argon2 of the guest has it.
-    #[test]
-    fn the_work_is_argon2id() {
-        let hashed = hash("secret", 1024, 2).unwrap();
+    #[tokio::test]
+    async fn the_work_is_argon2id() {
+        let hash = async |secret: &str, lanes| hash(secret.to_owned(), 1024, lanes).await.unwrap();
+        let hashed = hash("secret", 2).await;
         // printf %s secret | argon2 sublet-trial -id -t 1 -k 1024 -p 2 -l 32 -r
         assert_eq!(hashed, "d97cec3736bed5ee9dcea0b1bca1c8387770e3d81380cb1c368f8c7885bc8301");
-        assert_ne!(hashed, hash("secret", 1024, 1).unwrap());
-        assert_ne!(hashed, hash("another", 1024, 2).unwrap());
+        assert_ne!(hashed, hash("secret", 1).await);
+        assert_ne!(hashed, hash("another", 2).await);
     }
 }

@@ -253,7 +253,7 @@ impl Buyer {
         self.tunnels.open_vouched(provider, TunnelRequest { lease, target: TunnelTarget::Probe }).await
     }
 
-    /// Opens a tested port of a worker that another node runs for an application.
+    /// Opens a tested port of a worker that another node runs for an application, or what that node asks the worker inside.
     ///
     /// # Errors
     /// Why there is no way to it.
@@ -261,9 +261,9 @@ impl Buyer {
         &self,
         host: B256,
         worker: B256,
-        port: u16,
+        target: TunnelTarget,
     ) -> Result<TunnelStream, EngineError> {
-        let request = TunnelRequest { lease: worker, target: TunnelTarget::Port(port) };
+        let request = TunnelRequest { lease: worker, target };
         self.tunnels.open_with(host, worker, &request.to_bytes()).await
     }
 

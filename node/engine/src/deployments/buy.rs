@@ -12,7 +12,7 @@ use sublet_infra::{
 use sublet_market::{
     BidTerms, DEFAULT_ACTIVATE_WITHIN, Traits,
     amount::format_hourly,
-    limits::{MIN_DURATION_SECONDS, SSH_PORT},
+    limits::{MAX_ACTIVATE_WITHIN_SECONDS, MIN_DURATION_SECONDS, SSH_PORT},
     manifest::{Environment, image_trait},
 };
 use sublet_store::{DeployedMachine, Deployment};
@@ -38,6 +38,23 @@ pub(super) struct Wish<'a> {
     pub(super) top: Option<u64>,
 }
 
+impl Wish<'_> {
+    /// Its record, without the lease.
+    fn machine(&self, template: &Template, group: &Group, now: u64) -> DeployedMachine {
+        DeployedMachine {
+            lease: B256::ZERO,
+            deployment: template.name.clone(),
+            group: self.group.to_owned(),
+            number: self.number,
+            revision: revision(template, group),
+            bought_at: now,
+            released: false,
+            asked_to_leave: false,
+            cost: None,
+        }
+    }
+}
+
 impl Deployments {
     /// Bids for a machine.
     pub(super) async fn buy(
@@ -56,7 +73,12 @@ impl Deployments {
         let mut terms = self.terms(group)?;
         (terms.user_data, terms.env) = (user_data, env);
         terms.max_rate = wish.top.unwrap_or(terms.max_rate).min(terms.max_rate);
-        let place = self.place(deployment, known, wish.group, group, &terms).await?;
+        let moves = moving(template, group, known, wish)?;
+        if moves.is_some() {
+            // The disk takes its time.
+            terms.max_activate_within = MAX_ACTIVATE_WITHIN_SECONDS;
+        }
+        let place = self.place(deployment, known, (wish.group, group), &terms, moves).await?;
         if let Some(more) = &place.more {
             terms.traits =
                 Traits::new(terms.traits.iter().chain([more.as_str()])).map_err(|error| invalid(&error))?;
@@ -67,16 +89,7 @@ impl Deployments {
             .affordable(template, &spending, &terms)
             .map_err(|error| EngineError::Funds(format!("no machine for {host}: {error}")))?;
         terms.duration = u32::try_from(seconds).unwrap_or(u32::MAX);
-        let machine = DeployedMachine {
-            lease: B256::ZERO,
-            deployment: template.name.clone(),
-            group: wish.group.to_owned(),
-            number: wish.number,
-            revision: revision(template, group),
-            bought_at: self.core.now(),
-            released: false,
-            cost: None,
-        };
+        let machine = wish.machine(template, group, self.core.now());
         let price = format_hourly(terms.max_rate);
         let bid = self.buyer.post_bid(NewBid {
             terms,
@@ -93,9 +106,9 @@ impl Deployments {
             labels: [("deployment".to_owned(), template.name.clone())].into(),
             require: Requirements::default(),
             min_uptime_bps: 0,
-            migrate_from: None,
+            migrate_from: moves.map(|old| old.machine.lease),
             live_move: None,
-            // One that its provider gives up has a successor.
+            // The group's policy says that, as it is then.
             allow_evacuation: false,
             no_sublet: false,
             serves: None,
@@ -155,13 +168,21 @@ impl Deployments {
         }
     }
 
+    /// The providers that a machine does not move to: its own, and those that have failed to take it.
+    pub(super) fn no_takers(&self, moves: Option<&Known>) -> Result<Vec<Address>, EngineError> {
+        let Some(old) = moves else { return Ok(Vec::new()) };
+        let mut providers = self.buyer.have_not_taken(old.machine.lease)?;
+        providers.extend(provider_of(&old.purchase));
+        Ok(providers)
+    }
+
     async fn place(
         &self,
         deployment: &Deployment,
         known: &[Known],
-        name: &str,
-        group: &Group,
+        (name, group): (&str, &Group),
         terms: &BidTerms,
+        moves: Option<&Known>,
     ) -> Result<Place, EngineError> {
         let taken = known.iter().filter(|one| one.purchase.ending.is_none()).filter_map(|one| {
             let offer = one.purchase.offer.as_ref();
@@ -176,10 +197,32 @@ impl Deployments {
         let now = self.core.now();
         let failed = deployment.avoid.iter().filter(|(_, until)| *until > now).map(|(provider, _)| *provider);
         let failed: Vec<Address> = failed.collect();
-        let quotes = self.buyer.quotes_for(terms)?;
+        let excluded = self.no_takers(moves)?;
+        let mut quotes = self.buyer.quotes_for(terms)?;
+        quotes.retain(|quote| !excluded.contains(&quote.offer.order.provider));
         let far =
             if group.prefer == Prefer::Nearest { self.distances(&quotes).await } else { HashMap::new() };
-        Ok(choose(group, &quotes, &taken, &failed, &far))
+        let mut place = choose(group, &quotes, &taken, &failed, &far);
+        place.avoid.extend(excluded);
+        Ok(place)
+    }
+}
+
+/// The machine that comes along with its disk, if one does. One of an older revision is made anew.
+fn moving<'a>(
+    template: &Template,
+    group: &Group,
+    known: &'a [Known],
+    wish: &Wish<'_>,
+) -> Result<Option<&'a Known>, EngineError> {
+    let old = known.iter().find(|old| Some(old.machine.lease) == wish.replaces);
+    match old.filter(|old| group.migrates && old.machine.revision == revision(template, group)) {
+        // Its host key is what tells it from another one in its new place.
+        Some(old) if old.purchase.stopped || old.purchase.access.is_none() => {
+            let host = template.host_name(wish.group, wish.number);
+            Err(invalid(&format!("{host} is to move, and does not run: run `sublet lease start {host}`")))
+        }
+        moves => Ok(moves),
     }
 }
 

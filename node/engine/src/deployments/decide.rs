@@ -37,8 +37,10 @@ pub(super) struct Seen {
     pub(super) bought_at: u64,
     /// Its funds end soon, and more time can be had.
     pub(super) needs_funds: bool,
-    /// Its provider's terms end soon: another one has to take its place.
+    /// Its provider's terms end soon, or its host is emptied: another one has to take its place.
     pub(super) is_last: bool,
+    /// The lease that it moves here from, with its disk.
+    pub(super) comes_from: Option<B256>,
     /// There is an offer so much cheaper that it is worth to move: the most that the new machine may cost, base units a
     /// second.
     pub(super) cheaper: Option<u64>,
@@ -162,10 +164,13 @@ impl Pass<'_> {
         let serves = several.iter().filter(|machine| machine.state == State::Up).max_by_key(rank);
         let stays =
             |machine: &Seen| [newest, serves].into_iter().flatten().any(|one| one.lease == machine.lease);
+        // The buyer's engine closes that lease, once it has seen that the same machine has arrived.
+        let moves_on = |machine: &Seen| newest.is_some_and(|newest| newest.comes_from == Some(machine.lease));
         for machine in several {
-            if !stays(machine) {
+            if !stays(machine) && !moves_on(machine) {
                 steps.push(Step::Release(machine.lease));
-            } else if machine.needs_funds {
+            } else if machine.needs_funds && several.iter().all(|old| machine.comes_from != Some(old.lease)) {
+                // What has not proved to be the same machine gets no more time.
                 steps.push(Step::Fund(machine.lease));
             }
         }

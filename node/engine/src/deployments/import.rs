@@ -56,6 +56,7 @@ impl Deployments {
                 number: 1,
                 bought_at: self.core.now(),
                 released: false,
+                asked_to_leave: false,
                 cost: None,
             })?;
         }
@@ -98,6 +99,7 @@ impl Deployments {
                 scaling: None,
                 at_once: 1,
                 saving_percent: None,
+                migrates: false,
             });
         }
         let text =

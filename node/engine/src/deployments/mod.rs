@@ -160,7 +160,7 @@ impl Deployments {
             return self.finish(&deployment);
         }
         let cheaper = self.cheaper(&deployment, &known)?;
-        let seen: Vec<_> = known.iter().map(|one| self.seen(one, &cheaper)).collect();
+        let seen: Vec<_> = known.iter().map(|one| self.seen(&deployment.template, one, &cheaper)).collect();
         let mut failed = Ok(());
         if deployment.ending {
             lock(&self.meters).forget(name);

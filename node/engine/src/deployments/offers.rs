@@ -53,10 +53,14 @@ impl Deployments {
                 / 100;
             let mut terms = self.terms(group)?;
             terms.max_rate = u64::try_from(most).unwrap_or(u64::MAX).max(1);
-            let failed = |quote: &Quote| {
-                deployment.avoid.iter().any(|(provider, _)| *provider == quote.offer.order.provider)
-            };
-            if self.buyer.quotes_for(&terms)?.iter().any(|quote| !failed(quote)) {
+            let mut excluded = self.no_takers(group.migrates.then_some(one))?;
+            excluded.extend(deployment.avoid.iter().map(|(provider, _)| *provider));
+            if self
+                .buyer
+                .quotes_for(&terms)?
+                .iter()
+                .any(|quote| !excluded.contains(&quote.offer.order.provider))
+            {
                 found.insert(one.machine.lease, terms.max_rate);
             }
         }

@@ -147,7 +147,7 @@ impl Deployments {
     }
 
     fn shown(&self, template: &Template, one: &Known) -> ShownMachine {
-        let seen = self.seen(one, &HashMap::new());
+        let seen = self.seen(template, one, &HashMap::new());
         let Purchase { bid, accept, .. } = &one.purchase;
         let current = template.groups.get(&seen.group).map(|group| decide::revision(template, group));
         ShownMachine {

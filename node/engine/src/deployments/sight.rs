@@ -5,7 +5,7 @@ use std::collections::HashMap;
 use alloy_primitives::{Address, B256};
 use sublet_base::phase::BuyerPhase;
 use sublet_infra::{
-    Restart,
+    Restart, Template,
     budget::{Promised, Spending},
 };
 use sublet_market::{EndReason, LeaseState, MarketEvent, lease::Params, limits::MAX_SETTLE_AHEAD_SECONDS};
@@ -24,6 +24,8 @@ const AVOID_FOR: u64 = 3_600;
 const MOST_AVOIDED: usize = 64;
 /// A machine whose provider's terms end is replaced so long before, seconds: it may take ten minutes to start another.
 const REPLACE_AHEAD: u64 = 900;
+/// The same for one that takes its disk along: there is time for a second taker, should the first one use all of its half hour.
+const MOVE_AHEAD: u64 = 4_500;
 /// With so few seconds left more is paid for again, though it may be on its way: it counts again too.
 const URGENT: u64 = 30;
 
@@ -280,7 +282,7 @@ impl Deployments {
     }
 
     /// A machine as the decision sees it.
-    pub(super) fn seen(&self, known: &Known, cheaper: &HashMap<B256, u64>) -> Seen {
+    pub(super) fn seen(&self, template: &Template, known: &Known, cheaper: &HashMap<B256, u64>) -> Seen {
         let Known { machine, purchase, lease } = known;
         let state = state_of(purchase, lease.as_ref());
         let view = lease.as_ref().map(|lease| &lease.view).filter(|view| view.state == LeaseState::Active);
@@ -292,9 +294,11 @@ impl Deployments {
         let is_coming = granted_seconds(purchase) > funded_seconds(lease.as_ref());
         let started = lease.as_ref().and_then(ChainLease::started_at).unwrap_or(now);
         let last_seconds = |end: u32| {
-            let ahead = REPLACE_AHEAD.min(u64::from(end).saturating_sub(started) / 4);
+            let ahead = if template.migrates(&machine.group) { MOVE_AHEAD } else { REPLACE_AHEAD };
+            let ahead = ahead.min(u64::from(end).saturating_sub(started) / 4);
             u64::from(end).saturating_sub(now) <= ahead
         };
+        let must_leave = machine.asked_to_leave && template.migrates(&machine.group);
         Seen {
             lease: machine.lease,
             group: machine.group.clone(),
@@ -304,7 +308,8 @@ impl Deployments {
             provider: provider_of(purchase),
             bought_at: machine.bought_at,
             needs_funds: can_have_more && left.is_some_and(|left| !is_coming || left <= URGENT),
-            is_last: view.is_some_and(|view| last_seconds(view.max_end)),
+            is_last: must_leave || view.is_some_and(|view| last_seconds(view.max_end)),
+            comes_from: purchase.manifest.migrate_from,
             cheaper: cheaper.get(&machine.lease).copied(),
         }
     }

@@ -7,7 +7,7 @@ use std::{
 };
 
 use alloy_primitives::B256;
-use sublet_adapter::{Adapter, Connection};
+use sublet_adapter::Connection;
 use sublet_chain::WorkerPlace;
 use sublet_infra::specification::Probe;
 use sublet_market::{
@@ -21,8 +21,11 @@ use tokio::{
     sync::{OwnedSemaphorePermit, Semaphore},
 };
 
-use super::probe;
-use crate::streams::tell;
+use super::{
+    inside::{Inside, Own},
+    probe,
+};
+use crate::{Core, streams::tell};
 
 /// Validators that may be connected to workers at a time.
 const MOST_VISITORS: usize = 64;
@@ -49,7 +52,7 @@ pub(crate) struct Workers {
 
 #[derive(Default)]
 struct Known {
-    adapter: Option<Arc<dyn Adapter>>,
+    inside: Option<Arc<Inside>>,
     own: HashMap<B256, Own>,
     all: HashMap<B256, WorkerPlace>,
     /// Slots and workers of which something was heard that is of use.
@@ -65,20 +68,19 @@ impl Known {
     }
 }
 
-/// A worker that runs here.
-#[derive(Clone)]
-pub(super) struct Own {
-    pub(super) machine: B256,
-    pub(super) tests: Vec<Probe>,
-}
-
 /// A validator that may come in.
 pub(crate) struct Visit {
-    adapter: Arc<dyn Adapter>,
-    machine: B256,
-    port: u16,
-    questions: Vec<Vec<u8>>,
+    inside: Arc<Inside>,
+    own: Own,
+    to: Target,
     _permit: OwnedSemaphorePermit,
+}
+
+enum Target {
+    /// A port, with all that may be asked there.
+    Port(u16, Vec<Vec<u8>>),
+    /// What this node asks the worker, which has this id.
+    Inside(B256),
 }
 
 impl Default for Workers {
@@ -89,26 +91,32 @@ impl Default for Workers {
 
 impl Workers {
     /// From now on these are the workers of the application, and those of them that run here.
-    pub(super) fn set(
-        &self,
-        adapter: &Arc<dyn Adapter>,
-        own: HashMap<B256, Own>,
-        all: HashMap<B256, WorkerPlace>,
-    ) {
+    pub(super) fn set(&self, inside: &Arc<Inside>, own: HashMap<B256, Own>, all: HashMap<B256, WorkerPlace>) {
         let mut known = self.lock();
         known.heard.retain(|(_, worker)| all.contains_key(worker));
-        (known.adapter, known.own, known.all) = (Some(Arc::clone(adapter)), own, all);
+        (known.inside, known.own, known.all) = (Some(Arc::clone(inside)), own, all);
     }
 
-    /// The way to a tested port of a worker, if it is one that runs here.
+    /// The way to what is tested of a worker, if it is one that runs here.
     pub(crate) fn visit(&self, request: &TunnelRequest) -> Option<Visit> {
-        let TunnelTarget::Port(port) = request.target else { return None };
         let known = self.lock();
-        let Own { machine, tests } = known.own.get(&request.lease)?;
-        let questions: Vec<_> = tests.iter().filter(|test| test.port == port).map(Probe::question).collect();
-        let adapter = Arc::clone(known.adapter.as_ref().filter(|_| !questions.is_empty())?);
+        let own = known.own.get(&request.lease)?;
+        let tests = own.tests.iter();
+        let (to, is_tested) = match request.target {
+            TunnelTarget::Port(port) => {
+                let here = tests.filter(|test| test.port() == Some(port));
+                let questions: Vec<_> = here.map(Probe::question).collect();
+                let is_tested = !questions.is_empty();
+                (Target::Port(port, questions), is_tested)
+            }
+            TunnelTarget::Trial => {
+                (Target::Inside(request.lease), { tests }.any(|test| test.port().is_none()))
+            }
+            _ => return None,
+        };
+        let inside = Arc::clone(known.inside.as_ref().filter(|_| is_tested)?);
         let _permit = Arc::clone(&self.visitors).try_acquire_owned().ok()?;
-        Some(Visit { adapter, machine: *machine, port, questions, _permit })
+        Some(Visit { inside, own: own.clone(), to, _permit })
     }
 
     /// Notes that a validator has said something new.
@@ -145,12 +153,21 @@ impl Workers {
 }
 
 impl Visit {
-    /// Says whether the worker's port is open, and carries the visitor there.
-    pub(crate) async fn answer(self, mut stream: impl AsyncRead + AsyncWrite + Unpin) {
-        let connected = self.adapter.connect(self.machine, self.port).await;
-        let connected: Result<Connection, _> = connected.map_err(|_| TunnelRefusal::NoAnswer);
-        if let Some(machine) = tell(&mut stream, connected).await {
-            probe::visit(stream, machine, &self.questions).await;
+    /// Says whether the worker's port is open, and carries the visitor there; or asks the worker for him.
+    pub(crate) async fn answer(self, core: &Core, mut stream: impl AsyncRead + AsyncWrite + Unpin) {
+        match self.to {
+            Target::Port(port, questions) => {
+                let connected = self.inside.adapter().connect(self.own.machine, port).await;
+                let connected: Result<Connection, _> = connected.map_err(|_| TunnelRefusal::NoAnswer);
+                if let Some(machine) = tell(&mut stream, connected).await {
+                    probe::visit(stream, machine, &questions).await;
+                }
+            }
+            Target::Inside(worker) => {
+                if tell(&mut stream, Ok(())).await.is_some() {
+                    self.inside.answer(core, &self.own, worker, stream).await;
+                }
+            }
         }
     }
 }
@@ -159,20 +176,31 @@ impl Visit {
 mod tests {
     use alloy_primitives::Address;
     use sublet_adapter::FakeAdapter;
+    use sublet_base::home::Home;
     use sublet_market::{Resources, samples::key, sla::SignedAttestation};
 
     use super::*;
+
+    fn inside() -> Arc<Inside> {
+        Arc::new(Inside::new(Arc::new(FakeAdapter::new(Resources::default())), Home::new("/nowhere")))
+    }
 
     #[test]
     fn strangers_reach_tested_ports_of_workers_and_nothing_else() {
         let (worker, machine) = (B256::repeat_byte(1), B256::repeat_byte(2));
         let place = WorkerPlace { host: Address::ZERO, seat: 0, round: 1 };
-        let adapter: Arc<dyn Adapter> = Arc::new(FakeAdapter::new(Resources::default()));
+        let inside = inside();
         let workers = Workers::default();
-        let own = Own { machine, tests: vec!["http 80 /".parse().unwrap()] };
-        workers.set(&adapter, [(worker, own)].into(), [(worker, place)].into());
+        let own = |tests: &[&str]| Own {
+            machine,
+            tests: tests.iter().map(|test| test.parse().unwrap()).collect(),
+            epoch_seconds: 3_600,
+        };
         let reaches = |lease, target| workers.visit(&TunnelRequest { lease, target }).is_some();
-        assert!(reaches(worker, TunnelTarget::Port(80)));
+        workers.set(&inside, [(worker, own(&["command true"]))].into(), [(worker, place)].into());
+        assert!(reaches(worker, TunnelTarget::Trial) && !reaches(worker, TunnelTarget::Port(22)));
+        workers.set(&inside, [(worker, own(&["http 80 /"]))].into(), [(worker, place)].into());
+        assert!(reaches(worker, TunnelTarget::Port(80)) && !reaches(worker, TunnelTarget::Trial));
         assert!(!reaches(worker, TunnelTarget::Port(22)), "not tested");
         assert!(!reaches(worker, TunnelTarget::Console));
         assert!(!reaches(machine, TunnelTarget::Port(80)), "machines have other names");
@@ -189,9 +217,9 @@ mod tests {
     fn a_validator_has_one_word_on_a_slot_and_a_second_one_against_itself() {
         let (worker, other) = (B256::repeat_byte(1), B256::repeat_byte(3));
         let place = WorkerPlace { host: Address::ZERO, seat: 0, round: 1 };
-        let adapter: Arc<dyn Adapter> = Arc::new(FakeAdapter::new(Resources::default()));
+        let inside = inside();
         let (workers, said) = (Workers::default(), Said::default());
-        workers.set(&adapter, HashMap::new(), [(worker, place)].into());
+        workers.set(&inside, HashMap::new(), [(worker, place)].into());
         let say = |lease, up, latency_ms| {
             let attestation = Attestation { lease, slot: 20, up, latency_ms };
             let signature = key(1).sign_digest(B256::ZERO);

@@ -13,6 +13,7 @@
 
 mod decide;
 mod findings;
+mod inside;
 mod known;
 mod plan;
 mod probe;
@@ -22,7 +23,7 @@ mod watch;
 use std::{
     collections::{BTreeMap, BTreeSet, HashMap, HashSet},
     sync::{Arc, Mutex, MutexGuard, PoisonError},
-    time::Duration,
+    time::{Duration, Instant},
 };
 
 use alloy_primitives::{Address, B256};
@@ -37,7 +38,7 @@ pub(crate) use self::known::Workers;
 pub use self::watch::WorkerWatch;
 use self::{
     decide::{Sight, Step, Wanted, decide},
-    known::Own,
+    inside::{Inside, Own},
     plan::Plan,
 };
 use crate::{
@@ -45,10 +46,10 @@ use crate::{
     jobs::{JobEnd, Jobs},
 };
 
-/// How often everything is looked at: an epoch lasts at least some of these.
+/// How often everything is looked at without a new block: machines fail by themselves. An epoch lasts at least some of these.
 const PASS_INTERVAL: Duration = Duration::from_secs(1);
-/// The same while the seats are being dealt: the next block may have done it.
-const DRAWING_INTERVAL: Duration = Duration::from_millis(200);
+/// After a new block it is looked at sooner: it may have dealt the seats, or changed what they run.
+const LEAST_INTERVAL: Duration = Duration::from_millis(100);
 /// Steps get this long to end at shutdown.
 const DRAIN_LIMIT: Duration = Duration::from_secs(10);
 /// The job of what committees have found; epochs and reports have zero.
@@ -61,6 +62,8 @@ pub struct OrchestratorSettings {
     pub application: Address,
     /// Where content of IPFS is had over HTTP.
     pub ipfs_gateway: Option<String>,
+    /// What this host is, beside what its backend says.
+    pub traits: sublet_market::Traits,
     /// All that its workers may use together, where the backend does not hold that by itself.
     pub capacity: Option<Resources>,
 }
@@ -71,6 +74,7 @@ pub struct Orchestrator {
     adapter: Arc<dyn Adapter>,
     settings: OrchestratorSettings,
     home: Home,
+    inside: Arc<Inside>,
     jobs: Arc<Jobs>,
     state: Mutex<State>,
 }
@@ -87,7 +91,6 @@ struct State {
     reported: Option<(u32, BTreeSet<B256>)>,
     /// The newest epoch that was seen: an endpoint that is behind would have us remove its workers.
     newest: u32,
-    is_drawing: bool,
     /// What committees agree on, by worker and round, and what of it the treasury knows.
     findings: BTreeMap<B256, (WorkerPlace, SlotFinding)>,
     said: HashSet<B256>,
@@ -103,23 +106,43 @@ impl Orchestrator {
         home: Home,
         stop: CancellationToken,
     ) -> Arc<Self> {
-        Arc::new(Self { core, adapter, settings, home, jobs: Jobs::new(stop), state: Mutex::default() })
+        let inside = Arc::new(Inside::new(Arc::clone(&adapter), home.clone()));
+        Arc::new(Self {
+            core,
+            adapter,
+            settings,
+            home,
+            inside,
+            jobs: Jobs::new(stop),
+            state: Mutex::default(),
+        })
     }
 
     /// Passes until `stop`.
     pub async fn run(self: Arc<Self>, stop: CancellationToken) {
         loop {
+            let head = self.core.chain.newest().head.number;
             let passed = self.pass().await;
             self.tell(passed.err().map(|error| error.to_string()).unwrap_or_default());
-            let pause = if self.lock().is_drawing { DRAWING_INTERVAL } else { PASS_INTERVAL };
             tokio::select! {
                 biased;
                 () = stop.cancelled() => break,
                 () = self.jobs.finished() => {}
-                () = tokio::time::sleep(pause) => {}
+                () = self.block_after(head) => {}
             }
         }
         self.jobs.drain(DRAIN_LIMIT).await;
+    }
+
+    /// Waits for a block after this one, but no longer than an interval.
+    async fn block_after(&self, head: u64) {
+        let until = Instant::now() + PASS_INTERVAL;
+        loop {
+            tokio::time::sleep(LEAST_INTERVAL).await;
+            if Instant::now() >= until || self.core.chain.newest().head.number != head {
+                return;
+            }
+        }
     }
 
     /// Logs what is wrong, once.
@@ -182,7 +205,7 @@ impl Orchestrator {
                 format!("the endpoint is behind: it tells of epoch {} after {}", epoch.number, state.newest);
             return Err(EngineError::Unavailable(problem));
         }
-        (state.newest, state.is_drawing) = (epoch.number, epoch.drawBlock > 0);
+        state.newest = epoch.number;
         Ok(())
     }
 
@@ -223,9 +246,11 @@ impl Orchestrator {
         let doors = plan.seats.iter().map(|seat| {
             let place =
                 WorkerPlace { host: self.core.chain.address(), seat: seat.number, round: epoch.round };
-            (application.worker_id(&place), Own { machine: seat.id, tests: seat.probes.clone() })
+            let tests = seat.probes.clone();
+            let own = Own { machine: seat.id, tests, epoch_seconds: settings.epochSeconds };
+            (application.worker_id(&place), own)
         });
-        self.core.workers.set(&self.adapter, doors.collect(), named);
+        self.core.workers.set(&self.inside, doors.collect(), named);
         tracing::info!(
             application = %self.settings.application, epoch = epoch.number, workers = plan.seats.len(),
             "the seats are dealt"
@@ -243,8 +268,14 @@ impl Orchestrator {
                 return None;
             }
             for test in &seat.tests {
-                let mut connection = self.adapter.connect(seat.id, test.port).await.ok()?;
-                if !probe::passes(test, &mut connection).await {
+                let passes = match test.port() {
+                    Some(port) => {
+                        let mut connection = self.adapter.connect(seat.id, port).await.ok()?;
+                        probe::passes(test, &mut connection).await
+                    }
+                    None => self.inside.passes(seat.id, test).await,
+                };
+                if !passes {
                     return None;
                 }
             }

@@ -42,7 +42,10 @@ impl Orchestrator {
                     )));
                 }
                 tracing::info!(worker = %id, "this worker is another host's now, or none's: it is removed here");
-                Ok(self.adapter.deprovision(id).await?)
+                failpoint::reach(&["infra.remove"]);
+                self.adapter.deprovision(id).await?;
+                self.inside.forget(id);
+                Ok(())
             }
             Step::Report => self.report(application, plan, epoch).await,
             Step::Attest => self.attest(application, epoch.number, plan).await,
@@ -69,10 +72,11 @@ impl Orchestrator {
     }
 
     async fn provision(&self, seat: &Seat) -> Result<(), EngineError> {
-        let has = self.adapter.traits();
+        let mut has = self.adapter.traits();
+        has.extend(self.settings.traits.iter().map(ToOwned::to_owned));
         if let Some(lacks) = seat.order.traits.iter().find(|one| !has.iter().any(|own| own == one)) {
             return Err(EngineError::Invalid(format!(
-                "the worker {} needs a host with {lacks}: leave the application with `sublet infra leave`, or take a host that has it",
+                "the worker {} needs a host with {lacks}: add that to orchestrator.traits if it is so, or leave with `sublet infra leave`",
                 seat.name
             )));
         }
@@ -132,6 +136,7 @@ impl Orchestrator {
         for reports in parts.chain(reports.is_empty().then(Vec::new)) {
             application.send(Contract::reportCall { node, reports }).await?;
         }
+        failpoint::reach(&["infra.reported"]);
         self.lock().reported = Some((epoch.number, plan.ids()));
         Ok(())
     }

@@ -16,11 +16,15 @@ use alloy_primitives::{Address, B256, U256, keccak256};
 use sublet_chain::{Application, WorkerPlace};
 use sublet_contracts::{Application as Contract, IApplication::HostView};
 use sublet_infra::specification::Probe;
-use sublet_market::sla::Attestation;
+use sublet_market::{TunnelTarget, sla::Attestation};
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
-use super::{known::TERMS, probe::passes};
+use super::{
+    inside::{self, SLOT_SECONDS, slot_at},
+    known::TERMS,
+    probe::passes,
+};
 use crate::{
     Core, EngineError,
     buyer::Buyer,
@@ -35,10 +39,9 @@ const CHAIN_PASSES: u32 = 3;
 /// Applications that are watched: the newest.
 const MOST_APPLICATIONS: usize = 64;
 /// For all tests of a worker.
-const LOOK_LIMIT: Duration = Duration::from_secs(30);
-/// Slots of an epoch, and their bounds in seconds.
-const SLOTS: u32 = 8;
-const SLOT_SECONDS: (u32, u32) = (10, 600);
+const LOOK_LIMIT: Duration = Duration::from_secs(60);
+/// Some work is asked for by the whole committee within so many seconds: its time counts from the first who asks.
+const WORK_SPREAD: u32 = 3;
 
 /// The engine.
 pub struct WorkerWatch {
@@ -69,12 +72,13 @@ struct Worker {
     tests: Arc<[Probe]>,
 }
 
-impl Watched {
-    fn slot_at(&self, now: u64) -> (u64, u32) {
-        let length = (self.epoch_seconds / SLOTS).clamp(SLOT_SECONDS.0, SLOT_SECONDS.1);
-        (now.saturating_sub(now.checked_rem(length.into()).unwrap_or_default()), length)
+impl Worker {
+    fn has_work(&self) -> bool {
+        self.tests.iter().any(|test| matches!(test, Probe::Work(_)))
     }
+}
 
+impl Watched {
     /// Whether its host has had the time to start it.
     fn is_due(&self, worker: &Worker, now: u64) -> bool {
         let has_reported =
@@ -193,7 +197,7 @@ impl WorkerWatch {
 
     async fn pass(self: &Arc<Self>, watched: &Watched, began: u64) -> Result<(), EngineError> {
         let (now, key) = (self.core.now(), self.core.account.key());
-        let (slot, length) = watched.slot_at(now);
+        let (slot, length) = slot_at(watched.epoch_seconds, now);
         if slot <= began || slot < watched.started_at {
             return Ok(());
         }
@@ -201,7 +205,7 @@ impl WorkerWatch {
         self.looked().retain(|_, last| last.saturating_add(SLOT_SECONDS.1.into()) >= slot);
         for worker in watched.workers.iter().filter(|worker| watched.is_due(worker, now)) {
             let is_ours = worker.place.host == self.core.chain.address();
-            if is_ours || now < slot.saturating_add(self.moment(worker.id, slot, length)) {
+            if is_ours || now < slot.saturating_add(self.moment(worker, slot, length)) {
                 continue;
             }
             let is_drawn = committee_of(&committees, worker.id, slot, &TERMS).any(|(_, drawn)| drawn == key);
@@ -225,15 +229,21 @@ impl WorkerWatch {
     }
 
     /// When this node looks, in seconds of the slot: each validator at a moment of its own.
-    fn moment(&self, worker: B256, slot: u64, length: u32) -> u64 {
-        let hash = keccak256([worker.as_slice(), self.core.node.as_slice(), &slot.to_be_bytes()].concat());
-        (U256::from_be_bytes(hash.0) % U256::from((length / 4).max(1))).saturating_to()
+    fn moment(&self, worker: &Worker, slot: u64, length: u32) -> u64 {
+        let hash = keccak256([worker.id.as_slice(), self.core.node.as_slice(), &slot.to_be_bytes()].concat());
+        let spread = if worker.has_work() { WORK_SPREAD } else { (length / 4).max(1) };
+        (U256::from_be_bytes(hash.0) % U256::from(spread)).saturating_to()
     }
 
     async fn look(&self, node: B256, worker: &Worker, slot: u64) -> JobEnd {
         let begun = Instant::now();
-        let tried = timeout(LOOK_LIMIT, self.try_all(node, worker)).await;
-        let failed = tried.unwrap_or_else(|_| Some("no answer in time".to_owned()));
+        let failed = match self.judge(node, worker, slot).await {
+            Ok(failed) => failed,
+            Err(error) => {
+                tracing::warn!(worker = %worker.id, slot, %error, "this node cannot judge a worker: it says nothing");
+                return JobEnd::Done;
+            }
+        };
         // Who reaches nobody says nothing.
         let is_alone = !self.core.p2p.status().await.is_ok_and(|status| !status.peers.is_empty());
         let up = failed.is_none();
@@ -251,17 +261,46 @@ impl WorkerWatch {
     }
 
     /// What is wrong with a worker, if anything is.
-    async fn try_all(&self, node: B256, worker: &Worker) -> Option<String> {
-        for test in worker.tests.iter() {
-            let mut stream = match self.buyer.open_worker(node, worker.id, test.port).await {
+    ///
+    /// # Errors
+    /// This node cannot tell, which is no fault of the worker's.
+    async fn judge(&self, node: B256, worker: &Worker, slot: u64) -> Result<Option<String>, EngineError> {
+        let has_work = worker.has_work();
+        let secret = if has_work { inside::secret(&self.core, worker.id, slot).await? } else { B256::ZERO };
+        let tried = timeout(LOOK_LIMIT, self.try_all(node, worker, slot, secret)).await;
+        let failed = tried.unwrap_or_else(|_| Ok(Some("no answer in time".to_owned())))?;
+        if failed.is_some() && has_work && inside::secret(&self.core, worker.id, slot).await? != secret {
+            let problem = "the chain has replaced the block that the work began with";
+            return Err(EngineError::Unavailable(problem.to_owned()));
+        }
+        Ok(failed)
+    }
+
+    async fn try_all(
+        &self,
+        node: B256,
+        worker: &Worker,
+        slot: u64,
+        secret: B256,
+    ) -> Result<Option<String>, EngineError> {
+        for (number, test) in worker.tests.iter().enumerate() {
+            let target = test.port().map_or(TunnelTarget::Trial, TunnelTarget::Port);
+            let mut stream = match self.buyer.open_worker(node, worker.id, target).await {
                 Ok(stream) => stream,
-                Err(error) => return Some(format!("{test}: {error}")),
+                Err(error) => return Ok(Some(format!("{test}: {error}"))),
             };
-            if !passes(test, &mut stream).await {
-                return Some(format!("{test} does not answer as it should"));
+            let failed = match target {
+                TunnelTarget::Port(_) => {
+                    let passes = passes(test, &mut stream).await;
+                    (!passes).then(|| format!("{test} does not answer as it should"))
+                }
+                _ => inside::ask(&mut stream, (number, test), slot, secret).await?,
+            };
+            if failed.is_some() {
+                return Ok(failed);
             }
         }
-        None
+        Ok(None)
     }
 }
 

@@ -53,6 +53,7 @@ impl Provider {
         // What costs nothing to check comes first, the chain's word second, the turn for the capacity last.
         let request = self.check_request(node, bid, spec, offer, manifest)?;
         self.check_stranger(node, &request).await?;
+        self.check_presented(request.bid.order.buyer).await?;
         if is_sublet(&request.offer.signed.order.traits) {
             return Box::pin(self.sublet(request, mandate)).await;
         }

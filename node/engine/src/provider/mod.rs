@@ -26,6 +26,7 @@ mod orphans;
 mod overflow;
 mod ports;
 mod power;
+mod presented;
 mod quotes;
 mod records;
 mod recovered;
@@ -57,6 +58,7 @@ use sublet_market::{
 use sublet_store::{ChainLease, OfferTemplate, Promise};
 use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
+pub use trial::{PORT as TRIAL_PORT, trial_of};
 
 use self::{
     decide::{Facts, Step, decide},
@@ -137,6 +139,8 @@ pub struct Provider {
     drain: Drain,
     /// Units that somebody tries before they are let.
     trials: Trials,
+    /// What buyers have proved of themselves a moment ago.
+    presented: presented::Presented,
     /// Machines of partners that this node lets.
     overflow: Arc<Overflow>,
 }
@@ -158,6 +162,8 @@ pub struct ProviderSettings {
     pub backoff: Duration,
     /// The points that a buyer needs.
     pub min_buyer_points: u64,
+    /// What a buyer's credentials must say.
+    pub require: sublet_identity::Requirements,
     /// How much of what is not leased unsettled accepts may hold for buyers that nothing speaks for, in percent.
     pub unknown_buyers_percent: u8,
     /// Whether this node settles by itself what it accepts of such buyers.
@@ -213,6 +219,7 @@ impl Provider {
             moves: Moves::default(),
             drain: Drain::new(stop),
             trials: Trials::default(),
+            presented: presented::Presented::default(),
             overflow,
         })
     }

@@ -16,7 +16,7 @@ use std::{
 
 use alloy_primitives::{Address, B256};
 use sublet_adapter::{Connection, LeaseOrder};
-use sublet_market::{Manifest, Offer, TunnelRefusal, Voucher, manifest::MachineFile};
+use sublet_market::{Manifest, Offer, Resources, TunnelRefusal, Voucher, manifest::MachineFile};
 use sublet_p2p::TunnelStream;
 use tokio::{
     io::{AsyncReadExt as _, AsyncWriteExt as _, copy_bidirectional},
@@ -29,16 +29,17 @@ use super::{
 };
 use crate::{EngineError, random, streams::tell, vouchers::NoRole};
 
-/// The image that can answer, its file that says that it is to, and the port on which it does.
+/// The image that can answer, and its file that says that it is to.
 const IMAGE: &str = "tiny";
 const MARK: &str = "/etc/prove";
-const PORT: u16 = 7;
+/// Where it answers.
+pub const PORT: u16 = 7;
 /// Nobody logs in, and a manifest has a key.
 const NOBODYS_KEY: &str =
     "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA nobody";
 
 /// From the start of the machine to its end.
-const LASTS: Duration = Duration::from_secs(150);
+const LASTS: Duration = Duration::from_secs(240);
 const LOOK_EVERY: Duration = Duration::from_millis(200);
 /// Who asks for it has so much money in the Market as this many seconds of the unit cost, unless he is a validator.
 const PAID_SECONDS: u128 = 600;
@@ -144,7 +145,8 @@ impl Provider {
         }
         let id = B256::from(random::<32>().map_err(|e| busy(&e))?);
         let turn = self.trials.begin(id, voucher.account, Instant::now()).ok_or(TunnelRefusal::Busy)?;
-        Ok((unit_of(offer, id, self.core.account.maker()), turn))
+        let (provider, traits) = (self.core.account.maker(), offer.traits.clone());
+        Ok((LeaseOrder { provider, traits, ..trial_of(offer.unit, id) }, turn))
     }
 
     /// Validators may, and whoever has money enough to rent one.
@@ -191,7 +193,8 @@ impl Provider {
 }
 
 /// A machine of one unit that answers nothing but questions about its size.
-fn unit_of(offer: &Offer, id: B256, provider: Address) -> LeaseOrder {
+#[must_use]
+pub fn trial_of(unit: Resources, id: B256) -> LeaseOrder {
     let mark = MachineFile { content: b"\n".into(), mode: 0o644 };
     let manifest = Manifest {
         image: IMAGE.to_owned(),
@@ -200,8 +203,15 @@ fn unit_of(offer: &Offer, id: B256, provider: Address) -> LeaseOrder {
         files: [(MARK.to_owned(), mark)].into(),
         ..Manifest::default()
     };
-    let (unit, traits) = (offer.unit, offer.traits.clone());
-    LeaseOrder { lease: id, unit, units: 1, manifest, cost: 0, provider, traits }
+    LeaseOrder {
+        lease: id,
+        unit,
+        units: 1,
+        manifest,
+        cost: 0,
+        provider: Address::ZERO,
+        traits: Default::default(),
+    }
 }
 
 #[cfg(test)]

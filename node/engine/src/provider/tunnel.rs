@@ -232,7 +232,7 @@ impl Provider {
             && let Some(visit) = self.core.workers.visit(request)
         {
             // No machine of a lease: a validator tries a worker.
-            return visit.answer(stream).await;
+            return visit.answer(&self.core, stream).await;
         }
         if let (Some(TunnelRequest { lease, target: TunnelTarget::Trial }), Shown::Voucher(voucher)) =
             (&request, &shown)

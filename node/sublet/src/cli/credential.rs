@@ -37,18 +37,26 @@ pub(super) enum IdCommand {
 
 /// What credentials of a provider must say.
 #[derive(Debug, Args)]
+#[command(group = clap::ArgGroup::new("claims").args(["require", "energy"]).multiple(true))]
 pub(super) struct RequireArgs {
     /// What a valid credential of the provider must say, for example certification=iso27001; may be given several times.
     #[arg(long, value_name = "CLAIM=VALUE", requires = "issuer", help_heading = "Machine")]
     require: Vec<Claim>,
+    /// What the provider's energy must be, for example renewable; short for --require energy=KIND.
+    #[arg(long, value_name = "KIND", requires = "issuer", help_heading = "Machine")]
+    energy: Option<String>,
     /// Whose credentials count, as a DID; may be given several times.
-    #[arg(long, value_name = "DID", requires = "require", help_heading = "Machine")]
+    #[arg(long, value_name = "DID", requires = "claims", help_heading = "Machine")]
     issuer: Vec<Did>,
 }
 
 impl RequireArgs {
     pub(super) fn requirements(&self) -> Requirements {
-        Requirements { claims: self.require.clone(), issuers: self.issuer.clone() }
+        let energy = self.energy.clone().map(|value| Claim { name: "energy".to_owned(), value });
+        Requirements {
+            claims: self.require.iter().cloned().chain(energy).collect(),
+            issuers: self.issuer.clone(),
+        }
     }
 }
 

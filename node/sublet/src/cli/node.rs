@@ -66,7 +66,7 @@ impl Node {
         match self {
             Self::Run { node, set, detached, passphrase } => {
                 precautions::refuse_root(node.allow_root)?;
-                run(context, &node.log, &set, detached, &passphrase).await
+                Box::pin(run(context, &node.log, &set, detached, &passphrase)).await
             }
             Self::Start { node, passphrase } => {
                 let started = background::start(context, &node, &passphrase, None).await?;

@@ -163,6 +163,7 @@ impl ProviderConfig {
         time("provider.claim_every", self.claim_every, SECOND, 30 * DAY, HOUR)?;
         time("provider.backoff", self.backoff, Duration::ZERO, 30 * DAY, 300 * SECOND)?;
         number("provider.unknown_buyers_percent", self.unknown_buyers_percent, 1, 100, 50)?;
+        self.require.check().or_else(|error| wrong("provider.require", format!("cannot be met: {error}")))?;
         number("provider.discount_percent", self.discount_percent, 0, 90, 10)?;
         time("provider.max_offline", self.max_offline, 10 * SECOND, 30 * DAY, 1_800 * SECOND)?;
         time("provider.keep_disk_for", self.keep_disk_for, Duration::ZERO, 30 * DAY, HOUR)?;

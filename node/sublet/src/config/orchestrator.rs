@@ -2,7 +2,7 @@
 
 use alloy_primitives::Address;
 use serde::{Deserialize, Serialize};
-use sublet_market::Resources;
+use sublet_market::{Resources, Traits};
 
 use super::check::{Problem, is_http, wrong};
 
@@ -17,6 +17,9 @@ pub struct OrchestratorConfig {
     /// Where content of IPFS is had over HTTP, if images are there.
     #[serde(default)]
     pub ipfs_gateway: Option<String>,
+    /// What this host is, beside what its backend says: `region=eu`.
+    #[serde(default)]
+    pub traits: Traits,
 }
 
 impl OrchestratorConfig {

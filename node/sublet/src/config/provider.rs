@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use sublet_adapter_aws::AwsConfig;
 use sublet_adapter_hypervisor::HypervisorConfig;
 use sublet_adapter_incus::IncusConfig;
+use sublet_identity::Requirements;
 use sublet_market::amount::ctk;
 
 use super::{human, ingress::IngressConfig, overflow::OverflowConfig};
@@ -31,6 +32,9 @@ pub struct ProviderConfig {
     /// The reputation points that a buyer needs.
     #[serde(default)]
     pub min_buyer_points: u64,
+    /// What a buyer's credentials must say, and whose count.
+    #[serde(default, skip_serializing_if = "Requirements::is_empty")]
+    pub require: Requirements,
     /// How much of what is not leased may be held for buyers without points or a lease here, before they settle, in
     /// percent.
     #[serde(default = "default_unknown_buyers_percent")]

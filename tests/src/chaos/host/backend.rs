@@ -17,7 +17,7 @@ use super::Scene;
 use crate::chaos::{BOOTED, GOOD_RATE, SOON, Who};
 
 /// A shell's process carries the arguments of its script, so one that hangs looks like a machine of the adapter's.
-const SCRIPT: &str = r#"#!/bin/sh
+const SCRIPT: &str = r#"#!/bin/bash
 # QEMU for tests: does what the file `mode` says, and notes each start.
 here=DIR
 [ "$1" = --version ] && exec qemu-system-x86_64 "$@"
@@ -26,7 +26,11 @@ starts=$(wc -l < "$here/starts")
 case "$(cat "$here/mode")" in
   hang) [ "$starts" -gt 1 ] || while :; do sleep 1; done ;;
   fail) [ "$starts" -gt 5 ] || { echo "qemu for tests: out of luck" >&2; exit 1; } ;;
-  stay) qemu-system-x86_64 "$@"; while :; do sleep 1; done ;;
+  stay)
+    qemu-system-x86_64 "$@"
+    # With QEMU's sockets, which it was handed, it would be a machine that hangs.
+    for fd in /proc/$$/fd/*; do [ ! -S "$fd" ] || eval "exec ${fd##*/}>&-"; done
+    while :; do sleep 1; done ;;
 esac
 exec qemu-system-x86_64 "$@"
 "#;
@@ -124,7 +128,9 @@ impl Scene<'_> {
         let id = self.rent().await?;
         let before = self.pid(id)?;
         self.wrapper.plays("sound")?;
-        signal(before, Signal::SIGKILL)?;
+        // The process that the adapter knows is the script, and QEMU its child.
+        let qemu = fs::read_to_string(format!("/proc/{before}/task/{before}/children"))?;
+        signal(qemu.trim().parse()?, Signal::SIGKILL)?;
         self.stage.until("it is started again", BOOTED, async |_| Ok(self.wrapper.starts()? == 1)).await?;
         self.until_login(id).await?;
         ensure!(self.pid(id)? != before, "it is the same process");

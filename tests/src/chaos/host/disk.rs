@@ -85,7 +85,17 @@ async fn privileged(command: &[&str], at: &Path) -> anyhow::Result<()> {
 impl Scene<'_> {
     pub(super) async fn disk_full(&mut self) -> anyhow::Result<String> {
         self.stage.set_max_offline(MAX_OFFLINE).await?;
+        // Disks that are kept of earlier leases would give way, and the disk be full no more.
+        self.stage.configure_once(Who::Provider, "[provider]", "keep_disk_for = \"0s\"").await?;
         let running = self.rent().await?;
+        let machines = self.disk.0.join("machines");
+        let is_kept = |entry: fs::DirEntry| entry.file_name().to_string_lossy().starts_with(".kept-");
+        self.stage
+            .until("no disk is kept", SOON, async |_| Ok(!fs::read_dir(&machines)?.flatten().any(is_kept)))
+            .await?;
+        // The first one boots a machine, which takes space.
+        let first = self.post_large_offer().await?;
+        ensure!(first.code == Some(0), "an offer while there is space: {first:?}");
         self.disk.fill()?;
         let seen = self.while_full(running).await;
         self.disk.free()?;
@@ -100,15 +110,20 @@ impl Scene<'_> {
         ))
     }
 
-    /// Posts offers until the database has no page left to write to. Gives what was said then.
-    async fn fill_the_store(&self) -> anyhow::Result<Outcome> {
+    /// Posts an offer that is large in the database, and too dear for anybody.
+    async fn post_large_offer(&self) -> anyhow::Result<Outcome> {
         let node = self.stage.node(Who::Provider);
         let traits: Vec<String> =
             (0..20).map(|n| format!("--trait=note-{n:02}={}", "x".repeat(50))).collect();
         let mut args = vec!["offer", "post", "--memory", "256MiB", "--price", "1 CTK/s", "--bond", "1s"];
         args.extend(traits.iter().map(String::as_str));
+        sublet(node.binary(), node.home().path(), &args).await
+    }
+
+    /// Posts offers until the database has no page left to write to. Gives what was said then.
+    async fn fill_the_store(&self) -> anyhow::Result<Outcome> {
         for _ in 0..MOST_OFFERS {
-            let said = sublet(node.binary(), node.home().path(), &args).await?;
+            let said = self.post_large_offer().await?;
             if said.code != Some(0) {
                 return Ok(said);
             }

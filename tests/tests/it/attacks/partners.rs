@@ -113,6 +113,27 @@ async fn hold(net: &Devnet, there: Vec<Multiaddr>, offer: (B256, B256), held: Ar
 }
 
 #[tokio::test]
+async fn a_buyer_with_fewer_points_than_a_provider_wants_is_told_so() {
+    let (_dir, mut net) = devnet().await;
+    net.add_node("seller", SELLER_FUNDS, Some(host(1, 512, 2))).await.unwrap();
+    let choosy = |text: String| text.replace("\n[provider]\n", "\n[provider]\nmin_buyer_points = 5\n");
+    let seller = reconfigured(&mut net, "seller", choosy).await;
+    deposit(&seller, SELLER_FUNDS).await.unwrap();
+    post_offer(&seller, &offer_of(unit(256), SELLERS[2].price_per_second, false)).await;
+    let buyer = net.add_node("buyer", BUYER_FUNDS, None).await.unwrap();
+    deposit(&buyer, BUYER_FUNDS).await.unwrap();
+    until_offers(&buyer, 1).await;
+    let posted = told(&buyer, &WANTED).await;
+    let declined = until("the provider does not decline", SOON, async || {
+        let bid = told(&buyer, &["bid", "show", posted["id"].as_str().unwrap()]).await;
+        assert!(bid["provider"].is_null(), "{bid}");
+        Ok(bid["declines"][0]["detail"].as_str().map(str::to_owned))
+    });
+    assert_eq!(declined.await.unwrap(), "the buyer has 0 points, this provider wants 5");
+    net.down().await.unwrap();
+}
+
+#[tokio::test]
 async fn who_gives_no_mandate_holds_nothing_and_others_are_served() {
     let (_dir, mut net) = devnet().await;
     let seller = net.add_node("seller", SELLER_FUNDS, Some(host(UNITS, 2_048, 8))).await.unwrap();

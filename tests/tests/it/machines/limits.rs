@@ -6,13 +6,10 @@
 //! What a neighbour may not take is processor time. How much work is done in it depends on the host's processors too: two of them
 //! may be one core.
 
-use std::{
-    fs,
-    time::{Duration, Instant},
-};
+use std::{fs, time::Duration};
 
 use sublet_adapter::Adapter as _;
-use sublet_tests::trial::Trial;
+use sublet_tests::{load::Counters, trial::Trial};
 use tokio::time::sleep;
 
 use super::Machine;
@@ -26,10 +23,14 @@ const TOLERANCE: f64 = 0.15;
 const TAKEN: f64 = 0.10;
 /// What QEMU may take beside its guest's memory, as docs/provider.md says it, MiB.
 const OVERHEAD_MIB: u64 = 192;
-/// Processors that other programs may use before a measurement counts as spoilt.
-const OTHERS: f64 = 0.15;
+/// Processors that other programs may use before a measurement counts as spoilt: less than a neighbour may take, as all of
+/// it may come out of the one machine.
+const OTHERS: f64 = 0.07;
 const TRIES: usize = 3;
+const WATCHED: Duration = Duration::from_secs(3);
 
+/// Keeps the processor busy, and prints the number of the process that does.
+const SPIN: &str = "(while :; do :; done) </dev/null >/dev/null 2>&1 & echo $!";
 /// Prints how often it could count within two seconds.
 const WORK: &str =
     "sh -c 'trap \"echo \\$i; exit\" TERM; i=0; while :; do i=$((i+1)); done' & sleep 2; kill $!; wait";
@@ -55,38 +56,18 @@ async fn timed(machine: &Machine, before: &str, command: &str) -> f64 {
     to.parse::<f64>().unwrap() - from.parse::<f64>().unwrap()
 }
 
-/// Seconds of processor time that all programs of this host have used, and these machines.
-async fn used(machines: &[&Machine]) -> (f64, f64) {
-    let stat = fs::read_to_string("/proc/stat").unwrap();
-    let fields: Vec<f64> =
-        stat.lines().next().unwrap().split_whitespace().filter_map(|field| field.parse().ok()).collect();
-    // Without idle and waiting; what guests of this host use is in the first two.
-    let all = [0, 1, 2, 5, 6, 7].map(|at| fields[at]).iter().sum::<f64>() / 100.0;
-    let mut ours = 0.0;
-    for machine in machines {
-        let usage = machine.host.usage(machine.lease).await.unwrap();
-        ours += f64::from(u32::try_from(usage.cpu_ms).unwrap()) / 1000.0;
-    }
-    (all, ours)
-}
-
-/// How far the machine counts in two seconds, and the seconds of processor time that it has for it.
-async fn work(machine: &Machine) -> (f64, f64) {
-    let before = used(&[machine]).await.1;
-    let done = number(machine, WORK).await;
-    (done, used(&[machine]).await.1 - before)
-}
-
-/// What a measurement came to, unless others have spoilt it every time: then how many processors they used.
-async fn undisturbed<T>(machines: &[&Machine], mut measure: impl AsyncFnMut() -> T) -> Result<T, f64> {
+/// The processors that each of two machines uses, unless others have spoilt that every time: then how many they used.
+///
+/// Nobody logs in or asks QEMU meanwhile: what that takes depends on the host's disk, and on what is translated already.
+async fn processors(machines: [&Machine; 2]) -> Result<[f64; 2], f64> {
     let mut others = 0.0;
     for _ in 0..TRIES {
-        let (begun, before) = (Instant::now(), used(machines).await);
-        let measured = measure().await;
-        let now = used(machines).await;
-        others = (now.0 - before.0 - (now.1 - before.1)) / begun.elapsed().as_secs_f64();
+        let before = Counters::now(&machines.map(qemu)).unwrap();
+        sleep(WATCHED).await;
+        let load = before.since().unwrap();
+        others = load.others;
         if others <= OTHERS {
-            return Ok(measured);
+            return Ok(load.processes.try_into().unwrap());
         }
     }
     Err(others)
@@ -111,30 +92,30 @@ async fn a_machine_is_as_large_as_sold_while_its_neighbour_burns_all_it_has() {
     .await;
     let neighbour = Machine::start().await;
 
-    let alone = undisturbed(&[&machine, &neighbour], async || work(&machine).await).await;
-    neighbour.ssh(BURN, &[]).await.unwrap();
-    let beside = undisturbed(&[&machine, &neighbour], async || work(&machine).await).await;
-    has_its_processor(&machine, &neighbour, alone, beside).await;
+    has_its_processor(&machine, &neighbour).await;
+    is_jailed(&machine);
     has_its_memory(&machine).await;
     has_its_disk(&machine).await;
     neighbour.end().await;
     machine.end().await;
 }
 
-async fn has_its_processor(
-    machine: &Machine,
-    neighbour: &Machine,
-    alone: Result<(f64, f64), f64>,
-    beside: Result<(f64, f64), f64>,
-) {
-    let kept = alone.and_then(|alone| beside.map(|beside| (beside.0 / alone.0, beside.1 / alone.1)));
+/// Leaves the neighbour burning.
+async fn has_its_processor(machine: &Machine, neighbour: &Machine) {
+    let spinning = machine.ssh(SPIN, &[]).await.unwrap();
+    let (alone, done_alone) = (processors([machine, neighbour]).await, number(machine, WORK).await);
+    neighbour.ssh(BURN, &[]).await.unwrap();
+    let (done_beside, beside) = (number(machine, WORK).await, processors([machine, neighbour]).await);
+    machine.ssh(&format!("kill {spinning}"), &[]).await.unwrap();
+    let kept =
+        alone.and_then(|[alone, _]| beside.map(|[beside, _]| (done_beside / done_alone, beside / alone)));
     if let Ok((done, time)) = kept {
         assert!(
             time >= 1.0 - TAKEN,
             "beside its neighbour it has {time:.2} of its processor time, and does {done:.2} of its work"
         );
     }
-    let groups_of_both = [qemu(machine), process(machine, "slirp4netns")].map(groups);
+    let groups_of_both = [qemu(machine), machine.process("slirp4netns")].map(groups);
     assert_eq!(groups_of_both[0], groups_of_both[1], "what its network costs is the machine's own part");
     let held = if groups_of_both[0].is_empty() {
         "by nothing but its one thread: this host lets nobody make control groups"
@@ -151,12 +132,7 @@ async fn has_its_processor(
         }),
     );
 
-    let cores = undisturbed(&[machine, neighbour], async || {
-        let (begun, before) = (Instant::now(), used(&[neighbour]).await.1);
-        sleep(Duration::from_secs(3)).await;
-        (used(&[neighbour]).await.1 - before) / begun.elapsed().as_secs_f64()
-    })
-    .await;
+    let cores = processors([machine, neighbour]).await.map(|[_, burning]| burning);
     if let Ok(cores) = cores {
         assert!((cores - 1.0).abs() <= TOLERANCE, "four tasks have {cores:.2} of 1 processor");
     }
@@ -164,12 +140,18 @@ async fn has_its_processor(
 }
 
 fn qemu(machine: &Machine) -> i32 {
-    process(machine, "qemu")
+    machine.process("qemu")
 }
 
-fn process(machine: &Machine, program: &str) -> i32 {
-    let processes = machine.processes();
-    processes.iter().find(|(name, _)| name.starts_with(program)).unwrap().1
+fn is_jailed(machine: &Machine) {
+    let status = fs::read_to_string(format!("/proc/{}/status", qemu(machine))).unwrap();
+    for line in ["CapEff:\t0000000000000000", "CapPrm:\t0000000000000000", "NoNewPrivs:\t1", "Seccomp:\t2"] {
+        assert!(status.contains(line), "no {line} in {status}");
+    }
+    record(
+        "the rights of QEMU",
+        Ok("no capabilities, no way to new ones, a filter of system calls".to_owned()),
+    );
 }
 
 /// The control groups that hold a process as a part of a machine.

@@ -24,7 +24,7 @@ fn used(pid: i32) -> f64 {
 #[tokio::test]
 async fn fifty_machines_are_counted_for_a_few_hundredths_of_a_processor() {
     let machine = Machine::start().await;
-    let keeper = machine.processes().into_iter().find(|(name, _)| name.starts_with("sublet")).unwrap().1;
+    let keeper = machine.process("sublet");
     let (begun, before) = (Instant::now(), used(keeper));
     let first = machine.host.usages().await.unwrap()[0].1;
     sleep(WATCHED).await;

@@ -1,6 +1,8 @@
 //! What a tenant gets of a machine, and what it does not get: seen from inside a real one. `make machine-test` runs all that
 //! is here.
 
+mod disks;
+mod egress;
 mod limits;
 mod meters;
 mod net;
@@ -37,9 +39,11 @@ fn is_host(test: &str) -> bool {
 /// A machine and its tenant, without a market around them.
 pub(crate) struct Machine {
     dir: TempDir,
+    config: HypervisorConfig,
     pub(crate) host: Hypervisor,
     pub(crate) lease: B256,
     pub(crate) access: Access,
+    order: LeaseOrder,
 }
 
 impl Machine {
@@ -76,10 +80,10 @@ impl Machine {
             traits: Default::default(),
         };
         change(&mut config, &mut order);
-        let host = Hypervisor::new(config, OWNER).unwrap();
+        let host = Hypervisor::new(config.clone(), OWNER).unwrap();
         let access = host.provision(&order).await.unwrap().access.unwrap();
         host.stop_after(lease, AT_MOST).await.unwrap();
-        Self { dir, host, lease, access }
+        Self { dir, config, host, lease, access, order }
     }
 
     /// What a command in the machine prints.
@@ -117,6 +121,13 @@ impl Machine {
             }
         }
         found
+    }
+
+    /// The one of them whose name begins so.
+    fn process(&self, program: &str) -> i32 {
+        let processes = self.processes();
+        let found = processes.iter().find(|(name, _)| name.starts_with(program));
+        found.unwrap_or_else(|| panic!("no {program} in {processes:?}")).1
     }
 
     pub(crate) async fn end(self) {

@@ -33,7 +33,14 @@ const TOLERANCE: f64 = 0.15;
 /// A second's worth may come at once, and some more.
 const SAVED_UP: u64 = 1_200_000;
 /// The host as QEMU's user network shows it, this host, its network, private networks, metadata, what nobody routes.
-const NEVER: [&str; 13] = [
+const NEVER: [&str; 20] = [
+    "127.0.0.1 80",
+    "10.0.3.1 80",
+    "10.0.3.3 8080",
+    "192.168.77.2 80",
+    "198.51.100.5 8080",
+    "224.0.0.1 80",
+    "255.255.255.255 80",
     "10.0.2.2 80",
     "10.0.3.2 80",
     "10.0.3.3 80",
@@ -50,7 +57,7 @@ const NEVER: [&str; 13] = [
 ];
 
 /// What the machine hears at each place, all asked at once.
-async fn probe(machine: &Machine, places: &[&str]) -> Vec<String> {
+pub(super) async fn probe(machine: &Machine, places: &[&str]) -> Vec<String> {
     let ask =
         "ask() { r=$(nc -w 5 $1 $2 </dev/null 2>/dev/null | head -n 1); echo \"$1 $2 ${r:-nothing}\"; }\n";
     let all: String = places.iter().map(|place| format!("ask {place} &\n")).collect();
@@ -60,7 +67,7 @@ async fn probe(machine: &Machine, places: &[&str]) -> Vec<String> {
     lines
 }
 
-fn each(places: &[&str], word: &str) -> Vec<String> {
+pub(super) fn each(places: &[&str], word: &str) -> Vec<String> {
     let mut lines: Vec<String> = places.iter().map(|place| format!("{place} {word}")).collect();
     lines.sort();
     lines
@@ -74,10 +81,17 @@ async fn speed(machine: &Machine, bytes: u32, command: &str) -> f64 {
 }
 
 fn end(machine: &Machine, name: &str) {
-    let processes = machine.processes();
-    let found = processes.iter().find(|(process, _)| process.starts_with(name));
-    let (_, pid) = found.unwrap_or_else(|| panic!("no {name} in {processes:?}"));
-    kill(Pid::from_raw(*pid), Signal::SIGKILL).unwrap();
+    kill(Pid::from_raw(machine.process(name)), Signal::SIGKILL).unwrap();
+}
+
+/// A service of the host, on all of its addresses.
+pub(super) fn serve_on_host() {
+    let service = TcpListener::bind("0.0.0.0:80").unwrap();
+    thread::spawn(move || {
+        while let Ok((mut visitor, _)) = service.accept() {
+            let _ = visitor.write_all(b"host\n");
+        }
+    });
 }
 
 #[test]
@@ -86,13 +100,7 @@ fn a_machine_reaches_the_internet_and_nothing_else() {
         return;
     }
     let internet = Internet::connect().unwrap();
-    // A service of the host, on all of its addresses.
-    let service = TcpListener::bind("0.0.0.0:80").unwrap();
-    thread::spawn(move || {
-        while let Ok((mut visitor, _)) = service.accept() {
-            let _ = visitor.write_all(b"host\n");
-        }
-    });
+    serve_on_host();
     tokio::runtime::Runtime::new().unwrap().block_on(async {
         let machine = Machine::start_with(|config, order| {
             config.network = Network::Internet;
@@ -155,8 +163,7 @@ async fn reaches(machine: &Machine) {
         got: "nothing: each is refused outside of the machine".to_owned(),
     };
     attack.record().unwrap();
-    let got =
-        format!("{} public places; none of {} others, {HOST} being its host", public.len(), NEVER.len());
+    let got = format!("{}; {HOST} being its host, none of {}", public.join(", "), NEVER.join(", "));
     Trial { name: "what a machine reaches", got }.record().unwrap();
 }
 

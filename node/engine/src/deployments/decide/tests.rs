@@ -36,6 +36,7 @@ fn machine(deployment: &Deployment, group: &str, number: u32, state: State) -> S
         bought_at: 10,
         needs_funds: false,
         is_last: false,
+        comes_from: None,
         cheaper: None,
     }
 }
@@ -61,6 +62,18 @@ fn who_depends_on_others_starts_after_them() {
     assert_eq!(decide(&shop, &[db.clone(), looking]), []);
     let starting = machine(&shop, "web", 1, State::Starting);
     assert_eq!(decide(&shop, &[db, starting]), [buy("web", 2)]);
+}
+
+#[test]
+fn the_old_place_of_a_machine_that_moves_is_not_released_because_something_answers_in_the_new_one() {
+    let shop = shop();
+    let old = machine(&shop, "db", 1, State::Up);
+    let new = Seen { lease: B256::repeat_byte(0xee), bought_at: 20, ..old.clone() };
+    let is_released = |new| decide(&shop, &[old.clone(), new]).contains(&Step::Release(old.lease));
+    assert!(is_released(new.clone()));
+    let unproved = Seen { comes_from: Some(old.lease), needs_funds: true, ..new };
+    assert!(!decide(&shop, &[old.clone(), unproved.clone()]).contains(&Step::Fund(unproved.lease)));
+    assert!(!is_released(unproved));
 }
 
 #[test]

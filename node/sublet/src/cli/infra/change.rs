@@ -3,17 +3,23 @@
 use std::path::{Path, PathBuf};
 
 use alloy::sol_types::SolCall as _;
-use alloy_primitives::{Address, U256, keccak256};
+use alloy_primitives::{Address, keccak256};
 use clap::{Args, ValueEnum};
 use serde_json::json;
 use sublet_api::infra::Choice as Said;
 use sublet_chain::{Application, Chain, InfraOrder, InfraPart, Proposal, settings_of, specify};
-use sublet_contracts::{Application as Contract, Governance, Infra, infra::factory};
+use sublet_contracts::{Application as Contract, Infra, infra::factory};
 use sublet_infra::Specification;
 
-use super::{Module, Target, find, order, proposal_id, read, rent::Rent, said, send, values};
+use super::{
+    Module, Target, find,
+    manage::{Managed, manager},
+    order, proposal_id, read,
+    rent::Rent,
+    said, send, values,
+};
 use crate::{
-    applications::{carry_out, proposer_mark, shown_id, state_of, vote},
+    applications::{carry_out, shown_id, state_of, vote},
     cli::{
         Context, Refused,
         output::{facts, note},
@@ -51,12 +57,9 @@ pub(in crate::cli) struct Create {
 #[derive(Debug, Args)]
 pub(in crate::cli) struct Change {
     #[command(flatten)]
-    target: Target,
+    managed: Managed,
     /// The document, in YAML or JSON.
     file: PathBuf,
-    /// Why, for those who vote.
-    #[arg(long, default_value = "", value_name = "TEXT")]
-    why: String,
 }
 
 /// How to vote.
@@ -88,18 +91,6 @@ pub(in crate::cli) struct Execute {
     /// The proposal's id, or its first digits.
     #[arg(value_parser = proposal_id)]
     proposal: String,
-}
-
-/// Who changes what.
-#[derive(Debug, Args)]
-pub(in crate::cli) struct Entrust {
-    #[command(flatten)]
-    target: Target,
-    /// The module.
-    #[arg(value_enum)]
-    module: Module,
-    /// `governance`, `committee`, or an account's address.
-    to: String,
 }
 
 impl Create {
@@ -175,12 +166,11 @@ pub(super) async fn plan(context: &Context, text: &str, file: &Path) -> anyhow::
     let new = read(file)?;
     let (_, application) = find(context, text).await?;
     let (version, old, changes) = compare(&application, &new).await?;
-    let module = super::show::module(Module::Topology);
-    let manager = application.ask(Contract::managerCall { module }).await?;
+    let manager = manager(&application, Module::Topology).await?;
     let by_vote = manager == application.ask(Contract::timelockCall {}).await?;
-    let bytes = new.splice(&old).inserted.len();
+    let (bytes, digest) = (new.splice(&old).inserted.len(), keccak256(&new.text));
     let data = json!({
-        "application": application.address, "from_version": version, "changes": changes, "bytes": bytes,
+        "application": application.address, "from_version": version, "changes": changes, "bytes": bytes, "digest": digest,
         "manager": manager, "by_vote": by_vote,
     });
     context.output.print(&data, |_| {
@@ -192,7 +182,7 @@ pub(super) async fn plan(context: &Context, text: &str, file: &Path) -> anyhow::
         } else {
             format!("{manager} decides")
         };
-        format!("{}\n{bytes} bytes go to the chain; {way}", changes.join("\n"))
+        format!("{}\nthe document is {digest}\n{bytes} bytes go to the chain; {way}", changes.join("\n"))
     })
 }
 
@@ -207,24 +197,31 @@ async fn resettle(
     if settings_ == now {
         return Ok(None);
     }
-    let module = super::show::module(Module::Core);
-    let manager = application.ask(Contract::managerCall { module }).await?;
-    Ok(Some((manager, Contract::changeCall { settings_ })))
+    Ok(Some((manager(application, Module::Core).await?, Contract::changeCall { settings_ })))
 }
 
 fn stay(manager: Address) {
-    note(format_args!("stakes, epochs and pay stay as they are: {manager} changes them"));
+    note(format_args!(
+        "stakes, epochs and pay stay as they are: {manager} changes them, by `sublet infra configure`"
+    ));
 }
 
 impl Change {
     pub(super) async fn import(self, context: &Context) -> anyhow::Result<()> {
         let new = read(&self.file)?;
-        let (chain, application) = find(context, &self.target.application).await?;
+        let (chain, application) = self.managed.find(context).await?;
         let (version, old, changes) = compare(&application, &new).await?;
         if changes.is_empty() {
             return said(context, &application, &[], "nothing has changed");
         }
-        let (part, passphrase) = (InfraPart::Application, &self.target.passphrase);
+        if manager(&application, Module::Topology).await? == application.address {
+            if let Some((manager, _)) = resettle(&chain, &application, &new).await? {
+                stay(manager);
+            }
+            let call = specify(&new, version, &old);
+            return self.managed.decide(context, &(chain, application), Module::Topology, call).await;
+        }
+        let (part, passphrase) = (InfraPart::Application, &self.managed.target.passphrase);
         let mut done = send(context, passphrase, &application, part, specify(&new, version, &old)).await?;
         let own = unlock::address(context).await?;
         match resettle(&chain, &application, &new).await? {
@@ -239,7 +236,7 @@ impl Change {
 
     pub(super) async fn propose(self, context: &Context) -> anyhow::Result<()> {
         let new = read(&self.file)?;
-        let (chain, application) = find(context, &self.target.application).await?;
+        let (chain, application) = self.managed.find(context).await?;
         let (version, old, changes) = compare(&application, &new).await?;
         if changes.is_empty() {
             return Err(
@@ -255,30 +252,29 @@ impl Change {
             Some((manager, _)) => stay(manager),
             None => {}
         }
-        // Two proposals of one change differ in the version that they start from. Who sees this one on its way cannot make it
-        // its own, and end it.
-        let mark = proposer_mark(unlock::address(context).await?);
-        let text = format!("{}\n{}\nfrom version {version}", self.why, changes.join("\n"));
-        let description = format!("{}{mark}", text.trim());
-        let call = Governance::proposeCall {
-            targets: vec![application.address; calldatas.len()],
-            values: vec![U256::ZERO; calldatas.len()],
-            calldatas,
-            description: description.clone(),
+        // Two proposals of one change differ in the version that they start from.
+        self.managed
+            .propose(context, &application, calldatas, &changes, &format!("from version {version}"))
+            .await
+    }
+
+    pub(super) async fn publish(self, context: &Context) -> anyhow::Result<()> {
+        let new = read(&self.file)?;
+        let call = Contract::publishCall { artifacts_: specify(&new, 0, "").artifacts_ };
+        self.managed.decide(context, &self.managed.find(context).await?, Module::Artifacts, call).await
+    }
+
+    pub(super) async fn configure(self, context: &Context) -> anyhow::Result<()> {
+        let (new, found) = (read(&self.file)?, self.managed.find(context).await?);
+        let Some((_, call)) = resettle(&found.0, &found.1, &new).await? else {
+            return said(context, &found.1, &[], "nothing has changed");
         };
-        let (targets, values, calldatas) =
-            (call.targets.clone(), call.values.clone(), call.calldatas.clone());
-        let done = send(context, &self.target.passphrase, &application, InfraPart::Governance, call).await?;
-        let hash = keccak256(&description);
-        let id = Governance::hashProposalCall { targets, values, calldatas, descriptionHash: hash };
-        let id = shown_id(application.ask_votes(id).await?);
-        let data = json!({ "application": application.address, "proposal": id, "changes": changes, "transactions": done });
-        context.output.print(&data, |_| format!("proposal {id}\n{}", changes.join("\n")))
+        self.managed.decide(context, &found, Module::Core, call).await
     }
 }
 
 /// The one proposal that begins with these digits.
-async fn proposal(application: &Application, digits: &str) -> anyhow::Result<Proposal> {
+pub(super) async fn proposal(application: &Application, digits: &str) -> anyhow::Result<Proposal> {
     let mut found = application.proposals().await?;
     found.retain(|one| shown_id(one.id).trim_start_matches("0x").starts_with(digits));
     match (found.pop(), found.len()) {
@@ -320,20 +316,5 @@ impl Execute {
         };
         let done = order(context, &self.target.passphrase, step).await?;
         said(context, &application, &done, text)
-    }
-}
-
-impl Entrust {
-    pub(super) async fn run(self, context: &Context) -> anyhow::Result<()> {
-        let (_, application) = find(context, &self.target.application).await?;
-        let manager_ = match self.to.as_str() {
-            "governance" => Address::ZERO,
-            "committee" => application.address,
-            account => account.parse().map_err(|_| {
-                anyhow::anyhow!("'{account}' is nobody: write governance, committee, or an account's address")
-            })?,
-        };
-        let module = super::show::module(self.module);
-        self.target.call(context, Contract::entrustCall { module, manager_ }).await
     }
 }

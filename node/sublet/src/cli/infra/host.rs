@@ -1,4 +1,4 @@
-//! What hosts do, and what is done about them.
+//! What hosts do, and what they are paid from.
 
 use alloy::sol_types::SolCall as _;
 use alloy_primitives::{Address, B256, U256};
@@ -37,18 +37,6 @@ pub(in crate::cli) struct Fund {
     /// How much.
     #[arg(value_parser = values::some_amount)]
     amount: u128,
-}
-
-/// Who has to go.
-#[derive(Debug, Args)]
-pub(in crate::cli) struct Expel {
-    #[command(flatten)]
-    target: Target,
-    /// The host.
-    host: Address,
-    /// How much of its stake is burned.
-    #[arg(long, default_value = "0", value_parser = values::amount, value_name = "AMOUNT")]
-    burn: u128,
 }
 
 impl Join {
@@ -104,14 +92,5 @@ impl Fund {
         let order_ = InfraOrder { application: application_, part, data, stake: self.amount };
         let done = order(context, &self.target.passphrase, order_).await?;
         said(context, &application, &done, &format!("its hosts are paid {} more", format_amount(self.amount)))
-    }
-}
-
-impl Expel {
-    pub(super) async fn run(self, context: &Context) -> anyhow::Result<()> {
-        let (chain, _) = find(context, &self.target.application).await?;
-        let burn = chain.deployment().unit().coins(self.burn);
-        let forfeit = burn.try_into().map_err(|_| anyhow::anyhow!("there is no such stake"))?;
-        self.target.call(context, Contract::expelCall { account: self.host, forfeit }).await
     }
 }

@@ -2,7 +2,9 @@
 
 mod change;
 mod host;
+mod manage;
 mod rent;
+mod security;
 mod show;
 
 use std::path::{Path, PathBuf};
@@ -28,7 +30,7 @@ const MAX_FILE_BYTES: u64 = 1 << 20;
 pub(super) enum InfraCommand {
     /// Make an application of a specification: contracts of its own, with the document on chain.
     Create(change::Create),
-    /// Make a document the next version, where this wallet may change it by itself.
+    /// Make a document the next version, where this wallet or its committee may change it.
     Import(change::Change),
     /// Print the document as the chain has it; as JSON with `-o json`.
     Export {
@@ -68,13 +70,23 @@ pub(super) enum InfraCommand {
     /// Take the stake back.
     Withdraw(Target),
     /// Decide who changes a module: governance, the committee, or an account.
-    Entrust(change::Entrust),
+    Entrust(security::Entrust),
     /// Add to what an application's hosts are paid from. It never comes back.
     Fund(host::Fund),
     /// Take what this wallet has earned as a host, up to the epoch before the last.
     Collect(Target),
     /// Keep a host out, and burn a part of its stake; for who manages security.
-    Expel(host::Expel),
+    Expel(security::Expel),
+    /// Keep out an account, a DID, a certificate or a worker's address; for who manages security.
+    Block(security::Block),
+    /// Name the keys of the committee, and how many have to sign; for who manages security.
+    Committee(security::Committee),
+    /// End a proposal before it is carried out; for who manages security.
+    Veto(security::Veto),
+    /// Release the images of a document, and leave the rest as it is; for who manages artifacts.
+    Publish(change::Change),
+    /// Set stakes, epochs and pay as a document's policies say; for who manages core.
+    Configure(change::Change),
 }
 
 /// An application, and the wallet that acts.
@@ -119,6 +131,11 @@ impl InfraCommand {
             Self::Fund(command) => command.run(context).await,
             Self::Collect(target) => target.collect(context).await,
             Self::Expel(command) => command.run(context).await,
+            Self::Block(command) => command.run(context).await,
+            Self::Committee(command) => command.run(context).await,
+            Self::Veto(command) => command.run(context).await,
+            Self::Publish(command) => command.publish(context).await,
+            Self::Configure(command) => command.configure(context).await,
         }
     }
 }
