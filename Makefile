@@ -33,14 +33,17 @@ debian-test: tools build ## Build a whole Debian 12, boot it as tenants get it, 
 	@$(NEXTEST) --ignore-default-filter --test-threads 1 --success-output final \
 	  -E 'test(/^debian::/) | test(/^machines::packages::/)'
 
+# With --examples cargo chooses the features that tests get: without, much would be compiled a second time for them.
+WORKSPACE := --workspace --bins --examples
+
 .PHONY: build
 build: ## Build the binary and the harness
-	cargo build --locked --workspace
+	cargo build --locked $(WORKSPACE)
 
 # The demo needs neither the cloud's SDKs nor the tests: half the time of the first build. FULL=1: with what `build` has made.
 .PHONY: demo-build
 demo-build:
-	cargo build --locked $(if $(FULL),--workspace,--package sublet --package sublet-tests --no-default-features --bin sublet --bin demo)
+	cargo build --locked $(if $(FULL),$(WORKSPACE),--package sublet --package sublet-tests --no-default-features --bin sublet --bin demo)
 
 .PHONY: demo
 demo: tools guest demo-build ## The story of one trade, told while it happens; as root behind home routers (ROUTERS=0: not; KEEP=1 leaves the network up; DEBIAN=1: a whole Debian too, minutes)
