@@ -289,6 +289,12 @@ impl Anvil {
         self.provider.anvil_mine(Some(blocks), None).await.map_err(|e| refused("anvil_mine", &e))
     }
 
+    /// Mines a block every so many seconds from now on; none with 0.
+    pub async fn set_block_time(&self, seconds: u64) -> Result<(), AnvilError> {
+        let set = self.provider.raw_request("evm_setIntervalMining".into(), (seconds,)).await;
+        set.map(|_: serde_json::Value| ()).map_err(|e| refused("evm_setIntervalMining", &e))
+    }
+
     /// Moves the chain's time by `seconds` and mines one block there.
     pub async fn advance(&self, seconds: u64) -> Result<(), AnvilError> {
         self.provider.anvil_increase_time(seconds).await.map_err(|e| refused("evm_increaseTime", &e))?;

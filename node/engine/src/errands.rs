@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use alloy_primitives::B256;
 use sublet_chain::{Call, ChainError, TxReport};
-use sublet_market::{SignedCall, TradeRequest, TradeResponse};
+use sublet_market::{LeaseState, SignedCall, TradeRequest, TradeResponse};
 use sublet_store::ChainLease;
 
 use super::Core;
@@ -36,8 +36,11 @@ impl Core {
         else {
             return failed("this node does not know whose lease it is", false);
         };
+        // The chain takes the call from the activation's block on; the store knows of that only once it is deep.
+        let view =
+            if lease.view.state == LeaseState::Opened { self.chain.lease(id).await? } else { lease.view };
         // Signed again for the same funds it is the same call: one that seems lost is not made twice.
-        let call = self.chain.to_sign(call, lease.view.funded_until.into());
+        let call = self.chain.to_sign(call, view.funded_until.into());
         let signature = self.account.sign_digest(call.digest(&self.chain.domain())).await?;
         let request = TradeRequest::Send { lease: id, call: SignedCall { call, signature } };
         let hash = match self.p2p.request(node, Vec::new(), request).await {

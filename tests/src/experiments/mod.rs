@@ -268,10 +268,7 @@ async fn burned(net: &Devnet) -> anyhow::Result<u128> {
 }
 
 async fn mining(net: &Devnet, on: bool) -> anyhow::Result<()> {
-    let seconds = u64::from(on);
-    let _: serde_json::Value =
-        net.anvil.provider().client().request("evm_setIntervalMining", (seconds,)).await?;
-    Ok(())
+    Ok(net.anvil.set_block_time(on.into()).await?)
 }
 
 /// How often the provider's engine has started a machine, by its log.

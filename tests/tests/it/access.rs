@@ -165,6 +165,7 @@ async fn a_colleague_uses_a_machine_as_long_as_its_buyer_lets_him() {
     let rented =
         told(&buyer, &["rent", "--memory", "256MiB", "--for", "1h", "--name", "web1", "--yes"]).await;
     let lease = rented["id"].as_str().unwrap();
+    until_active(&buyer, lease).await;
 
     is_let_in_and_shut_out(&buyer, &colleague, lease).await;
     ends_with_its_time_and_membership(&buyer, &colleague, lease).await;

@@ -19,7 +19,7 @@ use sublet_api::types::{BidInfo, LeaseInfo};
 use sublet_market::{LeaseState, MarketEvent};
 use sublet_tests::command::{json, until};
 
-use crate::support::{SOON, devnet, host, metrics_page, post_offer, reconfigured, unit};
+use crate::support::{SOON, devnet, host, metrics_page, post_offer, reconfigured, unit, until_active};
 
 /// Claims are made of 60 s and more, and of no less than 120 s of one lease at the seller's price.
 const CLAIM_EVERY: &str = "60s";
@@ -47,7 +47,7 @@ async fn seller(net: &mut Devnet) -> NodeProcess {
 async fn rent(buyer: &NodeProcess) -> B256 {
     let args = ["bid", "post", "--memory", "256MiB", "--max-rate", "0.003 CTK/s", "--for", "1h", "--wait"];
     let bid: BidInfo = json(buyer.binary(), buyer.home().path(), &args).await.unwrap();
-    bid.id
+    until_active(buyer, &bid.id.to_string()).await.id
 }
 
 async fn lease(node: &NodeProcess, id: B256) -> LeaseInfo {

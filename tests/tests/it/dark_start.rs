@@ -14,7 +14,7 @@ use sublet_tests::{
     rpc_proxy::{Fault, RpcProxy},
 };
 
-use crate::support::{SOON, api_address, ask, devnet, told, until_offers};
+use crate::support::{SOON, api_address, ask, devnet, told, until_active, until_offers};
 
 /// Above the interval at which the node notes that it has seen the chain, by as much as blocks may be late.
 const NOTED: Duration = Duration::from_secs(20);
@@ -49,7 +49,7 @@ async fn a_machine_that_was_left_running_is_stopped_at_the_end_of_its_funds() {
     let rented = told(&buyer, &["rent", "--memory", "256MiB", "--for", "10m", "--yes"]).await;
     let id = rented["id"].as_str().unwrap();
     until_runs(&provider, true, SOON).await;
-    let metered = told(&buyer, &["lease", "show", id]).await["metered_seconds"].as_u64().unwrap();
+    let metered = until_active(&buyer, id).await.metered_seconds;
     net.anvil.advance(RENTED - metered - LEFT - NOTED.as_secs()).await.unwrap();
     tokio::time::sleep(NOTED).await;
 
@@ -100,6 +100,7 @@ async fn a_buyer_reaches_its_machine_without_an_rpc_and_without_a_node() {
     until_offers(&buyer, 1).await;
     let rented = told(&buyer, &["rent", "--memory", "256MiB", "--for", "10m", "--yes"]).await;
     let id = rented["id"].as_str().unwrap();
+    until_active(&buyer, id).await;
 
     proxy.set(Fault::Cut).await.unwrap();
     let buyer = net.restart("buyer", None).unwrap();

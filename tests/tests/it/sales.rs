@@ -22,7 +22,9 @@ use sublet_tests::{
 use tokio::sync::mpsc;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
-use crate::support::{SOON, devnet, host, metrics_page, post_offer, told, trader, unit, until_offers};
+use crate::support::{
+    SOON, devnet, host, metrics_page, post_offer, told, trader, unit, until_active, until_offers,
+};
 
 const WANTED: [&str; 8] = ["bid", "post", "--memory", "256MiB", "--max-rate", "0.003 CTK/s", "--for", "10m"];
 
@@ -63,15 +65,17 @@ async fn who_has_tokens_and_no_gas_money_rents_tops_up_and_closes_and_the_provid
     net.anvil.set_balance(us, 0).await.unwrap();
     let before = sent_by(&net, us).await;
 
+    // So slow that the machine is there a good while before its lease is active.
+    net.anvil.set_block_time(3).await.unwrap();
     let rented = told(&buyer, &["rent", "--memory", "256MiB", "--for", "10m", "--yes"]).await;
     let id = rented["id"].as_str().unwrap();
     let settled = told(&buyer, &["bid", "show", id]).await["settle_tx"].as_str().unwrap().parse().unwrap();
     assert_eq!(sender(&net, settled).await, them, "an accept is a sale");
 
-    let funded = told(&buyer, &["lease", "show", id]).await["funded_until"].as_u64().unwrap();
     told(&buyer, &["lease", "top-up", id, "--for", "10m"]).await;
-    let now = told(&buyer, &["lease", "show", id]).await["funded_until"].as_u64().unwrap();
-    assert_eq!(now, funded + 600);
+    net.anvil.set_block_time(1).await.unwrap();
+    let lease = until_active(&buyer, id).await;
+    assert_eq!(lease.funded_until, lease.started_at + 1_200);
     let closed = told(&buyer, &["lease", "close", id]).await;
     assert_eq!(closed["call"], "close");
     assert_eq!(sent_by(&net, us).await, before, "it has sent nothing");

@@ -8,7 +8,7 @@ use sublet::devnet::{
 };
 use sublet_tests::{command::until, images};
 
-use crate::support::{ask, devnet, told, until_offers};
+use crate::support::{ask, devnet, told, until_active, until_offers};
 
 const RENT: [&str; 8] = ["rent", "--memory", "256MiB", "--for", "20m", "--name", "web1", "--yes"];
 /// Longer than it takes until a record is due.
@@ -23,6 +23,7 @@ async fn both_sides_sign_what_a_machine_has_used_and_a_third_party_can_check_it(
     told(&buyer, &["faucet", "--amount", "5"]).await;
     let rented = told(&buyer, &RENT).await;
     let id = rented["id"].as_str().unwrap();
+    until_active(&buyer, id).await;
     assert_eq!(ask(&buyer, &["ssh", "web1", "--", "uname"]).await.stdout.trim(), "Linux");
 
     let events = told(&seller, &["events"]).await;

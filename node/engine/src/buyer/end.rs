@@ -36,6 +36,10 @@ impl Buyer {
     /// # Errors
     /// The lease is over or unknown, or the chain does not take the transaction.
     pub async fn end(&self, id: B256, ending: Ending) -> Result<Ended, EngineError> {
+        // Who has used the machine expects the money back when this returns, and the activation is on its way.
+        if self.core.store.get::<Purchase>(id.as_slice())?.is_some_and(|purchase| purchase.access.is_some()) {
+            self.until_billed(id).await?;
+        }
         let view = self.core.chain.undisputed_lease(id).await?.view;
         match (view.state, ending) {
             (LeaseState::Active, _) => {}

@@ -177,6 +177,7 @@ impl Buyer {
 
     /// Buys more time for a lease, as its owner asks.
     pub async fn top_up(&self, id: B256, secs: u32) -> Result<TxReport, EngineError> {
+        self.until_billed(id).await?;
         let lease = self.core.chain.lease(id).await?;
         let means = self.core.means().await?;
         check_top_up(id, &lease, secs, self.core.now(), means.left(), &means.beside())?;

@@ -25,7 +25,7 @@ const ANOTHER: &str = "the machine at the new provider has another host key than
                        kept, as its disk may be the only one; reject this lease, or close the old one yourself";
 
 /// Whether the machine in the new place is not the one of the old place, as far as that was ever known.
-fn is_another(old: &Purchase, new: &Purchase) -> bool {
+pub(super) fn is_another(old: &Purchase, new: &Purchase) -> bool {
     matches!((&old.access, &new.access), (Some(old), Some(new)) if old.host_key != new.host_key)
 }
 
@@ -48,6 +48,7 @@ impl Buyer {
     /// # Errors
     /// There is no such machine, it moves already, too little time is left, or the bid cannot be posted.
     pub async fn migrate(&self, id: B256, to: Destination) -> Result<(Purchase, Explanation), EngineError> {
+        self.until_billed(id).await?;
         let _turn = self.moving.lock().await;
         let (purchase, _) = self.running(id)?;
         if let Some(other) = self.goes_on_in(id)? {

@@ -20,14 +20,14 @@ impl Buyer {
     ///
     /// # Errors
     /// No such machine or port, or a key that is no node's.
-    pub fn share(
+    pub async fn share(
         &self,
         id: B256,
         port: u16,
         guest: B256,
         seconds: Option<u32>,
     ) -> Result<GivenTicket, EngineError> {
-        let (purchase, provider) = self.running(id)?;
+        let (purchase, provider) = self.started(id).await?;
         if port != SSH_PORT && !purchase.manifest.ports.contains(&port) {
             return Err(EngineError::Invalid(format!(
                 "port {port} of the machine is not open: name it with --port when you rent the machine"

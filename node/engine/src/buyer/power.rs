@@ -93,6 +93,12 @@ impl Buyer {
 
     /// [`Buyer::running`] for a lease that begins just now: its machine can be reached a moment before it is billed.
     pub(super) async fn started(&self, id: B256) -> Result<(Purchase, B256), EngineError> {
+        self.until_billed(id).await?;
+        self.running(id)
+    }
+
+    /// Gives a lease that is opened some blocks to become active.
+    pub(super) async fn until_billed(&self, id: B256) -> Result<(), EngineError> {
         let deadline = Instant::now() + BEGINS_WITHIN;
         let is_opened = |lease: ChainLease| lease.view.state == LeaseState::Opened;
         while self.core.store.find::<ChainLease>(id.as_slice())?.is_some_and(is_opened)
@@ -100,7 +106,7 @@ impl Buyer {
         {
             sleep(ASK_EVERY).await;
         }
-        self.running(id)
+        Ok(())
     }
 
     /// A lease of ours whose machine is paid for, and its provider's node.

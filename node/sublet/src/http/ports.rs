@@ -29,7 +29,7 @@ pub(super) async fn share(
     Path(id): Path<B256>,
     Json(body): Json<NewTicket>,
 ) -> Result<Json<TicketInfo>, ApiError> {
-    Ok(Json(info(state.buyer.share(id, body.port, body.to, body.seconds)?)))
+    Ok(Json(info(state.buyer.share(id, body.port, body.to, body.seconds).await?)))
 }
 
 pub(super) async fn unshare(

@@ -7,6 +7,7 @@ use sublet_moto::Fault;
 use sublet_tests::command::until;
 
 use super::{Cloud, SOON};
+use crate::support::until_active;
 
 const BLOCKS: Duration = Duration::from_millis(250);
 
@@ -29,7 +30,7 @@ async fn a_lease_gets_its_machine_whatever_the_cloud_says_at_first() {
         let machines = cloud.machines().await;
         assert_eq!(machines.len(), 1, "{what}: {machines:?}");
         let id = bid.id.to_string();
-        assert_eq!(cloud.lease(&cloud.buyer, &id).await["state"], "active", "{what}");
+        until_active(&cloud.buyer, &id).await;
         cloud.end(&id).await;
     }
     cloud.net.down().await.unwrap();
