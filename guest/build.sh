@@ -168,7 +168,8 @@ name = "tiny"
 version = "linux $KERNEL_VERSION"
 format = "qcow2"
 boot = "kernel"
-cmdline = "console=ttyS0 quiet panic=5"
+# The kernel's tests of its own ciphers take a sixth of a boot under emulation.
+cmdline = "cryptomgr.notests console=ttyS0 quiet panic=5"
 user = "root"
 min_memory_mib = 96
 min_disk_gib = 1

@@ -35,6 +35,35 @@ cloud_final_modules:
   - final-message
   - power-state-change
 F
+# cloud-init takes half of a boot to find that it has nothing to do. It is left out where that is certain: it has finished with this
+# seed and this size of the disk, user data is a script or nothing, and its tenant has not configured it. `cloud-init clean` undoes it.
+write /usr/lib/sublet/instance <<'F'
+#!/bin/sh
+exec cksum /dev/vdb /sys/block/vda/size
+F
+write /usr/lib/sublet/note-instance <<'F'
+#!/bin/sh
+rm -f /var/lib/cloud/sublet-instance
+case $(head -c 2 /var/lib/cloud/instance/user-data.txt) in
+  '' | '#!') sync && /usr/lib/sublet/instance >/var/lib/cloud/sublet-instance ;;
+esac
+F
+write /etc/systemd/system/cloud-final.service.d/sublet.conf <<F
+[Service]
+ExecStartPost=-/usr/lib/sublet/note-instance
+F
+write /etc/systemd/system-generators/cloud-init-generator <<'F'
+#!/bin/sh
+# Leaves cloud-init out of a boot in which it has nothing to do. Remove this file to have it in each.
+noted=/var/lib/cloud/sublet-instance generator=/lib/systemd/system-generators/cloud-init-generator
+if [ ! -e /run/cloud-init/enabled ] && [ -s $noted ] && /usr/lib/sublet/instance | cmp -s - $noted; then
+  own=$(find /etc/cloud /var/lib/cloud/scripts/per-boot ! -type d \( -path '/var/*' -o -cnewer "$0" \))
+  # Without this file `cloud-init status --wait` waits for ever.
+  [ -n "$own" ] || exec install -D -m 644 /dev/null /run/cloud-init/disabled
+fi
+[ ! -x $generator ] || exec $generator "$@"
+F
+chmod 755 "$root"/usr/lib/sublet/* "$root/etc/systemd/system-generators/cloud-init-generator"
 # One kind of host key: the one that the provider has announced. cloud-init could forbid passwords too, and would start the
 # server anew for it.
 write /etc/ssh/sshd_config.d/10-sublet.conf <<F

@@ -22,7 +22,7 @@ use crate::{
 /// There once a machine's ssh server has greeted although nobody could get in yet.
 pub(crate) const GREETED: &str = "greeted";
 /// How often the console is looked at while a machine boots.
-const LOOK_EVERY: Duration = Duration::from_millis(50);
+const LOOK_EVERY: Duration = Duration::from_millis(25);
 
 impl Shared {
     /// Waits in the background until a machine greets behind its door, and notes it. Until then `turn` is its own.

@@ -54,7 +54,7 @@ const PATIENCE: Duration = Duration::from_secs(20);
 const GONE_WITHIN: Duration = Duration::from_secs(5);
 const GONE_POLL: Duration = Duration::from_millis(5);
 
-/// What is noted and compared less often: each time costs a question to QEMU, and at most so much of a meter is lost when
+/// What is noted and compared less often: each time costs a question to QEMU, and about so much of a meter is lost when
 /// the host loses power.
 const METER_EVERY: u32 = 10;
 
@@ -90,8 +90,10 @@ async fn keep(dir: &Path) -> io::Result<()> {
     let Some(machine) = Process::find(lease, dir)? else { return Ok(()) };
     // They may have changed while there was no keeper.
     let mut addresses = Vec::new();
+    // One wait for all looks: to begin it costs more than a look.
+    let mut end = std::pin::pin!(machine.ended());
     for look in 1_u32.. {
-        if let Ok(ended) = timeout(LOOK_EVERY, machine.ended()).await {
+        if let Ok(ended) = timeout(LOOK_EVERY, &mut end).await {
             // It is in its machine's group.
             uplink::ended(dir).await;
             limits::sweep();
@@ -100,7 +102,7 @@ async fn keep(dir: &Path) -> io::Result<()> {
         // What fails here is tried again after the next look.
         let _ = uplink::restore(dir, &machine).await;
         if look.is_multiple_of(METER_EVERY) {
-            let _ = meter::read(dir, Some(&machine)).await;
+            let _ = meter::note(dir, &machine).await;
         }
         if look % METER_EVERY == 1 {
             follow_host(&machine, &mut addresses);

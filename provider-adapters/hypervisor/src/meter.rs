@@ -19,7 +19,7 @@ use crate::{
     qemu::DISK,
     qmp,
     shared::Shared,
-    state::{StateDir, replace},
+    state::{StateDir, replace, replace_lazily},
     uplink,
 };
 
@@ -103,6 +103,19 @@ fn noted(dir: &Path) -> Meter {
 
 /// Reads all counters, notes them, and gives the sum.
 pub(crate) async fn read(dir: &Path, process: Option<&Process>) -> io::Result<Usage> {
+    read_and(replace, dir, process).await
+}
+
+/// The same for the keeper, which tells nobody what it has read.
+pub(crate) async fn note(dir: &Path, process: &Process) -> io::Result<()> {
+    read_and(replace_lazily, dir, Some(process)).await.map(drop)
+}
+
+async fn read_and(
+    save: fn(&Path, &[u8]) -> io::Result<()>,
+    dir: &Path,
+    process: Option<&Process>,
+) -> io::Result<Usage> {
     let path = dir.join(FILE);
     let mut meter = noted(dir);
     let disk_bytes = disk_bytes(dir);
@@ -130,7 +143,7 @@ pub(crate) async fn read(dir: &Path, process: Option<&Process>) -> io::Result<Us
     }
     meter.note(start, now);
     // On a full disk the next reading that can be noted has it all.
-    let _ = replace(&path, &serde_json::to_vec(&meter)?);
+    let _ = save(&path, &serde_json::to_vec(&meter)?);
     Ok(meter.sum())
 }
 

@@ -47,7 +47,7 @@ pub(crate) enum Way {
     Tcp,
     /// Nobody answers before there are datagrams.
     Udp,
-    /// It tries again until an ssh server greets, as long as the node listens.
+    /// It tries again until an ssh server greets, as long as the node listens. Nothing is carried.
     Greeted,
 }
 
@@ -151,15 +151,16 @@ pub(crate) fn relay(arguments: &[OsString]) -> io::Result<()> {
         node.set_nonblocking(true)?;
         let watched = UnixStream::from_std(node.try_clone()?)?;
         let address = SocketAddrV4::new(Ipv4Addr::LOCALHOST, port);
+        let mut node = UnixStream::from_std(node)?;
         if waits {
-            tokio::select! {
-                gone = until_closed(&watched) => return gone,
-                () = ssh_greeting(address.into()) => {}
-            }
+            // That is all the node wants to know: one more connection would keep the guest from its tenant's.
+            return tokio::select! {
+                gone = until_closed(&watched) => gone,
+                () = ssh_greeting(address.into()) => node.write_u8(CONNECTED).await,
+            };
         }
         let machine = TcpStream::connect(address).await?;
         machine.set_nodelay(true)?;
-        let mut node = UnixStream::from_std(node)?;
         node.write_u8(CONNECTED).await?;
         both_ways(node, machine, watched).await
     })

@@ -338,10 +338,15 @@ pub(crate) fn write_private(path: &Path, bytes: &[u8]) -> io::Result<()> {
 
 /// Replaces a file in one step: readers see the old or the new one, also after a power failure.
 pub(crate) fn replace(path: &Path, bytes: &[u8]) -> io::Result<()> {
+    replace_lazily(path, bytes)?;
+    path.parent().map_or(Ok(()), sync_dir)
+}
+
+/// The same at half the cost, where a power failure in the next seconds may bring the old one back.
+pub(crate) fn replace_lazily(path: &Path, bytes: &[u8]) -> io::Result<()> {
     let draft = path.with_extension("tmp");
     write_private(&draft, bytes)?;
-    fs::rename(&draft, path)?;
-    path.parent().map_or(Ok(()), sync_dir)
+    fs::rename(&draft, path)
 }
 
 /// The same content under a second name, without a copy where the file system can do that.

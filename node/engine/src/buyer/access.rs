@@ -23,7 +23,7 @@ use crate::{EngineError, jobs::JobEnd};
 /// How long a machine may take to greet.
 const GREETING_LIMIT: Duration = Duration::from_secs(5);
 /// How often a machine is asked for that is expected any moment.
-const ASK_EVERY: Duration = Duration::from_millis(100);
+const ASK_EVERY: Duration = Duration::from_millis(50);
 /// How long a new machine is its owner's alone: a first login is slow where the processor is emulated, and two are slower.
 const HEAD_START: Duration = Duration::from_secs(2);
 /// For so many seconds after its settlement it is.

@@ -26,7 +26,7 @@ use super::{
 };
 
 /// How often the bid is looked at.
-const POLL: Duration = Duration::from_millis(100);
+const POLL: Duration = Duration::from_millis(50);
 
 /// A signal ended the command while something goes on without it. The text says what, and how to end that.
 #[derive(Debug, thiserror::Error)]

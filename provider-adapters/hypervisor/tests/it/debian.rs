@@ -27,6 +27,20 @@ async fn boot(adapter: &dyn Adapter, order: &LeaseOrder) -> Access {
     access
 }
 
+/// Of a machine that has booted for the second time.
+async fn runs_cloud_init_only_with_work_for_it(
+    bench: &HypervisorBench,
+    adapter: &dyn Adapter,
+    order: &LeaseOrder,
+    access: &Access,
+) {
+    assert_eq!(bench.ssh(access, "cloud-init status").await.unwrap(), "status: disabled");
+    let own = "echo 'bootcmd: [ touch /run/own ]' >/etc/cloud/cloud.cfg.d/99_own.cfg && sync";
+    bench.ssh(access, own).await.unwrap();
+    bench.crash(order.lease).await;
+    bench.ssh(&boot(adapter, order).await, "test -e /run/own").await.unwrap();
+}
+
 #[tokio::test]
 async fn a_debian_is_its_tenants_own_and_stays_so() {
     let mut bench = HypervisorBench::new();
@@ -36,7 +50,7 @@ async fn a_debian_is_its_tenants_own_and_stays_so() {
         "there is no image at {0}: `make debian-test` builds it",
         image.display()
     );
-    let unit = Resources { vcpus: 1, memory_mib: 512, disk_gib: 4, ..Resources::default() };
+    let unit = Resources { vcpus: 2, memory_mib: 512, disk_gib: 4, ..Resources::default() };
     bench.config.capacity = unit;
     // All other tests may run beside it.
     bench.config.boot_timeout = Duration::from_secs(500);
@@ -55,7 +69,7 @@ async fn a_debian_is_its_tenants_own_and_stays_so() {
     let access = boot(&*adapter, &order).await;
 
     // It fails where cloud-init did; `--wait` is for all that starts with the machine.
-    let state = "cloud-init status --wait >/dev/null && systemctl is-system-running --wait";
+    let state = "timeout 200 cloud-init status --wait >/dev/null && systemctl is-system-running --wait";
     assert_eq!(bench.ssh(&access, state).await.unwrap(), "running");
     let started = "cat /root/started; hostname; getent hosts web1 | cut -d' ' -f1; ls /etc/ssh/*_key";
     assert_eq!(
@@ -80,5 +94,7 @@ async fn a_debian_is_its_tenants_own_and_stays_so() {
     let again = "test -s /root/sent && cat /root/started && printf %s \"$API_KEY\"";
     let expected = format!("started as web1 {VALUE} port = 80\n{VALUE}");
     assert_eq!(bench.ssh(&access, again).await.unwrap(), expected);
+    assert_eq!(bench.ssh(&access, state).await.unwrap(), "running");
+    runs_cloud_init_only_with_work_for_it(&bench, &*adapter, &order, &access).await;
     adapter.deprovision(order.lease).await.unwrap();
 }
