@@ -30,7 +30,7 @@ use tokio::{
 use tokio_util::sync::CancellationToken;
 
 use self::{setup::Known, switch::Switch};
-use super::{Buyer, inspect};
+use super::{Buyer, inspect, moves::is_another};
 use crate::EngineError;
 
 /// The UDP port of WireGuard in each machine.
@@ -53,8 +53,8 @@ pub(super) struct Nets {
     switches: Mutex<HashMap<String, Arc<Switch>>>,
     /// Why machines are not connected.
     troubles: Mutex<HashMap<B256, String>>,
-    /// The public keys that machines have said.
-    keys: Mutex<HashMap<B256, String>>,
+    /// The public keys that machines have said. By address, so that the others do not forget a machine that moves.
+    keys: Mutex<HashMap<Ipv4Addr, String>>,
 }
 
 /// A machine in a network.
@@ -84,6 +84,16 @@ impl Nets {
     }
 }
 
+/// A machine that moves has two leases and one address: that is the old one's until the machine is reached in the new one.
+fn keep_one_lease_each(purchases: &mut Vec<Purchase>) {
+    let vacant = purchases.iter().filter_map(|new| {
+        let old = purchases.iter().find(|old| Some(old.id) == new.manifest.migrate_from)?;
+        Some(if new.reached && !is_another(old, new) { old.id } else { new.id })
+    });
+    let vacant: HashSet<B256> = vacant.collect();
+    purchases.retain(|purchase| !vacant.contains(&purchase.id));
+}
+
 /// The tasks that keep machines connected; they end with this.
 #[derive(Default)]
 struct Links {
@@ -96,14 +106,14 @@ struct Links {
 impl Links {
     /// Begins and ends tasks so that there is one for each machine that runs.
     fn follow(&mut self, buyer: &Arc<Buyer>, nets: Vec<(Net, Vec<Member>)>) {
-        let mut running = HashSet::new();
+        let mut running = HashMap::new();
         for (net, mut members) in nets {
             members.retain(|member| member.runs);
             let keys = lock(&buyer.nets.keys).clone();
             let known = |one: &Member| Known {
                 address: one.address,
                 name: one.name.clone(),
-                key: keys.get(&one.lease).cloned(),
+                key: keys.get(&one.address).cloned(),
             };
             let now: Vec<Known> = members.iter().map(known).collect();
             let names = self.names.entry(net.name.clone()).or_default();
@@ -111,7 +121,7 @@ impl Links {
                 names.send_replace(now);
             }
             for member in members {
-                running.insert(member.lease);
+                running.insert(member.lease, member.address);
                 self.of_lease.entry(member.lease).or_insert_with(|| {
                     let (buyer, net, names) = (Arc::clone(buyer), net.clone(), names.subscribe());
                     self.tasks.spawn(async move { buyer.link(&net, &member, names).await })
@@ -119,14 +129,15 @@ impl Links {
             }
         }
         self.of_lease.retain(|lease, task| {
-            let stays = running.contains(lease);
+            let stays = running.contains_key(lease);
             if !stays {
                 task.abort();
                 lock(&buyer.nets.troubles).remove(lease);
-                lock(&buyer.nets.keys).remove(lease);
             }
             stays
         });
+        let addresses: HashSet<Ipv4Addr> = running.into_values().collect();
+        lock(&buyer.nets.keys).retain(|address, _| addresses.contains(address));
         while self.tasks.try_join_next().is_some() {}
     }
 }
@@ -194,9 +205,10 @@ impl Buyer {
     fn members(&self, net: &str) -> Result<Vec<Member>, EngineError> {
         let switch = self.nets.switch(net);
         let purchases = self.core.store.all::<Purchase>()?.into_iter().filter(Purchase::is_open);
-        let purchases: Vec<Purchase> = purchases
+        let mut purchases: Vec<Purchase> = purchases
             .filter(|purchase| purchase.net.as_ref().is_some_and(|place| place.net == net))
             .collect();
+        keep_one_lease_each(&mut purchases);
         let is_alone = purchases.len() == 1;
         let mut members: Vec<Member> = purchases
             .into_iter()
@@ -317,7 +329,7 @@ impl Buyer {
         let key = setup::public_key(&said.map_err(EngineError::Unavailable)?);
         let key =
             key.ok_or_else(|| EngineError::Unavailable("the machine says no key of WireGuard".into()))?;
-        lock(&self.nets.keys).insert(member.lease, key);
+        lock(&self.nets.keys).insert(member.address, key);
         Ok(())
     }
 }

@@ -28,7 +28,7 @@ pub(super) const KEEPALIVE: u16 = 20;
 /// How long a machine that has somebody to tell may be silent before it is set up anew.
 const SILENCE: Duration = Duration::from_secs(50);
 
-/// The machines that are connected now.
+/// A port for each address that has had a machine.
 #[derive(Default)]
 pub(super) struct Switch(Mutex<State>);
 
@@ -39,25 +39,30 @@ struct State {
     sessions: HashMap<u32, Ipv4Addr>,
 }
 
+#[derive(Default)]
 struct Port {
-    inbox: mpsc::Sender<Vec<u8>>,
-    /// The numbers of its sessions, the oldest first.
+    /// Of the newest connection to its machine; closed when that has ended.
+    inbox: Option<mpsc::Sender<Vec<u8>>>,
+    /// The numbers of its sessions, the oldest first. They outlast a connection: a machine that has moved goes on with them.
     sessions: VecDeque<u32>,
     is_heard: bool,
 }
 
-/// A port that is free again when this is dropped.
-struct Plug<'a>(&'a Switch, Ipv4Addr);
-
-impl Drop for Plug<'_> {
-    fn drop(&mut self) {
-        let mut state = self.0.lock();
-        state.ports.remove(&self.1);
-        state.sessions.retain(|_, of| *of != self.1);
+impl Port {
+    fn is_connected(&self) -> bool {
+        self.inbox.as_ref().is_some_and(|inbox| !inbox.is_closed())
     }
 }
 
 impl State {
+    /// Takes the place of an earlier connection to the machine at `address`.
+    fn connect(&mut self, address: Ipv4Addr) -> mpsc::Receiver<Vec<u8>> {
+        let (inbox, messages) = mpsc::channel(WAITING);
+        let port = self.ports.entry(address).or_default();
+        (port.inbox, port.is_heard) = (Some(inbox), false);
+        messages
+    }
+
     /// A machine has named a session of its own. Nobody takes a number that is another's.
     fn learn(&mut self, of: Ipv4Addr, session: Option<u32>) {
         let (Some(session), Some(port)) = (session, self.ports.get_mut(&of)) else { return };
@@ -92,8 +97,11 @@ impl State {
         }
         let to = receiver.map(|session| session.and_then(|session| self.sessions.get(&session)));
         for (address, port) in &self.ports {
-            if *address != from && to.is_none_or(|to| to == Some(address)) {
-                let _ = port.inbox.try_send(message.to_vec());
+            if *address != from
+                && to.is_none_or(|to| to == Some(address))
+                && let Some(inbox) = &port.inbox
+            {
+                let _ = inbox.try_send(message.to_vec());
             }
         }
     }
@@ -106,7 +114,7 @@ impl Switch {
 
     /// Whether a machine is connected, and has spoken if there is anybody to speak to.
     pub(super) fn hears(&self, address: Ipv4Addr, is_alone: bool) -> bool {
-        self.lock().ports.get(&address).is_some_and(|port| port.is_heard || is_alone)
+        self.lock().ports.get(&address).is_some_and(|port| port.is_connected() && (port.is_heard || is_alone))
     }
 
     /// Carries messages between the machine at `address` and the others, over `stream`, which leads to its WireGuard.
@@ -121,9 +129,7 @@ impl Switch {
     ) -> io::Result<()> {
         let (from, mut to) = split(stream);
         let mut from = Datagrams::new(from);
-        let (inbox, mut messages) = mpsc::channel(WAITING);
-        self.lock().ports.insert(address, Port { inbox, sessions: VecDeque::new(), is_heard: false });
-        let _plug = Plug(self, address);
+        let mut messages = self.lock().connect(address);
         let heard = async {
             loop {
                 match timeout(SILENCE, from.next()).await {
@@ -203,6 +209,17 @@ mod tests {
         while switch.hears(Ipv4Addr::new(10, 77, 1, 3), false) {
             tokio::task::yield_now().await;
         }
-        assert!(!switch.lock().sessions.contains_key(&200));
+    }
+
+    #[tokio::test]
+    async fn a_machine_that_has_moved_keeps_its_sessions_when_its_old_connection_ends() {
+        let switch = Arc::new(Switch::default());
+        let (mut one, mut old) = (machine(&switch, 2).await, machine(&switch, 3).await);
+        write_datagram(&mut old, &message(1, &[200])).await.unwrap();
+        assert!(hear(&mut one).await.is_some());
+        let mut new = machine(&switch, 3).await;
+        assert!(Datagrams::new(&mut old).next().await.unwrap().is_none(), "the old connection is closed");
+        write_datagram(&mut one, &message(4, &[200])).await.unwrap();
+        assert_eq!(hear(&mut new).await, Some(message(4, &[200])));
     }
 }
