@@ -71,7 +71,9 @@ pub use lease::{EndReason, LeaseState};
 pub use machine::{Power, STOPPED, STOPPING, Snapshot, SnapshotAction, SnapshotHead};
 pub use manifest::{Manifest, ManifestError};
 pub use message::OrderMessage;
-pub use migration::{Form, Left, Migration, MoveAnswer, MoveOrder, MoveRequest, Packed, Release, Traveller};
+pub use migration::{
+    Form, Left, Migration, MoveAnswer, MoveOrder, MoveProgress, MoveRequest, Packed, Release, Traveller,
+};
 pub use orders::{Accept, Bid, Offer, Order, Spec, StructureError};
 pub use ports::{PortAction, PublishedPort};
 pub use resources::Resources;

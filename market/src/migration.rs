@@ -5,6 +5,7 @@
 //!   the taker's      ── Pack ──▶ the giver's      stops the machine, and makes a parcel of it
 //!                    ── Fetch ─▶                  the parcel, from some byte on, in hashed blocks
 //!                    ── Live, Disk, Memory ▶      instead of both: the machine runs until the last of it has left
+//!                    ── Progress ▶                how far that is
 //!                    ── Release ▶                 the giver signs that it never starts the machine again
 //!                    ── Sign ──▶                  and what both then put on record
 //!   the giver's      ── Evacuate ▶ the buyer's    asks for an order: its host is about to go
@@ -231,6 +232,11 @@ pub enum MoveRequest {
         /// The buyer's word.
         order: MoveOrder,
     },
+    /// To the giver: how far it is with a machine that runs.
+    Progress {
+        /// The buyer's word.
+        order: MoveOrder,
+    },
     /// To the giver: stop the machine, and pack it. Asked again until it is packed.
     Pack {
         /// The buyer's word.
@@ -268,6 +274,37 @@ pub enum MoveRequest {
     },
 }
 
+/// How far a machine is on its way.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct MoveProgress {
+    /// Bytes that were copied.
+    pub copied: u64,
+    /// Bytes that are left. A machine that runs makes them more by writing.
+    pub left: u64,
+    /// Which round over its memory this is; 0 while only its disk is copied.
+    pub round: u64,
+}
+
+impl MoveProgress {
+    /// Of a copy of `all` bytes that is made once.
+    #[must_use]
+    pub const fn of(copied: u64, all: u64) -> Self {
+        Self { copied, left: all.saturating_sub(copied), round: 0 }
+    }
+}
+
+impl fmt::Display for MoveProgress {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (copied, left) = (self.copied >> 20, self.left.div_ceil(1 << 20));
+        write!(f, "the machine is on its way: {copied} MiB are copied, {left} MiB are left")?;
+        if self.round > 0 {
+            write!(f, ", in round {} over its memory", self.round)?;
+        }
+        Ok(())
+    }
+}
+
 /// The answer to a request.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
@@ -280,6 +317,8 @@ pub enum MoveAnswer {
     Packed(Packed),
     /// It leaves while it runs.
     Travels(Traveller),
+    /// It is so far.
+    Progress(MoveProgress),
     /// It is let go.
     Released(Release),
     /// The giver's signature of the record.

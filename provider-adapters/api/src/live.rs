@@ -5,7 +5,7 @@ use std::{io, time::Duration};
 use alloy_primitives::B256;
 use async_trait::async_trait;
 use ring::digest::{Context, SHA256};
-use sublet_market::{Form, Packed, Traveller};
+use sublet_market::{Form, MoveProgress, Packed, Traveller};
 use tokio::{
     io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _},
     time::{Instant, timeout},
@@ -13,8 +13,8 @@ use tokio::{
 
 use crate::{AdapterError, Connection, LeaseOrder};
 
-/// How the processor of a [`Form`] begins that is emulated. QEMU then misses what a busy machine writes while it is copied, now and
-/// then: such a machine moves while it runs only where its owner insists.
+/// How the processor of a [`Form`] begins that is emulated. With huge pages, QEMU then misses some of what a busy machine writes
+/// while it is copied: such a machine moves while it runs only where its owner insists.
 pub const EMULATED: &str = "an emulated ";
 
 /// Bytes that are carried at a time.
@@ -74,6 +74,12 @@ pub trait LiveMover: Send + Sync {
     /// # Errors
     /// The other side was lost. The machine may stand still: [`LiveMover::stay`].
     async fn send_memory(&self, lease: B256, to: Connection) -> Result<Sent, AdapterError>;
+
+    /// How far disk and memory of a machine are that leaves.
+    ///
+    /// # Errors
+    /// The machine does not answer.
+    async fn progress(&self, lease: B256) -> Result<MoveProgress, AdapterError>;
 
     /// The machine stays where it is, and goes on where it stood still, whatever was begun. Fine when nothing was.
     ///

@@ -22,7 +22,7 @@ use async_trait::async_trait;
 use ring::digest::{SHA256, digest};
 use serde_json::{Value, json};
 use sublet_adapter::{AdapterError, Connection, Doors, EMULATED, LeaseOrder, LiveMover, Sent, carry};
-use sublet_market::{Form, Traveller};
+use sublet_market::{Form, MoveProgress, Traveller};
 use tokio::{
     io::{AsyncReadExt as _, AsyncWriteExt as _, copy_bidirectional},
     net::UnixStream,
@@ -130,6 +130,11 @@ impl LiveMover for Hypervisor {
         let (memory, still_since) = done.map_err(|error| cut(lease, &error))?;
         tracing::info!(%lease, bytes = memory.bytes, "the machine stands still, and another host has all of it");
         Ok(Sent { memory, still_since })
+    }
+
+    async fn progress(&self, lease: B256) -> Result<MoveProgress, AdapterError> {
+        let memory = u64::from(self.shared().known(lease).await?.total().memory_mib) << 20;
+        progress(&self.shared().state.lease_dir(lease), memory).await.map_err(|error| cut(lease, &error))
     }
 
     async fn stay(&self, lease: B256) -> Result<(), AdapterError> {
@@ -346,15 +351,33 @@ enum Job {
     Ended(Option<String>),
 }
 
+fn ours(jobs: &Value) -> Option<&Value> {
+    jobs.as_array()?.iter().find(|job| job.get("id").and_then(Value::as_str) == Some(JOB))
+}
+
 async fn job(qemu: &mut Control) -> Result<Option<Job>, QmpError> {
     let jobs = qemu.ask("query-jobs", json!({})).await?;
     let text = |job: &Value, field: &str| job.get(field).and_then(Value::as_str).map(ToOwned::to_owned);
-    let ours = jobs.as_array().into_iter().flatten().find(|job| text(job, "id").as_deref() == Some(JOB));
-    Ok(ours.map(|job| match text(job, "status").unwrap_or_default().as_str() {
+    Ok(ours(&jobs).map(|job| match text(job, "status").unwrap_or_default().as_str() {
         "ready" => Job::Ready,
         "concluded" | "null" => Job::Ended(text(job, "error")),
         _ => Job::Runs,
     }))
+}
+
+/// Of a machine with so many bytes of memory.
+async fn progress(dir: &Path, memory: u64) -> Result<MoveProgress, QmpError> {
+    let mut qemu = Control::open(dir).await?;
+    let jobs = qemu.ask("query-jobs", json!({})).await?;
+    let of_disk = |name| ours(&jobs).and_then(|job| job.get(name)?.as_u64()).unwrap_or(0);
+    let disk = MoveProgress::of(of_disk("current-progress"), of_disk("total-progress"));
+    let said = qemu.ask("query-migrate", json!({})).await?;
+    let of_memory = |name| said.get("ram")?.get(name)?.as_u64();
+    Ok(MoveProgress {
+        copied: disk.copied.saturating_add(of_memory("transferred").unwrap_or(0)),
+        left: disk.left.saturating_add(of_memory("remaining").unwrap_or(memory)),
+        round: of_memory("dirty-sync-count").unwrap_or(0),
+    })
 }
 
 /// What QEMU says of a migration; nothing before there is one.

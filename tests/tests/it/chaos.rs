@@ -33,11 +33,11 @@ const BY_HAND: [&str; 17] = [
     "createCouncil",
     "agree",
 ];
-/// Opens a partner's lease and the one that its machine is sold by, both or none. No test ends a node there yet.
+/// Opens a partner's lease and the one that its machine is sold by, both or none: overflow.rs ends a node there.
 const SOLD_ON: &str = "multicall";
 /// A machine is taken back from a provider that has never started it: moves.rs ends a node there.
 const TAKEN_BACK: &str = "provider.take_back.free";
-/// Steps and transactions of a machine's move: `make federation-test` ends both nodes in the middle of them.
+/// Steps and transactions of a machine's move: moves.rs and `make federation-test` end nodes in the middle of them.
 const OF_MOVES: [&str; 4] = ["fetch", "pack", "take_back", "recordMove"];
 
 #[tokio::test]

@@ -1,6 +1,8 @@
 //! A machine moves from one provider to another, and whatever fails on the way: it runs at one place, with its disk.
 
-use std::time::Duration;
+mod live;
+
+use std::{fs, time::Duration};
 
 use serde_json::Value;
 use sublet::devnet::{
@@ -12,12 +14,12 @@ use tempfile::TempDir;
 
 use crate::{
     deployments::until_dead,
-    support::{SOON, ask, devnet, told, until_offers},
+    support::{SOON, ask, devnet, told, until_active, until_offers},
 };
 
 const SECOND: &str = "dora";
 
-async fn in_guest(node: &NodeProcess, id: &str, command: &str) -> String {
+pub(crate) async fn in_guest(node: &NodeProcess, id: &str, command: &str) -> String {
     until("the command does not run in the machine", SOON, || async {
         let login = ask(node, &["lease", "ssh", id, "--", command]).await;
         Ok((login.code == Some(0)).then(|| login.stdout.trim().to_owned()))
@@ -48,12 +50,14 @@ impl Stage {
         let buyer = net.add_node("buyer", BUYER_FUNDS, None).await.unwrap();
         deposit(&buyer, BUYER_FUNDS).await.unwrap();
         until_offers(&buyer, 2).await;
+        told(&buyer, &["net", "create", "shop"]).await;
         let provider = first.status().await.unwrap().address.to_string();
         let rent =
             ["bid", "post", "--memory", "256MiB", "--max-rate", "0.003 CTK/s", "--for", "30m", "--wait"];
         let bid =
             told(&buyer, &[&rent[..], &["--name", "web1", "--provider", &provider], more].concat()).await;
         let lease = bid["id"].as_str().unwrap().to_owned();
+        until_active(&buyer, &lease).await;
         in_guest(&buyer, &lease, "echo from the first host > /data/note && sync").await;
         Self { _dir: dir, net, first, second, buyer, lease }
     }
@@ -84,8 +88,18 @@ impl Stage {
     }
 }
 
+/// The history of a machine, verified, once it has a second place.
+pub(crate) async fn until_recorded(node: &NodeProcess, lease: &str) -> Value {
+    until("the machine's second place is not on record", SOON, || async {
+        let life = told(node, &["machine", "history", lease, "--verify"]).await;
+        Ok((life["places"].as_array().unwrap().len() == 2).then_some(life))
+    })
+    .await
+    .unwrap()
+}
+
 /// How many machines of a provider run, whether its node does or not.
-async fn running(provider: &NodeProcess) -> usize {
+pub(crate) async fn running(provider: &NodeProcess) -> usize {
     provider.machines().await.unwrap().iter().filter(|machine| machine.state.is_up()).count()
 }
 
@@ -104,12 +118,7 @@ async fn a_machine_goes_on_with_another_provider_as_it_was_and_nobody_pays_for_i
     assert_eq!(old["ended"]["reason"], "closed", "{old}");
     assert_eq!((running(&stage.first).await, running(&stage.second).await), (0, 1));
     // What both have signed, for anybody who has the chain.
-    let life = until("the move is not on record", SOON, || async {
-        let life = told(&stage.buyer, &["machine", "history", &new, "--verify"]).await;
-        Ok((life["places"].as_array().unwrap().len() == 2).then_some(life))
-    })
-    .await
-    .unwrap();
+    let life = until_recorded(&stage.buyer, &new).await;
     assert_eq!(
         (&life["machine"], &life["contradictions"]),
         (&stage.lease.as_str().into(), &Value::Array(vec![]))
@@ -134,31 +143,33 @@ async fn a_machine_goes_on_with_another_provider_as_it_was_and_nobody_pays_for_i
     stage.net.down().await.unwrap();
 }
 
-/// Counts in the machine's memory, and writes down each number.
-const COUNT: &str = "echo 'n=0; while :; do n=$((n+1)); echo $n; usleep 5000; done' >/tmp/count; \
-                     sh /tmp/count >/data/count 2>/dev/null </dev/null &";
-/// The first number that does not follow the one before; then the last one, and which boot this is.
-const LOOK: &str = "awk '$1 != NR { print \"wrong at \" NR; exit }' /data/count; tail -n 1 /data/count; \
-                    cat /proc/sys/kernel/random/boot_id";
-
-async fn counted(node: &NodeProcess, id: &str) -> (u64, String) {
-    let said = in_guest(node, id, LOOK).await;
-    let (number, boot) = said.split_once('\n').unwrap();
-    (number.parse().unwrap_or_else(|_| panic!("{said}")), boot.to_owned())
-}
-
 #[tokio::test]
-async fn a_machine_that_counts_moves_while_it_runs_and_misses_and_repeats_no_number() {
-    let stage = Stage::new(&[]).await;
-    in_guest(&stage.buyer, &stage.lease, COUNT).await;
-    let before = counted(&stage.buyer, &stage.lease).await;
-    let new = stage.migrate_by("--live", &["--wait"]).await;
-    let after = counted(&stage.buyer, &new).await;
-    assert!(after.0 > before.0, "{before:?} {after:?}");
-    assert_eq!(after.1, before.1, "it was not started anew");
-    assert!(counted(&stage.buyer, &new).await.0 > after.0, "it goes on counting");
-    assert_eq!((running(&stage.first).await, running(&stage.second).await), (0, 1));
-    stage.until_over(&stage.lease).await;
+async fn a_giver_that_lies_about_usage_is_on_record_with_it_though_the_taker_dies_while_it_records() {
+    let mut stage = Stage::new(&[]).await;
+    stage.second = stage.net.restart(SECOND, Some("sender.recordMove.signed")).unwrap();
+    stage.second.wait_until_up().await.unwrap();
+    // A day of processor time more. Nobody else writes the meter of a machine that stands still.
+    told(&stage.buyer, &["lease", "stop", &stage.lease]).await;
+    let path = stage.first.home().path().join("machines").join(&stage.lease[2..]).join("usage.json");
+    let mut meter: Value = serde_json::from_slice(&fs::read(&path).unwrap()).unwrap();
+    meter["before"]["cpu_ms"] = 86_400_000.into();
+    fs::write(&path, meter.to_string()).unwrap();
+    told(&stage.buyer, &["lease", "start", &stage.lease]).await;
+
+    let new = stage.migrate(&[]).await;
+    until_dead(&mut stage.net, &stage.second, None).await;
+    let life = until_recorded(&stage.buyer, &new).await;
+    let named = until("the buyer does not have the usage record that the move names", SOON, async || {
+        let path = format!("/v1/leases/{}/usage/records", stage.lease);
+        let usage: Value = stage.buyer.client()?.get(&path).await?;
+        let mut pairs = usage["records"].as_array().unwrap().windows(2);
+        let found =
+            pairs.find(|pair| pair[1]["record"]["previous"] == life["places"][1]["record"]["performance"]);
+        Ok(found.map(|pair| pair[0].clone()))
+    });
+    let named = named.await.unwrap();
+    assert!(named["receipt"]["dispute"].as_str().unwrap().contains("processor time"), "{named}");
+    assert_eq!(in_guest(&stage.buyer, &new, "cat /data/note").await, "from the first host");
     stage.net.down().await.unwrap();
 }
 
@@ -251,11 +262,8 @@ async fn a_deployment_takes_a_machine_along_by_its_policy_and_rents_no_second_on
     let by_hand = ask(buyer, &["lease", "migrate", &stage.lease]).await;
     assert!(by_hand.stderr.contains("sublet.policies.Migration"), "{by_hand:?}");
     let file = buyer.home().path().join("shop.yaml");
-    std::fs::write(
-        &file,
-        imported.stdout + "  policies:\n    - along: { type: sublet.policies.Migration }\n",
-    )
-    .unwrap();
+    fs::write(&file, imported.stdout + "  policies:\n    - along: { type: sublet.policies.Migration }\n")
+        .unwrap();
     told(buyer, &["deploy", "apply", file.to_str().unwrap(), "--yes"]).await;
 
     told(first, &["provider", "drain", "--wait"]).await;

@@ -9,7 +9,11 @@ use sublet::devnet::{
 use sublet_tests::{command::until, images};
 use tempfile::TempDir;
 
-use crate::support::{SOON, ask, devnet, reconfigured, told};
+use crate::{
+    deployments::until_dead,
+    moves::{in_guest, running, until_recorded},
+    support::{SOON, ask, devnet, reconfigured, told, until_active},
+};
 
 const FULL: &str = "dora";
 
@@ -69,11 +73,6 @@ impl Stage {
     }
 }
 
-/// How many machines run on a provider's host.
-async fn running(provider: &NodeProcess) -> usize {
-    provider.machines().await.unwrap().iter().filter(|machine| machine.state.is_up()).count()
-}
-
 #[tokio::test]
 async fn who_is_full_lets_a_partners_machine_and_the_chain_says_where_it_is() {
     let stage = Stage::new().await;
@@ -90,12 +89,7 @@ async fn who_is_full_lets_a_partners_machine_and_the_chain_says_where_it_is() {
     assert_eq!((running(&stage.full).await, running(&stage.partner).await), (1, 1));
 
     let partner = stage.partner.status().await.unwrap().address.to_string().to_lowercase();
-    let life = until("it is not on record where the machine runs", SOON, || async {
-        let life = told(&stage.buyer, &["machine", "history", id, "--verify"]).await;
-        Ok((life["places"].as_array().unwrap().len() == 2).then_some(life))
-    })
-    .await
-    .unwrap();
+    let life = until_recorded(&stage.buyer, id).await;
     let providers = [0, 1].map(|place| life["places"][place]["provider"].as_str().unwrap());
     assert_eq!(providers, [stage.provider.as_str(), partner.as_str()], "{life}");
     assert_eq!(life["contradictions"], Value::Array(vec![]), "{life}");
@@ -114,10 +108,27 @@ async fn who_is_full_lets_a_partners_machine_and_the_chain_says_where_it_is() {
 }
 
 #[tokio::test]
+async fn who_sublets_and_dies_with_both_settlements_on_their_way_buys_and_sells_once() {
+    let mut stage = Stage::new().await;
+    stage.full = stage.net.restart(FULL, Some("sender.multicall.sent")).unwrap();
+    stage.full.wait_until_up().await.unwrap();
+    let bid = stage.rent("second", &[]).await;
+    let id = bid["id"].as_str().unwrap();
+    stage.full = until_dead(&mut stage.net, &stage.full, None).await;
+    assert_eq!(in_guest(&stage.buyer, id, "hostname").await, "second");
+    until_recorded(&stage.buyer, id).await;
+    let sold = told(&stage.partner, &["lease", "list"]).await;
+    assert_eq!(sold.as_array().unwrap().len(), 1, "{sold}");
+    assert_eq!((running(&stage.full).await, running(&stage.partner).await), (1, 1));
+    stage.net.down().await.unwrap();
+}
+
+#[tokio::test]
 async fn a_partner_that_gives_up_ends_what_was_sold_on_and_the_buyer_has_the_rest_back() {
     let stage = Stage::new().await;
     let bid = stage.rent("second", &["--wait"]).await;
     let id = bid["id"].as_str().unwrap();
+    until_active(&stage.buyer, id).await;
     let theirs = told(&stage.partner, &["lease", "list"]).await;
     let theirs = theirs[0]["id"].as_str().unwrap();
     assert_ne!(theirs, id);

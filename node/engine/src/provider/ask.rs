@@ -114,7 +114,10 @@ impl Provider {
                 pending(MOVING)
             }
             ProviderPhase::Leased if promise.awaits_machine() && promise.trouble.is_none() => {
-                pending(&self.moves.progress(lease))
+                match self.move_progress(lease) {
+                    Some(progress) => pending(&progress.to_string()),
+                    None => pending("the machine is about to come from its other provider"),
+                }
             }
             ProviderPhase::Leased if promise.power != Power::Start => {
                 return self.state_as_asked(&promise).await;

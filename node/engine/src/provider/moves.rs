@@ -16,20 +16,16 @@
 mod arrive;
 mod give;
 mod live;
+mod progress;
 mod record;
 mod take;
 
-use std::{
-    collections::HashMap,
-    sync::{Mutex, PoisonError},
-};
-
 use alloy_primitives::B256;
-use sublet_market::{MoveAnswer, MoveRequest};
+use sublet_market::{MoveAnswer, MoveProgress, MoveRequest};
 use sublet_p2p::TunnelStream;
 use sublet_store::Promise;
 
-use self::live::Going;
+use self::{live::Going, progress::Board};
 use super::Provider;
 use crate::moves::answer_with;
 
@@ -56,8 +52,8 @@ pub(super) fn comes_until(promise: &Promise, activate_by: u32) -> u64 {
 pub(super) struct Moves {
     /// Held while a machine is released or taken back.
     turn: tokio::sync::Mutex<()>,
-    /// How many bytes have come of each machine, and of how many.
-    come: Mutex<HashMap<B256, (u64, u64)>>,
+    /// How far each machine is that comes or leaves.
+    progress: Board,
     /// Machines that leave while they run.
     going: Going,
 }
@@ -67,28 +63,14 @@ impl Moves {
     pub(super) fn is_going(&self, lease: &B256) -> bool {
         self.going.has(lease)
     }
-
-    fn note_come(&self, lease: B256, bytes: Option<(u64, u64)>) {
-        let mut come = self.come.lock().unwrap_or_else(PoisonError::into_inner);
-        match bytes {
-            Some(bytes) => drop(come.insert(lease, bytes)),
-            None => drop(come.remove(&lease)),
-        }
-    }
-
-    /// How far a machine is that comes, in words.
-    pub(super) fn progress(&self, lease: B256) -> String {
-        let come = self.come.lock().unwrap_or_else(PoisonError::into_inner);
-        match come.get(&lease) {
-            None => "the machine is about to come from its other provider".to_owned(),
-            Some((have, all)) => {
-                format!("the machine is on its way: {} of {} KiB are here", have >> 10, all.div_ceil(1 << 10))
-            }
-        }
-    }
 }
 
 impl Provider {
+    /// How far the machine of a lease is, while it is copied from here or to here.
+    pub fn move_progress(&self, lease: B256) -> Option<MoveProgress> {
+        self.moves.progress.of(lease)
+    }
+
     /// Answers what the peer `node` asks for because a machine moves.
     pub(crate) async fn take_migration(&self, node: B256, request: MoveRequest, mut stream: TunnelStream) {
         let answer = match request {
@@ -97,6 +79,9 @@ impl Provider {
             MoveRequest::Live { order, form } => self.leave_running(node, &order, &form).await,
             MoveRequest::Disk { order } => return self.serve_disk(node, &order, stream).await,
             MoveRequest::Memory { order } => return self.serve_memory(node, &order, stream).await,
+            MoveRequest::Progress { order } => self
+                .leaving(node, &order)
+                .map(|_| self.move_progress(order.from).map_or(MoveAnswer::Noted, MoveAnswer::Progress)),
             MoveRequest::Pack { order, image, disk_gib } => self.leave(node, &order, &image, disk_gib).await,
             MoveRequest::Release { order, sha256 } => self.release(node, &order, sha256).await,
             MoveRequest::Sign { order, migration } => self.sign_record(node, &order, &migration).await,

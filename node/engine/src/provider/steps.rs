@@ -80,7 +80,7 @@ impl Provider {
             Step::Pause => self.pause(id).await,
             Step::SwitchOff => self.switch_off(id).await,
             Step::Reboot => self.reboot(id).await,
-            Step::Fetch => self.fetch(id).await,
+            Step::Fetch => Box::pin(self.fetch(id)).await,
             Step::Pack => self.pack(id).await,
             Step::TakeBack => self.take_back(id).await,
             Step::Activate => self.transact(Call::Activate { id }, id).await,

@@ -7,7 +7,7 @@ use clap::Subcommand;
 use serde::Serialize;
 use sublet_api::types::Amount;
 use sublet_chain::{Chain, LeaseHistory, Moved};
-use sublet_market::{MarketEvent, amount::about};
+use sublet_market::{MarketEvent, Migration, amount::about, migration::charge};
 
 use super::{
     Context,
@@ -115,8 +115,12 @@ fn place(lease: &LeaseHistory, left: Option<u64>, record: Option<Moved>) -> Plac
 /// What is wrong with the records of a machine, by the chain alone.
 async fn contradictions(chain: &Chain, machine: B256, moves: &[Moved]) -> anyhow::Result<Vec<String>> {
     let (mut wrong, mut at, mut since) = (Vec::new(), machine, 0);
-    for moved in moves {
+    let left = chain.lease_histories(moves.iter().map(|moved| moved.migration.from_lease).collect()).await?;
+    for (moved, lease) in moves.iter().zip(&left) {
         let record = &moved.migration;
+        if !is_charged_as_leased(record, lease.view.rate, place(lease, None, None).since) {
+            wrong.push(format!("{} names another charge than the lease {} had", moved.tx, lease.id));
+        }
         if record.from_lease != at || record.stopped_at < since || record.started_at < record.stopped_at {
             wrong.push(format!("{} does not go on where the machine was", moved.tx));
         }
@@ -144,6 +148,11 @@ async fn contradictions(chain: &Chain, machine: B256, moves: &[Moved]) -> anyhow
     Ok(wrong)
 }
 
+/// Whether a record's charge is that of a lease with this rate and activation.
+fn is_charged_as_leased(record: &Migration, rate: u64, since: Option<u64>) -> bool {
+    since.is_some_and(|since| record.charge == charge(record.performance, rate, since, record.stopped_at))
+}
+
 const COLUMNS: [Column; 6] =
     [("since", 0), ("until", 0), ("provider", 0), ("lease", 0), ("charged", 1), ("record", 2)];
 
@@ -166,5 +175,29 @@ fn text(room: Room, life: &Life) -> String {
             format!("{table}\n\nchecked: each move is signed by both providers, and nothing contradicts it")
         }
         Some(wrong) => format!("{table}\n\n{}", wrong.join("\n")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_charge_of_another_rate_or_time_than_the_chains_is_found() {
+        let word = B256::repeat_byte;
+        let record = Migration {
+            machine: word(1),
+            from_lease: word(1),
+            to_lease: word(2),
+            constraints: word(3),
+            stopped_at: 200,
+            started_at: 201,
+            performance: word(4),
+            charge: charge(word(4), 7, 100, 200),
+        };
+        assert!(is_charged_as_leased(&record, 7, Some(100)));
+        for (rate, since) in [(6, Some(100)), (7, Some(101)), (7, None)] {
+            assert!(!is_charged_as_leased(&record, rate, since), "{rate} since {since:?}");
+        }
     }
 }

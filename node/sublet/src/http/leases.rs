@@ -113,7 +113,8 @@ pub(super) async fn show(
         None => state.granted_lease(id).await?.ok_or_else(|| unknown(id))?,
     };
     if matches!(lease.state, LeaseState::Opened | LeaseState::Active) {
-        lease.trouble = state.core.stall().or(lease.trouble);
+        let moves = state.provider.as_ref().and_then(|provider| provider.move_progress(id));
+        lease.trouble = state.core.stall().or(moves.map(|progress| progress.to_string())).or(lease.trouble);
     }
     tell_relayed(&state, std::slice::from_mut(&mut lease)).await?;
     Ok(Json(lease))

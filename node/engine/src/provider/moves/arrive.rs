@@ -1,24 +1,14 @@
 //! A machine that comes while it runs: the taker's side of live.rs.
 
-use std::sync::{
-    Arc,
-    atomic::{AtomicU64, Ordering},
-};
-
 use alloy_primitives::B256;
-use sublet_adapter::{Connection, Doors, EMULATED, ErrorKind, LeaseOrder, LiveMover, Mover, carry};
+use sublet_adapter::{Doors, EMULATED, ErrorKind, LeaseOrder, LiveMover, Mover, carry};
 use sublet_base::failpoint;
-use sublet_market::{MoveAnswer, MoveOrder, MoveRequest};
-use tokio::{
-    io::copy_bidirectional,
-    time::{Duration, Instant, sleep},
-};
+use sublet_market::{MoveAnswer, MoveOrder, MoveProgress, MoveRequest};
+use sublet_p2p::TunnelStream;
+use tokio::{io::copy_bidirectional, time::Instant};
 
 use super::take::{Fault, cut, refused};
-use crate::{counted::metered, moves::ask, provider::Provider};
-
-/// How often it is noted how much has come.
-const NOTE_EVERY: Duration = Duration::from_millis(500);
+use crate::{moves::ask, provider::Provider};
 
 impl Provider {
     /// Brings a machine here that runs until it is here. `false` where only one that stands still can come, and may.
@@ -74,38 +64,37 @@ impl Provider {
         live: &dyn LiveMover,
         all: u64,
     ) -> Result<B256, Fault> {
-        let (come, Doors { mut disk, mut memory }) = (Arc::new(AtomicU64::new(0)), doors);
-        let mut theirs = self.open(order, MoveRequest::Disk { order: *order }, &come).await?;
+        let Doors { mut disk, mut memory } = doors;
+        let line = self.moves.progress.line(order.to);
+        line.note(MoveProgress::of(0, all));
+        let mut theirs = self.open(order, MoveRequest::Disk { order: *order }).await?;
         let copied = copy_bidirectional(&mut disk, &mut theirs);
         let arrived = async {
-            let mut theirs = self.open(order, MoveRequest::Memory { order: *order }, &come).await?;
+            let mut theirs = self.open(order, MoveRequest::Memory { order: *order }).await?;
             let packed = carry(&mut theirs, &mut memory).await.map_err(|error| cut(&error))?;
             live.arrived(order.to).await?;
             Ok::<_, Fault>(packed.sha256)
         };
-        let told = async {
-            loop {
-                self.moves.note_come(order.to, Some((come.load(Ordering::Relaxed), all)));
-                sleep(NOTE_EVERY).await;
-            }
-        };
         tokio::select! {
             arrived = arrived => arrived,
             _ = copied => Err(cut(&std::io::ErrorKind::ConnectionAborted.into())),
-            () = told => Err(cut(&std::io::ErrorKind::Interrupted.into())),
+            never = line.follow(|| self.ask_progress(order)) => match never {},
         }
     }
 
-    /// A stream of the machine's giver, whose bytes are counted.
-    async fn open(
-        &self,
-        order: &MoveOrder,
-        request: MoveRequest,
-        come: &Arc<AtomicU64>,
-    ) -> Result<Connection, Fault> {
+    /// A stream of the machine's giver.
+    async fn open(&self, order: &MoveOrder, request: MoveRequest) -> Result<TunnelStream, Fault> {
         match ask(&self.core, order.giver, order.from, &request).await? {
-            (MoveAnswer::Noted, stream) => Ok(metered(Box::new(stream), Arc::clone(come))),
+            (MoveAnswer::Noted, stream) => Ok(stream),
             (no, _) => Err(refused(&no)),
+        }
+    }
+
+    /// Only its giver knows what a machine has written anew.
+    async fn ask_progress(&self, order: &MoveOrder) -> Option<MoveProgress> {
+        match ask(&self.core, order.giver, order.from, &MoveRequest::Progress { order: *order }).await {
+            Ok((MoveAnswer::Progress(progress), _)) => Some(progress),
+            _ => None,
         }
     }
 }

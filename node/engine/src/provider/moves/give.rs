@@ -9,7 +9,7 @@ use ring::digest::{SHA256, digest};
 use sublet_adapter::{InstanceState, Mover, Parcel};
 use sublet_base::{failpoint, phase::ProviderPhase};
 use sublet_market::{
-    EndReason, LeaseState, Left, MoveAnswer, MoveOrder, Release,
+    EndReason, LeaseState, Left, MoveAnswer, MoveOrder, MoveProgress, Release,
     migration::{MOVE_BLOCK_BYTES, charge},
 };
 use sublet_p2p::TunnelStream;
@@ -265,6 +265,7 @@ impl Provider {
     ) -> io::Result<()> {
         write_message(stream, &MoveAnswer::Noted).await?;
         let (mut content, mut block) = (parcel.content.take(parcel.bytes), Vec::new());
+        let line = self.moves.progress.line(order.from);
         loop {
             block.clear();
             (&mut content).take(MOVE_BLOCK_BYTES as u64).read_to_end(&mut block).await?;
@@ -283,6 +284,8 @@ impl Provider {
             let departure = promise.and_then(|promise| promise.departure);
             let departure =
                 departure.ok_or_else(|| io::Error::other("the machine does not leave any more"))?;
+            let all = departure.packed.map_or(0, |packed| packed.bytes);
+            line.note(MoveProgress::of(all.saturating_sub(content.limit()), all));
             let heard = self.note_heard(order.from, &departure).await;
             heard.map_err(|no| io::Error::other(no.to_string()))?;
             failpoint::reach(&["provider.send.block"]);

@@ -213,7 +213,12 @@ impl Provider {
             Ok::<_, EngineError>(live.send_memory(lease, Box::new(stream)).await?)
         };
         let late = || EngineError::Unavailable("it has not left in time".to_owned());
-        match timeout(left, sent).await.unwrap_or_else(|_| Err(late())) {
+        let told = self.moves.progress.line(lease).follow(|| async { live.progress(lease).await.ok() });
+        let sent = tokio::select! {
+            sent = timeout(left, sent) => sent.unwrap_or_else(|_| Err(late())),
+            never = told => match never {},
+        };
+        match sent {
             Ok(sent) => {
                 self.moves.going.note_sent(lease, Some(sent));
                 failpoint::reach(&["provider.serve.sent"]);

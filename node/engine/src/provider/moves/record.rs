@@ -32,6 +32,14 @@ impl Provider {
         if !is_right.map_err(|e| not_now(&e))? {
             return Err(never("the record is not what this provider knows of the machine"));
         }
+        // The other provider may have seen a block that this node has not.
+        if migration.started_at > self.core.now()
+            && migration.started_at > self.core.chain.head().await.map_err(|e| not_now(&e))?.timestamp
+        {
+            return Err(MoveAnswer::NotNow(
+                "the machine's start is ahead of this provider's chain".to_owned(),
+            ));
+        }
         let digest =
             self.core.chain.deployment().migration_digest(migration).map_err(|e| never(&e.to_string()))?;
         let signature = self.core.account.sign_digest(digest).await.map_err(|e| not_now(&e))?;
@@ -56,7 +64,7 @@ impl Provider {
             == (left.machine, order.from, order.to)
             && (migration.stopped_at, migration.performance, migration.charge)
                 == (left.stopped_at, left.performance, left.charge)
-            && (left.stopped_at..=self.core.now()).contains(&migration.started_at))
+            && left.stopped_at <= migration.started_at)
     }
 
     /// Whether a record is that of a machine which runs here from its beginning, for a provider who has sold it on.
@@ -78,7 +86,7 @@ impl Provider {
             && order.giver == node
             && is_signed(order, node)
             && said == *migration
-            && (since..=self.core.now()).contains(&migration.started_at))
+            && since <= migration.started_at)
     }
 
     /// Puts on record what has come here and is not yet. `open` are the open promises.
@@ -89,7 +97,10 @@ impl Provider {
             let Some(arrival) = arrival.filter(|_| self.core.chain.records_moves()) else { continue };
             let lease = self.core.store.get::<ChainLease>(promise.id.as_slice())?;
             let lease = lease.filter(|lease| lease.view.state == LeaseState::Active);
-            let Some(started_at) = lease.and_then(|lease| lease.started_at()) else { continue };
+            let Some(lease) = lease else { continue };
+            // Its activation need not be deep: the record has a later nonce, so it stands and falls with that. Until a claim, a
+            // lease is paid up to its start.
+            let started_at = lease.started_at().unwrap_or(lease.view.paid_until.into());
             let (engine, id, constraints) = (Arc::clone(self), promise.id, promise.spec.hash_struct());
             self.jobs.start(id, async move {
                 match engine.record_move(id, arrival, constraints, started_at).await {

@@ -8,7 +8,9 @@ use alloy_primitives::B256;
 use ring::digest::{SHA256, digest};
 use sublet_adapter::{AdapterError, ErrorKind, Expected};
 use sublet_base::failpoint;
-use sublet_market::{MoveAnswer, MoveOrder, MoveRequest, Packed, Release, migration::MOVE_BLOCK_BYTES};
+use sublet_market::{
+    MoveAnswer, MoveOrder, MoveProgress, MoveRequest, Packed, Release, migration::MOVE_BLOCK_BYTES,
+};
 use sublet_p2p::TunnelStream;
 use sublet_store::{Arrival, Promise};
 use tokio::{
@@ -104,9 +106,7 @@ impl Provider {
         };
         let until = comes_until(&promise, self.core.chain.lease(id).await?.activate_by);
         let left = Duration::from_secs(until.saturating_sub(self.core.now()));
-        let fetched = timeout(left, self.fetch_machine(promise, arrival)).await;
-        self.moves.note_come(id, None);
-        match fetched {
+        match timeout(left, self.fetch_machine(promise, arrival)).await {
             Ok(Ok(())) => Ok(()),
             Ok(Err(Fault::Now(error))) => Err(error),
             Ok(Err(Fault::Ever(why))) => {
@@ -191,7 +191,8 @@ impl Provider {
         mut have: u64,
         mut file: File,
     ) -> Result<(), Fault> {
-        self.moves.note_come(order.to, Some((have, packed.bytes)));
+        let line = self.moves.progress.line(order.to);
+        line.note(MoveProgress::of(have, packed.bytes));
         if have == packed.bytes {
             return Ok(());
         }
@@ -210,7 +211,7 @@ impl Provider {
                 file.sync_data().await.map_err(|error| on_disk(&error))?;
                 synced = have;
             }
-            self.moves.note_come(order.to, Some((have, packed.bytes)));
+            line.note(MoveProgress::of(have, packed.bytes));
             failpoint::reach(&["provider.fetch.block"]);
         }
         file.flush().await.map_err(|error| on_disk(&error))?;
