@@ -130,6 +130,12 @@ async fn patient(net: &mut Devnet, node: &NodeProcess) -> anyhow::Result<NodePro
     Ok(node)
 }
 
+/// A machine is told of before that: a provider that closes its lease then aborts it.
+async fn has_begun(client: &ApiClient, id: B256) -> anyhow::Result<bool> {
+    let lease: LeaseInfo = client.get(&format!("/v1/leases/{id}")).await?;
+    Ok(lease.started_at > 0)
+}
+
 /// Chain time runs ahead for ever.
 async fn leap(net: &Devnet, every: Duration) -> anyhow::Result<()> {
     loop {
@@ -270,7 +276,9 @@ impl Soak {
         loop {
             let bid: BidInfo = client.get(&format!("/v1/bids/{}", bid.id)).await?;
             match bid.phase {
-                BuyerPhase::Leased if bid.access.is_some() => return Ok(Some(bid.id)),
+                BuyerPhase::Leased if bid.access.is_some() && has_begun(client, bid.id).await? => {
+                    return Ok(Some(bid.id));
+                }
                 // A leap of the chain's time may have passed its end before we looked; any other end is found out then.
                 BuyerPhase::Done => return Ok(Some(bid.id)),
                 BuyerPhase::Expired => return Ok(None),

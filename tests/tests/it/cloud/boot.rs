@@ -18,13 +18,15 @@ use aws_sdk_ec2::{
 };
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use serde_json::Value;
-use sublet_tests::images;
+use sublet_tests::{command::until, images};
 use tokio::{
     net::TcpListener,
     process::Command,
     task::{AbortHandle, JoinSet},
     time::sleep,
 };
+
+use crate::support::SOON;
 
 /// Where their ssh servers are.
 pub(super) const SSH_PORT: u16 = 2_222;
@@ -73,7 +75,9 @@ pub(super) fn boot(client: Client, dir: PathBuf) -> Booting {
 async fn serve(client: Client, root: PathBuf, id: String, address: IpAddr) {
     let asked =
         client.describe_instance_attribute().instance_id(id).attribute(InstanceAttributeName::UserData);
-    let told = asked.send().await.unwrap();
+    // An instance that is listed may be unknown to the next question, as at AWS.
+    let told = until("the instance stays unknown", SOON, || async { Ok(asked.clone().send().await.ok()) });
+    let told = told.await.unwrap();
     let text = STANDARD.decode(told.user_data().and_then(|data| data.value()).unwrap()).unwrap();
     let text = String::from_utf8(text).unwrap();
     let parts: Value = serde_json::from_str(text.strip_prefix("#cloud-config-archive\n").unwrap()).unwrap();

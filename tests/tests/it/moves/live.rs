@@ -42,7 +42,7 @@ async fn a_connection_in_a_private_network_outlasts_a_move_whose_progress_everyb
     let mut stage = Stage::new(&["--net", "shop"]).await;
     // So that its memory is on its way for some seconds.
     let slow =
-        |text: String| text.replace("[provider.hypervisor]\n", "[provider.hypervisor]\nmove_mbps = 100\n");
+        |text: String| text.replace("[provider.hypervisor]\n", "[provider.hypervisor]\nmove_mbps = 60\n");
     stage.first = reconfigured(&mut stage.net, SELLERS[2].name, slow).await;
     add_seller(&mut stage.net, &SELLERS[0], &images().unwrap()).await.unwrap();
     let buyer = &stage.buyer;
@@ -52,6 +52,7 @@ async fn a_connection_in_a_private_network_outlasts_a_move_whose_progress_everyb
     in_guest(buyer, "web2", "ping -c 1 -w 5 web1").await;
     // One connection, which nobody makes again.
     in_guest(buyer, "web1", "(sleep 900 | nc -l -p 99) >/data/count 2>/dev/null </dev/null &").await;
+    in_guest(buyer, "web1", "netstat -ltn | grep ':99 '").await;
     let count = "(n=0; while :; do n=$((n+1)); echo $n; usleep 200000; done | nc web1 99) >/dev/null 2>&1 </dev/null &";
     in_guest(buyer, "web2", count).await;
     in_guest(buyer, "web1", "test -s /data/count").await;
