@@ -21,7 +21,9 @@ impl UnderWay {
 
     /// Takes the place of a lease until the entry is dropped, unless somebody has it.
     pub(super) fn enter(&self, id: B256) -> Option<Entry<'_>> {
-        self.lock().insert(id).then_some(Entry(self, id))
+        // No entry is made in vain: dropping it would take the lock again, and the other's place.
+        let is_free = self.lock().insert(id);
+        is_free.then(|| Entry(self, id))
     }
 
     /// Sends the transaction that ends a lease. `note` writes down that the end is wanted, before, and that
@@ -78,7 +80,7 @@ mod tests {
     fn a_command_that_is_dropped_is_under_way_no_more() {
         let (under_way, id) = (UnderWay::default(), B256::repeat_byte(1));
         let entry = Entry::new(&under_way, id);
-        assert!(under_way.contains(&id));
+        assert!(under_way.enter(id).is_none() && under_way.contains(&id));
         drop(entry);
         assert!(!under_way.contains(&id));
     }

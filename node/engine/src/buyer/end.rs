@@ -36,8 +36,13 @@ impl Buyer {
     /// # Errors
     /// The lease is over or unknown, or the chain does not take the transaction.
     pub async fn end(&self, id: B256, ending: Ending) -> Result<Ended, EngineError> {
+        let _entry = self.ending.enter(id);
         // Who has used the machine expects the money back when this returns, and the activation is on its way.
         if self.core.store.get::<Purchase>(id.as_slice())?.is_some_and(|purchase| purchase.access.is_some()) {
+            if ending == Ending::Close && self.is_opened(id)? {
+                // Should this command be cut off while it waits, the engine closes the lease.
+                self.note_ending(id, Some(ending))?;
+            }
             self.until_billed(id).await?;
         }
         let view = self.core.chain.undisputed_lease(id).await?.view;

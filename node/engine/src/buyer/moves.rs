@@ -186,7 +186,8 @@ impl Buyer {
     /// The machine has left this lease.
     fn leave_behind(&self, old: B256, new: &Purchase) -> Result<(), EngineError> {
         let Some(purchase) = self.core.store.get::<Purchase>(old.as_slice())? else { return Ok(()) };
-        if purchase.ending.is_some() {
+        // A taker that stops telling the host key proves nothing by that.
+        if purchase.ending.is_some() || new.access.is_none() {
             return Ok(());
         }
         if is_another(&purchase, new) {

@@ -100,13 +100,16 @@ impl Buyer {
     /// Gives a lease that is opened some blocks to become active.
     pub(super) async fn until_billed(&self, id: B256) -> Result<(), EngineError> {
         let deadline = Instant::now() + BEGINS_WITHIN;
-        let is_opened = |lease: ChainLease| lease.view.state == LeaseState::Opened;
-        while self.core.store.find::<ChainLease>(id.as_slice())?.is_some_and(is_opened)
-            && Instant::now() < deadline
-        {
+        while self.is_opened(id)? && Instant::now() < deadline {
             sleep(ASK_EVERY).await;
         }
         Ok(())
+    }
+
+    /// Whether a lease waits for its activation, as far as this node has read the chain.
+    pub(super) fn is_opened(&self, id: B256) -> Result<bool, EngineError> {
+        let lease = self.core.store.find::<ChainLease>(id.as_slice())?;
+        Ok(lease.is_some_and(|lease| lease.view.state == LeaseState::Opened))
     }
 
     /// A lease of ours whose machine is paid for, and its provider's node.

@@ -27,7 +27,7 @@ use sublet_store::Promise;
 
 use self::{live::Going, progress::Board};
 use super::Provider;
-use crate::moves::answer_with;
+use crate::{EngineError, moves::answer_with};
 
 pub(super) use self::give::while_leaving;
 
@@ -99,6 +99,11 @@ impl Provider {
 fn not_now(error: &dyn std::fmt::Display) -> MoveAnswer {
     tracing::warn!(%error, "cannot answer about a machine that moves");
     MoveAnswer::NotNow("the provider cannot answer now: try again".to_owned())
+}
+
+/// Nothing is signed about a lease before that is known.
+fn start_unknown() -> EngineError {
+    EngineError::Unavailable("the lease's activation is not deep enough in the chain yet".to_owned())
 }
 
 fn never(why: &str) -> MoveAnswer {

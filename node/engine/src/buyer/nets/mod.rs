@@ -88,7 +88,7 @@ impl Nets {
 fn keep_one_lease_each(purchases: &mut Vec<Purchase>) {
     let vacant = purchases.iter().filter_map(|new| {
         let old = purchases.iter().find(|old| Some(old.id) == new.manifest.migrate_from)?;
-        Some(if new.reached && !is_another(old, new) { old.id } else { new.id })
+        Some(if new.reached && new.access.is_some() && !is_another(old, new) { old.id } else { new.id })
     });
     let vacant: HashSet<B256> = vacant.collect();
     purchases.retain(|purchase| !vacant.contains(&purchase.id));

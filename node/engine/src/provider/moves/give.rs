@@ -19,7 +19,7 @@ use tokio::{
     time::timeout,
 };
 
-use super::{GRACE, PATIENCE, never, not_now};
+use super::{GRACE, PATIENCE, never, not_now, start_unknown};
 use crate::{
     EngineError,
     moves::{is_signed, write_message},
@@ -344,8 +344,8 @@ impl Provider {
         sha256: B256,
     ) -> Result<Release, EngineError> {
         let lease = self.core.store.get::<ChainLease>(order.from.as_slice())?;
-        let (rate, started_at) =
-            lease.map_or((0, 0), |lease| (lease.view.rate, lease.started_at().unwrap_or_default()));
+        let terms = lease.and_then(|lease| Some((lease.view.rate, lease.started_at()?)));
+        let (rate, started_at) = terms.ok_or_else(start_unknown)?;
         let left = Left {
             machine: came.map_or(order.from, |release| release.left.machine),
             stopped_at: departure.stopped_at,

@@ -8,7 +8,7 @@ use sublet_chain::{Call, ChainError};
 use sublet_market::{LeaseState, Migration, MoveAnswer, MoveOrder, MoveRequest};
 use sublet_store::{Arrival, ChainLease, Promise};
 
-use super::{never, not_now};
+use super::{never, not_now, start_unknown};
 use crate::{
     EngineError,
     jobs::JobEnd,
@@ -71,8 +71,10 @@ impl Provider {
     fn runs_for(&self, node: B256, order: &MoveOrder, migration: &Migration) -> Result<bool, EngineError> {
         let promise = self.core.store.find::<Promise>(order.to.as_slice())?;
         let lease = self.core.store.find::<ChainLease>(order.to.as_slice())?;
-        let since = lease.and_then(|lease| lease.started_at());
-        let Some((promise, since)) = promise.zip(since) else { return Ok(false) };
+        let Some(promise) = promise.filter(|promise| promise.bid.order.node == node) else {
+            return Ok(false);
+        };
+        let since = lease.and_then(|lease| lease.started_at()).ok_or_else(start_unknown)?;
         let said = Migration {
             machine: order.from,
             from_lease: order.from,
@@ -82,8 +84,7 @@ impl Provider {
             performance: B256::ZERO,
             ..*migration
         };
-        Ok(promise.bid.order.node == node
-            && order.giver == node
+        Ok(order.giver == node
             && is_signed(order, node)
             && said == *migration
             && since <= migration.started_at)
