@@ -194,7 +194,7 @@ pub struct Migration {
     pub constraints: B256,
     /// When it stood still, Unix seconds of chain time.
     pub stopped_at: u64,
-    /// When it ran again.
+    /// When it ran again; 0 in a record that counts only together with the activation of `to_lease`, and gets the time of that.
     pub started_at: u64,
     /// See [`Left::performance`].
     pub performance: B256,

@@ -27,8 +27,18 @@ const NONE: Deaths = Deaths { giver: &[], taker: &[] };
 
 /// Of a machine that runs until it is there: what dies here costs it nothing that it has in memory.
 const LIVE: Deaths = Deaths {
-    giver: &["provider.leave_running.noted", "provider.serve.copied", "provider.serve.sent"],
-    taker: &["provider.arrive.ready", "provider.arrive.here", "provider.fetch.released"],
+    giver: &[
+        "provider.leave_running.noted",
+        "provider.serve.copied",
+        "provider.serve.sent",
+        "provider.sign_record.checked",
+    ],
+    taker: &[
+        "provider.arrive.ready",
+        "provider.arrive.here",
+        "provider.fetch.released",
+        "sender.recordMove.signed",
+    ],
 };
 
 /// Of one that stands still on its way.

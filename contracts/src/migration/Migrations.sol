@@ -26,14 +26,27 @@ contract Migrations is IMigrations, EIP712 {
 
     /// @inheritdoc IMigrations
     function record(Migration calldata m, bytes calldata giverSignature, bytes calldata takerSignature) external {
-        _follow(m);
-        (address giver, address taker) = _parties(m.fromLease, m.toLease);
-        bytes32 id = digest(m);
-        address signer = _recover(id, giverSignature);
-        if (!_speaksFor(signer, giver)) revert GiverSignatureInvalid(signer, giver);
-        signer = _recover(id, takerSignature);
-        if (!_speaksFor(signer, taker)) revert TakerSignatureInvalid(signer, taker);
-        _tell(m, giver, taker);
+        uint64 startedAt = m.startedAt;
+        if (startedAt > block.timestamp) revert InTheFuture(startedAt, block.timestamp);
+        // It is signed for activateAndRecord, and says nothing without the activation.
+        if (startedAt == 0) revert NotStarted(m.toLease);
+        _record(m, startedAt, giverSignature, takerSignature);
+    }
+
+    /// @inheritdoc IMigrations
+    function activateAndRecord(
+        Migration calldata m,
+        bytes calldata giverSignature,
+        bytes calldata takerSignature,
+        bytes calldata activationSignature
+    ) external {
+        if (m.startedAt != 0) revert StartIsNamed(m.startedAt);
+        // forge-lint: disable-next-line(unsafe-typecast)
+        address signer = _record(m, uint64(block.timestamp), giverSignature, takerSignature);
+        IMarket.Call memory activation =
+            IMarket.Call(signer, abi.encodeCall(IMarket.activate, (m.toLease)), type(uint64).max, 0);
+        // slither-disable-next-line unused-return
+        MARKET.callFor(activation, activationSignature);
     }
 
     /// @inheritdoc IMigrations
@@ -54,19 +67,37 @@ contract Migrations is IMigrations, EIP712 {
         return _hashTypedDataV4(keccak256(abi.encode(TYPEHASH, m)));
     }
 
+    /// @return signer the key that has signed for the taker
+    function _record(
+        Migration calldata m,
+        uint64 startedAt,
+        bytes calldata giverSignature,
+        bytes calldata takerSignature
+    ) private returns (address signer) {
+        _follow(m, startedAt);
+        (address giver, address taker) = _parties(m.fromLease, m.toLease);
+        bytes32 id = digest(m);
+        signer = _recover(id, giverSignature);
+        if (!_speaksFor(signer, giver)) revert GiverSignatureInvalid(signer, giver);
+        signer = _recover(id, takerSignature);
+        if (!_speaksFor(signer, taker)) revert TakerSignatureInvalid(signer, taker);
+        _tell(m, startedAt, giver, taker);
+    }
+
     /// @dev Puts the machine into its new place, if it was in the old one.
-    function _follow(Migration calldata m) private {
+    function _follow(Migration calldata m, uint64 startedAt) private {
         // Read once: each look at call data checks its bits.
-        (uint64 stoppedAt, uint64 startedAt) = (m.stoppedAt, m.startedAt);
+        uint64 stoppedAt = m.stoppedAt;
         if (m.toLease == m.fromLease || m.toLease == m.machine) revert SameLease(m.toLease);
-        if (startedAt > block.timestamp) revert InTheFuture(startedAt, block.timestamp);
         if (startedAt < stoppedAt) revert TimeRunsBackwards(stoppedAt, startedAt);
         uint256 place = _places[m.machine];
-        // Before its first move a machine is in the lease that names it.
+        // Before its first move a machine is in the lease that names it: the word is zero then, whatever the time.
+        // slither-disable-start incorrect-equality
         uint256 current = place == 0 ? uint256(m.machine) : place;
         if (current | TIME != uint256(m.fromLease) | TIME || (place == 0 && m.machine != m.fromLease)) {
             revert NotThere(bytes27(m.fromLease), bytes27(bytes32(current)));
         }
+        // slither-disable-end incorrect-equality
         // forge-lint: disable-next-line(unsafe-typecast)
         if (stoppedAt < place & TIME) revert TimeRunsBackwards(uint64(place & TIME), stoppedAt);
         _places[m.machine] = (uint256(m.toLease) & ~TIME) | startedAt;
@@ -83,7 +114,7 @@ contract Migrations is IMigrations, EIP712 {
     }
 
     /// @dev Apart, for the sake of the stack.
-    function _tell(Migration calldata m, address giver, address taker) private {
+    function _tell(Migration calldata m, uint64 startedAt, address giver, address taker) private {
         emit Moved(
             m.machine,
             m.fromLease,
@@ -92,7 +123,7 @@ contract Migrations is IMigrations, EIP712 {
             taker,
             m.constraints,
             m.stoppedAt,
-            m.startedAt,
+            startedAt,
             m.performance,
             m.charge
         );

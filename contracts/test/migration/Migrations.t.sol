@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0 OR MIT
 pragma solidity 0.8.37;
 
+import { IMarket } from "../../src/market/interfaces/IMarket.sol";
 import { Migrations } from "../../src/migration/Migrations.sol";
 import { IMigrations } from "../../src/migration/interfaces/IMigrations.sol";
 import { MarketFixture } from "../market/MarketFixture.sol";
@@ -14,11 +15,14 @@ abstract contract MigrationsFixture is MarketFixture {
     bytes32 internal first;
     bytes32 internal second;
     bytes32 internal third;
+    /// @dev Of the same provider as `second`, and not activated.
+    bytes32 internal waiting;
 
     function setUp() public virtual override {
         super.setUp();
         migrations = IMigrations(deployCompanion("Migrations", address(market)));
         (first, second, third) = (leaseOf(PROVIDER_KEY, 1), leaseOf(OTHER_KEY, 2), leaseOf(THIRD_KEY, 3));
+        waiting = openedLeaseOf(OTHER_KEY, 9, BUYER_KEY);
         VM.warp(START + 200);
     }
 
@@ -28,6 +32,13 @@ abstract contract MigrationsFixture is MarketFixture {
 
     /// @dev An active lease of whoever has `buyerKey` with whoever has `key`.
     function leaseOf(uint256 key, uint64 salt, uint256 buyerKey) internal returns (bytes32 id) {
+        id = openedLeaseOf(key, salt, buyerKey);
+        VM.prank(VM.addr(key));
+        market.activate(id);
+    }
+
+    /// @dev The same, waiting for its machine.
+    function openedLeaseOf(uint256 key, uint64 salt, uint256 buyerKey) internal returns (bytes32 id) {
         Trade memory t = goodTrade();
         (t.bid.salt, t.bid.buyer, t.bid.settler) = (salt, VM.addr(buyerKey), VM.addr(buyerKey));
         t.accept.provider = VM.addr(key);
@@ -37,8 +48,6 @@ abstract contract MigrationsFixture is MarketFixture {
         t.bidSignature = sign(buyerKey, t.accept.bid);
         t.acceptSignature = sign(key, market.acceptDigest(t.accept));
         id = settle(t);
-        VM.prank(t.accept.provider);
-        market.activate(id);
     }
 
     /// @dev From one lease to another, within a second.
@@ -58,6 +67,32 @@ abstract contract MigrationsFixture is MarketFixture {
     function record(IMigrations.Migration memory m, uint256 giver, uint256 taker) internal {
         bytes32 id = migrations.digest(m);
         migrations.record(m, sign(giver, id), sign(taker, id));
+    }
+
+    /// @dev From the first lease to the one that waits, as it is signed before the activation.
+    function arrival() internal view returns (IMigrations.Migration memory m) {
+        m = move(first, waiting, START + 10);
+        m.startedAt = 0;
+    }
+
+    /// @dev The call of activateAndRecord, for which `taker` signs the record and the activation of `lease`.
+    function arriving(IMigrations.Migration memory m, uint256 taker, bytes32 lease)
+        internal
+        view
+        returns (bytes memory)
+    {
+        bytes32 id = migrations.digest(m);
+        bytes32 activation =
+            callDigest(IMarket.Call(VM.addr(taker), abi.encodeCall(IMarket.activate, (lease)), type(uint64).max, 0));
+        return abi.encodeCall(
+            IMigrations.activateAndRecord, (m, sign(PROVIDER_KEY, id), sign(taker, id), sign(taker, activation))
+        );
+    }
+
+    /// @return why the selector of the error with which a call is refused; zero if it is not
+    function send(bytes memory data) internal returns (bytes32 why) {
+        (bool done, bytes memory said) = address(migrations).call(data);
+        return done ? bytes32(0) : bytes32(bytes4(said));
     }
 
     /// @dev Recording `m` must fail with `data`, whoever sends it.
@@ -128,6 +163,14 @@ contract MigrationsTest is MigrationsFixture {
         );
         m = move(first, first, START + 10);
         refuse(m, PROVIDER_KEY, PROVIDER_KEY, abi.encodeWithSelector(IMigrations.SameLease.selector, first));
+    }
+
+    function test_a_move_may_take_no_second_and_be_recorded_in_the_same_one() public {
+        IMigrations.Migration memory m = move(first, second, START + 200);
+        m.startedAt = m.stoppedAt;
+        record(m, PROVIDER_KEY, OTHER_KEY);
+        (, uint64 since) = migrations.where(first);
+        assertEq(since, START + 200, "since");
     }
 
     function test_a_machine_neither_stays_by_a_move_nor_comes_back_into_its_first_lease() public {
@@ -210,6 +253,42 @@ contract MigrationsTest is MigrationsFixture {
     }
 }
 
+contract ArrivalTest is MigrationsFixture {
+    function test_a_lease_begins_in_the_second_in_which_its_machine_is_on_record() public {
+        assertEq(send(arriving(arrival(), OTHER_KEY, waiting)), 0, "refused");
+        (bytes27 lease, uint64 since) = migrations.where(first);
+        assertEq(bytes32(lease), bytes32(bytes27(waiting)), "where");
+        assertEq(since, START + 200, "since");
+        assertEq(market.lease(waiting).paidUntil, START + 200, "billed from");
+    }
+
+    function test_an_operator_signs_both() public {
+        VM.prank(VM.addr(OTHER_KEY));
+        market.setOperator(operator, true);
+        assertEq(send(arriving(arrival(), OPERATOR_KEY, waiting)), 0, "refused");
+    }
+
+    /// @dev It would bar all later records of a machine that has gone back to its giver.
+    function test_a_taker_has_no_record_without_beginning() public {
+        IMigrations.Migration memory m = arrival();
+        refuse(m, PROVIDER_KEY, OTHER_KEY, abi.encodeWithSelector(IMigrations.NotStarted.selector, waiting));
+        bytes32 another = openedLeaseOf(OTHER_KEY, 10, BUYER_KEY);
+        assertEq(send(arriving(m, OTHER_KEY, another)), IMarket.CallSignatureInvalid.selector, "another lease");
+        VM.warp(market.lease(waiting).activateBy + 1);
+        assertEq(send(arriving(m, OTHER_KEY, waiting)), IMarket.ActivationLate.selector, "too late");
+        (bytes27 lease,) = migrations.where(first);
+        assertEq(bytes32(lease), 0, "where");
+    }
+
+    function test_the_time_of_an_arrival_is_the_blocks() public {
+        IMigrations.Migration memory m = arrival();
+        m.startedAt = START + 11;
+        assertEq(send(arriving(m, OTHER_KEY, waiting)), IMigrations.StartIsNamed.selector, "named");
+        (m.stoppedAt, m.startedAt) = (START + 201, 0);
+        assertEq(send(arriving(m, OTHER_KEY, waiting)), IMigrations.TimeRunsBackwards.selector, "before its stop");
+    }
+}
+
 contract MigrationsGasTest is MigrationsFixture {
     /// @dev Whole transactions over cold storage. The first record of a machine makes the word that says where it is.
     uint256 private constant MOST_RECORD = 75_000;
@@ -221,5 +300,10 @@ contract MigrationsGasTest is MigrationsFixture {
         record(move(second, third, START + 20), OTHER_KEY, THIRD_KEY);
         used = VM.snapshotGasLastCall("gas", "record_next_migration");
         assertTrue(used <= MOST_RECORD, "a record costs too much");
+    }
+
+    function test_gas_of_a_first_record_with_its_activation() public {
+        assertEq(send(arriving(arrival(), OTHER_KEY, waiting)), 0, "refused");
+        VM.snapshotGasLastCall("gas", "activate_and_record_migration");
     }
 }

@@ -135,6 +135,15 @@ pub enum Call {
         /// The giver's signature, and the taker's.
         signatures: [OrderSignature; 2],
     },
+    /// Activates the lease that a machine has come to and records its move, both or neither.
+    ActivateAndRecord {
+        /// What both have signed: without the time of its start.
+        migration: Migration,
+        /// The giver's signature, and the taker's.
+        signatures: [OrderSignature; 2],
+        /// The taker's over [`Chain::activation_digest`](super::Chain::activation_digest).
+        activation: OrderSignature,
+    },
     /// Replaces the list of credentials that this key has revoked.
     PublishStatusList {
         /// Its bits, compressed by GZIP.
@@ -225,6 +234,7 @@ impl Call {
             Self::FlushBurn => "flushBurn",
             Self::Anchor { .. } => "anchor",
             Self::RecordMove { .. } => "recordMove",
+            Self::ActivateAndRecord { .. } => "activateAndRecord",
             Self::PublishStatusList { .. } => "publish",
             Self::Grant { .. } => "grant",
             Self::Revoke { .. } => "revoke",
@@ -247,7 +257,7 @@ impl Call {
             Self::Trust(call) => return call.encode(deployment),
             Self::Approve { .. } | Self::Transfer { .. } => deployment.token,
             Self::Anchor { .. } => deployment.ledger()?,
-            Self::RecordMove { .. } => deployment.migrations()?,
+            Self::RecordMove { .. } | Self::ActivateAndRecord { .. } => deployment.migrations()?,
             Self::PublishStatusList { .. } => deployment.credentials()?,
             Self::Grant { .. }
             | Self::Revoke { .. }
@@ -294,7 +304,10 @@ impl Call {
             Self::FlushBurn => Market::flushBurnCall {}.abi_encode(),
             Self::PublishStatusList { list } => credentials::encode(list),
             Self::Anchor { root, count } => Ledger::anchorCall { root: *root, count: *count }.abi_encode(),
-            Self::RecordMove { migration, signatures } => migrations::encode(migration, signatures),
+            Self::RecordMove { migration, signatures } => migrations::encode(migration, signatures, None),
+            Self::ActivateAndRecord { migration, signatures, activation } => {
+                migrations::encode(migration, signatures, Some(activation))
+            }
             Self::Grant { lease, account, grant } => {
                 Access::grantCall { lease: *lease, account: *account, terms: grant.to_solidity() }
                     .abi_encode()
@@ -316,13 +329,14 @@ impl Call {
             Self::Infra { data, .. } => data.to_vec(),
             // Goes to contracts of its own: see `encode`.
             Self::Trust(_) => Vec::new(),
-            Self::For { call: SignedCall { call, signature } } => Market::callForCall {
-                request: call.into(),
-                signature: Bytes::copy_from_slice(signature.as_bytes()),
-            }
-            .abi_encode(),
+            Self::For { call } => call_for(call),
         }
     }
+}
+
+fn call_for(SignedCall { call, signature }: &SignedCall) -> Vec<u8> {
+    Market::callForCall { request: call.into(), signature: Bytes::copy_from_slice(signature.as_bytes()) }
+        .abi_encode()
 }
 
 fn with_permit(coins: U256, deadline: u64, signature: &OrderSignature) -> Vec<u8> {

@@ -4,14 +4,17 @@ use alloy::{
     consensus::Transaction as _,
     providers::Provider as _,
     rpc::types::{Filter, Log},
-    sol_types::{SolCall as _, SolEvent as _, SolStruct as _, eip712_domain},
+    sol_types::{SolCall as _, SolEvent as _, SolInterface as _, SolStruct as _, eip712_domain},
 };
 use alloy_primitives::{Address, B256, Bytes};
 use serde::Serialize;
-use sublet_contracts::{IMigrations, Migrations};
+use sublet_contracts::{
+    IMigrations,
+    Migrations::{self, MigrationsCalls},
+};
 use sublet_market::{Migration, OrderSignature};
 
-use super::{client::Chain, deployment::Deployment, error::ChainError, history::wrong};
+use super::{call::Call, client::Chain, deployment::Deployment, error::ChainError, history::wrong};
 
 /// Its name in `deployment.json`.
 const NAME: &str = "migrations";
@@ -34,10 +37,36 @@ pub struct Moved {
     pub tx: B256,
 }
 
-pub(crate) fn encode(migration: &Migration, signatures: &[OrderSignature; 2]) -> Vec<u8> {
-    let [giver, taker] = signatures.map(|one| Bytes::copy_from_slice(one.as_bytes()));
-    Migrations::recordCall { m: solidity(migration), giverSignature: giver, takerSignature: taker }
-        .abi_encode()
+/// The call that records a move: with the activation of its new lease, if that is signed too.
+pub(crate) fn encode(
+    migration: &Migration,
+    signatures: &[OrderSignature; 2],
+    activation: Option<&OrderSignature>,
+) -> Vec<u8> {
+    let (m, [giver, taker]) = (solidity(migration), signatures.each_ref().map(bytes));
+    match activation {
+        None => Migrations::recordCall::new((m, giver, taker)).abi_encode(),
+        Some(signed) => Migrations::activateAndRecordCall::new((m, giver, taker, bytes(signed))).abi_encode(),
+    }
+}
+
+fn bytes(signature: &OrderSignature) -> Bytes {
+    Bytes::copy_from_slice(signature.as_bytes())
+}
+
+/// What was signed of the record `told`, and the signatures, by the input of its transaction.
+fn signed_in(input: &[u8], told: &Migration) -> Result<(Migration, [Bytes; 2]), ChainError> {
+    let (signed, said, signatures) = match MigrationsCalls::abi_decode(input) {
+        Ok(MigrationsCalls::record(call)) => (*told, call.m, [call.giverSignature, call.takerSignature]),
+        Ok(MigrationsCalls::activateAndRecord(call)) => {
+            (Migration { started_at: 0, ..*told }, call.m, [call.giverSignature, call.takerSignature])
+        }
+        _ => return Err(wrong("its transaction records no move by itself".to_owned())),
+    };
+    if said != solidity(&signed) {
+        return Err(wrong("its transaction says something else".to_owned()));
+    }
+    Ok((signed, signatures))
 }
 
 fn solidity(migration: &Migration) -> IMigrations::Migration {
@@ -90,6 +119,12 @@ impl Chain {
         self.deployment().companion(NAME).is_ok()
     }
 
+    /// What this node's key signs so that `Migrations` can activate a lease in its name. The lease's own deadline limits it.
+    #[must_use]
+    pub fn activation_digest(&self, id: B256) -> B256 {
+        self.to_sign(&Call::Activate { id }, u64::MAX).digest(&self.domain())
+    }
+
     /// The records that name a lease, as the machine's first one or as one that it left or came to; the oldest first.
     ///
     /// # Errors
@@ -131,18 +166,14 @@ impl Chain {
         let found =
             rpc.ask("eth_getTransactionByHash", rpc.provider().get_transaction_by_hash(moved.tx)).await?;
         let found = found.ok_or_else(|| wrong("its transaction is not there".to_owned()))?;
-        let call = Migrations::recordCall::abi_decode(found.input())
-            .map_err(|_| wrong("its transaction records no move by itself".to_owned()))?;
-        if call.m != solidity(&moved.migration) {
-            return Err(wrong("its transaction says something else".to_owned()));
-        }
-        let digest = self.deployment().migration_digest(&moved.migration)?;
+        let (signed, [giver, taker]) = signed_in(found.input(), &moved.migration)?;
+        let digest = self.deployment().migration_digest(&signed)?;
         let signer = |signature: &Bytes| {
             let signature = OrderSignature::try_from(&signature[..]);
             signature
                 .and_then(|signature| signature.recover(digest))
                 .map_err(|error| wrong(error.to_string()))
         };
-        Ok([signer(&call.giverSignature)?, signer(&call.takerSignature)?])
+        Ok([signer(&giver)?, signer(&taker)?])
     }
 }

@@ -2,7 +2,7 @@
 //! the chain's native currency, in which gas is paid.
 
 use alloy_primitives::U256;
-use sublet_market::{Accept, Bid, Signed};
+use sublet_market::{Accept, Bid, Migration, Signed};
 
 use super::{call::Call, client::Chain, error::ChainError, lease::LeaseView, trust::TrustCall};
 
@@ -28,6 +28,7 @@ impl Chain {
             Call::TopUp { id, secs } => u128::from(self.lease(*id).await?.rate) * u128::from(*secs),
             Call::Claim { ids } => self.leases(ids.clone()).await?.iter().map(LeaseView::holds).sum(),
             Call::Activate { id }
+            | Call::ActivateAndRecord { migration: Migration { to_lease: id, .. }, .. }
             | Call::Abort { id }
             | Call::Close { id }
             | Call::Reject { id }

@@ -38,7 +38,7 @@ const SOLD_ON: &str = "multicall";
 /// A machine is taken back from a provider that has never started it: moves.rs ends a node there.
 const TAKEN_BACK: &str = "provider.take_back.free";
 /// Steps and transactions of a machine's move: moves.rs and `make federation-test` end nodes in the middle of them.
-const OF_MOVES: [&str; 4] = ["fetch", "pack", "take_back", "recordMove"];
+const OF_MOVES: [&str; 5] = ["fetch", "pack", "take_back", "recordMove", "activateAndRecord"];
 
 #[tokio::test]
 async fn a_trade_survives_a_crash_at_any_place() {

@@ -126,6 +126,9 @@ async fn a_machine_goes_on_with_another_provider_as_it_was_and_nobody_pays_for_i
     let (was, is) = (&life["places"][0], &life["places"][1]);
     assert!(was["until"].as_u64().unwrap() <= is["since"].as_u64().unwrap(), "{life}");
     assert_eq!(is["record"]["giver"], was["provider"], "{life}");
+    let activated = told(&stage.buyer, &["lease", "show", &new]).await;
+    let at_once = (&is["record"]["timestamp"], &is["since"]);
+    assert_eq!(at_once, (&activated["started_at"], &activated["started_at"]), "in the activation's block");
     // The record names what its buyer has been told of the machine's use: one that is followed by the last.
     until("the record names no usage record of the old lease", SOON, || async {
         let client = stage.buyer.client()?;
@@ -146,7 +149,7 @@ async fn a_machine_goes_on_with_another_provider_as_it_was_and_nobody_pays_for_i
 #[tokio::test]
 async fn a_giver_that_lies_about_usage_is_on_record_with_it_though_the_taker_dies_while_it_records() {
     let mut stage = Stage::new(&[]).await;
-    stage.second = stage.net.restart(SECOND, Some("sender.recordMove.signed")).unwrap();
+    stage.second = stage.net.restart(SECOND, Some("sender.activateAndRecord.signed")).unwrap();
     stage.second.wait_until_up().await.unwrap();
     // A day of processor time more. Nobody else writes the meter of a machine that stands still.
     told(&stage.buyer, &["lease", "stop", &stage.lease]).await;

@@ -21,7 +21,8 @@ interface IMigrations {
         bytes32 constraints;
         /// Last second in which it ran in its old place, Unix time.
         uint64 stoppedAt;
-        /// First second in which it ran in its new place, Unix time.
+        /// First second in which it ran in its new place, Unix time. Zero stands for the second of its activation, in
+        /// activateAndRecord.
         uint64 startedAt;
         /// Hash of the counters that the machine left with.
         bytes32 performance;
@@ -63,6 +64,12 @@ interface IMigrations {
     /// @notice That is still to come.
     error InTheFuture(uint64 startedAt, uint256 nowSeconds);
 
+    /// @notice A record without the time of its start counts only together with the activation of this lease.
+    error NotStarted(bytes32 lease);
+
+    /// @notice A record that comes with its activation has the time of that, and names none.
+    error StartIsNamed(uint64 startedAt);
+
     /// @notice Neither the provider of the old lease nor an operator of it has signed this.
     error GiverSignatureInvalid(address signer, address provider);
 
@@ -71,6 +78,18 @@ interface IMigrations {
 
     /// @notice Records a move that both providers have signed. Anybody may send it, once.
     function record(Migration calldata migration, bytes calldata giverSignature, bytes calldata takerSignature) external;
+
+    /// @notice Activates the new lease and records the move, both or neither. So the giver can sign before the machine has
+    /// begun, and no record names a lease that never does. Anybody may send it.
+    /// @param migration with `startedAt` zero; the event has the block's time in its place
+    /// @param activationSignature of the key that has signed for the taker, over the Market's `Call` with `activate(toLease)` as
+    /// its data, the largest `validUntil` and the salt zero
+    function activateAndRecord(
+        Migration calldata migration,
+        bytes calldata giverSignature,
+        bytes calldata takerSignature,
+        bytes calldata activationSignature
+    ) external;
 
     /// @notice Where a machine is by the records: the lease without its last five bytes, and since when. Zero before its first
     /// move.

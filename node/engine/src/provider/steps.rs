@@ -83,7 +83,7 @@ impl Provider {
             Step::Fetch => Box::pin(self.fetch(id)).await,
             Step::Pack => self.pack(id).await,
             Step::TakeBack => self.take_back(id).await,
-            Step::Activate => self.transact(Call::Activate { id }, id).await,
+            Step::Activate => self.activate(id).await,
             Step::Abort => self.transact(Call::Abort { id }, id).await,
             Step::Claim => self.claim(id).await,
             Step::Finish => self.transact(Call::Finish { id }, id).await,
@@ -248,7 +248,7 @@ impl Provider {
     }
 
     /// Sends a transaction about a lease. A revert means that the chain is ahead of what we knew: read again.
-    async fn transact(&self, call: Call, id: B256) -> Result<(), EngineError> {
+    pub(super) async fn transact(&self, call: Call, id: B256) -> Result<(), EngineError> {
         // Why a lease is given up stays readable after its end.
         let gives_up = matches!(call, Call::Abort { .. } | Call::ProviderClose { .. });
         let sent = self.core.account.execute(call).await;

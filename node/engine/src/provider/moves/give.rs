@@ -68,17 +68,19 @@ enum There {
     Open,
 }
 
+/// Whether a lease is billed, or ever was.
+pub(super) fn has_begun(state: LeaseState, reason: Option<EndReason>) -> bool {
+    let is_void = matches!(reason, Some(EndReason::Aborted | EndReason::Cancelled));
+    state == LeaseState::Active || (state == LeaseState::Ended && !is_void)
+}
+
 fn look_there(state: LeaseState, reason: Option<EndReason>, start_by: u64, now: u64) -> There {
-    let is_over = now > start_by.saturating_add(GRACE);
-    match (state, reason) {
-        (LeaseState::Ended, Some(EndReason::Aborted | EndReason::Cancelled)) => {
-            // Before its time is up, only the taker can end it so, and removes the machine first.
-            if is_over || now <= start_by { There::Never } else { There::Open }
-        }
-        (LeaseState::Active | LeaseState::Ended, _) => There::Begun,
-        (LeaseState::None | LeaseState::Opened, _) if is_over => There::Never,
-        (LeaseState::None | LeaseState::Opened, _) => There::Open,
+    if has_begun(state, reason) {
+        return There::Begun;
     }
+    // Before its time is up, only the taker can end it, and removes the machine first.
+    let is_given_up = state == LeaseState::Ended && now <= start_by;
+    if is_given_up || now > start_by.saturating_add(GRACE) { There::Never } else { There::Open }
 }
 
 impl Provider {

@@ -1,20 +1,44 @@
-//! The record of a move: what both providers put their names to, sent by the taker once its lease is active. It is in nobody's
-//! way: the machine runs already. The record of a machine that is sublet is sent by the one who sublets.
+//! The record of a move: what both providers put their names to. It is in nobody's way: the machine runs already.
+//!
+//! The taker sends it with the activation of its lease, in one transaction. Where the giver does not sign at once, the lease is
+//! activated alone, and the record follows. The record of a machine that is sublet is sent by the one who sublets.
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 use alloy_primitives::B256;
+use sublet_base::failpoint;
 use sublet_chain::{Call, ChainError};
-use sublet_market::{LeaseState, Migration, MoveAnswer, MoveOrder, MoveRequest};
-use sublet_store::{Arrival, ChainLease, Promise};
+use sublet_market::{LeaseState, Migration, MoveAnswer, MoveOrder, MoveRequest, OrderSignature};
+use sublet_store::{ChainLease, Promise};
+use tokio::time::timeout;
 
-use super::{never, not_now, start_unknown};
+use super::{give::has_begun, never, not_now, start_unknown};
 use crate::{
     EngineError,
     jobs::JobEnd,
     moves::{ask, is_signed},
     provider::Provider,
 };
+
+/// How long a machine runs unpaid for the signature of its giver.
+const SIGNED_WITHIN: Duration = Duration::from_secs(2);
+
+/// The record of a machine that has come, with its buyer's order; `started_at` as in [`Migration`].
+fn record_of(promise: &Promise, started_at: u64) -> Option<(MoveOrder, Migration)> {
+    let arrival = promise.arrival.as_ref()?;
+    let (order, left) = (arrival.order, arrival.release?.left);
+    let migration = Migration {
+        machine: left.machine,
+        from_lease: order.from,
+        to_lease: order.to,
+        constraints: promise.spec.hash_struct(),
+        stopped_at: left.stopped_at,
+        started_at,
+        performance: left.performance,
+        charge: left.charge,
+    };
+    Some((order, migration))
+}
 
 impl Provider {
     /// Puts this provider's name to the record of a machine that it has released, or that it runs for another provider.
@@ -32,6 +56,13 @@ impl Provider {
         if !is_right.map_err(|e| not_now(&e))? {
             return Err(never("the record is not what this provider knows of the machine"));
         }
+        // With a time, the record counts by itself: a taker that never begins could bar all later records with it.
+        if migration.started_at > 0 {
+            let there = self.core.chain.lease(order.to).await.map_err(|e| not_now(&e))?;
+            if !has_begun(there.state, there.reason) {
+                return Err(MoveAnswer::NotNow("the lease that the machine is in has not begun".to_owned()));
+            }
+        }
         // The other provider may have seen a block that this node has not.
         if migration.started_at > self.core.now()
             && migration.started_at > self.core.chain.head().await.map_err(|e| not_now(&e))?.timestamp
@@ -40,6 +71,7 @@ impl Provider {
                 "the machine's start is ahead of this provider's chain".to_owned(),
             ));
         }
+        failpoint::reach(&["provider.sign_record.checked"]);
         let digest =
             self.core.chain.deployment().migration_digest(migration).map_err(|e| never(&e.to_string()))?;
         let signature = self.core.account.sign_digest(digest).await.map_err(|e| not_now(&e))?;
@@ -64,7 +96,7 @@ impl Provider {
             == (left.machine, order.from, order.to)
             && (migration.stopped_at, migration.performance, migration.charge)
                 == (left.stopped_at, left.performance, left.charge)
-            && left.stopped_at <= migration.started_at)
+            && (migration.started_at == 0 || left.stopped_at <= migration.started_at))
     }
 
     /// Whether a record is that of a machine which runs here from its beginning, for a provider who has sold it on.
@@ -90,21 +122,82 @@ impl Provider {
             && since <= migration.started_at)
     }
 
+    /// The signatures of a record, the giver's first; `None` where the other provider never signs it.
+    async fn signatures(
+        &self,
+        order: MoveOrder,
+        migration: Migration,
+    ) -> Result<Option<[OrderSignature; 2]>, EngineError> {
+        let is_taker = order.taker == self.core.node;
+        let (other, its_lease) = if is_taker { (order.giver, order.from) } else { (order.taker, order.to) };
+        let digest = self.core.chain.deployment().migration_digest(&migration)?;
+        let ours = self.core.account.sign_digest(digest).await?;
+        match ask(&self.core, other, its_lease, &MoveRequest::Sign { order, migration }).await?.0 {
+            MoveAnswer::Signed(theirs) => Ok(Some(if is_taker { [theirs, ours] } else { [ours, theirs] })),
+            MoveAnswer::NotNow(why) => Err(EngineError::Unavailable(why)),
+            no => {
+                tracing::warn!(lease = %order.to, %no, "the other provider does not sign where the machine runs");
+                Ok(None)
+            }
+        }
+    }
+
+    /// Has a record signed, and sends it by itself. It is on the chain afterwards, or never will be.
+    pub(in crate::provider) async fn put_on_record(
+        &self,
+        order: MoveOrder,
+        migration: Migration,
+    ) -> Result<(), EngineError> {
+        let Some(signatures) = self.signatures(order, migration).await? else { return Ok(()) };
+        match self.core.account.execute(Call::RecordMove { migration, signatures }).await {
+            Ok(report) => {
+                let (machine, tx, gas) = (migration.machine, report.hash, report.gas_used);
+                tracing::info!(lease = %order.to, %machine, %tx, gas, "it is on record where the machine runs");
+            }
+            // It is there already, sent before a crash, or contradicts another one: that does not change.
+            Err(error @ ChainError::Reverted { .. }) => {
+                tracing::warn!(lease = %order.to, %error, "the chain takes no record of where the machine runs");
+            }
+            Err(error) => return Err(error.into()),
+        }
+        Ok(())
+    }
+
+    /// The step that begins the billing: of a machine that has come from another provider, with the record of that.
+    pub(in crate::provider) async fn activate(&self, id: B256) -> Result<(), EngineError> {
+        let promise = self.core.store.get::<Promise>(id.as_slice())?;
+        let record = promise.and_then(|promise| record_of(&promise, 0));
+        if let Some((order, migration)) = record.filter(|_| self.core.chain.records_moves()) {
+            let sent = self.activate_and_record(order, migration).await;
+            // Either way: a reorganisation may have taken an earlier one back.
+            self.note_arrival(id, |arrival| arrival.recorded = sent.is_ok())?;
+            let Err(error) = sent else { return Ok(()) };
+            tracing::info!(lease = %id, %error, "the lease is activated without the record of the move, which follows");
+        }
+        self.transact(Call::Activate { id }, id).await
+    }
+
+    async fn activate_and_record(&self, order: MoveOrder, migration: Migration) -> Result<(), EngineError> {
+        let unsigned = || EngineError::Unavailable("the machine's giver has not signed yet".to_owned());
+        let signed = timeout(SIGNED_WITHIN, self.signatures(order, migration)).await;
+        let signatures = signed.map_err(|_| unsigned())??.ok_or_else(unsigned)?;
+        let activation = self.core.account.sign_digest(self.core.chain.activation_digest(order.to)).await?;
+        self.transact(Call::ActivateAndRecord { migration, signatures, activation }, order.to).await
+    }
+
     /// Puts on record what has come here and is not yet. `open` are the open promises.
     pub(in crate::provider) fn tend_records(self: &Arc<Self>, open: &[Promise]) -> Result<(), EngineError> {
-        for promise in open {
-            let arrival =
-                promise.arrival.clone().filter(|arrival| arrival.release.is_some() && !arrival.recorded);
-            let Some(arrival) = arrival.filter(|_| self.core.chain.records_moves()) else { continue };
+        for promise in open.iter().filter(|promise| is_unrecorded(promise) && self.core.chain.records_moves())
+        {
             let lease = self.core.store.get::<ChainLease>(promise.id.as_slice())?;
             let lease = lease.filter(|lease| lease.view.state == LeaseState::Active);
             let Some(lease) = lease else { continue };
             // Its activation need not be deep: the record has a later nonce, so it stands and falls with that. Until a claim, a
             // lease is paid up to its start.
-            let started_at = lease.started_at().unwrap_or(lease.view.paid_until.into());
-            let (engine, id, constraints) = (Arc::clone(self), promise.id, promise.spec.hash_struct());
+            let activated_at = lease.started_at().unwrap_or(lease.view.paid_until.into());
+            let (engine, id) = (Arc::clone(self), promise.id);
             self.jobs.start(id, async move {
-                match engine.record_move(id, arrival, constraints, started_at).await {
+                match engine.record_move(id, activated_at).await {
                     Ok(()) => JobEnd::Done,
                     Err(error) => {
                         tracing::warn!(lease = %id, %error, "a move is not on record yet; trying again");
@@ -116,53 +209,18 @@ impl Provider {
         Ok(())
     }
 
-    async fn record_move(
-        &self,
-        id: B256,
-        arrival: Arrival,
-        constraints: B256,
-        started_at: u64,
-    ) -> Result<(), EngineError> {
-        let promise = self.core.store.get::<Promise>(id.as_slice())?;
-        let is_recorded = promise.and_then(|promise| promise.arrival).is_none_or(|arrival| arrival.recorded);
-        let Some(left) = arrival.release.map(|release| release.left).filter(|_| !is_recorded) else {
+    async fn record_move(&self, id: B256, activated_at: u64) -> Result<(), EngineError> {
+        let promise = self.core.store.get::<Promise>(id.as_slice())?.filter(is_unrecorded);
+        let Some((order, migration)) = promise.and_then(|promise| record_of(&promise, 0)) else {
             return Ok(());
         };
-        let order = arrival.order;
-        let migration = Migration {
-            machine: left.machine,
-            from_lease: order.from,
-            to_lease: order.to,
-            constraints,
-            stopped_at: left.stopped_at,
-            started_at,
-            performance: left.performance,
-            charge: left.charge,
-        };
-        let ours =
-            self.core.account.sign_digest(self.core.chain.deployment().migration_digest(&migration)?).await?;
-        let theirs = match ask(&self.core, order.giver, order.from, &MoveRequest::Sign { order, migration })
-            .await?
-            .0
-        {
-            MoveAnswer::Signed(signature) => signature,
-            MoveAnswer::NotNow(why) => return Err(EngineError::Unavailable(why)),
-            no => {
-                tracing::warn!(lease = %id, %no, "the machine's other provider does not sign the record of the move");
-                return self.note_arrival(id, |arrival| arrival.recorded = true);
-            }
-        };
-        match self.core.account.execute(Call::RecordMove { migration, signatures: [theirs, ours] }).await {
-            Ok(report) => {
-                let (tx, gas) = (report.hash, report.gas_used);
-                tracing::info!(lease = %id, machine = %left.machine, %tx, gas, "the move is on record");
-            }
-            // It is there already, sent before a crash, or contradicts another one: that does not change.
-            Err(error @ ChainError::Reverted { .. }) => {
-                tracing::warn!(lease = %id, %error, "the chain takes no record of the move");
-            }
-            Err(error) => return Err(error.into()),
-        }
+        // The giver's reckoning of the chain's time may be ahead of the next block.
+        let started_at = activated_at.max(migration.stopped_at);
+        self.put_on_record(order, Migration { started_at, ..migration }).await?;
         self.note_arrival(id, |arrival| arrival.recorded = true)
     }
+}
+
+fn is_unrecorded(promise: &Promise) -> bool {
+    promise.arrival.as_ref().is_some_and(|arrival| arrival.release.is_some() && !arrival.recorded)
 }

@@ -3,12 +3,11 @@
 use std::sync::Arc;
 
 use alloy_primitives::B256;
-use sublet_chain::{Call, ChainError};
-use sublet_market::{Migration, MoveAnswer, MoveRequest, migration::charge};
+use sublet_market::{Migration, migration::charge};
 use sublet_store::{ChainLease, Purchase};
 
 use super::SPARE;
-use crate::{EngineError, jobs::JobEnd, moves::ask, provider::Provider};
+use crate::{EngineError, jobs::JobEnd, provider::Provider};
 
 /// How much more must be set aside for the top-ups of what is bought, so that it lasts as long as what is sold; base units.
 fn missing(purchase: &Purchase, sold: &ChainLease, bought: &ChainLease) -> u128 {
@@ -73,30 +72,7 @@ impl Provider {
         };
         let partner = accept.order.node;
         let order = self.overflow.buyer.signed_order(serves.lease, id, self.core.node, partner)?;
-        let ours =
-            self.core.account.sign_digest(self.core.chain.deployment().migration_digest(&migration)?).await?;
-        let theirs = match ask(&self.core, partner, id, &MoveRequest::Sign { order, migration }).await?.0 {
-            MoveAnswer::Signed(signature) => signature,
-            MoveAnswer::NotNow(why) => return Err(EngineError::Unavailable(why)),
-            no => {
-                tracing::warn!(lease = %id, %no, "the partner does not sign where the machine runs");
-                return self.note_recorded(id);
-            }
-        };
-        match self.core.account.execute(Call::RecordMove { migration, signatures: [ours, theirs] }).await {
-            Ok(report) => {
-                let (tx, gas) = (report.hash, report.gas_used);
-                tracing::info!(lease = %serves.lease, partner = %id, %tx, gas, "it is on record where the machine runs");
-            }
-            Err(error @ ChainError::Reverted { .. }) => {
-                tracing::warn!(lease = %id, %error, "the chain takes no record of where the machine runs");
-            }
-            Err(error) => return Err(error.into()),
-        }
-        self.note_recorded(id)
-    }
-
-    fn note_recorded(&self, id: B256) -> Result<(), EngineError> {
+        self.put_on_record(order, migration).await?;
         self.core.store.update::<Purchase>(id.as_slice(), |purchase| {
             purchase.serves.iter_mut().for_each(|serves| serves.recorded = true);
         })?;
