@@ -12,10 +12,15 @@
 //!
 //! After the answer "connected" the stream carries the bytes of the connection, both ways; those of a UDP port are
 //! datagrams, each behind its length in two bytes, big-endian.
+//!
+//! A stream to [`TunnelTarget::Sealed`] goes on to the host of a machine that is sublet. It carries a noise handshake with that
+//! host's node, and inside of the encryption a [`Hosted`] from there, then request, answer and connection as above.
 
 use std::fmt;
 
-use alloy_primitives::B256;
+use alloy_primitives::{B256, keccak256};
+
+use crate::{CodecError, Manifest};
 
 /// Bytes of a request.
 pub const TUNNEL_REQUEST_BYTES: usize = 35;
@@ -34,6 +39,8 @@ const KIND_UDP_PORT: u8 = 4;
 const KIND_PROBE: u8 = 5;
 /// The kind of a unit that is for sale, and proves what it has.
 const KIND_TRIAL: u8 = 6;
+/// The kind of the node on whose host a sublet machine runs.
+const KIND_SEALED: u8 = 7;
 /// The answer to a request that led somewhere.
 const CONNECTED: u8 = 0;
 
@@ -62,6 +69,29 @@ pub enum TunnelTarget {
     /// A unit that nobody has leased: in place of the lease stands the digest of an offer. It says how large it is, and proves it. A
     /// worker of an application, named by its id, answers what is tested inside.
     Trial,
+    /// The node that hosts it, end to end: whoever sublets the machine passes on what it cannot read.
+    Sealed,
+}
+
+/// What the host of a sublet machine says of it on a sealed stream: both fields in this order, 64 bytes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Hosted {
+    /// keccak-256 of its ssh host key as [`Access`](crate::Access) has it; of nothing while it has none.
+    pub host_key: B256,
+    /// The hash of the manifest that it was made by, with a salt of zero: each bid has a salt of its own. Zero where the host has
+    /// lost the manifest.
+    pub manifest: B256,
+}
+
+impl Hosted {
+    /// Of the machine of a manifest.
+    ///
+    /// # Errors
+    /// The manifest breaks its bounds.
+    pub fn of(host_key: &str, manifest: &Manifest) -> Result<Self, CodecError> {
+        let manifest = Manifest { salt: B256::ZERO, ..manifest.clone() }.hash()?;
+        Ok(Self { host_key: keccak256(host_key), manifest })
+    }
 }
 
 /// Whether a request is a guest's, whose [`Pass`](super::Pass) follows. What is left is the request itself.
@@ -111,6 +141,7 @@ impl TunnelRequest {
             TunnelTarget::UdpPort(port) => (KIND_UDP_PORT, port),
             TunnelTarget::Probe => (KIND_PROBE, 0),
             TunnelTarget::Trial => (KIND_TRIAL, 0),
+            TunnelTarget::Sealed => (KIND_SEALED, 0),
         };
         let mut bytes = [0; TUNNEL_REQUEST_BYTES];
         let (lease, target) = bytes.split_at_mut(32);
@@ -131,6 +162,7 @@ impl TunnelRequest {
             [KIND_SNAPSHOTS, 0, 0] => TunnelTarget::Snapshots,
             [KIND_PROBE, 0, 0] => TunnelTarget::Probe,
             [KIND_TRIAL, 0, 0] => TunnelTarget::Trial,
+            [KIND_SEALED, 0, 0] => TunnelTarget::Sealed,
             [KIND_UDP_PORT, high, low] => TunnelTarget::UdpPort(u16::from_be_bytes([high, low])),
             _ => return None,
         };
@@ -261,7 +293,9 @@ mod tests {
         let bytes = request.to_bytes();
         assert_eq!(bytes[32..], [1, 0x1f, 0x90]);
         assert_eq!(TunnelRequest::from_bytes(&bytes), Some(request));
-        for target in [TunnelTarget::Console, TunnelTarget::Snapshots, TunnelTarget::UdpPort(53)] {
+        for target in
+            [TunnelTarget::Console, TunnelTarget::Snapshots, TunnelTarget::UdpPort(53), TunnelTarget::Sealed]
+        {
             let request = TunnelRequest { target, ..request };
             assert_eq!(TunnelRequest::from_bytes(&request.to_bytes()), Some(request));
         }

@@ -9,7 +9,7 @@ use alloy::{
 use alloy_primitives::{Address, B256};
 use serde::Serialize;
 use sublet_contracts::{CloudToken, Ledger, Market};
-use sublet_market::LoggedEvent;
+use sublet_market::{LoggedEvent, MarketEvent};
 
 use super::{client::Chain, error::ChainError, event, lease::LeaseView};
 
@@ -109,6 +109,24 @@ impl Chain {
         let (bought, sold) = (opened.clone().topic2(maker.into_word()), opened.topic3(maker.into_word()));
         let opened = self.past(&[bought, sold]).await?;
         self.lease_histories(opened.iter().filter_map(|log| log.topics().get(1).copied()).collect()).await
+    }
+
+    /// The openings of all leases that one settlement has opened.
+    ///
+    /// # Errors
+    /// The RPC does not answer, or does not have it.
+    pub async fn opened_by(&self, settlement: &LoggedEvent) -> Result<Vec<MarketEvent>, ChainError> {
+        let opened = Filter::new()
+            .address(self.deployment().market)
+            .event_signature(Market::LeaseOpened::SIGNATURE_HASH);
+        let logs = self.between(&[opened], settlement.block, settlement.block).await?;
+        let its = logs.iter().filter(|log| log.transaction_hash == Some(settlement.tx));
+        let events: Vec<_> =
+            its.filter_map(|log| event::decode(log).transpose()).collect::<Result<_, _>>()?;
+        if events.contains(&settlement.event) {
+            return Ok(events);
+        }
+        Err(wrong(format!("the settlement {} is missing", settlement.tx)))
     }
 
     /// Leases with all that has happened to them, in the order of their ids.

@@ -14,8 +14,8 @@ use sublet_market::{OrderMessage, Shard, TradeRequest, TradeResponse, codec, sla
 use tokio::sync::{mpsc, oneshot};
 
 use super::{
-    BanCounters, GossipCounters, HandleError, PublishError, ReachStatus, RequestError, SyncCounters,
-    TradeCounters,
+    BanCounters, GossipCounters, HandleError, HostSeal, P2pConfig, PublishError, ReachStatus, RequestError,
+    SyncCounters, TradeCounters,
     attestations::Said,
     credentials::Shown,
     node_key, peer_id,
@@ -134,6 +134,7 @@ pub struct PeerInfo {
 pub struct P2p {
     own: PeerId,
     node: B256,
+    seal: HostSeal,
     commands: mpsc::Sender<Command>,
     validator: OrderChecker,
     request_limit: Duration,
@@ -145,16 +146,15 @@ pub struct P2p {
 
 impl P2p {
     pub(super) fn new(
-        own: PeerId,
-        node: B256,
+        (own, node, seal): (PeerId, B256, HostSeal),
         commands: mpsc::Sender<Command>,
         validator: OrderChecker,
-        request_limit: Duration,
-        registry: Arc<Registry>,
-        shards: BTreeSet<Shard>,
+        registry: Registry,
+        config: &P2pConfig,
     ) -> Self {
-        let (shards, shown, said) = (Arc::new(shards), Shown::default(), Arc::default());
-        Self { own, node, commands, validator, request_limit, registry, shards, shown, said }
+        let (request_limit, registry) = (config.request_limit, Arc::new(registry));
+        let (shards, shown, said) = (Arc::new(config.followed()), Shown::default(), Arc::default());
+        Self { own, node, seal, commands, validator, request_limit, registry, shards, shown, said }
     }
 
     /// The same handle, to the task that gives peers what is `shown` and what was `said`.
@@ -165,6 +165,11 @@ impl P2p {
     /// This node's ed25519 key, as orders carry it.
     pub fn node(&self) -> B256 {
         self.node
+    }
+
+    /// What proves that key on streams that another node passes on.
+    pub fn seal(&self) -> &HostSeal {
+        &self.seal
     }
 
     /// Whether this node hears the orders of a shard.
@@ -197,7 +202,7 @@ impl P2p {
         self.call(COMMAND_LIMIT, |reply| Command::Attest { data, reply }).await?
     }
 
-    /// Asks a peer and waits for its answer, at most [`P2pConfig::request_limit`](super::P2pConfig::request_limit).
+    /// Asks a peer and waits for its answer, at most [`P2pConfig::request_limit`].
     /// If the peer is not connected it is dialled at `addresses` and wherever the routing table knows it, and looked
     /// up if that fails.
     ///

@@ -53,6 +53,7 @@ mod rate;
 mod reach;
 mod request_codec;
 mod requests;
+mod sealed;
 mod seen;
 mod shared_book;
 mod sync;
@@ -88,6 +89,7 @@ pub use inbound::{
 };
 pub use names::{attestation_topic_name, topic_name};
 pub use reach::{Choice, Mapping, ReachStatus, Reachable, RelayCounters, RelayLimits, RouterSettings};
+pub use sealed::{HostSeal, Sealed, seal};
 pub use shared_book::SharedBook;
 pub use sync::{NoOrders, Orders, SyncCounters};
 pub use tunnel::TunnelStream;
@@ -231,6 +233,7 @@ pub async fn spawn(
     let (relayed, contacted) = (Allowance::new(config.routers.limits.bytes_per_second), Arc::default());
     let (transport, relay_client) = transport::all(&config.keypair, &relayed, &contacted)?;
     let behaviour = Behaviour::new(&config, &names, codec, streams(&inbound), relay_client, &mut registry)?;
+    let seal = HostSeal::new(&config.keypair).map_err(transport::no_noise)?;
     let (commands, queue) = mpsc::channel(COMMAND_QUEUE_LEN);
     let (peers, peer_events) = mpsc::channel(PEER_QUEUE_LEN);
     let (shown, said) = (Shown::default(), Arc::<Said>::default());
@@ -276,8 +279,7 @@ pub async fn spawn(
     task.listen(&config.listen, LISTEN_LIMIT).await?;
     tokio::spawn(task.run(stop.clone()));
     tokio::spawn(Driver::new(client, peer_events, config.sync_interval).run(stop));
-    let (limit, registry) = (config.request_limit, Arc::new(registry));
-    let p2p = P2p::new(own, node, commands, validator, limit, registry, config.followed());
+    let p2p = P2p::new((own, node, seal), commands, validator, registry, &config);
     Ok((p2p.with_shown(shown, said), receiver))
 }
 

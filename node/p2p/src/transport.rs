@@ -48,10 +48,7 @@ pub(super) fn all(
     relayed: &Arc<Allowance>,
     contacted: &Arc<Contacted>,
 ) -> Result<(All, relay::client::Behaviour), P2pError> {
-    let noise = || {
-        noise::Config::new(keypair)
-            .map_err(|error| P2pError::Setup { part: "noise", detail: error.to_string() })
-    };
+    let noise = || noise::Config::new(keypair).map_err(no_noise);
     let mut muxer = yamux::Config::default();
     muxer.set_max_num_streams(MAX_STREAMS);
     let muxer = Batching(muxer);
@@ -80,6 +77,10 @@ pub(super) fn all(
     // The circuits first: the others would take such an address for the relay's.
     let all = circuits.or_transport(direct).map(|either, _| either.into_inner()).boxed();
     Ok((Guarded { transport: all, contacted: Arc::clone(contacted) }, client))
+}
+
+pub(super) fn no_noise(error: noise::Error) -> P2pError {
+    P2pError::Setup { part: "noise", detail: error.to_string() }
 }
 
 /// A transport that dials no address at which no peer can be ([`address::is_possible`]), whoever names it.

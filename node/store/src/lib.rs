@@ -42,7 +42,7 @@ pub use self::nets::{Net, NetPlace};
 pub use self::ports::{GivenTicket, OpenPorts, PublicWay, Publication};
 pub use self::reason::DeclineReason;
 pub use self::records::{ChainLease, Decline, Ending, LeaseEnd, OfferTemplate, Promise, Purchase};
-pub use self::sublets::{SUBLET, Sublease, is_sublet};
+pub use self::sublets::{Host, SUBLET, Sublease, is_sublet};
 pub use self::usage::{UsageAnchor, UsageLog};
 
 /// The version of the tables and records below; what each one changed is told in the module `migrate`.

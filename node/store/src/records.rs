@@ -14,7 +14,9 @@ use sublet_market::{
     Signed, Spec, labels::Labels,
 };
 
-use super::{Arrival, DeclineReason, Departure, Downtimes, GivenTicket, NetPlace, OpenPorts, Row, Sublease};
+use super::{
+    Arrival, DeclineReason, Departure, Downtimes, GivenTicket, Host, NetPlace, OpenPorts, Row, Sublease,
+};
 
 /// What the operator wants to sell. The engine keeps a live, signed offer of it in gossip.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -205,6 +207,9 @@ pub struct Purchase {
     /// Accepts that this node has signed for providers, which may settle with them: on disk before they are sent.
     #[serde(default)]
     pub mandates: Vec<Signed<Accept>>,
+    /// The offers that these name.
+    #[serde(default)]
+    pub mandated: Vec<Signed<Offer>>,
     /// From when on this node settles by itself what a provider was to settle, chain time; 0 for at once.
     #[serde(default)]
     pub settle_from: u64,
@@ -293,6 +298,9 @@ pub struct Purchase {
     /// This node has sold the machine on: its own host is full.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub serves: Option<Sublease>,
+    /// Where the machine runs, if its provider has it from another one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub host: Option<Host>,
 }
 
 impl Purchase {
@@ -307,6 +315,7 @@ impl Purchase {
             accept: None,
             without_gas: false,
             mandates: Vec::new(),
+            mandated: Vec::new(),
             settle_from: 0,
             settle_tx: None,
             settled_at: 0,
@@ -338,6 +347,7 @@ impl Purchase {
             allow_evacuation: false,
             no_sublet: false,
             serves: None,
+            host: None,
         }
     }
 

@@ -1,4 +1,4 @@
-//! What a provider remembers of machines that it leases from others, for buyers of its own.
+//! What is remembered of machines that a provider leases from another one, for buyers of its own.
 
 use alloy_primitives::B256;
 use serde::{Deserialize, Serialize};
@@ -26,6 +26,16 @@ pub struct Sublease {
     /// Where the machine is stands on chain, or cannot.
     #[serde(default)]
     pub recorded: bool,
+}
+
+/// Where a sublet machine runs, as its buyer has read it off the chain.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Host {
+    /// The node that runs it.
+    pub node: B256,
+    /// The lease that it has there.
+    pub lease: B256,
 }
 
 impl Promise {

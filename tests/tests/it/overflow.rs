@@ -1,17 +1,20 @@
 //! A provider whose host is full lets a machine of a partner: who runs it, who is paid for it, and what becomes of it when either
 //! of them ends it.
 
+use alloy_primitives::B256;
 use serde_json::Value;
 use sublet::devnet::{
     Devnet, NodeProcess,
     market::{BUYER_FUNDS, SELLERS, Seller, add_seller, deposit},
 };
+use sublet_store::{Promise, Purchase, Store};
 use sublet_tests::{command::until, images};
 use tempfile::TempDir;
 
 use crate::{
     deployments::until_dead,
     moves::{in_guest, running, until_recorded},
+    parcels::types_on_the_console,
     support::{SOON, ask, devnet, reconfigured, told, until_active},
 };
 
@@ -94,6 +97,12 @@ async fn who_is_full_lets_a_partners_machine_and_the_chain_says_where_it_is() {
     assert_eq!(providers, [stage.provider.as_str(), partner.as_str()], "{life}");
     assert_eq!(life["contradictions"], Value::Array(vec![]), "{life}");
 
+    // What is no port goes through the seal too.
+    types_on_the_console(&stage.buyer, id).await;
+    told(&stage.buyer, &["lease", "snapshot", id, "--name", "now"]).await;
+    let file = stage.buyer.home().path().join("now.snapshot");
+    told(&stage.buyer, &["snapshot", "download", id, "now", "--to", file.to_str().unwrap()]).await;
+
     // Nobody pays for what nobody has.
     told(&stage.buyer, &["lease", "close", id]).await;
     let bought = life["places"][1]["lease"].as_str().unwrap();
@@ -104,6 +113,53 @@ async fn who_is_full_lets_a_partners_machine_and_the_chain_says_where_it_is() {
     })
     .await
     .unwrap();
+    stage.net.down().await.unwrap();
+}
+
+/// Changes what the partner knows of the only machine that it runs, as if it had been ordered so.
+async fn as_if_ordered(stage: &mut Stage, change: impl FnOnce(&mut Promise)) {
+    stage.partner.stop(SOON).await;
+    let store = Store::open(&stage.partner.home().store()).unwrap();
+    let id = store.all::<Promise>().unwrap()[0].id;
+    store.update(id.as_slice(), change).unwrap();
+    drop(store);
+    stage.partner = stage.net.restart(stage.partner.name(), None).unwrap();
+}
+
+#[tokio::test]
+async fn who_sublets_is_found_out_with_a_key_of_its_own_in_the_machine_or_in_its_place() {
+    let mut stage = Stage::new().await;
+    let bid = stage.rent("second", &["--wait"]).await;
+    let id = bid["id"].as_str().unwrap();
+    assert_eq!(in_guest(&stage.buyer, id, "hostname").await, "second");
+    let key = std::fs::read_to_string(stage.full.home().ssh_public_key()).unwrap().trim().to_owned();
+
+    as_if_ordered(&mut stage, |promise| promise.manifest.ssh_authorized_keys.push(key.clone())).await;
+    until("the buyer's node leads into a machine that others can enter", SOON, async || {
+        let login = ask(&stage.buyer, &["lease", "ssh", id, "--", "true"]).await;
+        // While the partner's node is away, ssh goes to the machine's address, with the host key that was checked before.
+        Ok((login.code != Some(0) && login.stderr.contains("has ordered it with other keys")).then_some(()))
+    })
+    .await
+    .unwrap();
+
+    // The host knows another key than its buyer tells, and the machine's buyer hears of both for the first time.
+    as_if_ordered(&mut stage, |promise| {
+        promise.manifest.ssh_authorized_keys.pop();
+        promise.access.as_mut().unwrap().host_key = key;
+    })
+    .await;
+    stage.buyer.stop(SOON).await;
+    let store = Store::open(&stage.buyer.home().store()).unwrap();
+    store.update(id.parse::<B256>().unwrap().as_slice(), |it: &mut Purchase| it.access = None).unwrap();
+    drop(store);
+    stage.buyer = stage.net.restart("buyer", None).unwrap();
+    stage.buyer.wait_until_up().await.unwrap();
+    let lease = until("the buyer's node believes the one in between", SOON, async || {
+        let lease = told(&stage.buyer, &["lease", "show", id]).await;
+        Ok(lease["trouble"].as_str().is_some_and(|why| why.contains("another ssh host key")).then_some(lease))
+    });
+    assert_eq!(lease.await.unwrap()["access"], Value::Null);
     stage.net.down().await.unwrap();
 }
 

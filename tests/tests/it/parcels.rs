@@ -31,7 +31,7 @@ async fn rent(buyer: &NodeProcess, provider: &NodeProcess, more: &[&str]) -> Str
     bid["id"].as_str().unwrap().to_owned()
 }
 
-async fn types_on_the_console(buyer: &NodeProcess, id: &str) {
+pub(crate) async fn types_on_the_console(buyer: &NodeProcess, id: &str) {
     let reader = "(while read -r line; do echo \"heard $line\" >&0; done) <>/dev/ttyS0 >/dev/null 2>&1 &";
     in_guest(buyer, id, reader).await;
     let mut console = Command::new(buyer.binary());

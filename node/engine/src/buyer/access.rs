@@ -65,7 +65,7 @@ impl Buyer {
         let node = lease.as_ref().and_then(ChainLease::provider_node);
         let (Some(lease), Some(node)) = (lease, node) else { return Ok(JobEnd::Later(FIRST_PAUSE)) };
         let purchase = self.purchase_of(id)?;
-        let word = self.ask_state(&purchase, node).await;
+        let word = self.checked(node, &lease, self.ask_state(&purchase, node).await).await?;
         if !matches!(word, Word::Runs(_)) && self.is_moving(id)? {
             // Where it is, is the other lease's matter.
             self.machines.note_look(id, Known::default(), None);
@@ -114,6 +114,17 @@ impl Buyer {
             p.trouble = text;
         })?;
         Ok(if well { JobEnd::Done } else { JobEnd::Later(FIRST_PAUSE) })
+    }
+
+    /// The word of a provider, as far as the host of a machine that it sublets bears it out. Fails by this node's own faults.
+    async fn checked(&self, node: B256, lease: &ChainLease, word: Word) -> Result<Word, EngineError> {
+        let Word::Runs(access) = &word else { return Ok(word) };
+        match Box::pin(self.tunnels.check_access(node, lease, access)).await {
+            Ok(()) => Ok(word),
+            Err(EngineError::Invalid(why)) => Ok(Word::DoesNotRun(why)),
+            Err(EngineError::Unavailable(why)) => Ok(Word::None { why, answered: true }),
+            Err(error) => Err(error),
+        }
     }
 
     /// Where the machine is, if that is known, and what is wrong with it.

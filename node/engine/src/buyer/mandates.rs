@@ -7,7 +7,9 @@
 
 use alloy_primitives::B256;
 use sublet_base::{failpoint, history::Outcome, phase::BuyerPhase};
-use sublet_market::{Accept, LoggedEvent, MarketEvent, Quote, Signed, TradeRequest};
+use sublet_market::{
+    Accept, Domain, LoggedEvent, MarketEvent, Offer, Order as _, Quote, Signed, TradeRequest,
+};
 use sublet_store::{ChainLease, Ending, Purchase};
 
 use super::Buyer;
@@ -37,7 +39,7 @@ impl Buyer {
         let mut is_given = false;
         self.update(id, |p| {
             if p.phase == BuyerPhase::Seeking && p.ending.is_none() {
-                note_given(p, mandate.clone());
+                note_given(p, mandate.clone(), &quote.offer);
                 is_given = true;
             }
         })?;
@@ -54,7 +56,7 @@ impl Buyer {
         self.update(id, |p| {
             p.phase = BuyerPhase::Leased;
             let Some(lease) = &lease else { return };
-            p.settle_tx = p.settle_tx.or(settled_in(lease));
+            p.settle_tx = p.settle_tx.or(opening(lease).map(|opened| opened.tx));
             if p.settled_at == 0 {
                 // By its provider.
                 p.settled_at = self.core.now();
@@ -65,6 +67,8 @@ impl Buyer {
                 p.accept = p.mandates.iter().rfind(|mandate| is_its(mandate)).cloned();
                 p.offer = None;
             }
+            p.offer = offer_of(p, lease, &self.core.chain.domain()).or(p.offer.take());
+            p.mandated.clear();
         })
     }
 
@@ -89,10 +93,9 @@ impl Buyer {
     }
 }
 
-/// The transaction of a lease's settlement.
-fn settled_in(lease: &ChainLease) -> Option<B256> {
-    let opened = |logged: &&LoggedEvent| matches!(logged.event, MarketEvent::LeaseOpened { .. });
-    lease.events.iter().find(opened).map(|logged| logged.tx)
+/// The event of a lease's settlement.
+pub(super) fn opening(lease: &ChainLease) -> Option<&LoggedEvent> {
+    lease.events.iter().find(|logged| matches!(logged.event, MarketEvent::LeaseOpened { .. }))
 }
 
 /// Up to when a provider may settle a bid by itself, chain time; 0 if none may.
@@ -100,11 +103,22 @@ pub(super) fn mandated_until(purchase: &Purchase) -> u64 {
     purchase.mandates.iter().map(|mandate| mandate.order.settle_by).max().unwrap_or(0)
 }
 
-fn note_given(purchase: &mut Purchase, mandate: Signed<Accept>) {
+fn note_given(purchase: &mut Purchase, mandate: Signed<Accept>, offer: &Signed<Offer>) {
     if purchase.mandates.len() >= MOST {
         purchase.mandates.remove(0);
     }
     purchase.mandates.push(mandate);
+    purchase.mandated.retain(|known| known != offer);
+    if purchase.mandated.len() >= MOST {
+        purchase.mandated.remove(0);
+    }
+    purchase.mandated.push(offer.clone());
+}
+
+/// The offer that a lease has come of, also where its provider has settled without an answer.
+pub(super) fn offer_of(purchase: &Purchase, lease: &ChainLease, domain: &Domain) -> Option<Signed<Offer>> {
+    let MarketEvent::LeaseOpened { offer: taken, .. } = opening(lease)?.event else { return None };
+    purchase.offer.iter().chain(&purchase.mandated).find(|offer| offer.order.digest(domain) == taken).cloned()
 }
 
 /// From when on this node settles an accept itself: at once, unless its provider has a mandate. That one is given half of

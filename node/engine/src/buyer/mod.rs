@@ -31,6 +31,7 @@ mod post;
 mod power;
 mod rebid;
 mod revive;
+mod sealed;
 mod seek;
 mod subleases;
 pub(crate) mod trial;

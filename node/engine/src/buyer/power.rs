@@ -177,7 +177,7 @@ impl Buyer {
             sleep(ASK_EVERY).await;
         }
         // Where it is reached is known at once.
-        self.fetch_access(id).await.map(drop)
+        Box::pin(self.fetch_access(id)).await.map(drop)
     }
 
     /// Says again what is wanted where the provider's word on a machine is not that.

@@ -9,7 +9,7 @@ use std::{
 };
 
 use alloy_primitives::B256;
-use sublet_adapter::Connection;
+use sublet_adapter::{ByteStream, Connection};
 use sublet_market::{
     Access, Ticket, TradeRequest, TunnelRefusal, TunnelRequest, TunnelTarget, limits::SSH_PORT,
     tunnel::read_tunnel_answer,
@@ -42,7 +42,7 @@ const MOST_VISITS: usize = 4;
 
 /// Opens streams to machines through the nodes of their providers.
 pub(super) struct Tunnels {
-    core: Arc<Core>,
+    pub(super) core: Arc<Core>,
     opening: Semaphore,
     pub(super) others: Others,
 }
@@ -54,17 +54,20 @@ impl Tunnels {
     }
 
     /// A stream to what of the lease's machine `target` names. The lease is this node's, or this account has a role on it.
-    pub(super) async fn open(&self, lease: B256, target: TunnelTarget) -> Result<TunnelStream, EngineError> {
+    pub(super) async fn open(&self, lease: B256, target: TunnelTarget) -> Result<Connection, EngineError> {
         let Some(record) = self.core.store.find::<ChainLease>(lease.as_slice())? else {
-            return self.open_by_grant(lease, target).await;
+            return Ok(Box::new(self.open_by_grant(lease, target).await?));
         };
         let node = record.provider_node().ok_or_else(|| {
             EngineError::NotFound(format!(
                 "this node has no lease {lease} that has started: see `sublet lease list`"
             ))
         })?;
+        if let Some(sublet) = Box::pin(self.host_of(&record)).await? {
+            return Box::pin(self.open_sealed(node, &sublet, target)).await;
+        }
         let request = TunnelRequest { lease, target };
-        self.open_with(node, lease, &request.to_bytes()).await
+        Ok(Box::new(self.open_with(node, lease, &request.to_bytes()).await?))
     }
 
     /// A stream to the port of another's machine to which a ticket leads.
@@ -116,20 +119,7 @@ impl Tunnels {
             }
             error => unavailable(&format!("cannot reach the machine through its provider: {error}")),
         })?;
-        let exchange = async {
-            stream.write_all(request).await?;
-            stream.flush().await?;
-            stream.read_u8().await
-        };
-        match timeout(ANSWER_LIMIT, exchange).await {
-            Ok(Ok(answer)) => match read_tunnel_answer(answer) {
-                Some(Ok(())) => Ok(Some(stream)),
-                Some(Err(refusal)) => Err(refused(refusal)),
-                None => Err(unavailable("the provider's answer is invalid: it may run another version")),
-            },
-            Ok(Err(_)) => Ok(None),
-            Err(_) => Err(unavailable(&format!("no answer within {} s", ANSWER_LIMIT.as_secs()))),
-        }
+        Ok(ask_on(&mut stream, request).await?.map(|()| stream))
     }
 
     async fn stream(&self, node: B256, lease: B256) -> Result<TunnelStream, RequestError> {
@@ -183,6 +173,23 @@ pub(super) struct Door {
     _stop: DropGuard,
 }
 
+/// Says where a stream is to lead, and hears that it does. Nothing where it ends before there is an answer.
+pub(super) async fn ask_on(stream: &mut impl ByteStream, request: &[u8]) -> Result<Option<()>, EngineError> {
+    let exchange = async {
+        stream.write_all(request).await?;
+        stream.flush().await?;
+        stream.read_u8().await
+    };
+    match timeout(ANSWER_LIMIT, exchange).await {
+        Ok(Ok(answer)) => match read_tunnel_answer(answer) {
+            Some(answer) => answer.map(Some).map_err(refused),
+            None => Err(unavailable("the provider's answer is invalid: it may run another version")),
+        },
+        Ok(Err(_)) => Ok(None),
+        Err(_) => Err(unavailable(&format!("no answer within {} s", ANSWER_LIMIT.as_secs()))),
+    }
+}
+
 /// What passes by itself is told apart from what does not.
 fn refused(refusal: TunnelRefusal) -> EngineError {
     use TunnelRefusal::{
@@ -218,7 +225,7 @@ impl Buyer {
     pub async fn connect(&self, lease: B256, port: u16) -> Result<Connection, EngineError> {
         if self.core.store.find::<ChainLease>(lease.as_slice())?.is_none() {
             // By a role on another's lease: only the tunnel leads there, and nothing is counted.
-            return Ok(Box::new(self.tunnels.open(lease, TunnelTarget::Port(port)).await?));
+            return self.tunnels.open(lease, TunnelTarget::Port(port)).await;
         }
         let purchase = self.core.store.find::<Purchase>(lease.as_slice())?;
         let access = purchase.and_then(|purchase| purchase.access).filter(|_| port == SSH_PORT);
@@ -227,7 +234,7 @@ impl Buyer {
             return Ok(Box::new(stream));
         }
         match self.tunnels.open(lease, TunnelTarget::Port(port)).await {
-            Ok(stream) => Ok(self.carried.meter(lease, Box::new(stream))),
+            Ok(stream) => Ok(self.carried.meter(lease, stream)),
             // A refusal holds for every way.
             Err(error) if has_own || !matches!(error, EngineError::Unavailable(_)) => Err(error),
             Err(error) => match self.connect_directly(lease, access.as_ref()).await {
@@ -242,7 +249,20 @@ impl Buyer {
     /// # Errors
     /// No such lease, or why there is no way.
     pub async fn open(&self, lease: B256, target: TunnelTarget) -> Result<Connection, EngineError> {
-        Ok(self.carried.meter(lease, Box::new(self.tunnels.open(lease, target).await?)))
+        Ok(self.carried.meter(lease, self.tunnels.open(lease, target).await?))
+    }
+
+    /// A stream to the host of a machine that this node has sold on, for its buyer to seal. It is not counted: the host counts
+    /// what is inside.
+    ///
+    /// # Errors
+    /// Why there is no way to it.
+    pub(crate) async fn open_for_tenant(
+        &self,
+        partner: B256,
+        lease: B256,
+    ) -> Result<Connection, EngineError> {
+        Ok(Box::new(self.tunnels.open_to_seal(partner, lease).await?))
     }
 
     /// Opens the door for probes of a machine that is another's, as a validator.

@@ -5,7 +5,8 @@
 //!     Ask ──────────────────────────────────────▶ wants a mandate
 //!     Buy, with its mandate ────────────────────▶ bids with the buyer's manifest ────────────────────────▶ accepts, holds its room
 //!                                                 settles both leases in one transaction, or none
-//!     ssh, console, power ──────────────────────▶ the same of the other lease ───────────────────────────▶ the machine
+//!     power, guests, published ports ───────────▶ the same of the other lease ───────────────────────────▶ the machine
+//!     its own streams, sealed ──────────────────▶ passes them on ────────────────────────────────────────▶ opens the seal
 //! ```
 //!
 //! To the engine this is a backend ([`backend`]): a machine runs when the partner's does, and is removed by closing the lease that
@@ -22,7 +23,7 @@ mod tend;
 use std::sync::Arc;
 
 use alloy_primitives::B256;
-use sublet_adapter::{Adapter, Ware};
+use sublet_adapter::{Adapter, Connection, Ware};
 use sublet_market::{
     BidTerms, Offer, OfferTerms, Quote, Resources, Traits,
     limits::{MAX_ACTIVATE_WITHIN_SECONDS, MIN_DURATION_SECONDS},
@@ -151,6 +152,14 @@ impl Overflow {
             purchase.ending.is_none() && purchase.serves.is_some_and(|serves| serves.lease == lease)
         };
         Ok(all.filter(Purchase::is_open).find(is_it))
+    }
+
+    /// A stream to the partner who hosts the machine of a lease of ours, for that lease's buyer to seal.
+    pub(super) async fn open_host(&self, lease: B256) -> Result<Connection, EngineError> {
+        let bought = self.bought_for(lease)?.and_then(|bought| Some((bought.accept?.order.node, bought.id)));
+        let (partner, id) =
+            bought.ok_or_else(|| EngineError::NotFound(format!("nothing is leased for {lease}")))?;
+        self.buyer.open_for_tenant(partner, id).await
     }
 
     /// What can be let of partners: nothing while anything of this host is left.

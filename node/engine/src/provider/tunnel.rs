@@ -172,7 +172,9 @@ impl Gate<'_> {
             TunnelTarget::Port(port) => port == SSH_PORT || manifest.ports.contains(&port),
             TunnelTarget::UdpPort(port) => manifest.udp_ports.contains(&port),
             // What is no port is the buyer's by itself.
-            TunnelTarget::Console | TunnelTarget::Snapshots | TunnelTarget::Probe => true,
+            TunnelTarget::Console | TunnelTarget::Snapshots | TunnelTarget::Probe | TunnelTarget::Sealed => {
+                true
+            }
             // It is before every lease.
             TunnelTarget::Trial => false,
         };
@@ -205,7 +207,7 @@ impl Gate<'_> {
                 let machine = adapter.connect(lease, SSH_PORT).await;
                 (machine.map(key_exchange::door), TunnelRefusal::NoAnswer)
             }
-            TunnelTarget::Trial => return Err(TunnelRefusal::Malformed),
+            TunnelTarget::Trial | TunnelTarget::Sealed => return Err(TunnelRefusal::Malformed),
             TunnelTarget::Snapshots => (Ok(transfer::counter(adapter, lease)), TunnelRefusal::NoAnswer),
         };
         let machine = connected.map_err(|error| {
@@ -223,7 +225,7 @@ impl Provider {
 
     /// Takes in a stream that the peer `node` has opened: hears what it wants, and connects it or says why not. What
     /// follows goes on by itself.
-    pub async fn take_stream(&self, node: B256, mut stream: TunnelStream) {
+    pub async fn take_stream(self: &Arc<Self>, node: B256, mut stream: TunnelStream) {
         let Ok(Ok((request, shown))) = timeout(WORD_LIMIT, read_request(&mut stream)).await else {
             self.core.counters.tunnels.began::<()>(&Err(TunnelRefusal::Malformed));
             return;
@@ -244,6 +246,9 @@ impl Provider {
                 self.prober(node, &voucher).await.map(|visitor| (visitor, request))
             }
             (Some(TunnelRequest { target: TunnelTarget::Probe, .. }), _) => Err(TunnelRefusal::NotGranted),
+            (Some(TunnelRequest { lease, target: TunnelTarget::Sealed }), Shown::Nothing) => {
+                return Box::pin(self.take_sealed(node, lease, stream)).await;
+            }
             (Some(request), Shown::Nothing) => Ok((Visitor::Buyer(node), request)),
             // A ticket is for a port, and so is a grant.
             (Some(request @ TunnelRequest { target: TunnelTarget::Port(port), .. }), Shown::Pass(pass)) => {
@@ -341,6 +346,7 @@ async fn read_request(stream: &mut (impl AsyncRead + Unpin)) -> io::Result<(Opti
     Ok((TunnelRequest::from_bytes(&request), shown))
 }
 
+mod sealed;
 #[cfg(test)]
 mod tests;
 mod visitor;

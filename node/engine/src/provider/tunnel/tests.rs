@@ -120,7 +120,9 @@ impl Lease {
         let is_open = match target {
             TunnelTarget::Port(port) => port == SSH_PORT || self.ports.contains(&port),
             TunnelTarget::UdpPort(port) => self.udp_ports.contains(&port),
-            TunnelTarget::Console | TunnelTarget::Snapshots | TunnelTarget::Probe => true,
+            TunnelTarget::Console | TunnelTarget::Snapshots | TunnelTarget::Probe | TunnelTarget::Sealed => {
+                true
+            }
             TunnelTarget::Trial => false,
         };
         self.ours && self.node == node && lasts && is_open
