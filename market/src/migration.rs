@@ -9,6 +9,7 @@
 //!                    ── Release ▶                 the giver signs that it never starts the machine again
 //!                    ── Sign ──▶                  and what both then put on record
 //!   the giver's      ── Evacuate ▶ the buyer's    asks for an order: its host is about to go
+//!                    ── Replace ─▶                the machine is about to go, and cannot move: it is rented anew
 //! ```
 //!
 //! Each stream carries one request and its answer: JSON behind its length in four bytes, big-endian. So whatever was cut off
@@ -269,6 +270,12 @@ pub enum MoveRequest {
     },
     /// To the buyer: take the machine of this lease elsewhere, if you have allowed that.
     Evacuate {
+        /// The lease.
+        lease: B256,
+    },
+    /// To the buyer: the cloud takes the machine of this lease back, and it cannot move. Rent its like elsewhere, if you have
+    /// allowed evacuation.
+    Replace {
         /// The lease.
         lease: B256,
     },

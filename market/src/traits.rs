@@ -7,6 +7,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::limits::{MAX_TRAIT_BYTES, MAX_TRAITS};
 
+/// What offers of machines say that their cloud may take back at short notice.
+pub const SPOT: &str = "capacity-type=spot";
+
 /// A set of traits: strictly sorted, no duplicates, at most 32 of at most 64 bytes each. Clones share the texts.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(try_from = "Vec<String>", into = "Vec<String>")]

@@ -13,7 +13,11 @@ use tokio::{
     time::timeout,
 };
 
-use crate::{Core, EngineError, buyer::Buyer, provider::Provider};
+use crate::{
+    Core, EngineError,
+    buyer::{Buyer, Evacuation},
+    provider::Provider,
+};
 
 /// For the first message of a stream: whoever opens one has something to say.
 const BEGIN_LIMIT: Duration = Duration::from_secs(5);
@@ -56,7 +60,8 @@ pub(crate) async fn take(
     mut stream: TunnelStream,
 ) {
     let answer = match (request, provider) {
-        (MoveRequest::Evacuate { lease }, _) => buyer.evacuate(node, lease).await,
+        (MoveRequest::Evacuate { lease }, _) => buyer.evacuate(node, lease, Evacuation::Move).await,
+        (MoveRequest::Replace { lease }, _) => buyer.evacuate(node, lease, Evacuation::Replace).await,
         (request, Some(provider)) => return provider.take_migration(node, request, stream).await,
         (_, None) => MoveAnswer::Refused("this node runs no machines".to_owned()),
     };

@@ -99,6 +99,7 @@ pub(crate) fn promise(phase: ProviderPhase) -> Promise {
         trouble: None,
         give_up: false,
         closing: false,
+        give_up_by: None,
         power: Power::Start,
         ports: OpenPorts::default(),
         console: Vec::new(),

@@ -96,6 +96,9 @@ pub struct Promise {
     /// The operator gives the lease up; on disk before the transaction.
     #[serde(default)]
     pub closing: bool,
+    /// The backend takes the machine away: the lease is given up by then, chain time, unless its buyer has closed it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub give_up_by: Option<u64>,
     /// What the buyer has last asked of the machine's power.
     #[serde(default)]
     pub power: Power,

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use sublet_adapter::{AdapterError, support::duration_text};
-use sublet_market::{Resources, Traits};
+use sublet_market::{Resources, Traits, traits::SPOT};
 
 pub use self::place::Place;
 use crate::{selling::Selling, template::LaunchTemplate};
@@ -18,9 +18,6 @@ const DEFAULT_TYPE: &str = "t3.micro";
 /// What a [`DEFAULT_TYPE`] is, with a root disk of at most 30 GiB.
 const DEFAULT_TYPE_RESOURCES: Resources =
     Resources { vcpus: 2, memory_mib: 1024, disk_gib: 30, gpus: 0, disk_iops: 0, net_mbps: 0 };
-
-/// What offers of machines say that AWS may take back.
-const SPOT: &str = "capacity-type=spot";
 
 /// Settings of the AWS adapter: the table `[provider.aws]` of the node's configuration file.
 ///

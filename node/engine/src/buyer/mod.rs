@@ -14,6 +14,7 @@ mod console;
 mod credentials;
 mod decide;
 mod end;
+mod evacuate;
 pub mod fund;
 pub(crate) mod gauge;
 mod grants;
@@ -50,6 +51,7 @@ use sublet_market::{Accept, LeaseState, check_settle};
 use sublet_store::{ChainLease, Decline, DeclineReason, Purchase};
 use tokio_util::sync::CancellationToken;
 
+pub(crate) use self::evacuate::Evacuation;
 use self::{
     auction::Auctions,
     decide::{Facts, Step, decide},
@@ -195,6 +197,7 @@ impl Buyer {
         self.warn_of_machines();
         self.probe_the_silent();
         self.tend_moves(&open)?;
+        self.close_replaced(&open)?;
         let chain_age = self.core.chain.newest().age();
         for (purchase, lease) in &open {
             let access_due = self.machines.is_due(purchase.id);

@@ -12,7 +12,7 @@ use sublet_market::{
     EndReason, Explanation, LeaseState, MoveAnswer, MoveOrder, MoveRequest, Traits,
     limits::{MAX_ACTIVATE_WITHIN_SECONDS, MIN_DURATION_SECONDS},
 };
-use sublet_store::{ChainLease, DeployedMachine, Deployment, Ending, Purchase};
+use sublet_store::{ChainLease, DeployedMachine, Ending, Purchase};
 
 use super::{Buyer, NewBid, rebid::like};
 use crate::{EngineError, jobs::JobEnd, moves::ask};
@@ -103,43 +103,6 @@ impl Buyer {
             providers.extend(lease.filter(has_given_up).map(|lease| lease.view.provider));
         }
         Ok(providers)
-    }
-
-    /// Answers the node of a provider that empties its host, and wants the machine of a lease to go. It goes to whom this node
-    /// chooses, on the terms of its bid. Why it cannot is not the provider's business.
-    pub(crate) async fn evacuate(&self, node: B256, lease: B256) -> MoveAnswer {
-        let moved = async {
-            let purchase = self.core.store.get::<Purchase>(lease.as_slice())?;
-            let record = self.core.store.get::<ChainLease>(lease.as_slice())?;
-            let is_its = record.is_some_and(|record| record.provider_node() == Some(node));
-            let Some(purchase) = purchase.filter(|_| is_its) else {
-                return Ok(MoveAnswer::Refused("this node has leased no such machine from you".to_owned()));
-            };
-            let deployed = self.core.store.get::<DeployedMachine>(lease.as_slice())?;
-            if let Some(machine) = &deployed
-                && let Some(deployment) = self.core.store.get::<Deployment>(machine.deployment.as_bytes())?
-                && deployment.template.migrates(&machine.group)
-            {
-                // Its deployment bids, within its budget and where its policies allow.
-                self.core
-                    .store
-                    .update::<DeployedMachine>(lease.as_slice(), |one| one.asked_to_leave = true)?;
-                return Ok(MoveAnswer::Noted);
-            }
-            if !purchase.allow_evacuation || deployed.is_some() {
-                let no = "its buyer has not allowed that it is moved";
-                return Ok(MoveAnswer::Refused(no.to_owned()));
-            }
-            if self.goes_on_in(lease)?.is_none() {
-                let (bid, _) = self.migrate(lease, Destination::default()).await?;
-                tracing::info!(%lease, bid = %bid.id, "the machine's provider empties its host: it is moved to another one");
-            }
-            Ok::<_, EngineError>(MoveAnswer::Noted)
-        };
-        moved.await.unwrap_or_else(|error| {
-            tracing::warn!(%lease, %error, "the machine's provider wants it to go, and it cannot be moved");
-            MoveAnswer::NotNow("its buyer's node cannot bid for another place".to_owned())
-        })
     }
 
     /// The bid or lease that a machine leaves this lease for, if it is open.

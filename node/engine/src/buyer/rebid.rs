@@ -32,7 +32,7 @@ impl Buyer {
             return Ok(());
         }
         // A crash may have come after the new one was stored.
-        if self.core.store.all_and_past::<Purchase>()?.iter().any(|p| p.continues == Some(id)) {
+        if self.is_replaced(id)? {
             return Ok(());
         }
         match self.post_bid(again(&purchase, &lease, left)).await {
@@ -47,6 +47,11 @@ impl Buyer {
                 self.update(id, |p| p.trouble = Some(format!("not bid for again: {error}")))
             }
         }
+    }
+
+    /// Whether a bid was posted in the place of a lease.
+    pub(super) fn is_replaced(&self, id: B256) -> Result<bool, EngineError> {
+        Ok(self.core.store.all_and_past::<Purchase>()?.iter().any(|purchase| purchase.continues == Some(id)))
     }
 
     /// Whether the machine that a lease was for is in another one: the one that it was to come from, or to go on in.
@@ -80,7 +85,8 @@ fn time_left(purchase: &Purchase, lease: &ChainLease) -> u32 {
     duration.saturating_sub(had)
 }
 
-fn again(purchase: &Purchase, lease: &ChainLease, duration: u32) -> NewBid {
+/// A bid in the place of a lease, with another provider.
+pub(super) fn again(purchase: &Purchase, lease: &ChainLease, duration: u32) -> NewBid {
     let mut avoid = purchase.avoid.clone();
     avoid.push(lease.view.provider);
     NewBid { continues: Some(purchase.id), avoid, ..like(purchase, duration) }

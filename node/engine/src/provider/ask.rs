@@ -342,6 +342,7 @@ impl Provider {
             trouble: None,
             give_up: false,
             closing: false,
+            give_up_by: None,
             power: Power::Start,
             ports: OpenPorts::default(),
             console: Vec::new(),

@@ -3,17 +3,23 @@
 use std::time::Duration;
 
 use alloy_primitives::B256;
+use futures::future::join_all;
 use sublet_chain::{Call, TxReport};
-use sublet_market::LeaseState;
-use sublet_store::Promise;
+use sublet_market::{LeaseState, MoveAnswer, MoveRequest};
+use sublet_store::{ChainLease, Promise};
 use tokio::time::{sleep, timeout};
 
 use super::{Provider, Step};
-use crate::EngineError;
+use crate::{EngineError, moves::ask};
 
 /// How long a command waits for a machine to be removed.
 const GONE_WITHIN: Duration = Duration::from_secs(60);
 const LOOK_EVERY: Duration = Duration::from_millis(200);
+/// How long a machine that is taken away runs on for a buyer who rents another one, seconds: AWS gives 120, of which up to ten are
+/// over when that is seen, and the transaction takes a block or two.
+const REPLACED_WITHIN: u64 = 80;
+/// How long its buyer's node may take to say so.
+const ANSWERED_WITHIN: Duration = Duration::from_secs(10);
 
 impl Provider {
     /// Gives a lease up that this node provides: the rest and the bond go to the buyer. That it is to end is
@@ -59,22 +65,33 @@ impl Provider {
         })
     }
 
-    /// Gives up the leases whose machines the backend is about to take away, while they still run: their buyers learn it at
-    /// once, from the chain, and get the rest and the bond for the next machine.
+    /// Sees to the leases whose machines the backend is about to take away, while they still run.
     pub(super) async fn give_up_leaving(&self) -> Result<(), EngineError> {
-        for (lease, why) in self.adapter.leaving().await? {
-            let is_known =
-                self.core.store.get::<Promise>(lease.as_slice())?.is_none_or(|known| known.closing);
-            if is_known {
-                continue;
-            }
-            tracing::warn!(%lease, why, "the lease is given up: its machine will not stay");
-            self.update_if_there(lease, |promise| {
-                promise.closing = true;
-                promise.trouble = Some(why);
-            })?;
-            self.core.wake.provider.notify_one();
-        }
+        let leaving = self.adapter.leaving().await?.into_iter();
+        join_all(leaving.map(|(lease, why)| self.give_notice(lease, why))).await.into_iter().collect()
+    }
+
+    /// A buyer's node that rents another machine has some time for that, and closes the lease itself. Other leases are given up at
+    /// once: their buyers learn it from the chain, and have the rest of their money for the next machine.
+    async fn give_notice(&self, lease: B256, why: String) -> Result<(), EngineError> {
+        let promise = self.core.store.get::<Promise>(lease.as_slice())?;
+        let Some(promise) = promise.filter(|known| !known.closing && known.give_up_by.is_none()) else {
+            return Ok(());
+        };
+        let by = self.core.now().saturating_add(REPLACED_WITHIN);
+        let known = self.core.store.get::<ChainLease>(lease.as_slice())?;
+        let is_replaced = known.is_some_and(|known| known.view.state == LeaseState::Active) && {
+            let request = MoveRequest::Replace { lease };
+            let asked = timeout(ANSWERED_WITHIN, ask(&self.core, promise.bid.order.node, lease, &request));
+            matches!(asked.await, Ok(Ok((MoveAnswer::Noted, _))))
+        };
+        tracing::warn!(%lease, why, is_replaced, "the lease is to end: its machine will not stay");
+        self.update_if_there(lease, |promise| {
+            promise.closing |= !is_replaced;
+            promise.give_up_by = Some(by);
+            promise.trouble = Some(why);
+        })?;
+        self.core.wake.provider.notify_one();
         Ok(())
     }
 

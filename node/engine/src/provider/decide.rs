@@ -267,6 +267,12 @@ fn is_noted(promise: &Promise) -> bool {
     promise.instance.is_some() && promise.access.is_some()
 }
 
+/// Whether a machine that its backend takes away is gone, or its buyer has had the time to rent another one.
+fn is_taken_away(facts: &Facts<'_>) -> bool {
+    let runs = facts.instance == Some(&InstanceState::Running);
+    facts.promise.give_up_by.is_some_and(|by| facts.now >= by || !runs)
+}
+
 fn while_active(facts: &Facts<'_>, lease: &LeaseView) -> Step {
     let funded_until = u64::from(lease.funded_until);
     if facts.now >= funded_until {
@@ -285,7 +291,7 @@ fn while_active(facts: &Facts<'_>, lease: &LeaseView) -> Step {
         return if step == Step::Wait { claims } else { step };
     }
     match facts.instance {
-        _ if facts.promise.closing => return Step::GiveUp,
+        _ if facts.promise.closing || is_taken_away(facts) => return Step::GiveUp,
         // It stands still and is paid for, as its buyer wants it.
         Some(state) if facts.promise.power == Power::Stop && state.is_up() => return Step::SwitchOff,
         _ if facts.promise.power == Power::Stop => {}

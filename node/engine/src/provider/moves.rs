@@ -89,7 +89,9 @@ impl Provider {
                 Ok(parcel) => return self.send_machine(&order, parcel, stream).await,
                 Err(answer) => Err(answer),
             },
-            MoveRequest::Evacuate { .. } => Err(never("that is asked of a buyer's node")),
+            MoveRequest::Evacuate { .. } | MoveRequest::Replace { .. } => {
+                Err(never("that is asked of a buyer's node"))
+            }
         };
         answer_with(&mut stream, &answer.unwrap_or_else(|no| no)).await;
     }

@@ -3,10 +3,14 @@
 use std::time::Duration;
 
 use serde_json::json;
+use sublet::{
+    devnet::market::{SELLER_FUNDS, deposit},
+    setup::{Backend, ProviderSetup},
+};
 use sublet_tests::command::until;
 
-use super::{Cloud, SOON, TYPE};
-use crate::support::told;
+use super::{Cloud, SOON, TYPE, settings};
+use crate::support::{told, until_offers};
 
 const BLOCKS: Duration = Duration::from_millis(250);
 
@@ -39,13 +43,30 @@ async fn an_account_sells_itself_at_the_spot_price_and_tells_when_aws_takes_a_ma
 
     let instance = &machines[0]["InstanceId"];
     cloud.moto.arrange(&json!({ "take_back": instance, "within": 120 })).await.unwrap();
-    let ended = until("the buyer was not told", SOON, async || {
-        let lease = cloud.lease(&cloud.buyer, &id).await;
-        Ok((lease["ended"] != json!(null)).then_some(lease))
-    })
-    .await
-    .unwrap();
+    let ended = cloud.until_ended(&id).await;
     assert_eq!(ended["ended"]["reason"], "provider_closed", "{ended}");
+    cloud.net.down().await.unwrap();
+}
+
+#[tokio::test]
+async fn a_spot_machine_whose_buyer_allows_evacuation_has_its_like_elsewhere_before_it_goes() {
+    let mut cloud = Cloud::open(BLOCKS, |config| config.spot_types = [TYPE.to_owned()].into()).await;
+    cloud.priced(rate(14_500_000)).await;
+    let old = cloud.rent(&["--name", "web1", "--port", "8080", "--allow-evacuation"]).await.id.to_string();
+    let instance = cloud.machines().await[0]["InstanceId"].clone();
+    let backend = Backend::Aws(Box::new(settings(&cloud.moto, cloud.credentials.clone())));
+    let setup = ProviderSetup { claim_every: "1h".into(), backend };
+    let other = cloud.net.add_node("other", SELLER_FUNDS, Some(setup)).await.unwrap();
+    deposit(&other, SELLER_FUNDS).await.unwrap();
+    until_offers(&cloud.buyer, 2).await;
+
+    cloud.moto.arrange(&json!({ "take_back": instance, "within": 120 })).await.unwrap();
+    let ended = cloud.until_ended(&old).await;
+    assert_eq!(ended["ended"]["reason"], "closed", "by its buyer, so no bond is burned: {ended}");
+    let new = cloud.lease(&cloud.buyer, "web1").await;
+    let there = other.address().unwrap().to_string().to_lowercase();
+    assert_eq!((&new["provider"], &new["ports"]), (&json!(there), &json!([8080])), "{new}");
+    assert!(new["access"].is_object(), "{new}");
     cloud.net.down().await.unwrap();
 }
 

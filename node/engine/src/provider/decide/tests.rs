@@ -132,6 +132,19 @@ fn what_its_operator_gives_up_ends_whatever_runs() {
 }
 
 #[test]
+fn a_machine_that_is_taken_away_runs_for_its_time_and_is_not_made_anew() {
+    let by = SETTLE_BY + 10;
+    let (instance, access) = (Some("i-1".into()), Some(access()));
+    let promise = Promise { give_up_by: Some(by), instance, access, ..promise(ProviderPhase::Leased) };
+    let lease = view(LeaseState::Active);
+    let at = |now, instance: Option<InstanceState>| {
+        decide(&Facts { instance: instance.as_ref(), ..facts(&promise, Some(&lease), now) })
+    };
+    assert_ne!(at(by - 1, RUNNING), Step::GiveUp);
+    assert_eq!((at(by, RUNNING), at(by - 1, None)), (Step::GiveUp, Step::GiveUp));
+}
+
+#[test]
 fn a_settled_lease_gets_a_machine_and_then_billing() {
     let opened =
         |phase, instance| step(Case { phase, state: Some(LeaseState::Opened), instance, ..Case::default() });
