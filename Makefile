@@ -91,7 +91,7 @@ deploy-test: tools guest build ## Two tiers over three providers from one file: 
 	@$(BIN)/suite deploy
 
 .PHONY: federation-test
-federation-test: tools guest build ## A machine goes round three providers whose nodes die on the way, a host is emptied: reports/federation.json, 5 minutes (QUICK=1: four moves)
+federation-test: tools guest build ## A busy machine goes round three providers over shaped links, nodes die, a host is emptied: reports/federation.json; needs root (QUICK=1: four moves)
 	@$(BIN)/suite federation $(if $(QUICK),--quick)
 
 .PHONY: infra-test

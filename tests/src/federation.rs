@@ -1,17 +1,26 @@
-//! A machine that goes round three providers, while nodes die at each moment at which something could be lost, while
-//! one of them hangs, and while its owner is away; and a host that is emptied of five. It must never run twice, and have all that was
-//! written on it.
+//! A machine that goes round three providers on hosts with shaped links: while nodes die at each moment at which something could be
+//! lost, while one of them hangs or is cut off, while its owner is away, and while it is full and busy; and a host that is emptied of
+//! five. It must never run twice, and have all that was written on it.
 
 mod host;
+mod load;
 mod machine;
 
-use serde::Serialize;
-use serde_json::json;
-use sublet::devnet::Devnet;
+use std::time::Duration;
 
-use self::machine::{Journey, Machine};
+use anyhow::Context as _;
+use serde::Serialize;
+use serde_json::{Value, json};
+use sublet::devnet::{Devnet, DevnetOptions};
+use sublet_chain::anvil::AnvilConfig;
+
+use self::{
+    load::Load,
+    machine::{Journey, Machine, Mishap},
+};
 use crate::{
     network::{Ended, Tale},
+    reach::Links,
     story::{Story, say},
     write_report,
 };
@@ -67,9 +76,13 @@ pub fn places() -> impl Iterator<Item = &'static str> {
     [LIVE, COLD].into_iter().flat_map(|deaths| deaths.giver.iter().chain(deaths.taker).copied())
 }
 
-/// How many times the machine moves while it runs, and nothing fails: once round, back, and on.
+/// How many times the full and busy machine moves while nothing fails: once round, back, and on.
 const ROUNDS: usize = 5;
-const QUICK_ROUNDS: usize = 2;
+/// As near to a chain that mines at once as one can be whose events get deep by themselves.
+const BLOCK_TIME: Duration = Duration::from_millis(100);
+/// Of each provider's host, each way.
+const LINK_MBIT: u32 = 1_000;
+const BUSY: &str = "it moves while it is full and busy";
 
 /// One move of the report.
 #[derive(Debug, Serialize)]
@@ -81,6 +94,8 @@ struct Row {
     live: bool,
     /// For so long it stood still then, by what both nodes have measured; the way of one message counts twice.
     still_ms: Option<u64>,
+    /// From then until its record was seen in a block.
+    recorded_ms: Option<u128>,
     /// From the command to a login in the new place.
     total_ms: u128,
     /// For so long no provider ran the machine, as it was looked at from outside.
@@ -91,7 +106,11 @@ struct Row {
 #[derive(Default)]
 pub struct Federation {
     story: Story,
+    /// Until the machine has them.
+    links: Option<Links>,
     rows: Vec<Row>,
+    /// What the full machine had on its disk, MiB, and what it wrote to its memory, MiB a second.
+    load: Option<(u64, u64)>,
     /// How long it took to empty a host of five machines.
     evacuated_ms: Option<u128>,
     quick: bool,
@@ -113,37 +132,92 @@ impl Federation {
         let moved = async {
             let row = machine.move_on(net, journey).await?;
             let away = row.still_ms.map_or(row.away_ms, u128::from);
-            let said = format!("away for {away} ms, there after {} ms", row.total_ms);
-            Ok((row, vec![said]))
+            let mut said = vec![format!("away for {away} ms, there after {} ms", row.total_ms)];
+            said.extend(row.recorded_ms.map(|ms| format!("on record {ms} ms after the switch")));
+            Ok((row, said))
         };
         let row = self.story.step(journey.what, moved).await?;
         self.rows.push(row);
         Ok(())
     }
+
+    /// The moves of a machine that does little, and what goes wrong in them.
+    async fn idle_moves(&mut self, net: &mut Devnet, machine: &mut Machine) -> anyhow::Result<()> {
+        let dying = "the same, and both nodes die at each step of it";
+        let quick = [
+            calm("it moves while it runs", true),
+            Journey { deaths: LIVE, ..calm(dying, true) },
+            calm("it moves standing still", false),
+        ];
+        let long = [
+            Journey { deaths: COLD, ..calm(dying, false) },
+            Journey {
+                mishap: Some(Mishap::TakerHangs),
+                ..calm("the taker hangs in the middle of it", false)
+            },
+            Journey {
+                mishap: Some(Mishap::OwnerAway),
+                ..calm("its owner's node is away while it moves", false)
+            },
+        ];
+        let further = if self.quick { &[][..] } else { &long };
+        for journey in quick.iter().chain(further) {
+            self.moves(net, machine, *journey).await?;
+        }
+        Ok(())
+    }
+
+    async fn busy_moves(&mut self, net: &mut Devnet, machine: &mut Machine) -> anyhow::Result<()> {
+        let filled = async { Ok((Load::begin(machine).await?, Vec::new())) };
+        let load = self.story.step("its memory and its disk are filled, and it goes to work", filled).await?;
+        for round in 0..if self.quick { 1 } else { ROUNDS } {
+            // Once it goes back to where it came from.
+            machine.turn(round == 3);
+            self.moves(net, machine, calm(BUSY, true)).await?;
+        }
+        if !self.quick {
+            let cut = calm("the same, and the taker's host is cut off in the middle of it", true);
+            self.moves(net, machine, Journey { mishap: Some(Mishap::Partition), ..cut }).await?;
+        }
+        let checked = async {
+            let (disk, writes) = (load.disk_mib, load.end(machine).await?);
+            let moves = machine.check_history().await?;
+            let said =
+                format!("{disk} MiB on its disk, {writes} MiB/s into its memory; {moves} moves on record");
+            Ok(((disk, writes), vec![said]))
+        };
+        self.load = Some(self.story.step("nothing is lost, and nothing repeated", checked).await?);
+        Ok(())
+    }
+
+    /// The median and the largest of something, over the moves of one kind.
+    fn spread<T: Copy + Ord + Serialize>(&self, what: &str, of: impl Fn(&Row) -> Option<T>) -> Value {
+        let mut all: Vec<T> = self.rows.iter().filter(|row| row.what == what).filter_map(of).collect();
+        all.sort_unstable();
+        json!({ "moves": all.len(), "p50": all.get(all.len() / 2), "max": all.last() })
+    }
+}
+
+const fn calm(what: &'static str, live: bool) -> Journey {
+    Journey { what, live, deaths: NONE, mishap: None }
 }
 
 impl Tale for Federation {
+    async fn start(&mut self, options: DevnetOptions) -> anyhow::Result<Devnet> {
+        self.links = Some(Links::new(host::NAMES.len(), LINK_MBIT)?);
+        let chain = AnvilConfig { block_time: Some(BLOCK_TIME), ..AnvilConfig::default() };
+        Ok(Devnet::start_on(chain, options).await?)
+    }
+
     async fn tell(&mut self, net: &mut Devnet) -> anyhow::Result<()> {
-        let rent = async { Ok((Machine::rent(net).await?, Vec::new())) };
+        let links = self.links.take().context("the hosts were not made")?;
+        let rent = async { Ok((Machine::rent(net, links).await?, Vec::new())) };
         let mut machine = self.story.step("three providers, and a machine of the first", rent).await?;
-        let calm = |what, live| Journey { what, live, deaths: NONE, hangs: false, alone: false };
-        for round in 0..if self.quick { QUICK_ROUNDS } else { ROUNDS } {
-            // Once it goes back to where it came from.
-            machine.turn(round == 3);
-            self.moves(net, &mut machine, calm("it moves while it runs", true)).await?;
-        }
-        let live = Journey { deaths: LIVE, ..calm("the same, and both nodes die at each step of it", true) };
-        self.moves(net, &mut machine, live).await?;
-        self.moves(net, &mut machine, calm("it moves standing still", false)).await?;
+        self.idle_moves(net, &mut machine).await?;
+        self.busy_moves(net, &mut machine).await?;
         if self.quick {
             return Ok(());
         }
-        let cold = Journey { deaths: COLD, ..calm("the same, and both nodes die at each step of it", false) };
-        self.moves(net, &mut machine, cold).await?;
-        let hangs = Journey { hangs: true, ..calm("the taker hangs in the middle of it", false) };
-        self.moves(net, &mut machine, hangs).await?;
-        let alone = Journey { alone: true, ..calm("its owner's node is away while it moves", false) };
-        self.moves(net, &mut machine, alone).await?;
         let emptied = async {
             let took = host::empty(net, &machine).await?;
             Ok((took, vec![format!("all five run elsewhere after {took} ms")]))
@@ -153,22 +227,19 @@ impl Tale for Federation {
     }
 
     fn close(&mut self, _: &Devnet, told: anyhow::Result<Ended>) -> anyhow::Result<Ended> {
-        let calm = |live| self.rows.iter().filter(move |row| row.live == live && row.deaths == 0);
-        let mut still: Vec<u64> = calm(true).filter_map(|row| row.still_ms).collect();
-        let mut total: Vec<u128> = calm(true).map(|row| row.total_ms).collect();
-        let mut away: Vec<u128> = calm(false).map(|row| row.away_ms).collect();
-        still.sort_unstable();
-        total.sort_unstable();
-        away.sort_unstable();
         let report = json!({
             "verdict": if told.is_ok() { "ok" } else { "failed" },
             "duration_ms": self.story.elapsed_ms(),
+            "link_mbit": LINK_MBIT,
+            "block_ms": BLOCK_TIME.as_millis(),
             "moves": self.rows,
-            // Of so few moves, the longest stands for the 99th of a hundred.
-            "live_still_p50_ms": still.get(still.len() / 2),
-            "live_still_p99_ms": still.last(),
-            "live_total_p50_ms": total.get(total.len() / 2),
-            "cold_away_p50_ms": away.get(away.len() / 2),
+            "busy": {
+                "disk_mib": self.load.map(|(disk, _)| disk),
+                "writes_mib_per_second": self.load.map(|(_, writes)| writes),
+                "still_ms": self.spread(BUSY, |row| row.still_ms),
+                "recorded_ms": self.spread(BUSY, |row| row.recorded_ms),
+                "total_ms": self.spread(BUSY, |row| Some(row.total_ms)),
+            },
             "evacuation_of_five_ms": self.evacuated_ms,
         });
         let path = write_report("federation", &report);

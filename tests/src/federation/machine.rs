@@ -1,7 +1,8 @@
 //! The machine that moves, and who looks on.
 
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime};
 
+use alloy_primitives::B256;
 use anyhow::{Context as _, ensure};
 use nix::{
     sys::signal::{Signal, kill},
@@ -17,12 +18,18 @@ use super::{
     Deaths, Row,
     host::{self, NAMES, running},
 };
-use crate::command::{self, until};
+use crate::{
+    command::{self, until},
+    reach::Links,
+};
 
 /// What a move may take on a busy machine, with all nodes that die.
 const SOON: Duration = Duration::from_secs(180);
-/// For how long a node hangs.
+const LOOK_EVERY: Duration = Duration::from_millis(50);
+/// For how long a node hangs, or a host is cut off.
 const HANGS_FOR: Duration = Duration::from_secs(10);
+/// Whom all know.
+const HUB: &str = "hub";
 const BUYER: &str = "buyer";
 
 /// Another one after each start.
@@ -34,14 +41,23 @@ pub(super) struct Journey {
     pub(super) what: &'static str,
     pub(super) live: bool,
     pub(super) deaths: Deaths,
+    pub(super) mishap: Option<Mishap>,
+}
+
+/// What else goes wrong.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Mishap {
     /// The taker's node does nothing for a while, once the machine stands still.
-    pub(super) hangs: bool,
+    TakerHangs,
     /// The owner's node ends once the machine stands still, and comes back when it has arrived.
-    pub(super) alone: bool,
+    OwnerAway,
+    /// The taker's host loses its link for a while, once a part of the machine is there.
+    Partition,
 }
 
 pub(super) struct Machine {
     pub(super) buyer: NodeProcess,
+    links: Links,
     lease: String,
     /// Which of the providers has it.
     at: usize,
@@ -56,9 +72,9 @@ pub(super) async fn ask(node: &NodeProcess, arguments: &[&str]) -> anyhow::Resul
 }
 
 impl Machine {
-    pub(super) async fn rent(net: &mut Devnet) -> anyhow::Result<Self> {
-        // Whom all know: a provider has another address after each start.
-        net.add_node("hub", 0, None).await?;
+    pub(super) async fn rent(net: &mut Devnet, links: Links) -> anyhow::Result<Self> {
+        links.settle(net, &NAMES, [HUB, BUYER])?;
+        net.add_node(HUB, 0, None).await?;
         for name in NAMES {
             host::add(net, name).await?;
         }
@@ -69,7 +85,7 @@ impl Machine {
             ["bid", "post", "--memory", "256MiB", "--max-rate", "0.0004 CTK/s", "--for", "1h", "--wait"];
         let bid = ask(&buyer, &[&rent[..], &["--provider", &provider]].concat()).await?;
         let lease = bid["id"].as_str().context("a bid without an id")?.to_owned();
-        Ok(Self { buyer, lease, at: 0, back: false, lines: 0 })
+        Ok(Self { buyer, links, lease, at: 0, back: false, lines: 0 })
     }
 
     /// The provider that it goes to next.
@@ -82,10 +98,12 @@ impl Machine {
         self.back = back;
     }
 
-    async fn run(&self, script: &str) -> anyhow::Result<String> {
+    pub(super) async fn run(&self, script: &str) -> anyhow::Result<String> {
         until("the machine does not answer", SOON, || async {
             let arguments = ["lease", "ssh", &self.lease, "--", script];
             let login = command::sublet(self.buyer.binary(), self.buyer.home().path(), &arguments).await?;
+            // Nothing moves or dies meanwhile.
+            ensure!(!login.stderr.contains("closed by remote host"), "a session was cut off: {script}");
             Ok((login.code == Some(0)).then(|| login.stdout.trim().to_owned()))
         })
         .await
@@ -93,7 +111,7 @@ impl Machine {
 
     /// Writes a line, and moves on.
     pub(super) async fn move_on(&mut self, net: &mut Devnet, journey: Journey) -> anyhow::Result<Row> {
-        let Journey { what, live, deaths, .. } = journey;
+        let Journey { what, live, deaths, mishap } = journey;
         self.lines += 1;
         let written = self.run("date >> /data/lines && sync && wc -l < /data/lines").await?;
         let boot = self.run(BOOT).await?;
@@ -108,16 +126,12 @@ impl Machine {
         let way = if live { "--live" } else { "--cold" };
         let moved = ask(&self.buyer, &["lease", "migrate", &self.lease, way, "--to", &to]).await?;
         self.lease = moved["id"].as_str().context("a bid without an id")?.to_owned();
-        if journey.hangs {
-            until_still(net).await?;
-            hang(&host::of(net, next)?).await?;
-        }
-        if journey.alone {
-            until_still(net).await?;
-            self.buyer.kill();
+        if let Some(mishap) = mishap {
+            self.suffer(net, mishap).await?;
         }
         let away_ms = watch(net, next, &mut fates).await?;
-        if journey.alone {
+        let recorded = until_recorded(net, self.lease.parse()?).await?;
+        if mishap == Some(Mishap::OwnerAway) {
             self.buyer = net.restart(BUYER, None)?;
             self.buyer.wait_until_up().await?;
         }
@@ -126,18 +140,71 @@ impl Machine {
         let total_ms = begun.elapsed().as_millis();
         ensure!(there == self.lines.to_string(), "of {} lines {there} have arrived", self.lines);
         ensure!(!live || self.run(BOOT).await? == boot, "the machine was started anew");
-        let still_ms = if live { still_ms(&host::of(net, next)?, &self.lease)? } else { None };
+        let switch = switch_of(&host::of(net, next)?, &self.lease)?;
+        let still_ms = switch.map(|(_, still_ms)| still_ms);
+        let recorded_ms = switch.and_then(|(at, _)| Some(recorded.duration_since(at).ok()?.as_millis()));
         let deaths = deaths.giver.len() + deaths.taker.len();
-        Ok(Row { what, deaths, live, still_ms, total_ms, away_ms })
+        Ok(Row { what, deaths, live, still_ms, recorded_ms, total_ms, away_ms })
+    }
+
+    /// Lets something go wrong in the move that has begun.
+    async fn suffer(&self, net: &Devnet, mishap: Mishap) -> anyhow::Result<()> {
+        let taker = host::of(net, self.next())?;
+        match mishap {
+            Mishap::TakerHangs => {
+                until_still(net).await?;
+                hang(&taker).await
+            }
+            Mishap::OwnerAway => until_still(net).await.map(|()| self.buyer.kill()),
+            Mishap::Partition => {
+                until_under_way(&taker, &self.lease).await?;
+                self.links.set_cut_off(self.next(), true)?;
+                tokio::time::sleep(HANGS_FOR).await;
+                let counts = running(net).await?;
+                ensure!(counts[self.at] == 1, "it does not run on where it was: providers run {counts:?}");
+                self.links.set_cut_off(self.next(), false)
+            }
+        }
+    }
+
+    /// Sees that the chain has all of its moves, and nothing that speaks against them. Gives how many.
+    pub(super) async fn check_history(&self) -> anyhow::Result<usize> {
+        let life = ask(&self.buyer, &["machine", "history", &self.lease, "--verify"]).await?;
+        let places = life["places"].as_array().map_or(0, Vec::len);
+        // It has written a line before each move.
+        ensure!(places == self.lines + 1, "after {} moves, the chain knows {places} places", self.lines);
+        Ok(self.lines)
     }
 }
 
-/// For how long the machine stood still that has come to a node in this lease while it ran, as its log has it. A node that has died
-/// at that moment could not say.
-fn still_ms(node: &NodeProcess, lease: &str) -> anyhow::Result<Option<u64>> {
+/// When a machine went on that has come to a node in this lease while it ran, and for how many ms it had stood still, as the log has
+/// it. A node that has died at that moment could not say.
+fn switch_of(node: &NodeProcess, lease: &str) -> anyhow::Result<Option<(SystemTime, u64)>> {
     let log = std::fs::read_to_string(node.home().path().join("node.log"))?;
     let said = log.lines().filter(|line| line.contains(lease)).find_map(|line| line.split_once("away_ms="));
-    Ok(said.and_then(|(_, rest)| rest.split(|c: char| !c.is_ascii_digit()).next()?.parse().ok()))
+    let Some((head, rest)) = said else { return Ok(None) };
+    let at = humantime::parse_rfc3339(head.split_whitespace().next().unwrap_or_default())?;
+    Ok(Some((at, rest.split(|c: char| !c.is_ascii_digit()).next().unwrap_or_default().parse()?)))
+}
+
+/// When the move into a lease was first seen in a block.
+async fn until_recorded(net: &Devnet, lease: B256) -> anyhow::Result<SystemTime> {
+    let deadline = Instant::now() + SOON;
+    while net.bank.moves_of(lease).await?.is_empty() {
+        ensure!(Instant::now() < deadline, "the move is not on record");
+        tokio::time::sleep(LOOK_EVERY).await;
+    }
+    Ok(SystemTime::now())
+}
+
+/// Waits until the taker of a machine has 100 MiB of it or more.
+async fn until_under_way(taker: &NodeProcess, lease: &str) -> anyhow::Result<()> {
+    let copied = |said: &str| said.split_once(" MiB are copied")?.0.rsplit(' ').next()?.parse::<u64>().ok();
+    until("nothing of the machine comes", SOON, || async {
+        let shown = command::sublet(taker.binary(), taker.home().path(), &["lease", "show", lease]).await?;
+        Ok(copied(&shown.stdout).filter(|mib| *mib >= 100).map(drop))
+    })
+    .await
 }
 
 async fn until_still(net: &Devnet) -> anyhow::Result<()> {
@@ -215,6 +282,6 @@ async fn watch(net: &mut Devnet, next: usize, fates: &mut [Fate; 2]) -> anyhow::
             fate.go_on(net).await?;
         }
         ensure!(Instant::now() < deadline, "the machine has not arrived; providers run {counts:?}, {left:?}");
-        tokio::time::sleep(Duration::from_millis(50)).await;
+        tokio::time::sleep(LOOK_EVERY).await;
     }
 }

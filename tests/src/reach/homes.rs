@@ -37,22 +37,33 @@ impl Homes {
     /// A program of the system fails, or a file cannot be written.
     pub fn settle(&self, net: &mut Devnet) -> anyhow::Result<()> {
         self.0.publish_chain(net.anvil.url())?;
-        let everywhere = listen("0.0.0.0");
         let [first, second, third] = &SELLERS;
-        for (seller, address) in [first, second].into_iter().zip(RELAYS) {
-            place(net, seller.name, &format!("SUBLET__P2P__LISTEN='{}'", listen(address)))?;
-        }
-        for (host, name) in [third.name, "buyer"].into_iter().enumerate() {
-            let port = free_port()?;
-            self.0.open_door(host, port)?;
-            let settings = format!(
-                "SUBLET__CHAIN__RPC_URL={CHAIN} SUBLET__API__LISTEN=127.0.0.1:{port} SUBLET__P2P__LISTEN='{everywhere}' ip \
-                 netns exec host{host}"
-            );
-            place(net, name, &settings)?;
-        }
-        Ok(())
+        place_in_public(net, [first.name, second.name])?;
+        place_on_hosts(net, &self.0, &[third.name, "buyer"])
     }
+}
+
+/// Lets two nodes listen at the public addresses of this process's own network.
+pub(super) fn place_in_public(net: &mut Devnet, names: [&str; 2]) -> anyhow::Result<()> {
+    for (name, address) in names.into_iter().zip(RELAYS) {
+        place(net, name, &format!("SUBLET__P2P__LISTEN='{}'", listen(address)))?;
+    }
+    Ok(())
+}
+
+/// Lets nodes run on the hosts, in their order.
+pub(super) fn place_on_hosts(net: &mut Devnet, internet: &Internet, names: &[&str]) -> anyhow::Result<()> {
+    let everywhere = listen("0.0.0.0");
+    for (host, name) in names.iter().enumerate() {
+        let port = free_port()?;
+        internet.open_door(host, port)?;
+        let settings = format!(
+            "SUBLET__CHAIN__RPC_URL={CHAIN} SUBLET__API__LISTEN=127.0.0.1:{port} SUBLET__P2P__LISTEN='{everywhere}' ip netns \
+             exec host{host}"
+        );
+        place(net, name, &settings)?;
+    }
+    Ok(())
 }
 
 fn listen(address: &str) -> String {

@@ -81,7 +81,10 @@ pub(super) fn inside(host: usize, program: &Path) -> Command {
 }
 
 /// The networks. They end with the process.
-pub(super) struct Internet(());
+pub(super) struct Internet {
+    /// So many hosts, the first ones, are behind a router.
+    homes: usize,
+}
 
 impl Internet {
     /// A host behind each router.
@@ -100,10 +103,20 @@ impl Internet {
         for (n, router) in routers.iter().enumerate() {
             connect(n, *router).with_context(|| format!("router {n}, {router:?}"))?;
         }
-        Ok(Self(()))
+        Ok(Self { homes: routers.len() })
     }
 
-    /// Lets a port of this host's loopback lead to the same port of the loopback of a host, through its router.
+    /// One more host, with a public address and a link of so many Mbit/s each way.
+    pub(super) fn add_public_host(&self, host: usize, mbit: u32) -> anyhow::Result<()> {
+        add_host(host)?;
+        plug_in(host, &format!("198.51.100.{}/24", 10 + host))?;
+        // A bucket of 2 ms at 1 Gbit/s, which segments of 64 KiB fit into.
+        let shape = format!("root tbf rate {mbit}mbit burst 256kb latency 10ms");
+        words("tc", &format!("qdisc add dev wan{host} {shape}"))?;
+        words("tc", &format!("-n host{host} qdisc add dev eth0 {shape}"))
+    }
+
+    /// Lets a port of this host's loopback lead to the same port of the loopback of a host, through its router if it has one.
     pub(super) fn open_door(&self, host: usize, port: u16) -> anyhow::Result<()> {
         let to_loopback = "echo 1 > /proc/sys/net/ipv4/conf/all/route_localnet";
         fs::write("/proc/sys/net/ipv4/conf/all/route_localnet", "1")?;
@@ -117,12 +130,10 @@ impl Internet {
                  127.0.0.1 masquerade ; }}\n}}\n"
             ),
         )?;
-        nft(
-            Some(&router),
-            &format!(
-                "add rule ip home in iifname \"wan\" ip saddr 198.51.100.1 tcp dport {port} dnat to 192.168.1.2\n"
-            ),
-        )?;
+        if host < self.homes {
+            let rule = format!("iifname \"wan\" ip saddr 198.51.100.1 tcp dport {port} dnat to 192.168.1.2");
+            nft(Some(&router), &format!("add rule ip home in {rule}\n"))?;
+        }
         nft(
             Some(&format!("host{host}")),
             &format!(
@@ -151,8 +162,17 @@ pub(super) fn renumber(router: usize) -> anyhow::Result<()> {
     ip(&format!("-n router{router} addr add 198.51.100.{}/24 dev wan", 100 + router))
 }
 
+/// Lets all that a host with a public address sends and is sent get lost without a word, or arrive again.
+pub(super) fn set_cut_off(host: usize, is_cut_off: bool) -> anyhow::Result<()> {
+    ip(&format!("link set wan{host} {}", if is_cut_off { "nomaster" } else { "master internet" }))
+}
+
 fn ip(args: &str) -> anyhow::Result<()> {
-    system("ip", &args.split(' ').collect::<Vec<_>>())
+    words("ip", args)
+}
+
+fn words(program: &str, args: &str) -> anyhow::Result<()> {
+    system(program, &args.split(' ').collect::<Vec<_>>())
 }
 
 /// Loads rules, in the router's namespace if one is named.
@@ -171,20 +191,23 @@ fn nft(router: Option<&str>, rules: &str) -> anyhow::Result<()> {
     Ok(())
 }
 
-fn connect(n: usize, router: Router) -> anyhow::Result<()> {
+fn add_host(n: usize) -> anyhow::Result<()> {
     ip(&format!("netns add host{n}"))?;
-    ip(&format!("-n host{n} link set lo up"))?;
+    ip(&format!("-n host{n} link set lo up"))
+}
+
+/// Connects a host without a router: it has an address of its own.
+fn plug_in(n: usize, address: &str) -> anyhow::Result<()> {
+    ip(&format!("link add wan{n} type veth peer name eth0 netns host{n}"))?;
+    ip(&format!("link set wan{n} master internet up"))?;
+    ip(&format!("-n host{n} addr add {address} dev eth0"))?;
+    ip(&format!("-n host{n} link set eth0 up"))
+}
+
+fn connect(n: usize, router: Router) -> anyhow::Result<()> {
+    add_host(n)?;
     if router == Router::OnlyV6 {
-        // Such a host has an address of its own.
-        for line in [
-            format!("link add wan{n} type veth peer name eth0 netns host{n}"),
-            format!("link set wan{n} master internet up"),
-            format!("-n host{n} addr add 2001:db8::{}/64 dev eth0 nodad", 100 + n),
-            format!("-n host{n} link set eth0 up"),
-        ] {
-            ip(&line)?;
-        }
-        return Ok(());
+        return plug_in(n, &format!("2001:db8::{}/64 nodad", 100 + n));
     }
     let name = format!("router{n}");
     ip(&format!("netns add {name}"))?;

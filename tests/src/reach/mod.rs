@@ -7,6 +7,7 @@
 
 mod homes;
 mod internet;
+mod links;
 mod peer;
 mod table;
 mod trade;
@@ -31,6 +32,7 @@ use self::internet::{Internet, inside, renumber};
 pub use self::{
     homes::Homes,
     internet::{enter, enter_if_allowed},
+    links::Links,
     peer::{Asked, PeerArgs, Ready},
 };
 use crate::{story::say, write_report};
