@@ -4,7 +4,7 @@
 //! another id, which a spiteful buyer would choose as a name: where both fit, nobody is chosen.
 
 use alloy_primitives::{B256, hex};
-use sublet_api::types::{BidInfo, LeaseInfo};
+use sublet_api::types::{BidInfo, LeaseInfo, Role};
 use sublet_base::ssh_config::DOMAIN;
 
 use super::Refused;
@@ -59,12 +59,24 @@ pub(super) fn pick(text: &str, choices: &[Choice<'_>]) -> Result<Option<usize>, 
     )))
 }
 
-/// The choices among leases. Only a machine that runs has its name.
+/// The choices among leases. Only a machine that runs has its name; of the two leases that one of ours has while it moves, that in
+/// which it answers.
 pub(super) fn of_leases(leases: &[LeaseInfo]) -> Vec<Choice<'_>> {
-    let name = |lease: &LeaseInfo| lease.ended.is_none();
+    let is_bought = |lease: &LeaseInfo| lease.role == Role::Buyer && lease.ended.is_none();
+    let stands_for = |other: &LeaseInfo, lease: &LeaseInfo| match (&other.access, &lease.access) {
+        // With another host key it is another machine, and the name means two.
+        (Some(theirs), Some(ours)) => theirs.host_key == ours.host_key && other.started_at > lease.started_at,
+        (None, None) => other.started_at > lease.started_at,
+        (theirs, _) => theirs.is_some(),
+    };
+    let is_elsewhere = |lease: &LeaseInfo| {
+        let mut same = leases.iter().filter(|other| other.name == lease.name && is_bought(other));
+        is_bought(lease) && same.any(|other| stands_for(other, lease))
+    };
+    let is_named = |lease: &LeaseInfo| lease.ended.is_none() && !is_elsewhere(lease);
     leases
         .iter()
-        .map(|lease| (hex::encode(lease.id), lease.name.as_deref().filter(|_| name(lease))))
+        .map(|lease| (hex::encode(lease.id), lease.name.as_deref().filter(|_| is_named(lease))))
         .collect()
 }
 

@@ -303,11 +303,13 @@ pub(super) fn info(records: &Records<'_>, lease: ChainLease) -> Result<LeaseInfo
     let region = offer.and_then(|offer| regions_of(&offer.order.traits).next()).map(ToOwned::to_owned);
     let manifest = purchase.as_ref().map(|p| p.manifest.clone());
     let manifest = manifest.or_else(|| promise.as_ref().map(|p| p.manifest.clone()));
+    // What is bought for a tenant has the name that this one has chosen: its sold lease answers to that.
+    let is_named = purchase.as_ref().is_none_or(|p| p.serves.is_none());
     let trouble =
         purchase.and_then(|p| p.trouble).or_else(|| promise.as_ref().and_then(|p| p.trouble.clone()));
     Ok(LeaseInfo {
         id: lease.id,
-        name: manifest.as_ref().and_then(|manifest| manifest.hostname.clone()),
+        name: manifest.as_ref().and_then(|manifest| manifest.hostname.clone()).filter(|_| is_named),
         ports: manifest.as_ref().map(|manifest| manifest.ports.clone()).unwrap_or_default(),
         udp_ports: manifest.map(|manifest| manifest.udp_ports).unwrap_or_default(),
         labels,

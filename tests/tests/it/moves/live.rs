@@ -63,6 +63,7 @@ async fn a_connection_in_a_private_network_outlasts_a_move_whose_progress_everyb
         sees_rounds(&stage.second, &new),
         sees_rounds(buyer, &new)
     );
+    assert_eq!(told(buyer, &["lease", "show", "web1"]).await["name"], "web1", "one name, two leases");
     let nets = told(buyer, &["net", "list"]).await;
     assert_eq!(nets[0]["machines"].as_array().unwrap().len(), 2, "one address, one machine: {nets}");
     stage.until_over(&stage.lease).await;
