@@ -326,6 +326,10 @@ class Strict:
             arrange(json.loads(body))  # noqa: F821, of strict_market.py
             start_response("204 No Content", [])
             return []
+        if environ["PATH_INFO"].startswith("/latest/"):
+            status, headers, text = metadata(environ)  # noqa: F821, of strict_market.py
+            start_response(status, headers)
+            return [text.encode()]
         # Services with the JSON protocol (KMS) name the action in a header: TrentService.Sign.
         target = environ.get("HTTP_X_AMZ_TARGET")
         say_error = json_error if target else xml_error

@@ -3,7 +3,8 @@
 POST /strict/market arranges it, each key by itself:
   - "spot", "on_demand": {"t3.micro": "0.0031"}: dollars an hour. Other types have moto's spot price and no other;
   - "quotas": {"L-1216C47A": 5}: vCPUs, 32 where nothing is said;
-  - "take_back": "i-…", "within": 2: the instance is marked for termination now, and ends after so many seconds.
+  - "take_back": "i-…", "within": 2: the instance is marked for termination now, and ends after so many seconds;
+  - "notice": true: the metadata service, which every caller has under /latest/, has a spot notice from now on.
 """
 
 import json
@@ -15,17 +16,33 @@ from moto.ec2.responses import spot_instances
 from moto.servicequotas import models as quota_models
 
 spot_prices, on_demand_prices, quotas, marked = {}, {"t3.micro": "0.0108"}, {}, {}
+notices = []
+TOKEN, TOKEN_TTL = "strict-token", "X-aws-ec2-metadata-token-ttl-seconds"
 
 
 def arrange(wish):
     spot_prices.update(wish.get("spot", {}))
     on_demand_prices.update(wish.get("on_demand", {}))
     quotas.update(wish.get("quotas", {}))
+    if wish.get("notice"):
+        notices.append(json.dumps({"action": "terminate", "time": "2030-01-01T00:02:00Z"}))
     if "take_back" in wish:
         marked[wish["take_back"]] = True
         timer = threading.Timer(wish["within"], take_back, [wish["take_back"]])
         timer.daemon = True
         timer.start()
+
+
+def metadata(environ):
+    """IMDSv2, as far as spot notices go: status, headers and body."""
+    asked = environ["REQUEST_METHOD"], environ["PATH_INFO"]
+    if asked == ("PUT", "/latest/api/token"):
+        return "200 OK", [(TOKEN_TTL, environ["HTTP_X_AWS_EC2_METADATA_TOKEN_TTL_SECONDS"])], TOKEN
+    if environ.get("HTTP_X_AWS_EC2_METADATA_TOKEN") != TOKEN:
+        return "401 Unauthorized", [], ""
+    if asked == ("GET", "/latest/meta-data/spot/instance-action") and notices:
+        return "200 OK", [], notices[0]
+    return "404 Not Found", [], ""
 
 
 def take_back(instance_id):

@@ -5,6 +5,7 @@
 
 mod alarm;
 mod json;
+mod spot;
 
 use std::{path::PathBuf, time::Duration};
 
@@ -16,6 +17,7 @@ use aws_runtime::env_config::file::{EnvConfigFileKind, EnvConfigFiles};
 
 pub use alarm::alarm_value;
 pub use json::JsonService;
+pub use spot::OwnInstance;
 
 /// Where AWS is and who asks. Without `profile` and `credentials_file`, credentials come from AWS's standard chain:
 /// environment, profile files, container or instance role.

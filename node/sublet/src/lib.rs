@@ -24,5 +24,7 @@ pub mod node;
 pub mod notify;
 pub mod precautions;
 pub mod setup;
+#[cfg(feature = "aws")]
+pub mod spot_host;
 mod tls;
 mod waiting;

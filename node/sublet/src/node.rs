@@ -374,6 +374,11 @@ impl Engines {
             if config.provider.as_ref().is_some_and(|section| section.answer_bids) {
                 tasks.spawn(Arc::clone(provider).run_quotes(stop.clone()));
             }
+            #[cfg(feature = "aws")]
+            if let Some(instance) = config.provider.as_ref().and_then(|it| it.spot_host.as_ref()?.instance())
+            {
+                tasks.spawn(crate::spot_host::watch(instance, Arc::clone(provider), stop.clone()));
+            }
         }
         Ok(tasks)
     }

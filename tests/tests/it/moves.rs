@@ -4,17 +4,18 @@ mod live;
 
 use std::{fs, time::Duration};
 
-use serde_json::Value;
+use serde_json::{Value, json};
 use sublet::devnet::{
     Devnet, NodeProcess,
     market::{BUYER_FUNDS, SELLERS, Seller, add_seller, deposit},
 };
+use sublet_moto::{Moto, MotoOptions};
 use sublet_tests::{command::until, images};
 use tempfile::TempDir;
 
 use crate::{
     deployments::until_dead,
-    support::{SOON, ask, devnet, told, until_active, until_offers},
+    support::{SOON, ask, devnet, reconfigured, told, until_active, until_offers},
 };
 
 const SECOND: &str = "dora";
@@ -253,6 +254,24 @@ async fn a_host_is_emptied_of_the_machines_whose_buyers_allow_it_and_sells_again
     assert_eq!(left["machines"][0]["lease"], bid["id"], "{left}");
     assert!(left["machines"][0]["state"].as_str().unwrap().contains("has not allowed"), "{left}");
     assert_eq!(running(first).await, 1);
+    stage.net.down().await.unwrap();
+}
+
+#[tokio::test]
+async fn a_host_that_is_a_spot_instance_is_emptied_by_its_notice() {
+    let moto = Moto::start(MotoOptions::default()).await.unwrap();
+    let mut stage = Stage::new(&["--allow-evacuation"]).await;
+    let spot = |text| format!("{text}\n[provider.spot_host]\nmetadata_url = \"{}\"\n", moto.endpoint());
+    stage.first = reconfigured(&mut stage.net, SELLERS[2].name, spot).await;
+    in_guest(&stage.buyer, "web1", "true").await;
+    assert_eq!(told(&stage.buyer, &["bid", "list"]).await.as_array().unwrap().len(), 1, "no notice yet");
+
+    moto.arrange(&json!({ "notice": true })).await.unwrap();
+    stage.until_over(&stage.lease).await;
+    let old = told(&stage.buyer, &["lease", "show", &stage.lease]).await;
+    assert_eq!(old["ended"]["reason"], "closed", "by its buyer, so no bond is burned: {old}");
+    assert_eq!(in_guest(&stage.buyer, "web1", "cat /data/note").await, "from the first host");
+    assert_eq!((running(&stage.first).await, running(&stage.second).await), (0, 1));
     stage.net.down().await.unwrap();
 }
 

@@ -178,6 +178,13 @@ impl ProviderConfig {
             incus.validate().map_err(refused("provider.incus"))?;
         }
         #[cfg(feature = "aws")]
+        if self.spot_host.as_ref().is_some_and(|host| host.instance().is_none()) {
+            return wrong(
+                "provider.spot_host.metadata_url",
+                "is no address: write one like http://169.254.169.254",
+            );
+        }
+        #[cfg(feature = "aws")]
         if let Some(aws) = &self.aws {
             aws.validate().map_err(refused("provider.aws"))?;
         }

@@ -65,6 +65,10 @@ pub struct ProviderConfig {
     /// Machines of other providers that are let once this host is full.
     #[serde(default)]
     pub overflow: Option<OverflowConfig>,
+    /// This host is a spot instance of AWS, and is emptied when that takes it back.
+    #[cfg(feature = "aws")]
+    #[serde(default)]
+    pub spot_host: Option<crate::spot_host::SpotHostConfig>,
     /// Machines on this host.
     #[serde(default)]
     pub hypervisor: Option<HypervisorConfig>,

@@ -1,0 +1,35 @@
+//! The notice that AWS gives a spot instance two minutes before it takes it back, as the instance itself reads it.
+//!
+//! <https://docs.aws.amazon.com/AWSEC2/latest/UserGuide/spot-instance-termination-notices.html>
+
+use aws_config::imds::{Client, client::error::ImdsError};
+
+/// Not found until there is a notice.
+const NOTICE: &str = "/latest/meta-data/spot/instance-action";
+
+/// The metadata service (IMDSv2) of the instance that this program runs on.
+#[derive(Debug)]
+pub struct OwnInstance(Client);
+
+impl OwnInstance {
+    /// At the SDK's address for it, or at `url`. Asks nobody yet.
+    ///
+    /// # Errors
+    /// `url` is none.
+    pub fn new(url: Option<&str>) -> Result<Self, Box<dyn std::error::Error + Send + Sync>> {
+        let builder = url.into_iter().try_fold(Client::builder(), |builder, url| builder.endpoint(url))?;
+        Ok(Self(builder.build()))
+    }
+
+    /// Whether AWS is about to end, stop or hibernate it.
+    ///
+    /// # Errors
+    /// The service does not answer, as on every host that is no instance.
+    pub async fn has_notice(&self) -> Result<bool, ImdsError> {
+        match self.0.get(NOTICE).await {
+            Ok(_) => Ok(true),
+            Err(ImdsError::ErrorResponse(answer)) if answer.response().status().as_u16() == 404 => Ok(false),
+            Err(error) => Err(error),
+        }
+    }
+}

@@ -1,0 +1,47 @@
+//! A provider whose own host is a spot instance: AWS's notice empties it, as `sublet provider drain` does.
+
+use std::{sync::Arc, time::Duration};
+
+use serde::{Deserialize, Serialize};
+use sublet_cloud_aws::OwnInstance;
+use sublet_engine::provider::Provider;
+use tokio_util::sync::CancellationToken;
+
+/// As often as AWS recommends.
+const ASK_EVERY: Duration = Duration::from_secs(5);
+
+/// `[provider.spot_host]`
+#[derive(Debug, Clone, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct SpotHostConfig {
+    /// Where the instance's metadata service is, if not where AWS has it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub metadata_url: Option<String>,
+}
+
+impl SpotHostConfig {
+    /// Who is asked for the notice; nobody where the address is none.
+    pub(crate) fn instance(&self) -> Option<OwnInstance> {
+        OwnInstance::new(self.metadata_url.as_deref()).ok()
+    }
+}
+
+/// Looks for the notice, until `stop`.
+pub(crate) async fn watch(instance: OwnInstance, provider: Arc<Provider>, stop: CancellationToken) {
+    let mut has_warned = false;
+    while let Some(looked) = stop.run_until_cancelled(drain_on_notice(&instance, &provider)).await {
+        if let (Err(error), false) = (&looked, has_warned) {
+            tracing::warn!(%error, "a spot notice would not empty this host; remove [provider.spot_host] if it is no instance of AWS");
+        }
+        has_warned = looked.is_err();
+        stop.run_until_cancelled(tokio::time::sleep(ASK_EVERY)).await;
+    }
+}
+
+async fn drain_on_notice(instance: &OwnInstance, provider: &Provider) -> anyhow::Result<()> {
+    if !provider.is_draining()? && instance.has_notice().await? {
+        tracing::warn!("AWS takes this host back within two minutes: its machines are asked to leave");
+        provider.set_draining(true)?;
+    }
+    Ok(())
+}
