@@ -62,8 +62,8 @@ const LOOK_EVERY: Duration = Duration::from_millis(20);
 const LOOK_SOON: Duration = Duration::from_millis(1);
 /// A machine that stands still for longer goes on where it is.
 const SWITCH_WITHIN: Duration = Duration::from_secs(10);
-/// QEMU begins the last round once it expects to need no more for it, ms.
-const LAST_ROUND_MS: u32 = 50;
+/// QEMU begins the last round once it expects to need no more for it, ms: the release takes some 40 more, and 100 are the aim.
+const LAST_ROUND_MS: u32 = 30;
 
 #[async_trait]
 impl LiveMover for Hypervisor {
