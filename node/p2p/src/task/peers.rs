@@ -31,7 +31,10 @@ impl Task {
             DialError::WrongPeerId { obtained, .. } => Some(*obtained),
             _ => None,
         };
-        if let Some((address, delay)) = self.bootstrap.failed(connection, obtained, Instant::now()) {
+        let failed = self.bootstrap.failed(connection, obtained, Instant::now());
+        // Another address of the same peer is being dialled.
+        let is_spare = matches!(error, DialError::DialPeerConditionFalse(_));
+        if let Some((address, delay)) = failed.filter(|_| !is_spare) {
             tracing::warn!(%address, %error, retry_in_s = delay.as_secs(), "a bootstrap peer does not answer");
         }
     }

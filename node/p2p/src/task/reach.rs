@@ -29,7 +29,8 @@ use crate::{
 /// How often it is looked at whether others reach this node.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
 
-/// A connection that shows a peer that it is reached ends after this time, unless it is the only direct one.
+/// A connection that shows a peer that it is reached ends after this time, unless it is the only direct one. As the newest, it
+/// is also the one that a stream to a machine takes meanwhile: then it stays.
 const DIAL_BACK_FOR: Duration = Duration::from_secs(3);
 
 /// A relayed connection ends when a direct one has lasted for this time: what was asked over it is answered by then. One that
@@ -300,20 +301,26 @@ impl Task {
         while let Some((_, peer, connection)) = self.routers.dial_backs.pop_front_if(|(end, ..)| *end <= now)
         {
             // Two that met on a relay have no better one: the other side takes it for what it is, a direct connection.
-            if !self.state.peers.get(&peer).is_some_and(|peer| peer.ways.is_only_direct(connection)) {
+            let is_only =
+                self.state.peers.get(&peer).is_some_and(|peer| peer.ways.is_only_direct(connection));
+            if !is_only && !self.may_carry(&peer, connection) {
                 self.swarm.close_connection(connection);
             }
         }
         let is_settled = |peer: &Peer| peer.ways.direct_since.is_some_and(|since| since + DETOUR_FOR <= now);
         let settled = self.state.peers.iter().filter(|(_, peer)| is_settled(peer));
         let detours = settled.flat_map(|(id, peer)| peer.ways.relayed.iter().map(move |way| (id, *way)));
-        let behaviour = self.swarm.behaviour();
-        let streams = [&behaviour.tunnel, &behaviour.migration];
-        let spare = detours.filter(|(peer, way)| !streams.iter().any(|one| one.may_carry(peer, *way)));
+        let spare = detours.filter(|(peer, way)| !self.may_carry(peer, *way));
         let detours: Vec<ConnectionId> = spare.map(|(_, way)| way).collect();
         for connection in detours {
             self.swarm.close_connection(connection);
         }
+    }
+
+    /// Whether a stream to a machine, or one of a machine that moves, may be open on a connection.
+    fn may_carry(&self, peer: &PeerId, connection: ConnectionId) -> bool {
+        let behaviour = self.swarm.behaviour();
+        [&behaviour.tunnel, &behaviour.migration].iter().any(|streams| streams.may_carry(peer, connection))
     }
 
     /// Dials those behind routers who did not get through to us when both tried at once.
