@@ -65,7 +65,7 @@ pub(super) struct StartArgs {
     #[arg(long = "label", value_name = "KEY=VALUE", help_heading = "Price and funds")]
     labels: Vec<String>,
     /// Let the provider ask your node to take the machine to another one when it empties its host: for the rest of the time, at
-    /// the same top rate.
+    /// the same top rate. A spot machine that its cloud takes back is rented anew, with a new disk.
     #[arg(long, help_heading = "Behaviour")]
     pub(super) allow_evacuation: bool,
     /// Refuse machines that their provider leases from another one because its own host is full: offers of such say sublet=yes.
