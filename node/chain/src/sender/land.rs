@@ -17,16 +17,18 @@ const BUMP_DENOMINATOR: u128 = 8;
 const RECEIPT_GRACE: Duration = Duration::from_secs(10);
 /// How long the transaction before this one, taken back by a reorganisation, may take to come into a block again.
 const GAP_GRACE: Duration = Duration::from_secs(10);
+/// How often it is asked whether a transaction without a receipt is lost: far sooner than an accept expires.
+const LOST_AFTER: Duration = Duration::from_secs(3);
 
 impl Sender {
-    /// Waits for the receipt of any version of the transaction; broadcasts again what is stuck.
+    /// Waits for the receipt of any version of the transaction; broadcasts again what is stuck or lost.
     pub(super) async fn land(
         &self,
         call: &'static str,
         flight: &mut Flight,
     ) -> Result<TransactionReceipt, ChainError> {
         let started = Instant::now();
-        let mut sent = started;
+        let (mut sent, mut sought) = (started, started);
         let mut taken: Option<Instant> = None;
         let mut gap: Option<Instant> = None;
         loop {
@@ -65,6 +67,9 @@ impl Sender {
             if taken.is_none() && sent.elapsed() > self.options.resend_after {
                 self.push(call, flight).await;
                 sent = Instant::now();
+            } else if taken.is_none() && sought.elapsed() > LOST_AFTER {
+                self.repeat_if_lost(call, flight).await;
+                sought = Instant::now();
             }
             tokio::time::sleep(self.options.receipt_poll).await;
         }
@@ -86,6 +91,13 @@ impl Sender {
         let asked =
             self.rpc.ask("eth_getTransactionCount", self.rpc.provider().get_transaction_count(self.address));
         asked.await.ok()
+    }
+
+    /// Broadcasts the same bytes again where the endpoint has none of them: a reorganisation or a full pool has dropped them.
+    async fn repeat_if_lost(&self, call: &'static str, flight: &Flight) {
+        if matches!(self.is_known(flight).await, Ok(false)) {
+            self.broadcast_again(call, flight).await;
+        }
     }
 
     /// Broadcasts a stuck transaction again, dearer if the cap and the balance allow.
@@ -110,6 +122,10 @@ impl Sender {
                 Err(error) => warn!(call, %error, "cannot raise the fee; sending the same transaction again"),
             }
         }
+        self.broadcast_again(call, flight).await;
+    }
+
+    async fn broadcast_again(&self, call: &'static str, flight: &Flight) {
         if let Broadcast::Refused(e) | Broadcast::Unclear(e) = self.broadcast(call, flight).await {
             // An earlier version may be mined all the same: only the receipt or the deadline ends the wait.
             warn!(call, nonce = flight.nonce, error = %e, "cannot broadcast again");

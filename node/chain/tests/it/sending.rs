@@ -109,6 +109,24 @@ async fn a_stuck_transaction_is_replaced_by_a_dearer_one() {
 }
 
 #[tokio::test]
+async fn a_transaction_that_the_chain_has_lost_is_sent_again_before_it_counts_as_stuck() {
+    let world = World::new(instant()).await;
+    let patient = sending(|o| o.resend_after = 2 * o.confirm_timeout);
+    let chain = world.connect_with(&world.deployer, patient).await;
+    world.anvil.provider().anvil_set_auto_mine(false).await.unwrap();
+    let nonce = next_nonce(&world, &chain).await;
+    let lost = async {
+        let first = pooled(&world, &chain, nonce, None).await;
+        world.anvil.provider().anvil_drop_transaction(first).await.unwrap().unwrap();
+        pooled(&world, &chain, nonce, None).await;
+        world.anvil.mine(1).await.unwrap();
+        first
+    };
+    let (report, first) = tokio::join!(chain.execute(Call::Approve { amount: CTK }), lost);
+    assert_eq!(report.unwrap().hash, first, "at the same fee");
+}
+
+#[tokio::test]
 async fn a_transaction_that_is_never_mined_is_unclear_and_does_not_block_the_next() {
     let world = World::new(instant()).await;
     let chain = world
