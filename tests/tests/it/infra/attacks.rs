@@ -62,11 +62,14 @@ async fn a_worker_with_less_memory_than_specified_is_missed() {
     until_printed(&host, "sublet-guest: ready").await;
     // It is other hosts who show what speaks against one.
     add_host(&mut net, "honest", &application, ["", ""]).await;
+    let account = host.address().unwrap().to_string().to_lowercase();
     let missed = until("nobody misses it", SOON, async || {
         pass(&net).await?;
         let now = state(&host).await;
-        assert_ne!(now["workers"][0]["attested"], "found", "{now}");
-        Ok((now["hosts"][0]["misses"] == 1).then_some(()))
+        // Who is put out loses its worker to the other one, and takes a new place behind that.
+        let its = |all: &str| now[all].as_array().unwrap().iter().find(|one| one["host"] == account.as_str());
+        assert!(its("workers").is_none_or(|worker| worker["attested"] != "found"), "{now}");
+        Ok(its("hosts").is_some_and(|host| host["misses"] == 1).then_some(()))
     });
     missed.await.unwrap_or_else(|error| panic!("{error}: {}", host.log_tail()));
     net.down().await.unwrap();
