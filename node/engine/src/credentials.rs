@@ -20,6 +20,8 @@ use super::{Core, EngineError, random};
 
 /// How long the word of an account and its node for each other holds, seconds: it is asked for anew.
 const VOUCHED_FOR: u64 = 86_400;
+/// A credential is valid from so many seconds before it is issued: its holder's node may reckon the chain's time behind this one's.
+const CLOCKS: u64 = 60;
 /// How long a presentation holds, seconds: long enough to be sent, too short to be of use to who finds it.
 const PRESENTED_FOR: u64 = 600;
 /// How far behind this node's the chain's time may be for who is shown one, seconds.
@@ -68,7 +70,7 @@ impl Core {
             subject: new.subject,
             kind: new.kind,
             claims: new.claims,
-            valid_from: now,
+            valid_from: now.saturating_sub(CLOCKS),
             valid_until: Some(now.saturating_add(new.valid_for)),
             status: Some(Status { list, index }),
         };
