@@ -15,7 +15,7 @@ use tempfile::TempDir;
 
 use crate::{
     deployments::until_dead,
-    support::{SOON, ask, devnet, reconfigured, told, until_active, until_offers},
+    support::{SOON, ask, devnet, reconfigured, told, until_active, until_ended, until_offers},
 };
 
 const SECOND: &str = "dora";
@@ -80,12 +80,7 @@ impl Stage {
     }
 
     async fn until_over(&self, lease: &str) {
-        until("the lease is not over", SOON, || async {
-            let lease = told(&self.buyer, &["lease", "show", lease]).await;
-            Ok(lease["ended"].is_object().then_some(()))
-        })
-        .await
-        .unwrap();
+        until_ended(&self.buyer, lease).await;
     }
 }
 

@@ -15,7 +15,7 @@ use crate::{
     deployments::until_dead,
     moves::{in_guest, running, until_recorded},
     parcels::types_on_the_console,
-    support::{SOON, ask, devnet, reconfigured, told, until_active},
+    support::{SOON, ask, devnet, reconfigured, told, until_active, until_ended},
 };
 
 const FULL: &str = "dora";
@@ -65,15 +65,6 @@ impl Stage {
         let rent = ["bid", "post", "--memory", "256MiB", "--max-rate", "0.003 CTK/s", "--for", "30m"];
         told(&self.buyer, &[&rent[..], &["--name", name, "--provider", &self.provider], more].concat()).await
     }
-
-    async fn until_ended(&self, node: &NodeProcess, lease: &str) -> Value {
-        until("the lease does not end", SOON, || async {
-            let lease = told(node, &["lease", "show", lease]).await;
-            Ok(lease["ended"].is_object().then_some(lease))
-        })
-        .await
-        .unwrap()
-    }
 }
 
 #[tokio::test]
@@ -106,7 +97,7 @@ async fn who_is_full_lets_a_partners_machine_and_the_chain_says_where_it_is() {
     // Nobody pays for what nobody has.
     told(&stage.buyer, &["lease", "close", id]).await;
     let bought = life["places"][1]["lease"].as_str().unwrap();
-    let ended = stage.until_ended(&stage.full, bought).await;
+    let ended = until_ended(&stage.full, bought).await;
     assert_eq!(ended["ended"]["reason"], "closed", "{ended}");
     until("the partner's machine runs on", SOON, || async {
         Ok((running(&stage.partner).await == 0).then_some(()))
@@ -189,7 +180,7 @@ async fn a_partner_that_gives_up_ends_what_was_sold_on_and_the_buyer_has_the_res
     let theirs = theirs[0]["id"].as_str().unwrap();
     assert_ne!(theirs, id);
     told(&stage.partner, &["lease", "close", theirs, "--yes"]).await;
-    let ended = stage.until_ended(&stage.buyer, id).await;
+    let ended = until_ended(&stage.buyer, id).await;
     assert_eq!(ended["ended"]["reason"], "provider_closed", "{ended}");
     assert_eq!(
         (running(&stage.full).await, running(&stage.partner).await),

@@ -138,6 +138,16 @@ pub(crate) async fn until_active(node: &NodeProcess, id: &str) -> LeaseInfo {
     .unwrap()
 }
 
+/// A lease as a node knows it once it is over.
+pub(crate) async fn until_ended(node: &NodeProcess, id: &str) -> Value {
+    until("the lease does not end", SOON, async || {
+        let lease = told(node, &["lease", "show", id]).await;
+        Ok(lease["ended"].is_object().then_some(lease))
+    })
+    .await
+    .unwrap()
+}
+
 /// Waits until a node's book has so many offers, and says which.
 pub(crate) async fn until_offers(node: &NodeProcess, count: usize) -> Value {
     until("the book does not have the offers", HEARD, async || {

@@ -10,7 +10,7 @@ use sublet::{
 use sublet_tests::command::until;
 
 use super::{Cloud, SOON, TYPE, settings};
-use crate::support::{told, until_offers};
+use crate::support::{told, until_ended, until_offers};
 
 const BLOCKS: Duration = Duration::from_millis(250);
 
@@ -43,7 +43,7 @@ async fn an_account_sells_itself_at_the_spot_price_and_tells_when_aws_takes_a_ma
 
     let instance = &machines[0]["InstanceId"];
     cloud.moto.arrange(&json!({ "take_back": instance, "within": 120 })).await.unwrap();
-    let ended = cloud.until_ended(&id).await;
+    let ended = until_ended(&cloud.buyer, &id).await;
     assert_eq!(ended["ended"]["reason"], "provider_closed", "{ended}");
     cloud.net.down().await.unwrap();
 }
@@ -61,7 +61,7 @@ async fn a_spot_machine_whose_buyer_allows_evacuation_has_its_like_elsewhere_bef
     until_offers(&cloud.buyer, 2).await;
 
     cloud.moto.arrange(&json!({ "take_back": instance, "within": 120 })).await.unwrap();
-    let ended = cloud.until_ended(&old).await;
+    let ended = until_ended(&cloud.buyer, &old).await;
     assert_eq!(ended["ended"]["reason"], "closed", "by its buyer, so no bond is burned: {ended}");
     let new = cloud.lease(&cloud.buyer, "web1").await;
     let there = other.address().unwrap().to_string().to_lowercase();

@@ -158,16 +158,6 @@ impl Cloud {
         told(node, &["lease", "show", id]).await
     }
 
-    /// A lease as its buyer knows it once it is over.
-    async fn until_ended(&self, id: &str) -> Value {
-        until("the lease does not end", SOON, async || {
-            let lease = self.lease(&self.buyer, id).await;
-            Ok(lease["ended"].is_object().then_some(lease))
-        })
-        .await
-        .unwrap()
-    }
-
     /// The living instances that are tagged as leases'.
     async fn machines(&self) -> Vec<Value> {
         let gone = [json!("terminated"), json!("shutting-down")];
