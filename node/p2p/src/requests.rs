@@ -1,5 +1,8 @@
 //! This node's requests in flight: sent over an open connection or by dialling what is known of the peer; if
 //! that fails, the peer is looked up in the routing table once and dialled again. Each has a deadline.
+//!
+//! A peer enters the routing table when it has said what it speaks, a moment after it is connected. Until the first has, a lookup
+//! would ask nobody, so it waits.
 
 use std::time::{Duration, Instant};
 
@@ -25,6 +28,9 @@ const MAX_REQUESTS: usize = 256;
 /// How often a request is sent again whose connection was closed: a peer has three others at most.
 const MAX_REPEATS: u8 = 3;
 
+/// How long a peer may take from our start, or from its connection, to the routing table.
+const INTRODUCTION: Duration = Duration::from_secs(3);
+
 #[derive(Debug)]
 struct Pending {
     request: Request,
@@ -40,6 +46,8 @@ struct Pending {
 #[derive(Debug, PartialEq)]
 enum Stage {
     Sent(Sent),
+    /// To be looked up as soon as there is somebody to ask.
+    Waiting,
     LookingUp(QueryId),
 }
 
@@ -48,6 +56,8 @@ enum Stage {
 pub(super) struct Requests {
     limit: Duration,
     pending: Vec<Pending>,
+    /// Until then an empty routing table may be about to fill.
+    introduced_by: Instant,
     /// Requests so far, and those that got no proper answer.
     pub(super) sent: u64,
     pub(super) failed: u64,
@@ -55,7 +65,7 @@ pub(super) struct Requests {
 
 impl Requests {
     pub(super) fn new(limit: Duration) -> Self {
-        Self { limit, pending: Vec::new(), sent: 0, failed: 0 }
+        Self { limit, pending: Vec::new(), introduced_by: Instant::now() + INTRODUCTION, sent: 0, failed: 0 }
     }
 
     /// Sends a request.
@@ -112,11 +122,8 @@ impl Requests {
         let pending = &mut self.pending[index];
         if matches!(failure, OutboundFailure::DialFailure) && !pending.looked_up {
             pending.looked_up = true;
-            // The answer to this one comes beside the other's.
-            swarm.behaviour_mut().kad.get_record(peer_records::key(&pending.request.peer));
-            let query = swarm.behaviour_mut().kad.get_closest_peers(pending.request.peer);
-            pending.stage = Stage::LookingUp(query);
-            return;
+            pending.stage = Stage::Waiting;
+            return self.look_up(swarm, Instant::now());
         }
         if matches!(failure, OutboundFailure::DialFailure) && std::mem::take(&mut pending.told) {
             pending.stage = send(swarm, &pending.request, pending.request.addresses.clone());
@@ -132,6 +139,19 @@ impl Requests {
         let pending = self.pending.swap_remove(index);
         let error = explain(&pending.request, failure, self.limit);
         self.fail(pending, error);
+    }
+
+    /// Begins the lookups that wait, unless the first peer to ask is still expected.
+    pub(super) fn look_up(&mut self, swarm: &mut Swarm<Behaviour>, now: Instant) {
+        let kad = &mut swarm.behaviour_mut().kad;
+        if now < self.introduced_by && kad.kbuckets().next().is_none() {
+            return;
+        }
+        for pending in self.pending.iter_mut().filter(|pending| pending.stage == Stage::Waiting) {
+            // The answer to this one comes beside the other's.
+            kad.get_record(peer_records::key(&pending.request.peer));
+            pending.stage = Stage::LookingUp(kad.get_closest_peers(pending.request.peer));
+        }
     }
 
     /// A lookup has ended; `find` gives the addresses it found for a peer.
@@ -163,8 +183,9 @@ impl Requests {
 
     /// A peer has connected: whoever looked for it need not look on.
     pub(super) fn connected(&mut self, swarm: &mut Swarm<Behaviour>, peer: PeerId) {
+        self.introduced_by = Instant::now() + INTRODUCTION;
         for pending in self.pending.iter_mut().filter(|pending| pending.request.peer == peer) {
-            if matches!(pending.stage, Stage::LookingUp(_)) {
+            if matches!(pending.stage, Stage::Waiting | Stage::LookingUp(_)) {
                 pending.stage = send(swarm, &pending.request, Vec::new());
             }
         }

@@ -219,6 +219,7 @@ impl Task {
 
     fn on_tick(&mut self, now: Instant) {
         self.requests.expire(now);
+        self.requests.look_up(&mut self.swarm, now);
         for dial in self.bootstrap.due(now) {
             let connection = dial.connection_id();
             if let Err(error) = self.swarm.dial(dial) {

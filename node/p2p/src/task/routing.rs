@@ -29,6 +29,7 @@ impl Task {
                 let store = self.swarm.behaviour_mut().kad.store_mut();
                 peer_records::keep(store, own, record, Instant::now());
             }
+            kad::Event::RoutingUpdated { .. } => self.requests.look_up(&mut self.swarm, Instant::now()),
             _ => {}
         }
     }

@@ -41,11 +41,13 @@ fn answer() -> TradeResponse {
 }
 
 async fn ask(buyer: &Node, provider: &mut Node) {
-    let (request, answer) = (question(), answer());
-    let (asked, node) = (buyer.p2p.clone(), provider.p2p.node());
-    let request = tokio::spawn(async move { asked.request(node, vec![], request).await });
-    provider.trade().await.reply.send(answer.clone()).unwrap();
-    assert_eq!(within(request).await.unwrap().unwrap(), answer);
+    let asked = buyer.p2p.request(provider.p2p.node(), vec![], question());
+    let replied = async {
+        provider.trade().await.reply.send(answer()).unwrap();
+        Ok(())
+    };
+    let (heard, ()) = within(async { tokio::try_join!(asked, replied) }).await.unwrap();
+    assert_eq!(heard, answer());
 }
 
 async fn peer(of: &Node, wanted: &Node) -> Option<PeerInfo> {
@@ -85,6 +87,15 @@ async fn a_provider_that_nobody_can_dial_is_found_on_relays_and_changes_them() {
     let mut late = Node::start(&[relays[0].address(), relays[1].address()]).await;
     late.joined().await;
     ask(&late, &mut provider).await;
+}
+
+#[tokio::test]
+async fn who_asks_the_moment_it_has_started_finds_a_provider_through_its_first_peer() {
+    let relay = relay(&[]).await;
+    let mut provider = hidden(&[relay.address()]).await;
+    until_found(&provider.p2p, 1).await;
+    let buyer = hidden(&[relay.address()]).await;
+    ask(&buyer, &mut provider).await;
 }
 
 #[tokio::test]
