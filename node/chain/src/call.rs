@@ -334,9 +334,13 @@ impl Call {
     }
 }
 
+/// A signature as the contracts take it.
+pub(crate) fn signature_bytes(signature: &OrderSignature) -> Bytes {
+    Bytes::copy_from_slice(signature.as_bytes())
+}
+
 fn call_for(SignedCall { call, signature }: &SignedCall) -> Vec<u8> {
-    Market::callForCall { request: call.into(), signature: Bytes::copy_from_slice(signature.as_bytes()) }
-        .abi_encode()
+    Market::callForCall { request: call.into(), signature: signature_bytes(signature) }.abi_encode()
 }
 
 fn with_permit(coins: U256, deadline: u64, signature: &OrderSignature) -> Vec<u8> {
@@ -360,9 +364,9 @@ fn settlements(trades: &[(Signed<Bid>, Signed<Accept>)]) -> Vec<u8> {
 fn settlement(bid: &Signed<Bid>, accept: &Signed<Accept>) -> Vec<u8> {
     Market::settleCall {
         bid: (&bid.order).into(),
-        bidSignature: Bytes::copy_from_slice(bid.signature.as_bytes()),
+        bidSignature: signature_bytes(&bid.signature),
         accept: (&accept.order).into(),
-        acceptSignature: Bytes::copy_from_slice(accept.signature.as_bytes()),
+        acceptSignature: signature_bytes(&accept.signature),
     }
     .abi_encode()
 }

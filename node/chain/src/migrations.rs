@@ -14,7 +14,13 @@ use sublet_contracts::{
 };
 use sublet_market::{Migration, OrderSignature};
 
-use super::{call::Call, client::Chain, deployment::Deployment, error::ChainError, history::wrong};
+use super::{
+    call::{Call, signature_bytes},
+    client::Chain,
+    deployment::Deployment,
+    error::ChainError,
+    history::wrong,
+};
 
 /// Its name in `deployment.json`.
 const NAME: &str = "migrations";
@@ -43,15 +49,13 @@ pub(crate) fn encode(
     signatures: &[OrderSignature; 2],
     activation: Option<&OrderSignature>,
 ) -> Vec<u8> {
-    let (m, [giver, taker]) = (solidity(migration), signatures.each_ref().map(bytes));
+    let (m, [giver, taker]) = (solidity(migration), signatures.each_ref().map(signature_bytes));
     match activation {
         None => Migrations::recordCall::new((m, giver, taker)).abi_encode(),
-        Some(signed) => Migrations::activateAndRecordCall::new((m, giver, taker, bytes(signed))).abi_encode(),
+        Some(signed) => {
+            Migrations::activateAndRecordCall::new((m, giver, taker, signature_bytes(signed))).abi_encode()
+        }
     }
-}
-
-fn bytes(signature: &OrderSignature) -> Bytes {
-    Bytes::copy_from_slice(signature.as_bytes())
 }
 
 /// What was signed of the record `told`, and the signatures, by the input of its transaction.

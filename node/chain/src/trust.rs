@@ -10,6 +10,7 @@ use sublet_contracts::{CloudToken, ISla, IValidators, Market, Sla, SlaVotes, Val
 use sublet_market::sla::{Attestation, SignedAttestation, SlaTerms};
 
 use super::{
+    call::signature_bytes,
     client::Chain,
     deployment::Deployment,
     epochs::EpochBlock,
@@ -209,9 +210,9 @@ impl TrustCall {
             Self::Slash { one, other } => {
                 let call = Validators::slashCall {
                     one: said(&one.attestation),
-                    signature: Bytes::copy_from_slice(one.signature.as_bytes()),
+                    signature: signature_bytes(&one.signature),
                     other: said(&other.attestation),
-                    second: Bytes::copy_from_slice(other.signature.as_bytes()),
+                    second: signature_bytes(&other.signature),
                 };
                 (validators, call.abi_encode())
             }
