@@ -424,11 +424,17 @@ impl ChainLease {
         self.nodes().map(|(_, provider)| provider)
     }
 
+    /// The event of its settlement.
+    #[must_use]
+    pub fn opening(&self) -> Option<&LoggedEvent> {
+        self.events.iter().find(|logged| matches!(logged.event, MarketEvent::LeaseOpened { .. }))
+    }
+
     fn nodes(&self) -> Option<(B256, B256)> {
-        self.events.iter().find_map(|logged| match logged.event {
+        match self.opening()?.event {
             MarketEvent::LeaseOpened { buyer_node, provider_node, .. } => Some((buyer_node, provider_node)),
             _ => None,
-        })
+        }
     }
 }
 

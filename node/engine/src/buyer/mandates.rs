@@ -7,9 +7,7 @@
 
 use alloy_primitives::B256;
 use sublet_base::{failpoint, history::Outcome, phase::BuyerPhase};
-use sublet_market::{
-    Accept, Domain, LoggedEvent, MarketEvent, Offer, Order as _, Quote, Signed, TradeRequest,
-};
+use sublet_market::{Accept, Domain, MarketEvent, Offer, Order as _, Quote, Signed, TradeRequest};
 use sublet_store::{ChainLease, Ending, Purchase};
 
 use super::Buyer;
@@ -56,7 +54,7 @@ impl Buyer {
         self.update(id, |p| {
             p.phase = BuyerPhase::Leased;
             let Some(lease) = &lease else { return };
-            p.settle_tx = p.settle_tx.or(opening(lease).map(|opened| opened.tx));
+            p.settle_tx = p.settle_tx.or(lease.opening().map(|opened| opened.tx));
             if p.settled_at == 0 {
                 // By its provider.
                 p.settled_at = self.core.now();
@@ -93,11 +91,6 @@ impl Buyer {
     }
 }
 
-/// The event of a lease's settlement.
-pub(super) fn opening(lease: &ChainLease) -> Option<&LoggedEvent> {
-    lease.events.iter().find(|logged| matches!(logged.event, MarketEvent::LeaseOpened { .. }))
-}
-
 /// Up to when a provider may settle a bid by itself, chain time; 0 if none may.
 pub(super) fn mandated_until(purchase: &Purchase) -> u64 {
     purchase.mandates.iter().map(|mandate| mandate.order.settle_by).max().unwrap_or(0)
@@ -117,7 +110,7 @@ fn note_given(purchase: &mut Purchase, mandate: Signed<Accept>, offer: &Signed<O
 
 /// The offer that a lease has come of, also where its provider has settled without an answer.
 pub(super) fn offer_of(purchase: &Purchase, lease: &ChainLease, domain: &Domain) -> Option<Signed<Offer>> {
-    let MarketEvent::LeaseOpened { offer: taken, .. } = opening(lease)?.event else { return None };
+    let MarketEvent::LeaseOpened { offer: taken, .. } = lease.opening()?.event else { return None };
     purchase.offer.iter().chain(&purchase.mandated).find(|offer| offer.order.digest(domain) == taken).cloned()
 }
 

@@ -9,13 +9,13 @@ use std::{io, time::Duration};
 
 use alloy_primitives::{Address, B256};
 use sublet_adapter::Connection;
-use sublet_market::{Access, MarketEvent, TunnelRequest, TunnelTarget, tunnel::Hosted};
+use sublet_market::{Access, MarketEvent, Offer, Signed, TunnelRequest, TunnelTarget, tunnel::Hosted};
 use sublet_p2p::{TunnelStream, seal};
 use sublet_store::{ChainLease, Host, Purchase, is_sublet};
 use tokio::{io::AsyncReadExt as _, time::timeout};
 
 use super::{
-    mandates::{offer_of, opening},
+    mandates::offer_of,
     tunnel::{Tunnels, ask_on},
 };
 use crate::EngineError;
@@ -49,9 +49,11 @@ impl Tunnels {
         if let Some(host) = purchase.host.or(partner.map(|node| Host { node, lease: lease.id })) {
             return Ok(Some((host, purchase)));
         }
-        let offer = offer_of(&purchase, lease, &self.core.chain.domain());
-        let is_sublet = offer.is_some_and(|offer| is_sublet(&offer.order.traits));
-        let Some(settlement) = opening(lease).filter(|_| is_sublet) else { return Ok(None) };
+        let says_so = |offer: &Signed<Offer>| is_sublet(&offer.order.traits);
+        // Each stream asks, and which offer was taken is found by hashing them.
+        let is_sublet = purchase.offer.iter().chain(&purchase.mandated).any(says_so)
+            && offer_of(&purchase, lease, &self.core.chain.domain()).as_ref().is_some_and(says_so);
+        let Some(settlement) = lease.opening().filter(|_| is_sublet) else { return Ok(None) };
         let events = self.core.chain.opened_by(settlement).await?;
         let host = bought_by(lease.view.provider, &events);
         let host = host.ok_or_else(|| cheated("has not shown on the chain whose it is"))?;
