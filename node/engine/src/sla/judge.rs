@@ -104,6 +104,7 @@ impl Core {
 
     /// On disk is only what is disputed: most slots are up by all.
     fn keep_disputed(&self, lease: B256, slot: u64) -> Result<(), EngineError> {
+        let _turn = self.sla.disputing.lock().unwrap_or_else(PoisonError::into_inner);
         let mut attested = Attested { lease, slot, votes: self.p2p.said().of_slot(lease, slot) };
         let is_disputed = attested.votes.iter().any(|(_, vote)| !vote.attestation.up);
         if !is_disputed && attested.contradiction().is_none() {

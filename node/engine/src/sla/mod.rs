@@ -55,6 +55,8 @@ pub(crate) struct ServiceLevels {
     lots: Mutex<BTreeMap<u64, B256>>,
     /// The newest slot that this process has signed.
     signed: Mutex<u64>,
+    /// Held while a disputed slot is read and written: of two words that come at once none is lost.
+    disputing: Mutex<()>,
     /// How much each validator has said.
     counts: judge::Counts,
     known: facts::Known,
