@@ -231,14 +231,15 @@ impl Trust {
         signal_machines(net, Signal::SIGCONT)
     }
 
-    /// One liar says both.
+    /// One liar says both that the promise was kept and that it was not.
     async fn contradiction(&mut self, lease: B256, liars: &Liars, terms: &SlaTerms) -> anyhow::Result<()> {
         let begun = Instant::now();
         let liar = liars.keys.first().context("there are two")?;
         let slot = liars.slot(terms).await?;
-        for up in [true, false] {
-            // Not what it says anyway: nobody carries that twice.
-            let signed = liars.sign(liar, Attestation { lease, slot, up, latency_ms: 7 })?;
+        // In time and too late. Not "down", which has one form only: it may have said that already, to nodes whose clocks
+        // were behind, and nobody carries it twice.
+        for latency_ms in [7, 60_000] {
+            let signed = liars.sign(liar, Attestation { lease, slot, up: true, latency_ms })?;
             liars.p2p.attest(&signed).await?;
         }
         until("who says both keeps its stake", LIMIT, async || {
