@@ -128,11 +128,11 @@ pub(crate) async fn told(node: &NodeProcess, args: &[&str]) -> Value {
     json(node.binary(), node.home().path(), args).await.unwrap()
 }
 
-/// A lease once it is paid for: its machine is told of up to a block earlier.
+/// A lease once it is paid for: its machine is told of up to a block earlier, and its start when that block is confirmed.
 pub(crate) async fn until_active(node: &NodeProcess, id: &str) -> LeaseInfo {
     until("the lease does not become active", SOON, async || {
         let lease: LeaseInfo = json(node.binary(), node.home().path(), &["lease", "show", id]).await?;
-        Ok((lease.state == LeaseState::Active).then_some(lease))
+        Ok((lease.state == LeaseState::Active && lease.started_at > 0).then_some(lease))
     })
     .await
     .unwrap()
