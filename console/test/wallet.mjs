@@ -48,7 +48,7 @@ async function operator(net, account) {
   const log = openSync(join(net.dir, 'operator.log'), 'a');
   const child = spawn(net.binary, ['--home', home, 'node', 'run'], { stdio: ['ignore', log, log], env });
   await until('the operator’s node', 30, () => sublet('node', 'status'));
-  return { child, link: () => sublet('console', '--print-url') };
+  return { child, sublet, link: () => sublet('console', '--print-url') };
 }
 
 export async function experiments({ browser, net, check, picture }) {
@@ -66,8 +66,8 @@ export async function experiments({ browser, net, check, picture }) {
   };
   const node = await operator(net, account);
   const context = await browser.newContext({ viewport: { width: 1240, height: 860 } });
+  const page = await context.newPage();
   try {
-    const page = await context.newPage();
     page.setDefaultTimeout(20_000);
     await context.exposeFunction('chain', chain);
     await context.addInitScript(inject, account);
@@ -79,6 +79,8 @@ export async function experiments({ browser, net, check, picture }) {
       await page.getByRole('link', { name: 'Rent', exact: true }).click();
       await page.getByRole('combobox', { name: 'For', exact: true }).selectOption('another time…');
       await page.getByLabel('How long').fill('4000s');
+      // After a jump in time offers come back one by one, and the first one's image would be suggested.
+      await page.getByRole('combobox', { name: 'Image' }).selectOption('tiny');
     };
     const free = async () => parseFloat(await page.getByTestId('free').innerText());
     const all = async (ctk) => {
@@ -102,10 +104,15 @@ export async function experiments({ browser, net, check, picture }) {
       await rent();
       await page.getByRole('button', { name: 'Rent it' }).click();
       await page.getByRole('button', { name: 'Terminal' }).waitFor({ timeout: 90_000 });
+      // A machine is shown up to a block before its lease is active, which it would never become after the jump.
+      await until('the lease is active', 20, async () => JSON.parse(await node.sublet('-o', 'json', 'lease', 'list', '--state', 'active')).length);
       await chain('evm_increaseTime', [2 * HOUR]);
       await page.getByTestId('reason').getByText('the funds ran out').waitFor({ timeout: 40_000 });
       await all(after);
     }
+  } catch (error) {
+    const leases = await node.sublet('lease', 'list').catch((unlisted) => unlisted.message);
+    throw new Error(`${error.message}\nthe page: ${await page.getByRole('main').innerText()}\nits leases:\n${leases}`);
   } finally {
     await context.close();
     node.child.kill('SIGTERM');
