@@ -176,6 +176,17 @@ export const steps = [
     given.paid = paid;
   }],
 
+  ['a bond that its provider has lost is not what a machine has cost', async ({ context, base, net, paid }) => {
+    const { id, bond } = JSON.parse(await net.sublet('-o', 'json', 'lease', 'list')).find((lease) => lease.name === 'web1');
+    assert(BigInt(bond) > 0n);
+    const lost = (lease) => ({ ...lease, ended: { ...lease.ended, burned: bond, bond_to_provider: '0' } });
+    const page = await context.newPage();
+    await page.route(/\/v1\/leases(\?|$)/, async (route) => route.fulfill({ json: (await (await route.fetch()).json()).map(lost) }));
+    await page.goto(`${base}/#/machine/${id}`);
+    assert.equal(await number(page.getByTestId('cost')), paid);
+    await page.close();
+  }],
+
   ...identity,
 
   ...bills,

@@ -94,9 +94,13 @@ export function medians(prices: Price[]): { at: number; price: bigint }[] {
   });
 }
 
-/** What a lease has cost up to now. */
+/** What a lease has cost its buyer up to now. Of what was burned at its end, the bond was the provider's. */
 export function cost(lease: Lease, now: number): bigint {
-  if (lease.ended) return BigInt(lease.ended.paid) + BigInt(lease.ended.fee) + BigInt(lease.ended.burned);
+  if (lease.ended) {
+    const { paid, fee, burned, bond_to_provider, penalty } = lease.ended;
+    const forfeited = BigInt(burned) - (BigInt(lease.bond) - BigInt(bond_to_provider));
+    return BigInt(paid) + BigInt(fee) + BigInt(penalty) + (forfeited > 0n ? forfeited : 0n);
+  }
   if (!lease.started_at) return 0n;
   const seconds = Math.max(0, Math.min(now, lease.funded_until) - lease.started_at);
   return BigInt(lease.rate) * BigInt(seconds);

@@ -380,6 +380,18 @@ pub struct LeaseInfo {
     pub events: Vec<LoggedEvent>,
 }
 
+impl LeaseInfo {
+    /// Our side's part of what was `burned` at its end: the bond that did not come back, or the pay of a machine that was rejected.
+    #[must_use]
+    pub fn forfeited(&self, burned: u128, bond_to_provider: u128) -> u128 {
+        let bond_lost = self.bond.0.saturating_sub(bond_to_provider);
+        match self.role {
+            Role::Provider => bond_lost,
+            Role::Buyer => burned.saturating_sub(bond_lost),
+        }
+    }
+}
+
 /// What `POST /v1/leases/{id}/close` and `…/reject` came to.
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(untagged)]

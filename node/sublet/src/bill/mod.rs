@@ -127,12 +127,7 @@ fn burned(lease: &LeaseInfo, event: &MarketEvent) -> (u128, u128) {
     match event {
         MarketEvent::LeaseClaimed { fee, .. } => (*fee, 0),
         MarketEvent::LeaseEnded { fee, burned, bond_to_provider, .. } => {
-            let bond_lost = lease.bond.0.saturating_sub(*bond_to_provider);
-            let forfeited = match lease.role {
-                Role::Provider => bond_lost,
-                Role::Buyer => burned.saturating_sub(bond_lost),
-            };
-            (*fee, forfeited)
+            (*fee, lease.forfeited(*burned, *bond_to_provider))
         }
         _ => (0, 0),
     }

@@ -239,7 +239,7 @@ fn side(leases: &[LeaseInfo], role: Role) -> Side {
                 lease.metered.0
             }
             (Some(end), Role::Buyer) => {
-                [end.paid, end.fee, end.burned, end.penalty].iter().map(|part| part.0).sum()
+                end.paid.0 + end.fee.0 + end.penalty.0 + lease.forfeited(end.burned.0, end.bond_to_provider.0)
             }
             (Some(end), Role::Provider) => end.paid.0,
         };
@@ -316,6 +316,15 @@ mod tests {
         let (rents, sells) = (side(&leases, Role::Buyer), side(&leases, Role::Provider));
         assert_eq!((rents.machines, rents.rate, rents.total), (1, 10, Amount(176)));
         assert_eq!((sells.machines, sells.rate, sells.total), (0, 0, Amount(100)));
+    }
+
+    #[test]
+    fn a_bond_that_was_burned_is_not_what_its_buyer_has_spent() {
+        let never_started = json!({ "bond": "600", "ended": {
+            "reason": "aborted", "at": 1, "paid": "0", "fee": "0", "burned": "600", "refunded": "4000",
+            "bond_to_provider": "0", "penalty": "0"
+        }});
+        assert_eq!(side(&[lease("buyer", never_started)], Role::Buyer).total, Amount(0));
     }
 
     #[test]
