@@ -62,7 +62,6 @@ fn is_unknown<R: sublet_store::Row>(core: &Core, id: &B256) -> Result<bool, Stor
 /// Whether a lease of ours without a promise may be the other one's to serve. `has_followed` tells whether this process
 /// has followed the chain since before a time.
 pub(crate) fn may_be_served(lease: &ChainLease, has_followed: impl Fn(u64) -> bool) -> bool {
-    let opened = lease.events.iter().find(|logged| matches!(logged.event, MarketEvent::LeaseOpened { .. }));
     // Its events are written down a moment after the lease itself.
-    opened.is_none_or(|logged| has_followed(logged.timestamp))
+    lease.opening().is_none_or(|logged| has_followed(logged.timestamp))
 }
