@@ -167,5 +167,5 @@ pub fn peers(text: &str, capacity: usize, met: PeerId, addresses: Vec<Multiaddr>
     let now = Instant::now();
     let mut store = PeerStore::new(stored, capacity, now);
     store.met(met, addresses, u64::MAX, false, now);
-    store.changes()
+    store.changes(now)
 }

@@ -38,6 +38,9 @@ const MAX_PAUSE: Duration = Duration::from_secs(3600);
 /// Failures in a row after which a peer is forgotten: about three hours.
 const MAX_FAILURES: u32 = 10;
 
+/// How often the file is written, if anything has changed and it can wait.
+const SAVE_EVERY: Duration = Duration::from_secs(10);
+
 /// A larger file was not written by us: 1,000 peers take 300 kB.
 const MAX_FILE_BYTES: u64 = 16 << 20;
 
@@ -68,6 +71,8 @@ pub(super) struct PeerStore {
     capacity: usize,
     entries: HashMap<PeerId, Entry>,
     changed: bool,
+    /// Changes wait until then.
+    save_at: Instant,
 }
 
 /// What the file holds. It is only a convenience: one that cannot be read is as good as none, and the log says so.
@@ -95,7 +100,7 @@ pub(super) fn load(path: &Path) -> Vec<Stored> {
 
 impl PeerStore {
     pub(super) fn new(stored: Vec<Stored>, capacity: usize, now: Instant) -> Self {
-        let mut store = Self { capacity, entries: HashMap::new(), changed: false };
+        let mut store = Self { capacity, entries: HashMap::new(), changed: false, save_at: now };
         for Stored { peer, mut addresses, seen, reached } in stored {
             addresses.retain(is_possible);
             if let Ok(peer) = peer.parse() {
@@ -103,6 +108,7 @@ impl PeerStore {
             }
         }
         store.changed = false;
+        store.save_at = now + SAVE_EVERY;
         store
     }
 
@@ -121,7 +127,12 @@ impl PeerStore {
             return;
         }
         self.changed = true;
-        let reached = reached || self.entries.get(&peer).is_some_and(|entry| entry.reached);
+        let known = self.entries.get(&peer);
+        let reached = reached || known.is_some_and(|entry| entry.reached);
+        // One of few may be the only way back into the network after a power cut.
+        if self.entries.len() < ENOUGH_PEERS && known.is_none_or(|entry| entry.addresses != addresses) {
+            self.save_at = now;
+        }
         self.entries.insert(peer, Entry { addresses, seen, reached, failures: 0, next: now });
         let least = |(_, entry): &(&PeerId, &Entry)| (entry.reached, entry.seen);
         if self.entries.len() > self.capacity
@@ -176,11 +187,17 @@ impl PeerStore {
         }
     }
 
+    /// Whether changes are to be written now.
+    pub(super) fn is_save_due(&self, now: Instant) -> bool {
+        now >= self.save_at
+    }
+
     /// The text for the file, if anything has changed since the last one.
-    pub(super) fn changes(&mut self) -> Option<String> {
+    pub(super) fn changes(&mut self, now: Instant) -> Option<String> {
         if !std::mem::take(&mut self.changed) {
             return None;
         }
+        self.save_at = now + SAVE_EVERY;
         let stored = |(peer, entry): (&PeerId, &Entry)| Stored {
             peer: peer.to_string(),
             addresses: entry.addresses.clone(),
@@ -208,12 +225,12 @@ mod tests {
         assert_eq!(load(&path), []);
         let now = Instant::now();
         let mut store = PeerStore::new(Vec::new(), 10, now);
-        assert_eq!(store.changes(), None);
+        assert_eq!(store.changes(now), None);
         let (one, two) = (PeerId::random(), PeerId::random());
         store.met(one, address(), 5, false, now);
         store.met(two, address(), 6, false, now);
-        std::fs::write(&path, store.changes().unwrap()).unwrap();
-        assert_eq!(store.changes(), None, "nothing new");
+        std::fs::write(&path, store.changes(now).unwrap()).unwrap();
+        assert_eq!(store.changes(now), None, "nothing new");
         let mut again = PeerStore::new(load(&path), 10, now);
         let first = again.due(now, 0, |_| false).unwrap();
         assert_eq!(first.get_peer_id(), Some(two), "the one met last comes first");
@@ -221,6 +238,23 @@ mod tests {
         assert!(again.due(now, 0, |_| false).is_none());
         std::fs::write(&path, "no list").unwrap();
         assert_eq!(load(&path), []);
+    }
+
+    #[test]
+    fn the_first_peers_are_written_at_once_and_no_stranger_keeps_the_disk_busy() {
+        let now = Instant::now();
+        let mut store = PeerStore::new(Vec::new(), 100, now);
+        let mut is_written_at_once = |peer, addresses| {
+            store.met(peer, addresses, 1, false, now);
+            store.is_save_due(now) && store.changes(now).is_some()
+        };
+        let first = PeerId::random();
+        assert!(is_written_at_once(first, address()));
+        assert!(!is_written_at_once(first, address()), "it is where it was");
+        assert!(is_written_at_once(first, vec!["/ip4/192.0.2.8/tcp/4001".parse().unwrap()]));
+        let writes = (0..50).filter(|_| is_written_at_once(PeerId::random(), address())).count();
+        assert_eq!(writes, ENOUGH_PEERS - 1);
+        assert!(store.is_save_due(now + SAVE_EVERY) && store.changes(now + SAVE_EVERY).is_some());
     }
 
     #[test]
@@ -249,7 +283,7 @@ mod tests {
             store.met(PeerId::random(), address(), seen, false, now);
         }
         assert_eq!(store.due(now, 0, |_| false).unwrap().get_peer_id(), Some(friend));
-        let text = store.changes().unwrap();
+        let text = store.changes(now).unwrap();
         let mut again = PeerStore::new(serde_json::from_str(&text).unwrap(), 3, now);
         assert_eq!(again.due(now, 0, |_| false).unwrap().get_peer_id(), Some(friend));
     }
@@ -267,7 +301,7 @@ mod tests {
             now = entry.next;
         }
         assert_eq!(pauses, [20, 40, 80, 160, 320, 640, 1280, 2560, 3600]);
-        assert!(store.entries.is_empty() && store.changes().is_some());
+        assert!(store.entries.is_empty() && store.changes(now).is_some());
     }
 
     #[test]

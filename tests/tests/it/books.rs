@@ -19,7 +19,7 @@ use sublet_tests::{
     shaper::{Relay, Shape},
 };
 
-use crate::support::{SOON, devnet, host, post_offer, unit};
+use crate::support::{SOON, devnet, host, post_offer, unit, until_peers};
 
 /// An offer is renewed when half of it is over.
 const OFFER_LIFETIME: Duration = Duration::from_secs(30);
@@ -151,14 +151,6 @@ async fn until_equal(nodes: &[&NodeProcess], offered: &[u64], bids: usize) -> Du
         assert!(started.elapsed() < SOON, "not {offered:?} and {bids} bids everywhere: {seen:#?}");
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
-}
-
-async fn until_peers(node: &NodeProcess, count: usize) {
-    until(&format!("{} has {count} peers", node.name()), SOON, async || {
-        Ok((node.status().await?.peers.len() == count).then_some(()))
-    })
-    .await
-    .unwrap();
 }
 
 #[tokio::test]

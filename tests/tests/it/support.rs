@@ -158,6 +158,15 @@ pub(crate) async fn until_offers(node: &NodeProcess, count: usize) -> Value {
     .unwrap()
 }
 
+/// Waits until a node is connected with so many peers.
+pub(crate) async fn until_peers(node: &NodeProcess, count: usize) {
+    until(&format!("{} does not have {count} peers", node.name()), SOON, async || {
+        Ok((node.status().await?.peers.len() == count).then_some(()))
+    })
+    .await
+    .unwrap();
+}
+
 /// Where a running node's API and its page of metrics are.
 pub(crate) fn api_address(home: &Path) -> SocketAddr {
     fs::read_to_string(home.join("api.address")).unwrap().trim().parse().unwrap()

@@ -14,7 +14,9 @@ use sublet_market::Resources;
 use sublet_tests::{command::until, images};
 use tokio::time::sleep;
 
-use crate::support::{SOON, ask, devnet, host, image_that_starts, reconfigured, told, until_offers};
+use crate::support::{
+    SOON, ask, devnet, host, image_that_starts, reconfigured, told, until_offers, until_peers,
+};
 
 /// Enough that two machines do not fit into what one has been sold and what QEMU needs beside.
 const MEMORY_MIB: u32 = 640;
@@ -47,11 +49,13 @@ async fn a_unit_proves_its_size_before_anybody_rents_it() {
     let stingy = dir.path().join("stingy");
     image_that_starts(&stingy.join("tiny"), "quiet panic=5 mem=160M", "");
     let honest = images().unwrap();
-    reconfigured(&mut net, seller.name(), |text| {
+    let seller = reconfigured(&mut net, seller.name(), |text| {
         text.replace(honest.to_str().unwrap(), stingy.to_str().unwrap())
     })
     .await;
-    until_offers(&buyer, 1).await;
+    // It listens at another port now, so it has to find the buyer.
+    until_peers(&seller, 1).await;
+    until_peers(&buyer, 1).await;
     let smaller = ask(&buyer, &["offer", "try", &series]).await;
     assert!(smaller.code != Some(0) && smaller.stderr.contains("not what is offered"), "{smaller:?}");
     assert!(smaller.stdout.contains("of 256 MiB can be filled"), "{smaller:?}");

@@ -26,7 +26,7 @@ use libp2p::{
     swarm::{ConnectionId, SwarmEvent},
 };
 use sublet_market::{Shard, TradeResponse};
-use tokio::sync::mpsc;
+use tokio::{sync::mpsc, task::JoinHandle};
 use tokio_util::sync::CancellationToken;
 
 pub(super) use self::reach::Routers;
@@ -56,9 +56,6 @@ use super::{
 
 /// How often deadlines and dials are looked at.
 const TICK: Duration = Duration::from_millis(250);
-
-/// How often the known peers are written down, if they have changed.
-const SAVE_EVERY: Duration = Duration::from_secs(10);
 
 /// Requests of peers that wait for the engine's answer at a time.
 const MAX_REPLIES: usize = 256;
@@ -115,7 +112,8 @@ pub(super) struct State {
     banned: BanCounters,
     trade_rate: Buckets,
     bans: Bans,
-    save_at: Instant,
+    /// The last write of the known peers.
+    saving: Option<JoinHandle<()>>,
     /// Decides which networks are favoured when places are scarce.
     secret: RandomState,
 }
@@ -166,7 +164,7 @@ impl State {
             banned: BanCounters::default(),
             trade_rate: Buckets::new(trade_requests_per_second),
             bans: Bans::default(),
-            save_at: Instant::now() + SAVE_EVERY,
+            saving: None,
             secret: RandomState::new(),
         }
     }
@@ -213,7 +211,7 @@ impl Task {
                 event = self.swarm.select_next_some() => self.on_event(event),
             }
         }
-        self.save_peers();
+        self.save_peers(Instant::now());
         tracing::debug!("the network task has stopped");
     }
 
@@ -233,10 +231,7 @@ impl Task {
         self.blame_refused();
         self.send_offenders_away(now);
         self.lift_bans(now);
-        if now >= self.state.save_at {
-            self.state.save_at = now + SAVE_EVERY;
-            self.save_peers();
-        }
+        self.save_peers_if_due(now);
         if let Some(peer) = self.state.joined.take() {
             self.on_joined(peer);
         }

@@ -10,7 +10,7 @@ use libp2p::{
     swarm::{ConnectionId, DialError},
 };
 use sublet_base::{home::write_atomic, wall};
-use tokio::sync::mpsc;
+use tokio::{sync::mpsc, task::JoinHandle};
 
 use super::{Peer, Task};
 use crate::{
@@ -228,14 +228,21 @@ impl Task {
         }
     }
 
+    /// One write at a time: an older one could end last.
+    pub(super) fn save_peers_if_due(&mut self, now: Instant) {
+        if self.store.is_save_due(now) && self.state.saving.as_ref().is_none_or(JoinHandle::is_finished) {
+            self.save_peers(now);
+        }
+    }
+
     /// Writes the known peers down, beside the network's work.
-    pub(super) fn save_peers(&mut self) {
+    pub(super) fn save_peers(&mut self, now: Instant) {
         let Some(path) = self.store_path.clone() else { return };
-        let Some(text) = self.store.changes() else { return };
-        tokio::task::spawn_blocking(move || {
+        let Some(text) = self.store.changes(now) else { return };
+        self.state.saving = Some(tokio::task::spawn_blocking(move || {
             if let Err(error) = write_atomic(&path, &text, 0o600) {
                 tracing::warn!(%error, "cannot write the file of known peers");
             }
-        });
+        }));
     }
 }
