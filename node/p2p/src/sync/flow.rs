@@ -94,6 +94,11 @@ impl SyncFlow {
     /// Sends a request of ours. The sessions bound how many there are.
     pub(crate) fn call(&mut self, swarm: &mut Swarm<Behaviour>, call: Call) {
         let Call { peer, request, reply } = call;
+        // The library would dial it, wherever it has said that it listens.
+        if !swarm.is_connected(&peer) {
+            let _ = reply.send(Err(OutboundFailure::ConnectionClosed));
+            return;
+        }
         let id = swarm.behaviour_mut().sync.send_request(&peer, Ok(request));
         self.calls.insert(id, reply);
     }

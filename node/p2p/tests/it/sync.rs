@@ -6,7 +6,9 @@ use std::{
     time::{Duration, Instant},
 };
 
-use crate::support::{Node, Stranger, bid_for, domain, follow, maker, offer, offer_of, regional, within};
+use crate::support::{
+    Node, POLL, Stranger, bid_for, domain, follow, free_port, maker, offer, offer_of, regional, within,
+};
 use alloy_primitives::{B256, keccak256};
 use futures::StreamExt as _;
 use libp2p::Multiaddr;
@@ -15,6 +17,7 @@ use sublet_market::{
     codec::encode_order,
 };
 use sublet_p2p::{Inbound, P2p, P2pConfig, SharedBook, SyncCounters, Verdict};
+use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 
 /// Orders of the samples end an hour later.
@@ -80,7 +83,7 @@ impl Peer {
                 if condition(&counters) {
                     return counters;
                 }
-                tokio::time::sleep(crate::support::POLL).await;
+                tokio::time::sleep(POLL).await;
             }
         })
         .await
@@ -149,6 +152,50 @@ async fn what_gossip_lost_is_found_by_a_later_comparison() {
     one.book.lock().insert(offer(2), maker(1).address(), NOW).unwrap();
     two.until(|counters| counters.accepted == 2).await;
     assert_eq!(one.book.lock().digest(), two.book.lock().digest());
+}
+
+#[tokio::test]
+async fn a_peer_that_leaves_during_a_comparison_is_not_dialled_for_it() {
+    let mut late = Node::start_with(&[], |config| {
+        config.orders = book(&[]) as _;
+        config.discover = false;
+    })
+    .await;
+    // More than are fetched at once.
+    let out: Vec<_> = (0..2_000).map(offer).collect();
+    let port = free_port();
+    let listen =
+        |config: &mut P2pConfig| config.listen = vec![format!("/ip4/127.0.0.1/tcp/{port}").parse().unwrap()];
+    let early = Peer::start(&[late.address()], &out, listen).await;
+    let mut unanswered = Vec::new();
+    while unanswered.len() < 3 {
+        if let Some(Inbound::Synced(batch)) = within(late.inbound.recv()).await {
+            unanswered.push(batch);
+        }
+    }
+    early.stop.cancel();
+    within(early.p2p.closed()).await;
+    let its_place = within(async {
+        loop {
+            match TcpListener::bind(("127.0.0.1", port)).await {
+                Ok(listener) if late.p2p.status().await.unwrap().peers.is_empty() => return listener,
+                _ => tokio::time::sleep(POLL).await,
+            }
+        }
+    })
+    .await;
+    for batch in unanswered {
+        batch.verdicts.send(batch.orders.iter().map(|_| Verdict::Accept).collect()).unwrap();
+    }
+    let given_up = async {
+        while late.p2p.status().await.unwrap().sync.failed == 0 {
+            tokio::time::sleep(POLL).await;
+        }
+    };
+    tokio::select! {
+        _ = its_place.accept() => panic!("it is dialled"),
+        () = within(given_up) => {}
+    }
 }
 
 #[tokio::test]
@@ -221,7 +268,7 @@ async fn a_peer_that_asks_nonsense_is_sent_away() {
         within(async {
             let is_stranger = |peer: &sublet_p2p::PeerInfo| peer.node == Some(stranger.node());
             while one.p2p.status().await.unwrap().peers.iter().any(is_stranger) {
-                tokio::time::sleep(crate::support::POLL).await;
+                tokio::time::sleep(POLL).await;
             }
         })
         .await;
@@ -276,7 +323,7 @@ async fn peers_that_read_no_answer_leave_room_for_those_that_do_and_are_let_go()
             strangers.iter().filter(|stranger| nodes.contains(&stranger.node())).count()
         };
         while left().await > 0 {
-            tokio::time::sleep(crate::support::POLL).await;
+            tokio::time::sleep(POLL).await;
         }
     })
     .await;
