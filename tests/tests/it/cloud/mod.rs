@@ -169,11 +169,15 @@ impl Cloud {
     /// Ends a lease and sees that nothing of it is left in the account.
     async fn end(&self, id: &str) {
         told(&self.buyer, &["lease", "close", id]).await;
-        until("something of the lease was left in the account", SOON, async || {
-            let left = told(&self.provider, &["provider", "aws", "audit"]).await;
-            Ok((left["left"] == json!([]) && self.machines().await.is_empty()).then_some(()))
-        })
-        .await
-        .unwrap();
+        let left = async || {
+            let audit = told(&self.provider, &["provider", "aws", "audit"]).await;
+            json!({ "things": audit["left"], "machines": self.machines().await })
+        };
+        let nothing = json!({ "things": [], "machines": [] });
+        let emptied =
+            until("the account is not emptied", SOON, async || Ok((left().await == nothing).then_some(())));
+        if let Err(error) = emptied.await {
+            panic!("{error}: {}\n{}", left().await, self.provider.log_tail());
+        }
     }
 }
