@@ -78,7 +78,7 @@ pub(super) enum Step {
     /// The machine cannot be brought back, or the operator gives the lease up: end it, the rest and the bond
     /// go to the buyer.
     GiveUp,
-    /// Ended and removed: close the file.
+    /// Ended and removed: see that nothing is left of it, and close the file.
     Conclude,
     /// Long lapsed: out of the way.
     Retire,

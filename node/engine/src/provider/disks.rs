@@ -42,16 +42,25 @@ impl Disks {
 
     /// Removes a machine; its disk stays if it has ever been paid for.
     pub(super) async fn remove_machine(&self, id: B256) -> Result<(), EngineError> {
-        let lease = self.store.find::<ChainLease>(id.as_slice())?;
-        let had_tenant = lease.is_some_and(|lease| lease.started_at().is_some());
-        if had_tenant && self.are_kept() {
-            self.adapter.retire(id).await?;
+        if self.clear(id).await? {
             tracing::info!(lease = %id, "the machine is removed, its disk is kept");
         } else {
-            self.adapter.deprovision(id).await?;
             tracing::info!(lease = %id, "the machine is removed");
         }
         Ok(())
+    }
+
+    /// Removes all that the backend has of a lease but a disk that is to be kept; fine when there is nothing. Whether one would be.
+    pub(super) async fn clear(&self, id: B256) -> Result<bool, EngineError> {
+        let lease = self.store.find::<ChainLease>(id.as_slice())?;
+        let had_tenant = lease.is_some_and(|lease| lease.started_at().is_some());
+        let keeps = had_tenant && self.are_kept();
+        if keeps {
+            self.adapter.retire(id).await?
+        } else {
+            self.adapter.deprovision(id).await?
+        }
+        Ok(keeps)
     }
 
     /// The leases whose disks have been kept for long enough at `now`, in seconds of chain time.

@@ -89,17 +89,21 @@ impl Provider {
             Step::Finish => self.transact(Call::Finish { id }, id).await,
             Step::GiveUp => self.transact(Call::ProviderClose { id }, id).await,
             Step::Remove => self.remove(id).await,
-            Step::Conclude => {
-                tracing::info!(lease = %id, "the lease is over and its machine is gone");
-                self.note_buyer(id)?;
-                self.core.turns.note_archived();
-                self.update_if_there(id, |p| p.phase = ProviderPhase::Done)?;
-                self.core.store.archive::<Promise>(id.as_slice())?;
-                failpoint::reach(&["provider.conclude.half"]);
-                Ok(self.core.store.archive::<ChainLease>(id.as_slice())?)
-            }
+            Step::Conclude => self.conclude(id).await,
             Step::Retire => Ok(self.core.store.archive::<Promise>(id.as_slice())?),
         }
+    }
+
+    async fn conclude(&self, id: B256) -> Result<(), EngineError> {
+        // A firewall or an address outlives a machine whose removal failed halfway, or which its backend took away.
+        self.disks.clear(id).await?;
+        tracing::info!(lease = %id, "the lease is over and its machine is gone");
+        self.note_buyer(id)?;
+        self.core.turns.note_archived();
+        self.update_if_there(id, |p| p.phase = ProviderPhase::Done)?;
+        self.core.store.archive::<Promise>(id.as_slice())?;
+        failpoint::reach(&["provider.conclude.half"]);
+        Ok(self.core.store.archive::<ChainLease>(id.as_slice())?)
     }
 
     /// What makes a claim worth its gas to this operator.

@@ -37,6 +37,17 @@ async fn a_lease_gets_its_machine_whatever_the_cloud_says_at_first() {
 }
 
 #[tokio::test]
+async fn a_removal_that_fails_when_the_machine_is_gone_is_taken_up_again() {
+    let cloud = Cloud::open(BLOCKS, |config| config.retries = 0).await;
+    cloud.priced(4_027_777_777_778).await;
+    let id = cloud.rent(&[]).await.id.to_string();
+    until_active(&cloud.buyer, &id).await;
+    cloud.moto.fault(&Fault::new("DeleteSecurityGroup", "RequestLimitExceeded", 503)).await.unwrap();
+    cloud.end(&id).await;
+    cloud.net.down().await.unwrap();
+}
+
+#[tokio::test]
 async fn a_machine_that_somebody_ends_by_hand_is_replaced_and_the_buyer_is_told() {
     let cloud = Cloud::open(BLOCKS, |_| {}).await;
     cloud.priced(4_027_777_777_778).await;

@@ -169,15 +169,13 @@ impl Cloud {
     /// Ends a lease and sees that nothing of it is left in the account.
     async fn end(&self, id: &str) {
         told(&self.buyer, &["lease", "close", id]).await;
-        let left = async || {
-            let audit = told(&self.provider, &["provider", "aws", "audit"]).await;
-            json!({ "things": audit["left"], "machines": self.machines().await })
-        };
-        let nothing = json!({ "things": [], "machines": [] });
-        let emptied =
-            until("the account is not emptied", SOON, async || Ok((left().await == nothing).then_some(())));
-        if let Err(error) = emptied.await {
-            panic!("{error}: {}\n{}", left().await, self.provider.log_tail());
-        }
+        // The audit has nothing to say of a lease that its provider holds to be open.
+        until("the provider is not done with the lease", SOON, async || {
+            Ok((self.lease(&self.provider, id).await["provider_phase"] == "done").then_some(()))
+        })
+        .await
+        .unwrap_or_else(|error| panic!("{error}\n{}", self.provider.log_tail()));
+        let audit = told(&self.provider, &["provider", "aws", "audit"]).await;
+        assert_eq!((&audit["left"], self.machines().await), (&json!([]), vec![]));
     }
 }
