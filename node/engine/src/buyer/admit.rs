@@ -74,9 +74,12 @@ fn mark() -> Result<String, EngineError> {
     Ok(alloy_primitives::hex::encode(random::<8>()?))
 }
 
-/// What the machine runs as root. `authority` and `key` are type and key, `user` is a login name. Only what every shell has is
-/// used: a container image may bring nothing else. Who logs in to one is in its root and not in the machine's, which is that
-/// of its first process.
+/// What the machine runs as root. `authority` and `key` are type and key, `user` is a login name. Only what every shell or the
+/// machine's busybox has is used: a container image may bring nothing else. Who logs in to one is in its root and not in the
+/// machine's, which is that of its first process.
+///
+/// Guests take turns with the file, for who reads it while another writes it loses the owner's keys. A lock that is five seconds
+/// old was left by a power cut.
 fn script(user: &str, authority: &str, key: &str, mark: &str) -> String {
     format!(
         "set -e
@@ -92,17 +95,27 @@ if [ -x $root/usr/sbin/sshd ]; then
   printf '\\n%s\\n' \"$trust\" >>\"$file\"
   exit 0
 fi
+tool() {{ if command -v \"$1\" >/dev/null; then \"$@\"; else $root/bin/busybox \"$@\"; fi; }}
+lock() {{
+  tries=0
+  until tool mkdir \"$file.lock\" 2>/dev/null || [ $tries = 50 ]; do tries=$((tries + 1)); tool sleep 0.1 || :; done
+}}
+unlock() {{ tool rmdir \"$file.lock\" 2>/dev/null || :; }}
 guest='{key} {mark}'
+lock
 printf '\\n%s\\n' \"$guest\" >>\"$file\"
+unlock
 (
   trap '' HUP
   sleep {KEY_SECONDS} || $root/bin/busybox sleep {KEY_SECONDS}
+  lock
   left=
   while IFS= read -r line || [ -n \"$line\" ]; do
     case $line in '' | \"$guest\") ;; *) left=\"$left$line
 \" ;; esac
   done <\"$file\"
   printf %s \"$left\" >\"$file\"
+  unlock
 ) </dev/null >/dev/null 2>&1 &
 "
     )
@@ -110,50 +123,85 @@ printf '\\n%s\\n' \"$guest\" >>\"$file\"
 
 #[cfg(test)]
 mod tests {
-    use std::{fs, process::Command};
+    use std::{
+        fs,
+        path::PathBuf,
+        process::{Child, Command},
+        time::{Duration, Instant},
+    };
 
     use super::*;
 
-    /// Runs the script on a folder that looks like a machine's root.
-    fn admitted(sshd: bool) -> (tempfile::TempDir, String, String) {
-        let dir = tempfile::tempdir().unwrap();
-        let root = dir.path();
-        for folder in ["etc", "usr/sbin", "home/debian/.ssh", "bin"] {
-            fs::create_dir_all(root.join(folder)).unwrap();
+    const OWNER: &str = "ssh-ed25519 OWNER me\n";
+
+    /// A folder that looks like a machine's root.
+    struct FakeMachine {
+        root: tempfile::TempDir,
+        keys: PathBuf,
+    }
+
+    impl FakeMachine {
+        fn with_keys(text: &str) -> Self {
+            let root = tempfile::tempdir().unwrap();
+            for folder in ["etc", "usr/sbin", "home/debian/.ssh", "bin"] {
+                fs::create_dir_all(root.path().join(folder)).unwrap();
+            }
+            let users = "root:x:0:0:root:/root:/bin/sh\ndebian:x:1:1::/home/debian:/bin/sh\n";
+            fs::write(root.path().join("etc/passwd"), users).unwrap();
+            let keys = root.path().join("home/debian/.ssh/authorized_keys");
+            fs::write(&keys, text).unwrap();
+            Self { root, keys }
         }
-        fs::write(
-            root.join("etc/passwd"),
-            "root:x:0:0:root:/root:/bin/sh\ndebian:x:1:1::/home/debian:/bin/sh\n",
-        )
-        .unwrap();
-        if sshd {
-            fs::copy("/bin/true", root.join("usr/sbin/sshd")).unwrap();
+
+        /// Lets so many guests in at once, for two seconds.
+        fn admit(&self, guests: u32) {
+            let start = |mark: u32| {
+                let script = script("debian", "ssh-ed25519 CA", "ssh-ed25519 GUEST", &mark.to_string())
+                    .replace("/proc/1/root", &self.root.path().display().to_string())
+                    .replace("sleep 60", "sleep 2");
+                Command::new("sh").arg("-c").arg(script).spawn().unwrap()
+            };
+            for mut script in (0..guests).map(start).collect::<Vec<Child>>() {
+                assert!(script.wait().unwrap().success());
+            }
         }
-        let file = root.join("home/debian/.ssh/authorized_keys");
-        fs::write(&file, "ssh-ed25519 OWNER me").unwrap();
-        let script = script("debian", "ssh-ed25519 CA", "ssh-ed25519 GUEST", "7")
-            .replace("/proc/1/root", &root.display().to_string())
-            .replace("sleep 60", "sleep 1");
-        for _ in 0..2 {
-            assert!(Command::new("sh").arg("-c").arg(&script).status().unwrap().success());
+
+        fn keys(&self) -> String {
+            fs::read_to_string(&self.keys).unwrap()
         }
-        let at_once = fs::read_to_string(&file).unwrap();
-        std::thread::sleep(std::time::Duration::from_secs(2));
-        let later = fs::read_to_string(&file).unwrap();
-        (dir, at_once, later)
+
+        fn until_keys_are(&self, wanted: &str) {
+            let deadline = Instant::now() + Duration::from_secs(30);
+            while self.keys() != wanted {
+                assert!(Instant::now() < deadline, "{}", self.keys());
+                std::thread::sleep(Duration::from_millis(100));
+            }
+        }
     }
 
     #[test]
     fn openssh_trusts_the_leases_authority_and_is_told_once() {
-        let (_dir, at_once, later) = admitted(true);
-        assert_eq!(at_once, "ssh-ed25519 OWNER me\ncert-authority ssh-ed25519 CA sublet\n");
-        assert_eq!(later, at_once);
+        let machine = FakeMachine::with_keys(OWNER.trim_end());
+        fs::copy("/bin/true", machine.root.path().join("usr/sbin/sshd")).unwrap();
+        machine.admit(1);
+        machine.admit(1);
+        assert_eq!(machine.keys(), format!("{OWNER}cert-authority ssh-ed25519 CA sublet\n"));
     }
 
     #[test]
-    fn another_ssh_server_has_the_key_for_a_minute() {
-        let (_dir, at_once, later) = admitted(false);
-        assert!(at_once.contains("\nssh-ed25519 GUEST 7\n"), "{at_once}");
-        assert_eq!(later, "ssh-ed25519 OWNER me\n");
+    fn another_ssh_server_has_the_key_for_a_minute_whatever_lock_was_left() {
+        let machine = FakeMachine::with_keys(OWNER.trim_end());
+        fs::create_dir(machine.keys.with_extension("lock")).unwrap();
+        machine.admit(1);
+        assert_eq!(machine.keys(), format!("{OWNER}ssh-ed25519 GUEST 0\n"));
+        machine.until_keys_are(OWNER);
+    }
+
+    #[test]
+    fn guests_who_leave_at_once_take_their_keys_along_and_no_other() {
+        let owners = OWNER.repeat(500);
+        let machine = FakeMachine::with_keys(&owners);
+        machine.admit(8);
+        machine.until_keys_are(&owners);
     }
 }
