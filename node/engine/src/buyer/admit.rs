@@ -185,7 +185,11 @@ mod tests {
         fs::copy("/bin/true", machine.root.path().join("usr/sbin/sshd")).unwrap();
         machine.admit(1);
         machine.admit(1);
-        assert_eq!(machine.keys(), format!("{OWNER}cert-authority ssh-ed25519 CA sublet\n"));
+        let at_once = machine.keys();
+        assert_eq!(at_once, format!("{OWNER}cert-authority ssh-ed25519 CA sublet\n"));
+        // Longer than a guest's key would stay.
+        std::thread::sleep(Duration::from_secs(3));
+        assert_eq!(machine.keys(), at_once);
     }
 
     #[test]
