@@ -49,6 +49,8 @@ async fn a_unit_proves_its_size_before_anybody_rents_it() {
     let stingy = dir.path().join("stingy");
     image_that_starts(&stingy.join("tiny"), "quiet panic=5 mem=160M", "");
     let honest = images().unwrap();
+    let digest = async || until_offers(&buyer, 1).await[0]["digest"].as_str().unwrap().to_owned();
+    let old = digest().await;
     let seller = reconfigured(&mut net, seller.name(), |text| {
         text.replace(honest.to_str().unwrap(), stingy.to_str().unwrap())
     })
@@ -56,6 +58,10 @@ async fn a_unit_proves_its_size_before_anybody_rents_it() {
     // It listens at another port now, so it has to find the buyer.
     until_peers(&seller, 1).await;
     until_peers(&buyer, 1).await;
+    // It knows only the offers that it has signed since its start.
+    until("the offer is not signed anew", SOON, async || Ok((digest().await != old).then_some(())))
+        .await
+        .unwrap();
     let smaller = ask(&buyer, &["offer", "try", &series]).await;
     assert!(smaller.code != Some(0) && smaller.stderr.contains("not what is offered"), "{smaller:?}");
     assert!(smaller.stdout.contains("of 256 MiB can be filled"), "{smaller:?}");
