@@ -12,7 +12,7 @@ use sublet_market::{
 
 use super::{call::LEDGER, error::ChainError, rpc::clip};
 
-/// One pair of contracts, as `deployment.json` names it.
+/// The contracts of one market, as `deployment.json` names them.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Deployment {

@@ -123,7 +123,7 @@ async fn bring_chain(options: DevnetOptions) -> anyhow::Result<(Devnet, Vec<Stri
     let said = vec![
         format!("anvil pid {}, chain {}, a block a second", net.anvil.pid(), net.deployment.chain_id),
         format!("CloudToken {}", net.deployment.token),
-        format!("Market     {}  (gas for both {gas})", net.deployment.market),
+        format!("Market     {}  (gas for all contracts {gas})", net.deployment.market),
         format!(
             "HOLD is {} s and NOTICE {} s on this devnet; a real market has minutes",
             DEVNET_PARAMS.hold, DEVNET_PARAMS.notice

@@ -22,8 +22,8 @@ const REPLACED_WITHIN: u64 = 80;
 const ANSWERED_WITHIN: Duration = Duration::from_secs(10);
 
 impl Provider {
-    /// Gives a lease up that this node provides: the rest and the bond go to the buyer. That it is to end is
-    /// on disk before the transaction.
+    /// Gives a lease up that this node provides: the unused escrow goes to the buyer, and NOTICE seconds of the
+    /// bond are burned (all of it if the activation is overdue). That it is to end is on disk before the transaction.
     pub async fn close(&self, id: B256) -> Result<TxReport, EngineError> {
         let call = match self.core.chain.undisputed_lease(id).await?.view.state {
             LeaseState::Opened => {

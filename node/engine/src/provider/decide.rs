@@ -75,8 +75,8 @@ pub(super) enum Step {
     Remove,
     /// Collect the rest and the bond after the hold.
     Finish,
-    /// The machine cannot be brought back, or the operator gives the lease up: end it, the rest and the bond
-    /// go to the buyer.
+    /// The machine cannot be brought back, or the operator gives the lease up: end it. The unused escrow
+    /// goes to the buyer, and NOTICE seconds of the bond are burned.
     GiveUp,
     /// Ended and removed: see that nothing is left of it, and close the file.
     Conclude,

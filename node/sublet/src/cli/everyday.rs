@@ -62,7 +62,8 @@ pub(super) enum Everyday {
         #[arg(value_parser = values::id)]
         lease: String,
     },
-    /// End a lease: a buyer pays until now and for the notice; a provider forfeits its bond. Needs no running node.
+    /// End a lease: a buyer pays until now and for the notice; a provider forfeits the notice period's worth of its
+    /// bond (all of it if the activation is overdue) and the pay that is still on hold. Needs no running node.
     #[command(visible_alias = "rm")]
     Close(End),
 }
