@@ -57,8 +57,9 @@ const FUNDING_WEI: u128 = 1_000 * 1_000_000_000_000_000_000;
 pub enum AnvilError {
     /// There is no binary.
     #[error(
-        "cannot find anvil ({0}): run `npm ci --ignore-scripts` in contracts/, install Foundry, \
-         or set {ANVIL_ENV} to the binary"
+        "cannot find anvil, Foundry's development chain ({0}): install it with \
+         `npm install --global @foundry-rs/anvil-linux-amd64@1.7.1` or with Foundry (https://getfoundry.sh), \
+         or set {ANVIL_ENV} to the binary; in a clone of Sublet, run `npm ci --ignore-scripts` in contracts/"
     )]
     NotFound(String),
     /// The system did not start it.

@@ -1,4 +1,4 @@
-//! The small market that the demo and `sublet devnet` show: three providers at different prices, one buyer.
+//! The small market that the demo shows and `sublet devnet` includes: three providers at different prices, one buyer.
 //!
 //! The cheapest is too small for the demo's bid. The next fits and declines, because its host does not have the
 //! image that the bid's private manifest names. The dearest takes it.
@@ -32,6 +32,24 @@ pub struct Seller {
     pub only_image: Option<&'static str>,
 }
 
+impl Seller {
+    /// Its provider settings.
+    pub(super) fn setup(&self, net: &Devnet, images: &Path) -> Result<ProviderSetup, DevnetError> {
+        let images_dir = match self.only_image {
+            Some(name) => images_with_one(net, self.name, name, images)?,
+            None => images.to_path_buf(),
+        };
+        let capacity = Resources { vcpus: 1, memory_mib: 512, disk_gib: 4, ..Resources::default() };
+        Ok(emulated_host(images_dir, capacity))
+    }
+
+    /// Its one offer.
+    pub(super) fn offer(&self) -> PostOffer {
+        let unit = Resources { vcpus: 1, memory_mib: self.memory_mib, disk_gib: 1, ..Resources::default() };
+        offer_of(unit, self.price_per_second, false)
+    }
+}
+
 /// The three providers, cheapest first.
 pub const SELLERS: [Seller; 3] = [
     Seller { name: "ada", memory_mib: 128, price_per_second: 10 * TENTH_OF_MILLI, only_image: None },
@@ -55,32 +73,24 @@ pub async fn add_seller(
     seller: &Seller,
     images: &Path,
 ) -> Result<(NodeProcess, Vec<Transaction>), DevnetError> {
-    let images_dir = match seller.only_image {
-        Some(name) => images_with_one(net, seller.name, name, images)?,
-        None => images.to_path_buf(),
-    };
-    let capacity = Resources { vcpus: 1, memory_mib: 512, disk_gib: 4, ..Resources::default() };
-    let setup = ProviderSetup {
-        claim_every: "30s".into(),
-        backend: Backend::Hypervisor {
-            images_dir,
-            capacity,
-            overcommit: OVERCOMMIT,
-            accel: "tcg".into(),
-            network: Network::None,
-        },
-    };
+    let setup = seller.setup(net, images)?;
     let node = net.add_node(seller.name, SELLER_FUNDS, Some(setup)).await?;
     let deposited = deposit(&node, SELLER_FUNDS).await?;
-    let unit = Resources { vcpus: 1, memory_mib: seller.memory_mib, disk_gib: 1, ..Resources::default() };
-    let offer = offer_of(unit, seller.price_per_second, false);
-    let _: OfferInfo = node
-        .client()
-        .map_err(ProcessError::Api)?
-        .post("/v1/offers", &offer)
-        .await
-        .map_err(ProcessError::Api)?;
+    post_offer(&node, &seller.offer()).await?;
     Ok((node, deposited))
+}
+
+/// A provider whose machines run under software emulation and have no network.
+pub(super) fn emulated_host(images_dir: PathBuf, capacity: Resources) -> ProviderSetup {
+    let (accel, network) = ("tcg".into(), Network::None);
+    let backend = Backend::Hypervisor { images_dir, capacity, overcommit: OVERCOMMIT, accel, network };
+    ProviderSetup { claim_every: "30s".into(), backend }
+}
+
+/// Posts an offer through a provider's node.
+pub(super) async fn post_offer(node: &NodeProcess, offer: &PostOffer) -> Result<(), ProcessError> {
+    let _: OfferInfo = node.client()?.post("/v1/offers", offer).await?;
+    Ok(())
 }
 
 /// An offer of one unit with the market's usual terms.

@@ -6,6 +6,8 @@
 //! gently.
 
 pub mod market;
+pub(crate) mod playground;
+pub(crate) mod prerequisites;
 pub mod process;
 mod remains;
 mod signals;

@@ -27,6 +27,16 @@ const RECIPES: [(&str, &str); 10] = [
     ("debian-12/customize.sh", include_str!("../../../../guest/debian-12/customize.sh")),
 ];
 
+/// Environment variables that tell a recipe how to reach its package mirror or container registry.
+const DOWNLOAD_SETTINGS: [&str; 7] = [
+    "http_proxy",
+    "https_proxy",
+    "no_proxy",
+    "HTTP_PROXY",
+    "HTTPS_PROXY",
+    "NO_PROXY",
+    "SUBLET_DEBIAN_MIRROR",
+];
 /// The small guest whose kernel and init start the programs of container images. No offer names it.
 const GUEST: &str = ".guest";
 
@@ -78,6 +88,7 @@ fn run(script: &str, arguments: &[&OsStr], out: &Path) -> Result<(), ImageError>
     written.map_err(ImageError::io(&recipes))?;
     let mut program = child::command("bash");
     program.arg(recipes.join(script)).args(arguments).arg(out).stdin(Stdio::null()).stdout(Stdio::null());
+    program.envs(DOWNLOAD_SETTINGS.iter().filter_map(|name| Some((name, std::env::var_os(name)?))));
     let status = program.status();
     let removed = fs::remove_dir_all(&recipes).map_err(ImageError::io(&recipes));
     match status {
