@@ -43,6 +43,8 @@ const START_TIMEOUT: Duration = Duration::from_secs(30);
 const STOP_TIMEOUT: Duration = Duration::from_secs(10);
 /// How often a starting anvil is asked whether it answers.
 const START_POLL: Duration = Duration::from_millis(25);
+/// How often [`Anvil::mine_during`] looks for transactions.
+pub const PENDING_POLL: Duration = Duration::from_millis(20);
 /// A child that cannot bind its port has ended by then.
 const BIND_TIME: Duration = Duration::from_millis(200);
 /// A free port can be taken by somebody else before anvil binds it; so many ports are tried.
@@ -288,6 +290,25 @@ impl Anvil {
     /// Mines `blocks` blocks now.
     pub async fn mine(&self, blocks: u64) -> Result<(), AnvilError> {
         self.provider.anvil_mine(Some(blocks), None).await.map_err(|e| refused("anvil_mine", &e))
+    }
+
+    /// Runs `work`, and meanwhile mines each pending transaction without waiting for the next block.
+    pub async fn mine_during<T>(&self, work: impl Future<Output = T>) -> Result<T, AnvilError> {
+        tokio::select! {
+            done = work => Ok(done),
+            Err(error) = self.mine_pending() => Err(error),
+        }
+    }
+
+    async fn mine_pending(&self) -> Result<std::convert::Infallible, AnvilError> {
+        loop {
+            let pool = self.provider.raw_request("txpool_status".into(), ()).await;
+            let pool: serde_json::Value = pool.map_err(|e| refused("txpool_status", &e))?;
+            if pool["pending"] != "0x0" {
+                self.mine(1).await?;
+            }
+            tokio::time::sleep(PENDING_POLL).await;
+        }
     }
 
     /// Mines a block every so many seconds from now on; none with 0.

@@ -19,7 +19,7 @@ use alloy_primitives::Address;
 use sublet_base::home::Home;
 use sublet_chain::{
     Call, Chain, ChainError, DeployOptions, Deployment, TxReport,
-    anvil::{Anvil, AnvilConfig, AnvilError},
+    anvil::{Anvil, AnvilConfig, AnvilError, PENDING_POLL},
     deploy,
 };
 use sublet_keys::NewWallet;
@@ -127,8 +127,11 @@ impl Devnet {
             Remains::new(dir.clone()).map_err(|source| DevnetError::Io { path: dir.clone(), source })?;
         let anvil = Anvil::start(chain).await?;
         let deployer = anvil.funded_signer().await?;
-        let deploying = DeployOptions { params, ..DeployOptions::default() };
-        let (deployment, deploy_reports) = Box::pin(deploy(anvil.url(), deployer.clone(), deploying)).await?;
+        let mut deploying = DeployOptions { params, ..DeployOptions::default() };
+        // A dozen contracts, one after the other: nobody needs to watch a block pass for each.
+        deploying.chain.send.receipt_poll = PENDING_POLL;
+        let deployed = Box::pin(deploy(anvil.url(), deployer.clone(), deploying));
+        let (deployment, deploy_reports) = anvil.mine_during(deployed).await??;
         deployment.write(&dir.join("deployment.json"))?;
         // The home of whoever starts this may be on another market.
         deployment.unit().adopt();
