@@ -133,16 +133,24 @@ pub(crate) async fn boots(
     patience: Duration,
 ) -> Result<(), String> {
     let Some(ready_line) = &image.ready_line else { return Err("its image has no ready_line".to_owned()) };
-    let disk = format!("if=virtio,snapshot=on,file={},format={}", image.format.file(), image.format.as_str());
-    let memory_mib = image.min_memory_mib.max(PROBE_MEMORY_MIB);
+    let dir = image::dir(&config.images_dir, &image.name);
+    let base = image::path_of(&dir, image.format.file()).to_string_lossy().replace(',', ",,");
+    let disk = format!("if=virtio,snapshot=on,file={base},format={}", image.format.as_str());
+    let memory_kib = u64::from(image.min_memory_mib.max(PROBE_MEMORY_MIB)) << 10;
+    let mut machine = arguments::base_arguments(Arch::here(), accel, image, memory_kib, 1);
+    for argument in &mut machine {
+        if let Some(file) = [image::KERNEL, image::INITRD].into_iter().find(|file| *argument == **file) {
+            *argument = image::path_of(&dir, file).into();
+        }
+    }
     let qemu = qemu::absolute(&config.qemu_binary).map_err(|error| error.to_string())?;
     // What the machine writes goes there: a service, or a container, may have no other place to write to.
     let scratch = std::path::absolute(&config.state_dir).ok().filter(|dir| dir.is_dir());
     let mut child = Command::from(child::command(qemu))
         .envs(scratch.map(|dir| ("TMPDIR", dir)))
-        .args(arguments::base_arguments(Arch::here(), accel, image, u64::from(memory_mib) << 10, 1))
+        .args(machine)
         .args(["-no-reboot", "-serial", "stdio", "-drive", &disk])
-        .current_dir(image::dir(&config.images_dir, &image.name))
+        .current_dir(&dir)
         .stdin(Stdio::null())
         .stdout(Stdio::piped())
         .stderr(Stdio::piped())

@@ -7,6 +7,8 @@
 //! A machine gets all of them into its own folder, as further names of the same files. So it boots the kernel that its
 //! disk was made with for as long as it lives, whatever becomes of the image.
 
+mod legacy;
+
 use std::collections::BTreeMap;
 use std::fmt;
 use std::fs;
@@ -163,7 +165,11 @@ impl Image {
     /// The image of a folder, if all of it is there. The text says what is wrong.
     pub(crate) fn read(dir: &Path) -> Result<Self, String> {
         let text = fs::read_to_string(dir.join(DESCRIPTION)).map_err(|error| error.to_string())?;
-        let image: Self = toml::from_str(&text).map_err(|e| format!("{DESCRIPTION}: {}", e.message()))?;
+        let unreadable = |error: toml::de::Error| format!("{DESCRIPTION}: {}", error.message());
+        if let Some(description) = legacy::Description::parse(&text) {
+            return description.map_err(unreadable)?.into_image(dir);
+        }
+        let image: Self = toml::from_str(&text).map_err(unreadable)?;
         let lacking = image.files().into_iter().find(|file| !dir.join(file).is_file());
         lacking.map_or(Ok(image), |file| Err(format!("{file} is missing")))
     }
@@ -223,9 +229,16 @@ pub(crate) fn load(images_dir: &Path, wanted: &str) -> Result<Image, AdapterErro
 /// Gives a machine's folder all files of its image that it does not have yet.
 pub(crate) fn place(from: &Path, to: &Path) -> io::Result<()> {
     for file in FILES.iter().chain([&DESCRIPTION]) {
+        let source = from.join(path_of(from, file));
         // What is there already may be another name of the very same file: nothing is written into it.
-        if from.join(file).exists() && !to.join(file).exists() {
-            link_or_copy(&from.join(file), &to.join(file))?;
+        if !source.exists() || to.join(file).exists() {
+            continue;
+        }
+        if *file == DESCRIPTION && legacy::Description::read(from).is_some() {
+            // A machine's folder has the fixed names, and so the current format.
+            Image::read(from).map_err(io::Error::other)?.write(to)?;
+        } else {
+            link_or_copy(&source, &to.join(file))?;
         }
     }
     let boots_by_uefi = Image::read(to).is_ok_and(|image| image.boot == Boot::Uefi);
@@ -237,6 +250,14 @@ pub(crate) fn place(from: &Path, to: &Path) -> io::Result<()> {
         })?;
     }
     Ok(())
+}
+
+/// The path of one of an image's [`FILES`], relative to its folder `dir`. Only the format of e49538c6 can name another.
+pub(crate) fn path_of(dir: &Path, file: &str) -> PathBuf {
+    let named = legacy::Description::read(dir).and_then(|description| {
+        description.files().into_iter().find(|(name, _)| *name == file).map(|(_, path)| path.to_owned())
+    });
+    named.unwrap_or_else(|| file.into())
 }
 
 /// The folder of an image.

@@ -146,7 +146,7 @@ fn check_name(name: &str) -> Result<(), ImageError> {
 /// The SHA-256 of each of an image's files, in hexadecimal.
 fn sums(dir: &Path, files: &[&str]) -> Result<BTreeMap<String, String>, ImageError> {
     let sum = |file: &&str| {
-        let path = dir.join(file);
+        let path = dir.join(image::path_of(dir, file));
         let sum = File::open(&path).and_then(sha256).map_err(ImageError::io(&path))?;
         Ok(((*file).to_owned(), sum))
     };
@@ -154,7 +154,7 @@ fn sums(dir: &Path, files: &[&str]) -> Result<BTreeMap<String, String>, ImageErr
 }
 
 /// The digest of an image: that of its files' sums, as `sha256sum FILE… | sha256sum` has it, with `sha256:` before it.
-fn digest(sums: &BTreeMap<String, String>) -> String {
+pub(crate) fn digest(sums: &BTreeMap<String, String>) -> String {
     let lines: String = sums.iter().map(|(file, sum)| format!("{sum}  {file}\n")).collect();
     format!("sha256:{}", hex::encode(ring::digest::digest(&SHA256, lines.as_bytes())))
 }
