@@ -10,6 +10,7 @@ mod check;
 mod cloudwatch;
 mod human;
 mod ingress;
+mod legacy;
 mod notify;
 mod orchestrator;
 mod overflow;
@@ -379,17 +380,24 @@ impl Config {
     }
 
     fn parse_with(path: &Path, text: &str, overrides: &[Override]) -> Result<Self, ConfigError> {
-        let config: Self = if overrides.is_empty() {
+        let mut table: toml::Table = toml::from_str(text).map_err(|e| parse_error(path, text, &e))?;
+        for one in overrides {
+            let wrong = |problem| ConfigError::Override { key: one.source.clone(), problem };
+            one.apply(&mut table).map_err(wrong)?;
+        }
+        let had_unused = legacy::remove_unused(&mut table).map_err(|error| ConfigError::Value {
+            path: path.into(),
+            key: "provider.aws.provider",
+            problem: format!("is not an address, and can be left out: {}", error.message()),
+        })?;
+        let config: Self = if overrides.is_empty() && !had_unused {
+            // From the text, so that an error names its line.
             toml::from_str(text).map_err(|error| parse_error(path, text, &error))?
         } else {
-            let mut table: toml::Table = toml::from_str(text).map_err(|e| parse_error(path, text, &e))?;
-            for one in overrides {
-                let wrong = |problem| ConfigError::Override { key: one.source.clone(), problem };
-                one.apply(&mut table).map_err(wrong)?;
-            }
-            let names = || overrides.iter().map(|one| one.source.as_str()).collect::<Vec<_>>().join(", ");
+            let sources = overrides.iter().map(|one| one.source.as_str());
+            let names = sources.chain(had_unused.then_some("provider.aws.provider")).collect::<Vec<_>>();
             table.try_into().map_err(|error: toml::de::Error| ConfigError::Override {
-                key: format!("{} with {}", path.display(), names()),
+                key: format!("{} with {}", path.display(), names.join(", ")),
                 problem: error.message().to_owned(),
             })?
         };

@@ -15,6 +15,8 @@ use super::{
 const SECOND: Duration = Duration::from_secs(1);
 const HOUR: Duration = Duration::from_secs(3_600);
 const DAY: Duration = Duration::from_secs(86_400);
+/// The maximum of durations for which operators write a large value to mean "never": ten years.
+const LONGEST: Duration = Duration::from_secs(315_576_000);
 
 /// A key and what is wrong with its value.
 pub(super) type Problem = (&'static str, String);
@@ -137,7 +139,7 @@ impl MarketConfig {
 
 impl BuyerConfig {
     fn check(&self) -> Result<(), Problem> {
-        time("buyer.give_up_after", self.give_up_after, 10 * SECOND, 30 * DAY, 120 * SECOND)?;
+        time("buyer.give_up_after", self.give_up_after, 10 * SECOND, LONGEST, 120 * SECOND)?;
         time("buyer.collect_for", self.collect_for, Duration::ZERO, 30 * SECOND, SECOND)
     }
 }
@@ -160,13 +162,13 @@ impl ProviderConfig {
             );
         }
         time("provider.settle_within", self.settle_within, 5 * SECOND, 300 * SECOND, 30 * SECOND)?;
-        time("provider.claim_every", self.claim_every, SECOND, 30 * DAY, HOUR)?;
-        time("provider.backoff", self.backoff, Duration::ZERO, 30 * DAY, 300 * SECOND)?;
+        time("provider.claim_every", self.claim_every, SECOND, LONGEST, HOUR)?;
+        time("provider.backoff", self.backoff, Duration::ZERO, LONGEST, 300 * SECOND)?;
         number("provider.unknown_buyers_percent", self.unknown_buyers_percent, 1, 100, 50)?;
         self.require.check().or_else(|error| wrong("provider.require", format!("cannot be met: {error}")))?;
         number("provider.discount_percent", self.discount_percent, 0, 90, 10)?;
-        time("provider.max_offline", self.max_offline, 10 * SECOND, 30 * DAY, 1_800 * SECOND)?;
-        time("provider.keep_disk_for", self.keep_disk_for, Duration::ZERO, 30 * DAY, HOUR)?;
+        time("provider.max_offline", self.max_offline, 10 * SECOND, LONGEST, 1_800 * SECOND)?;
+        time("provider.keep_disk_for", self.keep_disk_for, Duration::ZERO, LONGEST, HOUR)?;
         self.ingress.as_ref().map_or(Ok(()), IngressConfig::check)?;
         self.overflow.as_ref().map_or(Ok(()), OverflowConfig::check)?;
         let refused =

@@ -52,6 +52,9 @@ impl Override {
             let entry = table.entry(section.as_str()).or_insert_with(|| Value::Table(Table::new()));
             table = entry.as_table_mut().ok_or_else(|| format!("'{section}' is a value, not a section"))?;
         }
+        if let Some(other) = super::legacy::other_name(sections, key) {
+            table.remove(other);
+        }
         table.insert(key.clone(), self.value.clone());
         Ok(())
     }

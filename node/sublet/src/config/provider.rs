@@ -54,7 +54,7 @@ pub struct ProviderConfig {
     pub discount_percent: u8,
     /// How long machines run on while no new block of the chain is seen: then they are stopped, with their disks kept,
     /// until it is there again.
-    #[serde(default = "default_max_offline", with = "human")]
+    #[serde(default = "default_max_offline", with = "human", alias = "max_blind")]
     pub max_offline: Duration,
     /// How long a disk is kept after the end of its lease, for a later lease of the same buyer; 0 for not at all.
     #[serde(default = "default_keep_disk_for", with = "human")]

@@ -34,7 +34,7 @@ fn errors_name_the_file_the_key_and_an_example() {
         ("[wallet]\npassphrase = \"secret\"\n", "unknown field"),
         (
             "[buyer]\ngive_up_after = \"1s\"\n",
-            "buyer.give_up_after is \"1s\", but must lie between \"10s\" and \"30days\"",
+            "buyer.give_up_after is \"1s\", but must lie between \"10s\" and \"10years\"",
         ),
         (
             "[buyer]\ncollect_for = \"1m\"\n",
@@ -130,4 +130,42 @@ fn urls_have_a_host() {
         let said = parse(&format!("[chain]\nrpc_url = {url:?}\n")).unwrap_err().to_string();
         assert!(said.contains("chain.rpc_url must be an HTTP URL"), "{said}");
     }
+}
+
+const HYPERVISOR: &str = "[provider.hypervisor]\nstate_dir = \"m\"\nimages_dir = \"i\"\n\
+                          capacity = { vcpus = 1, memory_mib = 512, disk_gib = 9 }\n";
+
+#[test]
+fn max_blind_is_max_offline_in_the_file_and_in_overrides() {
+    let seconds = |line: &str, flags: &[&str]| {
+        let text = format!("{LEAST}[provider]\n{line}\n{HYPERVISOR}");
+        let flags: Vec<_> = flags.iter().map(|flag| Override::from_flag(flag).unwrap()).collect();
+        let config = Config::parse_with(Path::new("node.toml"), &text, &flags);
+        config.map(|config| config.provider.unwrap().max_offline.as_secs()).map_err(|error| error.to_string())
+    };
+    assert_eq!(seconds("max_blind = '45s'", &[]), Ok(45));
+    assert_eq!(seconds("max_blind = '45s'", &["provider.max_offline=50s"]), Ok(50));
+    assert_eq!(seconds("max_offline = '45s'", &["provider.max_blind=50s"]), Ok(50));
+    assert!(seconds("max_blind = '45s'\nmax_offline = '50s'", &[]).unwrap_err().contains("duplicate field"));
+}
+
+#[test]
+fn durations_that_mean_never_are_accepted() {
+    let keys =
+        ["max_blind", "keep_disk_for", "claim_every", "backoff"].map(|key| format!("{key} = '365d'\n"));
+    let text = format!("{LEAST}[buyer]\ngive_up_after = '365d'\n[provider]\n{}{HYPERVISOR}", keys.concat());
+    assert_eq!(parse(&text).unwrap().provider.unwrap().keep_disk_for.as_secs(), 365 * 86_400);
+}
+
+#[cfg(feature = "aws")]
+#[test]
+fn the_aws_section_may_name_its_provider() {
+    let with = |address: &str| {
+        parse(&format!(
+            "{LEAST}[provider.aws]\nregion = 'eu-north-1'\nstate_dir = 's'\nmax_instances = 1\nprovider = '{address}'\n\
+             images.a = {{ ami = 'ami-1', user = 'admin' }}\n"
+        ))
+    };
+    assert!(with(&format!("0x{}", "1".repeat(40))).unwrap().provider.unwrap().aws.is_some());
+    assert!(with("me").unwrap_err().to_string().contains("provider.aws.provider is not an address"));
 }
