@@ -96,6 +96,15 @@ export class Network {
     return this.facts.homes.find((home) => home.endsWith(`/${name}`));
   }
 
+  /** The home of the provider that runs, or ran, this node's machine of that name. */
+  async providerOf(name) {
+    const { provider } = JSON.parse(await this.sublet('-o', 'json', 'lease', 'list')).find((lease) => lease.name === name);
+    const addresses = await Promise.all(this.facts.homes.map((home) => this.at(home, 'wallet', 'address')));
+    const index = addresses.findIndex((address) => address.toLowerCase() === provider.toLowerCase());
+    if (index < 0) throw new Error(`${provider} is no provider of the devnet`);
+    return this.facts.homes[index];
+  }
+
   async stop() {
     this.node.kill('SIGTERM');
     await end(this.node);

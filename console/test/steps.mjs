@@ -81,11 +81,11 @@ export const steps = [
 
   ['the market shows offers as they come, and filters them', async ({ page, check, picture }) => {
     await go(page, 'Market');
-    await until('three offers', 20, async () => (await page.getByTestId('offer').count()) === 3);
+    await until('five offers', 20, async () => (await page.getByTestId('offer').count()) === 5);
     await check(page, 'market');
     await picture(page, 'market');
     await page.getByLabel('MiB from').fill('256');
-    await until('two of them are large enough', 5, async () => (await page.getByTestId('offer').count()) === 2);
+    await until('four of them are large enough', 5, async () => (await page.getByTestId('offer').count()) === 4);
   }],
 
   ['a machine is rented, and each step is seen', async (given) => {
@@ -148,7 +148,7 @@ export const steps = [
   ['its provider watches what it uses', async ({ browser, net, check, picture }) => {
     const context = await browser.newContext({ viewport: { width: 1240, height: 860 } });
     const page = await context.newPage();
-    await page.goto(await net.link(net.homeOf('cleo')));
+    await page.goto(await net.link(await net.providerOf('web1')));
     await go(page, 'Provider');
     await page.getByTestId('lease').getByRole('link').first().click();
     const line = page.locator('polyline').first();
@@ -230,7 +230,7 @@ export const steps = [
   ['its provider sees what it has earned', async ({ browser, net, check, picture }) => {
     const context = await browser.newContext({ viewport: { width: 1240, height: 860 } });
     const page = await context.newPage();
-    await page.goto(await net.link(net.homeOf('cleo')));
+    await page.goto(await net.link(await net.providerOf('web1')));
     await go(page, 'Provider');
     await page.getByTestId('own-offer').waitFor();
     await until('earnings', 20, async () => (await number(page.locator('.big').first())) > 0);
