@@ -1,0 +1,78 @@
+//! The examples of the README and the quick starts, typed into a shell on a terminal against `sublet devnet`.
+//!
+//! [`markdown`] describes what is extracted from a page and the comments by which a page prepares or skips a command.
+
+mod markdown;
+mod session;
+mod terminal;
+
+use self::session::Session;
+
+/// Runs every example of a page on a devnet of its own, and leaves that running for further checks.
+fn run_page(page: &str) -> Session {
+    let steps = markdown::read(page).unwrap();
+    let mut session = Session::start();
+    for step in &steps {
+        if let Err(error) = session.run(&step.action) {
+            panic!("{page}:{}: {error:#}\n\n{}", step.line, session.logs());
+        }
+    }
+    session
+}
+
+#[test]
+fn readme_runs_as_typed() {
+    run_page("README.md").finish();
+}
+
+mod pages {
+    use sublet_chain::{Chain, Deployment};
+    use sublet_market::sla::EPOCH;
+
+    use super::run_page;
+
+    #[test]
+    fn buyer_runs_as_typed() {
+        run_page("docs/buyer.md").finish();
+    }
+
+    #[test]
+    fn provider_runs_as_typed() {
+        run_page("docs/provider.md").finish();
+    }
+
+    #[test]
+    fn deployments_runs_as_typed() {
+        run_page("docs/deployments.md").finish();
+    }
+
+    #[test]
+    fn federation_runs_as_typed() {
+        run_page("docs/federation.md").finish();
+    }
+
+    #[test]
+    fn access_runs_as_typed() {
+        run_page("docs/access.md").finish();
+    }
+
+    #[test]
+    fn usage_and_bills_runs_as_typed() {
+        run_page("docs/usage-and-bills.md").finish();
+    }
+
+    #[test]
+    fn trust_runs_as_typed_and_the_devnet_has_validators() {
+        let session = run_page("docs/trust.md");
+        let deployment = Deployment::read(&session.dir().join("deployment.json")).unwrap();
+        let (now, committees) = tokio::runtime::Runtime::new().unwrap().block_on(async {
+            let reader = alloy::signers::local::PrivateKeySigner::random();
+            let chain = Chain::connect(session.fact("rpc_url"), deployment, reader).await.unwrap();
+            let now = chain.head().await.unwrap().timestamp;
+            (now, chain.committees(now / EPOCH).await.unwrap().unwrap())
+        });
+        assert_eq!(committees.row.len(), 3);
+        assert!(now.abs_diff(sublet_base::wall::unix_seconds()) < 60, "chain time {now} is not the clock's");
+        session.finish();
+    }
+}

@@ -1,0 +1,220 @@
+//! A running `sublet devnet` and a reader's shell beside it.
+//!
+//! The shell starts in the devnet's funded home, `buyer`, in a folder that has a copy of `network.json`. The
+//! placeholders of all pages are `https://example.org/network.json`, `PEERID` and `https://rpc.example.org`: the
+//! devnet's network file, its publisher and its chain.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    ffi::OsString,
+    fs,
+    io::BufRead as _,
+    path::PathBuf,
+    process::{Child, Command, Output, Stdio},
+    time::{Duration, Instant},
+};
+
+use anyhow::{Context as _, ensure};
+use nix::{
+    sys::signal::{Signal, kill},
+    unistd::Pid,
+};
+use portable_pty::CommandBuilder;
+use serde_json::Value;
+use sublet_tests::{images, leftovers::assert_gone, sublet_binary};
+use tempfile::TempDir;
+
+use super::{
+    markdown::{Action, repository},
+    terminal,
+};
+use crate::support::SOON;
+
+const POLL: Duration = Duration::from_millis(500);
+/// Lines of each node's log that a failure shows.
+const LOG_LINES: usize = 15;
+
+pub(super) struct Session {
+    /// Holds `bin`, the shell's folder `work`, and the devnet's `net`, in which the page's own homes are too.
+    root: TempDir,
+    devnet: Child,
+    /// What `sublet devnet` has printed.
+    facts: Value,
+    home: String,
+    /// Homes that the page has made; their nodes are stopped at the end.
+    own_homes: BTreeSet<String>,
+    placeholders: BTreeMap<String, String>,
+    /// The output of the last command of the page.
+    previous: String,
+}
+
+impl Session {
+    pub(super) fn start() -> Self {
+        let (root, begun) = (tempfile::tempdir().unwrap(), Instant::now());
+        let (bin, work) = (root.path().join("bin"), root.path().join("work"));
+        fs::create_dir(&bin).and_then(|()| fs::create_dir(&work)).unwrap();
+        std::os::unix::fs::symlink(sublet_binary().unwrap(), bin.join("sublet")).unwrap();
+        let mut devnet = Command::new(bin.join("sublet"));
+        devnet.args(["devnet", "--output", "jsonl", "--images"]).arg(images().unwrap());
+        devnet.arg("--dir").arg(root.path().join("net")).stdin(Stdio::null()).stdout(Stdio::piped());
+        let mut session = Self {
+            devnet: devnet.spawn().unwrap(),
+            root,
+            facts: Value::Null,
+            home: "buyer".into(),
+            own_homes: BTreeSet::new(),
+            placeholders: BTreeMap::new(),
+            previous: String::new(),
+        };
+        let line = std::io::BufReader::new(session.devnet.stdout.take().unwrap()).lines().next();
+        session.facts = serde_json::from_str(&line.expect("the devnet did not start").unwrap()).unwrap();
+        fs::copy(session.fact("network"), work.join("network.json")).unwrap();
+        for (word, fact) in [
+            ("https://example.org/network.json", "network"),
+            ("PEERID", "publisher"),
+            ("https://rpc.example.org", "rpc_url"),
+        ] {
+            session.placeholders.insert(word.into(), session.fact(fact).into());
+        }
+        println!("the devnet is up after {:.1?}", begun.elapsed());
+        session
+    }
+
+    /// A text field of the devnet's JSON.
+    pub(super) fn fact(&self, name: &str) -> &str {
+        self.facts[name].as_str().unwrap()
+    }
+
+    /// The devnet's folder.
+    pub(super) fn dir(&self) -> PathBuf {
+        self.root.path().join("net")
+    }
+
+    fn work(&self) -> PathBuf {
+        self.root.path().join("work")
+    }
+
+    pub(super) fn run(&mut self, action: &Action) -> anyhow::Result<()> {
+        match action {
+            Action::Type { home, command } => {
+                self.previous = self.type_in(home.as_ref().unwrap_or(&self.home), command)?;
+            }
+            Action::Skip { command, reason } => println!("not run: {command}\n  because: {reason}"),
+            Action::Save { file, text } => fs::write(self.work().join(file), text)?,
+            Action::As(name) => {
+                if !self.dir().join(name).exists() {
+                    self.own_homes.insert(name.clone());
+                }
+                self.home.clone_from(name);
+            }
+            Action::Given(command) => drop(self.type_in(&self.home, command)?),
+            Action::Until(command) => self.wait_until(command)?,
+            Action::Let { word, command } => {
+                let output = self.capture(&self.home, command)?;
+                let value = String::from_utf8_lossy(&output.stdout).trim().to_owned();
+                let is_word = output.status.success() && value.split_whitespace().count() == 1;
+                ensure!(is_word, "`{command}` did not print one word: {output:?}");
+                self.placeholders.insert(word.clone(), value);
+            }
+        }
+        Ok(())
+    }
+
+    fn type_in(&self, home: &str, command: &str) -> anyhow::Result<String> {
+        let (command, begun) = (self.fill_in(command)?, Instant::now());
+        let mut shell = CommandBuilder::new("bash");
+        shell.args(["-o", "pipefail", "-c", &command]);
+        shell.cwd(self.work());
+        shell.env_clear();
+        for (name, value) in self.environment(home) {
+            shell.env(name, value);
+        }
+        let screen = terminal::run(shell, &command)?;
+        println!("{home}$ {command}\n{screen}[{:.1?}]", begun.elapsed());
+        Ok(screen)
+    }
+
+    /// Runs a command without a terminal.
+    fn capture(&self, home: &str, command: &str) -> anyhow::Result<Output> {
+        let mut shell = Command::new("bash");
+        shell.args(["-c", &self.fill_in(command)?]).current_dir(self.work());
+        shell.env_clear().envs(self.environment(home)).output().context("cannot start bash")
+    }
+
+    fn wait_until(&self, command: &str) -> anyhow::Result<()> {
+        let deadline = Instant::now() + SOON;
+        loop {
+            let output = self.capture(&self.home, command)?;
+            if output.status.success() {
+                return Ok(());
+            }
+            ensure!(Instant::now() < deadline, "`{command}` did not succeed within {SOON:?}: {output:?}");
+            std::thread::sleep(POLL);
+        }
+    }
+
+    /// Replaces placeholders. An address of another host that is left is an error: examples stay on loopback.
+    fn fill_in(&self, command: &str) -> anyhow::Result<String> {
+        let words = command.split(' ').map(|word| self.placeholders.get(word).map_or(word, String::as_str));
+        let words: Vec<&str> = words.collect();
+        let outside = words.iter().find(|word| word.contains("://") && !word.contains("://127.0.0.1:"));
+        ensure!(outside.is_none(), "`{command}` names another host: define {outside:?} as a placeholder");
+        Ok(words.join(" "))
+    }
+
+    fn environment(&self, home: &str) -> Vec<(&'static str, OsString)> {
+        let mut path = self.root.path().join("bin:").into_os_string();
+        path.push(std::env::var_os("PATH").unwrap());
+        vec![
+            ("PATH", path),
+            ("HOME", self.work().into()),
+            ("TERM", "xterm".into()),
+            ("SUBLET_HOME", self.dir().join(home).into()),
+            ("SUBLET_IMAGES", images().unwrap().into()),
+            // CI runs as root.
+            ("SUBLET_ALLOW_ROOT", "1".into()),
+            // New homes would listen on every interface and look for a router.
+            ("SUBLET__P2P__LISTEN", r#"["/ip4/127.0.0.1/tcp/0"]"#.into()),
+            ("SUBLET__P2P__UPNP", "false".into()),
+            ("DEVNET", self.dir().into()),
+            ("REPOSITORY", repository().into()),
+            ("PREVIOUS", self.previous.clone().into()),
+        ]
+    }
+
+    /// The end of every node's log.
+    pub(super) fn logs(&self) -> String {
+        let homes = fs::read_dir(self.dir()).into_iter().flatten().flatten();
+        let tails = homes.filter_map(|home| {
+            let log = fs::read_to_string(home.path().join("node.log")).ok()?;
+            let lines: Vec<&str> = log.lines().collect();
+            let tail = lines[lines.len().saturating_sub(LOG_LINES)..].join("\n");
+            Some(format!("--- {}\n{tail}\n", home.file_name().display()))
+        });
+        tails.collect()
+    }
+
+    /// Ends the devnet with Ctrl-C, which must leave nothing behind.
+    pub(super) fn finish(mut self) {
+        assert!(self.stop().unwrap().success(), "the devnet ended with an error");
+        assert_gone(&self.dir()).unwrap();
+    }
+
+    fn stop(&mut self) -> anyhow::Result<std::process::ExitStatus> {
+        for home in std::mem::take(&mut self.own_homes) {
+            // The devnet is stopped in any case; `finish` finds a node that is left.
+            let _ = self.capture(&home, "sublet node stop");
+        }
+        if self.devnet.try_wait()?.is_none() {
+            kill(Pid::from_raw(self.devnet.id().cast_signed()), Signal::SIGINT)?;
+        }
+        Ok(self.devnet.wait()?)
+    }
+}
+
+impl Drop for Session {
+    fn drop(&mut self) {
+        // After a failure, whose message matters more.
+        let _ = self.stop();
+    }
+}
