@@ -96,6 +96,7 @@ impl ApiClient {
         let address = address.ok_or_else(|| ClientError::NotRunning { home: name.clone() })?;
         let http = reqwest::Client::builder()
             .no_proxy()
+            .user_agent(concat!("sublet/", env!("CARGO_PKG_VERSION")))
             .redirect(reqwest::redirect::Policy::none())
             .build()
             .map_err(|e| ClientError::Broken { home: name.clone(), reason: e.to_string() })?;

@@ -10,6 +10,7 @@ mod credentials;
 mod end_cost;
 mod events;
 mod grants;
+mod legacy;
 mod lists;
 mod money;
 mod moves;
@@ -299,6 +300,8 @@ pub enum Role {
 
 /// A lease of ours.
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
+#[serde(remote = "Self")] // The traits are implemented in `legacy`, around the derived functions.
+#[schemars(rename = "LeaseInfo")]
 pub struct LeaseInfo {
     /// The bid's digest.
     #[schemars(with = "schema::B256")]

@@ -4,10 +4,10 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// What went wrong.
-#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, JsonSchema)] // Serde's traits are implemented in `legacy`.
 pub struct ErrorBody {
     /// One line, with the remedy.
-    #[serde(rename = "detail", alias = "error")]
+    #[schemars(rename = "detail")]
     pub error: String,
     /// Stable: `invalid`, `funds`, `gas`, `not_found`, `refused`, `chain`, `unavailable`, `unauthorized`, `forbidden`,
     /// `internal`.

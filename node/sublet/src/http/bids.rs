@@ -16,7 +16,7 @@ use sublet_api::types::{
     Amount, BidCheck, BidInfo, BidsWanted, CancelledBid, DeclineInfo, Explained, FailedRule, PostBid,
 };
 
-use super::{ApiError, ApiState, parts::part};
+use super::{ApiError, ApiState, legacy::BidBody, parts::part};
 
 pub(super) async fn list(
     State(state): State<ApiState>,
@@ -55,7 +55,7 @@ pub(super) async fn show(
 
 pub(super) async fn create(
     State(state): State<ApiState>,
-    Json(body): Json<PostBid>,
+    BidBody(body): BidBody,
 ) -> Result<Json<BidInfo>, ApiError> {
     let (purchase, explanation) = state.buyer.post_bid(new(body)).await?;
     Ok(Json(info(purchase, Some(&explanation))))
@@ -63,7 +63,7 @@ pub(super) async fn create(
 
 pub(super) async fn check(
     State(state): State<ApiState>,
-    Json(body): Json<PostBid>,
+    BidBody(body): BidBody,
 ) -> Result<Json<BidCheck>, ApiError> {
     Ok(Json(BidCheck { missing: Amount(state.buyer.check_bid(&new(body)).await?) }))
 }

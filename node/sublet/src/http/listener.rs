@@ -133,7 +133,9 @@ where
 {
     let guest = Arc::clone(&place.guest);
     let app = TowerToHyperService::new(app);
-    let service = service_fn(|request: Request<Incoming>| {
+    let connection = super::legacy::Connection::default();
+    let service = service_fn(|mut request: Request<Incoming>| {
+        request.extensions_mut().insert(connection.clone());
         guest.is_asking.store(true, Ordering::Relaxed);
         let answer = app.call(request);
         let guest = Arc::clone(&guest);

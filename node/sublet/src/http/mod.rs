@@ -19,6 +19,7 @@ mod grants;
 mod health;
 mod hello;
 pub(crate) mod leases;
+mod legacy;
 pub mod listener;
 mod machine;
 mod nets;
@@ -154,7 +155,7 @@ fn serve_routes(
     let outside =
         |app: Router| app.layer(middleware::from_fn(refusal::in_json)).layer(map_response(for_no_other_site));
     let remote = outside(guarded.clone().layer(Extension(OverTls)));
-    let local = outside(guarded.merge(hello).merge(open));
+    let local = outside(guarded.merge(hello).merge(open)).layer(middleware::from_fn(legacy::adapt_errors));
     Ok((address, doors.serve(local, remote, visitors, stop)))
 }
 

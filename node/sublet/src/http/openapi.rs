@@ -181,7 +181,7 @@ pub(super) fn document() -> Value {
         },
         "paths": paths,
         "components": {
-            "schemas": schemas.take_definitions(true),
+            "schemas": super::legacy::describe(schemas.take_definitions(true)),
             "securitySchemes": { "bearer": { "type": "http", "scheme": "bearer" } },
         },
     })
