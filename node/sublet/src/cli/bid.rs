@@ -86,9 +86,10 @@ pub(super) struct Post {
     /// back out of its bond.
     #[arg(long, value_name = "PERCENT", help_heading = "Machine")]
     uptime: Option<SlaTerms>,
-    /// Least bond that the provider must lock, for example "0.5 CTK"; 10 minutes of the top rate if it is not given.
-    #[arg(long, value_parser = values::amount, value_name = "AMOUNT", help_heading = "Price and funds")]
-    min_bond: Option<u128>,
+    /// Least bond that the provider must lock: an amount, "0.5 CTK", or a duration of the top rate, at most 1d; 10m if it is
+    /// not given.
+    #[arg(long, value_parser = values::min_bond, value_name = "AMOUNT|DURATION", help_heading = "Price and funds")]
+    min_bond: Option<values::MinBond>,
     /// Least reputation points that the provider must have.
     #[arg(long, default_value_t = 0, value_name = "POINTS", help_heading = "Price and funds")]
     min_points: u64,
@@ -189,7 +190,7 @@ async fn post(context: &Context, args: Post) -> anyhow::Result<()> {
         units: args.units,
         traits: values::with_uptime(args.traits, args.uptime)?,
         max_rate: args.max_rate,
-        min_bond: args.min_bond,
+        min_bond: args.min_bond.map(|bond| bond.base_units(args.max_rate)),
         min_points: args.min_points,
         duration: args.duration,
         max_activate_within: args.max_activate_within,

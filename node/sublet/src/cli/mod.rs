@@ -41,6 +41,7 @@ mod join;
 mod keyfile;
 mod lease;
 mod leases;
+mod legacy;
 mod logs;
 mod machine;
 mod machines;
@@ -240,7 +241,7 @@ pub fn parse(arguments: &[OsString]) -> Result<Cli, clap::Error> {
 
 /// All commands, with examples in their help.
 fn definition() -> clap::Command {
-    examples::add(Cli::command())
+    examples::add(legacy::add(Cli::command()))
 }
 
 impl Cli {

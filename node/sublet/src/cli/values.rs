@@ -46,6 +46,36 @@ pub(super) fn top_up(text: &str) -> Result<u32, String> {
     duration_within(text, given::TOP_UP)
 }
 
+/// The minimum bond of a bid.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum MinBond {
+    /// Base units.
+    Amount(u128),
+    /// Seconds of the bid's top rate.
+    Seconds(u32),
+}
+
+impl MinBond {
+    /// In base units, for a bid with this top rate.
+    pub(super) fn base_units(self, max_rate: u64) -> u128 {
+        match self {
+            Self::Amount(amount) => amount,
+            Self::Seconds(seconds) => u128::from(max_rate).saturating_mul(u128::from(seconds)),
+        }
+    }
+}
+
+/// An amount, `0.5 CTK`, or a duration, `10m`. A bare number is an amount.
+pub(super) fn min_bond(text: &str) -> Result<MinBond, String> {
+    match amount(text) {
+        Ok(amount) => Ok(MinBond::Amount(amount)),
+        Err(_) if duration(text).is_ok() => bond(text)
+            .map(MinBond::Seconds)
+            .map_err(|error| format!("{error}; or give an amount, for example 2 {}", Token::adopted())),
+        Err(error) => Err(format!("{error}; or give a duration, for example 10m")),
+    }
+}
+
 /// A bond in time of the rate: the contract's bound.
 pub(super) fn bond(text: &str) -> Result<u32, String> {
     duration_within(text, given::BOND)
@@ -301,6 +331,17 @@ mod tests {
         assert_eq!(bid_life("10m"), Ok(600));
         assert_eq!(bond("0s"), Ok(0));
         assert_eq!(lease_duration("366d"), Ok(366 * 86_400));
+    }
+
+    #[test]
+    fn a_minimum_bond_is_an_amount_or_a_duration_of_the_top_rate() {
+        let at_seven = |text| min_bond(text).map(|bond| bond.base_units(7));
+        assert_eq!(at_seven("10m"), Ok(4_200));
+        assert_eq!(at_seven("0s"), Ok(0));
+        assert_eq!(at_seven("2"), Ok(2 * 10_u128.pow(18)));
+        assert_eq!(at_seven("0.5 CTK"), Ok(5 * 10_u128.pow(17)));
+        assert!(at_seven("2d").unwrap_err().contains("at most 1d"));
+        assert!(at_seven("much").unwrap_err().contains("or give a duration"));
     }
 
     #[test]
