@@ -56,6 +56,7 @@ mod requests;
 mod sealed;
 mod seen;
 mod shared_book;
+mod source_address;
 mod sync;
 mod task;
 mod trade;

@@ -16,13 +16,14 @@ use libp2p::{
         upgrade::Version,
     },
     identity::Keypair,
-    noise, quic, relay, tcp, yamux,
+    noise, quic, relay, yamux,
 };
 
 use super::{
     P2pError, address,
     batched::Batching,
     reach::{Allowance, Contacted, Throttled},
+    source_address::Tcp,
 };
 
 /// Streams on one connection: 128 to machines, 32 of trade, 8 of sync, a handful of the rest, both ways, and room for
@@ -52,7 +53,7 @@ pub(super) fn all(
     let mut muxer = yamux::Config::default();
     muxer.set_max_num_streams(MAX_STREAMS);
     let muxer = Batching(muxer);
-    let tcp = tcp::tokio::Transport::new(tcp::Config::default())
+    let tcp = Tcp::default()
         .map(|connection, _| BufReader::with_capacity(READ_BYTES, connection))
         .upgrade(Version::V1Lazy)
         .authenticate(noise()?)

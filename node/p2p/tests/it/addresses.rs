@@ -16,7 +16,7 @@ use libp2p::{
 use sublet_market::{Shard, TradeRequest};
 use sublet_p2p::{MAX_ADDRESSES, RequestError, topic_name};
 
-use crate::support::{Node, POLL, domain, within};
+use crate::support::{Node, POLL, domain, free_port, within};
 
 #[tokio::test]
 async fn an_address_where_no_peer_can_be_is_neither_kept_nor_passed_on() {
@@ -45,6 +45,26 @@ async fn an_address_where_no_peer_can_be_is_neither_kept_nor_passed_on() {
     })
     .await;
     assert!(written.contains("127.0.0.2") && !written.contains("169.254"), "{written}");
+}
+
+#[tokio::test]
+async fn two_nodes_on_one_port_of_two_addresses_of_a_host_meet() {
+    let port = free_port();
+    let at = |ip: &str| format!("/ip4/{ip}/tcp/{port}").parse::<Multiaddr>().unwrap();
+    // The kernel leaves from 127.0.0.1 for all of loopback.
+    let first = Node::start_with(&[], |config| config.listen = vec![at("127.0.0.1")]).await;
+    let mut second =
+        Node::start_with(&[first.address()], |config| config.listen = vec![at("127.0.0.2")]).await;
+    second.joined().await;
+    assert_eq!(second.p2p.status().await.unwrap().peers[0].peer_id, first.p2p.peer_id());
+}
+
+#[tokio::test]
+async fn a_node_dials_from_its_listening_port() {
+    let mut first = Node::start(&[]).await;
+    let second = Node::start(&[first.address()]).await;
+    first.joined().await;
+    assert_eq!(first.p2p.status().await.unwrap().peers[0].address, second.address());
 }
 
 /// What a peer that is none of ours finds in the routing table for `wanted`, when it asks `node`.
