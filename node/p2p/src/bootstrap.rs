@@ -1,7 +1,10 @@
 //! Bootstrap peers: dialled until they answer, again when they are lost, for ever, with a growing and
 //! bounded delay. Pure bookkeeping over an injected clock; the network task does the dialling.
 
-use std::time::{Duration, Instant};
+use std::{
+    collections::HashSet,
+    time::{Duration, Instant},
+};
 
 use libp2p::{
     Multiaddr, PeerId,
@@ -60,10 +63,23 @@ impl Bootstrap {
     }
 
     /// The dials that are due. Each must be followed by [`Self::established`] or [`Self::failed`].
+    ///
+    /// The addresses of one peer take turns, the one that has waited longest first, so that a dead one hides no other.
     pub(super) fn due(&mut self, now: Instant) -> Vec<DialOpts> {
         let mut dials = Vec::new();
+        let is_dialing = |entry: &&Entry| matches!(entry.state, State::Dialing(_));
+        let mut busy: HashSet<PeerId> =
+            self.entries.iter().filter(is_dialing).filter_map(|entry| entry.named).collect();
+        let mut due: Vec<(Instant, &mut Entry)> = Vec::new();
         for entry in &mut self.entries {
-            if !matches!(entry.state, State::Waiting { until } if until <= now) {
+            match entry.state {
+                State::Waiting { until } if until <= now => due.push((until, entry)),
+                _ => {}
+            }
+        }
+        due.sort_by_key(|(until, _)| *until);
+        for (_, entry) in due {
+            if entry.named.is_some_and(|peer| !busy.insert(peer)) {
                 continue;
             }
             let opts = match entry.named {
@@ -147,6 +163,20 @@ mod tests {
             delays.push(delay.as_secs());
         }
         assert_eq!(delays, [1, 2, 4, 8, 16, 30, 30, 30]);
+    }
+
+    #[test]
+    fn the_addresses_of_one_peer_take_turns() {
+        let (mut now, peer) = (Instant::now(), PeerId::random());
+        let addresses: Vec<Multiaddr> =
+            (1..=3).map(|port| format!("/ip4/127.0.0.1/tcp/{port}/p2p/{peer}").parse().unwrap()).collect();
+        let mut list = Bootstrap::new(PeerId::random(), &addresses, now);
+        for expected in addresses.iter().cycle().take(6) {
+            let dials = list.due(now);
+            assert_eq!((dials.len(), list.due(now).len()), (1, 0), "one at a time");
+            now += MAX_DELAY;
+            assert_eq!(list.failed(dials[0].connection_id(), None, now).unwrap().0, expected);
+        }
     }
 
     #[test]

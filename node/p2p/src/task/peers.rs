@@ -32,7 +32,7 @@ impl Task {
             _ => None,
         };
         let failed = self.bootstrap.failed(connection, obtained, Instant::now());
-        // Another address of the same peer is being dialled.
+        // Another protocol is dialling the same peer.
         let is_spare = matches!(error, DialError::DialPeerConditionFalse(_));
         if let Some((address, delay)) = failed.filter(|_| !is_spare) {
             tracing::warn!(%address, %error, retry_in_s = delay.as_secs(), "a bootstrap peer does not answer");
