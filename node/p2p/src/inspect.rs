@@ -13,7 +13,7 @@ use libp2p::{
     identify, kad,
     swarm::{
         ConnectionDenied, ConnectionId, FromSwarm, NetworkBehaviour, THandler, THandlerInEvent,
-        THandlerOutEvent, ToSwarm, dial_opts::DialOpts,
+        THandlerOutEvent, ToSwarm,
     },
 };
 
@@ -27,8 +27,13 @@ pub(super) trait Inspector<B: NetworkBehaviour>: 'static {
     /// `event` has come from `peer` over a connection between us and `seen_at`.
     fn inspect(&mut self, peer: PeerId, seen_at: &ConnectedPoint, event: &mut THandlerOutEvent<B>);
 
-    /// The protocol is about to dial.
-    fn on_dial(&mut self, _dial: &DialOpts) {}
+    /// Whether the protocol gets an event at all.
+    fn admits(&self, _peer: PeerId, _connection: ConnectionId, _event: &THandlerOutEvent<B>) -> bool {
+        true
+    }
+
+    /// The protocol asks the swarm to do something, such as to dial.
+    fn on_action(&mut self, _action: &ToSwarm<B::ToSwarm, THandlerInEvent<B>>) {}
 
     /// Whether such a dial may go out, once its addresses are known.
     fn check_dial(&self, _connection: ConnectionId, _to: &[Multiaddr]) -> Result<(), ConnectionDenied> {
@@ -137,14 +142,17 @@ impl<B: NetworkBehaviour, I: Inspector<B>> NetworkBehaviour for Inspected<B, I> 
     ) {
         // Nothing comes over a connection that is closed.
         let Some(seen_at) = self.connections.get(&connection) else { return };
+        if !self.inspector.admits(peer, connection, &event) {
+            return;
+        }
         self.inspector.inspect(peer, seen_at, &mut event);
         self.protocol.on_connection_handler_event(peer, connection, event);
     }
 
     fn poll(&mut self, cx: &mut Context<'_>) -> Poll<ToSwarm<Self::ToSwarm, THandlerInEvent<Self>>> {
         let next = self.protocol.poll(cx);
-        if let Poll::Ready(ToSwarm::Dial { opts }) = &next {
-            self.inspector.on_dial(opts);
+        if let Poll::Ready(action) = &next {
+            self.inspector.on_action(action);
         }
         next
     }

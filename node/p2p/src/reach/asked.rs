@@ -11,7 +11,8 @@ use libp2p::{
     core::ConnectedPoint,
     dcutr,
     swarm::{
-        ConnectionDenied, ConnectionId, FromSwarm, NetworkBehaviour, THandlerOutEvent,
+        ConnectionDenied, ConnectionId, FromSwarm, NetworkBehaviour, THandlerInEvent, THandlerOutEvent,
+        ToSwarm,
         derive_prelude::Either,
         dial_opts::{DialOpts, PeerCondition},
     },
@@ -125,7 +126,7 @@ impl Asked {
 }
 
 /// The library keeps the names of its events to itself; their types have them.
-trait Sides {
+pub(super) trait Sides {
     type Left;
 }
 
@@ -173,8 +174,10 @@ impl<B: Asks> Inspector<B> for Asked {
         }
     }
 
-    fn on_dial(&mut self, dial: &DialOpts) {
-        self.began(dial);
+    fn on_action(&mut self, action: &ToSwarm<B::ToSwarm, THandlerInEvent<B>>) {
+        if let ToSwarm::Dial { opts } = action {
+            self.began(opts);
+        }
     }
 
     fn check_dial(&self, connection: ConnectionId, to: &[Multiaddr]) -> Result<(), ConnectionDenied> {

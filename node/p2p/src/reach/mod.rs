@@ -6,6 +6,7 @@
 
 mod asked;
 mod contacted;
+mod late_grants;
 mod relays;
 mod settings;
 mod sight;
@@ -20,7 +21,7 @@ use libp2p::{
     upnp,
 };
 
-use self::{asked::Asked, sight::Candidates};
+use self::{asked::Asked, late_grants::LateGrants, sight::Candidates};
 pub(crate) use self::{
     contacted::Contacted,
     relays::Relays,
@@ -37,7 +38,7 @@ use crate::inspect::{Inspected, Inspector};
 #[derive(NetworkBehaviour)]
 pub(crate) struct Reach {
     /// Our reservations on relays, and connections through them.
-    pub(crate) client: relay::client::Behaviour,
+    pub(crate) client: Inspected<relay::client::Behaviour, LateGrants>,
     /// Reservations for others here.
     pub(crate) relay: Inspected<relay::Behaviour, DirectOnly>,
     pub(crate) punch: Inspected<dcutr::Behaviour, Asked>,
@@ -77,7 +78,7 @@ impl Reach {
         relay.set_status(Some(relay::Status::Disable));
         let upnp = (settings.upnp && !is_local).then(upnp::tokio::Behaviour::default);
         Self {
-            client,
+            client: Inspected::new(client),
             relay: Inspected::new(relay),
             punch: Inspected::new(dcutr::Behaviour::new(own)),
             probe: Inspected::new(autonat::v2::client::Behaviour::default()),

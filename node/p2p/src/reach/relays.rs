@@ -100,10 +100,10 @@ impl Relays {
         self.failures.insert(relay, Failure { count: count + 1, until });
     }
 
-    /// Relays that were asked and gave no answer; all that were asked, if no reservation `is_wanted` any more.
-    pub(crate) fn spare(&self, is_wanted: bool, now: Instant) -> Vec<PeerId> {
+    /// The listeners at relays that were asked and gave no answer; all, if no reservation `is_wanted` any more.
+    pub(crate) fn spare(&self, is_wanted: bool, now: Instant) -> Vec<ListenerId> {
         let silent = |one: &Reservation| !one.is_held && one.asked + ANSWER_LIMIT <= now;
-        self.reservations.iter().filter(|one| !is_wanted || silent(one)).map(|one| one.relay).collect()
+        self.reservations.iter().filter(|one| !is_wanted || silent(one)).map(|one| one.listener).collect()
     }
 
     /// Relays at which we are found.
@@ -157,14 +157,14 @@ mod tests {
     fn a_relay_that_refuses_or_keeps_silent_is_asked_again_later() {
         let (mut relays, now) = (Relays::default(), Instant::now());
         relay(&mut relays, "/ip4/192.0.2.1/tcp/1");
-        let (silent, listener) = take(&mut relays, now).unwrap();
+        let (_, listener) = take(&mut relays, now).unwrap();
         assert!(relays.spare(true, now).is_empty());
-        assert_eq!(relays.spare(true, now + ANSWER_LIMIT), [silent]);
+        assert_eq!(relays.spare(true, now + ANSWER_LIMIT), [listener]);
         relays.closed(listener, now);
         assert!(take(&mut relays, now).is_none());
-        let (relay, _) = take(&mut relays, now + FIRST_PAUSE).unwrap();
+        let (relay, listener) = take(&mut relays, now + FIRST_PAUSE).unwrap();
         relays.granted(&relay);
         assert!(relays.spare(true, now + 2 * ANSWER_LIMIT).is_empty());
-        assert_eq!(relays.spare(false, now), [relay], "who is reached needs none");
+        assert_eq!(relays.spare(false, now), [listener], "who is reached needs none");
     }
 }

@@ -213,6 +213,7 @@ impl Task {
         let lost = self.routers.relays.closed(listener, Instant::now());
         if let Some(relay) = lost {
             tracing::info!(%relay, "the reservation on a relay is gone");
+            self.reach().client.inspector.closed(&relay);
         }
         lost.is_some()
     }
@@ -266,9 +267,9 @@ impl Task {
         let reachable = self.reachable();
         self.serve(self.routers.settings.serve.decide(reachable.is_yes()));
         let seeks = self.routers.settings.seek.decide(reachable.is_no());
-        for relay in self.routers.relays.spare(seeks, now) {
-            // Not the listener: the library panics if the relay answers after that is gone.
-            let _ = self.swarm.disconnect_peer_id(relay);
+        for listener in self.routers.relays.spare(seeks, now) {
+            // The connection stays: it may carry sessions.
+            self.swarm.remove_listener(listener);
         }
         if seeks && let Some((relay, address)) = self.routers.relays.next(now) {
             let at = address.clone().with(Protocol::P2p(relay)).with(Protocol::P2pCircuit);

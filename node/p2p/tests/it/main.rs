@@ -10,6 +10,7 @@ mod peer_limits;
 mod peers;
 mod routers;
 mod shards;
+mod slow_relay;
 mod support;
 mod sync;
 mod tunnel;
