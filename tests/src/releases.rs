@@ -1,4 +1,4 @@
-//! Two releases on one market, as while a network is being updated: each rents of the other.
+//! Two releases on a market that the other one has deployed, as while a network is being updated: each rents of the other.
 //!
 //! Each node is used by its own command line, so that only what goes between the nodes has to fit.
 
@@ -8,12 +8,14 @@ use anyhow::{Context as _, ensure};
 use serde_json::Value;
 use sublet::{
     devnet::{
-        Devnet, NodeProcess,
+        DEVNET_PARAMS, Devnet, NodeProcess,
         market::{BUYER_FUNDS, OVERCOMMIT, SELLER_FUNDS},
     },
     setup::{Backend, ProviderSetup},
 };
 use sublet_adapter_hypervisor::Network;
+use sublet_base::home::write_atomic;
+use sublet_chain::{Chain, Deployment};
 use sublet_market::Resources;
 
 use crate::{
@@ -44,6 +46,8 @@ impl Releases {
 impl Tale for Releases {
     async fn tell(&mut self, net: &mut Devnet) -> anyhow::Result<()> {
         let ours = sublet_binary()?;
+        let what = format!("{} deploys the market", version(&self.other).await?);
+        self.story.step(&what, deploy(net, &self.other)).await?;
         // Both meet through it.
         net.add_node("hub", 0, None).await?;
         for (round, provider, buyer) in [("theirs", &self.other, &ours), ("ours", &ours, &self.other)] {
@@ -56,6 +60,29 @@ impl Tale for Releases {
     fn close(&mut self, _: &Devnet, told: anyhow::Result<Ended>) -> anyhow::Result<Ended> {
         told
     }
+}
+
+/// Moves a network without nodes to contracts that `program` deploys.
+async fn deploy(net: &mut Devnet, program: &Path) -> anyhow::Result<((), Vec<String>)> {
+    let deployer = net.wallet().await?;
+    let (key, file) = (net.dir().join("deployer.key"), net.dir().join("deployment.json"));
+    write_atomic(&key, &format!("{:x}", deployer.to_bytes()), 0o600)?;
+    let arguments = [
+        "chain".to_owned(),
+        "deploy".to_owned(),
+        "--force".to_owned(),
+        format!("--rpc-url={}", net.anvil.url()),
+        format!("--key={}", key.display()),
+        format!("--out={}", file.display()),
+        format!("--hold={}s", DEVNET_PARAMS.hold),
+        format!("--notice={}s", DEVNET_PARAMS.notice),
+    ];
+    succeed(program, &net.dir().join("deployer"), &arguments.each_ref().map(String::as_str)).await?;
+    let theirs = Deployment::read(&file)?;
+    ensure!(theirs.market != net.deployment.market, "it has deployed no Market");
+    net.bank = Box::pin(Chain::connect(net.anvil.url(), theirs.clone(), deployer)).await?;
+    net.deployment = theirs;
+    Ok(((), vec![format!("Market {}", net.deployment.market)]))
 }
 
 /// Version and commit, in words.
