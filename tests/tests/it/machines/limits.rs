@@ -1,8 +1,7 @@
 //! Whether a machine is as large as it was sold, measured inside of it, while its neighbour burns all that it has.
 //!
-//! Other programs of this host take part in every measurement. So it is looked at what they took meanwhile, and a
-//! measurement that they have spoilt is made again; if that does not help, the row says so instead of a number. Not all of that is
-//! seen (the host's disk, the host of this host), so one that misses is made again too: a limit that does not hold misses each time.
+//! Other programs of this host take part in every measurement, so what they used meanwhile is allowed for. Not all of that is seen
+//! (the host's disk, the host of this host), so each figure is the median of a fixed number of samples.
 //!
 //! What a neighbour may not take is processor time. How much work is done in it depends on the host's processors too: two of them
 //! may be one core.
@@ -27,10 +26,7 @@ const TOLERANCE: f64 = 0.15;
 const TAKEN: f64 = 0.10;
 /// What QEMU may take beside its guest's memory, as docs/provider.md says it, MiB.
 const OVERHEAD_MIB: u64 = 192;
-/// Processors that other programs may use before a measurement counts as spoilt: less than a neighbour may take, which they
-/// would hide.
-const OTHERS: f64 = 0.07;
-const TRIES: usize = 3;
+const SAMPLES: usize = 3;
 const WATCHED: Duration = Duration::from_secs(3);
 
 /// Keeps the processor busy, and prints the number of the process that does.
@@ -60,37 +56,30 @@ async fn timed(machine: &Machine, before: &str, command: &str) -> f64 {
     to.parse::<f64>().unwrap() - from.parse::<f64>().unwrap()
 }
 
-/// What two machines use, the first time that it `is_expected` or else the last. If others have spoilt that every time: how many
-/// processors they used.
+/// The sample with the median `key`.
+async fn median<T>(mut sample: impl AsyncFnMut() -> T, key: impl Fn(&T) -> f64) -> T {
+    let mut samples = Vec::new();
+    for _ in 0..SAMPLES {
+        samples.push(sample().await);
+    }
+    samples.sort_by(|one, other| key(one).total_cmp(&key(other)));
+    samples.swap_remove(SAMPLES / 2)
+}
+
+/// What two machines use.
 ///
 /// Nobody logs in or asks QEMU meanwhile: what that takes depends on the host's disk, and on what is translated already.
-async fn load(machines: [&Machine; 2], is_expected: impl Fn(&Load) -> bool) -> Result<Load, f64> {
-    let mut seen = Err(0.0);
-    for _ in 0..TRIES {
-        let before = Counters::now(&machines.map(qemu)).unwrap();
-        sleep(WATCHED).await;
-        let load = before.since().unwrap();
-        if load.others > OTHERS {
-            seen = seen.or(Err(load.others));
-        } else if is_expected(&load) {
-            return Ok(load);
-        } else {
-            seen = Ok(load);
-        }
-    }
-    seen
+async fn load(machines: [&Machine; 2]) -> Load {
+    let before = Counters::now(&machines.map(qemu)).unwrap();
+    sleep(WATCHED).await;
+    before.since().unwrap()
 }
 
 fn is_about(measured: f64, sold: f64) -> bool {
     (measured / sold - 1.0).abs() <= TOLERANCE
 }
 
-fn record(name: &'static str, measured: Result<String, f64>) {
-    let got = measured.unwrap_or_else(|others| {
-        format!(
-            "not shown: other programs used {others:.1} of this host's processors in each of {TRIES} tries"
-        )
-    });
+fn record(name: &'static str, got: &str) {
     Trial { name, got: format!("{got} (software emulation)") }.record().unwrap();
 }
 
@@ -115,20 +104,18 @@ async fn a_machine_is_as_large_as_sold_while_its_neighbour_burns_all_it_has() {
 /// Leaves the neighbour burning.
 async fn has_its_processor(machine: &Machine, neighbour: &Machine) {
     let spinning = machine.ssh(SPIN, &[]).await.unwrap();
-    let alone = load([machine, neighbour], |_| true).await.map(|alone| alone.processes[0]);
+    let both = async || load([machine, neighbour]).await;
+    let alone = median(both, |load| load.processes[0]).await.processes[0];
     let done_alone = number(machine, WORK).await;
     neighbour.ssh(BURN, &[]).await.unwrap();
     let done = number(machine, WORK).await / done_alone;
     // What others have used is not the neighbour's doing.
-    let is_spared =
-        |beside: &Load| alone.is_ok_and(|alone| beside.processes[0] + beside.others >= alone * (1.0 - TAKEN));
-    let beside = load([machine, neighbour], is_spared).await;
+    let beside = median(both, |load| load.processes[0] + load.others).await;
     machine.ssh(&format!("kill {spinning}"), &[]).await.unwrap();
-    let kept = alone.and_then(|alone| {
-        let beside = beside?;
-        assert!(is_spared(&beside), "alone it has {alone:.2} processors; beside its neighbour: {beside:.2?}");
-        Ok(beside.processes[0] / alone)
-    });
+    assert!(
+        beside.processes[0] + beside.others >= alone * (1.0 - TAKEN),
+        "alone it has {alone:.2} processors; beside its neighbour: {beside:.2?}"
+    );
     let groups_of_both = [qemu(machine), machine.process("slirp4netns")].map(groups);
     assert_eq!(groups_of_both[0], groups_of_both[1], "what its network costs is the machine's own part");
     let held = if groups_of_both[0].is_empty() {
@@ -136,22 +123,25 @@ async fn has_its_processor(machine: &Machine, neighbour: &Machine) {
     } else {
         "by control groups"
     };
+    let (done, time, others) = (done * 100.0, beside.processes[0] / alone * 100.0, beside.others);
     record(
         "a neighbour that burns",
-        kept.map(|time| {
-            let (done, time) = (done * 100.0, time * 100.0);
-            format!(
-                "{time:.0} % of the processor time is left, and {done:.0} % of the work is done, held {held}"
-            )
-        }),
+        &format!(
+            "{time:.0} % of the processor time is left, and {done:.0} % of the work is done, held {held}; other \
+             programs used {others:.2} processors"
+        ),
     );
 
-    let burning = load([machine, neighbour], |load| is_about(load.processes[1], 1.0)).await;
-    let cores = burning.map(|load| load.processes[1]);
-    if let Ok(cores) = cores {
-        assert!(is_about(cores, 1.0), "four tasks have {cores:.2} of 1 processor");
-    }
-    record("vcpus", cores.map(|cores| format!("four burning tasks have {cores:.2} processors of 1")));
+    let burning = median(both, |load| load.processes[1]).await;
+    let (cores, others) = (burning.processes[1], burning.others);
+    assert!(
+        cores <= 1.0 + TOLERANCE && cores + others >= 1.0 - TOLERANCE,
+        "four tasks have {cores:.2} of 1 processor; other programs used {others:.2}"
+    );
+    record(
+        "vcpus",
+        &format!("four burning tasks have {cores:.2} processors of 1; other programs used {others:.2}"),
+    );
 }
 
 fn qemu(machine: &Machine) -> i32 {
@@ -163,10 +153,7 @@ fn is_jailed(machine: &Machine) {
     for line in ["CapEff:\t0000000000000000", "CapPrm:\t0000000000000000", "NoNewPrivs:\t1", "Seccomp:\t2"] {
         assert!(status.contains(line), "no {line} in {status}");
     }
-    record(
-        "the rights of QEMU",
-        Ok("no capabilities, no way to new ones, a filter of system calls".to_owned()),
-    );
+    record("the rights of QEMU", "no capabilities, no way to new ones, a filter of system calls");
 }
 
 /// The control groups that hold a process as a part of a machine.
@@ -186,23 +173,18 @@ async fn has_its_memory(machine: &Machine) {
     let taken = machine.host.usage(machine.lease).await.unwrap().memory_bytes >> 20;
     assert!(taken <= u64::from(MEMORY_MIB) + OVERHEAD_MIB, "{taken} MiB are taken");
     machine.ssh("rm /tmp/fill", &[]).await.unwrap();
-    record("memory", Ok(format!("{touched} MiB of {sold} were written; the host counts {taken} MiB")));
+    record("memory", &format!("{touched} MiB of {sold} were written; the host counts {taken} MiB"));
 }
 
 async fn has_its_disk(machine: &Machine) {
     const READS: u32 = 600;
     let read = |count: u32| format!("dd if=/dev/vda of=/dev/null bs=4k iflag=direct count={count}");
-    let (sold, mut iops) = (f64::from(IOPS), 0.0);
-    for _ in 0..TRIES {
-        // What was saved up before may come at once.
-        iops = f64::from(READS) / timed(machine, &read(IOPS / 2), &read(READS)).await;
-        if is_about(iops, sold) {
-            break;
-        }
-    }
+    // What was saved up before may come at once.
+    let sample = async || f64::from(READS) / timed(machine, &read(IOPS / 2), &read(READS)).await;
+    let (sold, iops) = (f64::from(IOPS), median(sample, |iops| *iops).await);
     assert!(is_about(iops, sold), "{iops:.0} requests a second of {sold}");
     record(
         "disk_iops",
-        Ok(format!("{iops:.0} requests a second of {sold}, beside a neighbour that writes all the time")),
+        &format!("{iops:.0} requests a second of {sold}, beside a neighbour that writes all the time"),
     );
 }
