@@ -12,8 +12,8 @@ BIN := $(CARGO_TARGET_DIR)/debug
 # Optimised, and without the cloud's SDKs, which have no part in what is measured.
 MEASURE_WITH := cargo run --release --locked --package sublet-tests --no-default-features
 # Of the whole workspace: for some packages alone, dependencies would be compiled anew with other features.
-NEXTEST := runner=$$(scripts/cargo-tool cargo-nextest 0.9.143 "runs the tests in parallel, one process each") && \
-  $$runner nextest run --locked --workspace --profile report
+RUNNER := scripts/cargo-tool cargo-nextest 0.9.143 "runs the tests in parallel, one process each"
+NEXTEST := runner=$$($(RUNNER)) && $$runner nextest run --locked --workspace --profile report
 
 .PHONY: help
 help: ## This list
@@ -40,13 +40,8 @@ WORKSPACE := --workspace --bins --examples
 build: ## Build the binary and the harness
 	cargo build --locked $(WORKSPACE)
 
-# The demo needs neither the cloud's SDKs nor the tests: half the time of the first build. FULL=1: with what `build` has made.
-.PHONY: demo-build
-demo-build:
-	cargo build --locked $(if $(FULL),$(WORKSPACE),--package sublet --package sublet-tests --no-default-features --bin sublet --bin demo)
-
 .PHONY: demo
-demo: tools guest demo-build ## The story of one trade, told while it happens; as root behind home routers (ROUTERS=0: not; KEEP=1 leaves the network up; DEBIAN=1: a whole Debian too, minutes)
+demo: tools guest build ## The story of one trade, told while it happens; as root behind home routers (ROUTERS=0: not; KEEP=1 leaves the network up; DEBIAN=1: a whole Debian too, minutes)
 	@$(if $(DEBIAN),guest/debian-12/build.sh $(SUBLET_IMAGES)/debian-12)
 	@$(BIN)/demo $(if $(KEEP),--keep,$(if $(DEBIAN),--debian,$(if $(filter 0,$(ROUTERS)),,--routers)))
 
@@ -99,13 +94,13 @@ infra-test: tools guest build ## Eight hosts run an application on chain, and th
 	@$(BIN)/suite infra
 
 .PHONY: trust-test
-trust-test: tools guest build ## An outage is attested by five validators of which two lie, and credited; credentials; grants: reports/trust.json, 3 minutes
+trust-test: tools guest build ## An outage is attested by five validators of which two lie, and credited; credentials; grants: reports/trust.json, 3 minutes (ALONE=1: the outage only)
 	@$(BIN)/suite trust
-	@$(NEXTEST) -E 'binary_id(sublet-tests::it) & test(/^(identity|access)::/)' && scripts/report-tests trust
+	@$(if $(ALONE),,$(NEXTEST) -E 'binary_id(sublet-tests::it) & test(/^(identity|access)::/)' && scripts/report-tests trust)
 
 .PHONY: chaos
-chaos: tools guest build ## Trades under crashes, a failing RPC, reorganisations, faults of the host, attacks; a good hour (PART=rpc: one part)
-	@$(BIN)/suite chaos $(if $(FAULT),--part host --fault $(FAULT),$(if $(PART),--part $(PART))) $(if $(ONLY),--only $(ONLY))
+chaos: tools guest build ## Trades under crashes, a failing RPC, reorganisations, faults of the host, attacks; a good hour (PART=rpc: one part; SHORT=1: a few cases of each)
+	@$(BIN)/suite chaos $(if $(FAULT),--part host --fault $(FAULT),$(if $(PART),--part $(PART))) $(if $(ONLY),--only $(ONLY)) $(if $(SHORT),--short)
 
 .PHONY: attack-test
 attack-test: tools guest build ## What strangers, partners, endpoints and tenants try, and what they get: reports/attacks.json
@@ -115,7 +110,7 @@ attack-test: tools guest build ## What strangers, partners, endpoints and tenant
 .PHONY: machine-test
 machine-test: tools guest build ## What a tenant gets of a machine, seen from inside real ones: reports/machine.json
 	@rm -rf reports/machine
-	@$(NEXTEST) -E 'test(/^(machines|own_image)::/) | binary_id(sublet-adapter-hypervisor::it) & test(/^(images|uefi)::/)'
+	@$(NEXTEST) --ignore-default-filter -E 'test(/^(machines|own_image)::/) - test(/^machines::packages::/) | binary_id(sublet-adapter-hypervisor::it) & test(/^(images|uefi)::/)'
 	@scripts/report-rows machine && scripts/report-tests machine
 
 .PHONY: soak
@@ -144,11 +139,36 @@ fuzz-corpus: ## Make the committed corpora anew, after a change of an envelope
 test: ## Everything that CI runs
 	@scripts/run-all
 
+.PHONY: test-all
+test-all: ## The same, then every other suite; needs root
+	@scripts/run-all --all
+
+.PHONY: stress-test
+stress-test: tools guest build ## Each end-to-end test 20 times beside two busy loops, to find races; many hours (TIMES=3; ONLY=moves:: chooses by name)
+	@runner=$$($(RUNNER)) && scripts/under-load $(or $(TIMES),20) $$runner nextest run --locked --workspace --profile report \
+	  -E 'binary_id(sublet-tests::it) $(if $(ONLY),& test($(ONLY)))'
+
+.PHONY: examples-test
+examples-test: tools guest build ## The examples of the README and the manual, as typed, on sublet devnet
+	@$(NEXTEST) --ignore-default-filter -E 'binary_id(sublet-tests::it) & test(/^examples::/)'
+
+.PHONY: speed-test
+speed-test: tools guest build ## What the market adds to an EC2 launch, and what metering costs; needs an idle machine
+	@$(NEXTEST) --ignore-default-filter -E 'binary_id(sublet-tests::it) & test(/^(cloud::overhead|machines::meters)::/)'
+
+.PHONY: install-test
+install-test: tools ## cargo install --git of the last commit, then a machine on sublet devnet, outside the checkout
+	@packaging/install-test
+
 .PHONY: lint
-lint: ## Format, lints, dependency policy
+lint: lint-scripts ## Format, lints, dependency policy
 	cargo fmt --all --check
 	cargo clippy --locked --workspace --all-targets -- -D warnings
 	@scripts/check-dependencies
+
+.PHONY: lint-scripts
+lint-scripts: tools ## ESLint, ruff, shellcheck and type checks for the files that are not Rust
+	@scripts/lint-scripts && scripts/lint/self-test
 
 .PHONY: package
 package: ## A Debian package, an archive, the container image, checksums and a list of contents, in build/package (SIGNING_KEY=FILE signs; IMAGE=0: no image)
@@ -175,8 +195,9 @@ limits-test: tools guest build ## The package's service limits machines where co
 	@packaging/limits-test $(BIN)/sublet
 
 .PHONY: releases-test
-releases-test: tools guest build ## The last release and this one rent of each other (OTHER=PACKAGE.deb or COMMIT: another one, which is built first)
-	@other=$$(packaging/program-of $(or $(OTHER),$$(cat packaging/last-release))) && $(BIN)/suite releases "$$other"
+releases-test: tools guest build ## Each release with today's Market and this build rent of each other, on a market that it deployed (OTHER=PACKAGE.deb or COMMIT: that one)
+	@for release in $(or $(OTHER),$$(awk '!/^#/ && $$3 == 2 { print $$1 }' packaging/releases)); do \
+	  other=$$(packaging/program-of "$$release"); $(BIN)/suite releases "$$other"; done
 
 .PHONY: first-hour-test
 first-hour-test: tools guest build ## A bare Debian, the package, six commands: a machine, and the money back (installs docker if there is none)
