@@ -251,8 +251,14 @@ impl Call {
     /// The contract that is called, and the call data.
     ///
     /// # Errors
-    /// The network has no such contract.
+    /// The network has no such contract, or its Market no such function.
     pub(crate) fn encode(&self, deployment: &Deployment) -> Result<(Address, Bytes), ChainError> {
+        if matches!(
+            self,
+            Self::Settle { .. } | Self::SettleAll { .. } | Self::Cancel { .. } | Self::For { .. }
+        ) {
+            deployment.require_current()?;
+        }
         let to = match self {
             Self::Trust(call) => return call.encode(deployment),
             Self::Approve { .. } | Self::Transfer { .. } => deployment.token,

@@ -14,7 +14,7 @@ use super::{
     deployment::Deployment,
     error::ChainError,
     event,
-    lease::{Balances, LeaseView},
+    lease::{self, Balances, LeaseView},
     rpc::{Head, Rpc},
     sender::{Journal, SendOptions, Sender, TxRequest, Unwritten},
     time::{ChainTime, HeadClock, SeenHead},
@@ -193,21 +193,19 @@ impl Chain {
 
     /// The same, with the height of the block that it was read at.
     pub async fn lease_at_head(&self, id: B256) -> Result<(LeaseView, u64), ChainError> {
-        let (rpc, market) = (&self.0.rpc, self.0.deployment.market);
+        let rpc = &self.0.rpc;
         let seen = self.newest().head.number;
         let head = rpc.block_number().await?;
         if head < seen {
             let url = rpc.label().to_owned();
             return Err(ChainError::Behind { url, head, read: seen });
         }
-        let view = rpc.view_at("Market.lease", market, Market::leaseCall { id }, head).await?;
-        Ok((view.try_into()?, head))
+        Ok((lease::read_one(rpc, &self.0.deployment, id, head).await?, head))
     }
 
     /// Several leases at once, in the order of their ids.
     pub async fn leases(&self, ids: Vec<B256>) -> Result<Vec<LeaseView>, ChainError> {
-        let call = Market::leasesCall { ids };
-        let views = self.0.rpc.view("Market.leases", self.0.deployment.market, call).await?;
+        let views = lease::read_many(&self.0.rpc, &self.0.deployment, ids).await?;
         views.into_iter().map(LeaseView::try_from).collect()
     }
 

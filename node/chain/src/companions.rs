@@ -78,6 +78,7 @@ pub async fn extend(
     options: ChainOptions,
     deployment: &mut Deployment,
 ) -> Result<Vec<TxReport>, ChainError> {
+    deployment.require_current()?;
     let rpc = Rpc::new(rpc_url, options.request_timeout)?;
     serves(&rpc, deployment).await?;
     let sender = Sender::new(rpc, signer.into(), deployment.chain_id, options.send, options.journal);

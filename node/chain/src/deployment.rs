@@ -10,7 +10,7 @@ use sublet_market::{
     token::{BOOK_DECIMALS, is_symbol},
 };
 
-use super::{call::LEDGER, error::ChainError, rpc::clip};
+use super::{call::LEDGER, error::ChainError, market_v1, rpc::clip};
 
 /// The contracts of one market, as `deployment.json` names them.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -32,7 +32,8 @@ pub struct Deployment {
     pub salt: B256,
     /// The block of the Market's deployment: the first that can have events.
     pub block: u64,
-    /// The Market's constants.
+    /// The Market's constants. `reject_bps` is 0 for a version 1 Market, and absent from its file.
+    #[serde(with = "market_v1::file_params")]
     pub params: Params,
     /// What the code at both addresses hashes to.
     pub code_hashes: CodeHashes,
@@ -69,8 +70,27 @@ impl Deployment {
         self.unit() == Token::default()
     }
 
+    /// Whether the Market is version 1 of the contract, on which existing leases run and no new one is opened.
+    #[must_use]
+    pub fn is_market_v1(&self) -> bool {
+        market_v1::is_market_v1(&self.params)
+    }
+
+    /// Fails unless new trades can be made on the Market.
+    ///
+    /// # Errors
+    /// [`ChainError::MarketV1`].
+    pub fn require_current(&self) -> Result<(), ChainError> {
+        if self.is_market_v1() {
+            return Err(ChainError::MarketV1 { market: self.market, token: self.token });
+        }
+        Ok(())
+    }
+
     /// The address of a contract beside the Market.
     pub fn companion(&self, name: &'static str) -> Result<Address, ChainError> {
+        // `chain extend`, the remedy for a missing one, does not work on a version 1 Market.
+        self.require_current()?;
         self.companions.get(name).copied().ok_or(ChainError::NoCompanion { name })
     }
 
@@ -145,6 +165,16 @@ mod tests {
         let path = dir.path().join("deployment.json");
         example().write(&path).unwrap();
         assert_eq!(Deployment::read(&path).unwrap(), example());
+    }
+
+    #[test]
+    fn a_file_without_reject_bps_is_a_version_1_market_and_is_written_without_it() {
+        let mut json = serde_json::to_value(example()).unwrap();
+        json["params"].as_object_mut().unwrap().remove("reject_bps").unwrap();
+        let read: Deployment = serde_json::from_value(json.clone()).unwrap();
+        assert!(matches!(read.require_current(), Err(ChainError::MarketV1 { .. })));
+        assert_eq!(serde_json::to_value(read).unwrap(), json);
+        example().require_current().unwrap();
     }
 
     #[test]

@@ -72,6 +72,19 @@ pub enum ChainError {
         /// Its name in the deployment file.
         name: &'static str,
     },
+    /// The Market is version 1 of the contract, which does not take the current orders.
+    #[error(
+        "the Market at {market} is version 1 of the contract, on which no new trades are made; its leases go on, and \
+         `sublet lease close` and `sublet wallet withdraw` work. To trade, get the deployment file of a current Market \
+         from the operator, or deploy one for the same token with `sublet chain deploy --token {token}`; then make a \
+         home for it with `sublet --home NEW_DIR init --deployment FILE` (docs/updates.md)"
+    )]
+    MarketV1 {
+        /// The Market.
+        market: Address,
+        /// Its token, which a current Market can trade in too.
+        token: Address,
+    },
     /// A contract is there and is not the one that the deployment describes.
     #[error(
         "the deployment says {what} is {expected} but the Market at {market} says {actual}: \

@@ -8,10 +8,13 @@ use sublet_contracts::{
 };
 use sublet_market::MarketEvent;
 
-use super::error::ChainError;
+use super::{error::ChainError, market_v1};
 
 /// A log of the Market, decoded; `None` for one that this binary does not know.
 pub(crate) fn decode(log: &Log) -> Result<Option<MarketEvent>, ChainError> {
+    if let Some(event) = market_v1::decode_event(log).map_err(|e| wrong(&e.to_string()))? {
+        return plain(event);
+    }
     if !log.topic0().is_some_and(|topic| MarketEvents::SELECTORS.contains(&topic.0)) {
         return Ok(None);
     }

@@ -1,14 +1,14 @@
 //! A lease and a maker's balances as the chain has them now.
 
-use alloy_primitives::Address;
+use alloy_primitives::{Address, B256};
 use serde::{Deserialize, Serialize};
-use sublet_contracts::{IMarket, UnknownVariant, end_reason, lease_state};
+use sublet_contracts::{IMarket, Market, UnknownVariant, end_reason, lease_state};
 use sublet_market::{
     EndReason, LeaseState,
     lease::{Action, Lease, Params, Party, State},
 };
 
-use super::error::ChainError;
+use super::{deployment::Deployment, error::ChainError, market_v1, rpc::Rpc};
 
 /// A lease as the Market returns it. Fields that the state does not have are zero.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -106,6 +106,36 @@ pub struct Balances {
     pub free: u128,
     /// Reputation, decayed to now.
     pub points: u64,
+}
+
+/// Reads a lease at a block, from either version of the Market.
+pub(crate) async fn read_one(
+    rpc: &Rpc,
+    deployment: &Deployment,
+    id: B256,
+    block: u64,
+) -> Result<LeaseView, ChainError> {
+    let (what, market) = ("Market.lease", deployment.market);
+    let view = if deployment.is_market_v1() {
+        market_v1::lease_view(&rpc.view_at(what, market, market_v1::abi::leaseCall { id }, block).await?)
+    } else {
+        rpc.view_at(what, market, Market::leaseCall { id }, block).await?
+    };
+    view.try_into()
+}
+
+/// Reads several leases at the newest block, from either version of the Market.
+pub(crate) async fn read_many(
+    rpc: &Rpc,
+    deployment: &Deployment,
+    ids: Vec<B256>,
+) -> Result<Vec<IMarket::LeaseView>, ChainError> {
+    let (what, market) = ("Market.leases", deployment.market);
+    if deployment.is_market_v1() {
+        let views = rpc.view(what, market, market_v1::abi::leasesCall { ids }).await?;
+        return Ok(views.iter().map(market_v1::lease_view).collect());
+    }
+    rpc.view(what, market, Market::leasesCall { ids }).await
 }
 
 fn unknown(error: &UnknownVariant) -> ChainError {

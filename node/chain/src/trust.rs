@@ -370,8 +370,7 @@ impl Chain {
     /// # Errors
     /// The RPC does not answer.
     pub async fn judged_leases(&self, ids: Vec<B256>) -> Result<Vec<(LeaseView, Address)>, ChainError> {
-        let call = Market::leasesCall { ids };
-        let views = self.rpc().view("Market.leases", self.deployment().market, call).await?;
+        let views = crate::lease::read_many(self.rpc(), self.deployment(), ids).await?;
         views.into_iter().map(|view| Ok((LeaseView::try_from(view.clone())?, view.arbiter))).collect()
     }
 }

@@ -13,7 +13,7 @@ use alloy::{
     },
     sol_types::SolConstructor as _,
 };
-use alloy_primitives::{Address, B256, Bytes, keccak256};
+use alloy_primitives::{Address, B256, Bytes, U256, keccak256};
 use serde::Serialize;
 use sublet_contracts::{CloudToken, Market};
 use sublet_market::lease::Params;
@@ -22,6 +22,7 @@ use super::{
     companions,
     deployment::{CodeHashes, Deployment},
     error::ChainError,
+    market_v1,
     rpc::{Refusal, Rpc},
 };
 
@@ -191,23 +192,37 @@ async fn code(rpc: &Rpc, deployment: &Deployment) -> Result<Vec<Check>, ChainErr
         Check::new("the token's code hash", deployment.code_hashes.token, seen.token),
         Check::new("the Market's code hash", deployment.code_hashes.market, seen.market),
     ];
+    // Of another token this binary knows the hash in the file, and nothing else.
+    if deployment.is_cloud_token() {
+        checks.push(token_code(rpc, deployment.token, seen.token).await?);
+    }
+    let creation = market_creation(deployment)?;
+    checks.push(compare(rpc, "the Market's code by this binary", market, creation, seen.market).await?);
+    checks.extend(companions::checks(rpc, deployment).await?);
+    Ok(checks)
+}
+
+fn market_creation(deployment: &Deployment) -> Result<Bytes, ChainError> {
+    if deployment.is_market_v1() {
+        return market_v1::market_creation(deployment);
+    }
     let arguments = Market::constructorCall {
         token_: deployment.token,
         params_: (&deployment.params).into(),
         salt: deployment.salt,
     };
-    let creation = [Market::BYTECODE.as_ref(), &arguments.abi_encode()].concat();
-    let mut known = vec![("the Market's code by this binary", market, creation.into(), seen.market)];
-    // Of another token this binary knows the hash in the file, and nothing else.
-    if deployment.is_cloud_token() {
-        let creation = CloudToken::BYTECODE.clone();
-        known.insert(0, ("the token's code by this binary", deployment.token, creation, seen.token));
+    Ok([Market::BYTECODE.as_ref(), &arguments.abi_encode()].concat().into())
+}
+
+/// Either released build of CloudToken passes.
+async fn token_code(rpc: &Rpc, token: Address, seen: B256) -> Result<Check, ChainError> {
+    let what = "the token's code by this binary";
+    let current = compare(rpc, what, token, CloudToken::BYTECODE.clone(), seen).await?;
+    if current.verdict != CheckResult::Differs {
+        return Ok(current);
     }
-    for (what, address, creation, seen) in known {
-        checks.push(compare(rpc, what, address, creation, seen).await?);
-    }
-    checks.extend(companions::checks(rpc, deployment).await?);
-    Ok(checks)
+    let first = compare(rpc, what, token, market_v1::token_creation()?, seen).await?;
+    Ok(if first.holds() { first } else { current })
 }
 
 /// Whether the code at an address is what a creation code leaves there.
@@ -243,15 +258,31 @@ async fn compare(
 async fn answers(rpc: &Rpc, deployment: &Deployment) -> Result<Vec<Check>, ChainError> {
     let market = deployment.market;
     let token = rpc.view("Market.token", market, Market::tokenCall {}).await?;
-    let unit = rpc.view("Market.unit", market, Market::unitCall {}).await?;
     let separator = rpc.view("Market.domainSeparator", market, Market::domainSeparatorCall {}).await?;
-    let params = Params::from(&rpc.view("Market.params", market, Market::paramsCall {}).await?);
+    let params = params_of(rpc, market).await?;
+    let unit = if market_v1::is_market_v1(&params) {
+        // Version 1 trades in tokens of 18 decimals only.
+        U256::ONE
+    } else {
+        rpc.view("Market.unit", market, Market::unitCall {}).await?
+    };
     Ok(vec![
         Check::new("the token", deployment.token, token),
         Check::new("base units in the token's smallest part", deployment.unit().coin(), unit),
         Check::new("the domain separator", deployment.domain().separator(), separator),
         Check::new("the Market's constants", describe(&deployment.params), describe(&params)),
     ])
+}
+
+/// The Market's constants. The answer's length tells the version, so a file that states the wrong one is found out.
+async fn params_of(rpc: &Rpc, market: Address) -> Result<Params, ChainError> {
+    let what = "Market.params";
+    match rpc.view(what, market, Market::paramsCall {}).await {
+        Err(ChainError::Decode { .. }) => {
+            Ok(market_v1::params(&rpc.view(what, market, market_v1::abi::paramsCall {}).await?))
+        }
+        current => Ok(Params::from(&current?)),
+    }
 }
 
 /// The hash of the code that `creation` leaves at `address` on this chain. Some endpoints refuse to run code

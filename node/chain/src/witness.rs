@@ -6,14 +6,14 @@
 
 use std::time::Duration;
 
-use alloy_primitives::{Address, B256};
-use sublet_contracts::Market;
+use alloy_primitives::B256;
 
 use super::{
     client::Chain,
+    deployment::Deployment,
     error::ChainError,
     failover::PROBE_LIMIT,
-    lease::LeaseView,
+    lease::{self, LeaseView},
     rpc::{Head, Rpc},
 };
 
@@ -74,10 +74,10 @@ impl Chain {
         if !rpc.has_fallbacks() {
             return Ok(LeaseSeen { view, height, confirmed: true });
         }
-        let market = self.deployment().market;
+        let deployment = self.deployment();
         let asked = rpc.others(PROBE_LIMIT).map(|other| async move {
             // Questions are asked again when they get lost: all in all that must not take longer either.
-            tokio::time::timeout(PROBE_LIMIT, word(&other, market, id)).await.ok()?.ok()
+            tokio::time::timeout(PROBE_LIMIT, word(&other, deployment, id)).await.ok()?.ok()
         });
         let others = futures::future::join_all(asked).await;
         let ours = Head { number: height, ..self.newest().head };
@@ -95,10 +95,9 @@ impl Chain {
     }
 }
 
-async fn word(rpc: &Rpc, market: Address, id: B256) -> Result<Word, ChainError> {
+async fn word(rpc: &Rpc, deployment: &Deployment, id: B256) -> Result<Word, ChainError> {
     let head = rpc.head().await?;
-    let view = rpc.view_at("Market.lease", market, Market::leaseCall { id }, head.number).await?;
-    Ok(Word { head, view: view.try_into()? })
+    Ok(Word { head, view: lease::read_one(rpc, deployment, id, head.number).await? })
 }
 
 /// The first word is that of the endpoint in use. Who is not current does not know yet: it can bear out, not contradict.
@@ -116,6 +115,7 @@ fn judge(words: &[Word], is_current: impl Fn(&Head) -> bool) -> Verdict {
 
 #[cfg(test)]
 mod tests {
+    use alloy_primitives::Address;
     use sublet_market::LeaseState;
 
     use super::*;

@@ -7,6 +7,8 @@
 //! A new version is needed where an older binary would not read a record, or would lose a part of it. It gets
 //! a line and a [`Step`] in [`STEPS`], a greater [`SCHEMA_VERSION`], and the tests a store as the last release wrote it.
 
+mod market_v1;
+
 use std::{
     fs::{self, File},
     io,
@@ -28,8 +30,8 @@ type Step = fn(&str, &mut Value);
 /// What each version changed, from the second on.
 const STEPS: [Step; 1] = [
     // 2: records have parts that decide about money and machines, and that binaries of version 1 refuse, or leave out when
-    // they write the record again. What is there stays as it is.
-    |_, _| {},
+    // they write the record again. Orders and events of a version 1 Market get the current fields.
+    market_v1::convert,
 ];
 
 /// Brings the store at `path`, which is open and has version `found`, to this binary's version.
