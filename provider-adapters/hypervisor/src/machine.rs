@@ -18,7 +18,7 @@ use crate::{
     console::{self, CONSOLE},
     ending::QUIT_WITHIN,
     greeting::GREETED,
-    image::Image,
+    image::{self, Image},
     keeper, moves,
     process::{PID_FILE, Process},
     qemu::{self, Link},
@@ -203,7 +203,16 @@ impl Shared {
     /// The image that a machine was made of: its own copy.
     async fn image_of(&self, record: &Record) -> Result<Image, AdapterError> {
         let lease = record.lease;
-        let read = move |state: &StateDir| Image::read(&state.lease_dir(lease)).map_err(io::Error::other);
+        let original = image::dir(&self.config.images_dir, &record.image);
+        let read = move |state: &StateDir| {
+            let dir = state.lease_dir(lease);
+            // A machine that commit e49538c6 made has only the base disk, and boots the kernel in `images_dir`.
+            if !dir.join(image::DESCRIPTION).exists() {
+                image::place(&original, &dir)?;
+            }
+            Image::read(&dir)
+                .map_err(|why| io::Error::other(format!("{why}; is its image in {}?", original.display())))
+        };
         self.blocking("read the image of a machine", read).await
     }
 
