@@ -128,6 +128,7 @@ impl EngineError {
             Self::NotFound(_) | Self::Chain(ChainError::NoApplication(_)) => "not_found",
             Self::Unavailable(_) => "unavailable",
             Self::Gas(_) | Self::Chain(ChainError::GasMoney { .. } | ChainError::NotSentFor { .. }) => "gas",
+            Self::Chain(ChainError::MarketV1 { .. }) => "refused",
             Self::Chain(error) if error.revert_name().is_some() => "refused",
             Self::Chain(_) => "chain",
             Self::Store(_) | Self::Adapter(_) => "internal",

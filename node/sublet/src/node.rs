@@ -283,6 +283,9 @@ async fn connect(
     stop: &CancellationToken,
 ) -> Result<(Arc<Core>, mpsc::Receiver<Inbound>), NodeError> {
     store.bind_market(chain.domain().separator())?;
+    if let Err(notice) = chain.deployment().require_current() {
+        tracing::warn!("{notice}");
+    }
     let mut book = Book::new(chain.domain(), config.market.book_limits());
     // When the book is full, others give way first.
     book.set_own(config.wallet.maker.unwrap_or(chain.address()));

@@ -257,7 +257,14 @@ impl Buyer {
         }
         match step {
             Step::Wait => {}
-            Step::Seek => return self.seek(id).await,
+            Step::Seek => match self.core.chain.deployment().require_current() {
+                Ok(()) => return self.seek(id).await,
+                // A bid that was open at the update. Only its buyer can settle it, so it needs no cancellation.
+                Err(refusal) => {
+                    self.update(id, |p| p.trouble = Some(refusal.to_string()))?;
+                    self.conclude(id, BuyerPhase::Expired)?;
+                }
+            },
             Step::Expire => self.conclude(id, BuyerPhase::Expired)?,
             Step::SeekAgain => self.seek_again(id)?,
             Step::Settle => self.settle(id).await?,

@@ -91,6 +91,7 @@ impl Buyer {
 
     /// Makes a bid of what somebody asks for, and refuses what no provider would take and no budget allows.
     async fn drafted(&self, new: &NewBid) -> Result<Drafted, EngineError> {
+        self.core.chain.deployment().require_current()?;
         let invalid = |e: &dyn std::fmt::Display| EngineError::Invalid(e.to_string());
         let terms = &new.terms;
         terms.check()?;

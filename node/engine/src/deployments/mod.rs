@@ -243,6 +243,7 @@ impl Deployments {
     /// # Errors
     /// There are too many, or no network can be made for it.
     pub fn apply(&self, template: Template) -> Result<Deployment, EngineError> {
+        self.core.chain.deployment().require_current()?;
         let (store, now, name) = (&self.core.store, self.core.now(), template.name.clone());
         let before = store.get::<Deployment>(name.as_bytes())?;
         if before.is_none() && store.all::<Deployment>()?.len() >= MOST_DEPLOYMENTS {

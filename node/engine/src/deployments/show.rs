@@ -167,6 +167,7 @@ impl Deployments {
     /// # Errors
     /// The store cannot be read.
     pub fn plan(&self, template: Template) -> Result<Plan, EngineError> {
+        self.core.chain.deployment().require_current()?;
         let before = self.core.store.get::<Deployment>(template.name.as_bytes())?;
         let before = before.filter(|before| !before.ending);
         let changes = template.changes(before.as_ref().map(|before| &before.template));

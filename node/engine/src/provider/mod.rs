@@ -48,7 +48,7 @@ use std::{
 use alloy_primitives::B256;
 pub use drain::Remaining;
 pub use ingress::IngressSettings;
-pub use offers::LiveOffer;
+pub use offers::{LiveOffer, MARKET_V1};
 pub use offline_guard::OfflineGuard;
 pub use overflow::OverflowSettings;
 use sublet_adapter::Adapter;
@@ -355,6 +355,7 @@ impl Provider {
     /// # Errors
     /// Terms that make no sense, or that this node cannot keep.
     pub async fn post_offer(&self, mut terms: OfferTerms) -> Result<OfferTemplate, EngineError> {
+        self.core.chain.deployment().require_current()?;
         terms.check()?;
         self.check_credentials(&terms.traits)?;
         let own = terms.traits.iter().map(ToOwned::to_owned);
@@ -371,6 +372,7 @@ impl Provider {
     }
 
     pub(super) async fn check_template(&self, template: &OfferTemplate) -> Result<(), EngineError> {
+        self.core.chain.deployment().require_current()?;
         let now = self.core.now();
         let offer = self.offer_of(
             template,

@@ -31,6 +31,9 @@ const MOST_VERSIONS: usize = 64;
 /// The reason for an offer that the balance does not cover.
 const UNFUNDED: &str = Ignored::Unfunded.as_str();
 
+/// The reason for every offer on a version 1 Market.
+pub const MARKET_V1: &str = "market_v1";
+
 /// An offer that was signed and has not expired.
 #[derive(Debug, Clone)]
 pub struct LiveOffer {
@@ -156,6 +159,11 @@ impl Provider {
             if template.cancelled && now > template.live_until {
                 self.core.store.remove::<OfferTemplate>(&template.key())?;
                 self.offers.forget(series);
+                continue;
+            }
+            if self.core.chain.deployment().is_market_v1() {
+                // Never signed, so no ask finds it and no bid is quoted.
+                self.offers.note_refused(series, Some(MARKET_V1));
                 continue;
             }
             let units = if template.cancelled { 0 } else { self.sellable(&template, &commitments, &free)? };

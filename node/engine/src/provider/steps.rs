@@ -148,6 +148,7 @@ impl Provider {
         // A partner's machine that is gone is not made anew.
         let had_one = promise.instance.is_some() && !promise.is_sublet();
         let order = order_of(promise);
+        let exists = self.exists_on_market_v1(id, had_one).await?;
         self.disks.make_room(&order, self.unexplained().disk_gib).await?;
         let remade = had_one && self.adapter.describe(id).await?.is_none();
         if remade {
@@ -155,7 +156,8 @@ impl Provider {
             self.update(id, |p| p.remade = true)?;
             tracing::error!(lease = %id, "the machine is gone with its disk: another one is made, and its buyer is told");
         }
-        let Instance { id: name, access, .. } = self.adapter.provision(&order).await?;
+        let Instance { id: name, access, .. } =
+            if exists { self.adapter.resume(id).await? } else { self.adapter.provision(&order).await? };
         failpoint::reach(&["provider.provision.made"]);
         tracing::info!(lease = %id, instance = %name, "the machine runs");
         self.update(id, |p| {
@@ -165,6 +167,25 @@ impl Provider {
             p.give_up = false;
             p.power = p.power.once_started();
         })
+    }
+
+    /// Whether a lease on a version 1 Market has a machine already. Such a machine is resumed, not provisioned: the
+    /// backend knows its order by the hash of an earlier manifest encoding, and would refuse the order as another one.
+    async fn exists_on_market_v1(&self, id: B256, had_one: bool) -> Result<bool, EngineError> {
+        if !self.core.chain.deployment().is_market_v1() {
+            return Ok(false);
+        }
+        let exists = self.adapter.describe(id).await?.is_some();
+        if !exists && had_one && self.adapter.kind() == "aws" {
+            // A second instance would hide the tenant's disk, and the first would be billed for ever.
+            return Err(EngineError::Invalid(format!(
+                "the EC2 instance of lease {id} is not found, as it may lack the tags that name its owner: tag it with \
+                 sublet:market={} and sublet:node={}",
+                self.core.chain.domain().separator(),
+                self.core.node
+            )));
+        }
+        Ok(exists)
     }
 
     /// The chain may have ended the lease without our seeing it: no more unpaid work than `max_offline`.

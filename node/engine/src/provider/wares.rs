@@ -45,6 +45,9 @@ impl Provider {
 
     /// Gives each ware its template as it is to be now, and withdraws what the backend does not sell any more.
     async fn tend_wares(&self) -> Result<(), EngineError> {
+        if self.core.chain.deployment().is_market_v1() {
+            return Ok(());
+        }
         let mut sold = BTreeSet::new();
         for ware in self.adapter.wares().await? {
             let series = series_of(&ware.name);

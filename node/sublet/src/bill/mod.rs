@@ -13,10 +13,10 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use alloy_primitives::{Address, B256};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use sublet_api::types::{Amount, Bill, BillLine, BillTotal, Change, LeaseInfo, Role};
-use sublet_chain::{Chain, ChainError};
+use sublet_chain::{Chain, ChainError, bond_to_buyer};
 use sublet_market::{
     MarketEvent,
-    bill::{Side, movements},
+    bill::{Charge, Side, movements},
 };
 
 pub(crate) use self::{
@@ -64,10 +64,8 @@ pub(crate) async fn make(
 fn lines(leases: &[LeaseInfo], month: Month) -> Vec<BillLine> {
     let mut placed = Vec::new();
     for lease in leases {
-        let side = side_of(lease.role);
-        let burns = burns(lease);
         for logged in lease.events.iter().filter(|logged| month.has(logged.timestamp)) {
-            for (charge, amount) in movements(&logged.event, side, burns) {
+            for (charge, amount) in movements_of(lease, &logged.event) {
                 let line = BillLine {
                     at: logged.timestamp,
                     charge,
@@ -88,6 +86,16 @@ fn lines(leases: &[LeaseInfo], month: Month) -> Vec<BillLine> {
     }
     placed.sort_by_key(|(place, _)| *place);
     placed.into_iter().map(|(_, line)| line).collect()
+}
+
+/// What an event of a lease changes in this side's free balance, including the bond that a version 1 Market pays the buyer.
+pub(crate) fn movements_of(lease: &LeaseInfo, event: &MarketEvent) -> Vec<(Charge, i128)> {
+    let mut moved = movements(event, side_of(lease.role), burns(lease));
+    let bond = bond_to_buyer(event, lease.bond.0);
+    if lease.role == Role::Buyer && bond > 0 {
+        moved.push((Charge::Refund, Change::more(bond).0));
+    }
+    moved
 }
 
 fn side_of(role: Role) -> Side {

@@ -87,6 +87,11 @@ impl Context {
         Ok((config, chain))
     }
 
+    /// The home's deployment file.
+    pub(super) fn deployment(&self) -> anyhow::Result<Deployment> {
+        Ok(Deployment::read(&Config::load(&self.home)?.chain.deployment)?)
+    }
+
     /// Who trades with this home: its own address, or that of the account whose operator it is.
     pub(super) async fn maker(&self) -> anyhow::Result<Address> {
         match Config::load(&self.home)?.wallet.maker {

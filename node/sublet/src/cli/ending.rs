@@ -36,7 +36,12 @@ impl End {
         let door = Door::open(context, &self.passphrase).await?;
         let cost = door.cost(id, ending).await?;
         if cost.forfeits() {
-            note(price(id, &cost));
+            let is_v1 = context.deployment().is_ok_and(|deployment| deployment.is_market_v1());
+            note(if is_v1 && cost.call != "reject" {
+                price_on_market_v1(id, &cost)
+            } else {
+                price(id, &cost)
+            });
             confirm(self.yes)?;
         }
         note("waiting for the chain…");
@@ -70,6 +75,14 @@ fn price(id: B256, cost: &EndCost) -> String {
     let pay = if unpaid.0 > 0 { format!(" and {unpaid} of pay") } else { String::new() };
     format!(
         "giving up lease {id} costs you {bond_lost} of the bond{pay}, which are burned; the buyer gets {to_buyer} back"
+    )
+}
+
+/// What a provider loses on a version 1 Market.
+fn price_on_market_v1(id: B256, cost: &EndCost) -> String {
+    let EndCost { bond_lost, unpaid, .. } = cost;
+    format!(
+        "giving up lease {id} costs you the whole bond, {bond_lost}, and {unpaid} of pay: the buyer gets both"
     )
 }
 

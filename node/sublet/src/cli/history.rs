@@ -11,7 +11,7 @@ use sublet_chain::Transfer;
 use sublet_market::{
     LoggedEvent, MarketEvent,
     amount::{about, plain},
-    bill::{Charge, Side, movements},
+    bill::Charge,
 };
 
 use super::{
@@ -135,11 +135,8 @@ fn of_wallet(moved: &Transfer, maker: Address, market: Address) -> Movement {
 /// What a lease has moved in and out of this side's free balance.
 fn of_lease(lease: &LeaseInfo) -> Vec<Movement> {
     let with = Some(if lease.role == Role::Buyer { lease.provider } else { lease.buyer });
-    // Who burns its earnings is not paid.
-    let burns =
-        lease.events.iter().any(|logged| matches!(logged.event, MarketEvent::LeaseOpened { burn: true, .. }));
     let movement = |logged: &LoggedEvent| {
-        let (what, market) = moved(&logged.event, lease.role, burns)?;
+        let (what, market) = moved(lease, &logged.event)?;
         let (at, tx) = (logged.timestamp, logged.tx);
         let lease = Some(lease.id);
         Some(Movement { at, what, wallet: Change::default(), market, lease, with, tx, url: None })
@@ -148,9 +145,8 @@ fn of_lease(lease: &LeaseInfo) -> Vec<Movement> {
 }
 
 /// What an event has changed in the free balance.
-fn moved(event: &MarketEvent, role: Role, burns: bool) -> Option<(What, Change)> {
-    let side = if role == Role::Buyer { Side::Buyer } else { Side::Provider };
-    let lines = movements(event, side, burns);
+fn moved(lease: &LeaseInfo, event: &MarketEvent) -> Option<(What, Change)> {
+    let lines = crate::bill::movements_of(lease, event);
     let what = match lines.first()?.0 {
         Charge::Advance => What::Escrow,
         Charge::TopUp => What::TopUp,

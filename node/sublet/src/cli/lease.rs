@@ -1,7 +1,8 @@
 //! `sublet lease`
 
 use clap::Subcommand;
-use sublet_api::types::{Isolation, LeaseInfo, LeaseUptime, Revive, Role, SlotInfo};
+use sublet_api::types::{Amount, Isolation, LeaseInfo, LeaseUptime, Revive, Role, SlotInfo};
+use sublet_chain::bond_to_buyer;
 use sublet_market::{Usage, limits::SSH_PORT, sla::Uptime};
 use sublet_store::Ending;
 
@@ -225,6 +226,8 @@ fn show(lease: &LeaseInfo) -> String {
         rows.push(("burned besides", end.burned.to_string()));
         rows.push(("back to the buyer", end.refunded.to_string()));
         rows.push(("bond to the provider", end.bond_to_provider.to_string()));
+        let to_buyer: u128 = lease.events.iter().map(|e| bond_to_buyer(&e.event, lease.bond.0)).sum();
+        rows.extend((to_buyer > 0).then(|| ("bond to the buyer", Amount(to_buyer).to_string())));
         rows.push(("penalty of the buyer", end.penalty.to_string()));
     }
     let events = lease.events.iter().map(|e| {

@@ -56,6 +56,11 @@ fn tokens(amount: u128) -> MoveTokens {
 
 /// Makes a change and prints its transactions.
 pub(super) async fn make(context: &Context, passphrase: &PassphraseArgs, change: Move) -> anyhow::Result<()> {
+    if matches!(change, Move::Deposit(_))
+        && let Ok(Err(notice)) = context.deployment().map(|deployment| deployment.require_current())
+    {
+        note(format_args!("note: a deposit here only pays for top-ups: {notice}"));
+    }
     carry_out(context, &Door::open(context, passphrase).await?, change).await
 }
 
@@ -118,7 +123,8 @@ fn silenced(wallet: &Wallet, offers: &[OfferInfo], amount: u128) -> Option<Strin
         let bond = u128::from(offer.terms.price_per_second) * u128::from(offer.terms.bond_seconds);
         bond.max(wallet.floor.0)
     };
-    let counting = offers.iter().filter(|offer| offer.mine).map(needed).filter(|needed| *needed <= free);
+    let visible = offers.iter().filter(|offer| offer.mine && offer.refused.is_none());
+    let counting = visible.map(needed).filter(|needed| *needed <= free);
     let lost: Vec<u128> = counting.filter(|needed| *needed > rest).collect();
     let most = lost.iter().max()?;
     Some(format!(

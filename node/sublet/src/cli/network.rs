@@ -141,6 +141,7 @@ impl Create {
             self.bootstrap
         };
         let deployment = Deployment::read(&config.chain.deployment)?;
+        deployment.require_current()?;
         let (name, rpc_urls) = (self.name, self.rpc_url);
         let network = Network {
             name,

@@ -169,6 +169,7 @@ pub(super) fn code(error: &anyhow::Error) -> &str {
     };
     match chain {
         Some(ChainError::GasMoney { .. } | ChainError::NotSentFor { .. }) => "gas",
+        Some(ChainError::MarketV1 { .. }) => "refused",
         Some(error) if error.revert_name().is_some() => "refused",
         _ => "failed",
     }

@@ -14,7 +14,6 @@ use sublet_api::{
     types::{Amount, BidCheck, MoveTokens, OfferInfo, PostBid, Status, Transaction, Wallet},
 };
 use sublet_base::phase::OnFailure;
-use sublet_chain::Deployment;
 use sublet_identity::Reference;
 use sublet_market::{
     BidTerms, DEFAULT_ACTIVATE_WITHIN, Resources, Traits,
@@ -33,7 +32,6 @@ use super::{
     start::StartArgs,
     values::{self, UnitArgs, describe, public_keys},
 };
-use crate::config::Config;
 
 /// Seconds that the bid stands.
 const BID_LIFE: u32 = 300;
@@ -86,6 +84,9 @@ pub(super) struct Rent {
 impl Rent {
     pub(super) async fn run(self, context: &Context) -> anyhow::Result<()> {
         let client = context.client()?;
+        // Before the offers are looked at: a version 1 Market has none, and waiting would not help.
+        let deployment = context.deployment()?;
+        deployment.require_current()?;
         let wish = Wish {
             unit: self.unit.resources(),
             traits: values::with_uptime(self.traits.clone(), self.uptime)?,
@@ -113,8 +114,7 @@ impl Rent {
         if missing > 0 {
             can_deposit(&client.get("/v1/wallet").await?, missing)?;
         }
-        let notice = Deployment::read(&Config::load(&context.home)?.chain.deployment)?.params.notice;
-        note(self.describe(&wish.unit, &estimate, notice, missing));
+        note(self.describe(&wish.unit, &estimate, deployment.params.notice, missing));
         confirm(self.yes)?;
         if missing > 0 {
             deposit(&client, Amount(missing)).await?;

@@ -217,7 +217,11 @@ async fn of_selling(client: &ApiClient, mine: &[OfferInfo]) -> anyhow::Result<Ve
     for offer in mine {
         if let Some(reason) = &offer.refused {
             let what = format!("buyers do not see the offer {}: {reason}", offer.series);
-            needs.push(problem(what, "sublet wallet deposit 10, or a smaller --bond"));
+            let remedy = match reason.as_str() {
+                sublet_engine::provider::MARKET_V1 => "sell on a current Market: docs/updates.md",
+                _ => "sublet wallet deposit 10, or a smaller --bond",
+            };
+            needs.push(problem(what, remedy));
         }
     }
     let reach: ReachReport = client.get("/v1/reach").await?;

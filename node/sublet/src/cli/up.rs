@@ -69,6 +69,8 @@ impl Up {
             anyhow::bail!("{why}. `sublet up` goes on from here once it does");
         }
         let client = context.client()?;
+        // The node runs on for the leases that it has, and nothing is deposited.
+        context.deployment()?.require_current()?;
         let wallet = self.fund(context, &client).await?;
         let status = hear_offers(&client).await?;
         let data = json!({

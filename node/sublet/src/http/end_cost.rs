@@ -6,7 +6,7 @@ use axum::{
     extract::{Path, State},
 };
 use sublet_api::types::{Amount, EndCost, Role};
-use sublet_chain::LeaseView;
+use sublet_chain::{LeaseView, is_market_v1};
 use sublet_engine::EngineError;
 use sublet_market::{
     LeaseState,
@@ -75,9 +75,14 @@ fn moved(
     now: u64,
     params: &Params,
 ) -> Result<EndCost, EngineError> {
-    let (_, flows) =
+    let (_, mut flows) =
         lease.apply(action, party, now, params).map_err(|no| EngineError::Invalid(no.to_string()))?;
     let paid = flows.to_provider.saturating_add(flows.to_payout_bucket).saturating_add(flows.fee);
+    if party == Party::Provider && is_market_v1(params) {
+        // That Market burns nothing here: the buyer gets the whole bond, and the pay that is on hold.
+        flows.bond_burned = u128::from(lease.rate).saturating_mul(lease.bond_seconds.into());
+        flows.to_buyer = flows.to_buyer.saturating_add(std::mem::take(&mut flows.burned));
+    }
     Ok(EndCost {
         call: call.to_owned(),
         bond_lost: Amount(flows.bond_burned),
