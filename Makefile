@@ -218,4 +218,4 @@ manual: ## The manual as a site with a search: build/manual/index.html (builds m
 
 .PHONY: docs
 docs: ## The API documentation of all crates, without warnings
-	RUSTDOCFLAGS="-D warnings" cargo doc --locked --workspace --no-deps
+	RUSTDOCFLAGS="-D warnings" cargo doc --locked --workspace --no-deps --lib --examples
