@@ -105,7 +105,7 @@ chaos: tools guest build ## Trades under crashes, a failing RPC, reorganisations
 .PHONY: attack-test
 attack-test: tools guest build ## What strangers, partners, endpoints and tenants try, and what they get: reports/attacks.json
 	@rm -rf reports/attacks
-	@$(NEXTEST) -E 'test(/^attacks::/)' && scripts/report-rows attacks
+	@$(NEXTEST) --ignore-default-filter -E 'test(/^attacks::/)' && scripts/report-rows attacks
 
 .PHONY: machine-test
 machine-test: tools guest build ## What a tenant gets of a machine, seen from inside real ones: reports/machine.json
@@ -146,15 +146,16 @@ test-all: ## The same, then every other suite; needs root
 .PHONY: stress-test
 stress-test: tools guest build ## Each end-to-end test 20 times beside two busy loops, to find races; many hours (TIMES=3; ONLY=moves:: chooses by name)
 	@runner=$$($(RUNNER)) && scripts/under-load $(or $(TIMES),20) $$runner nextest run --locked --workspace --profile report \
-	  -E 'binary_id(sublet-tests::it) $(if $(ONLY),& test($(ONLY)))'
+	  --ignore-default-filter $(ONLY) -E 'binary_id(sublet-tests::it) - test(/^machines::packages::/)'
 
 .PHONY: examples-test
 examples-test: tools guest build ## The examples of the README and the manual, as typed, on sublet devnet
 	@$(NEXTEST) --ignore-default-filter -E 'binary_id(sublet-tests::it) & test(/^examples::/)'
 
-.PHONY: speed-test
-speed-test: tools guest build ## What the market adds to an EC2 launch, and what metering costs; needs an idle machine
-	@$(NEXTEST) --ignore-default-filter -E 'binary_id(sublet-tests::it) & test(/^(cloud::overhead|machines::meters)::/)'
+.PHONY: long-test
+long-test: tools guest build ## The end-to-end tests that make test leaves out, but for those of Debian and Incus (ONLY=moves:: chooses by name)
+	@$(NEXTEST) --ignore-default-filter $(ONLY) \
+	  -E 'all() - default() - binary_id(sublet-adapter-incus::it) - test(/^(debian|machines::packages)::/)'
 
 .PHONY: install-test
 install-test: tools ## cargo install --git of the last commit, then a machine on sublet devnet, outside the checkout

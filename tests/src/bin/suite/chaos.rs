@@ -24,7 +24,7 @@ pub(crate) struct Arguments {
     /// Run only the crashes whose place has this in its name.
     #[arg(long)]
     only: Option<String>,
-    /// Run only a few cases of each part; `make test` runs the same without the soak.
+    /// Run only a few cases of each part; the end-to-end tests run the same without the soak.
     #[arg(long)]
     short: bool,
     /// Only reorganisations of so many blocks; may be given several times.

@@ -81,7 +81,7 @@ pub const HOST_FAULTS: [HostFault; 14] = [
     HostFault::StoreLostAndClosed,
 ];
 
-/// Those that `make test` tries.
+/// Those that the short selection tries.
 pub const SHORT_HOST_FAULTS: [HostFault; 3] =
     [HostFault::StoreLocked, HostFault::SilentBuyer, HostFault::StoreLost];
 
