@@ -278,7 +278,7 @@ impl Cli {
                 Command::Org(command) => command.run(&context).await,
                 Command::Audit(command) => command.run(&context).await,
                 Command::Deploy(command) => command.run(&context).await,
-                Command::Infra(command) => command.run(&context).await,
+                Command::Infra(command) => Box::pin(command.run(&context)).await,
                 Command::Machine(command) => command.run(&context).await,
                 Command::Net(command) => command.run(&context).await,
                 Command::Peer(command) => command.run(&context).await,
