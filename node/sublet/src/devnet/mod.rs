@@ -125,13 +125,16 @@ impl Devnet {
         // From here on an error takes the directory with it.
         let remains =
             Remains::new(dir.clone()).map_err(|source| DevnetError::Io { path: dir.clone(), source })?;
+        // Another program, such as Hardhat's node, may not show its pending transactions.
+        let is_anvil = chain.binary.is_none();
         let anvil = Anvil::start(chain).await?;
         let deployer = anvil.funded_signer().await?;
         let mut deploying = DeployOptions { params, ..DeployOptions::default() };
         // A dozen contracts, one after the other: nobody needs to watch a block pass for each.
         deploying.chain.send.receipt_poll = PENDING_POLL;
         let deployed = Box::pin(deploy(anvil.url(), deployer.clone(), deploying));
-        let (deployment, deploy_reports) = anvil.mine_during(deployed).await??;
+        let (deployment, deploy_reports) =
+            if is_anvil { anvil.mine_during(deployed).await? } else { deployed.await }?;
         deployment.write(&dir.join("deployment.json"))?;
         // The home of whoever starts this may be on another market.
         deployment.unit().adopt();
