@@ -188,7 +188,8 @@ fn connection_limits(max: u32) -> connection_limits::ConnectionLimits {
         .with_max_pending_outgoing(Some(MAX_PENDING_CONNECTIONS))
 }
 
-/// A peer whose address has changed is noticed within twice this time, and found again.
+/// A node whose address has changed learns of it by its next ping. A silent peer is dropped after four times this: libp2p
+/// does not report the first failure.
 const PING_EVERY: Duration = Duration::from_secs(10);
 
 fn ping() -> ping::Config {

@@ -104,6 +104,8 @@ impl Routers {
 pub(super) struct Ways {
     relayed: Vec<ConnectionId>,
     direct: Vec<ConnectionId>,
+    /// The peer's address on each direct connection, the newest last.
+    hosts: Vec<(ConnectionId, std::net::IpAddr)>,
     direct_since: Option<Instant>,
     /// The last direct connection that we chose to open, and where to.
     dialled: Option<(ConnectionId, Multiaddr)>,
@@ -120,6 +122,7 @@ impl Ways {
             return;
         }
         self.direct.push(connection);
+        self.hosts.extend(address::ip(endpoint.get_remote_address()).map(|host| (connection, host)));
         self.direct_since.get_or_insert_with(Instant::now);
         if is_chosen {
             self.dialled = Some((connection, bare(endpoint.get_remote_address())));
@@ -136,7 +139,16 @@ impl Ways {
         self.direct == [connection]
     }
 
+    /// The connections from another address than the newest one, within its address family.
+    fn at_former_addresses(&self) -> Vec<ConnectionId> {
+        let Some((_, newest)) = self.hosts.last() else { return Vec::new() };
+        let former =
+            self.hosts.iter().filter(|(_, host)| host != newest && host.is_ipv4() == newest.is_ipv4());
+        former.map(|(connection, _)| *connection).collect()
+    }
+
     pub(super) fn closed(&mut self, connection: ConnectionId) {
+        self.hosts.retain(|(open, _)| *open != connection);
         self.relayed.retain(|open| *open != connection);
         self.direct.retain(|open| *open != connection);
         self.dialled.take_if(|(open, _)| *open == connection);
@@ -230,7 +242,12 @@ impl Task {
                     tracing::info!(relay = %relay_peer_id, "others reach this node through a relay");
                 }
             }
-            ReachEvent::Relay(event) => self.routers.count(&event),
+            ReachEvent::Relay(event) => {
+                if let relay::Event::ReservationReqAccepted { src_peer_id, renewed: false } = &event {
+                    self.close_former_reservations(src_peer_id);
+                }
+                self.routers.count(&event);
+            }
             ReachEvent::Punch(dcutr::Event { remote_peer_id: peer, result }) => match result {
                 Ok(_) => self.routers.punched += 1,
                 Err(error) => {
@@ -247,6 +264,17 @@ impl Task {
                 tracing::info!(address = %external_addr, "the router has opened a port for this node");
             }
             ReachEvent::Client(_) | ReachEvent::DialBack(_) | ReachEvent::Upnp(_) => {}
+        }
+    }
+
+    /// A peer whose address has changed reserves again, while its old connection takes up to 40 s to time out. `libp2p-relay`
+    /// would lead circuits to either reservation at random.
+    fn close_former_reservations(&mut self, peer: &PeerId) {
+        let known = self.state.peers.get(peer).filter(|_| self.routers.guests.contains(peer));
+        for connection in known.map(|known| known.ways.at_former_addresses()).unwrap_or_default() {
+            if !self.may_carry(peer, connection) {
+                self.swarm.close_connection(connection);
+            }
         }
     }
 
@@ -360,5 +388,26 @@ impl Task {
             punched: routers.punched,
             not_punched: routers.not_punched,
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_new_address_of_the_same_family_outdates_a_connection() {
+        let former = |hosts: &[&str]| {
+            let mut ways = Ways::default();
+            for (number, host) in hosts.iter().enumerate() {
+                let send_back_addr = format!("{host}/tcp/4001").parse().unwrap();
+                let endpoint = ConnectedPoint::Listener { local_addr: Multiaddr::empty(), send_back_addr };
+                ways.opened(ConnectionId::new_unchecked(number), &endpoint, false);
+            }
+            ways.at_former_addresses()
+        };
+        assert_eq!(former(&["/ip4/192.0.2.1", "/ip4/192.0.2.2"]), [ConnectionId::new_unchecked(0)]);
+        assert_eq!(former(&["/ip4/192.0.2.1", "/ip4/192.0.2.1"]), []);
+        assert_eq!(former(&["/ip4/192.0.2.1", "/ip6/2001:db8::1"]), []);
     }
 }
