@@ -289,7 +289,15 @@ impl Anvil {
 
     /// Mines `blocks` blocks now.
     pub async fn mine(&self, blocks: u64) -> Result<(), AnvilError> {
-        self.provider.anvil_mine(Some(blocks), None).await.map_err(|e| refused("anvil_mine", &e))
+        // In parts: one request for many blocks outlasts its time limit on a busy host.
+        const AT_ONCE: u64 = 100;
+        let mut left = blocks;
+        while left > 0 {
+            let part = left.min(AT_ONCE);
+            self.provider.anvil_mine(Some(part), None).await.map_err(|e| refused("anvil_mine", &e))?;
+            left -= part;
+        }
+        Ok(())
     }
 
     /// Runs `work`, and meanwhile mines each pending transaction without waiting for the next block.
