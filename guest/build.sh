@@ -20,6 +20,10 @@ MODULES="virtio_pci virtio_blk virtio_net virtio_rng virtio_balloon qemu_fw_cfg 
 MODULES_AT_WILL="wireguard"
 # What the guest is made of, beside the kernel and the libraries that these need.
 PACKAGES="argon2 busybox-static coreutils dropbear-bin e2fsprogs ipsvd wireguard-tools"
+# The same packages give the same image, so that snapshots and migrations find their base at every provider.
+FIXED_TIME=1700000000
+FIXED_UUID=5b1e7000-0000-4000-8000-000000000001
+umask 022
 # tool:package that has it
 TOOLS="apt-get:apt dpkg-deb:dpkg cpio:cpio gzip:gzip lz4:lz4 xz:xz-utils modprobe:kmod depmod:kmod qemu-img:qemu-utils
        mkfs.ext4:e2fsprogs sha256sum:coreutils flock:util-linux awk:mawk grep:grep"
@@ -42,6 +46,8 @@ find_kernel_version() {
 list_packages() {
   echo "linux-image-$KERNEL_VERSION"
   tr ' ' '\n' <<<"$PACKAGES"
+  # It needs only the C library, not the ssh client that its package depends on.
+  echo openssh-sftp-server
   apt-cache depends --recurse --no-recommends --no-suggests --no-conflicts --no-breaks --no-replaces --no-enhances $PACKAGES |
     grep -E '^(lib|zlib)'
 }
@@ -103,6 +109,7 @@ add_modules() {
   # It misses lists that only whole systems have.
   depmod -b "$root" "$KERNEL_VERSION" 2>/dev/null
   find "$at_will" -name 'modules.*' ! -name modules.dep -delete
+  sort -o "$at_will/modules.dep" "$at_will/modules.dep"
 }
 
 make_initrd() {
@@ -117,6 +124,10 @@ make_initrd() {
   done
   cp -L "$tree/lib64/ld-linux-x86-64.so.2" "$root/lib64/"
   add_program usr/sbin/dropbear
+  # For scp and sftp, where dropbear looks for it.
+  mkdir "$root/usr/lib/openssh"
+  add_program usr/lib/openssh/sftp-server
+  ln -s openssh/sftp-server "$root/usr/lib/sftp-server"
   add_program usr/sbin/resize2fs
   add_program usr/bin/tcpsvd
   # The one of busybox starts programs as root only; its shell takes this one by its path.
@@ -141,12 +152,14 @@ make_initrd() {
   echo 'hosts: files dns' >>"$root/etc/nsswitch.conf"
   echo '127.0.0.1 localhost' >"$root/etc/hosts"
   printf '%s\n' '::ctrlaltdel:/bin/poweroff -f' '::shutdown:/bin/sync' >"$root/etc/inittab"
-  (cd "$root" && find . -print0 | sort -z | cpio -0 -o -H newc -R 0:0 --quiet | gzip -6n) >"$work/out/initrd"
+  find "$root" -exec touch -h -d "@$FIXED_TIME" {} +
+  (cd "$root" && find . -print0 | sort -z | cpio -0 -o -H newc -R 0:0 --reproducible --quiet | gzip -6n) >"$work/out/initrd"
 }
 
 make_disk() {
   truncate -s "$BASE_DISK_SIZE" "$work/base.raw"
-  mkfs.ext4 -q -L data -m 0 -E lazy_itable_init=1,lazy_journal_init=1 "$work/base.raw"
+  E2FSPROGS_FAKE_TIME=$FIXED_TIME mkfs.ext4 -q -L data -m 0 -U "$FIXED_UUID" \
+    -E "lazy_itable_init=1,lazy_journal_init=1,hash_seed=$FIXED_UUID" "$work/base.raw"
   qemu-img convert -f raw -O qcow2 "$work/base.raw" "$work/out/base.qcow2"
 }
 
