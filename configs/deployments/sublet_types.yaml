@@ -19,6 +19,7 @@ node_types:
       image: { type: string, required: false, default: tiny, description: "as `sublet rent --image` takes it" }
       max_price: { type: string, description: 'the most that one machine may cost, as in "9 CTK/h"' }
       lease: { type: string, required: false, default: 1h, description: how long is paid for in advance }
+      paid_ahead: { type: string, required: false, description: how far ahead a machine is kept paid }
       user_data: { type: string, required: false, description: what a machine does at its first start }
       environment: { type: map, required: false, entry_schema: { type: string } }
       ports: { type: list, required: false, entry_schema: { type: string }, description: 'as in "80" or "53/udp"' }

@@ -64,7 +64,8 @@
         {/if}
       </div>
       {#if node.status}
-        <Page />
+        <!-- Nothing of one machine's page stays on the next one's. -->
+        {#key route.id}<Page />{/key}
       {:else if node.link === 'starting'}
         <p class="soft">{t.link.starting}</p>
       {/if}

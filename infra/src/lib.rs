@@ -13,6 +13,7 @@ pub mod budget;
 mod changes;
 mod error;
 mod expression;
+mod extras;
 pub mod model;
 mod read;
 pub mod scaling;
@@ -24,6 +25,7 @@ mod yaml;
 pub use self::{
     changes::Change,
     error::DocumentError,
+    extras::Extras,
     model::{Budget, Group, Instances, Prefer, Restart, Template},
     read::Inputs,
     specification::Specification,

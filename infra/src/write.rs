@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, fmt::Write as _};
 use sublet_market::amount::{format_amount, format_duration, format_gib, format_mib, format_rate};
 
 use crate::{
-    Template, Text,
+    Extras, Template, Text,
     model::{Group, Machine, Prefer, Restart},
     scaling::Scaling,
     text::Piece,
@@ -160,7 +160,14 @@ impl Template {
     /// The document, with all inputs put in.
     #[must_use]
     pub fn to_yaml(&self) -> String {
-        let groups = self.groups.iter().map(|(name, group)| (name.clone(), node(group)));
+        self.to_yaml_with(&Extras::default())
+    }
+
+    /// The same with the settings that stand beside it.
+    #[must_use]
+    pub fn to_yaml_with(&self, extras: &Extras) -> String {
+        let groups =
+            self.groups.iter().map(|(name, group)| (name.clone(), node(group, extras.paid_ahead_of(name))));
         let mut topology = vec![("node_templates", Out::Map(groups.collect()))];
         let policies = self.policies();
         if !policies.is_empty() {
@@ -250,10 +257,13 @@ fn scaling(rule: &Scaling) -> Vec<(&'static str, Out)> {
     properties
 }
 
-fn node(group: &Group) -> Out {
+fn node(group: &Group, paid_ahead: u32) -> Out {
     let Group { machine, instances, .. } = group;
     let mut properties = vec![("max_price", Out::Text(format_rate(group.max_rate)))];
     properties.push(("lease", Out::Text(format_duration(group.lease_seconds.into()))));
+    if paid_ahead > 0 {
+        properties.push(("paid_ahead", Out::Text(format_duration(paid_ahead.into()))));
+    }
     if group.min_points > 0 {
         properties.push(("min_points", number(group.min_points)));
     }

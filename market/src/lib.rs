@@ -29,10 +29,12 @@ pub mod fit;
 pub mod given;
 pub mod grant;
 pub mod host;
+pub mod inquiry;
 pub mod labels;
 pub mod lease;
 pub mod limits;
 pub mod machine;
+pub mod maintenance;
 pub mod manifest;
 pub mod message;
 pub mod migration;
@@ -46,6 +48,7 @@ pub mod settle;
 pub mod shard;
 pub mod signature;
 pub mod sla;
+pub mod stop;
 pub mod terms;
 pub mod text;
 pub mod text_number;
@@ -85,8 +88,8 @@ pub use terms::{BidTerms, DEFAULT_ACTIVATE_WITHIN, OfferTerms, OfferVersion};
 pub use ticket::{Pass, Ticket};
 pub use token::Token;
 pub use trade::{
-    Access, AccessState, Decline, DeclineCode, REMADE, TradeError, TradeRequest, TradeResponse, clean_lines,
-    clean_text,
+    Access, AccessState, Decline, DeclineCode, MOVING, REMADE, TradeError, TradeRequest, TradeResponse,
+    clean_lines, clean_text,
 };
 pub use traits::{TraitError, Traits};
 pub use tunnel::{TunnelRefusal, TunnelRequest, TunnelTarget};

@@ -15,6 +15,7 @@ pub const STOPPING: &str = "the machine is being stopped, as its buyer has asked
 pub const MAX_SNAPSHOTS: usize = 64;
 /// How the first line begins.
 const HEAD: &str = "sublet-snapshot/1";
+const BUNDLE_HEAD: &str = "sublet-bundle/1";
 /// Longest first line of a snapshot that has left its host, in bytes.
 pub const MAX_HEAD_BYTES: u64 = 1_024;
 /// Longest name of a snapshot, in bytes.
@@ -122,6 +123,35 @@ impl SnapshotHead {
         let head = Self { image: image.to_owned(), disk_gib: disk.parse().ok()? };
         let is_pinned = check_image(image).is_ok() && image.contains('@');
         (is_pinned && head.disk_gib > 0).then_some(head)
+    }
+}
+
+/// The first line of a snapshot that brings its image along: `sublet-bundle/1 BYTES sublet-snapshot/1 IMAGE GIB`. The image's files
+/// follow, then the snapshot with its own first line.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct BundleHead {
+    /// How many bytes the image's files take.
+    pub image_bytes: u64,
+    /// What the snapshot behind them says.
+    pub snapshot: SnapshotHead,
+}
+
+impl BundleHead {
+    /// The line, with its end.
+    #[must_use]
+    pub fn to_line(&self) -> String {
+        format!("{BUNDLE_HEAD} {} {}", self.image_bytes, self.snapshot.to_line())
+    }
+
+    /// What a line says; `None` where it is none.
+    #[must_use]
+    pub fn from_line(line: &[u8]) -> Option<Self> {
+        let line = std::str::from_utf8(line).ok()?.strip_prefix(BUNDLE_HEAD)?.strip_prefix(' ')?;
+        let (bytes, snapshot) = line.split_once(' ')?;
+        Some(Self {
+            image_bytes: bytes.parse().ok()?,
+            snapshot: SnapshotHead::from_line(snapshot.as_bytes())?,
+        })
     }
 }
 

@@ -302,6 +302,9 @@ impl From<DeclineCode> for String {
 /// The pending state of a machine that was lost with its disk and made anew: said once, and kept by the buyer's node.
 pub const REMADE: &str = "the machine was lost, and another one made in its place: its disk is empty";
 
+/// The pending state of a machine that has stopped to migrate, or has migrated.
+pub const MOVING: &str = "the machine is moving to another provider, as its buyer has asked";
+
 /// Where a lease's machine stands.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]

@@ -10,6 +10,15 @@ use crate::limits::{MAX_TRAIT_BYTES, MAX_TRAITS};
 /// What offers of machines say that their cloud may take back at short notice.
 pub const SPOT: &str = "capacity-type=spot";
 
+/// The key of the trait that says for how long a disk is kept after the end of its lease: `disk-kept=3600s`.
+pub const DISK_KEPT: &str = "disk-kept";
+/// The key of the trait that says how long announced maintenance may take a machine down: `maintenance=600s`.
+pub const MAINTENANCE: &str = "maintenance";
+/// The key of the trait that stands for a host's hypervisor and processor: live migration needs the same value at both ends.
+pub const LIVE: &str = "live";
+/// What offers say whose host takes a snapshot together with the build of the image that it stands on.
+pub const TAKES_BUILDS: &str = "builds=any";
+
 /// A set of traits: strictly sorted, no duplicates, at most 32 of at most 64 bytes each. Clones share the texts.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(try_from = "Vec<String>", into = "Vec<String>")]
@@ -78,6 +87,11 @@ impl Traits {
     /// The first value of `key`, in sorted order.
     pub fn value(&self, key: &str) -> Option<&str> {
         self.iter().find_map(|text| text.strip_prefix(key)?.strip_prefix('='))
+    }
+
+    /// The value of `key` as a number of seconds, written `600s`.
+    pub fn seconds(&self, key: &str) -> Option<u64> {
+        self.value(key)?.strip_suffix('s')?.parse().ok()
     }
 
     /// The traits in sorted order.

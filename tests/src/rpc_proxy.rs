@@ -59,6 +59,8 @@ pub enum Fault {
     Ahead(u64),
     /// A lie: every lease has ended.
     Ended,
+    /// A lie: every lease is active.
+    Active,
     /// A lie: there are no events.
     NoEvents,
     /// A lie: validators take no transaction without a tip of so many wei.
@@ -88,6 +90,7 @@ impl Fault {
             Self::NoOverrides => "the RPC runs no code that is not on chain".into(),
             Self::Ahead(seconds) => format!("the RPC's head is {seconds} s ahead"),
             Self::Ended => "the RPC says that all leases have ended".into(),
+            Self::Active => "says that every lease is active".into(),
             Self::NoEvents => "the RPC says that there were no events".into(),
             Self::Tip(wei) => format!("the RPC wants a tip of {wei} wei"),
         }
@@ -241,12 +244,15 @@ async fn answer(State(shared): State<Arc<Shared>>, body: Bytes) -> Response {
             refuse_as(&request, -32_602, "too many arguments, want at most 2")
         }
         Fault::NoOverrides => forward(&shared, &shared.upstream, &request).await,
-        fault @ (Fault::Reworded | Fault::Ahead(_) | Fault::Ended | Fault::NoEvents | Fault::Tip(_)) => {
-            match shared.ask(&shared.upstream, &request).await {
-                Ok(said) => lie(&shared, &fault, &request, said),
-                Err(_) => cut(),
-            }
-        }
+        fault @ (Fault::Reworded
+        | Fault::Ahead(_)
+        | Fault::Ended
+        | Fault::Active
+        | Fault::NoEvents
+        | Fault::Tip(_)) => match shared.ask(&shared.upstream, &request).await {
+            Ok(said) => lie(&shared, &fault, &request, said),
+            Err(_) => cut(),
+        },
     }
 }
 
@@ -278,11 +284,12 @@ fn lie(shared: &Shared, fault: &Fault, request: &Value, mut said: Value) -> Resp
                 said["result"]["timestamp"] = json!(format!("{:#x}", timestamp + seconds));
             }
         }
-        (Fault::Ended, "eth_call") if is_about_a_lease(request) => {
+        (Fault::Ended | Fault::Active, "eth_call") if is_about_a_lease(request) => {
             // The state is the first word.
             if let Some(answer) = said["result"].as_str().map(str::to_owned) {
                 let rest = answer.get(66..).unwrap_or_default();
-                said["result"] = json!(format!("0x{LEASE_ENDED:064x}{rest}"));
+                let state = if matches!(fault, Fault::Ended) { LEASE_ENDED } else { LEASE_ACTIVE };
+                said["result"] = json!(format!("0x{state:064x}{rest}"));
             }
         }
         (Fault::NoEvents, "eth_getLogs") => said["result"] = json!([]),
@@ -295,7 +302,8 @@ fn lie(shared: &Shared, fault: &Fault, request: &Value, mut said: Value) -> Resp
     reply(&said)
 }
 
-/// The number of the state `Ended` in the contract.
+/// The numbers of two states in the contract.
+const LEASE_ACTIVE: u8 = 2;
 const LEASE_ENDED: u8 = 3;
 
 fn is_about_a_lease(request: &Value) -> bool {

@@ -18,6 +18,11 @@ class Route {
     return this.#parts[1] ?? '';
   }
 
+  /** What follows the id. */
+  get detail(): string {
+    return this.#parts[2] ?? '';
+  }
+
   go(path: string): void {
     location.hash = `#/${path}`;
   }

@@ -39,6 +39,8 @@ export const t = {
   },
   overview: {
     title: 'Overview',
+    conditions: 'What needs you',
+    acknowledge: 'Acknowledge',
     free: 'free in the Market',
     wallet: 'in the wallet',
     locked: 'locked for machines',
@@ -108,6 +110,8 @@ export const t = {
   },
   rent: {
     title: 'Rent a machine',
+    onlyFrom: (provider: string) => `Only from ${provider}`,
+    anyProvider: 'Any provider',
     size: 'Size',
     vcpus: 'CPUs',
     memory: 'Memory (MiB)',
@@ -273,6 +277,7 @@ export const t = {
     head: { machine: 'Machine', state: 'State', provider: 'Provider', price: 'Price' },
     noMachine: 'No machine yet.',
     now: 'its machines cost now',
+    paidFor: (time: string) => `Paid ahead: it runs for ${time} without this node.`,
     today: 'today',
     total: 'in all',
     spentHint: 'What it has cost, and may still cost until the funds of its machines end.',
@@ -338,6 +343,9 @@ export const t = {
     inputsHint: 'Only where the file asks for some: one a line, as top_price=9 CTK/h',
     plan: 'Plan',
     apply: 'Make it so',
+    deletes: (machine: string, replaced: boolean) =>
+      `Deletes a disk: ${machine} ${replaced ? 'is replaced by a machine with an empty disk' : 'ends'}.`,
+    agree: 'Yes, delete these disks',
     planned: 'What it would change',
     notPlanned: 'Plan it first: nothing is done, and you see what it changes and costs.',
     old: 'The file has changed since: plan it again.',

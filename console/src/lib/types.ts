@@ -10,6 +10,7 @@ export type {
   Bill,
   BillLine,
   BudgetInfo as Budget,
+  Condition,
   CredentialInfo as Credential,
   DeploymentInfo as Deployment,
   EndCost,

@@ -33,7 +33,11 @@
   const body = $derived({ document: text, ...(name ? { name } : {}), inputs: Object.fromEntries(given) as Record<string, string> });
   const isPlanned = $derived(planned?.document === JSON.stringify(body));
 
+  const deletes = $derived(Boolean(planned?.plan.lost_disks?.length));
+  let agreed = $state(false);
+
   async function plan() {
+    agreed = false;
     const document = JSON.stringify(body);
     planned = { document, plan: await post<Plan>('/v1/plans', body) };
   }
@@ -72,9 +76,12 @@
     {:else}
       <p class="soft">{t.deploy.notPlanned}</p>
     {/if}
+    {#if isPlanned && deletes}
+      <label class="row"><input type="checkbox" bind:checked={agreed} />{t.deploy.agree}</label>
+    {/if}
     <div class="row">
       <Act kind={isPlanned ? '' : 'primary'} disabled={!text.trim()} run={plan}>{t.deploy.plan}</Act>
-      {#if isPlanned}<Act kind="primary" run={apply}>{t.deploy.apply}</Act>{/if}
+      {#if isPlanned}<Act kind="primary" disabled={deletes && !agreed} run={apply}>{t.deploy.apply}</Act>{/if}
     </div>
   </aside>
 </div>

@@ -1,6 +1,6 @@
 <script lang="ts">
   import { Refusal, get, remove } from '../lib/api';
-  import { hourly, short, time } from '../lib/format';
+  import { duration, hourly, short, time } from '../lib/format';
   import { node } from '../lib/node.svelte';
   import { route } from '../lib/route.svelte';
   import { t } from '../lib/texts';
@@ -57,6 +57,7 @@
       {/if}
     </div>
     {#if one.trouble}<div class="notice"><p>{one.trouble}</p></div>{/if}
+    {#if one.paid_until}<p class="soft">{t.deployments.paidFor(duration(Math.max(0, one.paid_until - node.now)))}</p>{/if}
 
     <section class="card stack">
       <div>

@@ -5,6 +5,7 @@
   import { t } from '../lib/texts';
   import { type BrowserWallet, approve } from '../lib/wallet';
   import Amount from '../parts/Amount.svelte';
+  import Conditions from '../parts/Conditions.svelte';
   import LeaseCard from '../parts/LeaseCard.svelte';
   import MoveTokens from '../parts/MoveTokens.svelte';
   import Wallets from '../parts/Wallets.svelte';
@@ -38,6 +39,8 @@
 
 <div class="stack">
   <h1>{t.overview.title}</h1>
+
+  <Conditions />
 
   {#if wallet && (wallet.gas_wei === '0' || free === 0n || wallet.operator?.approved === false)}
     <section class="stack" aria-label={t.overview.attention}>

@@ -1,6 +1,6 @@
 <script lang="ts">
   import { post } from '../lib/api';
-  import { decimal, hourly, parseAmount, parseDuration } from '../lib/format';
+  import { decimal, hourly, parseAmount, parseDuration, short } from '../lib/format';
   import { common, match, topRate, values } from '../lib/market';
   import { node } from '../lib/node.svelte';
   import { route } from '../lib/route.svelte';
@@ -14,7 +14,9 @@
   const CENT = 10n ** 16n;
 
   const [cpus, mib, gib, ...picture] = route.id.split(',');
-  const offers = $derived(node.offers ?? []);
+  /** The provider of the market's row that led here. */
+  let provider = $state(route.detail);
+  const offers = $derived((node.offers ?? []).filter((offer) => !provider || offer.provider === provider));
   const images = $derived(values(offers, 'image'));
   const regions = $derived(values(offers, 'region'));
 
@@ -75,6 +77,7 @@
         image,
         ssh_authorized_keys: [...(own ? [own] : []), ...keys.split('\n').map((key) => key.trim()).filter(Boolean)],
         ...(name ? { name } : {}),
+        ...(provider ? { provider } : {}),
         ports: (ports.match(/\d+/g) ?? []).map(Number),
       };
       // First whether it would be taken: no money moves for a bid that is refused.
@@ -99,6 +102,12 @@
 <form class="page" onsubmit={rent}>
   <div class="stack">
     <h1>{t.rent.title}</h1>
+    {#if provider}
+      <p class="row" data-test="provider">
+        {t.rent.onlyFrom(short(provider))}
+        <button type="button" class="small" onclick={() => (provider = '')}>{t.rent.anyProvider}</button>
+      </p>
+    {/if}
     <fieldset class="card three">
       <legend class="hidden">{t.rent.size}</legend>
       <label>{t.rent.vcpus}<input type="number" min="1" required bind:value={vcpus} /></label>

@@ -23,7 +23,7 @@
 
   const href = (offer: Offer) => {
     const { vcpus, memory_mib, disk_gib } = offer.unit;
-    return `#/rent/${[vcpus, memory_mib, disk_gib, trait(offer, 'image')[0] ?? ''].map(encodeURIComponent).join(',')}`;
+    return `#/rent/${[vcpus, memory_mib, disk_gib, trait(offer, 'image')[0] ?? ''].map(encodeURIComponent).join(',')}/${offer.provider}`;
   };
 </script>
 

@@ -25,6 +25,9 @@
   );
 </script>
 
+{#each plan.lost_disks ?? [] as lost (lost.lease)}
+  <div class="notice bad"><p>{t.deploy.deletes(lost.host_name, lost.replaced)}</p></div>
+{/each}
 <ul class="stack">
   {#each plan.changes as change, at (at)}<li>{change}</li>{:else}<li>{t.deploy.same}</li>{/each}
 </ul>

@@ -7,8 +7,10 @@
   $effect(() => {
     let end: (() => void) | undefined;
     let gone = false;
+    // Read here, so that the effect runs again for another machine.
+    const wanted = lease;
     void import('../lib/terminal').then(({ open }) => {
-      if (!gone) end = open(place, lease);
+      if (!gone) end = open(place, wanted);
     });
     return () => {
       gone = true;

@@ -8,6 +8,7 @@ use sublet_infra::{Inputs, Template};
 use sublet_keys::keystore::Keystore;
 use sublet_market::{
     Form, MoveAnswer, MoveRequest,
+    inquiry::{Inquiry, Reply},
     usage::{UsageChain, UsageProof},
 };
 
@@ -19,10 +20,10 @@ pub(crate) fn deployment(bytes: &[u8]) -> bool {
 /// What should run, as TOSCA.
 pub(crate) fn document(bytes: &[u8]) -> bool {
     let Ok(text) = std::str::from_utf8(bytes) else { return false };
-    match Template::read(text, Some("fuzz"), &Inputs::new()) {
+    match Template::read_with_extras(text, Some("fuzz"), &Inputs::new()) {
         Ok(template) => {
-            let text = template.to_yaml();
-            let again = Template::read(&text, None, &Inputs::new());
+            let text = template.0.to_yaml_with(&template.1);
+            let again = Template::read_with_extras(&text, None, &Inputs::new());
             assert_eq!(again.unwrap_or_else(|error| panic!("{error}: {text}")), template, "{text}");
             true
         }
@@ -76,7 +77,11 @@ pub(crate) fn move_message(bytes: &[u8]) -> bool {
         super::assert_plain(&answer.to_string(), 8_192);
         return same_again::<MoveAnswer>(bytes);
     }
-    same_again::<MoveRequest>(bytes)
+    if let Ok(reply) = serde_json::from_slice::<Reply>(bytes) {
+        super::assert_plain(&reply.to_string(), 8_192);
+        return same_again::<Reply>(bytes);
+    }
+    same_again::<MoveRequest>(bytes) || same_again::<Inquiry>(bytes)
 }
 
 /// The first byte says which body; the rest is its JSON.

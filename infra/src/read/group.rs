@@ -18,7 +18,7 @@ use super::{
     waits_for,
 };
 use crate::{
-    DocumentError, Text,
+    DocumentError, Extras, Text,
     expression::Scope,
     model::{Group, Instances, MOST_INSTANCES, Machine, Prefer, Restart},
     text::Piece,
@@ -72,7 +72,12 @@ impl Values<'_> {
     }
 }
 
-pub(super) fn read(scope: &Scope<'_>, name: &str, node: &Node) -> Result<Group, DocumentError> {
+pub(super) fn read(
+    scope: &Scope<'_>,
+    name: &str,
+    node: &Node,
+    extras: &mut Extras,
+) -> Result<Group, DocumentError> {
     let values = Values { scope, own: name };
     let mut fields = Fields::of(node, format!("the node template {name}"))?;
     let kind = fields.need("type")?;
@@ -87,6 +92,9 @@ pub(super) fn read(scope: &Scope<'_>, name: &str, node: &Node) -> Result<Group, 
     fields.end()?;
     let price = properties.need("max_price")?;
     let lease = properties.take("lease");
+    if let Some(node) = properties.take("paid_ahead") {
+        extras.paid_ahead.insert(name.to_owned(), read_lease(&values, node)?);
+    }
     let min_points = properties.take("min_points");
     let restart = properties.take("restart");
     let machine = read_machine(&values, &mut properties, unit)?;

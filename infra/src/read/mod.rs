@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use self::fields::{Fields, entries, items};
 use crate::{
-    DocumentError, Text,
+    DocumentError, Extras, Text,
     expression::Scope,
     model::{Budget, Group, MAX_NAME_BYTES, MOST_GROUPS, Template},
     text::{Attribute, Piece},
@@ -29,6 +29,23 @@ impl Template {
     /// # Errors
     /// The first thing that is wrong, with its line and column.
     pub fn read(text: &str, name: Option<&str>, inputs: &Inputs) -> Result<Self, DocumentError> {
+        match Self::read_with_extras(text, name, inputs)? {
+            (template, extras) if extras == Extras::default() => Ok(template),
+            _ => {
+                Err(DocumentError::whole("a Template cannot hold paid_ahead: use Template::read_with_extras"))
+            }
+        }
+    }
+
+    /// The same, with the settings that stand beside a template.
+    ///
+    /// # Errors
+    /// As [`Template::read`].
+    pub fn read_with_extras(
+        text: &str,
+        name: Option<&str>,
+        inputs: &Inputs,
+    ) -> Result<(Self, Extras), DocumentError> {
         let document = yaml::load(text)?;
         let mut head = Fields::of(&document, "the document")?;
         let version = head.need("tosca_definitions_version")?;
@@ -54,9 +71,10 @@ impl Template {
         }
         let topology = head.need("topology_template")?;
         head.end()?;
-        let template = read_topology(topology, name, description, inputs)?;
+        let mut extras = Extras::default();
+        let template = read_topology(topology, name, description, inputs, &mut extras)?;
         check_order(&template, topology)?;
-        Ok(template)
+        Ok((template, extras))
     }
 }
 
@@ -81,6 +99,7 @@ fn read_topology(
     name: String,
     description: String,
     given: &Inputs,
+    extras: &mut Extras,
 ) -> Result<Template, DocumentError> {
     let mut fields = Fields::of(topology, "the topology_template")?;
     fields.skip(&["description"]);
@@ -96,7 +115,7 @@ fn read_topology(
             return Err(node
                 .error(format!("there are more than {MOST_GROUPS} node templates: divide the deployment")));
         }
-        let group = group::read(&scope, &name, node)?;
+        let group = group::read(&scope, &name, node, extras)?;
         groups.insert(name, group);
     }
     if groups.is_empty() {

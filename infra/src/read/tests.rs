@@ -139,6 +139,18 @@ fn what_is_wrong_is_said_with_its_place_and_what_would_be_right() {
 }
 
 #[test]
+fn paid_ahead_is_written_back_counts_as_a_change_and_is_never_dropped() {
+    let text = with(", paid_ahead: 12h", "");
+    let (template, extras) = Template::read_with_extras(&text, None, &Inputs::new()).unwrap();
+    assert_eq!(extras.paid_ahead_of("web"), 43_200);
+    let again = Template::read_with_extras(&template.to_yaml_with(&extras), None, &Inputs::new());
+    assert_eq!(again.unwrap(), (template.clone(), extras.clone()));
+    let changes = template.changes_with(&extras, Some((&template, &Extras::default())));
+    assert_eq!(changes, [Change::Keep { group: "web".into() }]);
+    assert!(read(&text).is_err());
+}
+
+#[test]
 fn a_group_may_follow_an_alarm_of_cloudwatch() {
     const ALARM: &str = "cloudwatch://eu-north-1/web load";
     let rule = format!("{{ type: sublet.policies.Scaling, properties: {{ metric: '{ALARM}' }} }}");

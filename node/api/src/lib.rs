@@ -5,6 +5,7 @@ mod amount;
 pub mod client;
 pub mod deployments;
 pub mod events;
+pub mod extras;
 pub mod hello;
 pub mod infra;
 pub mod nets;

@@ -6,6 +6,7 @@
 mod access;
 mod bill;
 mod book;
+mod conditions;
 mod credentials;
 mod end_cost;
 mod events;
@@ -36,6 +37,7 @@ use sublet_market::{
 pub use self::access::{ConsoleLink, LogIn, NewToken, Scope, Session, TokenInfo, TokenMade};
 pub use self::bill::{Bill, BillLine, BillTotal, BudgetInfo, SetBudget};
 pub use self::book::{BookDigest, BookSize, CancelledBid, CancelledOffer, Explained, FailedRule, PriceInfo};
+pub use self::conditions::{Acknowledge, Condition, Severity};
 pub use self::credentials::{
     AddCredential, CredentialInfo, Identity, IssueCredential, NamedParty, PresentCredential, Presented,
     Revoked,

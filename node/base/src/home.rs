@@ -92,6 +92,12 @@ pub enum HomeError {
         /// What is wrong, never the content.
         reason: String,
     },
+    /// `ssh.key` and `ssh.key.pub` are not one pair.
+    #[error(
+        "{0} is missing or is not the private half of ssh.key.pub beside it, so machines would let nobody in: restore both from \
+         a backup of the home, or write the public half of a new key with `ssh-keygen -y -f ssh.key >ssh.key.pub`"
+    )]
+    SshKeyMismatch(PathBuf),
     /// The system's random number generator failed.
     #[error("the system's random number generator failed: check that /dev/urandom exists")]
     Random,
@@ -289,6 +295,23 @@ impl Home {
             None => Err("it is not of the type ed25519".to_owned()),
         });
         seed.map_err(|reason| HomeError::BadSshKey { path, reason })
+    }
+
+    /// Fails if the public key that machines are given is not that of the key that logs in. Formats that only ssh itself reads pass.
+    ///
+    /// # Errors
+    /// [`HomeError::SshKeyMismatch`].
+    pub fn check_ssh_pair(&self) -> Result<(), HomeError> {
+        let public = fs::read_to_string(self.ssh_public_key()).ok();
+        let Some(public) = public.and_then(|line| ssh_key::PublicKey::from_openssh(line.trim()).ok()) else {
+            return Ok(());
+        };
+        let is_pair = match fs::read(self.ssh_key()).map(Zeroizing::new) {
+            Ok(text) => ssh_key::PrivateKey::from_openssh(text.as_slice())
+                .map_or(true, |key| key.public_key().key_data() == public.key_data()),
+            Err(error) => error.kind() != std::io::ErrorKind::NotFound,
+        };
+        if is_pair { Ok(()) } else { Err(HomeError::SshKeyMismatch(self.ssh_key())) }
     }
 
     /// The bearer token of the local API.

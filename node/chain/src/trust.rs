@@ -20,7 +20,7 @@ use super::{
 };
 
 pub(crate) const VALIDATORS: &str = "validators";
-const SLA: &str = "sla";
+pub(crate) const SLA: &str = "sla";
 
 /// A transaction about validators and service levels.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -117,8 +117,8 @@ pub struct SlotFinding {
 /// What validators follow: leases that were opened, and those whose machines they are to look at.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct TrustNews {
-    /// Leases with their providers' nodes.
-    pub opened: Vec<(B256, B256)>,
+    /// Leases with the nodes of their buyers and their providers.
+    pub opened: Vec<(B256, B256, B256)>,
     /// Leases with the first second that counts.
     pub begun: Vec<(B256, u64)>,
     /// The block to go on from.
@@ -358,7 +358,7 @@ impl Chain {
                 news.begun.push((event.lease, event.from.saturating_to()));
             } else {
                 let event = Market::LeaseOpened::decode_log(&log.inner).map_err(invalid)?;
-                news.opened.push((event.id, event.providerNode));
+                news.opened.push((event.id, event.buyerNode, event.providerNode));
             }
         }
         news.next_block = last.saturating_add(1);

@@ -9,9 +9,9 @@ use std::{
 };
 
 use alloy_primitives::{Address, B256};
-use sublet_chain::LeaseSeen;
+use sublet_chain::{ChainError, LeaseSeen};
 use sublet_market::{LeaseState, MarketEvent};
-use sublet_store::ChainLease;
+use sublet_store::{ChainLease, Purchase};
 
 use super::{Core, EngineError};
 
@@ -116,7 +116,10 @@ impl Core {
         if !self.chain.has_fallbacks() {
             return Ok(true);
         }
-        let seen = self.chain.confirmed_lease(id).await?;
+        let seen = match self.chain.confirmed_lease(id).await {
+            Err(ChainError::LeaseDisputed { .. }) if self.has_run_out(id)? => return Ok(true),
+            seen => seen?,
+        };
         let is_over = seen.view.state == LeaseState::Ended;
         self.take_in(id, seen)?;
         if !is_over {
@@ -135,9 +138,27 @@ impl Core {
     /// Another endpoint contradicts what this node knows of the lease.
     pub async fn require_undisputed(&self, id: B256) -> Result<(), EngineError> {
         if self.chain.has_fallbacks() {
-            self.take_in(id, self.chain.undisputed_lease(id).await?)?;
+            let seen = self.chain.undisputed_lease(id).await;
+            if matches!(seen, Err(ChainError::LeaseDisputed { .. })) && self.has_run_out(id)? {
+                crate::follower::refresh_lease(self, id).await?;
+            }
+            self.take_in(id, seen?)?;
         }
         Ok(())
+    }
+
+    /// Whether all that this node has paid for a lease is used up. An endpoint that denies its end then protects nothing. A provider
+    /// has a disk to lose, and cannot know of top-ups by itself.
+    pub(crate) fn has_run_out(&self, id: B256) -> Result<bool, EngineError> {
+        let is_bought = self.store.get::<Purchase>(id.as_slice())?.is_some();
+        let lease = self.store.get::<ChainLease>(id.as_slice())?.filter(|_| is_bought);
+        let events = lease.iter().flat_map(|lease| &lease.events);
+        let funded = events.filter_map(|logged| match logged.event {
+            MarketEvent::LeaseActivated { funded_until, .. }
+            | MarketEvent::LeaseToppedUp { funded_until, .. } => Some(funded_until),
+            _ => None,
+        });
+        Ok(funded.max().is_some_and(|until| u64::from(until) < self.now()))
     }
 
     fn take_in(&self, id: B256, seen: LeaseSeen) -> Result<(), EngineError> {

@@ -13,7 +13,9 @@ use sublet_market::{Decline, DeclineCode, EndReason, MarketEvent, amount::BASE_U
 use crate::{jobs::JobEnd, meters::MachineMeters, streams::TunnelCounters};
 
 /// The calls that a node sends by itself or on its operator's word, by their names in the contract.
-const CALLS: [&str; 10] = [
+const CALLS: [&str; 12] = [
+    "approve",
+    "deposit",
     "depositWithPermit",
     "withdraw",
     "settle",

@@ -113,7 +113,7 @@ async fn take_in(
                 lanes.begun.spawn(node, &stop, async move {
                     let Some(request) = moves::request_on(&mut stream).await else { return };
                     moving.spawn(node, &going, async move {
-                        moves::take(&buyer, provider.as_deref(), node, request, stream).await;
+                        Box::pin(moves::take(&buyer, provider.as_deref(), node, request, stream)).await;
                     });
                 });
             }

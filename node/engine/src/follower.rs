@@ -318,7 +318,7 @@ async fn read_lease(core: &Core, id: B256, read: u64) -> Result<(), EngineError>
 }
 
 /// A lease, and the height that it was read at. While endpoints disagree about its end it stays as it was known: on the word of one,
-/// its buyer would be shut out of a machine that it pays for.
+/// its buyer would be shut out of a machine that it pays for. That ends with its funds.
 async fn credible_lease(core: &Core, id: B256) -> Result<(LeaseView, u64), EngineError> {
     let (view, height) = core.chain.lease_at_head(id).await?;
     if view.state != LeaseState::Ended {
@@ -330,6 +330,7 @@ async fn credible_lease(core: &Core, id: B256) -> Result<(LeaseView, u64), Engin
     };
     match core.chain.undisputed_lease(id).await {
         Ok(seen) => Ok((seen.view, seen.height)),
+        Err(ChainError::LeaseDisputed { .. }) if core.has_run_out(id)? => Ok((view, height)),
         Err(ChainError::LeaseDisputed { .. }) => Ok((known.view, height)),
         Err(error) => Err(error.into()),
     }

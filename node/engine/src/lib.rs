@@ -32,6 +32,7 @@ pub mod dispatch;
 mod ending;
 mod errands;
 pub mod follower;
+pub mod incidents;
 pub mod jobs;
 pub mod market_view;
 mod meters;

@@ -5,8 +5,12 @@ use std::{io, time::Duration};
 
 use alloy_primitives::B256;
 use ring::signature::{ED25519, UnparsedPublicKey};
-use serde::{Serialize, de::DeserializeOwned};
-use sublet_market::{MoveAnswer, MoveOrder, MoveRequest, TradeRequest, migration::MAX_MOVE_MESSAGE_BYTES};
+use serde::{Deserialize, Serialize, de::DeserializeOwned};
+use sublet_market::{
+    MoveAnswer, MoveOrder, MoveRequest, TradeRequest,
+    inquiry::{Inquiry, Reply},
+    migration::MAX_MOVE_MESSAGE_BYTES,
+};
 use sublet_p2p::{RequestError, TunnelStream};
 use tokio::{
     io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _},
@@ -23,6 +27,14 @@ use crate::{
 const BEGIN_LIMIT: Duration = Duration::from_secs(5);
 /// For a request and its answer: none waits for a machine, only for the disk and the chain.
 pub(crate) const ANSWER_LIMIT: Duration = Duration::from_secs(30);
+
+/// All that a peer can ask for on such a stream.
+#[derive(Debug, PartialEq, Eq, Deserialize)]
+#[serde(untagged)]
+pub(crate) enum Request {
+    Move(MoveRequest),
+    Inquiry(Inquiry),
+}
 
 pub(crate) async fn write_message(
     stream: &mut (impl AsyncWrite + Unpin),
@@ -47,7 +59,7 @@ pub(crate) async fn read_message<T: DeserializeOwned>(
 }
 
 /// What a peer asks for on a stream that it has opened, if it says so at once.
-pub(crate) async fn request_on(stream: &mut TunnelStream) -> Option<MoveRequest> {
+pub(crate) async fn request_on(stream: &mut TunnelStream) -> Option<Request> {
     timeout(BEGIN_LIMIT, read_message(stream)).await.ok()?.ok()
 }
 
@@ -56,20 +68,47 @@ pub(crate) async fn take(
     buyer: &Buyer,
     provider: Option<&Provider>,
     node: B256,
-    request: MoveRequest,
+    request: Request,
     mut stream: TunnelStream,
 ) {
+    let request = match request {
+        Request::Move(request) => request,
+        Request::Inquiry(inquiry) => return take_inquiry(buyer, provider, node, inquiry, stream).await,
+    };
     let answer = match (request, provider) {
-        (MoveRequest::Evacuate { lease }, _) => buyer.evacuate(node, lease, Evacuation::Move).await,
-        (MoveRequest::Replace { lease }, _) => buyer.evacuate(node, lease, Evacuation::Replace).await,
+        (MoveRequest::Evacuate { lease }, _) => Box::pin(buyer.evacuate(node, lease, Evacuation::Move)).await,
+        (MoveRequest::Replace { lease }, _) => {
+            Box::pin(buyer.evacuate(node, lease, Evacuation::Replace)).await
+        }
         (request, Some(provider)) => return provider.take_migration(node, request, stream).await,
         (_, None) => MoveAnswer::Refused("this node runs no machines".to_owned()),
     };
     answer_with(&mut stream, &answer).await;
 }
 
+async fn take_inquiry(
+    buyer: &Buyer,
+    provider: Option<&Provider>,
+    node: B256,
+    inquiry: Inquiry,
+    mut stream: TunnelStream,
+) {
+    let as_buyer = match &inquiry {
+        Inquiry::Maintenance(notice) => Some(buyer.take_notice(node, notice)),
+        Inquiry::StopNotice { lease } => buyer.stop_notice(*lease).ok().flatten().map(Reply::Stopped),
+        _ => None,
+    };
+    match (as_buyer, provider) {
+        (Some(reply), _) => answer_with(&mut stream, &reply).await,
+        (None, Some(provider)) => provider.take_inquiry(node, inquiry, stream).await,
+        (None, None) => {
+            answer_with(&mut stream, &Reply::Refused("this node runs no machines".to_owned())).await
+        }
+    }
+}
+
 /// Says an answer behind which nothing follows. Who does not hear it asks again.
-pub(crate) async fn answer_with(stream: &mut TunnelStream, answer: &MoveAnswer) {
+pub(crate) async fn answer_with(stream: &mut TunnelStream, answer: &(impl Serialize + Sync)) {
     let said = async {
         write_message(stream, answer).await?;
         stream.shutdown().await
@@ -93,6 +132,28 @@ pub(crate) async fn ask(
     lease: B256,
     request: &MoveRequest,
 ) -> Result<(MoveAnswer, TunnelStream), EngineError> {
+    exchange(core, node, lease, request).await
+}
+
+/// The same for an inquiry.
+///
+/// # Errors
+/// As [`ask`], also for a node of 34d856f3.
+pub(crate) async fn inquire(
+    core: &Core,
+    node: B256,
+    lease: B256,
+    inquiry: &Inquiry,
+) -> Result<(Reply, TunnelStream), EngineError> {
+    exchange(core, node, lease, inquiry).await
+}
+
+async fn exchange<A: DeserializeOwned>(
+    core: &Core,
+    node: B256,
+    lease: B256,
+    request: &(impl Serialize + Sync),
+) -> Result<(A, TunnelStream), EngineError> {
     let lost = |why: &dyn std::fmt::Display| {
         EngineError::Unavailable(format!(
             "the other node cannot be asked about the machine that moves: {why}"
@@ -122,6 +183,19 @@ pub(crate) async fn ask(
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn both_kinds_of_requests_share_a_stream_and_their_refusals() {
+        fn read<T: DeserializeOwned>(message: &impl Serialize) -> T {
+            serde_json::from_slice(&serde_json::to_vec(message).unwrap()).unwrap()
+        }
+        let (replace, image) =
+            (MoveRequest::Replace { lease: B256::ZERO }, Inquiry::Image { lease: B256::ZERO });
+        assert_eq!(read::<Request>(&replace), Request::Move(replace));
+        assert_eq!(read::<Request>(&image), Request::Inquiry(image));
+        assert_eq!(read::<Reply>(&MoveAnswer::NotNow("no".into())), Reply::NotNow("no".into()));
+        assert_eq!(read::<Reply>(&MoveAnswer::Refused("no".into())), Reply::Refused("no".into()));
+    }
 
     #[tokio::test]
     async fn a_message_is_read_as_it_was_written_and_a_strangers_flood_is_refused() {

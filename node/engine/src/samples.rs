@@ -105,6 +105,7 @@ pub(crate) fn promise(phase: ProviderPhase) -> Promise {
         console: Vec::new(),
         departure: None,
         arrival: None,
+        stop_notice: None,
     }
 }
 

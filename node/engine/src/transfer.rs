@@ -9,14 +9,18 @@
 //!                                          ◀─ 0: there is room
 //!   the snapshot                           ─▶
 //!                                          ◀─ 0: the machine's disk is that now
+//!   3, length (1 byte), name of a snapshot ─▶
+//!                                          ◀─ 0, length (8 bytes), the snapshot behind its image
+//!   4                                      ─▶
+//!                                          ◀─ 0, length (2 bytes), the machine's image, pinned
 //!   instead of each 0                      ◀─ 1, length (2 bytes), why not
 //! ```
 
 use std::{io, sync::Arc};
 
 use alloy_primitives::B256;
-use sublet_adapter::{Adapter, Connection, Parcel};
-use sublet_market::machine::check_name;
+use sublet_adapter::{Adapter, AdapterError, Connection, Parcel};
+use sublet_market::machine::{BundleHead, check_name};
 use tokio::io::{
     AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, DuplexStream, copy, duplex, sink, split,
 };
@@ -25,6 +29,8 @@ use crate::streams::BUFFER_BYTES;
 
 const DOWNLOAD: u8 = 1;
 const UPLOAD: u8 = 2;
+const DOWNLOAD_WITH_IMAGE: u8 = 3;
+const WHICH_IMAGE: u8 = 4;
 const DONE: u8 = 0;
 const REFUSED: u8 = 1;
 /// Longest reason that is told, in bytes.
@@ -41,19 +47,34 @@ pub enum TransferError {
     Io(#[from] io::Error),
 }
 
-/// Asks for a snapshot. So many bytes of it follow on the stream.
+/// Asks for a snapshot. So many bytes of it follow on the stream. A provider of 34d856f3 closes the stream when asked for the image too.
 ///
 /// # Errors
 /// The provider has none of that name, or gives none out.
 pub async fn download(
     provider: &mut (impl AsyncRead + AsyncWrite + Unpin),
     name: &str,
+    with_image: bool,
 ) -> Result<u64, TransferError> {
     let length = u8::try_from(name.len()).map_err(io::Error::other)?;
-    provider.write_all(&[&[DOWNLOAD, length], name.as_bytes()].concat()).await?;
+    let what = if with_image { DOWNLOAD_WITH_IMAGE } else { DOWNLOAD };
+    provider.write_all(&[&[what, length], name.as_bytes()].concat()).await?;
     provider.flush().await?;
     hear(provider).await?;
     Ok(provider.read_u64().await?)
+}
+
+/// Asks which build of its image a machine stands on.
+///
+/// # Errors
+/// The provider cannot tell, or is of 34d856f3.
+pub async fn which_image(
+    provider: &mut (impl AsyncRead + AsyncWrite + Unpin),
+) -> Result<String, TransferError> {
+    provider.write_u8(WHICH_IMAGE).await?;
+    provider.flush().await?;
+    hear(provider).await?;
+    Ok(read_text(provider).await?)
 }
 
 /// Begins to give a machine the disk of a snapshot, which has so many bytes: they are to be written next, and then
@@ -86,10 +107,30 @@ async fn hear(provider: &mut (impl AsyncRead + Unpin)) -> Result<(), TransferErr
     if provider.read_u8().await? == DONE {
         return Ok(());
     }
-    let mut why = vec![0; usize::from(provider.read_u16().await?).min(REASON_BYTES)];
-    provider.read_exact(&mut why).await?;
-    let why = String::from_utf8_lossy(&why).chars().filter(|c| !c.is_control()).collect();
-    Err(TransferError::Refused(why))
+    Err(TransferError::Refused(read_text(provider).await?))
+}
+
+async fn read_text(provider: &mut (impl AsyncRead + Unpin)) -> io::Result<String> {
+    let mut text = vec![0; usize::from(provider.read_u16().await?).min(REASON_BYTES)];
+    provider.read_exact(&mut text).await?;
+    Ok(String::from_utf8_lossy(&text).chars().filter(|c| !c.is_control()).collect())
+}
+
+/// A snapshot, behind the files of its image where that is wanted and the backend can give them.
+async fn export(
+    adapter: &dyn Adapter,
+    lease: B256,
+    name: &str,
+    with_image: bool,
+) -> Result<Parcel, AdapterError> {
+    let disk = adapter.export(lease, name).await?;
+    let Some(mover) = adapter.mover().filter(|_| with_image) else { return Ok(disk) };
+    let snapshot = mover.stands_on(lease).await?;
+    let files = mover.export_image(lease).await?;
+    let line = BundleHead { image_bytes: files.bytes, snapshot }.to_line();
+    let bytes =
+        disk.bytes.saturating_add(files.bytes).saturating_add(line.len().try_into().unwrap_or_default());
+    Ok(Parcel { bytes, content: Box::new(io::Cursor::new(line).chain(files.content).chain(disk.content)) })
 }
 
 /// Where snapshots of a lease's machine are handed over and taken in, as long as the connection lasts.
@@ -108,14 +149,26 @@ pub(crate) fn counter(adapter: &Arc<dyn Adapter>, lease: B256) -> Connection {
 async fn serve(adapter: &dyn Adapter, lease: B256, buyer: DuplexStream) -> io::Result<()> {
     let (mut from, mut to) = split(buyer);
     match from.read_u8().await? {
-        DOWNLOAD => {
+        WHICH_IMAGE => {
+            let Some(mover) = adapter.mover() else {
+                return tell(&mut to, Err("this backend takes no images in")).await;
+            };
+            let image = match mover.stands_on(lease).await {
+                Ok(head) => head.image,
+                Err(error) => return tell(&mut to, Err(error)).await,
+            };
+            let length = u16::try_from(image.len()).map_err(io::Error::other)?;
+            to.write_all(&[&[DONE][..], &length.to_be_bytes(), image.as_bytes()].concat()).await?;
+            to.shutdown().await
+        }
+        what @ (DOWNLOAD | DOWNLOAD_WITH_IMAGE) => {
             let mut name = vec![0; from.read_u8().await?.into()];
             from.read_exact(&mut name).await?;
             let name = String::from_utf8(name).unwrap_or_default();
             if let Err(error) = check_name(&name) {
                 return tell(&mut to, Err(error)).await;
             }
-            match adapter.export(lease, &name).await {
+            match export(adapter, lease, &name, what == DOWNLOAD_WITH_IMAGE).await {
                 Err(error) => tell(&mut to, Err(error)).await,
                 Ok(Parcel { bytes, mut content }) => {
                     to.write_all(&[&[DONE][..], &bytes.to_be_bytes()].concat()).await?;

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use alloy_primitives::{Address, B256};
 use serde::{Deserialize, Serialize};
-use sublet_infra::{Template, budget::Promised};
+use sublet_infra::{Extras, Template, budget::Promised};
 
 use super::Row;
 
@@ -16,6 +16,9 @@ const MOST_NOTES: usize = 100;
 pub struct Deployment {
     /// What it is to be.
     pub template: Template,
+    /// What its document says beside that.
+    #[serde(default)]
+    pub extras: Extras,
     /// Chain time of its first apply: leases from before belong to an earlier one of the same name.
     pub created_at: u64,
     /// Its owner wants all of its machines gone.
@@ -31,9 +34,27 @@ pub struct Deployment {
     /// Providers whose machines have failed here, and chain time until which others are preferred.
     #[serde(default)]
     pub avoid: Vec<(Address, u64)>,
+    /// The last machine that each place has lost, by the place's host name.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub losses: BTreeMap<String, Loss>,
     /// What has happened, the newest last.
     #[serde(default)]
     pub notes: Vec<Note>,
+}
+
+/// A machine that went without its deployment's order. It decides when, and with which disk, the next one is rented.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Loss {
+    /// Its lease.
+    pub lease: B256,
+    /// When it was noticed, Unix seconds of chain time.
+    pub at: u64,
+    /// The cause.
+    pub why: String,
+    /// How many machines in a row have failed in this place soon after their start, this one included.
+    pub failures: u32,
+    /// Whether its successor is to get its disk.
+    pub restore: bool,
 }
 
 /// How many machines a group is to have.
@@ -55,6 +76,22 @@ pub struct Note {
 }
 
 impl Deployment {
+    /// A deployment without a history, first applied at `now`.
+    pub fn new(template: Template, now: u64) -> Self {
+        Self {
+            template,
+            extras: Extras::default(),
+            created_at: now,
+            ending: false,
+            owns_net: false,
+            wanted: BTreeMap::new(),
+            retired: BTreeMap::new(),
+            avoid: Vec::new(),
+            losses: BTreeMap::new(),
+            notes: Vec::new(),
+        }
+    }
+
     /// Notes what has happened. The same again right away is one line.
     pub fn note(&mut self, at: u64, text: String) {
         if self.notes.last().is_some_and(|last| last.text == text) {

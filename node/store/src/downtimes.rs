@@ -21,6 +21,12 @@ impl Downtimes {
         self.0.drain(..self.0.len().saturating_sub(MOST));
     }
 
+    /// The end of the newest time in which it was wanted down: `u64::MAX` while it is stopped, 0 if there is none.
+    #[must_use]
+    pub fn until(&self) -> u64 {
+        self.0.last().map_or(0, |(_, up)| *up)
+    }
+
     /// Whether it was wanted down at some time between the two.
     #[must_use]
     pub fn touch(&self, from: u64, until: u64) -> bool {

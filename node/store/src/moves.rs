@@ -60,3 +60,19 @@ pub struct Arrival {
     #[serde(default)]
     pub or_cold: bool,
 }
+
+/// What a buyer knows of the machine that a bid is to take over from another provider.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Source {
+    /// The image as its owner named it. The bid's manifest pins it to the build that the machine runs on.
+    pub image: String,
+    /// The size that an offer's unit must have exactly, for a migration that has to be live.
+    pub exact_unit: Option<sublet_market::Resources>,
+    /// The ports that are still to be published at the destination.
+    pub publish: Vec<sublet_market::PortAction>,
+    /// Whether only providers that can publish them are asked.
+    pub needs_ingress: bool,
+    /// For a live migration: the source's value of the trait `live`, which the destination must not contradict.
+    #[serde(default)]
+    pub live_kind: Option<String>,
+}

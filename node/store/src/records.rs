@@ -11,11 +11,12 @@ use sublet_chain::LeaseView;
 use sublet_identity::Requirements;
 use sublet_market::{
     Accept, Access, Bid, EndReason, LoggedEvent, Manifest, MarketEvent, Offer, OfferTerms, Power, Resources,
-    Signed, Spec, labels::Labels,
+    Signed, Spec, labels::Labels, stop::StopNotice, traits::DISK_KEPT,
 };
 
 use super::{
-    Arrival, DeclineReason, Departure, Downtimes, GivenTicket, Host, NetPlace, OpenPorts, Row, Sublease,
+    Arrival, DeclineReason, Departure, Downtimes, GivenTicket, Host, Maintenance, NetPlace, OpenPorts, Row,
+    Source, Sublease,
 };
 
 /// What the operator wants to sell. The engine keeps a live, signed offer of it in gossip.
@@ -113,6 +114,9 @@ pub struct Promise {
     /// The machine comes from another provider, and its buyer has said so.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub arrival: Option<Arrival>,
+    /// Its buyer's newest stop notice, which validators ask for.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stop_notice: Option<StopNotice>,
 }
 
 impl Promise {
@@ -304,6 +308,27 @@ pub struct Purchase {
     /// Where the machine runs, if its provider has it from another one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub host: Option<Host>,
+    /// How far ahead its deployment keeps it paid, seconds.
+    #[serde(default)]
+    pub paid_ahead: u32,
+    /// What its provider has announced.
+    #[serde(default)]
+    pub maintenance: Maintenance,
+    /// The machine that migrates into this lease.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub source: Option<Source>,
+    /// When the lease has ended, its kept disk is to be rented again.
+    #[serde(default)]
+    pub restore: bool,
+    /// The record was rebuilt from the chain: the bid is not the original, and the manifest and the size are unknown.
+    #[serde(default)]
+    pub adopted: bool,
+    /// The deposit for validators that was quoted for it, base units. Missing in records of 34d856f3, which always deposit.
+    #[serde(with = "sublet_market::text_number::option", default, skip_serializing_if = "Option::is_none")]
+    pub validators_deposit: Option<u128>,
+    /// Until when the lease of a lost machine is kept for the credit of its uptime promise, chain time; 0 before that is decided.
+    #[serde(default)]
+    pub claim_by: u64,
 }
 
 impl Purchase {
@@ -324,6 +349,7 @@ impl Purchase {
             settled_at: 0,
             on_failure: OnFailure::default(),
             reached: false,
+            claim_by: 0,
             remade: false,
             stopped: false,
             failure: None,
@@ -351,7 +377,24 @@ impl Purchase {
             no_sublet: false,
             serves: None,
             host: None,
+            paid_ahead: 0,
+            maintenance: Maintenance::default(),
+            source: None,
+            restore: false,
+            adopted: false,
+            validators_deposit: None,
         }
+    }
+
+    /// Until when its provider keeps the disk of a lease that has run and ended, Unix seconds of chain time.
+    pub fn disk_kept_until(&self, lease: &ChainLease) -> Option<u64> {
+        let seconds = self.offer.as_ref()?.order.traits.seconds(DISK_KEPT)?;
+        lease.started_at().and(lease.end.as_ref()).map(|end| end.at.saturating_add(seconds))
+    }
+
+    /// What messages call its machine: its name, or the first digits of the lease's id.
+    pub fn called(&self) -> String {
+        self.manifest.hostname.clone().unwrap_or_else(|| self.id.to_string().chars().take(10).collect())
     }
 
     /// True until it is over for good.

@@ -34,6 +34,7 @@ use crate::{
     http::{ApiState, Doors, ServeError, listener, visitors::Visitors, waiting::Memory},
     identity,
     ingress::{self, IngressError},
+    integrity::{self, IntegrityError},
     metrics::{self, Metrics, disk::Places},
     notify::{self, Channels, NotifyError},
     precautions,
@@ -73,6 +74,8 @@ pub enum NodeError {
     Notify(#[from] NotifyError),
     #[error(transparent)]
     Ingress(#[from] IngressError),
+    #[error(transparent)]
+    Integrity(#[from] IntegrityError),
     #[error(transparent)]
     MetricsListener(#[from] metrics::http::BindError),
     #[error(transparent)]
@@ -130,8 +133,10 @@ pub async fn run(
     let ingress = ingress::open(config.provider.as_ref()).await?;
     let owner = identity::owner(home, &config)?;
     let _only_one = identity::claim(owner)?;
+    home.check_ssh_pair()?;
+    integrity::check_node_key(&store, owner.node)?;
     // Before the chain: what a node before this one has left running is looked after while the chain does not answer.
-    let adapter = make_adapter(&config, owner).await?;
+    let adapter = make_adapter(&config, owner, &store).await?;
     let workers = backend::open_for_workers(&config, owner)?;
     if let Some(workers) = &workers {
         workers.check().await?;
@@ -387,10 +392,17 @@ impl Engines {
     }
 }
 
-async fn make_adapter(config: &Config, owner: Owner) -> Result<Option<Arc<dyn Adapter>>, NodeError> {
+async fn make_adapter(
+    config: &Config,
+    owner: Owner,
+    store: &Store,
+) -> Result<Option<Arc<dyn Adapter>>, NodeError> {
     let Some(section) = &config.provider else { return Ok(None) };
     let adapter = backend::open(section, owner)?;
+    let state_dir = section.hypervisor.as_ref().map(|hypervisor| hypervisor.state_dir.as_path());
+    state_dir.map(|dir| integrity::check_machines(store, dir)).transpose()?;
     adapter.check().await?;
+    state_dir.map(integrity::mark_machines).transpose()?;
     Ok(Some(adapter))
 }
 

@@ -26,6 +26,11 @@ pub trait Adapter: Send + Sync + 'static {
     /// succeeded; cheap, from memory or local disk.
     fn traits(&self) -> Vec<String>;
 
+    /// The same for an offer whose machines have `largest` at most: without the images that need more.
+    fn traits_for(&self, _largest: &Resources) -> Vec<String> {
+        self.traits()
+    }
+
     /// Can this host run machines now?
     ///
     /// # Errors

@@ -71,6 +71,22 @@ pub trait Mover: Send + Sync {
     /// There is no such machine, or one that runs is to be fenced.
     async fn fence(&self, lease: B256, fenced: bool) -> Result<(), AdapterError>;
 
+    /// The files of the image that a machine stands on, for a host that has another build.
+    ///
+    /// # Errors
+    /// There is no such machine, or the backend gives no images out.
+    async fn export_image(&self, _lease: B256) -> Result<Parcel, AdapterError> {
+        Err(AdapterError::permanent("this backend gives no images out", "choose a host with the same build"))
+    }
+
+    /// Puts a machine that is [expected](Mover::expect) on the build `image` (pinned), which [`Mover::export_image`] has given.
+    ///
+    /// # Errors
+    /// [`ErrorKind::Permanent`](crate::ErrorKind::Permanent) where the files are unusable here; other kinds when they were cut off.
+    async fn import_image(&self, _lease: B256, _image: &str, _files: Parcel) -> Result<(), AdapterError> {
+        Err(AdapterError::permanent("this backend takes no images in", "choose a host with the same build"))
+    }
+
     /// How machines move while they run, where the backend can do that.
     fn live(&self) -> Option<&dyn LiveMover> {
         None

@@ -17,6 +17,7 @@ use sublet_base::failpoint;
 use sublet_market::{
     Manifest, Resources, Snapshot, SnapshotAction, Spec, Usage,
     manifest::{ANY_IMAGE, is_own},
+    traits::{LIVE, TAKES_BUILDS},
 };
 use tokio::sync::{Mutex, OnceCell, Semaphore};
 
@@ -57,6 +58,7 @@ impl Hypervisor {
             greetings: LeaseLocks::default(),
             room: Mutex::default(),
             accel: OnceCell::new(),
+            live_kind: OnceCell::new(),
             confines: OnceCell::new(),
             owner,
             claim: OnceCell::new(),
@@ -101,7 +103,21 @@ impl Adapter for Hypervisor {
         traits
             .extend(image::names(&self.shared.config.images_dir).iter().map(|name| format!("image={name}")));
         traits.extend(self.shared.config.buyers_images.is_some().then(|| ANY_IMAGE.to_owned()));
+        traits.extend(self.shared.live_kind.get().map(|kind| format!("{LIVE}={kind}")));
+        traits.push(TAKES_BUILDS.to_owned());
         traits.sort();
+        traits
+    }
+
+    fn traits_for(&self, largest: &Resources) -> Vec<String> {
+        let is_too_large = |name: &str| {
+            let image = image::load(&self.shared.config.images_dir, name);
+            image.is_ok_and(|image| {
+                image.min_memory_mib > largest.memory_mib || image.min_disk_gib > largest.disk_gib
+            })
+        };
+        let mut traits = self.traits();
+        traits.retain(|one| !one.strip_prefix("image=").is_some_and(is_too_large));
         traits
     }
 
@@ -262,7 +278,7 @@ impl Shared {
         host::check_programs(&self.config).await?;
         image::check(&self.config.images_dir)?;
         own::check(&self.config)?;
-        self.accel().await?;
+        self.live_kind.get_or_try_init(|| self.find_live_kind()).await?;
         limits::step_aside();
         let confined = self.confines().await?;
         tracing::info!(

@@ -4,7 +4,10 @@ use sublet_adapter::{
     AdapterError,
     support::{check_manifest, resources_text as text},
 };
-use sublet_market::{Manifest, Resources, Spec, manifest::is_own};
+use sublet_market::{
+    Manifest, Resources, Spec,
+    manifest::{is_own, split_image},
+};
 
 use crate::{
     config::HypervisorConfig,
@@ -38,6 +41,9 @@ pub(crate) fn fit(
     })?;
     let image = if is_own(&manifest.image) {
         own::expected(config, &manifest.image)?
+    } else if manifest.migrate_from.is_some() || manifest.disk_of.is_some() {
+        // Such a machine brings its own build.
+        image::load(&config.images_dir, split_image(&manifest.image).0)?
     } else {
         image::load(&config.images_dir, &manifest.image)?
     };

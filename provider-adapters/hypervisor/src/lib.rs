@@ -31,6 +31,7 @@ mod disk;
 mod egress;
 mod ending;
 mod examine;
+mod foreign_image;
 mod gpu;
 mod greeting;
 mod host;

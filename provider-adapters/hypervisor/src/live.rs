@@ -178,16 +178,26 @@ impl Shared {
         }
         let (total, dir) = (record.total(), self.state.lease_dir(lease));
         let image = Image::read(&dir).map_err(|why| cut(lease, &why))?;
-        let pages = if self.config.hugepages { " with huge pages" } else { "" };
-        let version = host::version(&self.config.qemu_binary).await?;
         Ok(Form {
-            engine: format!("QEMU {}{pages}", series(&version)),
+            engine: self.engine().await?,
             processor: processor(self.accel().await?),
             image: image.digest,
             vcpus: total.vcpus,
             memory_mib: total.memory_mib,
             disk_gib: total.disk_gib,
         })
+    }
+
+    async fn engine(&self) -> Result<String, AdapterError> {
+        let pages = if self.config.hugepages { " with huge pages" } else { "" };
+        Ok(format!("QEMU {}{pages}", series(&host::version(&self.config.qemu_binary).await?)))
+    }
+
+    /// A short hash of what a [`Form`] says of this host.
+    pub(crate) async fn find_live_kind(&self) -> Result<String, AdapterError> {
+        let processor = processor(self.accel().await?);
+        let hash = alloy_primitives::keccak256(format!("{}\n{processor}", self.engine().await?));
+        Ok(hex::encode(&hash[..4]))
     }
 }
 

@@ -152,6 +152,14 @@ impl Mover for Hypervisor {
         .await
     }
 
+    async fn export_image(&self, lease: B256) -> Result<Parcel, AdapterError> {
+        self.shared().export_image(lease).await
+    }
+
+    async fn import_image(&self, lease: B256, image: &str, files: Parcel) -> Result<(), AdapterError> {
+        self.shared().import_image(lease, image, files).await
+    }
+
     fn live(&self) -> Option<&dyn LiveMover> {
         Some(self)
     }

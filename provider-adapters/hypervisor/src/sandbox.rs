@@ -69,10 +69,15 @@ pub(crate) fn command(
             }
         }
     }
-    if program.iter().any(|argument| argument.to_str().is_some_and(|text| text.starts_with(VFIO))) {
+    // A kernel's command line may come from another host: it opens nothing here.
+    let is_cmdline = |at: usize| {
+        at.checked_sub(1).and_then(|at| program.get(at)).is_some_and(|before| before == "-append")
+    };
+    let ours = || program.iter().enumerate().filter(|(at, _)| !is_cmdline(*at)).map(|(_, argument)| argument);
+    if ours().any(|argument| argument.to_str().is_some_and(|text| text.starts_with(VFIO))) {
         command.args(VFIO_FILES.split_whitespace());
     }
-    for file in program.iter().flat_map(|argument| named_files(argument)) {
+    for file in ours().flat_map(|argument| named_files(argument)) {
         command.arg("--ro-bind").arg(file).arg(file);
     }
     command.arg("--chdir").arg(dir).args(more).args(["--remount-ro", "/", "--"]).args(program);
@@ -107,6 +112,17 @@ pub(crate) fn fault() -> Option<&'static str> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_kernels_command_line_shows_no_file_of_the_host() {
+        let (dir, secret) = (tempfile::tempdir().unwrap(), tempfile::NamedTempFile::new().unwrap());
+        let is_shown = |option: &str| {
+            let program = ["qemu".into(), option.into(), format!("file={}", secret.path().display()).into()];
+            let command = command(dir.path(), Writes::Only(&[]), &[], &program).unwrap();
+            command.get_args().any(|argument| argument == secret.path())
+        };
+        assert!(is_shown("-drive") && !is_shown("-append"));
+    }
 
     fn run(dir: &Path, writes: Writes<'_>, script: &str) -> String {
         let program = ["sh", "-c", script].map(OsString::from);

@@ -36,6 +36,8 @@ pub(crate) struct Shared {
     /// Held from counting what is free to having taken it.
     pub(crate) room: Mutex<()>,
     pub(crate) accel: OnceCell<Accel>,
+    /// The value of the trait `live`, once the host was checked.
+    pub(crate) live_kind: OnceCell<String>,
     /// Whether machines get namespaces of their own here.
     pub(crate) confines: OnceCell<bool>,
     /// What snapshots that are on their way take of the disk.

@@ -9,6 +9,7 @@
 //!                         console.log console.sock console.lock  what the machine prints, the way in, and who has it
 //!                         qemu.log qmp.sock pid                  of the running machine
 //!                         incoming.qcow2 outgoing.qcow2 new-disk.qcow2 transfer.lock   while a snapshot moves
+//!                         incoming-image/ next-image/            while another build of its image arrives
 //!                         leaving.qcow2, or arriving             while the machine moves to another host, or here
 //!                         nbd.sock                               where its disk comes in, if it runs meanwhile
 //!                         keeper.lock stop-at                    of the process beside it, and when it ends the machine
@@ -308,7 +309,9 @@ impl StateDir {
         for entry in entries {
             let entry = entry?;
             let stays = entry.file_name().to_str().is_some_and(|name| name == RECORD || disk.contains(&name));
-            if !stays {
+            if entry.file_type()?.is_dir() {
+                remove_all(&entry.path())?;
+            } else if !stays {
                 fs::remove_file(entry.path())?;
             }
         }
@@ -391,7 +394,8 @@ pub(crate) fn remove_file(path: &Path) -> io::Result<()> {
     }
 }
 
-fn remove_all(dir: &Path) -> io::Result<()> {
+/// Removes a folder with all in it, if it is there.
+pub(crate) fn remove_all(dir: &Path) -> io::Result<()> {
     match fs::remove_dir_all(dir) {
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
         done => done,

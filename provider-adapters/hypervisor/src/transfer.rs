@@ -4,8 +4,8 @@
 //!   a line: the image under the disk, and its size │ what the disk has beyond that image, as a qcow2 file
 //! ```
 //!
-//! Both hosts have the image: by its digest it is the same one. So only what the tenant has written is on its way. What comes
-//! in was in a stranger's hands: it is judged as such a disk is (images/untrusted.rs), and written anew in the sandbox.
+//! Where both hosts have the same build of the image, only what the tenant has written is on its way; otherwise the build comes
+//! first (`foreign_image.rs`). What comes in was in a stranger's hands: it is judged as such a disk is (images/untrusted.rs), and written anew in the sandbox.
 
 use std::{
     fs::{self, File},
@@ -21,11 +21,14 @@ use std::{
 
 use alloy_primitives::B256;
 use sublet_adapter::{AdapterError, Parcel};
-use sublet_market::{SnapshotHead, machine::MAX_HEAD_BYTES};
+use sublet_market::{
+    SnapshotHead,
+    machine::{BundleHead, MAX_HEAD_BYTES},
+};
 use tokio::io::{AsyncBufReadExt as _, AsyncRead, AsyncReadExt as _, AsyncWriteExt as _, BufReader, ReadBuf};
 
 use crate::{
-    capacity,
+    capacity, foreign_image,
     image::{Format, Image},
     images::inspect,
     keeper,
@@ -123,16 +126,16 @@ impl Shared {
         let dir = self.state.lease_dir(lease);
         let _turn = turn(&dir)?;
         let _space = self.make_room_for(&record, parcel.bytes).await?;
-        let made = self.receive(&dir, record.total().disk_gib, parcel).await;
+        let made = self.receive_any(&dir, record.total().disk_gib, parcel).await;
         let _ = fs::remove_file(dir.join(INCOMING));
-        if let Err(error) = made {
-            let _ = fs::remove_file(dir.join(NEW_DISK));
-            return Err(error);
-        }
+        let has_image = made.inspect_err(|_| sweep(&dir))?;
         let _guard = self.locks.lock(lease).await;
         self.end(lease, None).await?;
         let replace = move |state: &StateDir| {
             let dir = state.lease_dir(lease);
+            if has_image {
+                return foreign_image::commit(&dir);
+            }
             File::open(dir.join(NEW_DISK))?.sync_all()?;
             fs::rename(dir.join(NEW_DISK), dir.join(DISK))?;
             File::open(&dir)?.sync_all()
@@ -140,6 +143,30 @@ impl Shared {
         self.blocking("replace a machine's disk", replace).await?;
         tracing::info!(%lease, "the machine has the disk of a snapshot from elsewhere");
         Ok(())
+    }
+
+    /// Receives a snapshot, and the image before it if there is one. Returns whether there was.
+    async fn receive_any(&self, dir: &Path, disk_gib: u32, parcel: Parcel) -> Result<bool, AdapterError> {
+        let cut = |error: io::Error| failed("take the snapshot in", &error);
+        let (mut content, mut line) = (BufReader::new(parcel.content), Vec::new());
+        (&mut content)
+            .take(MAX_HEAD_BYTES.min(parcel.bytes))
+            .read_until(b'\n', &mut line)
+            .await
+            .map_err(cut)?;
+        let Some(BundleHead { image_bytes, snapshot }) = BundleHead::from_line(&line) else {
+            let whole = Parcel { bytes: parcel.bytes, content: Box::new(Cursor::new(line).chain(content)) };
+            return self.receive(dir, disk_gib, whole).await.map(|()| false);
+        };
+        let before = image_bytes.saturating_add(u64::try_from(line.len()).unwrap_or_default());
+        let bytes =
+            parcel.bytes.checked_sub(before).ok_or_else(|| cut(io::ErrorKind::UnexpectedEof.into()))?;
+        let (staged, _) =
+            foreign_image::receive(dir, &snapshot.image, (&mut content).take(image_bytes)).await?;
+        self.receive(&staged, disk_gib, Parcel { bytes, content: Box::new(content) }).await?;
+        fs::remove_file(staged.join(INCOMING)).map_err(cut)?;
+        fs::rename(staged.join(NEW_DISK), staged.join(DISK)).map_err(cut)?;
+        Ok(true)
     }
 
     /// Writes what comes, judges it, and makes the new disk of it.
@@ -245,6 +272,9 @@ pub(crate) fn sweep(dir: &Path) {
     // Nothing of it is there mostly, and what cannot be removed now goes with the folder.
     for file in [OUTGOING, INCOMING, NEW_DISK] {
         let _ = fs::remove_file(dir.join(file));
+    }
+    if let Err(error) = foreign_image::finish(dir) {
+        tracing::error!(dir = %dir.display(), %error, "cannot complete the change of a machine's image");
     }
 }
 

@@ -52,10 +52,7 @@ async fn a_machine_boots_behind_its_door_and_goes_when_its_settlement_is_undone(
     }
     // The provider waits until every block up to the deadline is deep enough.
     net.anvil.advance(20).await.unwrap();
-    // In small parts: on a busy host, one request for 2,000 blocks outlasts its time limit.
-    for _ in 0..41 {
-        net.anvil.mine(50).await.unwrap();
-    }
+    net.anvil.mine(2_050).await.unwrap();
     until("the machine of an undone settlement stays", SOON, async || Ok((!machine.exists()).then_some(())))
         .await
         .unwrap();

@@ -24,7 +24,7 @@ use crate::support::{SOON, ask, devnet, reconfigured, told, until_offers};
 const DORA: Seller = Seller { name: "dora", price_per_second: 2_600_000_000_000_000, ..SELLERS[2] };
 
 /// The node's process and that of its one machine die, as with the power of the host.
-fn cut_power(node: &NodeProcess) {
+pub(crate) fn cut_power(node: &NodeProcess) {
     node.kill();
     let machines = node.home().path().join("machines");
     let pids = fs::read_dir(machines).unwrap().filter_map(|entry| {

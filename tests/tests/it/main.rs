@@ -32,6 +32,7 @@ mod interrupt;
 mod keystore;
 #[cfg(feature = "cloud")]
 mod kms;
+mod losses;
 mod machines;
 mod metrics;
 mod moves;

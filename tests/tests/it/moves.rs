@@ -107,6 +107,8 @@ async fn a_machine_goes_on_with_another_provider_as_it_was_and_nobody_pays_for_i
     assert_eq!(theft.code, Some(1), "{theft:?}");
     let new = stage.migrate(&["--wait"]).await;
     assert_ne!(new, stage.lease);
+    let left = told(&stage.buyer, &["lease", "show", &stage.lease]).await;
+    assert!(left["ending"].is_string() || left["state"] == "ended", "`--wait` waits for that too: {left}");
     assert_eq!(in_guest(&stage.buyer, &new, "cat /data/note && hostname").await, "from the first host\nweb1");
     assert_eq!(stage.host_key(&new).await, key, "who knows the machine is not warned");
     stage.until_over(&stage.lease).await;

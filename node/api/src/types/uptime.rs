@@ -4,7 +4,8 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use sublet_market::sla::Uptime;
 
-/// What committees of validators have found of a provider's machines in thirty days, as far as this node has heard.
+/// What committees of validators have found of a provider's machines in thirty days, as far as this node has heard. A provider's
+/// figure is weighted by time, rent and votes, and stated in slots of ten minutes.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct AttestedUptime {
     /// In how many slots a machine was up.

@@ -6,8 +6,8 @@ use std::{net::SocketAddr, time::Duration};
 use alloy_primitives::B256;
 use sublet_base::{history::Outcome, phase::OnFailure, reach::Reach, ssh};
 use sublet_market::{
-    Access, AccessState, DeclineCode, LeaseState, Manifest, REMADE, TradeRequest, TradeResponse,
-    limits::SSH_PORT,
+    Access, AccessState, DeclineCode, LeaseState, MOVING, Manifest, REMADE, TradeRequest, TradeResponse,
+    limits::SSH_PORT, manifest::is_own,
 };
 use sublet_store::{ChainLease, Purchase};
 use tokio::{io::AsyncReadExt as _, net::TcpStream};
@@ -47,14 +47,25 @@ pub(super) enum Word {
     },
 }
 
-/// What is known of a machine besides what a look has shown.
-fn known(purchase: &Purchase, trouble: Option<&Trouble>, now: u64) -> Known {
+impl Word {
+    /// Whether the machine has stopped for a migration, or has migrated.
+    pub(super) fn has_left(&self) -> bool {
+        matches!(self, Self::DoesNotRun(why) if why.contains(MOVING))
+    }
+}
+
+/// What is known of a machine besides what a look has shown. A first boot may last until `booted_by`.
+fn known(purchase: &Purchase, trouble: Option<&Trouble>, now: u64, booted_by: u64) -> Known {
+    let boots =
+        matches!(trouble, Some(Trouble::Unseen(_))) && is_first_boot_with_set_up(purchase) && now < booted_by;
     // What its owner has written may keep this node out. That is no reason to end the lease, and no proof of a machine.
     let by_owner =
         matches!(trouble, Some(Trouble::Locked(_))) && starts_as_its_owner_wrote(&purchase.manifest);
     Known {
         reached: purchase.reached || purchase.stopped || by_owner,
-        starts: !purchase.stopped && purchase.downtimes.touch(now, now + 1),
+        starts: (!purchase.stopped && purchase.downtimes.touch(now, now + 1))
+            || boots
+            || purchase.maintenance.covers(now),
     }
 }
 
@@ -66,7 +77,7 @@ impl Buyer {
         let (Some(lease), Some(node)) = (lease, node) else { return Ok(JobEnd::Later(FIRST_PAUSE)) };
         let purchase = self.purchase_of(id)?;
         let word = self.checked(node, &lease, self.ask_state(&purchase, node).await).await?;
-        if !matches!(word, Word::Runs(_)) && self.is_moving(id)? {
+        if !matches!(word, Word::Runs(_)) && ((word.has_left() && self.recall(id)?) || self.is_moving(id)?) {
             // Where it is, is the other lease's matter.
             self.machines.note_look(id, Known::default(), None);
             return Ok(JobEnd::Later(FIRST_PAUSE));
@@ -88,6 +99,8 @@ impl Buyer {
         self.repeat_power(id, node, &word).await?;
         self.repeat_withdrawals(&purchase, node).await;
         let (access, trouble) = if purchase.stopped {
+            // A top-up prolongs it.
+            Box::pin(self.send_stop_notice(id, node)).await?;
             (None, trouble_of_stopped(word))
         } else {
             self.look(&purchase, node, word).await
@@ -101,8 +114,31 @@ impl Buyer {
         if well && !purchase.stopped && !purchase.reached && purchase.on_failure != OnFailure::Keep {
             self.note_provider(lease.view.provider, node, Outcome::Worked, self.core.now());
         }
+        self.note_look(&purchase, &lease, access.clone(), trouble)?;
+        if !well {
+            return Ok(JobEnd::Later(FIRST_PAUSE));
+        }
+        if let Some(access) = access.filter(|_| purchase.adopted && purchase.manifest.hostname.is_none()) {
+            self.learn_name(id, &access).await?;
+        }
+        if purchase.source.as_ref().is_some_and(|source| !source.publish.is_empty()) {
+            Box::pin(self.republish(&purchase)).await?;
+        }
+        Ok(JobEnd::Done)
+    }
+
+    /// Records what a poll of a machine has shown.
+    fn note_look(
+        &self,
+        purchase: &Purchase,
+        lease: &ChainLease,
+        access: Option<Access>,
+        trouble: Option<Trouble>,
+    ) -> Result<(), EngineError> {
+        let (id, now, well) = (purchase.id, self.core.now(), trouble.is_none());
         let text = trouble.as_ref().map(|trouble| trouble.text().to_owned());
-        self.machines.note_look(id, known(&purchase, trouble.as_ref(), self.core.now()), trouble);
+        let booted_by = lease.started_at().unwrap_or(now).saturating_add(self.machines.first_boot());
+        self.machines.note_look(id, known(purchase, trouble.as_ref(), now, booted_by), trouble);
         let remade = text.as_ref().is_some_and(|text| text.contains(REMADE));
         if remade {
             tracing::warn!(lease = %id, "{REMADE}");
@@ -112,8 +148,24 @@ impl Buyer {
             p.reached |= well && !p.stopped;
             p.remade |= remade;
             p.trouble = text;
-        })?;
-        Ok(if well { JobEnd::Done } else { JobEnd::Later(FIRST_PAUSE) })
+            if !well {
+                p.maintenance.note_down(now);
+            } else if p.ending.is_none() {
+                p.claim_by = 0;
+            }
+        })
+    }
+
+    /// Why a machine whose address is known cannot be used yet, while that is to be expected.
+    ///
+    /// # Errors
+    /// The store cannot be read.
+    pub fn waits_for(&self, purchase: &Purchase) -> Result<Option<&'static str>, EngineError> {
+        let has_arrived = purchase.manifest.migrate_from.is_some() && !purchase.reached;
+        if (has_arrived || is_first_boot_with_set_up(purchase)) && self.machines.is_unseen(purchase.id) {
+            return Ok(Some("the machine is still booting"));
+        }
+        self.migration_waits_for(purchase)
     }
 
     /// The word of a provider, as far as the host of a machine that it sublets bears it out. Fails by this node's own faults.
@@ -233,31 +285,35 @@ impl Buyer {
         }
     }
 
-    /// The machine is lost: the lease is to end, and why is kept.
-    pub(super) fn leave(&self, id: B256) -> Result<(), EngineError> {
-        let purchase = self.purchase_of(id)?;
-        let verdict = self.machines.verdict(&purchase, self.core.chain.newest().age());
-        let Some(verdict) = verdict else { return Ok(()) };
-        tracing::warn!(lease = %id, failure = verdict.why, "giving up the lease");
-        self.update(id, |p| {
-            p.ending = Some(verdict.ending);
-            p.failure = Some(verdict.why);
-        })
-    }
-
     /// Counts the machines that are not well, and names each in the log once.
     pub(super) fn warn_of_machines(&self) {
         let (count, news) = self.machines.count_ill();
         self.core.counters.machines_in_trouble(count);
         for id in news {
-            tracing::warn!(lease = %id, "{}", self.machines.warning(id).unwrap_or_default());
+            tracing::warn!(lease = %id, "{}", self.machine_warning(id).unwrap_or_default());
         }
     }
 
     /// What the owner of a lease should know of its machine now, and can do.
     pub fn machine_warning(&self, id: B256) -> Option<String> {
-        self.machines.warning(id)
+        let purchase = self.core.store.get::<Purchase>(id.as_slice()).ok().flatten();
+        let waits = purchase.map_or(0, |one| one.claim_by.saturating_sub(self.core.now()));
+        match self.machines.missed(&id).filter(|_| waits > 0) {
+            None => self.machines.warning(id),
+            Some((seconds, why)) => Some(format!(
+                "the machine is gone since {seconds} s: {why}; the lease is kept for up to {waits} s more, until validators have \
+                 attested the outage and its rent is credited. End it now, without the credit, with `sublet lease reject {id}`"
+            )),
+        }
     }
+}
+
+/// Whether a machine has not answered yet and has more to do than the provider's image alone. Its provider then bills it before
+/// its ssh server is up.
+fn is_first_boot_with_set_up(purchase: &Purchase) -> bool {
+    let Manifest { user_data, files, env, image, migrate_from, .. } = &purchase.manifest;
+    let has_set_up = user_data.is_some() || !files.is_empty() || !env.is_empty() || is_own(image);
+    has_set_up && migrate_from.is_none() && !purchase.reached
 }
 
 /// Whether the owner's own words or disk decide what a machine does when it starts.
@@ -302,6 +358,19 @@ mod tests {
             stream.write_all(greeting).await.unwrap();
         });
         place
+    }
+
+    #[test]
+    fn a_first_boot_with_user_data_and_announced_maintenance_get_their_time() {
+        let mut purchase = crate::samples::purchase(sublet_base::phase::BuyerPhase::Leased);
+        let (unseen, gone) = (Trouble::Unseen(String::new()), Trouble::Gone(String::new()));
+        let has_time = |purchase: &Purchase, trouble, now| known(purchase, Some(trouble), now, 600).starts;
+        assert!(!has_time(&purchase, &unseen, 599), "its provider has seen it up");
+        purchase.manifest.user_data = Some("#!/bin/sh".into());
+        assert!(has_time(&purchase, &unseen, 599) && !has_time(&purchase, &unseen, 600));
+        assert!(!has_time(&purchase, &gone, 599));
+        purchase.maintenance.announce(700, 600, 100);
+        assert!(has_time(&purchase, &gone, 699) && !has_time(&purchase, &gone, 700));
     }
 
     #[tokio::test]

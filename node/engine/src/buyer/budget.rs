@@ -2,7 +2,7 @@
 
 use sublet_base::phase::BuyerPhase;
 use sublet_market::{
-    Bid, LeaseState,
+    Bid, LeaseState, MarketEvent,
     budget::{Budget, Spending},
 };
 use sublet_store::{ChainLease, Purchase};
@@ -12,6 +12,7 @@ use crate::EngineError;
 
 /// The store's key of the budget.
 const BUDGET_KEY: &str = "budget";
+const DAY: u64 = 86_400;
 
 impl Buyer {
     /// The budget, if there is one, and what leases and bids cost today at the most.
@@ -44,6 +45,20 @@ impl Buyer {
         budget.check(&self.spendings()?, new).map_err(|over| EngineError::Funds(over.to_string()))
     }
 
+    /// Whether a bid and its deposit for validators fit the budget, beside the top-ups that running machines need soon.
+    pub(super) fn check_budget_of_bid(&self, bid: &Bid, deposit: u128) -> Result<(), EngineError> {
+        let Some(budget) = self.core.store.meta::<Option<Budget>>(BUDGET_KEY)?.flatten() else {
+            return Ok(());
+        };
+        let (mut others, rent) = (self.spendings()?, self.spending_of(bid));
+        others.extend(self.kept_for_renewals()?);
+        budget.check(&others, &rent).map_err(|over| EngineError::Funds(over.to_string()))?;
+        others.push(rent);
+        budget.check(&others, &today(deposit, self.core.now())).map_err(|over| {
+            EngineError::Funds(format!("the uptime promise needs a deposit for validators: {over}"))
+        })
+    }
+
     /// What a bid comes to at its top rate, whenever its machine starts.
     #[must_use]
     pub fn spending_of(&self, bid: &Bid) -> Spending {
@@ -58,9 +73,17 @@ impl Buyer {
         for lease in self.core.store.all_and_past::<ChainLease>()? {
             if lease.view.buyer == self.core.account.maker() {
                 all.extend(of_lease(&lease, self.core.now()));
+                all.extend(lease.events.iter().filter_map(|logged| match logged.event {
+                    MarketEvent::LeaseEnded { penalty, .. } if penalty > 0 => {
+                        Some(today(penalty, logged.timestamp))
+                    }
+                    _ => None,
+                }));
             }
         }
         for purchase in self.core.store.all::<Purchase>()?.iter().filter(|purchase| purchase.is_open()) {
+            // Validators may earn all of it on any day.
+            all.extend(purchase.validators_deposit.map(|deposit| today(deposit, self.core.now())));
             let lease = self.core.store.get::<ChainLease>(purchase.id.as_slice())?;
             // The lease stands for it once it is known.
             if lease.is_none() && purchase.phase != BuyerPhase::Leased {
@@ -73,6 +96,12 @@ impl Buyer {
         }
         Ok(all)
     }
+}
+
+/// An amount that may be spent on the day of `now`, rounded up to whole base units a second.
+fn today(amount: u128, now: u64) -> Spending {
+    let (rate, midnight) = (u64::try_from(amount.div_ceil(DAY.into())).unwrap_or(u64::MAX), now - now % DAY);
+    Spending::between(rate, midnight, midnight.saturating_add(DAY))
 }
 
 fn of_lease(lease: &ChainLease, now: u64) -> Option<Spending> {

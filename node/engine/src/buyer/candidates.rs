@@ -5,7 +5,7 @@ use alloy_primitives::{Address, B256};
 use sublet_market::{Best, BidTerms, DeclineCode, Offer, Order as _, Quote, Signed, Spec};
 use sublet_store::{Decline, DeclineReason, Purchase, is_sublet};
 
-use super::{Buyer, auction::merge, credentials::may_meet};
+use super::{Buyer, auction::merge, credentials::may_meet, source};
 use crate::EngineError;
 
 /// Offers of the book that are looked at. A funded maker may have sixteen, so that four dozen of them cannot hide the rest.
@@ -38,6 +38,19 @@ impl Buyer {
         let place_of_the_proven = place % PROVEN_PLACE == PROVEN_PLACE - 1;
         let proven = place_of_the_proven.then(|| self.best_of_the_proven(purchase, &open)).flatten();
         proven.or_else(|| self.best_of_all(purchase, &open))
+    }
+
+    /// Whether a provider has declined a bid for good, and no offer that fits is left to ask.
+    pub fn is_hopeless(&self, purchase: &Purchase) -> bool {
+        let is_open = |quote: &Quote| {
+            let offer = &quote.offer.order;
+            purchase.only.is_none_or(|(provider, _)| provider == offer.provider)
+                && !purchase.avoid.contains(&offer.provider)
+                && suits(purchase, offer)
+                && may_be_asked(purchase, quote, u64::MAX)
+        };
+        purchase.declines.iter().any(|no| no.code == DeclineReason::Said(DeclineCode::Manifest))
+            && self.best_of_all(purchase, &is_open).is_none()
     }
 
     /// The offers that a bid on these terms would find now, the best first.
@@ -95,6 +108,7 @@ impl Buyer {
 /// Whether an offer is of the kind that this node wants, beyond what its bid says.
 fn suits(purchase: &Purchase, offer: &Offer) -> bool {
     !(purchase.no_sublet && is_sublet(&offer.traits))
+        && purchase.source.as_ref().is_none_or(|source| source::fits(source, offer))
         && purchase.serves.is_none_or(|serves| offer.max_duration >= serves.longest)
 }
 

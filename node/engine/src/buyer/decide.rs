@@ -14,7 +14,8 @@
 //!  while Leased:  Opened ── address not known ── FetchAccess     (it may be up before it is paid)
 //!                        ── activate_by passed ── Abort
 //!                 Active ── its owner wants the end ── End
-//!                        ── gone, or never there, for give_up_after ── Leave (the next passes: End)
+//!                        ── gone, or never there, for give_up_after ── Leave (then End, after the credit of an uptime promise)
+//!                        ── funds ended, and its provider has not finished it ── Finish
 //!                        ── funds low, budget left ── TopUp
 //!                        ── address not asked for lately ── FetchAccess
 //! ```
@@ -29,6 +30,9 @@ use sublet_store::Purchase;
 
 use super::{fund::due_top_up, mandates::mandated_until};
 use crate::pace::SETTLE_MARGIN;
+
+/// How long a provider has to finish a lease before its buyer pays the gas for that, seconds.
+const FINISH_AFTER: u64 = 30;
 
 /// The next step for a purchase.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -55,13 +59,15 @@ pub(super) enum Step {
     End,
     /// The machine is not there: from now on the lease is to end.
     Leave,
+    /// Its funds have ended, and its provider does not finish it.
+    Finish,
     /// Over.
     Conclude,
 }
 
 impl Step {
     /// All that do something.
-    pub(super) const ALL: [Self; 11] = [
+    pub(super) const ALL: [Self; 12] = [
         Self::Seek,
         Self::Expire,
         Self::Settle,
@@ -72,6 +78,7 @@ impl Step {
         Self::Abort,
         Self::End,
         Self::Leave,
+        Self::Finish,
         Self::Conclude,
     ];
 
@@ -89,6 +96,7 @@ impl Step {
             Self::Abort => "abort",
             Self::End => "end",
             Self::Leave => "leave",
+            Self::Finish => "finish",
             Self::Conclude => "conclude",
         }
     }
@@ -176,6 +184,7 @@ fn unseen_settlement(facts: &Facts<'_>) -> Step {
 
 fn on_the_chain(facts: &Facts<'_>, lease: &LeaseView) -> Step {
     let noted = facts.purchase.phase == BuyerPhase::Leased;
+    let awaits_credit = facts.now < facts.purchase.claim_by;
     match lease.state {
         // A block that a reorganisation drops must not close the file.
         LeaseState::Ended if !facts.ended => Step::Wait,
@@ -189,9 +198,14 @@ fn on_the_chain(facts: &Facts<'_>, lease: &LeaseView) -> Step {
         {
             Step::FetchAccess
         }
+        LeaseState::Active if is_abandoned(facts, lease) => Step::Finish,
+        LeaseState::Active if facts.purchase.ending.is_some() && awaits_credit => Step::Wait,
         LeaseState::Active if facts.purchase.ending.is_some() => Step::End,
         LeaseState::Active
-            if facts.lost && facts.purchase.on_failure != OnFailure::Keep && lease.is_paid(facts.now) =>
+            if facts.lost
+                && !awaits_credit
+                && facts.purchase.on_failure != OnFailure::Keep
+                && lease.is_paid(facts.now) =>
         {
             Step::Leave
         }
@@ -199,6 +213,12 @@ fn on_the_chain(facts: &Facts<'_>, lease: &LeaseView) -> Step {
         LeaseState::Active if facts.access_due && lease.is_paid(facts.now) => Step::FetchAccess,
         _ => Step::Wait,
     }
+}
+
+/// Whether the confirmed blocks show that a lease could have been finished for a while.
+fn is_abandoned(facts: &Facts<'_>, lease: &LeaseView) -> bool {
+    let since = facts.watched_until.saturating_sub(FINISH_AFTER);
+    !facts.purchase.without_gas && lease.allows(Action::Finish, Party::Buyer, since, facts.params)
 }
 
 #[cfg(test)]
@@ -356,11 +376,39 @@ mod tests {
     }
 
     #[test]
+    fn a_lease_whose_provider_has_gone_is_finished_by_its_buyer() {
+        let due = u64::from(crate::samples::FUNDED_UNTIL) + u64::from(PARAMS.hold) + FINISH_AFTER;
+        let active = |now| step(BuyerPhase::Leased, Some(LeaseState::Active), now);
+        assert_eq!((active(due - 1), active(due)), (Step::Wait, Step::Finish));
+    }
+
+    #[test]
     fn it_follows_the_lease_to_its_end() {
         assert_eq!(step(BuyerPhase::Settled, Some(LeaseState::Opened), SETTLE_BY), Step::NoteLeased);
         assert_eq!(step(BuyerPhase::Leased, Some(LeaseState::Active), SETTLE_BY), Step::FetchAccess);
         assert_eq!(step(BuyerPhase::Leased, Some(LeaseState::Ended), SETTLE_BY), Step::Conclude);
         assert_eq!(step(BuyerPhase::Accepted, Some(LeaseState::Ended), SETTLE_BY), Step::Conclude);
+    }
+
+    #[test]
+    fn the_lease_of_a_lost_machine_ends_after_its_credit() {
+        let at = |ending, now| {
+            let purchase = Purchase { ending, claim_by: SETTLE_BY + 1, ..purchase(BuyerPhase::Leased) };
+            let lease = view(LeaseState::Active);
+            decide(&Facts {
+                purchase: &purchase,
+                lease: Some(&lease),
+                now,
+                watched_until: now,
+                params: &PARAMS,
+                ended: false,
+                access_due: true,
+                lost: true,
+            })
+        };
+        assert_eq!((at(None, SETTLE_BY), at(None, SETTLE_BY + 1)), (Step::FetchAccess, Step::Leave));
+        let replaced = Some(Ending::Reject);
+        assert_eq!((at(replaced, SETTLE_BY), at(replaced, SETTLE_BY + 1)), (Step::Wait, Step::End));
     }
 
     #[test]

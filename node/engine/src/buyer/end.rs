@@ -87,13 +87,14 @@ impl Buyer {
         Ok(())
     }
 
-    /// Lets the engine spend so much more on top-ups of a lease, base units.
+    /// Lets the engine spend so much more on top-ups of a lease, base units, once it is paid for less than `ahead` seconds.
     ///
     /// # Errors
     /// The store cannot be written.
-    pub(crate) fn grant(&self, id: B256, amount: u128) -> Result<(), EngineError> {
+    pub(crate) fn grant(&self, id: B256, amount: u128, ahead: u32) -> Result<(), EngineError> {
         // In one step: what may be spent is counted, whatever becomes of it.
         self.update(id, |purchase| {
+            purchase.paid_ahead = ahead;
             purchase.top_up_budget = purchase.top_up_budget.saturating_add(amount);
             purchase.top_up_granted = purchase.top_up_granted.saturating_add(amount);
         })?;
@@ -173,7 +174,10 @@ impl Buyer {
 
     /// A lease whose file was lost can be ended all the same.
     fn note_ending(&self, id: B256, ending: Option<Ending>) -> Result<(), EngineError> {
-        self.core.store.update::<Purchase>(id.as_slice(), |purchase| purchase.ending = ending)?;
+        self.core.store.update::<Purchase>(id.as_slice(), |purchase| {
+            purchase.ending = ending;
+            purchase.claim_by = 0;
+        })?;
         Ok(())
     }
 }

@@ -8,7 +8,7 @@ use sublet_market::{LeaseState, MoveAnswer, limits::MIN_DURATION_SECONDS, traits
 use sublet_store::{ChainLease, DeployedMachine, Deployment, Ending, Purchase};
 
 use super::{Buyer, Destination, rebid::again};
-use crate::EngineError;
+use crate::{EngineError, incidents::MACHINE_LOST};
 
 /// What a provider asks for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -31,7 +31,7 @@ fn is_spot(purchase: &Purchase) -> bool {
 impl Buyer {
     /// Answers the node of a provider that wants the machine of a lease to go.
     pub(crate) async fn evacuate(&self, node: B256, lease: B256, how: Evacuation) -> MoveAnswer {
-        self.try_evacuate(node, lease, how).await.unwrap_or_else(|error| {
+        Box::pin(self.try_evacuate(node, lease, how)).await.unwrap_or_else(|error| {
             tracing::warn!(%lease, %error, "the machine's provider wants it to go, and it has no other place");
             MoveAnswer::NotNow("its buyer's node cannot bid for another place".to_owned())
         })
@@ -99,6 +99,9 @@ impl Buyer {
             // A deployment ends its machines itself.
             if self.core.store.get::<DeployedMachine>(old.id.as_slice())?.is_none() {
                 tracing::info!(lease = %old.id, new = %new.id, "another machine has taken its place: the lease is closed");
+                let what =
+                    format!("{}: its cloud took it back, and its successor has an empty disk", old.called());
+                self.core.raise(MACHINE_LOST, old.id, what, format!("sublet lease show {}", new.id))?;
                 self.update(old.id, |old| old.ending = Some(Ending::Close))?;
                 self.core.wake.buyer.notify_one();
             }

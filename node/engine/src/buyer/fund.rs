@@ -57,9 +57,10 @@ impl Told {
 /// How many seconds the engine should buy now; 0 if it should not, or may not.
 pub(super) fn due_top_up(purchase: &Purchase, lease: &LeaseView, now: u64) -> u32 {
     let duration = purchase.bid.order.duration;
-    match ending_in(lease, duration, now) {
-        Some(left) if left > TOP_UP_MARGIN && purchase.phase == BuyerPhase::Leased => {}
-        _ => return 0,
+    let left = u64::from(lease.funded_until).saturating_sub(now);
+    let is_due = ending_in(lease, duration, now).is_some() || left < u64::from(purchase.paid_ahead);
+    if !is_due || !lease.is_paid(now) || left <= TOP_UP_MARGIN || purchase.phase != BuyerPhase::Leased {
+        return 0;
     }
     let affordable = purchase.top_up_budget.checked_div(u128::from(lease.rate)).unwrap_or(0);
     let affordable = u32::try_from(affordable).unwrap_or(u32::MAX);
@@ -144,8 +145,11 @@ impl Buyer {
         let lease = self.core.chain.lease(id).await?;
         let means = self.core.means().await?;
         let wanted = due_top_up(&purchase, &lease, self.core.now());
-        let affordable = u32::try_from(means.left() / u128::from(lease.rate.max(1))).unwrap_or(u32::MAX);
-        let secs = wanted.min(affordable);
+        let is_urgent = ending_in(&lease, purchase.bid.order.duration, self.core.now()).is_some();
+        // Paying ahead leaves what other machines need now, and is worth no transaction for a part.
+        let free = means.left().saturating_sub(if is_urgent { 0 } else { self.renewal_reserve()? });
+        let affordable = u32::try_from(free / u128::from(lease.rate.max(1))).unwrap_or(u32::MAX);
+        let secs = if is_urgent || affordable >= wanted { wanted.min(affordable) } else { 0 };
         if secs == 0 {
             // The store was behind the chain, or there is nothing left to pay with: then the warning stands.
             follower::refresh_lease(&self.core, id).await?;
@@ -153,7 +157,7 @@ impl Buyer {
                 return Ok(());
             }
             return Err(EngineError::Funds(format!(
-                "cannot top up the lease, nothing is free in the Market{}: run `sublet wallet deposit {}`",
+                "cannot top up the lease, too little is free in the Market{}: run `sublet wallet deposit {}`",
                 means.beside(),
                 to_deposit(u128::from(lease.rate) * u128::from(wanted))
             )));
@@ -232,6 +236,8 @@ mod tests {
         assert_eq!(due_top_up(&bought, &lease, 1_000_500), 0, "too early");
         let near_the_end = LeaseView { max_end: FUNDED_UNTIL + 7, ..lease.clone() };
         assert_eq!(due_top_up(&bought, &near_the_end, END - 30), 7);
+        let ahead = Purchase { paid_ahead: FUNDED_UNTIL, ..bought.clone() };
+        assert_eq!(due_top_up(&ahead, &lease, 1_000_500), duration, "it is to be paid further ahead");
         bought.top_up_budget = u128::from(lease.rate) * 9 + 1;
         assert_eq!(due_top_up(&bought, &lease, END - 30), 9);
     }

@@ -17,7 +17,7 @@
 //! a machine has proven nothing, so it does not count as reached.
 //!
 //! One that its owner has just told to start has some minutes to do so: until then only what it is, not that it is away,
-//! speaks against it.
+//! speaks against it. The same holds during announced maintenance, and for a first boot that runs its owner's set-up.
 //!
 //! One that its owner has stopped is not looked for. Its provider's silence is a warning then, and closes nothing: there is
 //! a disk to lose, and nothing else could speak for the machine.
@@ -35,6 +35,8 @@ use sublet_store::{Ending, Purchase};
 const LOOK_EVERY: Duration = Duration::from_secs(30);
 /// The first pause while a machine is not well; it grows with the time that this lasts.
 pub(super) const FIRST_PAUSE: Duration = Duration::from_secs(1);
+/// A first boot with its owner's set-up may take so many times `give_up_after`.
+const FIRST_BOOT_TIMES: u64 = 5;
 /// How long a machine may be unwell before the log says so: most are back by then.
 const SAY_AFTER: Duration = Duration::from_secs(20);
 
@@ -168,6 +170,25 @@ impl Machines {
         let (machines, now) = (self.lock(), Instant::now());
         let Some(machine) = machines.get(&id) else { return true };
         machine.looked.is_none_or(|at| now - at >= machine.pause(self.give_up_after, now))
+    }
+
+    /// Seconds that a first boot with its owner's set-up may take.
+    pub(super) fn first_boot(&self) -> u64 {
+        self.give_up_after.as_secs().saturating_mul(FIRST_BOOT_TIMES)
+    }
+
+    /// Whether its provider says that a machine runs, while no ssh server answers.
+    pub(super) fn is_unseen(&self, id: B256) -> bool {
+        let machines = self.lock();
+        let ill = machines.get(&id).and_then(|machine| machine.ill.as_ref());
+        ill.is_some_and(|ill| matches!(ill.trouble, Trouble::Unseen(_)))
+    }
+
+    /// Whether a machine answers, and does not let this node in.
+    pub(super) fn is_locked(&self, id: B256) -> bool {
+        let machines = self.lock();
+        let ill = machines.get(&id).and_then(|machine| machine.ill.as_ref());
+        ill.is_some_and(|ill| matches!(ill.trouble, Trouble::Locked(_)))
     }
 
     /// Notes what a look came to.

@@ -5,6 +5,7 @@
 
 mod access;
 mod admit;
+mod adopt;
 mod ask;
 mod attested;
 mod auction;
@@ -20,7 +21,10 @@ pub(crate) mod gauge;
 mod grants;
 mod inside;
 pub(crate) mod inspect;
+pub(crate) mod leave;
+mod losses;
 mod machines;
+mod maintenance;
 mod mandates;
 mod moves;
 mod nets;
@@ -31,9 +35,12 @@ mod ports;
 mod post;
 mod power;
 mod rebid;
+mod renewals;
 mod revive;
 mod sealed;
 mod seek;
+mod source;
+mod stops;
 mod subleases;
 pub(crate) mod trial;
 mod tunnel;
@@ -41,7 +48,7 @@ mod usage;
 
 use std::{
     sync::{Arc, Mutex},
-    time::Duration,
+    time::{Duration, Instant},
 };
 
 use alloy_primitives::B256;
@@ -51,7 +58,6 @@ use sublet_market::{Accept, LeaseState, check_settle};
 use sublet_store::{ChainLease, Decline, DeclineReason, Purchase};
 use tokio_util::sync::CancellationToken;
 
-pub(crate) use self::evacuate::Evacuation;
 use self::{
     auction::Auctions,
     decide::{Facts, Step, decide},
@@ -66,9 +72,11 @@ pub use self::{
     end::Ended,
     moves::Destination,
     nets::Member,
-    post::NewBid,
+    post::{BidCosts, NewBid},
+    renewals::Shortfall,
     trial::{Tried, try_unit},
 };
+pub(crate) use self::{evacuate::Evacuation, nets::PORT as NET_PORT};
 use super::{
     Core, EngineError, PASS_INTERVAL,
     ending::UnderWay,
@@ -79,6 +87,9 @@ use super::{
 
 /// Steps get this long to end at shutdown.
 const DRAIN_LIMIT: Duration = Duration::from_secs(10);
+
+/// How often the store's leases are searched for those without a purchase.
+const ADOPT_EVERY: Duration = Duration::from_secs(3);
 
 /// What the owner of a buying node has decided.
 #[derive(Debug, Clone)]
@@ -171,7 +182,14 @@ impl Buyer {
             tracing::warn!(%error, "cannot archive the records of ended leases; the next start tries again");
         }
         self.forget_old_usage();
+        let mut adopted_at = Instant::now();
         loop {
+            if adopted_at.elapsed() >= ADOPT_EVERY {
+                adopted_at = Instant::now();
+                if let Err(error) = self.adopt_unknown_leases() {
+                    tracing::warn!(%error, "cannot adopt leases that the store did not have; trying again");
+                }
+            }
             if let Err(error) = self.pass() {
                 tracing::warn!(%error, "a pass of the buyer engine failed; the next one tries again");
             }
@@ -196,8 +214,9 @@ impl Buyer {
         self.warn_of_ends(&open);
         self.warn_of_machines();
         self.probe_the_silent();
-        self.tend_moves(&open)?;
-        self.close_replaced(&open)?;
+        if let Err(error) = self.tend_moves(&open).and(self.close_replaced(&open)) {
+            tracing::warn!(%error, "cannot close the lease of a machine that was replaced; trying again");
+        }
         let chain_age = self.core.chain.newest().age();
         for (purchase, lease) in &open {
             let access_due = self.machines.is_due(purchase.id);
@@ -249,7 +268,7 @@ impl Buyer {
     }
 
     async fn take(&self, step: Step, id: B256) -> Result<JobEnd, EngineError> {
-        if matches!(step, Step::Settle | Step::TopUp | Step::Abort | Step::End) {
+        if matches!(step, Step::Settle | Step::TopUp | Step::Abort | Step::End | Step::Finish) {
             self.core.require_undisputed(id).await?;
         }
         if step == Step::Conclude && !self.core.is_surely_over(id).await? {
@@ -275,10 +294,21 @@ impl Buyer {
                 self.core.account.execute(Call::Abort { id }).await?;
                 follower::refresh_lease(&self.core, id).await?;
             }
+            Step::Finish => {
+                let sent = self.core.account.execute(Call::Finish { id }).await;
+                follower::refresh_lease(&self.core, id).await?;
+                match sent {
+                    // Its provider was faster.
+                    Ok(_) | Err(ChainError::Reverted { .. }) => {}
+                    Err(error) => return Err(error.into()),
+                }
+            }
             Step::End => self.end_again(id).await?,
-            Step::Leave => self.leave(id)?,
+            Step::Leave => self.leave(id).await?,
             Step::Conclude => {
                 self.note_end(id)?;
+                self.report_loss(id)?;
+                self.restore_disk(id).await?;
                 self.rebid(id).await?;
                 self.keep_console(id).await?;
                 self.conclude(id, BuyerPhase::Done)?;

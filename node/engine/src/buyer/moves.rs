@@ -4,21 +4,26 @@
 //! Nothing of it is remembered but the new lease's manifest, which names the old one. While it is open, nobody judges the
 //! machine in its old place.
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 use alloy_primitives::{Address, B256};
 use sublet_base::phase::BuyerPhase;
 use sublet_market::{
     EndReason, Explanation, LeaseState, MoveAnswer, MoveOrder, MoveRequest, Traits,
     limits::{MAX_ACTIVATE_WITHIN_SECONDS, MIN_DURATION_SECONDS},
+    traits::LIVE,
 };
-use sublet_store::{ChainLease, DeployedMachine, Ending, Purchase};
+use sublet_store::{ChainLease, DeployedMachine, Ending, Purchase, Source};
 
-use super::{Buyer, NewBid, rebid::like};
+use super::{Buyer, NewBid, adopt::require_terms, rebid::like, source::fits};
 use crate::{EngineError, jobs::JobEnd, moves::ask};
 
 /// For so many seconds after its new lease has ended, a machine may still be on its way back.
 const WAY_BACK: u64 = 300;
+
+/// How long the book is watched for a destination: an offer that has just become free takes a moment to arrive.
+const HEAR_OFFERS: Duration = Duration::from_secs(10);
+const POLL: Duration = Duration::from_millis(200);
 
 /// What is said of a machine that has not come along.
 const ANOTHER: &str = "the machine at the new provider has another host key than the one that was to move there: the old lease is \
@@ -40,6 +45,10 @@ pub struct Destination {
     pub max_rate: Option<u64>,
     /// Whether the machine runs until it is there; without a word it does where that works.
     pub live: Option<bool>,
+    /// Whether the owner waits for the answer: the migration is then refused where no offer fits, and does not wait for one.
+    pub now: bool,
+    /// Whether only providers are asked that can publish the ports that are published now.
+    pub keeps_ports: bool,
 }
 
 impl Buyer {
@@ -51,6 +60,7 @@ impl Buyer {
         self.until_billed(id).await?;
         let _turn = self.moving.lock().await;
         let (purchase, _) = self.running(id)?;
+        require_terms(&purchase)?;
         if let Some(other) = self.goes_on_in(id)? {
             return Err(EngineError::Invalid(format!(
                 "the machine is moving already: see `sublet bid show {}`",
@@ -89,7 +99,61 @@ impl Buyer {
         // The disk takes its time.
         new.terms.max_activate_within = MAX_ACTIVATE_WITHIN_SECONDS;
         new.live_move = to.live;
-        self.post_bid(new).await
+        let same_as = purchase.offer.map(|offer| offer.order).filter(|_| to.live == Some(true));
+        let source = Source {
+            exact_unit: same_as.as_ref().map(|offer| offer.unit),
+            live_kind: same_as.and_then(|offer| offer.traits.value(LIVE).map(str::to_owned)),
+            needs_ingress: to.keeps_ports,
+            ..self.source_of(id, &mut new.terms).await?
+        };
+        let deadline = tokio::time::Instant::now() + HEAR_OFFERS;
+        while let Some(why) = self.why_no_destination(&new, &source)?.filter(|_| to.now) {
+            if tokio::time::Instant::now() >= deadline {
+                return Err(EngineError::Invalid(format!("the machine stays where it is: {why}")));
+            }
+            tokio::time::sleep(POLL).await;
+        }
+        self.post_bid(NewBid { source: Some(source), ..new }).await
+    }
+
+    /// Why no offer in the book can take a machine, if none can.
+    fn why_no_destination(&self, new: &NewBid, source: &Source) -> Result<Option<&'static str>, EngineError> {
+        let mut quotes = self.quotes_for(&new.terms)?;
+        quotes.retain(|quote| !new.avoid.contains(&quote.offer.order.provider));
+        let none_fits = |source: &Source| !quotes.iter().any(|quote| fits(source, &quote.offer.order));
+        Ok(if quotes.is_empty() {
+            Some(
+                "no other provider has a free offer of its size, image, traits and price: see `sublet offer list`",
+            )
+        } else if none_fits(&Source { needs_ingress: false, ..source.clone() }) {
+            Some(
+                "a live migration needs an offer of exactly its size, hypervisor and processor, and there is none: migrate with --cold",
+            )
+        } else if none_fits(source) {
+            Some(
+                "no provider that fits can publish its ports: pass --without-ports to take them off the internet",
+            )
+        } else {
+            None
+        })
+    }
+
+    /// What is left to do before a migration into this lease is complete, unless it never will be.
+    pub(super) fn migration_waits_for(
+        &self,
+        purchase: &Purchase,
+    ) -> Result<Option<&'static str>, EngineError> {
+        let is_well = !self.machines.is_locked(purchase.id) && purchase.trouble.as_deref() != Some(ANOTHER);
+        let Some(old) = purchase.manifest.migrate_from.filter(|_| is_well) else {
+            return Ok(None);
+        };
+        let is_left = self.core.store.get::<Purchase>(old.as_slice())?.is_none_or(|old| old.ending.is_some());
+        let is_published = purchase.source.as_ref().is_none_or(|source| source.publish.is_empty());
+        Ok(match (purchase.reached && is_left, is_published) {
+            (false, _) => Some("checking the machine at its new provider"),
+            (true, false) => Some("publishing its ports"),
+            (true, true) => None,
+        })
     }
 
     /// The providers that were to take a machine, and have given up or brought another one.
@@ -190,10 +254,7 @@ impl Buyer {
         giver: B256,
         taker: B256,
     ) -> Result<MoveOrder, EngineError> {
-        let invalid = |error: &dyn std::fmt::Display| EngineError::Invalid(error.to_string());
-        let key = self.home.node_identity().map_err(|error| invalid(&error))?;
-        let signed = key.sign(&MoveOrder::signed(from, to, giver, taker)).map_err(|error| invalid(&error))?;
-        let signature = signed.as_slice().try_into().map_err(|error| invalid(&error))?;
+        let signature = self.sign_as_node(&MoveOrder::signed(from, to, giver, taker))?;
         Ok(MoveOrder { from, to, giver, taker, signature })
     }
 

@@ -7,9 +7,10 @@ use sublet_market::{
     Bid, BidTerms, Explanation, Ignored, Manifest, Order as _, OrderMessage, Spec, Token,
     amount::format_amount,
     labels::{Labels, check_labels},
+    limits::MAX_PORTS,
     sla::arbiter_of,
 };
-use sublet_store::{DeployedMachine, NetPlace, Purchase, Sublease};
+use sublet_store::{DeployedMachine, NetPlace, Purchase, Source, Sublease};
 
 use super::{Buyer, fund::to_deposit, nets};
 use crate::{
@@ -17,6 +18,7 @@ use crate::{
     admit::{self, NotAdmitted},
     random,
     reservations::Means,
+    sla::validators_deposit,
 };
 
 /// What a bid says whose node has nothing to pay gas with.
@@ -39,6 +41,8 @@ pub struct NewBid {
     pub disk_of: Option<B256>,
     /// A running lease of ours whose machine moves here.
     pub migrate_from: Option<B256>,
+    /// What is known of that machine.
+    pub source: Option<Source>,
     /// Providers that are not asked.
     pub avoid: Vec<Address>,
     /// What the machine is called.
@@ -67,6 +71,17 @@ pub struct NewBid {
     pub deployed: Option<DeployedMachine>,
 }
 
+/// What a bid needs beside its rent.
+#[derive(Debug, Clone)]
+pub struct BidCosts {
+    /// What has to be deposited in the Market before it can be posted, base units.
+    pub missing: u128,
+    /// What is set aside for validators while its lease runs, at most; base units.
+    pub validators_deposit: u128,
+    /// What its owner should know before confirming.
+    pub warnings: Vec<String>,
+}
+
 /// A bid that only its price can keep from being signed.
 struct Drafted {
     bid: Bid,
@@ -76,6 +91,8 @@ struct Drafted {
     only: Option<(Address, B256)>,
     net: Option<NetPlace>,
     means: Means,
+    /// For validators, base units.
+    deposit: u128,
 }
 
 impl Buyer {
@@ -83,10 +100,15 @@ impl Buyer {
     ///
     /// # Errors
     /// It would be refused for another reason.
-    pub async fn check_bid(&self, new: &NewBid) -> Result<u128, EngineError> {
-        let Drafted { bid, means, .. } = self.drafted(new).await?;
+    pub async fn check_bid(&self, new: &NewBid) -> Result<BidCosts, EngineError> {
+        let Drafted { bid, means, spec, deposit, .. } = self.drafted(new).await?;
         let needed = bid.budget().max(self.floor).saturating_add(means.reserved);
-        Ok(Token::adopted().payable(needed.saturating_sub(means.account.free)))
+        let needed = needed.saturating_add(self.renewal_reserve()?);
+        Ok(BidCosts {
+            missing: Token::adopted().payable(needed.saturating_sub(means.account.free)),
+            validators_deposit: deposit,
+            warnings: self.core.doubts_about_promise(&spec.traits, deposit).await,
+        })
     }
 
     /// Makes a bid of what somebody asks for, and refuses what no provider would take and no budget allows.
@@ -108,14 +130,16 @@ impl Buyer {
         let keeper = only.map(|(provider, _)| provider);
         let bid = self.draft(terms, terms.least_bond(), keeper, &spec, means.account.epoch)?;
         spec.check().map_err(|e| invalid(&e))?;
-        self.check_budget(&self.spending_of(&bid))?;
-        Ok(Drafted { bid, spec, manifest, only, net, means })
+        let is_renewed = new.top_up_budget > 0 || new.deployed.is_some();
+        let deposit = validators_deposit(&spec.traits, bid.max_rate, (!is_renewed).then_some(bid.duration));
+        self.check_budget_of_bid(&bid, deposit)?;
+        Ok(Drafted { bid, spec, manifest, only, net, means, deposit })
     }
 
     /// Signs a bid, keeps it, gossips it and starts asking. Refuses at once what cannot be paid for.
     pub async fn post_bid(&self, new: NewBid) -> Result<(Purchase, Explanation), EngineError> {
         let _turn = self.core.turns.next().await;
-        let Drafted { bid, spec, manifest, only, net, means } = self.drafted(&new).await?;
+        let Drafted { bid, spec, manifest, only, net, means, deposit } = self.drafted(&new).await?;
         self.check_funds(&bid, &means).await?;
         let without_gas = !self.core.account.has_gas().await?;
         let id = bid.digest(&self.core.chain.domain());
@@ -136,6 +160,8 @@ impl Buyer {
             allow_evacuation: new.allow_evacuation,
             no_sublet: new.no_sublet,
             serves: new.serves,
+            source: new.source,
+            validators_deposit: Some(deposit),
             ..Purchase::new(id, bid, spec, manifest)
         };
         let explanation = self.explain(&purchase, self.core.now());
@@ -210,21 +236,29 @@ impl Buyer {
     fn check_name(&self, new: &NewBid) -> Result<(), EngineError> {
         // What is sold on has the name that its tenant gives it.
         let Some(name) = new.name.as_ref().filter(|_| new.serves.is_none()) else { return Ok(()) };
-        let same = |purchase: &Purchase| {
-            purchase.is_open()
-                && purchase.serves.is_none()
-                && purchase.manifest.hostname.as_ref() == Some(name)
-                // A deployment does not wait until the predecessor of a machine is gone.
-                && !(new.deployed.is_some() && purchase.ending.is_some())
-                && ![new.continues, new.disk_of, new.migrate_from].contains(&Some(purchase.id))
-        };
-        match self.core.store.all::<Purchase>()?.iter().find(|purchase| same(purchase)) {
-            None => Ok(()),
-            Some(other) => Err(EngineError::Invalid(format!(
-                "the machine of {} is called {name} already: choose another name",
-                other.id
-            ))),
+        let is_successor = new.deployed.is_some() || new.migrate_from.is_some();
+        for other in self.called(name)? {
+            let is_released =
+                self.core.store.get::<DeployedMachine>(other.id.as_slice())?.is_some_and(|one| one.released);
+            // A successor does not wait until its predecessor's lease has ended.
+            let gives_way = is_successor && (other.ending.is_some() || is_released);
+            if !gives_way && ![new.continues, new.disk_of, new.migrate_from].contains(&Some(other.id)) {
+                return Err(EngineError::Invalid(format!(
+                    "the machine of {} is called {name} already: choose another name",
+                    other.id
+                )));
+            }
         }
+        Ok(())
+    }
+
+    /// The open purchases whose machines have this name.
+    pub(super) fn called(&self, name: &str) -> Result<Vec<Purchase>, EngineError> {
+        let mut all = self.core.store.all::<Purchase>()?;
+        all.retain(|one| {
+            one.is_open() && one.serves.is_none() && one.manifest.hostname.as_deref() == Some(name)
+        });
+        Ok(all)
     }
 
     /// Counts the bid in our own book and tells every peer of it.
@@ -263,11 +297,12 @@ impl Buyer {
     async fn check_funds(&self, bid: &Bid, means: &Means) -> Result<(), EngineError> {
         let needed = bid.budget().max(self.floor);
         let (free, promised) = (means.account.free, means.reserved);
-        if means.left() >= needed {
+        let renewals = self.renewal_reserve()?;
+        if means.left() >= needed.saturating_add(renewals) {
             return Ok(());
         }
         let wallet = self.core.chain.balances(self.core.account.maker()).await?.wallet;
-        let missing = needed.saturating_add(promised) - free;
+        let missing = needed.saturating_add(promised).saturating_add(renewals).saturating_sub(free);
         let remedy = if wallet >= missing {
             format!("run `sublet wallet deposit {}`", to_deposit(missing))
         } else {
@@ -283,8 +318,12 @@ impl Buyer {
         } else {
             "top rate × duration"
         };
+        let first = match renewals {
+            0 => String::new(),
+            kept => format!(", and running machines are paid first with {}", format_amount(kept)),
+        };
         Err(EngineError::Funds(format!(
-            "this bid needs {} free in the Market{} ({why}); there is {} free in the Market \
+            "this bid needs {} free in the Market{} ({why}){first}; there is {} free in the Market \
              and {} in the wallet: {remedy}",
             format_amount(needed),
             means.beside(),
@@ -297,7 +336,9 @@ impl Buyer {
 /// What the machine is to be. Keys that no machine would take are refused here, before there is anything to pay.
 fn manifest_of(new: &NewBid) -> Result<Manifest, EngineError> {
     let mut udp_ports = new.udp_ports.clone();
-    if new.net.is_some()
+    // A deployment may grow, and the ports of a machine are fixed: it is ready for a network from the start.
+    let may_join = new.deployed.is_some() && new.ports.len().saturating_add(udp_ports.len()) < MAX_PORTS;
+    if (new.net.is_some() || may_join)
         && let Err(at) = udp_ports.binary_search(&nets::PORT)
     {
         udp_ports.insert(at, nets::PORT);

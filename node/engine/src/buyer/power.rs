@@ -41,10 +41,12 @@ impl Buyer {
     pub async fn set_power(&self, id: B256, power: Power) -> Result<(), EngineError> {
         let (before, node) = self.started(id).await?;
         self.want_stopped(id, power == Power::Stop)?;
+        Box::pin(self.send_stop_notice(id, node)).await?;
         match self.tell(node, TradeRequest::Power { lease: id, power }).await {
             Told::Taken(_) => {}
             Told::Refused(why) => {
                 self.want_stopped(id, before.stopped)?;
+                Box::pin(self.send_stop_notice(id, node)).await?;
                 return Err(EngineError::Invalid(format!(
                     "the provider does not {power} the machine: {why}"
                 )));
@@ -73,6 +75,7 @@ impl Buyer {
         let restores = matches!(action, SnapshotAction::Restore(_));
         if restores && !purchase.stopped {
             self.update(id, |purchase| purchase.downtimes.note(self.core.now(), Some(self.started_by())))?;
+            Box::pin(self.send_stop_notice(id, node)).await?;
         }
         let all = match self.tell(node, TradeRequest::Snapshots { lease: id, action }).await {
             Told::Taken(answer) => match *answer {
@@ -192,6 +195,7 @@ impl Buyer {
             _ => return Ok(()),
         };
         tracing::info!(%lease, %power, "telling the provider again what the machine is to do");
+        Box::pin(self.send_stop_notice(lease, node)).await?;
         if let Told::NotNow(why) | Told::Refused(why) =
             self.tell(node, TradeRequest::Power { lease, power }).await
         {

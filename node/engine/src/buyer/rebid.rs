@@ -19,7 +19,7 @@ impl Buyer {
     pub(super) async fn rebid(&self, id: B256) -> Result<(), EngineError> {
         let purchase = self.purchase_of(id)?;
         let Some(lease) = self.core.store.get::<ChainLease>(id.as_slice())? else { return Ok(()) };
-        if purchase.on_failure != OnFailure::Rebid || !has_failed(&purchase, &lease) {
+        if purchase.on_failure != OnFailure::Rebid || purchase.restore || !has_failed(&purchase, &lease) {
             return Ok(());
         }
         // A machine that moves has two leases: what becomes of one of them leaves it in the other.
@@ -57,8 +57,8 @@ impl Buyer {
     /// Whether the machine that a lease was for is in another one: the one that it was to come from, or to go on in.
     fn is_elsewhere(&self, purchase: &Purchase) -> Result<bool, EngineError> {
         let old = purchase.manifest.migrate_from;
-        let old = old.map(|old| self.core.store.get::<Purchase>(old.as_slice())).transpose()?.flatten();
-        let has_stayed = old.is_some_and(|old| old.is_open() && old.ending.is_none());
+        let old = old.map(|old| self.core.store.find::<Purchase>(old.as_slice())).transpose()?.flatten();
+        let has_stayed = old.is_some_and(|old| (old.is_open() && old.ending.is_none()) || old.restore);
         Ok(has_stayed || self.goes_on_in(purchase.id)?.is_some())
     }
 }
@@ -75,7 +75,7 @@ fn has_failed(purchase: &Purchase, lease: &ChainLease) -> bool {
 }
 
 /// Seconds of the duration that were not had.
-fn time_left(purchase: &Purchase, lease: &ChainLease) -> u32 {
+pub(super) fn time_left(purchase: &Purchase, lease: &ChainLease) -> u32 {
     let duration = purchase.bid.order.duration;
     let never_answered = purchase.failure.is_some() && !purchase.reached;
     let (Some(started), Some(end), false) = (lease.started_at(), &lease.end, never_answered) else {
@@ -107,7 +107,7 @@ pub(super) fn like(purchase: &Purchase, duration: u32) -> NewBid {
         // Its owner wants this one or none. A kept disk is another matter: the next machine has a new one.
         provider: (purchase.only.is_none() && !bid.provider.is_zero()).then_some(bid.provider),
         valid_for: VALID_FOR,
-        image: purchase.manifest.image.clone(),
+        image: purchase.source.as_ref().map_or(&purchase.manifest.image, |source| &source.image).clone(),
         ssh_authorized_keys: purchase.manifest.ssh_authorized_keys.clone(),
         user_data: purchase.manifest.user_data.clone(),
         env: purchase.manifest.env.clone(),
@@ -120,6 +120,7 @@ pub(super) fn like(purchase: &Purchase, duration: u32) -> NewBid {
         continues: None,
         disk_of: None,
         migrate_from: None,
+        source: None,
         avoid: Vec::new(),
         name: purchase.manifest.hostname.clone(),
         ports: purchase.manifest.ports.clone(),

@@ -1,11 +1,15 @@
 //! A lease that is over comes back: a new lease of the same provider, with the disk that it has kept.
 
 use alloy_primitives::{Address, B256};
-use sublet_market::{Explanation, LeaseState};
-use sublet_store::{ChainLease, Purchase};
+use sublet_market::{Explanation, LeaseState, limits::MIN_DURATION_SECONDS};
+use sublet_store::{ChainLease, DeployedMachine, Purchase};
 
-use super::{Buyer, NewBid, rebid::like};
-use crate::EngineError;
+use super::{
+    Buyer, NewBid,
+    adopt::require_terms,
+    rebid::{like, time_left},
+};
+use crate::{EngineError, incidents::DISK_NOT_RESTORED};
 
 impl Buyer {
     /// Bids for a machine as the lease `id` had it, with its disk, at its top rate or another.
@@ -20,13 +24,40 @@ impl Buyer {
                 "the bid of the lease {id} is not known here, so neither are its terms: post a new bid"
             ))
         })?;
+        require_terms(&old)?;
         let mut new = NewBid { disk_of: Some(id), ..like(&old, duration) };
+        if let Some(name) = &new.name
+            && self.called(name)?.iter().any(|other| other.id != id && other.ending.is_none())
+        {
+            // A successor has the name by now.
+            new.name = Some(format!("{name:.59}-old"));
+        }
         // It has been done on that disk.
         new.terms.user_data = None;
         if let Some(max_rate) = max_rate {
             new.terms.max_rate = max_rate;
         }
         self.post_bid(new).await
+    }
+
+    /// Rents the disk of an ended lease again for the time that was left, where a failed migration asks for that. A deployment
+    /// does it for its own machines.
+    pub(super) async fn restore_disk(&self, id: B256) -> Result<(), EngineError> {
+        let (store, purchase) = (&self.core.store, self.purchase_of(id)?);
+        if !purchase.restore || store.find::<DeployedMachine>(id.as_slice())?.is_some() {
+            return Ok(());
+        }
+        // A crash may have come after the bid was stored.
+        let is_done = store.all_and_past::<Purchase>()?.iter().any(|one| one.manifest.disk_of == Some(id));
+        let Some(lease) = store.get::<ChainLease>(id.as_slice())?.filter(|_| !is_done) else { return Ok(()) };
+        match self.revive(id, time_left(&purchase, &lease).max(MIN_DURATION_SECONDS), None).await {
+            Ok(_) => Ok(()),
+            Err(error) if error.is_passing() => Err(error),
+            Err(error) => {
+                let what = format!("{}: its disk could not be rented again: {error}", purchase.called());
+                Ok(self.core.raise(DISK_NOT_RESTORED, id, what, format!("sublet lease revive {id}"))?)
+            }
+        }
     }
 
     /// The provider of a lease of ours that is over, and its node: nobody else has the disk.

@@ -15,7 +15,7 @@ use std::{
 
 use alloy_primitives::B256;
 use argon2::{Algorithm, Argon2, Params, Version};
-use sublet_market::{Resources, TunnelRequest, TunnelTarget};
+use sublet_market::{Offer, Resources, TunnelRefusal, TunnelRequest, TunnelTarget};
 use tokio::{
     io::{AsyncBufReadExt as _, AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, BufReader},
     time::timeout,
@@ -31,6 +31,8 @@ const MOST_ANSWERED: u64 = 512;
 /// A machine boots first, maybe under emulation.
 const BOOTS_WITHIN: Duration = Duration::from_secs(120);
 const ANSWERS_WITHIN: Duration = Duration::from_secs(60);
+/// What gossip has lost comes with the next comparison of books.
+const NEXT_VERSION_WITHIN: Duration = Duration::from_secs(70);
 
 /// The first works need so much less memory than the last.
 const SMALL: u32 = 8;
@@ -111,8 +113,42 @@ impl Buyer {
                 EngineError::NotFound(format!("there is no offer {offer}: see `sublet offer list`"))
             })?
             .order;
-        let request = TunnelRequest { lease: offer, target: TunnelTarget::Trial };
-        try_unit(self.tunnels.open_vouched(order.node, request).await?, &order.unit).await
+        let open = |lease| {
+            self.tunnels.open_vouched(order.node, TunnelRequest { lease, target: TunnelTarget::Trial })
+        };
+        let stream = match open(offer).await {
+            // A provider that has restarted knows only the version that it has signed since.
+            Err(EngineError::Invalid(why)) if why == TunnelRefusal::NotYours.to_string() => {
+                let newer = timeout(NEXT_VERSION_WITHIN, self.next_version(&order)).await.map_err(|_| {
+                    EngineError::Unavailable(
+                        "the provider no longer knows this version of its offer, and no newer one has arrived: try again in a minute"
+                            .to_owned(),
+                    )
+                })?;
+                open(newer).await?
+            }
+            opened => opened?,
+        };
+        try_unit(stream, &order.unit).await
+    }
+
+    /// Waits for a later version of an offer, and returns its digest.
+    async fn next_version(&self, old: &Offer) -> B256 {
+        let is_later =
+            |new: &Offer| (new.provider, new.series) == (old.provider, old.series) && new.seq > old.seq;
+        loop {
+            let found = self
+                .core
+                .market
+                .book()
+                .offers()
+                .find(|(_, new)| is_later(&new.order))
+                .map(|(digest, _)| digest);
+            if let Some(digest) = found {
+                return digest;
+            }
+            tokio::time::sleep(Duration::from_millis(200)).await;
+        }
     }
 }
 

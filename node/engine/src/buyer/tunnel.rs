@@ -284,7 +284,11 @@ impl Buyer {
         target: TunnelTarget,
     ) -> Result<TunnelStream, EngineError> {
         let request = TunnelRequest { lease: worker, target };
-        self.tunnels.open_with(host, worker, &request.to_bytes()).await
+        // Hosts of 34d856f3 take no voucher here, so it is shown only where others have taken all open places.
+        match self.tunnels.open_with(host, worker, &request.to_bytes()).await {
+            Err(EngineError::Invalid(_)) => self.tunnels.open_vouched(host, request).await,
+            opened => opened,
+        }
     }
 
     /// To where the provider says that the machine is, if this node may connect there.

@@ -19,14 +19,17 @@ use sublet_store::{DeployedMachine, Deployment};
 
 use super::{
     Deployments,
-    decide::{has_net, revision},
+    decide::{has_net, is_current, revision},
     place::{Place, Taken, choose},
-    sight::{Known, latest_start, price_of_reject, provider_of},
+    recovery::{Disk, RESTORE_BID_LIFE, held_back},
+    sight::{Known, latest_start, provider_of},
 };
-use crate::{EngineError, buyer::NewBid};
+use crate::{EngineError, buyer::NewBid, buyer::leave::price_of_reject, sla::validators_deposit};
 
 /// Seconds that a bid stands. Whoever serves it is found within seconds, or the next bid finds others.
 const BID_LIFE: u32 = 120;
+/// Nothing is bought while the blocks that were read are so far behind the newest one, seconds.
+const MOST_BEHIND: u64 = 120;
 
 /// The machine that is wanted.
 pub(super) struct Wish<'a> {
@@ -56,7 +59,7 @@ impl Wish<'_> {
 }
 
 impl Deployments {
-    /// Bids for a machine.
+    /// Bids for a machine, unless the place has to wait.
     pub(super) async fn buy(
         &self,
         deployment: &Deployment,
@@ -66,6 +69,9 @@ impl Deployments {
         let template = &deployment.template;
         let Some(group) = template.groups.get(wish.group) else { return Ok(()) };
         let host = template.host_name(wish.group, wish.number);
+        if !self.may_buy(deployment, &host)? {
+            return Ok(());
+        }
         let Some((user_data, env)) = texts(template, group, known) else {
             // Somebody's address is not known yet.
             return Ok(());
@@ -73,49 +79,80 @@ impl Deployments {
         let mut terms = self.terms(group)?;
         (terms.user_data, terms.env) = (user_data, env);
         terms.max_rate = wish.top.unwrap_or(terms.max_rate).min(terms.max_rate);
-        let moves = moving(template, group, known, wish)?;
-        if moves.is_some() {
+        let mut new = bid(template, group, wish, terms, self.core.now());
+        let disk = if wish.replaces.is_some() {
+            Disk::New
+        } else {
+            self.disk_for(deployment, known, (&host, group))?
+        };
+        let wanted = match disk {
+            Disk::Undecided => return Ok(()),
+            Disk::Kept(old) => {
+                // User data has run on that disk.
+                (new.disk_of, new.terms.user_data, new.terms.valid_for) = (Some(old), None, RESTORE_BID_LIFE);
+                "its kept disk"
+            }
+            Disk::New => {
+                self.choose_place(deployment, known, (wish, group), &mut new).await?;
+                "a machine"
+            }
+        };
+        let spending = self.spending_without(deployment, known, None)?;
+        let seconds = self
+            .affordable(template, &spending, &new.terms)
+            .map_err(|error| EngineError::Funds(format!("no machine for {host}: {error}")))?;
+        new.terms.duration = u32::try_from(seconds).unwrap_or(u32::MAX);
+        let price = format_hourly(new.terms.max_rate);
+        let (purchase, _) = self.buyer.post_bid(new).await?;
+        tracing::info!(deployment = template.name, host, bid = %purchase.id, "bidding for {wanted}");
+        self.note(&template.name, format!("{host}: looking for {wanted} for at most {price}"))
+    }
+
+    /// Whether all is known that decides about a place. An error says what its owner must wait for or do.
+    fn may_buy(&self, deployment: &Deployment, host: &str) -> Result<bool, EngineError> {
+        let now = self.core.now();
+        let newest = self.core.store.get::<Deployment>(deployment.template.name.as_bytes())?;
+        let is_outdated = newest.is_none_or(|newest| newest.losses != deployment.losses);
+        // Blocks that are not read yet may show a lease for this place.
+        let head = self.core.chain.newest().head.timestamp;
+        if is_outdated || self.core.seen.caught_up_at().saturating_add(MOST_BEHIND) < head {
+            return Ok(false);
+        }
+        if let Some(why) = deployment.losses.get(host).and_then(|loss| held_back(host, loss, now)) {
+            return Err(EngineError::Unavailable(why));
+        }
+        match self.buyer.unaccounted_for(host)? {
+            None => Ok(true),
+            Some(lease) => Err(EngineError::Unavailable(format!(
+                "no machine is rented for {host} while the adopted lease {lease} may be that machine: close it, or run \
+                 `sublet status --acknowledge`"
+            ))),
+        }
+    }
+
+    /// Narrows a bid by the group's policies, and to destinations that can take a machine that migrates.
+    async fn choose_place(
+        &self,
+        deployment: &Deployment,
+        known: &[Known],
+        (wish, group): (&Wish<'_>, &Group),
+        new: &mut NewBid,
+    ) -> Result<(), EngineError> {
+        let (terms, moves) = (&mut new.terms, moving(&deployment.template, group, known, wish)?);
+        if let Some(old) = moves {
             // The disk takes its time.
             terms.max_activate_within = MAX_ACTIVATE_WITHIN_SECONDS;
+            new.migrate_from = Some(old.machine.lease);
+            new.source = Some(self.buyer.source_of(old.machine.lease, terms).await?);
         }
-        let place = self.place(deployment, known, (wish.group, group), &terms, moves).await?;
+        let place = self.place(deployment, known, (wish.group, group), terms, moves).await?;
         if let Some(more) = &place.more {
             terms.traits =
                 Traits::new(terms.traits.iter().chain([more.as_str()])).map_err(|error| invalid(&error))?;
         }
         terms.provider = place.provider;
-        let spending = self.spending_without(deployment, known, None)?;
-        let seconds = self
-            .affordable(template, &spending, &terms)
-            .map_err(|error| EngineError::Funds(format!("no machine for {host}: {error}")))?;
-        terms.duration = u32::try_from(seconds).unwrap_or(u32::MAX);
-        let machine = wish.machine(template, group, self.core.now());
-        let price = format_hourly(terms.max_rate);
-        let bid = self.buyer.post_bid(NewBid {
-            terms,
-            top_up_budget: 0,
-            on_failure: OnFailure::End,
-            continues: wish.replaces,
-            disk_of: None,
-            avoid: place.avoid,
-            name: Some(host.clone()),
-            ports: group.machine.ports.clone(),
-            udp_ports: group.machine.udp_ports.clone(),
-            net: has_net(template).then(|| template.name.clone()),
-            deployed: Some(machine),
-            labels: [("deployment".to_owned(), template.name.clone())].into(),
-            require: Requirements::default(),
-            min_uptime_bps: 0,
-            migrate_from: moves.map(|old| old.machine.lease),
-            live_move: None,
-            // The group's policy says that, as it is then.
-            allow_evacuation: false,
-            no_sublet: false,
-            serves: None,
-        });
-        let (purchase, _) = bid.await?;
-        tracing::info!(deployment = template.name, host, bid = %purchase.id, "bidding for a machine");
-        self.note(&template.name, format!("{host}: looking for a machine for at most {price}"))
+        new.avoid = place.avoid;
+        Ok(())
     }
 
     /// The terms of a group's bids, without what depends on other machines.
@@ -164,7 +201,8 @@ impl Deployments {
             earliest: now,
             latest: latest_start(now.saturating_add(terms.valid_for.into()), terms.max_activate_within),
             seconds,
-            extra: price_of_reject(terms.max_rate, self.core.chain.params()),
+            extra: price_of_reject(terms.max_rate, self.core.chain.params())
+                .saturating_add(validators_deposit(&terms.traits, terms.max_rate, None)),
         }
     }
 
@@ -208,6 +246,33 @@ impl Deployments {
     }
 }
 
+/// The bid for a machine with a new disk, anywhere.
+fn bid(template: &Template, group: &Group, wish: &Wish<'_>, terms: BidTerms, now: u64) -> NewBid {
+    NewBid {
+        terms,
+        top_up_budget: 0,
+        on_failure: OnFailure::End,
+        continues: wish.replaces,
+        disk_of: None,
+        avoid: Vec::new(),
+        name: Some(template.host_name(wish.group, wish.number)),
+        ports: group.machine.ports.clone(),
+        udp_ports: group.machine.udp_ports.clone(),
+        net: has_net(template).then(|| template.name.clone()),
+        deployed: Some(wish.machine(template, group, now)),
+        labels: [("deployment".to_owned(), template.name.clone())].into(),
+        require: Requirements::default(),
+        min_uptime_bps: 0,
+        migrate_from: None,
+        source: None,
+        live_move: None,
+        // The group's policy says that, as it is then.
+        allow_evacuation: false,
+        no_sublet: false,
+        serves: None,
+    }
+}
+
 /// The machine that comes along with its disk, if one does. One of an older revision is made anew.
 fn moving<'a>(
     template: &Template,
@@ -216,7 +281,7 @@ fn moving<'a>(
     wish: &Wish<'_>,
 ) -> Result<Option<&'a Known>, EngineError> {
     let old = known.iter().find(|old| Some(old.machine.lease) == wish.replaces);
-    match old.filter(|old| group.migrates && old.machine.revision == revision(template, group)) {
+    match old.filter(|old| group.migrates && is_current(old.machine.revision, group)) {
         // Its host key is what tells it from another one in its new place.
         Some(old) if old.purchase.stopped || old.purchase.access.is_none() => {
             let host = template.host_name(wish.group, wish.number);

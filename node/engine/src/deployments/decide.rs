@@ -37,6 +37,8 @@ pub(super) struct Seen {
     pub(super) bought_at: u64,
     /// Its funds end soon, and more time can be had.
     pub(super) needs_funds: bool,
+    /// When its funds end, if that is sooner than the group's `paid_ahead` and more time can be had.
+    pub(super) short_of_ahead: Option<u64>,
     /// Its provider's terms end soon, or its host is emptied: another one has to take its place.
     pub(super) is_last: bool,
     /// The lease that it moves here from, with its disk.
@@ -60,16 +62,58 @@ pub(super) enum Step {
     },
     /// Let the lease be topped up.
     Fund(B256),
+    /// The same before it is urgent.
+    PayAhead(B256),
     /// End a lease, or cancel its bid.
     Release(B256),
 }
 
-/// What makes machines of a group equal.
+/// What a document makes of a machine that exists. The plan and the reconciler both go by this.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Fate {
+    Stays,
+    /// Another machine with an empty disk takes its place.
+    Replaced,
+    /// Its place is gone.
+    Ends,
+}
+
+pub(super) fn fate(deployment: &Deployment, machine: &Seen) -> Fate {
+    match deployment.template.groups.get(&machine.group) {
+        _ if deployment.ending || machine.number > wanted(deployment, &machine.group) => Fate::Ends,
+        Some(group) if is_current(machine.revision, group) => Fate::Stays,
+        _ => Fate::Replaced,
+    }
+}
+
+/// The revision that is stored with a machine. Its lowest bit says whether the deployment has a network: 34d856f3 would
+/// replace a machine that lacks it.
 pub(super) fn revision(template: &Template, group: &Group) -> B256 {
     let mut revision = group.machine.revision();
-    // Whether there is a network to be in is a part of a machine too.
     revision.0[0] ^= u8::from(has_net(template));
     revision
+}
+
+/// Whether a stored revision is that of a group's machines. The network does not count: a machine joins it while it runs.
+pub(super) fn is_current(mut stored: B256, group: &Group) -> bool {
+    let mut current = group.machine.revision();
+    stored.0[0] |= 1;
+    current.0[0] |= 1;
+    stored == current
+}
+
+/// The deployment after its owner has applied `template`.
+pub(super) fn applied(before: Option<Deployment>, template: Template, now: u64) -> Deployment {
+    let mut deployment = before.unwrap_or_else(|| Deployment::new(template.clone(), now));
+    // How far a group has grown by itself stays; other numbers are those of the file.
+    let scales = |group: &String| template.groups.get(group).is_some_and(|group| group.scaling.is_some());
+    deployment.wanted.retain(|group, _| scales(group));
+    deployment.retired.clear();
+    deployment.losses.retain(|_, loss| loss.restore);
+    deployment.losses.values_mut().for_each(|loss| loss.failures = 0);
+    deployment.ending = false;
+    deployment.template = template;
+    deployment
 }
 
 /// One machine has nobody to talk to.
@@ -89,11 +133,10 @@ pub(super) fn decide(deployment: &Deployment, machines: &[Seen]) -> Vec<Step> {
     let mut places: BTreeMap<(&str, u32), Vec<&Seen>> = BTreeMap::new();
     let mut steps = Vec::new();
     for machine in machines.iter().filter(|machine| machine.state != State::Leaving) {
-        let has_place = !deployment.ending && machine.number <= wanted(deployment, &machine.group);
-        if has_place {
-            places.entry((&machine.group, machine.number)).or_default().push(machine);
-        } else {
+        if fate(deployment, machine) == Fate::Ends {
             steps.push(Step::Release(machine.lease));
+        } else {
+            places.entry((&machine.group, machine.number)).or_default().push(machine);
         }
     }
     if deployment.ending {
@@ -103,6 +146,15 @@ pub(super) fn decide(deployment: &Deployment, machines: &[Seen]) -> Vec<Step> {
         let Some(group) = deployment.template.groups.get(name) else { continue };
         let pass = Pass { deployment, machines, places: &places, name, group };
         pass.decide(&mut steps);
+    }
+    // Running machines are paid before new ones are bought.
+    steps.sort_by_key(|step| matches!(step, Step::Buy { .. }));
+    if steps.is_empty() && machines.iter().all(|machine| machine.state != State::Looking) {
+        // The one that ends first, so that scarce money is shared.
+        let short =
+            machines.iter().filter(|one| one.state == State::Up && fate(deployment, one) == Fate::Stays);
+        let first = short.filter_map(|machine| Some((machine.short_of_ahead?, machine.lease))).min();
+        steps.extend(first.map(|(_, lease)| Step::PayAhead(lease)));
     }
     steps
 }
@@ -133,7 +185,7 @@ impl Pass<'_> {
                     if only.needs_funds {
                         steps.push(Step::Fund(only.lease));
                     }
-                    let is_old = only.revision != revision(&self.deployment.template, self.group);
+                    let is_old = fate(self.deployment, only) == Fate::Replaced;
                     // One that is not there yet has nothing to lose.
                     if is_old && only.state != State::Up {
                         steps.push(Step::Release(only.lease));
@@ -158,8 +210,7 @@ impl Pass<'_> {
 
     /// Of several machines in one place the newest stays, as soon as it is up; until then the one that serves.
     fn replace(&self, several: &[&Seen], steps: &mut Vec<Step>) {
-        let current = revision(&self.deployment.template, self.group);
-        let rank = |machine: &&&Seen| (machine.revision == current, machine.bought_at, machine.lease);
+        let rank = |one: &&&Seen| (fate(self.deployment, one) == Fate::Stays, one.bought_at, one.lease);
         let newest = several.iter().max_by_key(rank);
         let serves = several.iter().filter(|machine| machine.state == State::Up).max_by_key(rank);
         let stays =

@@ -61,7 +61,8 @@ impl Deployments {
             })?;
         }
         // Last: until then nothing looks at the machines, and the same call can be made again.
-        self.apply(template)
+        let extras = self.core.store.get::<Deployment>(name.as_bytes())?.map(|before| before.extras);
+        self.apply(template, extras.unwrap_or_default())
     }
 
     /// A group as the machine of a lease is.
@@ -74,7 +75,7 @@ impl Deployments {
             let keys = manifest.ssh_authorized_keys.iter().filter(|key| key.trim() != own.trim());
             let machine = Machine {
                 unit: spec.unit.checked_mul(spec.units).unwrap_or(spec.unit),
-                image: manifest.image.clone(),
+                image: purchase.source.as_ref().map_or(&manifest.image, |source| &source.image).clone(),
                 traits: Traits::new(traits).map_err(|error| EngineError::Invalid(error.to_string()))?,
                 user_data: manifest.user_data.as_deref().map(Text::from),
                 environment: manifest

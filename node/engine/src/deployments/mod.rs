@@ -15,9 +15,13 @@
 mod alarms;
 mod buy;
 mod decide;
+mod fund;
 mod import;
+mod members;
 mod offers;
 mod place;
+mod plan;
+mod recovery;
 mod scale;
 mod show;
 mod sight;
@@ -30,23 +34,22 @@ use std::{
 
 use alloy_primitives::{B256, keccak256};
 use sublet_base::{failpoint, home::Home};
-use sublet_infra::{
-    Template,
-    budget::{Promised, Spending},
-};
+use sublet_infra::{Extras, Template, budget::Spending};
 use sublet_store::{DeployedMachine, Deployment, Net};
 use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 
 pub use self::alarms::Alarms;
-pub use self::show::{MachineState, Plan, Planned, ShownMachine, Status};
+pub use self::plan::{LostDisk, Plan, Planned};
+pub use self::show::{MachineState, ShownMachine, Status};
 use self::{
-    decide::{Step, decide, has_net},
-    sight::{Known, promised},
+    decide::{Fate, Seen, State, Step, applied, decide, fate, has_net},
+    sight::Known,
 };
 use crate::{
     Core, EngineError, PASS_INTERVAL,
     buyer::Buyer,
+    incidents::MACHINE_LOST,
     jobs::{JobEnd, Jobs},
 };
 
@@ -56,8 +59,6 @@ const MOST_DEPLOYMENTS: usize = 16;
 const DRAIN_LIMIT: Duration = Duration::from_secs(10);
 /// The pause after what did not work: short, as its owner may have changed the file.
 const RETRY_AFTER: Duration = Duration::from_secs(2);
-/// The shortest top-up that is worth a transaction, seconds.
-const LEAST_TOP_UP: u64 = 60;
 
 /// The engine of deployments.
 pub struct Deployments {
@@ -71,6 +72,8 @@ pub struct Deployments {
     spending: Mutex<HashMap<String, Spending>>,
     /// What keeps deployments from being as they should.
     troubles: Mutex<HashMap<String, String>>,
+    /// By deployment: a place that has no provider, and since when one has had none, in chain time.
+    vacancies: Mutex<HashMap<String, (String, u64)>>,
     /// Who is asked for what no machine tells.
     alarms: Option<Arc<dyn Alarms>>,
     /// How much machines do, of groups that scale.
@@ -101,6 +104,7 @@ impl Deployments {
             wake: Notify::new(),
             spending: Mutex::default(),
             troubles: Mutex::default(),
+            vacancies: Mutex::default(),
             alarms,
             meters: Mutex::default(),
             looked: Mutex::default(),
@@ -155,12 +159,13 @@ impl Deployments {
     /// Brings one deployment nearer to what it should be. What fails does not keep the rest from being done.
     async fn tend(self: &Arc<Self>, name: &str) -> Result<(), EngineError> {
         let Some(deployment) = self.core.store.get::<Deployment>(name.as_bytes())? else { return Ok(()) };
+        self.place_adopted(&deployment)?;
         let known = self.machines_of(name)?;
         if deployment.ending && known.is_empty() {
             return self.finish(&deployment);
         }
         let cheaper = self.cheaper(&deployment, &known)?;
-        let seen: Vec<_> = known.iter().map(|one| self.seen(&deployment.template, one, &cheaper)).collect();
+        let seen: Vec<_> = known.iter().map(|one| self.seen(&deployment, one, &cheaper)).collect();
         let mut failed = Ok(());
         if deployment.ending {
             lock(&self.meters).forget(name);
@@ -169,54 +174,61 @@ impl Deployments {
         }
         // What has just gone, or been scaled, has changed it.
         let Some(deployment) = self.core.store.get::<Deployment>(name.as_bytes())? else { return Ok(()) };
-        for step in decide(&deployment, &seen) {
+        let joined = self.join_net(&deployment, &known).await;
+        self.take_steps(&deployment, &seen).await.and(failed).and(joined)
+    }
+
+    async fn take_steps(&self, deployment: &Deployment, seen: &[Seen]) -> Result<(), EngineError> {
+        let (name, steps) = (&deployment.template.name, decide(deployment, seen));
+        self.note_vacancy(deployment, seen, &steps);
+        let (mut failed, mut is_short) = (Ok(()), false);
+        for step in steps {
             // Each sees what the ones before have promised.
             let known = self.machines_of(name)?;
             let done = match step {
+                Step::Buy { .. } if is_short => continue,
                 Step::Buy { group, number, replaces, top } => {
                     let wish = buy::Wish { group: &group, number, replaces, top };
-                    self.buy(&deployment, &known, &wish).await
+                    self.buy(deployment, &known, &wish).await
                 }
-                Step::Fund(lease) => self.fund(&deployment, &known, lease),
-                Step::Release(lease) => self.release(&deployment, &known, lease),
+                Step::Fund(lease) => {
+                    let funded = self.fund(deployment, &known, lease, "ends with its funds");
+                    is_short |= funded.is_err();
+                    funded
+                }
+                Step::PayAhead(lease) => {
+                    self.fund(deployment, &known, lease, "is not paid as far ahead as its file says")
+                }
+                Step::Release(lease) => self.release(deployment, &known, lease),
             };
             failed = failed.and(done);
+        }
+        // A running machine gets the budget that standing bids hold.
+        for bid in seen.iter().filter(|one| is_short && one.state == State::Looking) {
+            failed = failed.and(self.release(deployment, &self.machines_of(name)?, bid.lease));
         }
         failed
     }
 
-    /// Lets the buyer's engine pay for more time, as far as the budget goes.
-    fn fund(&self, deployment: &Deployment, known: &[Known], lease: B256) -> Result<(), EngineError> {
-        let Some(one) = known.iter().find(|one| one.machine.lease == lease) else { return Ok(()) };
-        let Some(view) = one.lease.as_ref().map(|lease| &lease.view) else { return Ok(()) };
-        let (now, params) = (self.core.now(), self.core.chain.params());
-        let spending = self.spending_without(deployment, known, Some(lease))?;
-        let before = promised(one, params, now);
-        let more =
-            u64::from(one.purchase.bid.order.duration.min(view.max_end.saturating_sub(view.funded_until)));
-        let extended = |more: u64| Promised { seconds: before.seconds.saturating_add(more), ..before };
-        let parts = [1, 2, 4, 8].map(|part| more / part);
-        let least = LEAST_TOP_UP.min(more);
-        let mut fitting = parts.into_iter().filter(|more| *more >= least);
-        let budget = &deployment.template.budget;
-        let Some(secs) = fitting.find(|more| budget.check(&spending, &extended(*more)).is_ok()) else {
-            let why = budget.check(&spending, &extended(least)).err().map(|error| error.to_string());
-            return Err(EngineError::Funds(format!(
-                "{} ends with its funds: {}",
-                one.purchase.manifest.hostname.as_deref().unwrap_or_default(),
-                why.unwrap_or_default()
-            )));
-        };
-        self.buyer.grant(lease, u128::from(view.rate).saturating_mul(u128::from(secs)))
-    }
-
     fn release(&self, deployment: &Deployment, known: &[Known], lease: B256) -> Result<(), EngineError> {
         let Some(one) = known.iter().find(|one| one.machine.lease == lease) else { return Ok(()) };
+        let (host, seen) = (one.purchase.called(), self.seen(deployment, one, &HashMap::new()));
+        if seen.is_last && seen.state == State::Up && fate(deployment, &seen) == Fate::Stays {
+            let what = format!("{host}: its provider's terms end, and its successor has an empty disk");
+            let remedy =
+                "give its group the policy sublet.policies.Migration to take the disk along".to_owned();
+            self.core.raise(MACHINE_LOST, lease, what, remedy)?;
+        }
         self.core.store.update::<DeployedMachine>(lease.as_slice(), |machine| machine.released = true)?;
         failpoint::reach(&["deploy.release.noted"]);
         self.buyer.release(lease)?;
-        let host = one.purchase.manifest.hostname.clone().unwrap_or_default();
-        self.note(&deployment.template.name, format!("{host} is no longer needed: its lease ends"))
+        self.core.store.update::<Deployment>(deployment.template.name.as_bytes(), |deployment| {
+            if seen.state == State::Up {
+                deployment.losses.remove(&host);
+            }
+            deployment.note(self.core.now(), format!("{host} is no longer needed: its lease ends"));
+        })?;
+        Ok(())
     }
 
     fn note(&self, name: &str, text: String) -> Result<(), EngineError> {
@@ -234,6 +246,7 @@ impl Deployments {
                 tracing::info!(deployment = name, %error, "its network stays");
             }
         }
+        lock(&self.vacancies).remove(name);
         tracing::info!(deployment = name, "destroyed");
         Ok(self.core.store.archive::<Deployment>(name.as_bytes())?)
     }
@@ -242,7 +255,7 @@ impl Deployments {
     ///
     /// # Errors
     /// There are too many, or no network can be made for it.
-    pub fn apply(&self, template: Template) -> Result<Deployment, EngineError> {
+    pub fn apply(&self, template: Template, extras: Extras) -> Result<Deployment, EngineError> {
         self.core.chain.deployment().require_current()?;
         let (store, now, name) = (&self.core.store, self.core.now(), template.name.clone());
         let before = store.get::<Deployment>(name.as_bytes())?;
@@ -255,25 +268,12 @@ impl Deployments {
         if lacks_net {
             self.buyer.create_net(&name)?;
         }
-        let fresh = Deployment {
-            template: template.clone(),
-            created_at: now,
-            ending: false,
-            owns_net: false,
-            wanted: Default::default(),
-            retired: Default::default(),
-            avoid: Vec::new(),
-            notes: Vec::new(),
-        };
-        let mut deployment = before.unwrap_or(fresh);
-        let changes = template.changes(Some(&deployment.template));
-        // How far a group has grown by itself stays; other numbers are those of the file.
-        let scales = |group: &String| template.groups.get(group).is_some_and(|group| group.scaling.is_some());
-        deployment.wanted.retain(|group, _| scales(group));
-        deployment.retired.clear();
-        deployment.ending = false;
+        let changes = before
+            .as_ref()
+            .map(|before| template.changes_with(&extras, Some((&before.template, &before.extras))));
+        let changes = changes.unwrap_or_default();
+        let mut deployment = Deployment { extras, ..applied(before, template, now) };
         deployment.owns_net |= lacks_net;
-        deployment.template = template;
         let changed = changes.iter().map(ToString::to_string).collect::<Vec<_>>().join("; ");
         deployment
             .note(now, if changed.is_empty() { "applied".to_owned() } else { format!("applied: {changed}") });

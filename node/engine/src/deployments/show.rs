@@ -1,20 +1,25 @@
-//! How deployments stand, and what a document would change and cost.
+//! How deployments stand.
 
 use std::collections::{BTreeMap, HashMap};
 
 use alloy_primitives::{Address, B256};
-use sublet_infra::{Change, Template, budget::Spending};
+use sublet_base::phase::BuyerPhase;
+use sublet_infra::budget::Spending;
+use sublet_market::LeaseState;
 use sublet_store::{Deployment, Purchase};
 
 use super::{
     Deployments,
     buy::said,
-    decide::{self, wanted},
+    decide::{self, Seen, Step, wanted},
     lock,
     sight::Known,
     unknown,
 };
 use crate::EngineError;
+
+/// A place that has no provider for longer is a problem, seconds.
+const FOUND_WITHIN: u64 = 30;
 
 /// How far a machine is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -57,6 +62,8 @@ pub struct ShownMachine {
     pub provider: Option<Address>,
     /// What it costs, or may cost at most, base units a second.
     pub rate: u64,
+    /// When its funds end, chain time; `None` before it is billed.
+    pub paid_until: Option<u64>,
     /// What is wrong with it.
     pub trouble: Option<String>,
 }
@@ -78,32 +85,6 @@ pub struct Status {
     pub trouble: Option<String>,
     /// Chain time.
     pub now: u64,
-}
-
-/// What a machine of a group would cost now.
-#[derive(Debug, Clone)]
-pub struct Planned {
-    /// The group.
-    pub group: String,
-    /// How many machines it is to have.
-    pub machines: u32,
-    /// The cheapest offer that fits, base units a second; none does now if it is missing.
-    pub cheapest: Option<u64>,
-    /// The most that one may cost, base units a second.
-    pub most: u64,
-}
-
-/// What a document would change.
-#[derive(Debug, Clone)]
-pub struct Plan {
-    /// The document, checked, with its inputs put in.
-    pub template: Template,
-    /// The differences from what there is.
-    pub changes: Vec<Change>,
-    /// What each group would cost.
-    pub groups: Vec<Planned>,
-    /// What would stand in its way.
-    pub warnings: Vec<String>,
 }
 
 impl Deployments {
@@ -128,7 +109,7 @@ impl Deployments {
         let template = &deployment.template;
         let known = self.known(&template.name)?;
         let mut machines: Vec<(u32, ShownMachine)> =
-            known.iter().map(|one| (one.machine.number, self.shown(template, one))).collect();
+            known.iter().map(|one| (one.machine.number, self.shown(&deployment, one))).collect();
         machines.sort_by(|(number, one), (other_number, other)| {
             (&one.group, number).cmp(&(&other.group, other_number))
         });
@@ -140,65 +121,70 @@ impl Deployments {
             machines: machines.into_iter().map(|(_, machine)| machine).collect(),
             spending: self.spending_without(&deployment, &known, None)?,
             outputs: outputs.collect(),
-            trouble: lock(&self.troubles).get(&template.name).cloned(),
+            trouble: self.trouble(&template.name, &known),
             now: self.core.now(),
             deployment,
         })
     }
 
-    fn shown(&self, template: &Template, one: &Known) -> ShownMachine {
-        let seen = self.seen(template, one, &HashMap::new());
+    fn shown(&self, deployment: &Deployment, one: &Known) -> ShownMachine {
+        let template = &deployment.template;
+        let seen = self.seen(deployment, one, &HashMap::new());
         let Purchase { bid, accept, .. } = &one.purchase;
-        let current = template.groups.get(&seen.group).map(|group| decide::revision(template, group));
+        let is_current =
+            template.groups.get(&seen.group).is_some_and(|group| decide::is_current(seen.revision, group));
+        let active = one.lease.as_ref().filter(|lease| lease.view.state == LeaseState::Active);
         ShownMachine {
             host_name: one.purchase.manifest.hostname.clone().unwrap_or_default(),
             group: seen.group,
             lease: seen.lease,
             state: seen.state.into(),
-            is_current: current == Some(seen.revision),
+            is_current,
+            paid_until: active.map(|lease| lease.view.funded_until.into()),
             provider: seen.provider,
             rate: accept.as_ref().map_or(bid.order.max_rate, |accept| accept.order.rate),
             trouble: one.purchase.trouble.clone(),
         }
     }
 
-    /// What a document would change and cost. Nothing is done.
-    ///
-    /// # Errors
-    /// The store cannot be read.
-    pub fn plan(&self, template: Template) -> Result<Plan, EngineError> {
-        self.core.chain.deployment().require_current()?;
-        let before = self.core.store.get::<Deployment>(template.name.as_bytes())?;
-        let before = before.filter(|before| !before.ending);
-        let changes = template.changes(before.as_ref().map(|before| &before.template));
-        let (mut groups, mut warnings) = (Vec::new(), Vec::new());
-        let mut spending = Spending::default();
-        for name in template.order() {
-            let Some(group) = template.groups.get(name) else { continue };
-            let grown = before
-                .as_ref()
-                .and_then(|before| before.wanted.get(name))
-                .filter(|_| group.scaling.is_some());
-            let machines = grown.map_or(group.instances.start, |wanted| wanted.machines);
-            let terms = self.terms(group)?;
-            let quotes = self.buyer.quotes_for(&terms)?;
-            if quotes.is_empty() {
-                warnings
-                    .push(format!("{name}: no offer fits now; see `sublet offer list`, or raise max_price"));
-            }
-            for _ in 0..machines {
-                match self.affordable(&template, &spending, &terms) {
-                    Ok(seconds) => spending.add(&self.promise_of(&terms, seconds)),
-                    Err(error) => {
-                        warnings
-                            .push(format!("{name}: the budget does not suffice for all machines: {error}"));
-                        break;
-                    }
-                }
-            }
-            let cheapest = quotes.first().map(|quote| quote.rate);
-            groups.push(Planned { group: name.to_owned(), machines, cheapest, most: group.max_rate });
+    /// Records since when a deployment has had a place without a provider.
+    pub(super) fn note_vacancy(&self, deployment: &Deployment, seen: &[Seen], steps: &[Step]) {
+        let template = &deployment.template;
+        let looking =
+            seen.iter().filter(|one| one.state == decide::State::Looking).map(|one| (&one.group, one.number));
+        let empty = steps.iter().filter_map(|step| match step {
+            Step::Buy { group, number, .. } => Some((group, *number)),
+            _ => None,
+        });
+        let mut vacancies = lock(&self.vacancies);
+        let since = vacancies.remove(&template.name).map_or_else(|| self.core.now(), |(_, since)| since);
+        if let Some((group, number)) = looking.chain(empty).next() {
+            vacancies.insert(template.name.clone(), (template.host_name(group, number), since));
         }
-        Ok(Plan { changes, groups, warnings, template })
+    }
+
+    /// Why a deployment is not as its file says: a step that failed, a machine that is down, or a place that nobody fills.
+    fn trouble(&self, name: &str, known: &[Known]) -> Option<String> {
+        let failed = lock(&self.troubles).get(name).cloned();
+        let serving = known.iter().filter(|one| one.purchase.reached && !one.machine.released);
+        let mut down = serving.filter(|one| self.buyer.machine_warning(one.machine.lease).is_some());
+        let down = down
+            .find_map(|one| Some(format!("{}: {}", one.purchase.called(), one.purchase.trouble.as_ref()?)));
+        failed.or(down).or_else(|| {
+            let (now, vacancy) = (self.core.now(), lock(&self.vacancies).get(name).cloned());
+            let (host, _) = vacancy.filter(|(_, since)| now >= since.saturating_add(FOUND_WITHIN))?;
+            let Some(bid) =
+                known.iter().map(|one| &one.purchase).find(|one| one.phase == BuyerPhase::Seeking)
+            else {
+                return Some(format!(
+                    "{host} has no machine: it waits for the chain, or for another machine's address"
+                ));
+            };
+            let why = bid
+                .declines
+                .last()
+                .map_or_else(|| self.buyer.explain(bid, now).to_string(), |no| no.detail.clone());
+            Some(format!("{}: no provider takes its bid: {why}", bid.called()))
+        })
     }
 }

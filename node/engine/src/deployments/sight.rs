@@ -5,18 +5,24 @@ use std::collections::HashMap;
 use alloy_primitives::{Address, B256};
 use sublet_base::phase::BuyerPhase;
 use sublet_infra::{
-    Restart, Template,
+    Restart,
     budget::{Promised, Spending},
 };
-use sublet_market::{EndReason, LeaseState, MarketEvent, lease::Params, limits::MAX_SETTLE_AHEAD_SECONDS};
-use sublet_store::{ChainLease, DeployedMachine, Deployment, Ending, Purchase};
+use sublet_market::{
+    EndReason, LeaseState, MarketEvent, lease::Params, limits::MAX_SETTLE_AHEAD_SECONDS, traits::DISK_KEPT,
+};
+use sublet_store::{ChainLease, DeployedMachine, Deployment, Ending, Loss, Purchase};
 
 use super::{
     Deployments,
     decide::{Seen, State},
     lock,
+    recovery::failures_after,
 };
-use crate::{EngineError, buyer::fund::ending_in};
+use crate::{
+    EngineError,
+    buyer::{fund::ending_in, leave::price_of_reject},
+};
 
 /// For so long a provider whose machine has failed is asked last, chain time in seconds.
 const AVOID_FOR: u64 = 3_600;
@@ -50,7 +56,7 @@ pub(super) fn promised(known: &Known, params: &Params, now: u64) -> Promised {
         earliest: started.unwrap_or(now),
         latest: started.unwrap_or(latest),
         seconds: granted_seconds(purchase).max(open),
-        extra: price_of_reject(rate, params),
+        extra: price_of_reject(rate, params).saturating_add(purchase.validators_deposit.unwrap_or_default()),
     }
 }
 
@@ -80,12 +86,6 @@ pub(super) fn latest_start(valid_until: u64, activate_within: u32) -> u64 {
     valid_until.saturating_add(MAX_SETTLE_AHEAD_SECONDS).saturating_add(activate_within.into())
 }
 
-/// What it costs to reject a machine that is not there, at most: a part of the pay and of the bond that burn.
-pub(super) fn price_of_reject(rate: u64, params: &Params) -> u128 {
-    let burned = u128::from(rate).saturating_mul(u128::from(params.hold)).saturating_mul(2);
-    burned.saturating_mul(u128::from(params.reject_bps)).div_ceil(10_000)
-}
-
 /// What a lease that is over has cost; nothing if its machine never started.
 fn cost_of(lease: &ChainLease) -> Option<Promised> {
     let started = lease.started_at()?;
@@ -103,8 +103,12 @@ fn cost_of(lease: &ChainLease) -> Option<Promised> {
     })
 }
 
-fn state_of(purchase: &Purchase, lease: Option<&ChainLease>) -> State {
-    let is_over = lease.is_some_and(|lease| lease.end.is_some() || lease.view.state == LeaseState::Ended);
+/// `watched_until` is the time of the last block that was read: a top-up may be in a later one.
+fn state_of(purchase: &Purchase, lease: Option<&ChainLease>, watched_until: u64) -> State {
+    let is_over = lease.is_some_and(|ChainLease { end, view, .. }| {
+        let has_run_out = view.state == LeaseState::Active && watched_until > u64::from(view.funded_until);
+        end.is_some() || view.state == LeaseState::Ended || has_run_out
+    });
     match purchase.phase {
         _ if is_over || purchase.ending.is_some() || !purchase.is_open() => State::Leaving,
         BuyerPhase::Seeking => State::Looking,
@@ -123,11 +127,12 @@ impl Deployments {
             let lease = store.find::<ChainLease>(key)?;
             match store.get::<Purchase>(key)? {
                 Some(purchase) => {
-                    let known = Known { machine, purchase, lease };
-                    if !known.machine.released
-                        && state_of(&known.purchase, known.lease.as_ref()) == State::Leaving
-                    {
+                    let mut known = Known { machine, purchase, lease };
+                    let state =
+                        state_of(&known.purchase, known.lease.as_ref(), self.core.seen.watched_until());
+                    if !known.machine.released && state == State::Leaving && known.lease.is_some() {
                         self.note_gone(&known)?;
+                        known.machine.released = true;
                     }
                     open.push(known);
                 }
@@ -155,15 +160,22 @@ impl Deployments {
     fn note_gone(&self, known: &Known) -> Result<(), EngineError> {
         let Known { machine, purchase, lease } = known;
         let (now, host) = (self.core.now(), purchase.manifest.hostname.clone().unwrap_or_default());
-        let reason = lease.as_ref().and_then(|lease| lease.end.as_ref()).map(|end| end.reason);
+        let reason =
+            lease.as_ref().and_then(|lease| lease.end.as_ref().map(|end| end.reason).or(lease.view.reason));
         let given_up = matches!(reason, Some(EndReason::Aborted | EndReason::ProviderClosed));
         let has_failed = purchase.failure.is_some() || (given_up && purchase.ending.is_none());
-        let by_owner =
-            purchase.failure.is_none() && matches!(purchase.ending, Some(Ending::Close | Ending::Reject));
+        // A node that was restored from a backup learns of a close from the chain alone.
+        let was_ended = matches!(purchase.ending, Some(Ending::Close | Ending::Reject))
+            || matches!(reason, Some(EndReason::Closed | EndReason::Rejected));
+        let by_owner = was_ended && purchase.failure.is_none() && !purchase.restore;
+        let is_kept =
+            purchase.offer.as_ref().is_some_and(|offer| offer.order.traits.seconds(DISK_KEPT).is_some());
+        let restore = is_kept && purchase.reached && !has_failed && !by_owner;
         let provider = purchase.accept.as_ref().map(|accept| accept.order.provider);
         let why = match (&purchase.failure, by_owner) {
             (Some(failure), _) => failure.clone(),
             (None, true) => "its lease was ended by hand".to_owned(),
+            (None, false) if purchase.restore => "its migration has failed".to_owned(),
             (None, false) if given_up => "its provider has given it up".to_owned(),
             (None, false) => "its funds have ended".to_owned(),
         };
@@ -183,6 +195,15 @@ impl Deployments {
                 deployment.avoid.push((provider, now.saturating_add(AVOID_FOR)));
             }
             deployment.note(now, format!("{host} is gone: {why}"));
+            let place = deployment.template.host_name(&machine.group, machine.number);
+            let before = deployment.losses.get(&place);
+            // A crash may have come before the machine was marked below.
+            if before.is_none_or(|loss| loss.lease != machine.lease) {
+                let failures = failures_after(before, has_failed, now.saturating_sub(machine.bought_at));
+                deployment
+                    .losses
+                    .insert(place, Loss { lease: machine.lease, at: now, why, failures, restore });
+            }
         })?;
         self.core.store.update::<DeployedMachine>(machine.lease.as_slice(), |one| one.released = true)?;
         Ok(())
@@ -196,8 +217,13 @@ impl Deployments {
             // Its end is not deep enough yet.
             return Ok(());
         }
-        if lease.is_none() {
-            self.note_unserved(&machine)?;
+        match store.find::<Purchase>(key)? {
+            _ if lease.is_none() => self.note_unserved(&machine)?,
+            // The buyer's engine was faster, as after a sleep.
+            Some(purchase) if !machine.released => {
+                self.note_gone(&Known { machine: machine.clone(), purchase, lease })?;
+            }
+            _ => {}
         }
         store.update::<DeployedMachine>(key, |one| one.cost = cost)?;
         store.archive::<DeployedMachine>(key)?;
@@ -213,6 +239,10 @@ impl Deployments {
         };
         let (now, host) = (self.core.now(), purchase.manifest.hostname.unwrap_or_default());
         let why = purchase.declines.last().map(|no| format!(": {}", no.detail)).unwrap_or_default();
+        if let Some(old) = purchase.manifest.disk_of {
+            let why = format!("its provider has not taken the bid{why}");
+            self.give_up_restore(&machine.deployment, &host, old, &why)?;
+        }
         let asked = Some(purchase.bid.order.provider).filter(|provider| !provider.is_zero());
         self.core.store.update::<Deployment>(machine.deployment.as_bytes(), |deployment| {
             deployment.avoid.extend(asked.map(|provider| (provider, now.saturating_add(AVOID_FOR))));
@@ -282,9 +312,10 @@ impl Deployments {
     }
 
     /// A machine as the decision sees it.
-    pub(super) fn seen(&self, template: &Template, known: &Known, cheaper: &HashMap<B256, u64>) -> Seen {
+    pub(super) fn seen(&self, deployment: &Deployment, known: &Known, cheaper: &HashMap<B256, u64>) -> Seen {
+        let template = &deployment.template;
         let Known { machine, purchase, lease } = known;
-        let state = state_of(purchase, lease.as_ref());
+        let state = state_of(purchase, lease.as_ref(), self.core.seen.watched_until());
         let view = lease.as_ref().map(|lease| &lease.view).filter(|view| view.state == LeaseState::Active);
         let now = self.core.now();
         let left = view.and_then(|view| ending_in(view, purchase.bid.order.duration, now));
@@ -298,6 +329,9 @@ impl Deployments {
             let ahead = ahead.min(u64::from(end).saturating_sub(started) / 4);
             u64::from(end).saturating_sub(now) <= ahead
         };
+        let ahead = deployment.extras.paid_ahead_of(&machine.group);
+        let funded_until =
+            view.map(|view| u64::from(view.funded_until)).filter(|_| can_have_more && !is_coming);
         let must_leave = machine.asked_to_leave && template.migrates(&machine.group);
         Seen {
             lease: machine.lease,
@@ -308,6 +342,8 @@ impl Deployments {
             provider: provider_of(purchase),
             bought_at: machine.bought_at,
             needs_funds: can_have_more && left.is_some_and(|left| !is_coming || left <= URGENT),
+            short_of_ahead: funded_until
+                .filter(|until| (now..now.saturating_add(ahead.into())).contains(until)),
             is_last: must_leave || view.is_some_and(|view| last_seconds(view.max_end)),
             comes_from: purchase.manifest.migrate_from,
             cheaper: cheaper.get(&machine.lease).copied(),

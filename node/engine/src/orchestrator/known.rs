@@ -6,7 +6,7 @@ use std::{
     sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
 
-use alloy_primitives::B256;
+use alloy_primitives::{Address, B256};
 use sublet_adapter::Connection;
 use sublet_chain::WorkerPlace;
 use sublet_infra::specification::Probe;
@@ -22,13 +22,15 @@ use tokio::{
 };
 
 use super::{
-    inside::{Inside, Own},
+    inside::{Inside, Own, slot_at},
     probe,
 };
 use crate::{Core, streams::tell};
 
-/// Validators that may be connected to workers at a time.
+/// Peers that may be connected to workers at a time without showing that they are drawn.
 const MOST_VISITORS: usize = 64;
+/// Places that each drawn validator has for a worker: its last test may not be closed yet when its next begins.
+const RESERVED: usize = 4;
 /// Slots of workers of which attestations are remembered.
 const MOST_SLOTS: usize = 16_384;
 
@@ -59,6 +61,8 @@ struct Known {
     heard: BTreeSet<(u64, B256)>,
     /// Something was heard since it was last asked for.
     has_news: bool,
+    /// The places of drawn validators, by worker.
+    reserved: HashMap<(B256, Address), Arc<Semaphore>>,
 }
 
 impl Known {
@@ -97,10 +101,15 @@ impl Workers {
         (known.inside, known.own, known.all) = (Some(Arc::clone(inside)), own, all);
     }
 
-    /// The way to what is tested of a worker, if it is one that runs here.
-    pub(crate) fn visit(&self, request: &TunnelRequest) -> Option<Visit> {
-        let known = self.lock();
-        let own = known.own.get(&request.lease)?;
+    /// The length of a worker's slots, seconds, and how its committees are drawn, if it runs here.
+    pub(crate) fn committee_terms(&self, worker: B256) -> Option<(u32, SlaTerms)> {
+        self.lock().own.get(&worker).map(|own| (slot_at(own.epoch_seconds, 0).1, TERMS))
+    }
+
+    /// The way to what is tested of a worker, if it is one that runs here. `drawn` is a validator of its committee.
+    pub(crate) fn visit(&self, request: &TunnelRequest, drawn: Option<Address>) -> Option<Visit> {
+        let mut known = self.lock();
+        let own = known.own.get(&request.lease)?.clone();
         let tests = own.tests.iter();
         let (to, is_tested) = match request.target {
             TunnelTarget::Port(port) => {
@@ -115,8 +124,16 @@ impl Workers {
             _ => return None,
         };
         let inside = Arc::clone(known.inside.as_ref().filter(|_| is_tested)?);
-        let _permit = Arc::clone(&self.visitors).try_acquire_owned().ok()?;
-        Some(Visit { inside, own: own.clone(), to, _permit })
+        known.reserved.retain(|_, places| places.available_permits() < RESERVED);
+        let places = match drawn {
+            None => &self.visitors,
+            Some(validator) => &*known
+                .reserved
+                .entry((request.lease, validator))
+                .or_insert_with(|| Arc::new(Semaphore::new(RESERVED))),
+        };
+        let _permit = Arc::clone(places).try_acquire_owned().ok()?;
+        Some(Visit { inside, own, to, _permit })
     }
 
     /// Notes that a validator has said something new.
@@ -174,7 +191,6 @@ impl Visit {
 
 #[cfg(test)]
 mod tests {
-    use alloy_primitives::Address;
     use sublet_adapter::FakeAdapter;
     use sublet_base::home::Home;
     use sublet_market::{Resources, samples::key, sla::SignedAttestation};
@@ -196,7 +212,7 @@ mod tests {
             tests: tests.iter().map(|test| test.parse().unwrap()).collect(),
             epoch_seconds: 3_600,
         };
-        let reaches = |lease, target| workers.visit(&TunnelRequest { lease, target }).is_some();
+        let reaches = |lease, target| workers.visit(&TunnelRequest { lease, target }, None).is_some();
         workers.set(&inside, [(worker, own(&["command true"]))].into(), [(worker, place)].into());
         assert!(reaches(worker, TunnelTarget::Trial) && !reaches(worker, TunnelTarget::Port(22)));
         workers.set(&inside, [(worker, own(&["http 80 /"]))].into(), [(worker, place)].into());
@@ -205,12 +221,20 @@ mod tests {
         assert!(!reaches(worker, TunnelTarget::Console));
         assert!(!reaches(machine, TunnelTarget::Port(80)), "machines have other names");
         let visits: Vec<_> = (0..MOST_VISITORS)
-            .map_while(|_| workers.visit(&TunnelRequest { lease: worker, target: TunnelTarget::Port(80) }))
+            .map_while(|_| {
+                workers.visit(&TunnelRequest { lease: worker, target: TunnelTarget::Port(80) }, None)
+            })
             .collect();
         assert!(
             visits.len() == MOST_VISITORS && !reaches(worker, TunnelTarget::Port(80)),
             "no more at a time"
         );
+        let as_drawn = |n| {
+            let request = TunnelRequest { lease: worker, target: TunnelTarget::Port(80) };
+            workers.visit(&request, Some(Address::repeat_byte(n)))
+        };
+        let of_one: Vec<_> = (0..100).map_while(|_| as_drawn(1)).collect();
+        assert!(of_one.len() == RESERVED && as_drawn(2).is_some(), "nobody takes a drawn validator's place");
     }
 
     #[test]

@@ -34,7 +34,7 @@ use sublet_contracts::{Application as Contract, IApplication};
 use sublet_market::Resources;
 use tokio_util::sync::CancellationToken;
 
-pub(crate) use self::known::Workers;
+pub(crate) use self::known::{Visit, Workers};
 pub use self::watch::WorkerWatch;
 use self::{
     decide::{Sight, Step, Wanted, decide},

@@ -36,8 +36,10 @@ use crate::{
 const PASS: Duration = Duration::from_secs(2);
 /// Passes between two looks at the chain.
 const CHAIN_PASSES: u32 = 3;
-/// Applications that are watched: the newest.
-const MOST_APPLICATIONS: usize = 64;
+/// Applications that are read in one look at the chain. All take turns, so that new ones push no old one out.
+const READ_AT_ONCE: usize = 64;
+/// For so long what was read of an epoch is trusted beyond that epoch's time.
+const FRESH: Duration = Duration::from_secs(30);
 /// For all tests of a worker.
 const LOOK_LIMIT: Duration = Duration::from_secs(60);
 /// Some work is asked for by the whole committee within so many seconds: its time counts from the first who asks.
@@ -62,6 +64,7 @@ struct Watched {
     hosts: HashMap<Address, HostView>,
     /// Hosts whose reports were compared.
     compared: HashSet<Address>,
+    read_at: Instant,
 }
 
 /// One of its workers.
@@ -79,6 +82,11 @@ impl Worker {
 }
 
 impl Watched {
+    /// Whether a later epoch may have begun that this node has not read yet.
+    fn is_stale(&self, now: u64) -> bool {
+        now >= self.started_at.saturating_add(self.epoch_seconds.into()) && self.read_at.elapsed() > FRESH
+    }
+
     /// Whether its host has had the time to start it.
     fn is_due(&self, worker: &Worker, now: u64) -> bool {
         let has_reported =
@@ -101,10 +109,10 @@ impl WorkerWatch {
             return stop.cancelled().await;
         }
         let Some(began) = self.core.attests_after() else { return stop.cancelled().await };
-        let mut all = BTreeMap::new();
+        let (mut all, mut next) = (BTreeMap::new(), 0);
         for pass in 0_u32.. {
             if pass.is_multiple_of(CHAIN_PASSES)
-                && let Err(error) = self.look_at_chain(&mut all).await
+                && let Err(error) = self.look_at_chain(&mut all, &mut next).await
             {
                 tracing::warn!(%error, "cannot tell which workers to look at; trying again");
             }
@@ -121,11 +129,14 @@ impl WorkerWatch {
         }
     }
 
-    async fn look_at_chain(&self, all: &mut BTreeMap<Address, Watched>) -> Result<(), EngineError> {
-        let applications = self.core.chain.applications().await?;
-        let mut before = std::mem::take(all);
-        for address in applications.into_iter().rev().take(MOST_APPLICATIONS) {
-            let known = before.remove(&address);
+    /// Reads the applications whose turn it is, from the place `next` on.
+    async fn look_at_chain(
+        &self,
+        all: &mut BTreeMap<Address, Watched>,
+        next: &mut usize,
+    ) -> Result<(), EngineError> {
+        for address in in_turn(&self.core.chain.applications().await?, next) {
+            let known = all.remove(&address);
             // Whoever made it may have made it wrong: that keeps nobody from looking at the others.
             match self.look_at(address, known).await {
                 Ok(Some(watched)) => {
@@ -163,11 +174,13 @@ impl WorkerWatch {
                     epoch_seconds: settings.epochSeconds,
                     hosts: HashMap::new(),
                     compared: HashSet::new(),
+                    read_at: Instant::now(),
                 }
             }
         };
         let hosts = watched.application.ask(Contract::hostsCall {}).await?;
         watched.hosts = hosts.into_iter().map(|host| (host.host, host)).collect();
+        watched.read_at = Instant::now();
         self.compare(&mut watched).await?;
         Ok(Some(watched))
     }
@@ -198,7 +211,7 @@ impl WorkerWatch {
     async fn pass(self: &Arc<Self>, watched: &Watched, began: u64) -> Result<(), EngineError> {
         let (now, key) = (self.core.now(), self.core.account.key());
         let (slot, length) = slot_at(watched.epoch_seconds, now);
-        if slot <= began || slot < watched.started_at {
+        if slot <= began || slot < watched.started_at || watched.is_stale(now) {
             return Ok(());
         }
         let committees = self.core.committees(epoch_of(slot)).await?;
@@ -304,6 +317,14 @@ impl WorkerWatch {
     }
 }
 
+/// Up to [`READ_AT_ONCE`] applications from the place `next` on, which moves behind them and wraps around.
+fn in_turn(applications: &[Address], next: &mut usize) -> Vec<Address> {
+    let count = applications.len().min(READ_AT_ONCE);
+    let turn = applications.iter().cycle().skip(*next).take(count).copied().collect();
+    *next = next.saturating_add(count).checked_rem(applications.len()).unwrap_or_default();
+    turn
+}
+
 /// The workers of an epoch, with what is tried of each.
 async fn workers(
     application: &Application,
@@ -318,4 +339,18 @@ async fn workers(
         Some(Worker { id: application.worker_id(&place), place, tests })
     };
     Ok(dealt.iter().filter_map(worker).collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn no_number_of_new_applications_pushes_an_old_one_out() {
+        let (all, mut next): (Vec<Address>, _) = ((0..150).map(Address::repeat_byte).collect(), 0);
+        let read: HashSet<Address> = (0..3).flat_map(|_| in_turn(&all, &mut next)).collect();
+        assert_eq!(read.len(), all.len());
+        assert!(in_turn(&[], &mut next).is_empty());
+        assert_eq!(in_turn(&all[..2], &mut next), all[..2]);
+    }
 }

@@ -22,9 +22,6 @@ use crate::reservations::{LockedTrades, Reservations};
 /// and cannot pay it loses the bond.
 const GAS_OF_A_LEASE: u64 = 320_000;
 
-/// What is said of a machine that leaves.
-const MOVING: &str = "the machine is moving to another provider, as its buyer has asked";
-
 /// A request that passed every check which needs no money and no capacity.
 pub(super) struct Request {
     pub(super) id: B256,
@@ -111,7 +108,7 @@ impl Provider {
                 pending(REMADE)
             }
             ProviderPhase::Leased if promise.departure.as_ref().is_some_and(Departure::stands_still) => {
-                pending(MOVING)
+                pending(sublet_market::MOVING)
             }
             ProviderPhase::Leased if promise.awaits_machine() && promise.trouble.is_none() => {
                 match self.move_progress(lease) {
@@ -348,6 +345,7 @@ impl Provider {
             console: Vec::new(),
             departure: None,
             arrival: None,
+            stop_notice: None,
         };
         failpoint::reach(&["provider.ask.signed"]);
         self.record(&promise).map_err(|e| busy(&e))?;

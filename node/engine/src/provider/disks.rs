@@ -8,7 +8,7 @@ use std::{sync::Arc, time::Duration};
 
 use alloy_primitives::{Address, B256};
 use sublet_adapter::{Adapter, KeptDisk, LeaseOrder};
-use sublet_market::{Decline, DeclineCode, Manifest, Spec, manifest::image_id};
+use sublet_market::{Decline, DeclineCode, Manifest, Spec, manifest::image_id, traits::DISK_KEPT};
 use sublet_store::{ChainLease, Store};
 
 use super::{
@@ -33,7 +33,7 @@ impl Disks {
 
     /// The trait by which offers tell for how long disks are kept, if they are.
     pub(super) fn offered(&self) -> Option<String> {
-        self.are_kept().then(|| format!("disk-kept={}s", self.keep_for.as_secs()))
+        self.are_kept().then(|| format!("{DISK_KEPT}={}s", self.keep_for.as_secs()))
     }
 
     fn are_kept(&self) -> bool {
@@ -122,6 +122,10 @@ impl Disks {
         let lease = self.store.find::<ChainLease>(old.as_slice()).map_err(|e| busy(&e))?;
         if lease.is_none_or(|lease| (lease.view.buyer, lease.view.provider) != (buyer, provider)) {
             return no("the disk that the manifest names belongs to no lease of this buyer here");
+        }
+        // Its buyer may have seen the lease end before this node has removed the machine.
+        if self.are_kept() && self.adapter.describe(old).await.map_err(|e| busy(&e))?.is_some() {
+            return Err(decline(DeclineCode::Busy, "the machine that has this disk is not removed yet"));
         }
         let kept = self.adapter.kept().await.map_err(|e| busy(&e))?;
         let Some(disk) = kept.into_iter().find(|disk| disk.lease == old) else {

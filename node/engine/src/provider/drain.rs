@@ -38,6 +38,8 @@ pub struct Remaining {
     pub leaves: bool,
     /// How it stands, in words.
     pub state: String,
+    /// Until when its buyer waits for it during maintenance, chain time; 0 if it has taken no notice.
+    pub waits_until: u64,
 }
 
 /// What the buyers' nodes have said.
@@ -45,11 +47,17 @@ pub(super) struct Drain {
     /// Apart: a node that does not answer holds up nothing else of its lease.
     asking: Arc<Jobs>,
     answers: Mutex<HashMap<B256, MoveAnswer>>,
+    /// The end of the last maintenance notice that each has taken.
+    notices: Mutex<HashMap<B256, u64>>,
 }
 
 impl Drain {
     pub(super) fn new(stop: CancellationToken) -> Self {
-        Self { asking: Jobs::new(stop), answers: Mutex::default() }
+        Self { asking: Jobs::new(stop), answers: Mutex::default(), notices: Mutex::default() }
+    }
+
+    fn notices(&self) -> MutexGuard<'_, HashMap<B256, u64>> {
+        self.notices.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn answers(&self) -> MutexGuard<'_, HashMap<B256, MoveAnswer>> {
@@ -90,6 +98,7 @@ impl Provider {
     pub fn set_draining(&self, draining: bool) -> Result<(), EngineError> {
         self.core.store.put_meta(DRAINING, &draining)?;
         self.drain.answers().clear();
+        self.drain.notices().clear();
         tracing::info!(draining, "the operator has decided whether this host sells");
         self.core.wake.provider.notify_one();
         Ok(())
@@ -108,7 +117,9 @@ impl Provider {
             }
             let (leaves, state) = prospect(promise, self.drain.answers().get(&promise.id));
             let paid_until = lease.map_or(0, |lease| lease.view.funded_until.into());
-            remaining.push(Remaining { lease: promise.id, paid_until, leaves, state });
+            let notice = self.drain.notices().get(&promise.id).copied();
+            let waits_until = notice.filter(|until| *until > self.core.now()).unwrap_or_default();
+            remaining.push(Remaining { lease: promise.id, paid_until, leaves, state, waits_until });
         }
         Ok(remaining)
     }
@@ -127,7 +138,14 @@ impl Provider {
                 continue;
             }
             let (engine, id, node) = (Arc::clone(self), promise.id, promise.bid.order.node);
+            let promise = promise.clone();
             self.drain.asking.start(id, async move {
+                match engine.send_notice(&promise).await {
+                    Ok(until) => engine.drain.notices().extend(until.map(|until| (id, until))),
+                    Err(error) => {
+                        tracing::warn!(lease = %id, %error, "the buyer has not taken the maintenance notice")
+                    }
+                }
                 let answer = match ask(&engine.core, node, id, &MoveRequest::Evacuate { lease: id }).await {
                     Ok((answer, _)) => answer,
                     Err(error) => MoveAnswer::NotNow(error.to_string()),

@@ -67,16 +67,38 @@ impl Provider {
         }
     }
 
-    /// The visitor for whom the peer `node` speaks, if he is a validator now. Strangers could shut the door for all others.
-    pub(super) async fn prober(&self, node: B256, voucher: &Voucher) -> Result<Visitor, TunnelRefusal> {
+    /// The visitor for whom the peer `node` speaks, if that is a validator of the lease's present committee.
+    pub(super) async fn prober(
+        &self,
+        node: B256,
+        voucher: &Voucher,
+        lease: B256,
+    ) -> Result<Visitor, TunnelRefusal> {
+        let validator = self.validator(node, voucher).await?;
+        let is_drawn = async {
+            // The gate refuses a lease without terms.
+            let Some(terms) = self.core.terms_of_ours(lease).await? else { return Ok(true) };
+            self.core.is_drawn_now((lease, terms.slot), &terms, validator).await
+        };
+        match is_drawn.await {
+            Ok(true) => Ok(Visitor::Prober(validator)),
+            Ok(false) => Err(TunnelRefusal::NotGranted),
+            Err(error) => {
+                tracing::debug!(%node, %error, "cannot tell whether a validator is drawn");
+                Err(TunnelRefusal::Busy)
+            }
+        }
+    }
+
+    /// The validator for whom the peer `node` speaks.
+    pub(super) async fn validator(&self, node: B256, voucher: &Voucher) -> Result<Address, TunnelRefusal> {
         let core = &self.core;
         let signer = voucher.signer(node, &core.chain.domain()).ok().filter(|_| voucher.until >= core.now());
         let committees = core.committees(core.now() / EPOCH).await.map_err(|error| {
             tracing::debug!(%node, %error, "cannot tell whether a visitor is a validator");
             TunnelRefusal::Busy
         })?;
-        let is_validator = signer.is_some_and(|signer| committees.row.contains(&signer));
-        if is_validator { Ok(Visitor::Prober(node)) } else { Err(TunnelRefusal::NotGranted) }
+        signer.filter(|signer| committees.row.contains(signer)).ok_or(TunnelRefusal::NotGranted)
     }
 
     /// Has the visitors looked at once more, now that one has his place.

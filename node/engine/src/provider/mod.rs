@@ -19,6 +19,8 @@ mod given;
 mod granted;
 mod holds;
 mod ingress;
+mod inquiries;
+mod maintenance;
 mod moves;
 mod offers;
 mod offline_guard;
@@ -52,9 +54,7 @@ pub use offers::{LiveOffer, MARKET_V1};
 pub use offline_guard::OfflineGuard;
 pub use overflow::OverflowSettings;
 use sublet_adapter::Adapter;
-use sublet_market::{
-    OfferTerms, Order as _, Resources, Shard, Traits, amount::format_amount, shard::regions_of,
-};
+use sublet_market::{OfferTerms, Order as _, Resources, Shard, amount::format_amount, shard::regions_of};
 use sublet_store::{ChainLease, OfferTemplate, Promise};
 use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
@@ -97,6 +97,7 @@ const DRAIN_LIMIT: Duration = Duration::from_secs(10);
 /// The provider engine.
 pub struct Provider {
     core: Arc<Core>,
+    buyer: Arc<Buyer>,
     adapter: Arc<dyn Adapter>,
     config: ProviderSettings,
     /// Steps that wait for the chain, and those that only write something down.
@@ -176,6 +177,8 @@ pub struct ProviderSettings {
     pub max_offline: Duration,
     /// How long a disk is kept after the end of its lease; 0 for not at all.
     pub keep_disk_for: Duration,
+    /// How long announced maintenance may take a machine down, as offers state it; 0 for none.
+    pub maintenance: Duration,
     /// The public ports and names that machines may have, if any.
     pub ingress: Option<IngressSettings>,
     /// Whether machines of others are let once this host is full.
@@ -192,11 +195,12 @@ impl Provider {
         stop: CancellationToken,
     ) -> Arc<Self> {
         core.counters.expect_steps("provider", Step::ALL.map(Step::as_str));
-        let overflow = Overflow::new(&core, buyer, adapter, config.overflow.clone());
+        let overflow = Overflow::new(&core, Arc::clone(&buyer), adapter, config.overflow.clone());
         let adapter = Timed::over(overflow.backend());
         let disks = Disks::new(Arc::clone(&adapter), core.store.clone(), config.keep_disk_for);
         Arc::new(Self {
             core,
+            buyer,
             adapter,
             ingress: Ingress::new(config.ingress.clone()),
             config,
@@ -309,9 +313,10 @@ impl Provider {
                 self.start(step, promise.id);
             }
         }
-        self.tend_records(&open)?;
-        self.tend_drain(&open)?;
-        self.tend_bought()?;
+        // None of these may keep an unpaid machine from being stopped below.
+        if let Err(error) = self.tend_records(&open).and(self.tend_drain(&open)).and(self.tend_bought()) {
+            tracing::warn!(%error, "cannot look after migrations and resold machines; trying again");
+        }
         if sweep && self.core.store.check_writable().is_err() {
             self.stop_ended(&open, &machines);
         }
@@ -359,9 +364,10 @@ impl Provider {
         terms.check()?;
         self.check_credentials(&terms.traits)?;
         let own = terms.traits.iter().map(ToOwned::to_owned);
-        let traits = self.adapter.traits().into_iter().chain(self.disks.offered());
-        let traits = traits.chain(self.ingress.offered()).chain(own);
-        terms.traits = Traits::new(traits).map_err(|e| EngineError::Invalid(e.to_string()))?;
+        let largest = terms.unit.checked_mul(terms.units).unwrap_or(terms.unit);
+        let traits = self.adapter.traits_for(&largest).into_iter().chain(self.disks.offered());
+        let traits = traits.chain(self.ingress.offered()).chain(self.maintenance_offered()).chain(own);
+        terms.traits = offers::within_limit(traits)?;
         terms.traits = self.core.offer_service_levels(&terms.traits).await?;
         let series = u64::from_be_bytes(random()?);
         let template = OfferTemplate { series, terms, seq: 0, cancelled: false, live_until: 0, ware: false };

@@ -15,6 +15,7 @@
 
 mod arrive;
 mod give;
+mod image;
 mod live;
 mod progress;
 mod record;
@@ -98,7 +99,7 @@ impl Provider {
 }
 
 /// An answer to what cannot be judged now.
-fn not_now(error: &dyn std::fmt::Display) -> MoveAnswer {
+pub(super) fn not_now(error: &dyn std::fmt::Display) -> MoveAnswer {
     tracing::warn!(%error, "cannot answer about a machine that moves");
     MoveAnswer::NotNow("the provider cannot answer now: try again".to_owned())
 }
@@ -108,6 +109,6 @@ fn start_unknown() -> EngineError {
     EngineError::Unavailable("the lease's activation is not deep enough in the chain yet".to_owned())
 }
 
-fn never(why: &str) -> MoveAnswer {
+pub(super) fn never(why: &str) -> MoveAnswer {
     MoveAnswer::Refused(why.to_owned())
 }

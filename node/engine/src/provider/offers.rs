@@ -5,14 +5,18 @@
 //! versions stay valid for asks until they expire, so a renewal never turns a buyer away.
 
 use std::{
-    collections::HashMap,
+    collections::{BTreeSet, HashMap},
     sync::{Mutex, MutexGuard, PoisonError},
     time::UNIX_EPOCH,
 };
 
 use alloy_primitives::B256;
 use sublet_base::{failpoint, wall};
-use sublet_market::{Ignored, Offer, OfferTerms, OfferVersion, Order as _, OrderMessage, Resources, Signed};
+use sublet_market::{
+    Ignored, Offer, OfferTerms, OfferVersion, Order as _, OrderMessage, Resources, Signed, Traits,
+    limits::MAX_TRAITS,
+    traits::{LIVE, MAINTENANCE, TAKES_BUILDS},
+};
 use sublet_p2p::PublishError;
 use sublet_store::{OfferTemplate, Row as _, is_sublet};
 
@@ -140,6 +144,17 @@ impl Offers {
         let signed = self.signed();
         signed.iter().filter_map(|(series, versions)| Some((*series, versions.last()?.clone()))).collect()
     }
+}
+
+/// The traits of an offer. Those that only help buyers give way where there are too many: one place is kept for the arbiter.
+pub(super) fn within_limit(traits: impl Iterator<Item = String>) -> Result<Traits, EngineError> {
+    let mut traits: BTreeSet<String> = traits.collect();
+    for optional in [TAKES_BUILDS.to_owned(), format!("{LIVE}="), format!("{MAINTENANCE}=")] {
+        if traits.len() >= MAX_TRAITS {
+            traits.retain(|one| !one.starts_with(&optional));
+        }
+    }
+    Traits::new(traits).map_err(|error| EngineError::Invalid(error.to_string()))
 }
 
 fn no_such_offer(series: u64) -> EngineError {

@@ -6,11 +6,11 @@ use alloy_primitives::B256;
 use sublet_adapter::{ErrorKind, Instance, InstanceState, LeaseOrder};
 use sublet_base::{failpoint, phase::ProviderPhase};
 use sublet_chain::{Call, ChainError};
-use sublet_market::LeaseState;
+use sublet_market::{LeaseState, MarketEvent, amount::format_amount};
 use sublet_store::{ChainLease, Promise};
 
 use super::{Provider, Step, console::CONSOLE_LINES, decide::Worth};
-use crate::{EngineError, follower, jobs::JobEnd};
+use crate::{EngineError, follower, incidents::BOND_LOST, jobs::JobEnd};
 
 /// Leases in one claim: far from what a block holds.
 const MOST_CLAIMED: usize = 100;
@@ -99,11 +99,27 @@ impl Provider {
         self.disks.clear(id).await?;
         tracing::info!(lease = %id, "the lease is over and its machine is gone");
         self.note_buyer(id)?;
+        self.report_lost_bond(id)?;
         self.core.turns.note_archived();
         self.update_if_there(id, |p| p.phase = ProviderPhase::Done)?;
         self.core.store.archive::<Promise>(id.as_slice())?;
         failpoint::reach(&["provider.conclude.half"]);
         Ok(self.core.store.archive::<ChainLease>(id.as_slice())?)
+    }
+
+    fn report_lost_bond(&self, id: B256) -> Result<(), EngineError> {
+        let Some(lease) = self.core.store.get::<ChainLease>(id.as_slice())? else { return Ok(()) };
+        let bond = u128::from(lease.view.rate).saturating_mul(lease.view.bond_seconds.into());
+        for logged in &lease.events {
+            if let MarketEvent::LeaseEnded { reason, bond_to_provider, .. } = logged.event
+                && bond_to_provider < bond
+            {
+                let lost = format_amount(bond - bond_to_provider);
+                let what = format!("lease {id} ended ({reason}) and cost {lost} of its bond");
+                self.core.raise(BOND_LOST, id, what, format!("sublet lease show {id}"))?;
+            }
+        }
+        Ok(())
     }
 
     /// What makes a claim worth its gas to this operator.

@@ -48,6 +48,10 @@ impl Adapter for Timed {
         self.0.traits()
     }
 
+    fn traits_for(&self, largest: &Resources) -> Vec<String> {
+        self.0.traits_for(largest)
+    }
+
     async fn check(&self) -> Result<(), AdapterError> {
         within(CHANGE_LIMIT, "check the host", self.0.check()).await
     }

@@ -32,7 +32,7 @@ use tokio_util::sync::CancellationToken;
 
 pub(super) use self::visitor::Visitor;
 use super::{Provider, stop_times::stops_at};
-use crate::{sla::key_exchange, streams::tell, transfer};
+use crate::{orchestrator::Visit, sla::key_exchange, streams::tell, transfer};
 
 /// From the stream to the end of its request: one round trip.
 const WORD_LIMIT: Duration = Duration::from_secs(10);
@@ -230,8 +230,8 @@ impl Provider {
             self.core.counters.tunnels.began::<()>(&Err(TunnelRefusal::Malformed));
             return;
         };
-        if let (Some(request), Shown::Nothing) = (&request, &shown)
-            && let Some(visit) = self.core.workers.visit(request)
+        if let Some(request) = &request
+            && let Some(visit) = self.visit_to_worker(node, request, &shown).await
         {
             // No machine of a lease: a validator tries a worker.
             return visit.answer(&self.core, stream).await;
@@ -243,7 +243,7 @@ impl Provider {
         }
         let visitor = match (request, shown) {
             (Some(request @ TunnelRequest { target: TunnelTarget::Probe, .. }), Shown::Voucher(voucher)) => {
-                self.prober(node, &voucher).await.map(|visitor| (visitor, request))
+                self.prober(node, &voucher, request.lease).await.map(|visitor| (visitor, request))
             }
             (Some(TunnelRequest { target: TunnelTarget::Probe, .. }), _) => Err(TunnelRefusal::NotGranted),
             (Some(TunnelRequest { lease, target: TunnelTarget::Sealed }), Shown::Nothing) => {
@@ -270,6 +270,23 @@ impl Provider {
         if let Some((machine, place)) = tell(&mut stream, led).await {
             tokio::spawn(self.carry(stream, machine, place));
         }
+    }
+
+    /// The way to a worker of an application, if the request names one: anybody may try it while there is room, and a validator
+    /// of its committee always.
+    async fn visit_to_worker(&self, node: B256, request: &TunnelRequest, shown: &Shown) -> Option<Visit> {
+        let workers = &self.core.workers;
+        let drawn = match shown {
+            Shown::Nothing => None,
+            Shown::Pass(_) => return None,
+            Shown::Voucher(voucher) => {
+                let (slot, terms) = workers.committee_terms(request.lease)?;
+                let validator = self.validator(node, voucher).await.ok()?;
+                let is_drawn = self.core.is_drawn_now((request.lease, slot), &terms, validator).await.ok()?;
+                Some(is_drawn.then_some(validator)?)
+            }
+        };
+        workers.visit(request, drawn)
     }
 
     /// Connects a visitor to what it names, if it may, and counts how that went.

@@ -8,11 +8,10 @@ use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use alloy_primitives::keccak256;
 use sublet_adapter::Ware;
-use sublet_market::Traits;
 use sublet_store::{OfferTemplate, is_sublet};
 use tokio_util::sync::CancellationToken;
 
-use super::Provider;
+use super::{Provider, offers::within_limit};
 use crate::EngineError;
 
 /// How often the backend is asked: it remembers prices, and looks at what runs.
@@ -70,8 +69,7 @@ impl Provider {
         let own = terms.traits.iter().map(ToOwned::to_owned);
         // What a partner keeps is not ours to promise.
         let kept = self.disks.offered().filter(|_| !is_sublet(&terms.traits));
-        let traits = own.chain(kept).chain(self.ingress.offered());
-        terms.traits = Traits::new(traits).map_err(|error| EngineError::Invalid(error.to_string()))?;
+        terms.traits = within_limit(own.chain(kept).chain(self.ingress.offered()))?;
         let known = self.core.store.get::<OfferTemplate>(&series.to_be_bytes())?;
         if known.as_ref().is_some_and(|template| template.terms == terms && !template.cancelled) {
             return Ok(());

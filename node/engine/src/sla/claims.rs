@@ -13,7 +13,7 @@ use sublet_store::{Attested, ChainLease, Purchase};
 use tokio::time::MissedTickBehavior;
 use tokio_util::sync::CancellationToken;
 
-use super::{epoch_of, quorum::agreed};
+use super::{contain, epoch_of, quorum::agreed, uptime::LATE};
 use crate::{Core, EngineError};
 
 /// How often it is looked for claims that nobody woke us for.
@@ -77,16 +77,23 @@ impl Core {
             disputes.entry(attested.lease).or_default().push(attested);
         }
         for (lease, slots) in disputes {
-            let known = self.store.get::<ChainLease>(lease.as_slice())?;
-            let known = known.filter(|known| known.view.state == LeaseState::Active);
-            let terms = self.terms_of(self.arbiter_of_ours(lease)?).await?;
-            let Some((known, terms)) = known.zip(terms) else {
-                slots.iter().try_for_each(|slot| self.forget(slot))?;
-                continue;
-            };
-            self.claim_for(&known, &terms, slots).await?;
+            contain(
+                lease,
+                "claim what is owed for a missing machine",
+                self.settle_disputes(lease, slots).await,
+            );
         }
         Ok(())
+    }
+
+    async fn settle_disputes(&self, lease: B256, slots: Vec<Attested>) -> Result<(), EngineError> {
+        let known = self.store.get::<ChainLease>(lease.as_slice())?;
+        let known = known.filter(|known| known.view.state == LeaseState::Active);
+        let terms = self.terms_of_ours(lease).await?;
+        match known.zip(terms) {
+            Some((known, terms)) => self.claim_for(&known, &terms, slots).await,
+            None => slots.iter().try_for_each(|slot| self.forget(slot)),
+        }
     }
 
     async fn claim_for(
@@ -111,22 +118,30 @@ impl Core {
             self.slash(&attested).await;
             let end = attested.slot.saturating_add(terms.slot.into());
             // Its provider has done as it was told.
-            let is_excused = purchase.as_ref().is_some_and(|one| one.downtimes.touch(attested.slot, end));
+            let is_excused = purchase.as_ref().is_some_and(|one| {
+                one.downtimes.touch(attested.slot, end) || one.maintenance.touches(attested.slot, end)
+            });
             if is_excused || attested.slot < from || end > u64::from(lease.view.funded_until) {
                 continue;
             }
-            let committees = self.committees(epoch_of(attested.slot)).await?;
+            let committees = self.committees(epoch_of(attested.slot)).await;
+            let Some(committees) = contain(lease.id, "read the committee of a slot", committees) else {
+                continue;
+            };
             let down = agreed(&committees, terms, &attested, false);
             if let (false, Some(up), true) =
                 (is_buyer, agreed(&committees, terms, &attested, true), down.is_some())
             {
-                self.confirm(lease.id, terms, up).await?;
-            } else if let (true, Some(finding)) = (is_buyer, down) {
+                contain(lease.id, "prove that a machine was up", self.confirm(lease.id, terms, up).await);
+            } else if let (true, Some(finding)) = (is_buyer, down)
+                && contain(lease.id, "show the seed of a slot", self.keep_provable(&attested).await)
+                    == Some(true)
+            {
                 windows.entry(terms.window_of(attested.slot)).or_default().push(finding);
             }
         }
         for (window, findings) in windows {
-            self.claim(lease, terms, window, findings).await?;
+            contain(lease.id, "claim the rent of a window", self.claim(lease, terms, window, findings).await);
         }
         Ok(())
     }
@@ -149,14 +164,43 @@ impl Core {
         // What is left out comes with the next pass: what is owed counts all that was proved before.
         findings.truncate((MOST_SIGNATURES / usize::from(terms.quorum).max(1)).max(1));
         let slots = findings.len();
-        for finding in &findings {
-            self.draw(finding.slot).await?;
-        }
         let worth = u128::from(lease.view.rate).saturating_mul(secs.into());
         let call = TrustCall::Credit { lease: lease.id, findings, worth };
         let done = self.account.execute(Call::Trust(call)).await?;
         tracing::info!(lease = %lease.id, slots, secs, tx = %done.hash, gas = done.gas_used, "claimed the rent of a missing machine");
+        let now = self.now();
+        self.store.update::<Purchase>(lease.id.as_slice(), |purchase| {
+            purchase.claim_by = purchase.claim_by.min(now)
+        })?;
+        self.wake.buyer.notify_one();
         Ok(())
+    }
+
+    /// Shows the seed of a missed slot as soon as it is missed: the chain forgets the seed's block long before the window ends.
+    /// Returns false, and forgets the slot, where that is too late.
+    async fn keep_provable(&self, attested: &Attested) -> Result<bool, EngineError> {
+        match self.draw(attested.slot).await {
+            Err(EngineError::Chain(error)) if error.revert_name() == Some("UnknownBlock") => {
+                let (lease, slot) = (attested.lease, attested.slot);
+                tracing::warn!(%lease, slot, "a missed slot cannot be claimed: the chain no longer knows the block of its seed");
+                self.forget(attested).map(|()| false)
+            }
+            drawn => drawn.map(|()| true),
+        }
+    }
+
+    /// When the credit for an outage that began at `since` has come at the latest, if its first whole slot is owed.
+    pub(crate) async fn credit_due_by(&self, id: B256, since: u64) -> Result<Option<u64>, EngineError> {
+        let Some(terms) = self.terms_of_ours(id).await? else { return Ok(None) };
+        let Some(lease) = self.store.get::<ChainLease>(id.as_slice())? else { return Ok(None) };
+        let slot = terms.slot_at(since).saturating_add(terms.slot.into());
+        let end = slot.saturating_add(terms.slot.into());
+        let counts =
+            (1..=slot).contains(&self.chain.counts_from(id).await?) && end <= lease.view.funded_until.into();
+        let missed = count(self.chain.decided(id, terms.window_of(slot)).await?.missed);
+        let is_owed = terms.owed(missed.saturating_add(1)) > terms.owed(missed);
+        let has_validators = self.needed_now(id, &terms).await? > 0;
+        Ok((counts && is_owed && has_validators).then(|| end.saturating_add(LATE)))
     }
 
     async fn confirm(&self, lease: B256, terms: &SlaTerms, finding: SlotFinding) -> Result<(), EngineError> {

@@ -84,7 +84,7 @@ impl Core {
         let mut all = Vec::new();
         for lease in self.store.all::<ChainLease>()? {
             if lease.view.state == LeaseState::Active
-                && let Some(terms) = self.terms_of(self.arbiter_of_ours(lease.id)?).await?
+                && let Some(terms) = self.terms_of_ours(lease.id).await?
             {
                 all.push((lease, terms));
             }
@@ -92,8 +92,13 @@ impl Core {
         Ok(all)
     }
 
+    /// The terms of service of a lease of this node.
+    pub(crate) async fn terms_of_ours(&self, lease: B256) -> Result<Option<SlaTerms>, EngineError> {
+        self.terms_of(self.arbiter_of_ours(lease)?).await
+    }
+
     /// The arbiter of a lease of this node; zero for none.
-    pub(super) fn arbiter_of_ours(&self, lease: B256) -> Result<Address, EngineError> {
+    fn arbiter_of_ours(&self, lease: B256) -> Result<Address, EngineError> {
         if let Some(purchase) = self.store.get::<Purchase>(lease.as_slice())? {
             return Ok(purchase.bid.order.arbiter);
         }

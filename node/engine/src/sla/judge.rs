@@ -97,7 +97,7 @@ impl Core {
         slot: u64,
         validator: Address,
     ) -> Result<bool, EngineError> {
-        let Some(terms) = self.terms_of(self.arbiter_of_ours(lease)?).await? else { return Ok(false) };
+        let Some(terms) = self.terms_of_ours(lease).await? else { return Ok(false) };
         let mut committee = committee_of(committees, lease, slot, &terms);
         Ok(terms.slot_at(slot) == slot && committee.any(|(_, drawn)| drawn == validator))
     }

@@ -10,7 +10,7 @@ use alloy_primitives::{B256, keccak256};
 use sublet_market::sla::SlaTerms;
 use tokio::time::timeout;
 
-use super::uptime::LATE;
+use super::{contain, uptime::LATE};
 use crate::{Core, EngineError};
 
 /// How old a slot may be, seconds.
@@ -42,11 +42,11 @@ impl Core {
                 continue;
             }
             let first = counts.max(known.saturating_add(terms.slot.into()));
-            let is_done = match self.first_missed(lease.id, &terms, first, newest).await? {
-                Some(from) => self.ask_for(lease.id, from, newest).await?,
-                None => true,
+            let is_done = match self.first_missed(lease.id, &terms, first, newest).await {
+                Ok(Some(from)) => self.ask_for(lease.id, from, newest).await,
+                other => other.map(|_| true),
             };
-            if is_done {
+            if contain(lease.id, "get attestations that were missed", is_done) == Some(true) {
                 asked().insert(lease.id, newest);
             }
         }

@@ -6,6 +6,8 @@
 //! ```
 
 mod claims;
+mod deposit;
+mod excuse;
 mod facts;
 mod judge;
 pub(crate) mod key_exchange;
@@ -32,7 +34,7 @@ pub use self::{
     uptime::{FoundSlot, MachineUptime},
     validator::Validator,
 };
-pub(crate) use self::{judge::judge, quorum::agreed};
+pub(crate) use self::{deposit::validators_deposit, judge::judge, quorum::agreed};
 use super::{Core, EngineError};
 
 /// Epochs whose committees are remembered: those of two windows of a day, for which disputes are kept, and more.
@@ -85,6 +87,34 @@ impl Core {
             epochs.pop_first();
         }
         Ok(found)
+    }
+
+    /// Whether a validator has a seat in the committee of a slot.
+    pub(crate) async fn is_drawn(
+        &self,
+        (lease, slot): (B256, u64),
+        terms: &SlaTerms,
+        validator: Address,
+    ) -> Result<bool, EngineError> {
+        let committees = self.committees(epoch_of(slot)).await?;
+        Ok(committee_of(&committees, lease, slot, terms).any(|(_, drawn)| drawn == validator))
+    }
+
+    /// Whether a validator is drawn for a slot of `length` seconds in which its probe may have begun.
+    pub(crate) async fn is_drawn_now(
+        &self,
+        (lease, length): (B256, u32),
+        terms: &SlaTerms,
+        validator: Address,
+    ) -> Result<bool, EngineError> {
+        let now = self.now();
+        for moment in [now, now.saturating_sub(CLOCKS), now.saturating_add(CLOCKS)] {
+            let slot = moment.saturating_sub(moment.checked_rem(length.into()).unwrap_or_default());
+            if self.is_drawn((lease, slot), terms, validator).await? {
+                return Ok(true);
+            }
+        }
+        Ok(false)
     }
 
     /// The newest slot of which an earlier run may have said something: nothing more is said of it. `None` if that cannot be
@@ -166,6 +196,11 @@ impl Core {
             Err(error) => Err(error.into()),
         }
     }
+}
+
+/// Logs what failed for one lease, so that a loop goes on with the others.
+fn contain<T>(lease: B256, what: &str, done: Result<T, EngineError>) -> Option<T> {
+    done.inspect_err(|error| tracing::warn!(%lease, %error, "cannot {what}; trying again")).ok()
 }
 
 fn with_arbiter(traits: &Traits, arbiter: Address) -> Result<Traits, EngineError> {

@@ -12,10 +12,10 @@ use std::{
 use alloy_primitives::{B256, U256};
 use sublet_chain::{Call, Funds, TrustCall};
 use sublet_market::{amount::format_amount, sla::EPOCH};
-use sublet_store::Attested;
+use sublet_store::{Attested, Purchase};
 
 use super::{
-    epoch_of,
+    contain, epoch_of,
     facts::Facts,
     quorum::{finding, majority},
 };
@@ -46,17 +46,27 @@ impl Core {
         }
         let begun = self.facts_of(&leases.iter().map(|(lease, _)| lease.id).collect()).await?;
         for (lease, terms) in leases {
-            pay = pay.saturating_add(terms.pay(lease.view.rate));
-            if begun.contains_key(&lease.id) {
+            let deposit = terms.pay(lease.view.rate);
+            let quoted =
+                self.store.get::<Purchase>(lease.id.as_slice())?.and_then(|one| one.validators_deposit);
+            if quoted.is_some_and(|quoted| quoted < deposit) {
                 continue;
             }
-            if self.chain.counts_from(lease.id).await? == 0 {
-                let done = self.account.execute(Call::Trust(TrustCall::Begin { lease: lease.id })).await?;
-                tracing::info!(lease = %lease.id, tx = %done.hash, "validators look at a machine from the second next epoch on");
+            pay = pay.saturating_add(deposit);
+            if !begun.contains_key(&lease.id) {
+                contain(lease.id, "have validators look at a machine", self.begin(lease.id).await);
             }
-            self.sla.known.forget(&lease.id);
         }
         Ok(pay)
+    }
+
+    async fn begin(&self, lease: B256) -> Result<(), EngineError> {
+        if self.chain.counts_from(lease).await? == 0 {
+            let done = self.account.execute(Call::Trust(TrustCall::Begin { lease })).await?;
+            tracing::info!(%lease, tx = %done.hash, "validators look at a machine from the second next epoch on");
+        }
+        self.sla.known.forget(&lease);
+        Ok(())
     }
 
     /// Keeps as much in the contract as this buyer's leases may have to pay at once, and takes back what is not needed.
@@ -129,7 +139,9 @@ impl Core {
         let facts = self.facts_of(&slots.iter().map(|(_, lease)| *lease).collect()).await?;
         for (slot, lease) in slots {
             let Some(facts) = facts.get(&lease) else { continue };
-            if self.claim_pay_of(lease, slot, facts).await? {
+            if contain(lease, "have a committee paid", self.claim_pay_of(lease, slot, facts).await)
+                == Some(true)
+            {
                 settled().insert((slot, lease));
             }
         }

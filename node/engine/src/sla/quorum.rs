@@ -31,13 +31,35 @@ pub(crate) fn agreed(
     Some(finding(attested.slot, votes.into_iter().take(needed)))
 }
 
-/// How many votes are needed, and all that there are.
+/// How many of a slot's probes failed, and how many there were; `None` if they are fewer than a quorum. Each validator probes at
+/// a moment of its own, so this is the part of the slot that the machine was down. A single vote against all others, or a tenth of
+/// them, is taken for a fault of those validators.
+pub(super) fn down_share(committees: &Committees, terms: &SlaTerms, attested: &Attested) -> Option<(u8, u8)> {
+    let said = |up| votes_of(committees, terms, attested, up);
+    let ((needed, up), (_, down)) = (said(true), said(false));
+    let all = up.len() + down.len();
+    let is_noise = |few: usize, many: usize| few < many && (few < 2 || few * 10 <= all);
+    let down = match (up.len(), down.len()) {
+        (up, down) if is_noise(down, up) => 0,
+        (up, down) if is_noise(up, down) => all,
+        (_, down) => down,
+    };
+    let small = |count: usize| u8::try_from(count).unwrap_or(u8::MAX);
+    (needed > 0 && all >= needed).then(|| (small(down), small(all)))
+}
+
+/// How many votes are needed, and all that there are, if they are enough.
 fn counted(
     committees: &Committees,
     terms: &SlaTerms,
     attested: &Attested,
     up: bool,
 ) -> Option<(usize, Vec<Vote>)> {
+    let (needed, all) = votes_of(committees, terms, attested, up);
+    (needed > 0 && all.len() >= needed).then_some((needed, all))
+}
+
+fn votes_of(committees: &Committees, terms: &SlaTerms, attested: &Attested, up: bool) -> (usize, Vec<Vote>) {
     let Attested { lease, slot, votes } = attested;
     let seats: Vec<_> = committee_of(committees, *lease, *slot, terms).collect();
     let needed = terms.needed(seats.len());
@@ -47,8 +69,7 @@ fn counted(
         };
         votes.iter().find(so).map(|(_, vote)| (seat, validator, *vote))
     });
-    let all: Vec<_> = said.collect();
-    (needed > 0 && all.len() >= needed).then_some((needed, all))
+    (needed, said.collect())
 }
 
 /// As the contract takes votes on a slot.
@@ -62,6 +83,23 @@ mod tests {
     use sublet_market::{samples::key, sla::Attestation};
 
     use super::*;
+
+    #[test]
+    fn down_votes_count_without_a_quorum_unless_they_are_few() {
+        let terms = SlaTerms::default();
+        let row: Vec<Address> = (1..=30).map(Address::repeat_byte).collect();
+        let (committees, signature) = (Committees { seed: B256::ZERO, row }, key(1).sign_digest(B256::ZERO));
+        let share = |down: usize, all: usize| {
+            let vote = |(n, validator): (usize, &Address)| {
+                let attestation = Attestation { lease: B256::ZERO, slot: 600, up: n >= down, latency_ms: 0 };
+                (*validator, SignedAttestation { attestation, signature })
+            };
+            let votes = committees.row.iter().enumerate().take(all).map(vote).collect();
+            down_share(&committees, &terms, &Attested { lease: B256::ZERO, slot: 600, votes })
+        };
+        assert_eq!([share(9, 30), share(15, 30)], [Some((9, 30)), Some((15, 30))]);
+        assert_eq!([share(3, 30), share(27, 30), share(5, 20)], [Some((0, 30)), Some((30, 30)), None]);
+    }
 
     #[test]
     fn two_liars_of_five_agree_on_nothing_and_three_honest_ones_do() {

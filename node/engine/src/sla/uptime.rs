@@ -10,9 +10,12 @@ use sublet_market::{
     LeaseState,
     sla::{SlaTerms, Uptime},
 };
-use sublet_store::{Attested, ChainLease};
+use sublet_store::{Attested, ChainLease, WeightedTime};
 
-use super::{committee_of, epoch_of, quorum::agreed};
+use super::{
+    committee_of, contain, epoch_of,
+    quorum::{agreed, down_share},
+};
 use crate::{Core, EngineError};
 
 /// How long after its slot the last word may come, seconds.
@@ -78,21 +81,26 @@ impl Core {
         };
         let leases = over.iter().filter(two).map(|(_, lease)| *lease).collect();
         let facts = self.facts_of(&leases).await?;
-        let (mut found, mut counted) = (HashMap::<Address, Uptime>::new(), Vec::new());
+        let (mut found, mut counted) = (HashMap::<Address, WeightedTime>::new(), Vec::new());
         for (slot, lease) in over {
             let Some(facts) = facts.get(&lease) else { continue };
             let end = slot.saturating_add(facts.terms.slot.into());
             if end.saturating_add(LATE) > now {
                 continue;
             }
+            let committees = self.committees(epoch_of(slot)).await;
+            let Some(committees) = contain(lease, "count a slot", committees) else { continue };
             counted.push((slot, lease));
-            let up = if slot < facts.from { None } else { self.found(lease, slot, &facts.terms).await? };
-            let provider = found.entry(facts.provider).or_default();
-            *provider =
-                provider.plus(Uptime { up: u32::from(up == Some(true)), slots: u32::from(up.is_some()) });
+            let attested = Attested { lease, slot, votes: said.of_slot(lease, slot) };
+            if let Some(share) =
+                down_share(&committees, &facts.terms, &attested).filter(|_| slot >= facts.from)
+            {
+                let provider = found.entry(facts.provider).or_default();
+                *provider = provider.plus(WeightedTime::of_slot(facts.terms.slot, facts.rate, share));
+            }
         }
         self.note_counted(counted)?;
-        for (provider, uptime) in found.into_iter().filter(|(_, uptime)| uptime.slots > 0) {
+        for (provider, uptime) in found {
             self.store.count_uptime(provider, uptime, now)?;
         }
         Ok(())
@@ -141,7 +149,7 @@ impl Core {
         let lease = self.store.find::<ChainLease>(id.as_slice())?.ok_or_else(|| {
             EngineError::NotFound(format!("this node has no lease {id}: see `sublet lease list`"))
         })?;
-        let Some(terms) = self.terms_of(self.arbiter_of_ours(id)?).await? else { return Ok(None) };
+        let Some(terms) = self.terms_of_ours(id).await? else { return Ok(None) };
         let length = u64::from(terms.slot);
         let end = match lease.view.state {
             LeaseState::Active => self.now().min(lease.view.funded_until.into()),

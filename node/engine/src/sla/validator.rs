@@ -21,7 +21,7 @@ use sublet_market::{
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
-use super::{committee_of, epoch_of, key_exchange};
+use super::{contain, excuse::Parties, key_exchange};
 use crate::{
     Core, EngineError,
     buyer::Buyer,
@@ -36,7 +36,7 @@ const STAKE_PASSES: u32 = 30;
 const AT_ONCE: usize = 100;
 /// Leases that are watched at most; more are another validator's.
 const MOST_WATCHED: usize = 10_000;
-/// Leases that were opened and for which nobody has asked for validators yet: 64 bytes each.
+/// Leases that were opened and for which nobody has asked for validators yet: 96 bytes each.
 const MOST_OPENED: usize = 100_000;
 /// From the last look in a slot to its end, beside the longest answer, seconds: what was found is heard within the slot.
 const MARGIN: u64 = 4;
@@ -61,7 +61,7 @@ pub struct Validator {
 /// A lease under terms of service.
 #[derive(Debug, Clone, Copy)]
 struct Watched {
-    node: B256,
+    nodes: Parties,
     buyer: Address,
     rate: u64,
     terms: SlaTerms,
@@ -83,8 +83,8 @@ impl Watched {
 #[derive(Default)]
 struct Memory {
     next_block: u64,
-    /// The providers' nodes of leases.
-    opened: HashMap<B256, B256>,
+    /// The nodes of the parties of leases.
+    opened: HashMap<B256, Parties>,
     begun: Vec<(B256, u64)>,
     watched: HashMap<B256, Watched>,
 }
@@ -154,7 +154,9 @@ impl Validator {
         if memory.opened.len() > MOST_OPENED {
             memory.opened.clear();
         }
-        memory.opened.extend(news.opened);
+        memory.opened.extend(
+            news.opened.into_iter().map(|(lease, buyer, provider)| (lease, Parties { buyer, provider })),
+        );
         memory.begun.extend(news.begun);
         self.watch_new(memory).await?;
         self.leave_ended(memory).await?;
@@ -167,10 +169,10 @@ impl Validator {
             if !is_new || !counts || now < slot.saturating_add(self.moment(*lease, slot, &terms)) {
                 continue;
             }
-            let committees = self.core.committees(epoch_of(slot)).await?;
+            let is_drawn = self.core.is_drawn((*lease, slot), &terms, key).await;
+            let Some(is_drawn) = contain(*lease, "read the committee of a slot", is_drawn) else { continue };
             watched.last = slot;
-            let is_drawn = committee_of(&committees, *lease, slot, &terms).any(|(_, drawn)| drawn == key);
-            if watched.node != self.core.node && is_drawn {
+            if watched.nodes.provider != self.core.node && is_drawn {
                 let (validator, lease, watched) = (Arc::clone(self), *lease, *watched);
                 self.jobs.start(lease, async move { validator.look(lease, watched, slot).await });
             }
@@ -192,14 +194,16 @@ impl Validator {
             let ids = part.iter().map(|(lease, _)| *lease).collect();
             for ((lease, from), (view, arbiter)) in part.iter().zip(self.core.chain.judged_leases(ids).await?)
             {
-                let Some(node) = memory.opened.remove(lease) else { continue };
+                let Some(nodes) = memory.opened.remove(lease) else { continue };
                 if view.state == LeaseState::Active
                     && memory.watched.len() < MOST_WATCHED
                     && let Some(terms) = self.core.terms_of(arbiter).await?
                 {
                     let until = view.funded_until.into();
                     let (buyer, rate, from) = (view.buyer, view.rate, *from);
-                    memory.watched.insert(*lease, Watched { node, buyer, rate, terms, from, until, last: 0 });
+                    memory
+                        .watched
+                        .insert(*lease, Watched { nodes, buyer, rate, terms, from, until, last: 0 });
                 }
             }
             memory.begun.drain(..part.len());
@@ -232,16 +236,16 @@ impl Validator {
 
     /// Looks once, and says what it found.
     async fn look(&self, lease: B256, watched: Watched, slot: u64) -> JobEnd {
-        let Watched { node, buyer, rate, terms, .. } = watched;
+        let Watched { nodes, buyer, rate, terms, .. } = watched;
         let funds = self.core.chain.funds_of(buyer).await;
         if funds.is_ok_and(|funds| funds.counted() < terms.pay(rate)) {
             tracing::debug!(%lease, slot, %buyer, "nobody pays for a look at this machine");
             return JobEnd::Done;
         }
-        let begun = Instant::now();
+        let (begun, moment) = (Instant::now(), self.core.now());
         let limit = Duration::from_millis(terms.latency_ms.into());
         let visit = async {
-            let mut stream = self.buyer.open_probe(node, lease).await?;
+            let mut stream = self.buyer.open_probe(nodes.provider, lease).await?;
             key_exchange::exchange(&mut stream)
                 .await
                 .map_err(|error| EngineError::Unavailable(error.to_string()))
@@ -254,6 +258,10 @@ impl Validator {
             Err(_) => false,
         };
         if !up && !self.may_blame(lease).await {
+            return JobEnd::Done;
+        }
+        if !up && self.core.is_excused(lease, nodes, moment).await {
+            tracing::info!(%lease, slot, "abstaining: the machine is down by its buyer's wish");
             return JobEnd::Done;
         }
         let latency_ms = if up { u32::try_from(begun.elapsed().as_millis()).unwrap_or(u32::MAX) } else { 0 };

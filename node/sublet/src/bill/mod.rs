@@ -12,6 +12,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use alloy_primitives::{Address, B256};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
+use sublet_api::extras::{FullBill, ValidatorsBill};
 use sublet_api::types::{Amount, Bill, BillLine, BillTotal, Change, LeaseInfo, Role};
 use sublet_chain::{Chain, ChainError, bond_to_buyer};
 use sublet_market::{
@@ -31,7 +32,7 @@ pub(crate) const NATIVE: &str = "ETH";
 /// Receipts that are asked for at a time.
 const MOST_ASKED: usize = 8;
 
-/// The bill of a month. `payers` are the keys whose transactions this account pays for.
+/// The bill of a month. `payers` are the keys whose transactions this account pays for, the account's own first.
 ///
 /// # Errors
 /// The chain does not say what a transaction has cost.
@@ -40,7 +41,7 @@ pub(crate) async fn make(
     month: Month,
     chain: &Chain,
     payers: &[Address],
-) -> Result<Bill, ChainError> {
+) -> Result<FullBill, ChainError> {
     let mut lines = lines(leases, month);
     let transactions: BTreeSet<B256> = lines.iter().map(|line| line.tx).collect();
     let costs = stream::iter(transactions)
@@ -58,7 +59,38 @@ pub(crate) async fn make(
     let total = total(leases, &lines, month);
     let (from, until) = month.bounds();
     let symbol = chain.deployment().symbol.clone();
-    Ok(Bill { month: month.to_string(), from, until, symbol, lines, total })
+    let validators = match payers.first() {
+        Some(account) if chain.deployment().attesting().is_ok() => {
+            validators(leases, month, chain, *account).await?
+        }
+        _ => None,
+    };
+    let bill = Bill { month: month.to_string(), from, until, symbol, lines, total };
+    Ok(FullBill::new(bill, |extras| extras.validators = validators))
+}
+
+async fn validators(
+    leases: &[LeaseInfo],
+    month: Month,
+    chain: &Chain,
+    account: Address,
+) -> Result<Option<ValidatorsBill>, ChainError> {
+    let bought: Vec<B256> =
+        leases.iter().filter(|lease| lease.role == Role::Buyer).map(|lease| lease.id).collect();
+    if bought.is_empty() {
+        return Ok(None);
+    }
+    let (from, until) = month.bounds();
+    let (flows, funds) =
+        (chain.deposit_flows(account, &bought, from..until).await?, chain.funds_of(account).await?);
+    let bill = ValidatorsBill {
+        deposited: Amount(flows.deposited),
+        paid: Amount(flows.paid),
+        returned: Amount(flows.returned),
+        held: Amount(funds.amount),
+        returns_at: Some(funds.free_at).filter(|at| *at > 0),
+    };
+    Ok((bill != ValidatorsBill::default()).then_some(bill))
 }
 
 fn lines(leases: &[LeaseInfo], month: Month) -> Vec<BillLine> {

@@ -6,18 +6,21 @@ use alloy_primitives::{Address, B256};
 use anyhow::Context as _;
 use clap::{Args, Subcommand};
 use serde_json::json;
-use sublet_api::types::{Amount, BidInfo, DeclineInfo, PostBid};
+use sublet_api::types::{Amount, BidInfo, DeclineInfo, OfferInfo, PostBid};
 use sublet_base::phase::{BuyerPhase, OnFailure};
 use sublet_market::{
-    BidTerms,
+    BidTerms, Traits,
     amount::{format_duration, format_hourly},
+    manifest::{image_trait, split_image},
     sla::SlaTerms,
+    traits::TAKES_BUILDS,
 };
 
 use super::{
     Context,
     credential::RequireArgs,
-    follow, ids,
+    follow::{self, Wait},
+    ids,
     output::{Column, Room, facts, fitted, price, short},
     parcel::Parcel,
     start::StartArgs,
@@ -222,9 +225,38 @@ async fn post(context: &Context, args: Post) -> anyhow::Result<()> {
         no_sublet: args.start.no_sublet,
     };
     let Some(snapshot) = snapshot else {
-        return follow::place(context, &client, "/v1/bids", &body, body.name.as_deref(), args.wait).await;
+        let waits = Wait::WhileItStands.when(args.wait);
+        return follow::place(context, &client, "/v1/bids", &body, body.name.as_deref(), waits).await;
     };
-    let bid = follow::post(&client, "/v1/bids", &body, true).await?;
+    post_with_snapshot(context, body, snapshot).await
+}
+
+/// Lets a bid go to providers with any build of its image, if one of them has an offer that fits.
+fn to_any_build(terms: &mut BidTerms, offers: &[OfferInfo]) -> anyhow::Result<()> {
+    let image = image_trait(&terms.image);
+    let fits = |offer: &&OfferInfo| {
+        let (sold, rate) = (&offer.terms, offer.terms.price_per_second.saturating_mul(terms.units.into()));
+        terms.provider.is_none_or(|provider| provider == offer.provider)
+            && sold.unit.covers(&terms.unit)
+            && rate <= terms.max_rate
+            && sold.traits.contains(&image)
+            && sold.traits.contains_all(&terms.traits)
+    };
+    let fitting: Vec<&OfferInfo> = offers.iter().filter(fits).collect();
+    if fitting.iter().any(|offer| offer.terms.traits.contains(TAKES_BUILDS)) {
+        terms.image = split_image(&terms.image).0.to_owned();
+        terms.traits = Traits::new(terms.traits.iter().chain([TAKES_BUILDS]))?;
+    }
+    Ok(())
+}
+
+async fn post_with_snapshot(context: &Context, mut body: PostBid, snapshot: Parcel) -> anyhow::Result<()> {
+    let client = context.client()?;
+    if snapshot.has_image() {
+        // A taken offer may be free again in a moment.
+        to_any_build(&mut body.terms, &client.get::<Vec<OfferInfo>>("/v1/offers?taken=true").await?)?;
+    }
+    let bid = follow::post(&client, "/v1/bids", &body, Wait::WhileThereIsHope).await?;
     let again = || {
         format!("the machine runs without the snapshot: `sublet snapshot upload {} FILE` tries again", bid.id)
     };

@@ -4,7 +4,10 @@ use std::collections::BTreeMap;
 
 use clap::Args;
 use serde::Serialize;
-use sublet_api::types::{Bill as Shown, BillTotal, Change};
+use sublet_api::{
+    extras::{FullBill, ValidatorsBill},
+    types::{BillTotal, Change},
+};
 use sublet_base::wall;
 use sublet_market::{
     amount::{about, plain},
@@ -74,7 +77,7 @@ impl Bill {
             return context.output.print(&bill, |bill| list(context.room(), bill));
         };
         let groups = bill::grouped(&leases, &bill, month, &by);
-        let grouped = Grouped { month: bill.month, groups, total: bill.total };
+        let grouped = Grouped { month: bill.base.month, groups, total: bill.base.total };
         context.output.print(&grouped, |grouped| sums(context.room(), grouped))
     }
 }
@@ -89,8 +92,8 @@ const COLUMNS: [Column; 7] = [
     ("transaction", 4),
 ];
 
-fn list(room: Room, bill: &Shown) -> String {
-    if bill.lines.is_empty() {
+fn list(room: Room, bill: &FullBill) -> String {
+    if bill.lines.is_empty() && bill.extras.validators.is_none() {
         return format!("no lease has moved anything in {}", bill.month);
     }
     let hex = |value: String| if room.is_wide() { value } else { short(&value) };
@@ -105,7 +108,24 @@ fn list(room: Room, bill: &Shown) -> String {
             hex(line.tx.to_string()),
         ]
     });
-    format!("{}\n\n{}", fitted(room, &COLUMNS, rows.collect()), facts(&summed_up(&bill.total)))
+    let mut sums = summed_up(&bill.total);
+    sums.extend(bill.extras.validators.iter().flat_map(of_validators));
+    format!("{}\n\n{}", fitted(room, &COLUMNS, rows.collect()), facts(&sums))
+}
+
+fn of_validators(bill: &ValidatorsBill) -> Vec<(&'static str, String)> {
+    let back =
+        bill.returns_at.map_or_else(|| "a day after the last lease with an uptime promise".to_owned(), time);
+    let rows = [
+        ("set aside for validators", bill.deposited, String::new()),
+        ("paid to validators", bill.paid, String::new()),
+        ("back from that deposit", bill.returned, String::new()),
+        ("in that deposit now", bill.held, format!(", back {back}")),
+    ];
+    rows.into_iter()
+        .filter(|row| row.1.0 > 0)
+        .map(|(what, amount, more)| (what, plain(amount.0) + &more))
+        .collect()
 }
 
 fn gas(wei: u128) -> String {

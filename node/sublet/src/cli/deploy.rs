@@ -11,13 +11,12 @@ use anyhow::{Context as _, anyhow};
 use clap::{Args, Subcommand};
 use sublet_api::{
     client::ApiClient,
-    deployments::{
-        DeployedMachineInfo, DeployedMachineState, DeploymentInfo, DeploymentState, Document, PlanInfo,
-        TakeOver,
-    },
+    deployments::{DeployedMachineInfo, DeployedMachineState, DeploymentState, Document, TakeOver},
+    extras::{FullDeployment, FullPlan},
 };
+use sublet_base::wall;
 use sublet_infra::{MAX_DOCUMENT_BYTES, Template};
-use sublet_market::amount::{format_about, format_hourly};
+use sublet_market::amount::{format_about, format_duration, format_hourly};
 
 use super::{
     Context,
@@ -108,7 +107,7 @@ impl Source {
     fn read(self) -> anyhow::Result<Document> {
         let document = read(&self.file).with_context(|| format!("cannot read {}", self.file.display()))?;
         let inputs: BTreeMap<String, String> = self.inputs.into_iter().collect();
-        Template::read(&document, self.name.as_deref(), &inputs).map_err(|error| {
+        Template::read_with_extras(&document, self.name.as_deref(), &inputs).map_err(|error| {
             let place = error.at.map(|at| format!(":{}:{}", at.line, at.column)).unwrap_or_default();
             anyhow!("{}{place}: {}", self.file.display(), error.text)
         })?;
@@ -132,17 +131,17 @@ impl Deploy {
     pub(super) async fn run(self, context: &Context) -> anyhow::Result<()> {
         match self {
             Self::Plan { source } => {
-                let plan: PlanInfo = context.client()?.post("/v1/plans", &source.read()?).await?;
+                let plan: FullPlan = context.client()?.post("/v1/plans", &source.read()?).await?;
                 context.output.print(&plan, planned)
             }
             Self::Apply { source, yes, watch } => apply(context, &source.read()?, yes, watch).await,
             Self::Show { name: None, .. } => {
-                let all: Vec<DeploymentInfo> = context.client()?.get("/v1/deployments").await?;
+                let all: Vec<FullDeployment> = context.client()?.get("/v1/deployments").await?;
                 context.output.print(&all, |all| listed(all))
             }
             Self::Show { name: Some(name), watch, file } => {
                 let client = context.client()?;
-                let found: DeploymentInfo = client.get(&format!("/v1/deployments/{name}")).await?;
+                let found: FullDeployment = client.get(&format!("/v1/deployments/{name}")).await?;
                 if file {
                     return context.output.print(&found, |found| found.document.clone());
                 }
@@ -152,11 +151,11 @@ impl Deploy {
             Self::Destroy { name, yes, watch } => {
                 let client = context.client()?;
                 let path = format!("/v1/deployments/{name}");
-                let found: DeploymentInfo = client.get(&path).await?;
+                let found: FullDeployment = client.get(&path).await?;
                 let machines: usize = found.groups.iter().map(|group| group.machines.len()).sum();
                 note(format!("ends {machines} machines of {name}, with all that is on their disks"));
                 confirm(yes)?;
-                let ending: DeploymentInfo = client.delete(&path).await?;
+                let ending: FullDeployment = client.delete(&path).await?;
                 let ending = if watch { follow(&client, ending, |_| false).await? } else { ending };
                 context
                     .output
@@ -168,7 +167,7 @@ impl Deploy {
                     ids.push(context.lease_id(lease).await?);
                 }
                 let path = format!("/v1/deployments/{name}/machines");
-                let taken: DeploymentInfo = context.client()?.post(&path, &TakeOver { leases: ids }).await?;
+                let taken: FullDeployment = context.client()?.post(&path, &TakeOver { leases: ids }).await?;
                 context.output.print(&taken, |taken| taken.document.clone())
             }
             Self::Types => context.output.print(&sublet_infra::TYPES, |types| (*types).to_owned()),
@@ -184,12 +183,12 @@ pub(super) async fn apply(
     watch: bool,
 ) -> anyhow::Result<()> {
     let client = context.client()?;
-    let plan: PlanInfo = client.post("/v1/plans", document).await?;
+    let plan: FullPlan = client.post("/v1/plans", document).await?;
     note(planned(&plan));
-    if !plan.changes.is_empty() {
+    if !plan.changes.is_empty() || !plan.extras.lost_disks.is_empty() {
         confirm(yes)?;
     }
-    let applied: DeploymentInfo = client.post("/v1/deployments", document).await?;
+    let applied: FullDeployment = client.post("/v1/deployments", document).await?;
     let applied = if watch { follow(&client, applied, is_settled).await? } else { applied };
     context.output.print(&applied, |applied| {
         format!("{}\nfollow it:  sublet deploy show {} --watch", shown(applied), applied.name)
@@ -199,9 +198,9 @@ pub(super) async fn apply(
 /// Tells what happens to a deployment until it is `done` or gone, or somebody presses Ctrl-C. Gives how it was last.
 async fn follow(
     client: &ApiClient,
-    mut last: DeploymentInfo,
-    done: impl Fn(&DeploymentInfo) -> bool,
-) -> anyhow::Result<DeploymentInfo> {
+    mut last: FullDeployment,
+    done: impl Fn(&FullDeployment) -> bool,
+) -> anyhow::Result<FullDeployment> {
     let (mut told, mut trouble) = (last.events.last().cloned(), None);
     if let Some(event) = &told {
         note(format!("{}  {}", time(event.at), event.text));
@@ -211,7 +210,7 @@ async fn follow(
             _ = tokio::signal::ctrl_c() => break,
             () = tokio::time::sleep(LOOK_EVERY) => {}
         }
-        let all: Vec<DeploymentInfo> = client.get("/v1/deployments").await?;
+        let all: Vec<FullDeployment> = client.get("/v1/deployments").await?;
         let Some(now) = all.into_iter().find(|one| one.name == last.name) else { break };
         let known = now
             .events
@@ -231,16 +230,21 @@ async fn follow(
     Ok(last)
 }
 
-fn is_settled(deployment: &DeploymentInfo) -> bool {
+fn is_settled(deployment: &FullDeployment) -> bool {
     deployment.state == DeploymentState::Running
 }
 
-fn planned(plan: &PlanInfo) -> String {
-    let mut lines = vec![if plan.changes.is_empty() {
+fn planned(plan: &FullPlan) -> String {
+    let lost = plan.extras.lost_disks.iter().map(|lost| {
+        let then = if lost.replaced { "is replaced by a machine with an empty disk" } else { "ends" };
+        format!("DELETES A DISK: {} {then}", lost.host_name)
+    });
+    let mut lines: Vec<String> = lost.collect();
+    lines.push(if plan.changes.is_empty() {
         format!("{}: nothing changes", plan.name)
     } else {
         format!("{}:\n  {}", plan.name, plan.changes.join("\n  "))
-    }];
+    });
     let rows = plan.groups.iter().map(|group| {
         let cheapest = group.cheapest.map_or_else(|| "no offer now".to_owned(), format_hourly);
         vec![group.group.clone(), group.machines.to_string(), cheapest, format_hourly(group.most)]
@@ -263,7 +267,7 @@ fn planned(plan: &PlanInfo) -> String {
     lines.join("\n")
 }
 
-fn state(deployment: &DeploymentInfo) -> &'static str {
+fn state(deployment: &FullDeployment) -> &'static str {
     match deployment.state {
         DeploymentState::Running => "running",
         DeploymentState::Changing => "changing",
@@ -271,7 +275,7 @@ fn state(deployment: &DeploymentInfo) -> &'static str {
     }
 }
 
-fn listed(all: &[DeploymentInfo]) -> String {
+fn listed(all: &[FullDeployment]) -> String {
     if all.is_empty() {
         return "no deployments: describe one in a file and run `sublet deploy apply FILE`".into();
     }
@@ -305,7 +309,7 @@ fn machine_row(machine: &DeployedMachineInfo) -> Vec<String> {
     ]
 }
 
-fn shown(deployment: &DeploymentInfo) -> String {
+fn shown(deployment: &FullDeployment) -> String {
     let limit = |budget: Option<sublet_api::types::Amount>| {
         budget.map(|budget| format!(" of {budget}")).unwrap_or_default()
     };
@@ -321,6 +325,10 @@ fn shown(deployment: &DeploymentInfo) -> String {
             format!("{}: {} machines, from {} to {}", group.group, group.wanted, group.min, group.max),
         ));
     }
+    rows.extend(deployment.extras.paid_until.map(|until| {
+        let left = format_duration(until.saturating_sub(wall::unix_seconds()) / 60 * 60);
+        ("paid until", format!("{}: it runs for {left} without this node", time(until)))
+    }));
     rows.extend(deployment.trouble.clone().map(|trouble| ("problem", trouble)));
     let outputs = deployment.outputs.iter();
     rows.extend(outputs.map(|(name, value)| {

@@ -1,12 +1,12 @@
 //! Routing of commands that need no running node: to the node of the home, or, if none runs, straight to the chain and
 //! to what the home remembers.
 
-use std::sync::Arc;
+use std::{collections::BTreeSet, sync::Arc};
 
-use alloy_primitives::{Address, B256};
+use alloy_primitives::{Address, B256, hex};
 use sublet_api::{
     client::{ApiClient, ClientError},
-    types::{BidInfo, LeaseInfo},
+    types::{BidInfo, GrantInfo, LeaseInfo},
 };
 use sublet_base::wall;
 use sublet_chain::{Chain, ChainOptions, Deployment, LeaseHistory};
@@ -149,7 +149,7 @@ impl Leases {
         }
     }
 
-    /// The lease that somebody means by an id, its first digits, or the name of a machine that runs.
+    /// The lease that somebody means by an id, its first digits, or the name of a machine.
     pub(super) async fn find(&self, text: &str) -> anyhow::Result<LeaseInfo> {
         if let Some(id) = ids::whole(text) {
             return self.one(id).await;
@@ -158,14 +158,21 @@ impl Leases {
         if let Some(found) = ids::pick(text, &ids::of_leases(&all))? {
             return Ok(all.swap_remove(found));
         }
-        // One that was settled a moment ago: the node says what it waits for.
-        if let Self::Node(client) = self
-            && let Some(bid) = bid_of(client, text).await?
-        {
-            return self.one(bid).await;
+        if let Self::Node(client) = self {
+            // One that was settled a moment ago: the node says what it waits for.
+            if let Some(bid) = bid_of(client, text).await? {
+                return self.one(bid).await;
+            }
+            if let Some(granted) = granted(client, text).await? {
+                return self.one(granted).await;
+            }
+        }
+        // The newest of this account's ended leases that had the name.
+        if let Some(ended) = all.into_iter().find(|lease| ids::was_called(lease, text)) {
+            return Ok(ended);
         }
         Err(Refused(format!(
-            "no lease begins with '{text}', and no machine that runs has this name: see `sublet lease list`"
+            "no lease begins with '{text}', and no machine has this name: see `sublet lease list`"
         ))
         .into())
     }
@@ -206,6 +213,16 @@ async fn from_chain(context: &Context) -> anyhow::Result<Memory> {
     Ok(Memory { store, maker, _made: Some(made) })
 }
 
+/// The lease of another account that begins with these digits, and on which this one has a role.
+async fn granted(client: &ApiClient, text: &str) -> anyhow::Result<Option<B256>> {
+    // A market may have no contract for grants.
+    let grants: Vec<GrantInfo> = client.get("/v1/grants").await.unwrap_or_default();
+    let leases: Vec<B256> =
+        grants.iter().map(|grant| grant.lease).collect::<BTreeSet<_>>().into_iter().collect();
+    let choices: Vec<ids::Choice<'_>> = leases.iter().map(|id| (hex::encode(id), None)).collect();
+    Ok(ids::pick(text, &choices)?.and_then(|found| leases.get(found).copied()))
+}
+
 /// The bid that begins with these digits.
 async fn bid_of(client: &ApiClient, text: &str) -> anyhow::Result<Option<B256>> {
     // A node that waits for its chain lists no bids.
@@ -235,7 +252,7 @@ impl Context {
 
 impl Memory {
     /// By this host's clock: nobody tells the chain's.
-    fn records(&self) -> Records<'_> {
+    pub(super) fn records(&self) -> Records<'_> {
         Records { store: &self.store, maker: self.maker, buyer: None, now: wall::unix_seconds() }
     }
 }

@@ -1,7 +1,10 @@
 //! Following a bid until its machine answers, and what Ctrl-C means on the way: the bid belongs to the node, so it goes
 //! on without this command. That is said, and on a terminal the bid can be cancelled.
 
-use std::{io, time::Duration};
+use std::{
+    io,
+    time::{Duration, Instant},
+};
 
 use alloy_primitives::B256;
 use anyhow::Context as _;
@@ -10,6 +13,7 @@ use serde::Serialize;
 use serde_json::Value;
 use sublet_api::{
     client::{ApiClient, ClientError},
+    extras::FullBid,
     types::BidInfo,
 };
 use sublet_base::phase::BuyerPhase;
@@ -27,6 +31,26 @@ use super::{
 
 /// How often the bid is looked at.
 const POLL: Duration = Duration::from_millis(50);
+
+/// How long a bid must have been hopeless before it is cancelled: the book may lack an offer for a moment.
+const HOPELESS_FOR: Duration = Duration::from_secs(5);
+
+/// How long a command follows its bid.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Wait {
+    No,
+    /// Until there is a machine or the bid expires.
+    WhileItStands,
+    /// The same, but a bid that all who fit have declined for good is cancelled.
+    WhileThereIsHope,
+}
+
+impl Wait {
+    /// This way of waiting if `--wait` was given.
+    pub(super) fn when(self, asked: bool) -> Self {
+        if asked { self } else { Self::No }
+    }
+}
 
 /// A signal ended the command while something goes on without it. The text says what, and how to end that.
 #[derive(Debug, thiserror::Error)]
@@ -60,10 +84,12 @@ pub(super) async fn place<B: Serialize + Sync>(
     path: &str,
     body: &B,
     name: Option<&str>,
-    waits: bool,
+    waits: Wait,
 ) -> anyhow::Result<()> {
     let bid = post(client, path, body, waits).await?;
-    context.output.print(&bid, |bid| if waits { running(context, bid, name) } else { posted(bid) })
+    context
+        .output
+        .print(&bid, |bid| if waits == Wait::No { posted(bid) } else { running(context, bid, name) })
 }
 
 /// Posts a bid, and waits for its machine if that is wanted.
@@ -71,7 +97,7 @@ pub(super) async fn post<B: Serialize + Sync>(
     client: &ApiClient,
     path: &str,
     body: &B,
-    waits: bool,
+    waits: Wait,
 ) -> anyhow::Result<BidInfo> {
     // Before the bid is out: from then on an end without a word would be a lie.
     let mut signals = Signals::new()?;
@@ -82,22 +108,36 @@ pub(super) async fn post<B: Serialize + Sync>(
             return Err(Interrupted(unclear.into()).into());
         }
     };
-    if !waits {
+    if waits == Wait::No {
         return Ok(bid);
     }
     note(format_args!("bid {}, valid until {}", bid.id, time(bid.valid_until)));
-    wait(client, bid, &mut signals).await
+    wait(client, bid.into(), waits, &mut signals).await
 }
 
 /// Follows a bid until its machine answers, with a spinner and every decline on stderr.
-async fn wait(client: &ApiClient, mut bid: BidInfo, signals: &mut Signals) -> anyhow::Result<BidInfo> {
+async fn wait(
+    client: &ApiClient,
+    mut bid: FullBid,
+    waits: Wait,
+    signals: &mut Signals,
+) -> anyhow::Result<BidInfo> {
     let mut progress = Progress::new();
     let path = format!("/v1/bids/{}", bid.id);
+    let mut had_hope = Instant::now();
     loop {
         progress.show(&bid);
+        if !bid.extras.hopeless || waits != Wait::WhileThereIsHope {
+            had_hope = Instant::now();
+        } else if had_hope.elapsed() >= HOPELESS_FOR {
+            progress.spinner.finish_and_clear();
+            let declines: Vec<String> = bid.declines.iter().map(decline).collect();
+            let cancelled = cancel(client, bid.id).await?;
+            return Err(Refused(format!("no machine: {}; {cancelled}", declines.join("; "))).into());
+        }
         if let Some(end) = end(&bid) {
             progress.spinner.finish_and_clear();
-            return end.map(|()| bid);
+            return end.map(|()| bid.base);
         }
         let next = async {
             tokio::time::sleep(POLL).await;
@@ -114,10 +154,10 @@ async fn wait(client: &ApiClient, mut bid: BidInfo, signals: &mut Signals) -> an
 }
 
 /// Whether there is nothing more to wait for.
-fn end(bid: &BidInfo) -> Option<anyhow::Result<()>> {
+fn end(bid: &FullBid) -> Option<anyhow::Result<()>> {
     let no = |text: String| Some(Err(Refused(text).into()));
     match bid.phase {
-        BuyerPhase::Leased if bid.access.is_some() => Some(Ok(())),
+        BuyerPhase::Leased if bid.access.is_some() && bid.extras.waits_for.is_none() => Some(Ok(())),
         BuyerPhase::Expired | BuyerPhase::Cancelled => {
             no(format!("no machine: the bid is over. {}", explain(bid, "; ")))
         }
@@ -220,7 +260,7 @@ impl Progress {
         Self { spinner, declines: 0, stage: String::new() }
     }
 
-    fn show(&mut self, bid: &BidInfo) {
+    fn show(&mut self, bid: &FullBid) {
         for no in bid.declines.iter().skip(self.declines) {
             self.spinner.suspend(|| note(decline(no)));
         }
@@ -238,7 +278,10 @@ impl Progress {
     }
 }
 
-fn waiting_for(bid: &BidInfo) -> String {
+fn waiting_for(bid: &FullBid) -> String {
+    if let Some(what) = &bid.extras.waits_for {
+        return what.clone();
+    }
     let stage = match bid.phase {
         BuyerPhase::Seeking => {
             return match &bid.explanation {

@@ -80,6 +80,11 @@ pub(super) fn of_leases(leases: &[LeaseInfo]) -> Vec<Choice<'_>> {
         .collect()
 }
 
+/// Whether a lease that this account bought has ended under this name.
+pub(super) fn was_called(lease: &LeaseInfo, text: &str) -> bool {
+    lease.role == Role::Buyer && lease.ended.is_some() && lease.name.as_deref() == Some(bare(text))
+}
+
 /// The choices among bids, which have no names.
 pub(super) fn of_bids(bids: &[BidInfo]) -> Vec<Choice<'static>> {
     bids.iter().map(|bid| (hex::encode(bid.id), None)).collect()

@@ -141,7 +141,15 @@ impl Lease {
                 let id = context.lease_id(&lease).await?;
                 let body = Revive { duration, max_rate };
                 let path = format!("/v1/leases/{id}/revive");
-                follow::place(context, &context.client()?, &path, &body, None, wait).await
+                follow::place(
+                    context,
+                    &context.client()?,
+                    &path,
+                    &body,
+                    None,
+                    follow::Wait::WhileThereIsHope.when(wait),
+                )
+                .await
             }
             Self::TopUp(top_up) => top_up.run(context).await,
             Self::Reject(end) => end.run(context, Ending::Reject).await,

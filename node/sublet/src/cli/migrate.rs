@@ -3,9 +3,14 @@
 use alloy_primitives::Address;
 use clap::Args;
 use sublet_api::types::Migrate as Body;
-use sublet_market::Traits;
+use sublet_market::{PublishedPort, Traits};
 
-use super::{Context, follow, values};
+use super::{
+    Context,
+    bid::{posted, running},
+    follow::{self, Wait},
+    values,
+};
 
 /// Which machine goes where.
 #[derive(Debug, Args)]
@@ -29,6 +34,9 @@ pub(super) struct Migrate {
     /// Shut the machine down, and start it there once its disk has come.
     #[arg(long)]
     cold: bool,
+    /// Also to a provider that cannot publish the ports that are published now.
+    #[arg(long)]
+    without_ports: bool,
     /// Wait until the machine accepts logins in its new place.
     #[arg(long)]
     wait: bool,
@@ -40,14 +48,18 @@ impl Migrate {
         let traits = if self.traits.is_empty() { None } else { Some(Traits::new(self.traits)?) };
         let live = (self.live || self.cold).then_some(self.live);
         let body = Body { provider: self.to, traits, max_rate: self.max_rate, live };
-        follow::place(
-            context,
-            &context.client()?,
-            &format!("/v1/leases/{id}/migrate"),
-            &body,
-            None,
-            self.wait,
-        )
-        .await
+        let (client, waits) = (context.client()?, Wait::WhileThereIsHope.when(self.wait));
+        let path = format!("/v1/leases/{id}/migrate?without_ports={}", self.without_ports);
+        let bid = follow::post(&client, &path, &body, waits).await?;
+        if !self.wait {
+            return context.output.print(&bid, posted);
+        }
+        // A provider without ingress refuses the question.
+        let ports: Vec<PublishedPort> =
+            client.get(&format!("/v1/leases/{}/ports", bid.id)).await.unwrap_or_default();
+        context.output.print(&bid, |bid| {
+            let ports = ports.iter().map(|one| format!("port {} is now at {}", one.port, one.at));
+            std::iter::once(running(context, bid, None)).chain(ports).collect::<Vec<_>>().join("\n")
+        })
     }
 }

@@ -74,7 +74,7 @@ mod udp;
 mod unlock;
 mod up;
 mod usage;
-mod values;
+pub(crate) mod values;
 mod wallet;
 
 use std::{ffi::OsString, path::PathBuf, process::ExitCode};
@@ -124,7 +124,7 @@ enum Command {
     #[command(subcommand)]
     Node(node::Node),
     /// How it stands: what is mine, what it costs, and what needs somebody (exit code 4).
-    Status,
+    Status(status::Options),
     Top(top::Top),
     /// Rent a machine in one step: estimate the price, ask to confirm, deposit, bid, wait, print the ssh
     /// command.
@@ -259,7 +259,7 @@ impl Cli {
                 Command::Init(command) => command.run(&context).await,
                 Command::Home(command) => command.run(&context).await,
                 Command::Node(command) => Box::pin(command.run(&context)).await,
-                Command::Status => status::run(&context).await,
+                Command::Status(options) => status::run(&context, options).await,
                 Command::Top(command) => command.run(&context).await,
                 Command::Rent(command) => command.run(&context).await,
                 Command::Ps(command) => command.run(&context).await,

@@ -2,6 +2,7 @@
 //! apart needs no node.
 
 use alloy_primitives::Address;
+use sublet_api::extras::FullWallet;
 use sublet_api::types::{self, Amount, MoveTokens, OfferInfo, SendTokens, Transaction, Wallet};
 use sublet_market::Token;
 
@@ -153,6 +154,10 @@ async fn carry_out(context: &Context, door: &Door, change: Move) -> anyhow::Resu
 
 /// What there is: by the running node, which knows what is reserved, or by the chain, which needs no key.
 pub(super) async fn holdings(context: &Context) -> anyhow::Result<Wallet> {
+    Ok(full_holdings(context).await?.base)
+}
+
+async fn full_holdings(context: &Context) -> anyhow::Result<FullWallet> {
     if let Some(client) = context.node_if_running().await? {
         return Ok(client.get("/v1/wallet").await?);
     }
@@ -166,7 +171,7 @@ pub(super) async fn holdings(context: &Context) -> anyhow::Result<Wallet> {
         let approved = chain.is_operator(maker, key).await?;
         (chain.balances(key).await?.eth, Some(types::Operator { key, approved }))
     };
-    Ok(Wallet {
+    let wallet = Wallet {
         address: maker,
         operator,
         gas_wei: Amount(gas),
@@ -175,24 +180,26 @@ pub(super) async fn holdings(context: &Context) -> anyhow::Result<Wallet> {
         reserved: None,
         floor: Amount(config.market.floor),
         points: has.points,
-    })
+    };
+    Ok(wallet.into())
 }
 
 /// Prints what there is.
 pub(super) async fn balance(context: &Context) -> anyhow::Result<()> {
-    let (wallet, native) = (holdings(context).await?, Native::of(context));
+    let (wallet, native) = (full_holdings(context).await?, Native::of(context));
     context.output.print(&wallet, |wallet| {
         let mut rows = vec![("address", wallet.address.to_string())];
         if let Some(operator) = &wallet.operator {
             let word = if operator.approved { "approved" } else { "NOT approved by the address" };
             rows.push(("operator key", format!("{} ({word})", operator.key)));
         }
-        rows.extend([
-            ("wallet", wallet.wallet.to_string()),
-            ("free in the Market", free(wallet)),
-            ("gas money", native.format(wallet.gas_wei.0)),
-            ("points", wallet.points.to_string()),
-        ]);
+        rows.extend([("wallet", wallet.wallet.to_string()), ("free in the Market", free(wallet))]);
+        rows.extend(wallet.extras.for_validators.map(|amount| {
+            let back = wallet.extras.for_validators_until.map(super::values::time);
+            let back = back.unwrap_or_else(|| "a day after the last lease with an uptime promise".to_owned());
+            ("for validators", format!("{amount}; back in the wallet: {back}"))
+        }));
+        rows.extend([("gas money", native.format(wallet.gas_wei.0)), ("points", wallet.points.to_string())]);
         facts(&rows)
     })
 }

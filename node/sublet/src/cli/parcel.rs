@@ -14,11 +14,16 @@ use anyhow::{Context as _, ensure};
 use serde_json::json;
 use sublet_api::{
     client::ApiClient,
-    types::{LeaseInfo, PowerOrder},
+    types::{BidInfo, LeaseInfo, PowerOrder},
 };
-use sublet_engine::transfer;
+use sublet_engine::transfer::{self, TransferError};
 use sublet_keys::sealed::{LoginKey, Opener, Sealer};
-use sublet_market::{Power, SnapshotHead, machine::MAX_HEAD_BYTES};
+use sublet_market::{
+    Power, SnapshotHead,
+    amount::format_rate,
+    machine::{BundleHead, MAX_HEAD_BYTES},
+    manifest::split_image,
+};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
 use super::{Context, output::note};
@@ -36,6 +41,7 @@ pub(super) async fn download(
     id: B256,
     name: &str,
     to: Option<PathBuf>,
+    with_image: bool,
 ) -> anyhow::Result<()> {
     let to = to.unwrap_or_else(|| format!("{name}.snapshot").into());
     ensure!(to.symlink_metadata().is_err(), "{} exists already: name another file with --to", to.display());
@@ -46,7 +52,16 @@ pub(super) async fn download(
     let mut sealer = Sealer::new(BufWriter::new(partial.as_file()), &key(context)?).with_context(cannot)?;
     let mut provider = context.client()?.connect_to(id, "snapshots").await?;
     note("the provider prepares the snapshot…");
-    let bytes = transfer::download(&mut provider, name).await?;
+    let bytes = match transfer::download(&mut provider, name, with_image).await {
+        Err(TransferError::Io(_)) if with_image => {
+            note(
+                "the provider gives no image out: this file goes on only at providers who have the same build",
+            );
+            provider = context.client()?.connect_to(id, "snapshots").await?;
+            transfer::download(&mut provider, name, false).await?
+        }
+        bytes => bytes?,
+    };
     note(format_args!("{} MiB are on their way…", bytes.div_ceil(1 << 20)));
     let (mut chunk, mut left) = (vec![0; CHUNK_BYTES], bytes);
     while left > 0 {
@@ -63,9 +78,17 @@ pub(super) async fn download(
     partial.as_file().sync_all().with_context(cannot)?;
     partial.persist_noclobber(&to).with_context(cannot)?;
     let data = json!({ "file": to, "bytes": bytes });
+    // A grantee has no bid for the machine.
+    let bid: Option<BidInfo> = context.client()?.get(&format!("/v1/bids/{id}")).await.ok();
     context.output.print(&data, |_| {
-        let file = to.display();
-        format!("{file} has the snapshot; go on with it elsewhere: sublet bid post --from-snapshot {file}")
+        let size = bid.as_ref().filter(|bid| bid.unit.vcpus > 0).map(|BidInfo { unit, units, .. }| {
+            format!(" --vcpus {} --memory {}MiB --units {units}", unit.vcpus, unit.memory_mib)
+        });
+        let rate = bid.as_ref().map_or_else(|| "PRICE".to_owned(), |bid| format_rate(bid.max_rate));
+        let file = format!("'{}'", to.display().to_string().replace('\'', r"'\''"));
+        let command =
+            format!("bid post --from-snapshot {file}{} --max-rate '{rate}'", size.unwrap_or_default());
+        format!("{} has the snapshot; go on with it elsewhere: {}", to.display(), context.command(&command))
     })
 }
 
@@ -73,6 +96,8 @@ pub(super) async fn download(
 pub(super) struct Parcel {
     /// What it says of itself.
     pub(super) head: SnapshotHead,
+    /// How many bytes at its start are the image that it brings along.
+    image_bytes: u64,
     bytes: u64,
     content: Box<dyn Read + Send>,
 }
@@ -86,14 +111,40 @@ impl Parcel {
         let bytes = opened.opened_length(sealed);
         let (mut content, mut line) = (BufReader::new(opened), Vec::new());
         content.by_ref().take(MAX_HEAD_BYTES).read_until(b'\n', &mut line).with_context(cannot)?;
-        let head = SnapshotHead::from_line(&line).with_context(|| {
-            format!("{} is no snapshot: `sublet snapshot download` writes them", path.display())
-        })?;
-        Ok(Self { head, bytes, content: Box::new(Read::chain(io::Cursor::new(line), content)) })
+        let bundle = BundleHead::from_line(&line);
+        let line_bytes = u64::try_from(line.len())?;
+        let image_bytes = bundle.as_ref().map_or(0, |bundle| bundle.image_bytes.saturating_add(line_bytes));
+        let head =
+            bundle.map(|bundle| bundle.snapshot).or_else(|| SnapshotHead::from_line(&line)).with_context(
+                || format!("{} is no snapshot: `sublet snapshot download` writes them", path.display()),
+            )?;
+        Ok(Self { head, image_bytes, bytes, content: Box::new(Read::chain(io::Cursor::new(line), content)) })
+    }
+
+    /// Whether it can go on at a provider who has another build of its image.
+    pub(super) fn has_image(&self) -> bool {
+        self.image_bytes > 0
+    }
+
+    /// Skips the image unless the machine stands on another build, and its provider says so.
+    async fn skip_needless_image(&mut self, client: &ApiClient, id: B256) -> anyhow::Result<()> {
+        let there = transfer::which_image(&mut client.connect_to(id, "snapshots").await?).await;
+        let (name, digest) = split_image(&self.head.image);
+        if there.is_ok_and(|there| split_image(&there).0 == name && split_image(&there).1 != digest) {
+            note("the provider has another build of the image: the snapshot's own is sent along");
+            return Ok(());
+        }
+        let skipped = io::copy(&mut self.content.by_ref().take(self.image_bytes), &mut io::sink());
+        self.bytes =
+            self.bytes.saturating_sub(skipped.context("the snapshot's file cannot be read to its end")?);
+        Ok(())
     }
 
     /// Gives a machine this disk, and returns once it runs with it, unless it is to stand still.
     pub(super) async fn give(mut self, client: &ApiClient, id: B256) -> anyhow::Result<()> {
+        if self.has_image() {
+            self.skip_needless_image(client, id).await?;
+        }
         let mut provider = client.connect_to(id, "snapshots").await?;
         transfer::begin_upload(&mut provider, self.bytes).await?;
         note(format_args!("sending {} MiB…", self.bytes.div_ceil(1 << 20)));

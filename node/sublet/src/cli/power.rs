@@ -95,7 +95,7 @@ pub(super) enum Snapshots {
         #[arg(long, short)]
         yes: bool,
     },
-    /// Write a snapshot into a file that only this home can read. It can go on at any provider who has the image.
+    /// Write a snapshot into a file that only this home can read. It can go on at any provider who has a build of its image.
     Download {
         /// The lease's id or its first digits, or the machine's name.
         #[arg(value_parser = values::id)]
@@ -105,6 +105,9 @@ pub(super) enum Snapshots {
         /// The new file; by default the snapshot's name with `.snapshot`.
         #[arg(long, value_name = "FILE")]
         to: Option<PathBuf>,
+        /// Leave the image out: the file is smaller, and goes on only at providers who have the same build.
+        #[arg(long)]
+        without_image: bool,
     },
     /// Give a machine the disk of a snapshot that was downloaded before. What it has now is lost, its snapshots too, and it
     /// starts anew.
@@ -145,9 +148,9 @@ impl Snapshots {
                 let all: Vec<Snapshot> = context.client()?.post(&path, &()).await?;
                 context.output.print(&all, |_| format!("the disk is as it was at {name}"))
             }
-            Self::Download { lease, name, to } => {
+            Self::Download { lease, name, to, without_image } => {
                 let id = context.lease_id(&lease).await?;
-                parcel::download(context, id, &name, to).await
+                parcel::download(context, id, &name, to, !without_image).await
             }
             Self::Upload { lease, file, yes } => {
                 let id = context.lease_id(&lease).await?;

@@ -1,12 +1,12 @@
 //! `sublet provider`: this host, seen by who wants to lease it out.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use anyhow::Context as _;
 use clap::Subcommand;
 use serde_json::json;
 use sublet_adapter::Finding;
-use sublet_api::types::{Drain, RemainingMachine};
+use sublet_api::extras::FullDrain;
 
 use super::{
     Context, Shown,
@@ -21,7 +21,7 @@ pub(super) enum Provider {
     /// See whether this host can run machines as node.toml says: programs, images, isolation, GPUs. Needs no running node.
     Check,
     /// Empty this host, to restart or mend it: sell nothing more, and let the buyers' nodes take their machines to other providers,
-    /// where they have allowed that. Lists what is left; exit code 4 while that stays.
+    /// where they have allowed that. The other buyers get a maintenance notice, and wait as long as the offer stated. Lists what is left; exit code 4 while that stays.
     Drain {
         /// Wait until all machines that can leave have left.
         #[arg(long)]
@@ -44,7 +44,7 @@ impl Provider {
             Self::Check => check(context).await,
             Self::Drain { wait } => drain(context, wait).await,
             Self::Resume => {
-                let drain: Drain = context.client()?.delete("/v1/provider/drain").await?;
+                let drain: FullDrain = context.client()?.delete("/v1/provider/drain").await?;
                 context.output.print(&drain, |_| "this host sells again".to_owned())
             }
             #[cfg(feature = "aws")]
@@ -57,23 +57,33 @@ impl Provider {
 /// How often it is looked whether machines have left.
 const POLL: Duration = Duration::from_millis(500);
 
+/// How long the buyers' answers to the maintenance notice are waited for.
+const NOTICE_WITHIN: Duration = Duration::from_secs(5);
+
 async fn drain(context: &Context, wait: bool) -> anyhow::Result<()> {
     let client = context.client()?;
-    let mut drain: Drain = client.post("/v1/provider/drain", &json!({})).await?;
-    while wait && drain.machines.iter().any(|machine| machine.leaves) {
+    let mut drain: FullDrain = client.post("/v1/provider/drain", &json!({})).await?;
+    let deadline = Instant::now() + NOTICE_WITHIN;
+    let is_pending = |drain: &FullDrain| {
+        let awaits_answer =
+            |lease| !drain.extras.waits_until.contains_key(lease) && Instant::now() < deadline;
+        drain.machines.iter().any(|machine| machine.leaves && (wait || awaits_answer(&machine.lease)))
+    };
+    while is_pending(&drain) {
         tokio::time::sleep(POLL).await;
         drain = client.get("/v1/provider/drain").await?;
     }
-    context.output.print(&drain, |drain| left(context.room(), &drain.machines))?;
+    context.output.print(&drain, |drain| left(context.room(), drain))?;
     match drain.machines.len() {
         0 => Ok(()),
         left => Err(Shown(format!("machines that are still here: {left}")).into()),
     }
 }
 
-const COLUMNS: [Column; 3] = [("lease", 0), ("paid until", 0), ("state", 1)];
+const COLUMNS: [Column; 4] = [("lease", 0), ("paid until", 1), ("buyer waits until", 0), ("state", 2)];
 
-fn left(room: Room, machines: &[RemainingMachine]) -> String {
+fn left(room: Room, drain: &FullDrain) -> String {
+    let machines = &drain.machines;
     if machines.is_empty() {
         return "this host sells nothing more, and no machine is left: it can be restarted. `sublet provider resume` sells again"
             .to_owned();
@@ -81,11 +91,16 @@ fn left(room: Room, machines: &[RemainingMachine]) -> String {
     let rows = machines.iter().map(|machine| {
         let id = machine.lease.to_string();
         let until = if machine.paid_until == 0 { String::new() } else { time(machine.paid_until) };
-        vec![if room.is_wide() { id } else { short(&id) }, until, machine.state.clone()]
+        let waits = drain
+            .extras
+            .waits_until
+            .get(&machine.lease)
+            .map_or_else(|| "no notice".to_owned(), |until| time(*until));
+        vec![if room.is_wide() { id } else { short(&id) }, until, waits, machine.state.clone()]
     });
     format!(
-        "{}\n\nthis host sells nothing more. What stays starts again after a restart; `sublet lease close` gives a lease up, with \
-         its bond",
+        "{}\n\nthis host sells nothing more. What stays starts again after a restart. A buyer without a notice rejects a \
+         machine that is down for two minutes; `sublet lease close` gives a lease up, with its bond",
         fitted(room, &COLUMNS, rows.collect())
     )
 }

@@ -8,10 +8,12 @@ use std::{
     time::{Duration, Instant},
 };
 
+use alloy_primitives::Address;
 use clap::Args;
+use sublet_api::extras::{BidCheckExtras, FullBidCheck};
 use sublet_api::{
     client::ApiClient,
-    types::{Amount, BidCheck, MoveTokens, OfferInfo, PostBid, Status, Transaction, Wallet},
+    types::{Amount, MoveTokens, OfferInfo, PostBid, Status, Transaction, Wallet},
 };
 use sublet_base::phase::OnFailure;
 use sublet_identity::Reference;
@@ -27,7 +29,7 @@ use super::{
     ask::confirm,
     credential::RequireArgs,
     fitting::{Estimate, Wish},
-    follow::{self, Interrupted, Signals},
+    follow::{self, Interrupted, Signals, Wait},
     output::{note, short},
     start::StartArgs,
     values::{self, UnitArgs, describe, public_keys},
@@ -60,6 +62,9 @@ pub(super) struct Rent {
     /// back out of its bond.
     #[arg(long, value_name = "PERCENT", help_heading = "Machine")]
     uptime: Option<SlaTerms>,
+    /// The only account that may provide it.
+    #[arg(long, value_name = "ADDRESS", help_heading = "Machine")]
+    provider: Option<Address>,
     /// OpenSSH public key file that may log in, besides the home's own key; may be given several times.
     #[arg(long, value_name = "FILE", help_heading = "Machine")]
     ssh_key: Vec<PathBuf>,
@@ -94,6 +99,14 @@ impl Rent {
             duration: self.duration,
         };
         let (mut offers, peers) = heard(&client).await?;
+        if let Some(provider) = self.provider {
+            offers.retain(|offer| offer.provider == provider);
+            if offers.is_empty() {
+                return Err(
+                    Refused(format!("{provider} has no offer in the book: see `sublet offer list`")).into()
+                );
+            }
+        }
         if !self.require.requirements().is_empty() {
             offers.retain(|offer| Reference::among(offer.terms.traits.iter()).next().is_some());
         }
@@ -110,16 +123,27 @@ impl Rent {
         }
         // Before any money is moved: a key file that cannot be read, a name that is taken and a budget are found out here.
         let bid = self.bid(context, &wish, estimate.top)?;
-        let BidCheck { missing: Amount(missing) } = client.post("/v1/bids/check", &bid).await?;
+        let check: FullBidCheck = client.post("/v1/bids/check", &bid).await?;
+        let (missing, BidCheckExtras { validators_deposit, warnings, .. }) =
+            (check.base.missing.0, check.extras);
         if missing > 0 {
             can_deposit(&client.get("/v1/wallet").await?, missing)?;
         }
         note(self.describe(&wish.unit, &estimate, deployment.params.notice, missing));
+        if validators_deposit.0 > 0 {
+            note(format_args!(
+                "  sets up to {} aside for the validators that check its uptime; what they do not earn comes back a day after the \
+                 last such lease",
+                format_about(validators_deposit.0)
+            ));
+        }
+        warnings.iter().for_each(|warning| note(format_args!("  warning: {warning}")));
         confirm(self.yes)?;
         if missing > 0 {
             deposit(&client, Amount(missing)).await?;
         }
-        follow::place(context, &client, "/v1/bids", &bid, self.start.name.as_deref(), true).await
+        follow::place(context, &client, "/v1/bids", &bid, self.start.name.as_deref(), Wait::WhileThereIsHope)
+            .await
     }
 
     /// All that somebody should know before saying yes.
@@ -143,7 +167,8 @@ impl Rent {
         let length = format_duration(u64::from(self.duration));
         format!(
             "{} for {length}\n  {providers} provider{} fit{}: {}{up_to}{ceiling}\n  {length} cost {}, at most {}, paid in \
-             advance; what is not used comes back\n  ending it sooner costs the time until then and {} of notice, {}{deposit}",
+             advance; what is not used comes back\n  ending it sooner costs the time until then and {} of notice, {}\n  transactions \
+             cost gas besides, in the chain's native currency{deposit}",
             describe(unit),
             if providers == 1 { "" } else { "s" },
             if providers == 1 { "s" } else { "" },
@@ -167,7 +192,7 @@ impl Rent {
             min_points: 0,
             duration: self.duration,
             max_activate_within: DEFAULT_ACTIVATE_WITHIN,
-            provider: None,
+            provider: self.provider,
             valid_for: BID_LIFE,
             image: wish.image.clone(),
             ssh_authorized_keys: keys,

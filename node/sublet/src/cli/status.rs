@@ -1,13 +1,14 @@
 //! `sublet status`: what is mine, whether all is well, and what needs somebody, each with what to do about it.
 
+use clap::Args;
 use serde::Serialize;
 use sublet_api::{
     client::{ApiClient, ClientError},
     reach::{ReachReport, Reached},
-    types::{Amount, LeaseInfo, OfferInfo, Role, Status, Wallet},
+    types::{Acknowledge, Amount, Condition, LeaseInfo, OfferInfo, Role, Severity, Status, Wallet},
 };
 use sublet_base::wall;
-use sublet_market::{LeaseState, amount::format_about};
+use sublet_market::amount::format_about;
 
 use super::{
     Context, Shown,
@@ -15,32 +16,14 @@ use super::{
     money,
     native::Native,
     output::{facts, note, price},
+    values::{self, time},
 };
+use crate::conditions::{self, condition};
 
 /// Below this, some more transactions can be paid, and not many: 0.001 of the chain's currency.
 const LITTLE_GAS_WEI: u128 = 1_000_000_000_000_000;
 /// A chain that has made no block for so long is no use for a trade.
 const STALE_SECONDS: u64 = 300;
-
-/// How bad it is.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
-#[serde(rename_all = "snake_case")]
-enum Severity {
-    /// Good to know.
-    Note,
-    /// Something stops soon, or earns nothing.
-    Warning,
-    /// Something does not work, or costs money for nothing.
-    Problem,
-}
-
-/// Something that needs somebody.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-struct Need {
-    severity: Severity,
-    what: String,
-    remedy: String,
-}
 
 /// Money of the leases that this home knows.
 #[derive(Debug, Default, Serialize)]
@@ -64,12 +47,56 @@ pub(super) struct Standing {
     rents: Side,
     sells: Side,
     offers: usize,
-    needs: Vec<Need>,
+    needs: Vec<Condition>,
+}
+
+/// The options of `sublet status`.
+#[derive(Debug, Args)]
+pub(super) struct Options {
+    /// First close the incidents of a lease, or all: what the node has ended or lost by itself is shown until then.
+    #[arg(long, value_name = "LEASE", num_args = 0..=1, value_parser = values::id)]
+    #[expect(clippy::option_option, reason = "clap's form of a flag whose value may be left out")]
+    acknowledge: Option<Option<String>>,
+}
+
+async fn acknowledge(context: &Context, lease: Option<String>) -> anyhow::Result<()> {
+    let subject = match lease {
+        Some(lease) => Some(context.lease_id(&lease).await?.to_string()),
+        None => None,
+    };
+    let closed: Vec<Condition> = match Leases::open(context).await? {
+        Leases::Node(client) => client.post("/v1/conditions/acknowledge", &Acknowledge { subject }).await?,
+        Leases::Remembered(memory) => {
+            memory.store.acknowledge(subject.as_deref())?.into_iter().map(conditions::of_incident).collect()
+        }
+    };
+    closed.iter().for_each(|one| note(format_args!("acknowledged: {}", one.what)));
+    Ok(())
+}
+
+/// The conditions of the node, or those that its store shows while none runs.
+async fn conditions_of(leases: &Leases) -> anyhow::Result<Vec<Condition>> {
+    match leases {
+        Leases::Node(client) => match client.get("/v1/conditions").await {
+            Err(ClientError::Refused(no)) if no.code == "not_found" || no.code == "chain" => {
+                Ok(vec![warning(
+                    "node_outdated",
+                    "the running node is an earlier release, and does not tell how its machines are",
+                    "sublet node stop, then sublet node start",
+                )])
+            }
+            all => Ok(all?),
+        },
+        Leases::Remembered(memory) => Ok(conditions::of_records(&memory.records())?),
+    }
 }
 
 /// Shows how it stands; an error if something needs somebody.
-pub(super) async fn run(context: &Context) -> anyhow::Result<()> {
+pub(super) async fn run(context: &Context, options: Options) -> anyhow::Result<()> {
     context.home.require()?;
+    if let Some(lease) = options.acknowledge {
+        acknowledge(context, lease).await?;
+    }
     let standing = look(context).await?;
     let native = Native::of(context);
     context.output.print(&standing, |standing| text(standing, native))?;
@@ -81,26 +108,31 @@ pub(super) async fn run(context: &Context) -> anyhow::Result<()> {
     }
 }
 
+/// `None` while the node waits for its chain.
+async fn node_status(client: &ApiClient, needs: &mut Vec<Condition>) -> anyhow::Result<Option<Status>> {
+    match client.get("/v1/status").await {
+        Err(ClientError::Refused(no)) if no.code == "chain" => {
+            let remedy = "check chain.rpc_url in node.toml; leases and ssh work meanwhile";
+            needs.push(problem("chain_down", no.error, remedy));
+            Ok(None)
+        }
+        status => Ok(Some(status?)),
+    }
+}
+
 /// Looks at the node, the chain and what this home remembers.
 pub(super) async fn look(context: &Context) -> anyhow::Result<Standing> {
     let mut needs = Vec::new();
     let client = context.node_if_running().await?;
     let node = match &client {
-        Some(client) => match client.get::<Status>("/v1/status").await {
-            Ok(status) => Some(status),
-            Err(ClientError::Refused(no)) if no.code == "chain" => {
-                needs.push(problem(
-                    no.error,
-                    "check chain.rpc_url in node.toml; leases and ssh work meanwhile",
-                ));
-                None
-            }
-            Err(error) => return Err(error.into()),
-        },
+        Some(client) => node_status(client, &mut needs).await?,
         None => None,
     };
     let leases = match Leases::open(context).await {
-        Ok(leases) => leases.all().await?,
+        Ok(leases) => {
+            needs.extend(conditions_of(&leases).await?);
+            leases.all().await?
+        }
         Err(_) if !context.home.store().exists() => Vec::new(),
         Err(error) => return Err(error),
     };
@@ -112,7 +144,7 @@ pub(super) async fn look(context: &Context) -> anyhow::Result<Standing> {
                 (format!("the node does not run, and nobody minds {running} leases"), Severity::Problem)
             }
         };
-        needs.push(Need { severity, what, remedy: context.command("node start") });
+        needs.push(condition(severity, ("node_stopped", ""), what, context.command("node start")));
     }
     // Without the chain nobody knows what there is.
     let wallet = if node.is_some() || client.is_none() {
@@ -123,11 +155,16 @@ pub(super) async fn look(context: &Context) -> anyhow::Result<Standing> {
     let wallet = wallet.inspect_err(|error| {
         if client.is_none() {
             note(format_args!("the wallet is not known: {error}"));
+        } else if needs.iter().all(|need| need.kind != "chain_down") {
+            needs.push(problem(
+                "chain_down",
+                format!("the balance cannot be read: {error}"),
+                "sublet doctor",
+            ));
         }
     });
     let wallet = wallet.ok();
     needs.extend(wallet.iter().flat_map(|wallet| of_wallet(wallet, running)));
-    needs.extend(leases.iter().flat_map(of_lease));
     let mut offers = 0;
     if let (Some(client), Some(node)) = (&client, &node) {
         needs.extend(of_node(node));
@@ -144,18 +181,19 @@ pub(super) async fn look(context: &Context) -> anyhow::Result<Standing> {
     Ok(Standing { well, node, wallet, rents, sells, offers, needs })
 }
 
-fn problem(what: impl Into<String>, remedy: impl Into<String>) -> Need {
-    Need { severity: Severity::Problem, what: what.into(), remedy: remedy.into() }
+fn problem(kind: &str, what: impl Into<String>, remedy: impl Into<String>) -> Condition {
+    condition(Severity::Problem, (kind, ""), what, remedy)
 }
 
-fn warning(what: impl Into<String>, remedy: impl Into<String>) -> Need {
-    Need { severity: Severity::Warning, what: what.into(), remedy: remedy.into() }
+fn warning(kind: &str, what: impl Into<String>, remedy: impl Into<String>) -> Condition {
+    condition(Severity::Warning, (kind, ""), what, remedy)
 }
 
-fn of_node(node: &Status) -> Vec<Need> {
+fn of_node(node: &Status) -> Vec<Condition> {
     let mut needs = Vec::new();
     if node.peers.is_empty() {
         needs.push(warning(
+            "no_peers",
             "no peer is connected: nothing is bought or sold",
             "sublet node reach, or a newer network file of the market",
         ));
@@ -163,6 +201,7 @@ fn of_node(node: &Status) -> Vec<Need> {
     let age = wall::unix_seconds().saturating_sub(node.watched_until);
     if node.watched_until > 0 && age > STALE_SECONDS {
         needs.push(warning(
+            "chain_behind",
             format!("the chain's news are {} old", sublet_market::amount::format_duration(age)),
             "check chain.rpc_url, and this host's clock",
         ));
@@ -170,64 +209,50 @@ fn of_node(node: &Status) -> Vec<Need> {
     needs
 }
 
-fn of_wallet(wallet: &Wallet, running: usize) -> Vec<Need> {
+fn of_wallet(wallet: &Wallet, running: usize) -> Vec<Condition> {
     let mut needs = Vec::new();
     let gas = wallet.gas_wei.0;
     if gas < LITTLE_GAS_WEI {
         let key = wallet.operator.as_ref().map_or(wallet.address, |operator| operator.key);
         let what = if gas == 0 { "there is no gas money" } else { "the gas money is nearly used up" };
         let remedy = format!("send some of the chain's currency to {key}");
-        needs.push(if gas == 0 && running > 0 { problem(what, remedy) } else { warning(what, remedy) });
+        needs.push(if gas == 0 && running > 0 {
+            problem("gas_low", what, remedy)
+        } else {
+            warning("gas_low", what, remedy)
+        });
     }
     if wallet.operator.as_ref().is_some_and(|operator| !operator.approved) {
         needs.push(problem(
+            "operator_unapproved",
             "the account has not approved this node's key: nothing is bought or sold",
             "sublet wallet operator approve, in the account's own home",
         ));
     }
     if wallet.free < wallet.floor && running == 0 {
-        let severity = Severity::Note;
         let what = format!("{} is free in the Market: orders count from {} on", wallet.free, wallet.floor);
-        needs.push(Need { severity, what, remedy: "sublet wallet deposit 10".into() });
+        needs.push(condition(Severity::Note, ("below_floor", ""), what, "sublet wallet deposit 10"));
     }
     needs
 }
 
-fn of_lease(lease: &LeaseInfo) -> Vec<Need> {
-    if lease.ended.is_some() {
-        return Vec::new();
-    }
-    let id = lease.id.to_string();
-    let called = lease.name.as_deref().filter(|_| lease.role == Role::Buyer).or(id.get(..10)).unwrap_or(&id);
-    let mut needs = Vec::new();
-    if let Some(text) = &lease.warning {
-        needs.push(warning(format!("{called}: {text}"), format!("sublet lease show {called}")));
-    }
-    if let Some(text) = lease.trouble.as_ref().filter(|_| lease.state == LeaseState::Active) {
-        needs.push(problem(format!("{called}: {text}"), format!("sublet lease show {called}")));
-    }
-    needs
-}
-
-async fn of_selling(client: &ApiClient, mine: &[OfferInfo]) -> anyhow::Result<Vec<Need>> {
+async fn of_selling(client: &ApiClient, mine: &[OfferInfo]) -> anyhow::Result<Vec<Condition>> {
     let mut needs = Vec::new();
     if mine.is_empty() {
-        needs.push(warning("this node sells, and has no offer", "sublet offer post --price \"9 CTK/h\""));
-    }
-    for offer in mine {
-        if let Some(reason) = &offer.refused {
-            let what = format!("buyers do not see the offer {}: {reason}", offer.series);
-            let remedy = match reason.as_str() {
-                sublet_engine::provider::MARKET_V1 => "sell on a current Market: docs/updates.md",
-                _ => "sublet wallet deposit 10, or a smaller --bond",
-            };
-            needs.push(problem(what, remedy));
-        }
+        needs.push(warning(
+            "no_offer",
+            "this node sells, and has no offer",
+            "sublet offer post --price \"9 CTK/h\"",
+        ));
     }
     let reach: ReachReport = client.get("/v1/reach").await?;
     if reach.reached == Reached::No {
         let remedy = reach.remedy.unwrap_or_else(|| "sublet node reach".into());
-        needs.push(problem("others do not reach this node, so nobody can rent from it", remedy));
+        needs.push(problem(
+            "unreachable",
+            "others do not reach this node, so nobody can rent from it",
+            remedy,
+        ));
     }
     Ok(needs)
 }
@@ -283,11 +308,18 @@ pub(super) fn text(standing: &Standing, native: Native) -> String {
             Severity::Warning => "warning",
             Severity::Problem => "PROBLEM",
         };
-        format!("\n{word}: {}\n  {}", need.what, need.remedy)
+        let at = need.incident_at.map(|at| format!(" at {}", time(at))).unwrap_or_default();
+        format!("\n{word}{at}: {}\n  {}", need.what, need.remedy)
     });
     let needs: String = needs.collect();
     let verdict = if standing.well { "all is well" } else { "this needs you:" };
-    format!("{}\n\n{verdict}{needs}", facts(&rows))
+    let has_incidents = standing.needs.iter().any(|need| need.incident_at.is_some());
+    let hint = if has_incidents {
+        "\n\nwhat has a time stays here until you run `sublet status --acknowledge`"
+    } else {
+        ""
+    };
+    format!("{}\n\n{verdict}{needs}{hint}", facts(&rows))
 }
 
 #[cfg(test)]
@@ -347,10 +379,5 @@ mod tests {
         assert_eq!(of_wallet(&wallet(0, TOKEN), 1)[0].severity, Severity::Problem);
         assert_eq!(of_wallet(&wallet(1, TOKEN), 1)[0].severity, Severity::Warning);
         assert_eq!(of_wallet(&wallet(TOKEN, 0), 0)[0].severity, Severity::Note);
-        let warned = of_lease(&lease("buyer", json!({ "warning": "the funds end in 50 s" })));
-        assert!(warned[0].what.contains("web1") && warned[0].remedy.contains("lease show web1"));
-        // A buyer chooses its machine's name; its provider is told the id.
-        let sold = of_lease(&lease("provider", json!({ "trouble": "gone" })));
-        assert!(sold[0].remedy.contains("0x07070707"), "{sold:?}");
     }
 }

@@ -169,6 +169,7 @@ impl ProviderConfig {
         number("provider.discount_percent", self.discount_percent, 0, 90, 10)?;
         time("provider.max_offline", self.max_offline, 10 * SECOND, LONGEST, 1_800 * SECOND)?;
         time("provider.keep_disk_for", self.keep_disk_for, Duration::ZERO, LONGEST, HOUR)?;
+        time("provider.maintenance", self.maintenance, Duration::ZERO, HOUR, 600 * SECOND)?;
         self.ingress.as_ref().map_or(Ok(()), IngressConfig::check)?;
         self.overflow.as_ref().map_or(Ok(()), OverflowConfig::check)?;
         let refused =

@@ -59,6 +59,9 @@ pub struct ProviderConfig {
     /// How long a disk is kept after the end of its lease, for a later lease of the same buyer; 0 for not at all.
     #[serde(default = "default_keep_disk_for", with = "human")]
     pub keep_disk_for: Duration,
+    /// How long announced maintenance may take a machine down, once a day; 0 for none. Offers state it.
+    #[serde(default = "default_maintenance", with = "human")]
+    pub maintenance: Duration,
     /// Ports and names by which everybody reaches machines whose buyers want that.
     #[serde(default)]
     pub ingress: Option<IngressConfig>,
@@ -149,6 +152,11 @@ fn default_answer_bids() -> bool {
 /// Longer than RPC outages usually are; what is at stake is this much unpaid work for each lease that ends meanwhile.
 fn default_max_offline() -> Duration {
     Duration::from_secs(1800)
+}
+
+/// Enough for a restart of the host.
+fn default_maintenance() -> Duration {
+    Duration::from_secs(600)
 }
 
 /// Long enough to notice that a lease has ended and to take another.

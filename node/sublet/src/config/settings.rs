@@ -23,6 +23,7 @@ impl Config {
             discount_percent: section.discount_percent,
             max_offline: section.max_offline,
             keep_disk_for: section.keep_disk_for,
+            maintenance: section.maintenance,
             ingress: section.ingress.as_ref().and_then(IngressConfig::settings),
             overflow: section.overflow.as_ref().and_then(OverflowConfig::settings),
         }

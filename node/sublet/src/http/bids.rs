@@ -8,10 +8,11 @@ use axum::{
     response::Response,
 };
 use sublet_base::phase::BuyerPhase;
-use sublet_engine::buyer::NewBid;
+use sublet_engine::buyer::{BidCosts, NewBid};
 use sublet_market::Explanation;
 use sublet_store::{Decline, Purchase};
 
+use sublet_api::extras::{FullBid, FullBidCheck};
 use sublet_api::types::{
     Amount, BidCheck, BidInfo, BidsWanted, CancelledBid, DeclineInfo, Explained, FailedRule, PostBid,
 };
@@ -35,7 +36,7 @@ pub(super) async fn list(
 pub(super) async fn show(
     State(state): State<ApiState>,
     Path(id): Path<B256>,
-) -> Result<Json<BidInfo>, ApiError> {
+) -> Result<Json<FullBid>, ApiError> {
     let purchase =
         state.core.store.find::<Purchase>(id.as_slice())?.ok_or_else(|| {
             ApiError::not_found(&format!("this node has no bid {id}: see `sublet bid list`"))
@@ -45,12 +46,15 @@ pub(super) async fn show(
         let at = state.core.now().min(purchase.bid.order.valid_until.saturating_sub(1));
         state.buyer.explain(&purchase, at)
     });
+    let hopeless = purchase.phase == BuyerPhase::Seeking && state.buyer.is_hopeless(&purchase);
+    let has_access = purchase.access.is_some();
+    let waits_for = if has_access { state.buyer.waits_for(&purchase)?.map(str::to_owned) } else { None };
     let mut bid = info(purchase, explanation.as_ref());
     let waits = matches!(bid.phase, BuyerPhase::Accepted | BuyerPhase::Settled | BuyerPhase::Leased);
     if waits && bid.access.is_none() {
         bid.trouble = state.core.stall().or(bid.trouble);
     }
-    Ok(Json(bid))
+    Ok(Json(FullBid::new(bid, |extras| (extras.hopeless, extras.waits_for) = (hopeless, waits_for))))
 }
 
 pub(super) async fn create(
@@ -64,8 +68,12 @@ pub(super) async fn create(
 pub(super) async fn check(
     State(state): State<ApiState>,
     BidBody(body): BidBody,
-) -> Result<Json<BidCheck>, ApiError> {
-    Ok(Json(BidCheck { missing: Amount(state.buyer.check_bid(&new(body)).await?) }))
+) -> Result<Json<FullBidCheck>, ApiError> {
+    let BidCosts { missing, validators_deposit, warnings } = state.buyer.check_bid(&new(body)).await?;
+    Ok(Json(FullBidCheck::new(BidCheck { missing: Amount(missing) }, |extras| {
+        extras.validators_deposit = Amount(validators_deposit);
+        extras.warnings = warnings;
+    })))
 }
 
 fn new(body: PostBid) -> NewBid {
@@ -76,6 +84,7 @@ fn new(body: PostBid) -> NewBid {
         continues: None,
         disk_of: None,
         migrate_from: None,
+        source: None,
         avoid: Vec::new(),
         name: body.name,
         ports: body.ports,

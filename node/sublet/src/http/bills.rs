@@ -6,7 +6,10 @@ use axum::{
     http::header,
     response::{IntoResponse as _, Response},
 };
-use sublet_api::types::{Amount, Bill, BudgetInfo, SetBudget};
+use sublet_api::{
+    extras::FullBill,
+    types::{Amount, BudgetInfo, SetBudget},
+};
 use sublet_market::budget::Budget;
 
 use super::{ApiError, ApiState};
@@ -15,7 +18,7 @@ use crate::bill::{self, Month};
 pub(super) async fn show(
     State(state): State<ApiState>,
     Path(month): Path<String>,
-) -> Result<Json<Bill>, ApiError> {
+) -> Result<Json<FullBill>, ApiError> {
     make(&state, &month).await.map(Json)
 }
 
@@ -24,7 +27,7 @@ pub(super) async fn csv(
     State(state): State<ApiState>,
     Path(month): Path<String>,
 ) -> Result<Response, ApiError> {
-    Ok(table(&bill::rows(&make(&state, &month).await?)))
+    Ok(table(&bill::rows(&make(&state, &month).await?.base)))
 }
 
 /// As FOCUS 1.2.
@@ -33,10 +36,10 @@ pub(super) async fn focus(
     Path(month): Path<String>,
 ) -> Result<Response, ApiError> {
     let account = state.core.account.maker();
-    Ok(table(&bill::focus(&make(&state, &month).await?, account)))
+    Ok(table(&bill::focus(&make(&state, &month).await?.base, account)))
 }
 
-async fn make(state: &ApiState, month: &str) -> Result<Bill, ApiError> {
+async fn make(state: &ApiState, month: &str) -> Result<FullBill, ApiError> {
     let month: Month = month.parse().map_err(|error: String| ApiError::invalid(&error))?;
     let leases = state.records().all()?;
     let account = &state.core.account;

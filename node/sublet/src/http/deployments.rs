@@ -11,10 +11,11 @@ use sublet_api::{
         DeployedMachineInfo, DeployedMachineState, DeploymentEvent, DeploymentInfo, DeploymentState,
         Document, GroupInfo, PlanInfo, PlannedGroup, TakeOver,
     },
+    extras::{FullDeployment, FullPlan, LostDisk},
     types::{Amount, Scope},
 };
 use sublet_engine::deployments::{MachineState, Plan, Planned, ShownMachine, Status};
-use sublet_infra::Template;
+use sublet_infra::{Change, Extras, Template};
 use sublet_store::Note;
 
 use super::{ApiError, ApiState, access::Caller};
@@ -22,7 +23,7 @@ use super::{ApiError, ApiState, access::Caller};
 pub(super) async fn list(
     State(state): State<ApiState>,
     Extension(caller): Extension<Caller>,
-) -> Result<Json<Vec<DeploymentInfo>>, ApiError> {
+) -> Result<Json<Vec<FullDeployment>>, ApiError> {
     Ok(Json(state.deployments.all()?.into_iter().map(|status| shown_to(caller, info(status))).collect()))
 }
 
@@ -30,42 +31,59 @@ pub(super) async fn show(
     State(state): State<ApiState>,
     Extension(caller): Extension<Caller>,
     Path(name): Path<String>,
-) -> Result<Json<DeploymentInfo>, ApiError> {
+) -> Result<Json<FullDeployment>, ApiError> {
     Ok(Json(shown_to(caller, info(state.deployments.one(&name)?))))
 }
 
 /// A document has passwords in its environments and user data: who may only read does not see it.
-fn shown_to(caller: Caller, info: DeploymentInfo) -> DeploymentInfo {
+fn shown_to(caller: Caller, mut info: FullDeployment) -> FullDeployment {
     match caller.scope {
-        Scope::Read => DeploymentInfo { document: String::new(), ..info },
-        Scope::Trade | Scope::Wallet => info,
+        Scope::Read => info.base.document.clear(),
+        Scope::Trade | Scope::Wallet => {}
     }
+    info
 }
 
 pub(super) async fn plan(
     State(state): State<ApiState>,
     Json(body): Json<Document>,
-) -> Result<Json<PlanInfo>, ApiError> {
-    let Plan { template, changes, groups, warnings } = state.deployments.plan(read(&body)?)?;
+) -> Result<Json<FullPlan>, ApiError> {
+    let (template, extras) = read(&body)?;
+    let Plan { template, changes, lost_disks, groups, warnings } =
+        state.deployments.plan(template, extras)?;
+    let change = |change: &Change| match change {
+        Change::Keep { group } if lost_disks.iter().any(|lost| lost.group == *group) => {
+            format!("~ {group}: other numbers, prices or policies; not all its machines stay")
+        }
+        change => change.to_string(),
+    };
+    let changes = changes.iter().map(change).collect();
+    let lost_disks = lost_disks.into_iter().map(|lost| LostDisk {
+        host_name: lost.host_name,
+        lease: lost.lease,
+        replaced: lost.replaced,
+    });
     let group = |group: Planned| {
         let Planned { group, machines, cheapest, most } = group;
         PlannedGroup { group, machines, cheapest, most }
     };
-    Ok(Json(PlanInfo {
+    let plan = PlanInfo {
         name: template.name,
-        changes: changes.iter().map(ToString::to_string).collect(),
+        changes,
         groups: groups.into_iter().map(group).collect(),
         warnings,
         budget_per_day: template.budget.per_day.map(Amount),
         budget_total: template.budget.total.map(Amount),
-    }))
+    };
+    Ok(Json(FullPlan::new(plan, |extras| extras.lost_disks = lost_disks.collect())))
 }
 
 pub(super) async fn apply(
     State(state): State<ApiState>,
     Json(body): Json<Document>,
-) -> Result<Json<DeploymentInfo>, ApiError> {
-    let name = state.deployments.apply(read(&body)?)?.template.name;
+) -> Result<Json<FullDeployment>, ApiError> {
+    let (template, extras) = read(&body)?;
+    let name = state.deployments.apply(template, extras)?.template.name;
     Ok(Json(info(state.deployments.one(&name)?)))
 }
 
@@ -73,7 +91,7 @@ pub(super) async fn take_over(
     State(state): State<ApiState>,
     Path(name): Path<String>,
     Json(body): Json<TakeOver>,
-) -> Result<Json<DeploymentInfo>, ApiError> {
+) -> Result<Json<FullDeployment>, ApiError> {
     state.deployments.take_over(&name, &body.leases)?;
     Ok(Json(info(state.deployments.one(&name)?)))
 }
@@ -81,17 +99,17 @@ pub(super) async fn take_over(
 pub(super) async fn destroy(
     State(state): State<ApiState>,
     Path(name): Path<String>,
-) -> Result<Json<DeploymentInfo>, ApiError> {
+) -> Result<Json<FullDeployment>, ApiError> {
     state.deployments.destroy(&name)?;
     Ok(Json(info(state.deployments.one(&name)?)))
 }
 
-fn read(body: &Document) -> Result<Template, ApiError> {
-    Template::read(&body.document, body.name.as_deref(), &body.inputs)
+fn read(body: &Document) -> Result<(Template, Extras), ApiError> {
+    Template::read_with_extras(&body.document, body.name.as_deref(), &body.inputs)
         .map_err(|error| ApiError::invalid(&error.to_string()))
 }
 
-fn info(status: Status) -> DeploymentInfo {
+fn info(status: Status) -> FullDeployment {
     let Status { deployment, wanted, machines, spending, outputs, trouble, now } = status;
     let template = &deployment.template;
     let count = |group: &str| wanted.get(group).copied().unwrap_or_default();
@@ -106,6 +124,11 @@ fn info(status: Status) -> DeploymentInfo {
         (false, true) => DeploymentState::Running,
         (false, false) => DeploymentState::Changing,
     };
+    let paid_until = machines
+        .iter()
+        .filter(|one| one.state != MachineState::Leaving)
+        .filter_map(|one| one.paid_until)
+        .min();
     let mut of_group: BTreeMap<String, Vec<DeployedMachineInfo>> = BTreeMap::new();
     for machine in machines {
         of_group.entry(machine.group.clone()).or_default().push(machine_info(machine));
@@ -121,7 +144,7 @@ fn info(status: Status) -> DeploymentInfo {
         let machines = of_group.get(&group).cloned().unwrap_or_default();
         GroupInfo { wanted: count(&group), min, max, machines, group }
     };
-    DeploymentInfo {
+    let info = DeploymentInfo {
         name: template.name.clone(),
         state,
         groups: names.into_iter().map(group).collect(),
@@ -131,9 +154,10 @@ fn info(status: Status) -> DeploymentInfo {
         budget_total: template.budget.total.map(Amount),
         outputs,
         trouble,
-        document: template.to_yaml(),
+        document: template.to_yaml_with(&deployment.extras),
         events: deployment.notes.into_iter().map(|Note { at, text }| DeploymentEvent { at, text }).collect(),
-    }
+    };
+    FullDeployment::new(info, |extras| extras.paid_until = paid_until)
 }
 
 fn machine_info(machine: ShownMachine) -> DeployedMachineInfo {

@@ -3,8 +3,9 @@
 use alloy_primitives::B256;
 use axum::{
     Json,
-    extract::{Path, State},
+    extract::{Path, Query, State},
 };
+use sublet_api::extras::MigrateOptions;
 use sublet_api::types::{BidInfo, LeaseInfo, Migrate, NewSnapshot, PowerOrder};
 use sublet_engine::buyer::Destination;
 use sublet_market::{Snapshot, SnapshotAction};
@@ -29,10 +30,11 @@ pub(super) async fn power(
 pub(super) async fn migrate(
     State(state): State<ApiState>,
     Path(id): Path<B256>,
+    Query(options): Query<MigrateOptions>,
     Json(body): Json<Migrate>,
 ) -> Result<Json<BidInfo>, ApiError> {
     let Migrate { provider, traits, max_rate, live } = body;
-    let to = Destination { provider, traits, max_rate, live };
+    let to = Destination { provider, traits, max_rate, live, now: true, keeps_ports: !options.without_ports };
     let (purchase, explanation) = state.buyer.migrate(id, to).await?;
     Ok(Json(bids::info(purchase, Some(&explanation))))
 }

@@ -9,6 +9,7 @@ mod assets;
 mod bids;
 mod bills;
 mod book;
+mod conditions;
 mod credentials;
 mod deployments;
 mod doors;
@@ -199,6 +200,8 @@ fn router(state: ApiState) -> Router {
         .route("/v1/provider", get(offers::selling))
         .route("/v1/provider/drain", get(drain::show).post(drain::begin).delete(drain::end))
         .route("/v1/health", get(health::show))
+        .route("/v1/conditions", get(conditions::list))
+        .route("/v1/conditions/acknowledge", post(conditions::acknowledge))
         .route("/v1/bids", get(bids::list).post(bids::create))
         .route("/v1/bids/check", post(bids::check))
         .route("/v1/bids/{id}", get(bids::show).delete(bids::cancel))

@@ -6,19 +6,20 @@ use schemars::{JsonSchema, Schema, SchemaGenerator, generate::SchemaSettings};
 use serde_json::{Map, Value, json};
 use sublet_api::{
     deployments::{DeploymentInfo, Document, PlanInfo, TakeOver},
+    extras,
     infra::{ApplicationInfo, ApplicationStatus, CastVote},
     nets::{CreateNet, DeletedNet, NetInfo},
     reach::ReachReport,
     schema::{Address, B256, PublishedPort, Snapshot, Usage, UsageChain, UsageProof},
     types::{
-        AddCredential, AnchorInfo, BidCheck, BidInfo, BidsWanted, Bill, BookDigest, BudgetInfo, CancelledBid,
-        CancelledOffer, ChangeOffer, Console, ConsoleLink, CredentialInfo, Drain, EndCost, EndedLease, Event,
-        GrantInfo, Identity, InfraTransaction, Isolation, IssueCredential, LeaseInfo, LeaseUptime,
-        LeasesWanted, LogIn, LoginInfo, Migrate, MoveTokens, NewCouncil, NewGrant, NewSnapshot, NewTicket,
-        NewToken, OfferInfo, OffersWanted, Operator, OrganisationInfo, PartnerInfo, Points, PostBid,
-        PostOffer, PowerOrder, PresentCredential, Presented, PriceInfo, Problem, PublishPort, Revive,
-        Revoked, Selling, SendTokens, Session, SetBudget, SetMember, Status, StoreCopy, TicketInfo,
-        TokenInfo, TokenMade, TopUp, Transaction, TrialInfo, Wallet,
+        Acknowledge, AddCredential, AnchorInfo, BidCheck, BidInfo, BidsWanted, Bill, BookDigest, BudgetInfo,
+        CancelledBid, CancelledOffer, ChangeOffer, Condition, Console, ConsoleLink, CredentialInfo, Drain,
+        EndCost, EndedLease, Event, GrantInfo, Identity, InfraTransaction, Isolation, IssueCredential,
+        LeaseInfo, LeaseUptime, LeasesWanted, LogIn, LoginInfo, Migrate, MoveTokens, NewCouncil, NewGrant,
+        NewSnapshot, NewTicket, NewToken, OfferInfo, OffersWanted, Operator, OrganisationInfo, PartnerInfo,
+        Points, PostBid, PostOffer, PowerOrder, PresentCredential, Presented, PriceInfo, Problem,
+        PublishPort, Revive, Revoked, Selling, SendTokens, Session, SetBudget, SetMember, Status, StoreCopy,
+        TicketInfo, TokenInfo, TokenMade, TopUp, Transaction, TrialInfo, Wallet,
     },
 };
 
@@ -90,6 +91,8 @@ fn endpoints() -> Vec<Endpoint> {
         (post.clone(), "/v1/provider/drain", None, one::<Drain>(), "Sell nothing more, and ask buyers to take their machines elsewhere"),
         (delete.clone(), "/v1/provider/drain", None, one::<Drain>(), "Sell again"),
         (get.clone(), "/v1/health", None, list::<Finding>(), "What keeps the node from its work, with remedies"),
+        (get.clone(), "/v1/conditions", None, list::<Condition>(), "What needs the node's owner, the most urgent first"),
+        (post.clone(), "/v1/conditions/acknowledge", one::<Acknowledge>(), list::<Condition>(), "Close incidents, and get those that were closed"),
         (get.clone(), "/v1/bids", None, list::<BidInfo>(), "The node's bids"),
         (post.clone(), "/v1/bids", one::<PostBid>(), one::<BidInfo>(), "Ask the market for a machine"),
         (post.clone(), "/v1/bids/check", one::<PostBid>(), one::<BidCheck>(), "Whether a bid would be taken, and what has to be deposited for it; nothing is posted"),
@@ -181,10 +184,30 @@ pub(super) fn document() -> Value {
         },
         "paths": paths,
         "components": {
-            "schemas": super::legacy::describe(schemas.take_definitions(true)),
+            "schemas": super::legacy::describe(with_extras(&mut schemas)),
             "securitySchemes": { "bearer": { "type": "http", "scheme": "bearer" } },
         },
     })
+}
+
+/// The schemas, each with the fields that its answers have gained since it was released.
+fn with_extras(schemas: &mut SchemaGenerator) -> Map<String, Value> {
+    let extras = [
+        ("BidInfo", extras::BidExtras::json_schema(schemas)),
+        ("BidCheck", extras::BidCheckExtras::json_schema(schemas)),
+        ("Bill", extras::BillExtras::json_schema(schemas)),
+        ("DeploymentInfo", extras::DeploymentExtras::json_schema(schemas)),
+        ("Drain", extras::DrainExtras::json_schema(schemas)),
+        ("PlanInfo", extras::PlanExtras::json_schema(schemas)),
+        ("Wallet", extras::WalletExtras::json_schema(schemas)),
+    ];
+    for (name, more) in extras {
+        let fields = schemas.definitions_mut().get_mut(name).and_then(|schema| schema.get_mut("properties"));
+        if let (Some(Value::Object(fields)), Some(Value::Object(more))) = (fields, more.get("properties")) {
+            fields.extend(more.clone());
+        }
+    }
+    schemas.take_definitions(true)
 }
 
 fn operation((method, path, takes, gives, about): Endpoint, schemas: &mut SchemaGenerator) -> Value {
@@ -239,6 +262,7 @@ fn name_of(method: &Method, path: &str) -> String {
 /// What may stand behind the `?`.
 fn question(method: &Method, path: &str, schemas: &mut SchemaGenerator) -> Vec<Value> {
     let wanted = match path {
+        "/v1/leases/{id}/migrate" => extras::MigrateOptions::json_schema(schemas),
         _ if method != Method::GET => return Vec::new(),
         "/v1/offers" => OffersWanted::json_schema(schemas),
         "/v1/bids" => BidsWanted::json_schema(schemas),

@@ -10,7 +10,7 @@ use axum::{
     http::StatusCode,
     routing::{get, post},
 };
-use sublet_api::types::{LeaseInfo, StoreCopy};
+use sublet_api::types::{Condition, LeaseInfo, StoreCopy};
 use sublet_base::{home::Home, wall};
 use sublet_market::LeaseState;
 use sublet_store::Store;
@@ -49,6 +49,7 @@ pub fn serve(
     let routes = Router::new()
         .route("/v1/leases", get(list))
         .route("/v1/leases/{id}", get(show))
+        .route("/v1/conditions", get(conditions))
         .route("/v1/store/copy", post(copy))
         .fallback(refuse)
         .with_state(memory);
@@ -82,6 +83,10 @@ async fn list(State(memory): State<Memory>) -> Result<Json<Vec<LeaseInfo>>, ApiE
 async fn show(State(memory): State<Memory>, Path(id): Path<B256>) -> Result<Json<LeaseInfo>, ApiError> {
     let lease = memory.records().one(id)?.ok_or_else(|| ApiError::not_found(&no_such_lease(id)))?;
     Ok(Json(memory.marked(lease)))
+}
+
+async fn conditions(State(memory): State<Memory>) -> Result<Json<Vec<Condition>>, ApiError> {
+    Ok(Json(crate::conditions::of_records(&memory.records())?))
 }
 
 async fn copy(State(memory): State<Memory>) -> Result<Json<StoreCopy>, ApiError> {

@@ -8,15 +8,23 @@ use axum::{
 use sublet_chain::{InfraOrder, InfraPart, TxReport};
 use sublet_engine::{EngineError, account::Account};
 
+use sublet_api::extras::FullWallet;
 use sublet_api::types::{
     Amount, InfraTransaction, MoveTokens, Operator, Points, SendTokens, Transaction, Wallet,
 };
 
 use super::{ApiError, ApiState};
 
-pub(super) async fn show(State(state): State<ApiState>) -> Result<Json<Wallet>, ApiError> {
+pub(super) async fn show(State(state): State<ApiState>) -> Result<Json<FullWallet>, ApiError> {
     let wallet = wallet(&state.core.account, state.buyer.floor()).await?;
-    Ok(Json(Wallet { reserved: Some(Amount(state.core.reserved()?)), ..wallet }))
+    let (chain, reserved) = (&state.core.chain, Some(Amount(state.core.reserved()?)));
+    let has_validators = chain.deployment().attesting().is_ok();
+    let funds = if has_validators { Some(chain.funds_of(wallet.address).await?) } else { None };
+    let funds = funds.filter(|funds| funds.amount > 0);
+    Ok(Json(FullWallet::new(Wallet { reserved, ..wallet }, |extras| {
+        extras.for_validators = funds.map(|funds| Amount(funds.amount));
+        extras.for_validators_until = funds.map(|funds| funds.free_at).filter(|at| *at > 0);
+    })))
 }
 
 /// What the chain says of it.

@@ -2,15 +2,14 @@
 
 use std::time::{Duration, Instant};
 
-use sublet_api::types::{LeaseInfo, Role, Wallet};
+use sublet_api::types::Wallet;
 use sublet_base::phase::BuyerPhase;
 use sublet_chain::{EndpointSight, look_at_endpoint};
-use sublet_engine::buyer::fund::ending_in;
-use sublet_market::{EndReason, LeaseState};
-use sublet_store::{ChainLease, Purchase};
+use sublet_store::Purchase;
 
 use super::Alert;
 use crate::{
+    conditions,
     doctor::{self, Finding, Verdict},
     http::{ApiState, wallet},
 };
@@ -18,8 +17,6 @@ use crate::{
 /// Money is looked at less often: it takes questions to the chain.
 const MONEY_EVERY: Duration = Duration::from_secs(120);
 const ANSWER_WITHIN: Duration = Duration::from_secs(10);
-/// What ended longer ago is no news, seconds.
-const NEWS_FOR: u64 = 86_400;
 /// Fewer peers say nothing of a release.
 const SOME_PEERS: usize = 3;
 
@@ -38,8 +35,7 @@ impl Watcher {
 
     /// All that holds now. What cannot be read now is read the next time.
     pub(super) async fn look(&mut self, state: &ApiState) -> Vec<Alert> {
-        let mut alerts = leases(state);
-        alerts.extend(offers(state));
+        let mut alerts = alerts(state);
         alerts.extend(update(state).await);
         if self.looked.is_none_or(|at| at.elapsed() >= MONEY_EVERY) {
             self.looked = Some(Instant::now());
@@ -52,27 +48,16 @@ impl Watcher {
     }
 }
 
-fn leases(state: &ApiState) -> Vec<Alert> {
-    let now = state.core.now();
-    let known = state.records().all().unwrap_or_default();
-    let mut alerts: Vec<Alert> = known.iter().filter_map(|lease| ended(lease, now)).collect();
-    for lease in state.core.store.all::<ChainLease>().unwrap_or_default() {
-        let Ok(Some(purchase)) = state.core.store.get::<Purchase>(lease.id.as_slice()) else { continue };
-        if lease.view.state != LeaseState::Active || purchase.ending.is_some() {
-            continue;
-        }
-        if let Some(left) = ending_in(&lease.view, purchase.bid.order.duration, now) {
-            let text = format!(
-                "the funds of lease {0} end in {left} s, and its machine with them: `sublet lease top-up {0} --for 10m`",
-                lease.id
-            );
-            alerts.push(Alert::new("lease_ends_soon", lease.id, text));
-        }
-        alerts.extend(
-            state.buyer.machine_warning(lease.id).map(|text| Alert::new("machine_down", lease.id, text)),
-        );
-        alerts.extend(moved(&purchase));
-    }
+/// The node's conditions, and machines that have taken another's place.
+fn alerts(state: &ApiState) -> Vec<Alert> {
+    let all = conditions::of_node(state)
+        .inspect_err(|error| tracing::warn!(%error, "cannot read the node's conditions"));
+    let loud =
+        all.unwrap_or_default().into_iter().filter(|one| !conditions::QUIET.contains(&one.kind.as_str()));
+    let mut alerts: Vec<Alert> =
+        loud.map(|one| Alert::new(&one.kind, one.subject, format!("{}; {}", one.what, one.remedy))).collect();
+    let purchases = state.core.store.all::<Purchase>().unwrap_or_default();
+    alerts.extend(purchases.iter().filter(|purchase| purchase.ending.is_none()).filter_map(moved));
     alerts
 }
 
@@ -92,37 +77,6 @@ fn moved(purchase: &Purchase) -> Option<Alert> {
         None => return None,
     };
     Some(Alert::new("machine_moved", id, text))
-}
-
-/// An end that this node did not want.
-fn ended(lease: &LeaseInfo, now: u64) -> Option<Alert> {
-    let end = lease.ended.as_ref().filter(|end| end.at + NEWS_FOR > now)?;
-    let id = lease.id;
-    match (lease.role, end.reason) {
-        (Role::Provider, _) if end.bond_to_provider.0 < lease.bond.0 => {
-            let lost = sublet_api::types::Amount(lease.bond.0 - end.bond_to_provider.0);
-            let text = format!(
-                "lease {id} ended ({}) and cost {lost} of its bond: see `sublet lease show {id}`",
-                end.reason
-            );
-            Some(Alert::new("bond_lost", id, text))
-        }
-        (Role::Buyer, EndReason::ProviderClosed | EndReason::Aborted) => {
-            let text = format!("the provider gave up lease {id} ({}): its machine is gone", end.reason);
-            Some(Alert::new("machine_down", id, text))
-        }
-        _ => None,
-    }
-}
-
-/// Offers that are posted and that no buyer sees.
-fn offers(state: &ApiState) -> Vec<Alert> {
-    let Some(provider) = &state.provider else { return Vec::new() };
-    let silent = provider.refusals().into_iter().map(|(series, reason)| {
-        let text = format!("buyers do not see offer {series:016x} ({reason}): see `sublet doctor`");
-        Alert::new("offer_silent", format!("{series:016x}"), text)
-    });
-    silent.collect()
 }
 
 async fn update(state: &ApiState) -> Option<Alert> {

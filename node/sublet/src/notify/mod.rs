@@ -19,7 +19,7 @@ use crate::{config::Config, http::ApiState};
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Alert {
     /// What kind: one of the names in docs/alerts.md.
-    pub event: &'static str,
+    pub event: String,
     /// What it is about: the id of a lease, the series of an offer, or nothing.
     pub subject: String,
     /// What has happened and what to do, in words.
@@ -29,8 +29,13 @@ pub struct Alert {
 }
 
 impl Alert {
-    pub(crate) fn new(event: &'static str, subject: impl ToString, text: impl Into<String>) -> Self {
-        Self { event, subject: subject.to_string(), text: text.into(), at: wall::unix_seconds() }
+    pub(crate) fn new(event: &str, subject: impl ToString, text: impl Into<String>) -> Self {
+        Self {
+            event: event.to_owned(),
+            subject: subject.to_string(),
+            text: text.into(),
+            at: wall::unix_seconds(),
+        }
     }
 
     /// By which it is known that this was told.

@@ -34,7 +34,7 @@ use super::{Buyer, inspect, moves::is_another};
 use crate::EngineError;
 
 /// The UDP port of WireGuard in each machine.
-pub(super) const PORT: u16 = 51_820;
+pub(crate) const PORT: u16 = 51_820;
 /// Networks of one node.
 const MOST_NETS: usize = 16;
 /// Machines in one network.
@@ -250,6 +250,13 @@ impl Buyer {
             EngineError::Invalid(format!("the network {name} is full: it has {MOST_MACHINES} machines"))
         })?;
         Ok(Some(NetPlace { net: name.to_owned(), address }))
+    }
+
+    /// Puts a machine that runs into a network.
+    pub(crate) async fn join_net(&self, lease: B256, net: &str) -> Result<(), EngineError> {
+        let _turn = self.core.turns.next().await;
+        let place = self.place_in_net(Some(net), true)?;
+        self.update(lease, |purchase| purchase.net = place)
     }
 
     /// Keeps the machines of all networks connected until `stop`.

@@ -11,16 +11,7 @@ fn shop() -> Deployment {
 }
 
 fn deployment(text: &str) -> Deployment {
-    Deployment {
-        template: Template::read(text, None, &Inputs::new()).unwrap(),
-        created_at: 1,
-        ending: false,
-        owns_net: false,
-        wanted: BTreeMap::new(),
-        retired: BTreeMap::new(),
-        avoid: Vec::new(),
-        notes: Vec::new(),
-    }
+    Deployment::new(Template::read(text, None, &Inputs::new()).unwrap(), 1)
 }
 
 fn machine(deployment: &Deployment, group: &str, number: u32, state: State) -> Seen {
@@ -35,6 +26,7 @@ fn machine(deployment: &Deployment, group: &str, number: u32, state: State) -> S
         provider: None,
         bought_at: 10,
         needs_funds: false,
+        short_of_ahead: None,
         is_last: false,
         comes_from: None,
         cheaper: None,
@@ -151,4 +143,98 @@ fn what_is_no_longer_in_the_file_ends() {
     assert_eq!(decide(&shop, &all), [Step::Release(all[0].lease), buy("db", 1)]);
     all[0].state = State::Leaving;
     assert_eq!(decide(&shop, &all), [buy("db", 1)]);
+}
+
+#[test]
+fn running_machines_are_paid_first_and_the_one_that_ends_first_is_paid_ahead() {
+    let shop = shop();
+    let ending =
+        |group, number, at| Seen { short_of_ahead: Some(at), ..machine(&shop, group, number, State::Up) };
+    let mut all = vec![ending("db", 1, 30), ending("web", 2, 20)];
+    assert_eq!(decide(&shop, &all), [buy("web", 1)], "an empty place comes before paying ahead");
+    all[1].needs_funds = true;
+    assert_eq!(decide(&shop, &all), [Step::Fund(all[1].lease), buy("web", 1)]);
+    all[1].needs_funds = false;
+    all.push(ending("web", 1, 40));
+    assert_eq!(decide(&shop, &all), [Step::PayAhead(all[1].lease)]);
+}
+
+/// Every document of one or two groups that differ in image, price and numbers.
+fn documents() -> Vec<Template> {
+    let mut groups = vec![String::new()];
+    for (image, price) in [("tiny", 9), ("tiny", 12), ("other", 9)] {
+        for (count, max) in [(1, 1), (1, 2), (2, 2)] {
+            groups.push(format!(
+                "    NAME: {{ type: sublet.nodes.Machine, properties: {{ max_price: {price} CTK/h, image: {image} }}, \
+                 capabilities: {{ scalable: {{ properties: {{ min_instances: 1, max_instances: {max}, \
+                 default_instances: {count} }} }} }} }}\n"
+            ));
+        }
+    }
+    let head = "tosca_definitions_version: tosca_simple_yaml_1_3\nmetadata: { template_name: app }\n\
+                topology_template:\n  node_templates:\n";
+    let pairs = groups.iter().flat_map(|db| groups.iter().take(2).map(move |web| (db, web))).skip(1);
+    let text = |(db, web): (&String, &String)| {
+        format!("{head}{}{}", db.replace("NAME", "db"), web.replace("NAME", "web"))
+    };
+    pairs.map(|pair| deployment(&text(pair)).template).collect()
+}
+
+/// Takes up to `passes` rounds of steps, in which every machine that is bought comes up. Returns the leases that were ended.
+fn reconcile(deployment: &Deployment, machines: &mut Vec<Seen>, bought: &mut u8, passes: usize) -> Vec<B256> {
+    let mut ended = Vec::new();
+    for _ in 0..passes {
+        for step in decide(deployment, machines) {
+            match step {
+                Step::Buy { group, number, .. } => {
+                    *bought += 1;
+                    let (lease, bought_at) = (B256::repeat_byte(*bought), u64::from(*bought));
+                    machines.push(Seen {
+                        lease,
+                        bought_at,
+                        ..machine(deployment, &group, number, State::Up)
+                    });
+                }
+                Step::Release(lease) => {
+                    machines.retain(|machine| machine.lease != lease);
+                    ended.push(lease);
+                }
+                Step::Fund(_) | Step::PayAhead(_) => panic!("no funds end here"),
+            }
+        }
+    }
+    ended
+}
+
+#[test]
+fn apply_ends_exactly_the_machines_that_the_plan_names() {
+    let documents = documents();
+    for (first, second) in documents.iter().flat_map(|one| documents.iter().map(move |other| (one, other))) {
+        // The second document is applied, or the first one again in the middle of the update to the second.
+        for takes_back in [false, true] {
+            let (mut machines, mut bought) = (Vec::new(), 0);
+            let before = applied(None, first.clone(), 1);
+            reconcile(&before, &mut machines, &mut bought, 2);
+            let mut after = applied(Some(before), second.clone(), 2);
+            if takes_back {
+                reconcile(&after, &mut machines, &mut bought, 1);
+                after = applied(Some(after), first.clone(), 3);
+            }
+            let lost = machines.iter().filter(|machine| fate(&after, machine) != Fate::Stays);
+            let mut planned: Vec<B256> = lost.map(|machine| machine.lease).collect();
+            for machine in machines.iter().filter(|machine| planned.contains(&machine.lease)) {
+                let group = after.template.groups.get(&machine.group);
+                let made_as = if takes_back { second } else { first }.groups.get(&machine.group);
+                let is_needless = group.zip(made_as).is_some_and(|(group, made_as)| {
+                    group.machine == made_as.machine && machine.number <= group.instances.start
+                });
+                assert!(!is_needless, "{machine:?} could stay");
+            }
+            let mut ended = reconcile(&after, &mut machines, &mut bought, 8);
+            planned.sort();
+            ended.sort();
+            assert_eq!(ended, planned, "from\n{}to\n{}", first.to_yaml(), second.to_yaml());
+            assert_eq!(decide(&after, &machines), []);
+        }
+    }
 }

@@ -101,7 +101,7 @@ impl Provider {
         }
     }
 
-    pub(super) fn mover(&self) -> Result<&dyn Mover, MoveAnswer> {
+    pub(in crate::provider) fn mover(&self) -> Result<&dyn Mover, MoveAnswer> {
         self.adapter.mover().ok_or_else(|| never("this provider's machines cannot leave for another one"))
     }
 
@@ -167,7 +167,7 @@ impl Provider {
     }
 
     /// Whether the chain knows both leases, of the same buyer. Gives the last second in which the machine may begin there.
-    async fn check_leases(&self, order: &MoveOrder) -> Result<u64, MoveAnswer> {
+    pub(super) async fn check_leases(&self, order: &MoveOrder) -> Result<u64, MoveAnswer> {
         let views = self.core.chain.leases(vec![order.from, order.to]).await.map_err(|e| not_now(&e))?;
         let [from, to] = views.as_slice() else { return Err(not_now(&"the chain tells of other leases")) };
         let start_by = u64::from(to.activate_by);

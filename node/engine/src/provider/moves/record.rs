@@ -3,12 +3,14 @@
 //! The taker sends it with the activation of its lease, in one transaction. Where the giver does not sign at once, the lease is
 //! activated alone, and the record follows. The record of a machine that is sublet is sent by the one who sublets.
 
-use std::{sync::Arc, time::Duration};
+use std::{ops::RangeInclusive, sync::Arc, time::Duration};
 
 use alloy_primitives::B256;
 use sublet_base::failpoint;
-use sublet_chain::{Call, ChainError};
-use sublet_market::{LeaseState, Migration, MoveAnswer, MoveOrder, MoveRequest, OrderSignature};
+use sublet_chain::{Call, ChainError, LeaseHistory};
+use sublet_market::{
+    LeaseState, Migration, MoveAnswer, MoveOrder, MoveRequest, OrderSignature, migration::charge,
+};
 use sublet_store::{ChainLease, Promise};
 use tokio::time::timeout;
 
@@ -22,6 +24,8 @@ use crate::{
 
 /// How long a machine runs unpaid for the signature of its giver.
 const SIGNED_WITHIN: Duration = Duration::from_secs(2);
+/// What two nodes may differ by in their reckoning of the chain's time, seconds.
+const CLOCKS: u64 = 30;
 
 /// The record of a machine that has come, with its buyer's order; `started_at` as in [`Migration`].
 fn record_of(promise: &Promise, started_at: u64) -> Option<(MoveOrder, Migration)> {
@@ -122,6 +126,21 @@ impl Provider {
             && since <= migration.started_at)
     }
 
+    /// Whether what the source says of its stop and its charge fits the chain.
+    async fn is_borne_out(&self, migration: &Migration) -> Result<bool, EngineError> {
+        let history = self.core.chain.lease_histories(vec![migration.from_lease]).await?.pop();
+        let LeaseHistory { id, view, events } = history.ok_or_else(start_unknown)?;
+        let old = ChainLease { id, view, events, changed_at: None, end: None };
+        let started_at = old.started_at().ok_or_else(start_unknown)?;
+        let here = self.core.store.get::<ChainLease>(migration.to_lease.as_slice())?;
+        let opened_at = here.and_then(|lease| lease.events.first().map(|opened| opened.timestamp));
+        Ok(is_plausible(
+            migration,
+            (old.view.rate, started_at),
+            opened_at.unwrap_or(started_at)..=self.core.now(),
+        ))
+    }
+
     /// The signatures of a record, the giver's first; `None` where the other provider never signs it.
     async fn signatures(
         &self,
@@ -130,6 +149,10 @@ impl Provider {
     ) -> Result<Option<[OrderSignature; 2]>, EngineError> {
         let is_taker = order.taker == self.core.node;
         let (other, its_lease) = if is_taker { (order.giver, order.from) } else { (order.taker, order.to) };
+        if is_taker && !self.is_borne_out(&migration).await? {
+            tracing::warn!(lease = %order.to, "not signing the record of a migration: the chain contradicts its source");
+            return Ok(None);
+        }
         let digest = self.core.chain.deployment().migration_digest(&migration)?;
         let ours = self.core.account.sign_digest(digest).await?;
         match ask(&self.core, other, its_lease, &MoveRequest::Sign { order, migration }).await?.0 {
@@ -221,6 +244,37 @@ impl Provider {
     }
 }
 
+/// Whether a record has the charge of a lease with this rate and start, and a stop within `during`.
+fn is_plausible(migration: &Migration, (rate, started_at): (u64, u64), during: RangeInclusive<u64>) -> bool {
+    let Migration { stopped_at, performance, .. } = *migration;
+    let during = during.start().saturating_sub(CLOCKS)..=during.end().saturating_add(CLOCKS);
+    during.contains(&stopped_at) && migration.charge == charge(performance, rate, started_at, stopped_at)
+}
+
 fn is_unrecorded(promise: &Promise) -> bool {
     promise.arrival.as_ref().is_some_and(|arrival| arrival.release.is_some() && !arrival.recorded)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_source_can_invent_neither_its_charge_nor_the_time_of_the_stop() {
+        let says = |rate, stopped_at| {
+            let zero = B256::ZERO;
+            let migration = Migration {
+                machine: zero,
+                from_lease: zero,
+                to_lease: zero,
+                constraints: zero,
+                stopped_at,
+                started_at: 0,
+                performance: zero,
+                charge: charge(zero, rate, 100, stopped_at),
+            };
+            is_plausible(&migration, (7, 100), 1_000..=1_100)
+        };
+        assert!(says(7, 1_050) && !says(8, 1_050) && !says(7, 900) && !says(7, 1_200));
+    }
 }

@@ -127,6 +127,8 @@ impl Provider {
         let mover = self.adapter.mover().ok_or_else(lacks)?;
         let wanted = order_of(promise);
         self.disks.make_room(&wanted, self.unexplained().disk_gib).await?;
+        mover.expect(&wanted).await?;
+        Box::pin(self.fetch_image(&order, &wanted, mover)).await?;
         let expected = mover.expect(&wanted).await?;
         failpoint::reach(&["provider.fetch.expected"]);
         if arrival.live {

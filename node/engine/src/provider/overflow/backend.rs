@@ -124,6 +124,10 @@ impl Adapter for Partners {
         self.own().traits()
     }
 
+    fn traits_for(&self, largest: &Resources) -> Vec<String> {
+        self.own().traits_for(largest)
+    }
+
     async fn check(&self) -> Result<(), AdapterError> {
         self.own().check().await
     }

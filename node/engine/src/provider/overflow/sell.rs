@@ -66,6 +66,7 @@ fn bid_for(request: &Request, accept: &Accept, settings: &OverflowSettings) -> R
         continues: None,
         disk_of: None,
         migrate_from: None,
+        source: None,
         // Nobody buys its own machine back.
         avoid: vec![request.bid.order.buyer],
         name: manifest.hostname.clone(),

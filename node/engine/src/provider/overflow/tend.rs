@@ -34,7 +34,7 @@ impl Provider {
             let (Some(since), Some(_)) = (sold.started_at(), bought.started_at()) else { continue };
             let more = missing(&purchase, &sold, &bought);
             if more > 0 {
-                self.overflow.buyer.grant(purchase.id, more)?;
+                self.overflow.buyer.grant(purchase.id, more, 0)?;
             }
             if !serves.recorded && self.core.chain.records_moves() {
                 let (engine, id) = (Arc::clone(self), purchase.id);

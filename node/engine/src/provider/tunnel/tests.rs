@@ -237,11 +237,11 @@ fn one_lease_takes_its_part_of_the_places_and_ends_alone() {
 #[test]
 fn one_validator_takes_one_place_at_the_door_for_probes() {
     let (tunnels, lease) = (Arc::new(Tunnels::default()), B256::repeat_byte(1));
-    let prober = |n: u8| Visitor::Prober(B256::repeat_byte(n));
+    let prober = |n: u8| Visitor::Prober(Address::repeat_byte(n));
     let first: Vec<Place> = (0..100).filter_map(|_| tunnels.enter(lease, prober(1))).collect();
     assert_eq!(first.len(), 1);
-    let others: Vec<Place> = (2..=71).filter_map(|n| tunnels.enter(lease, prober(n))).collect();
-    assert_eq!(others.len(), 70, "the rest of its committee");
+    let others: Vec<Place> = (2..=255).filter_map(|n| tunnels.enter(lease, prober(n))).collect();
+    assert_eq!(others.len(), 254, "the rest of the largest committee");
     drop(first);
     assert!(tunnels.enter(lease, prober(1)).is_some());
 }

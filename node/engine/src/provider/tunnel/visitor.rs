@@ -29,8 +29,8 @@ pub(in crate::provider) enum Visitor {
     },
     /// Anybody, by what is published of a port.
     Public(u16),
-    /// A node that speaks for a validator, and looks whether the machine answers.
-    Prober(B256),
+    /// A validator that is drawn to look whether the machine answers, by whichever node.
+    Prober(Address),
 }
 
 /// Streams of one kind of visitors.
@@ -48,8 +48,8 @@ impl Visitor {
             Self::Buyer(_) => Most { of_lease: 128, of_all: 1_024 },
             Self::Guest { .. } | Self::Granted { .. } => Most { of_lease: 64, of_all: 512 },
             Self::Public(_) => Most { of_lease: 256, of_all: 512 },
-            // A committee that comes at once, which it does not.
-            Self::Prober(_) => Most { of_lease: 128, of_all: 512 },
+            // Each has one place and nobody can take it, as a refusal would be signed as an outage. Committees bound them.
+            Self::Prober(_) => Most { of_lease: usize::MAX, of_all: usize::MAX },
         }
     }
 

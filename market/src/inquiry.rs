@@ -1,0 +1,76 @@
+//! Further requests on streams of `/sublet/migrate/1`, framed as those of [`migration`](crate::migration). A node of 34d856f3 closes
+//! the stream on them.
+//!
+//! ```text
+//!   a provider    ── Maintenance ▶ the buyer       the machine may be down for a while
+//!   the buyer     ── Image ──────▶ its provider    before a bid for a migration: the machine's build of its image
+//!                 ── Stopped ────▶                 the machine is down by its buyer's wish
+//!   a destination ── ImageFiles ─▶ the source      that build, if the destination has another
+//!   a validator   ── StopNotice ─▶ both parties
+//! ```
+
+use alloy_primitives::B256;
+use serde::{Deserialize, Serialize};
+
+use crate::{MoveOrder, maintenance::MaintenanceNotice, stop::StopNotice};
+
+/// What is asked for.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case", deny_unknown_fields)]
+#[non_exhaustive]
+pub enum Inquiry {
+    /// To the buyer: the machine may be down for maintenance.
+    Maintenance(MaintenanceNotice),
+    /// To the provider, by the buyer: the image that the machine runs on.
+    Image {
+        /// The lease.
+        lease: B256,
+    },
+    /// To the source of a migration: the files of the machine's image.
+    ImageFiles {
+        /// The buyer's order.
+        order: MoveOrder,
+        /// The digest of the build that the destination has. If it is the machine's, the answer is [`Reply::Noted`].
+        digest: String,
+    },
+    /// To the provider, by the buyer: keep this for validators.
+    Stopped(StopNotice),
+    /// To either party, by a validator: the buyer's newest stop notice.
+    StopNotice {
+        /// The lease.
+        lease: B256,
+    },
+}
+
+/// The answer to an [`Inquiry`]. The variants that [`MoveAnswer`](crate::MoveAnswer) has too are written as there.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case", deny_unknown_fields)]
+#[non_exhaustive]
+pub enum Reply {
+    /// It is done, or there is nothing to do.
+    Noted,
+    /// The machine's image, pinned to its digest: `tiny@sha256:…`.
+    Image(String),
+    /// The files of an image follow.
+    ImageFiles {
+        /// The image, pinned to its digest.
+        image: String,
+        /// How many bytes follow.
+        bytes: u64,
+    },
+    /// The buyer's newest stop notice.
+    Stopped(StopNotice),
+    /// Not now, and why.
+    NotNow(String),
+    /// Never, and why.
+    Refused(String),
+}
+
+impl std::fmt::Display for Reply {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self {
+            Self::NotNow(why) | Self::Refused(why) => f.write_str(&crate::clean_text(why)),
+            _ => f.write_str("an answer to another question"),
+        }
+    }
+}

@@ -1,0 +1,177 @@
+//! Fields that answers have gained since 34d856f3.
+//!
+//! Programs construct and destructure the released types, so those get no new fields. On the wire the new ones stand beside the
+//! old: read an answer as the released type, or as [`Extended`] to get both.
+
+use std::{collections::BTreeMap, ops::Deref};
+
+use alloy_primitives::B256;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::{
+    amount::Amount,
+    deployments::{DeploymentInfo, PlanInfo},
+    schema,
+    types::{BidCheck, BidInfo, Bill, Drain, Wallet},
+};
+
+/// One JSON object with the fields of a released type and of its extras.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct Extended<B, E> {
+    /// The released fields.
+    #[serde(flatten)]
+    pub base: B,
+    /// The later ones.
+    #[serde(flatten)]
+    pub extras: E,
+}
+
+impl<B, E: Default> Extended<B, E> {
+    /// `base` with the extras that `fill` sets.
+    pub fn new(base: B, fill: impl FnOnce(&mut E)) -> Self {
+        let mut extras = E::default();
+        fill(&mut extras);
+        Self { base, extras }
+    }
+}
+
+impl<B, E: Default> From<B> for Extended<B, E> {
+    fn from(base: B) -> Self {
+        Self { base, extras: E::default() }
+    }
+}
+
+impl<B, E> Deref for Extended<B, E> {
+    type Target = B;
+
+    fn deref(&self) -> &B {
+        &self.base
+    }
+}
+
+/// `GET /v1/bids/{id}`
+pub type FullBid = Extended<BidInfo, BidExtras>;
+/// `POST /v1/bids/check`
+pub type FullBidCheck = Extended<BidCheck, BidCheckExtras>;
+/// `GET /v1/bills/{month}`
+pub type FullBill = Extended<Bill, BillExtras>;
+/// `GET /v1/deployments/{name}`
+pub type FullDeployment = Extended<DeploymentInfo, DeploymentExtras>;
+/// `GET /v1/provider/drain`
+pub type FullDrain = Extended<Drain, DrainExtras>;
+/// `POST /v1/plans`
+pub type FullPlan = Extended<PlanInfo, PlanExtras>;
+/// `GET /v1/wallet`
+pub type FullWallet = Extended<Wallet, WalletExtras>;
+
+/// Of a [`BidInfo`].
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
+#[non_exhaustive]
+pub struct BidExtras {
+    /// Every provider whose offer fits has declined it for good. Only a new offer could serve it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub hopeless: bool,
+    /// What its machine is waiting for although `access` is known: the end of its boot, or of its migration.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub waits_for: Option<String>,
+}
+
+/// Of a [`BidCheck`].
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
+#[non_exhaustive]
+pub struct BidCheckExtras {
+    /// What an uptime promise sets aside for validators beside the rent, at most. What they have not earned of it comes back a
+    /// day after the last such lease.
+    #[serde(default)]
+    pub validators_deposit: Amount,
+    /// What speaks against the bid, though it can be posted.
+    #[serde(default)]
+    pub warnings: Vec<String>,
+}
+
+/// Of a [`Bill`].
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
+#[non_exhaustive]
+pub struct BillExtras {
+    /// The deposit for validators, where there is or was one. It is not part of the free balance, so it has no lines.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub validators: Option<ValidatorsBill>,
+}
+
+/// What uptime promises have cost beside the rent.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct ValidatorsBill {
+    /// Set aside in the month.
+    pub deposited: Amount,
+    /// Paid to validators in the month.
+    pub paid: Amount,
+    /// Returned to the wallet in the month.
+    pub returned: Amount,
+    /// Set aside now.
+    pub held: Amount,
+    /// When that returns, Unix seconds of chain time; missing while leases with a promise run.
+    pub returns_at: Option<u64>,
+}
+
+/// Of a [`DeploymentInfo`].
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
+#[non_exhaustive]
+pub struct DeploymentExtras {
+    /// Until when all its machines run without this node, chain time; missing while none is billed.
+    #[serde(default)]
+    pub paid_until: Option<u64>,
+}
+
+/// Of a [`Drain`].
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
+#[non_exhaustive]
+pub struct DrainExtras {
+    /// By lease, for those whose buyers have taken a maintenance notice: until when they wait, Unix seconds of chain time.
+    #[serde(default)]
+    #[schemars(with = "BTreeMap<String, u64>")]
+    pub waits_until: BTreeMap<B256, u64>,
+}
+
+/// Of a [`PlanInfo`].
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
+#[non_exhaustive]
+pub struct PlanExtras {
+    /// The machines that it would end or replace, deleting their disks.
+    #[serde(default)]
+    pub lost_disks: Vec<LostDisk>,
+}
+
+/// A machine whose disk a document would delete.
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
+pub struct LostDisk {
+    /// Its name.
+    pub host_name: String,
+    /// Its lease.
+    #[schemars(with = "schema::B256")]
+    pub lease: B256,
+    /// Whether a machine with an empty disk takes its place.
+    pub replaced: bool,
+}
+
+/// Of a [`Wallet`].
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
+#[non_exhaustive]
+pub struct WalletExtras {
+    /// Tokens that are set aside for validators, or earned as one; only a running node tells.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub for_validators: Option<Amount>,
+    /// When those come back to the wallet, Unix seconds; missing while a lease needs them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub for_validators_until: Option<u64>,
+}
+
+/// The query of `POST /v1/leases/{id}/migrate`.
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct MigrateOptions {
+    /// Also to a provider that cannot publish the ports that are published now.
+    #[serde(default)]
+    pub without_ports: bool,
+}

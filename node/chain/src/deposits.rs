@@ -1,0 +1,72 @@
+//! The history of what an account has set aside for validators, in the companion `Sla`.
+
+use std::ops::Range;
+
+use alloy::{
+    rpc::types::{Filter, Log},
+    sol_types::SolEvent,
+};
+use alloy_primitives::{Address, B256, U256};
+use sublet_contracts::{CloudToken, Sla};
+
+use super::{client::Chain, error::ChainError, history::wrong, trust::SLA};
+
+/// Leases that one filter names.
+const AT_ONCE: usize = 100;
+
+/// Sums over some time, base units.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct DepositFlows {
+    /// What was set aside.
+    pub deposited: u128,
+    /// What validators were paid of it.
+    pub paid: u128,
+    /// What came back to the wallet.
+    pub returned: u128,
+}
+
+impl Chain {
+    /// What has moved in `time` (Unix seconds) for an account that has bought these leases.
+    ///
+    /// # Errors
+    /// The network has no service levels, or the RPC does not answer.
+    pub async fn deposit_flows(
+        &self,
+        account: Address,
+        leases: &[B256],
+        time: Range<u64>,
+    ) -> Result<DepositFlows, ChainError> {
+        let (sla, token) = (self.deployment().companion(SLA)?, self.deployment().token);
+        let of_sla = |event: B256| Filter::new().address(sla).event_signature(event);
+        let funded = of_sla(Sla::Funded::SIGNATURE_HASH).topic1(account.into_word());
+        let funded = self.all(&[funded]).await?;
+        if funded.is_empty() {
+            return Ok(DepositFlows::default());
+        }
+        let back = Filter::new().address(token).event_signature(CloudToken::Transfer::SIGNATURE_HASH);
+        let back = self.all(&[back.topic1(sla.into_word()).topic2(account.into_word())]).await?;
+        let paid = leases.chunks(AT_ONCE).map(|ids| of_sla(Sla::Paid::SIGNATURE_HASH).topic1(ids.to_vec()));
+        let paid = self.all(&paid.collect::<Vec<_>>()).await?;
+        Ok(DepositFlows {
+            deposited: self.sum(&funded, &time, |event: &Sla::Funded| event.coins).await?,
+            paid: self.sum(&paid, &time, |event: &Sla::Paid| event.coins).await?,
+            returned: self.sum(&back, &time, |event: &CloudToken::Transfer| event.value).await?,
+        })
+    }
+
+    async fn sum<E: SolEvent>(
+        &self,
+        logs: &[Log],
+        time: &Range<u64>,
+        coins: fn(&E) -> U256,
+    ) -> Result<u128, ChainError> {
+        let mut sum = U256::ZERO;
+        for log in logs {
+            if time.contains(&self.place(log).await?.2) {
+                let event = E::decode_log(&log.inner).map_err(|error| wrong(error.to_string()))?;
+                sum = sum.saturating_add(coins(&event.data));
+            }
+        }
+        Ok(self.deployment().unit().base_units(sum.saturating_to()))
+    }
+}

@@ -1,0 +1,129 @@
+//! Adopts leases that the chain shows as this node's and that its store does not have, as after a restore from a backup.
+//!
+//! The chain has only hashes of the bid's private parts. The rebuilt record is enough to log in, top up and close. The machine
+//! is asked for its name, by which a deployment recognises it.
+
+use alloy_primitives::{Address, B256};
+use sublet_base::phase::{BuyerPhase, OnFailure};
+use sublet_market::{
+    Access, Bid, LeaseState, Manifest, OrderSignature, Resources, Signed, Spec, Traits,
+    limits::{MIN_DURATION_SECONDS, SSH_PORT},
+    manifest::check_host_name,
+};
+use sublet_store::{ChainLease, DeployedMachine, Purchase};
+
+use super::{Buyer, inspect};
+use crate::{EngineError, incidents::LEASE_ADOPTED};
+
+/// Has the form of a signature and is nobody's: the rebuilt bid is never sent.
+const NO_SIGNATURE: [u8; 65] = [27; 65];
+
+impl Buyer {
+    /// Open leases of this buyer without a purchase.
+    fn unknown_leases(&self) -> Result<Vec<ChainLease>, EngineError> {
+        let mut unknown = Vec::new();
+        for lease in self.core.store.all::<ChainLease>()? {
+            let is_ours =
+                (lease.view.buyer, lease.buyer_node()) == (self.core.account.maker(), Some(self.core.node));
+            let is_open = matches!(lease.view.state, LeaseState::Opened | LeaseState::Active);
+            if is_ours && is_open && self.core.store.find::<Purchase>(lease.id.as_slice())?.is_none() {
+                unknown.push(lease);
+            }
+        }
+        Ok(unknown)
+    }
+
+    pub(super) fn adopt_unknown_leases(&self) -> Result<(), EngineError> {
+        for lease in self.unknown_leases()? {
+            let id = lease.id;
+            tracing::warn!(lease = %id, "adopting a lease of this node that its store did not have");
+            let what = format!(
+                "the lease {id} is paid by this account and was missing in the store, as after a restore from a backup; the \
+                 node has adopted it"
+            );
+            let remedy = format!("look at it with `sublet ssh {id}`, or end it with `sublet close {id}`");
+            self.core.raise(LEASE_ADOPTED, id, what, remedy)?;
+            self.core.store.put(&self.rebuilt(&lease)?)?;
+        }
+        Ok(())
+    }
+
+    fn rebuilt(&self, lease: &ChainLease) -> Result<Purchase, EngineError> {
+        let view = &lease.view;
+        let order = Bid {
+            buyer: view.buyer,
+            settler: Address::ZERO,
+            provider: view.provider,
+            arbiter: Address::ZERO,
+            spec: B256::ZERO,
+            node: self.core.node,
+            max_rate: view.rate,
+            min_bond: 0,
+            min_points: 0,
+            duration: view.duration.max(MIN_DURATION_SECONDS),
+            max_activate_within: 0,
+            valid_until: 0,
+            epoch: 0,
+            salt: 0,
+        };
+        let signature = OrderSignature::from_bytes(NO_SIGNATURE)
+            .map_err(|error| EngineError::Invalid(error.to_string()))?;
+        let spec =
+            Spec { unit: Resources::default(), units: 1, traits: Traits::default(), manifest: B256::ZERO };
+        let own_key = std::fs::read_to_string(self.home.ssh_public_key()).map(|key| key.trim().to_owned());
+        let manifest = Manifest { ssh_authorized_keys: own_key.into_iter().collect(), ..Manifest::default() };
+        Ok(Purchase {
+            phase: BuyerPhase::Leased,
+            // Whether its owner has stopped it is unknown, so this node does not judge it.
+            on_failure: OnFailure::Keep,
+            adopted: true,
+            ..Purchase::new(lease.id, Signed { order, signature, operator: None }, spec, manifest)
+        })
+    }
+
+    /// Asks the machine of an adopted lease for its name. The next poll asks again if it does not answer.
+    pub(super) async fn learn_name(&self, id: B256, access: &Access) -> Result<(), EngineError> {
+        let Ok(door) = self.tunnels.door(id, SSH_PORT).await else { return Ok(()) };
+        let said = inspect::run(&self.home, id, access, door.place, "cat /proc/sys/kernel/hostname").await;
+        match said.map(|name| name.trim().to_owned()) {
+            Ok(name) if check_host_name(&name).is_ok() => {
+                self.update(id, |p| p.manifest.hostname = Some(name))
+            }
+            other => {
+                tracing::debug!(lease = %id, ?other, "an adopted machine has not told its name");
+                Ok(())
+            }
+        }
+    }
+
+    /// A lease that may be the machine called `name`, and that neither a deployment nor the owner has accounted for.
+    pub(crate) fn unaccounted_for(&self, name: &str) -> Result<Option<B256>, EngineError> {
+        if let Some(lease) = self.unknown_leases()?.first() {
+            return Ok(Some(lease.id));
+        }
+        for purchase in self.core.store.all::<Purchase>()? {
+            let may_be_it = purchase.manifest.hostname.as_deref().is_none_or(|called| called == name);
+            if purchase.adopted
+                && may_be_it
+                && purchase.ending.is_none()
+                && self.core.store.find::<DeployedMachine>(purchase.id.as_slice())?.is_none()
+                && self.core.is_unacknowledged(LEASE_ADOPTED, purchase.id)?
+            {
+                return Ok(Some(purchase.id));
+            }
+        }
+        Ok(None)
+    }
+}
+
+/// Refuses what needs the terms of the original bid.
+pub(super) fn require_terms(purchase: &Purchase) -> Result<(), EngineError> {
+    if !purchase.adopted {
+        return Ok(());
+    }
+    Err(EngineError::Invalid(format!(
+        "the lease {} was adopted from the chain, so its image and size are not known: move its disk with `sublet snapshot \
+         download` and `sublet bid post --from-snapshot` while it runs",
+        purchase.id
+    )))
+}

@@ -1,0 +1,78 @@
+//! Reports leases that ended without their owner's order.
+
+use alloy_primitives::B256;
+use sublet_market::EndReason;
+use sublet_store::{ChainLease, DeployedMachine, Purchase};
+
+use super::Buyer;
+use crate::{
+    EngineError,
+    incidents::{MACHINE_DOWN, MACHINE_LOST, MIGRATION_FAILED},
+};
+
+/// The kind of incident that the end of a lease is, and its cause; `None` for an end that its owner ordered or expected.
+fn loss(purchase: &Purchase, reason: EndReason, is_deployed: bool) -> Option<(&'static str, String)> {
+    let never_arrived = purchase.manifest.migrate_from.is_some() && !purchase.reached;
+    let was_to_be_renewed = is_deployed || purchase.top_up_budget >= u128::from(purchase.bid.order.max_rate);
+    let (kind, cause) = match (&purchase.failure, reason) {
+        // The provider engine answers for what is resold.
+        _ if purchase.serves.is_some() => return None,
+        (Some(failure), _) => (MACHINE_LOST, format!("this node ended its lease: {failure}")),
+        _ if purchase.ending.is_some() => return None,
+        (None, EndReason::Aborted | EndReason::ProviderClosed) => {
+            (MACHINE_DOWN, format!("the provider gave up its lease ({reason})"))
+        }
+        (None, EndReason::Finished) if was_to_be_renewed => {
+            (MACHINE_LOST, "its funds ran out before this node could renew them".to_owned())
+        }
+        _ => return None,
+    };
+    Some(if never_arrived {
+        (MIGRATION_FAILED, format!("its migration failed at the destination: {cause}"))
+    } else {
+        (kind, cause)
+    })
+}
+
+impl Buyer {
+    /// Raises an incident for a lease that has ended, unless its owner ordered or expected that.
+    pub(super) fn report_loss(&self, id: B256) -> Result<(), EngineError> {
+        let (store, purchase) = (&self.core.store, self.purchase_of(id)?);
+        let Some(end) = store.get::<ChainLease>(id.as_slice())?.and_then(|lease| lease.end) else {
+            return Ok(());
+        };
+        let is_deployed = store.find::<DeployedMachine>(id.as_slice())?.is_some();
+        if let Some((kind, cause)) = loss(&purchase, end.reason, is_deployed) {
+            let what = format!("{}: {cause}", purchase.called());
+            self.core.raise(kind, id, what, format!("sublet lease show {id}"))?;
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use sublet_base::phase::BuyerPhase;
+    use sublet_store::Ending;
+
+    use super::*;
+    use crate::samples::purchase;
+
+    #[test]
+    fn only_ends_that_the_owner_did_not_order_are_incidents() {
+        let kind =
+            |purchase: &Purchase, reason, deployed| loss(purchase, reason, deployed).map(|(kind, _)| kind);
+        let rented = purchase(BuyerPhase::Leased);
+        assert_eq!(kind(&rented, EndReason::Finished, false), None, "it was rented for that time");
+        assert_eq!(kind(&rented, EndReason::Finished, true), Some(MACHINE_LOST));
+        let renewed = Purchase { top_up_budget: u128::MAX, ..rented.clone() };
+        assert_eq!(kind(&renewed, EndReason::Finished, false), Some(MACHINE_LOST));
+        assert_eq!(kind(&rented, EndReason::ProviderClosed, false), Some(MACHINE_DOWN));
+        let closed = Purchase { ending: Some(Ending::Close), ..rented };
+        assert_eq!(kind(&closed, EndReason::Closed, true), None);
+        let mut failed = Purchase { failure: Some("gone".into()), ..closed };
+        assert_eq!(kind(&failed, EndReason::Closed, false), Some(MACHINE_LOST));
+        failed.manifest.migrate_from = Some(B256::ZERO);
+        assert_eq!(kind(&failed, EndReason::Closed, false), Some(MIGRATION_FAILED));
+    }
+}

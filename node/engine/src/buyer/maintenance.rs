@@ -1,0 +1,50 @@
+//! Takes a provider's maintenance notice: the machine is not given up while the notice lasts.
+
+use alloy_primitives::{B256, B512};
+use ring::signature::{ED25519, UnparsedPublicKey};
+use sublet_market::{
+    inquiry::Reply,
+    maintenance::{MAX_MAINTENANCE_SECONDS, MaintenanceNotice},
+    traits::MAINTENANCE,
+};
+
+use super::Buyer;
+use crate::EngineError;
+
+impl Buyer {
+    /// Answers the notice that the peer `node` has sent.
+    pub(crate) fn take_notice(&self, node: B256, notice: &MaintenanceNotice) -> Reply {
+        let no = |why: &str| Reply::Refused(why.to_owned());
+        let signed = MaintenanceNotice::signed(notice.lease, notice.until);
+        let is_signed =
+            UnparsedPublicKey::new(&ED25519, node).verify(&signed, notice.signature.as_slice()).is_ok();
+        let Some((purchase, _)) =
+            self.running(notice.lease).ok().filter(|(_, its)| is_signed && *its == node)
+        else {
+            return no("this node has leased no such machine from you");
+        };
+        let Some(stated) = purchase.offer.and_then(|offer| offer.order.traits.seconds(MAINTENANCE)) else {
+            return no("the offer stated no maintenance");
+        };
+        if self.machines.warning(notice.lease).is_some() {
+            return no("the machine is down already");
+        }
+        let (allowed, now, mut taken) = (stated.min(MAX_MAINTENANCE_SECONDS), self.core.now(), false);
+        match self.update(notice.lease, |p| taken = p.maintenance.announce(notice.until, allowed, now)) {
+            Ok(()) if taken => Reply::Noted,
+            Ok(()) => no("the machine has had its maintenance within the last day"),
+            Err(error) => {
+                tracing::warn!(lease = %notice.lease, %error, "cannot record a maintenance notice");
+                Reply::NotNow("the buyer's node cannot record it now".to_owned())
+            }
+        }
+    }
+
+    /// Signs with this node's key.
+    pub(crate) fn sign_as_node(&self, bytes: &[u8]) -> Result<B512, EngineError> {
+        let invalid = |error: &dyn std::fmt::Display| EngineError::Invalid(error.to_string());
+        let key = self.home.node_identity().map_err(|error| invalid(&error))?;
+        let signed = key.sign(bytes).map_err(|error| invalid(&error))?;
+        signed.as_slice().try_into().map_err(|error| invalid(&error))
+    }
+}

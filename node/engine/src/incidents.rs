@@ -1,0 +1,40 @@
+//! The kinds of [`Incident`] that the engines raise. Each is an event in docs/alerts.md.
+
+use alloy_primitives::B256;
+use sublet_store::{Incident, StoreError};
+
+use crate::Core;
+
+/// This node ended a lease or replaced its machine, or funds ran out that it was to renew.
+pub const MACHINE_LOST: &str = "machine_lost";
+/// The provider gave a lease up.
+pub const MACHINE_DOWN: &str = "machine_down";
+/// A machine did not start at the destination of its migration.
+pub const MIGRATION_FAILED: &str = "migration_failed";
+/// A kept disk was to be rented again, and could not be.
+pub const DISK_NOT_RESTORED: &str = "disk_not_restored";
+/// A migration changed or ended the public addresses of a machine.
+pub const PORTS_CHANGED: &str = "ports_changed";
+/// The chain shows a lease of this node that its store did not have.
+pub const LEASE_ADOPTED: &str = "lease_adopted";
+/// A lease that this node served cost some of its bond.
+pub const BOND_LOST: &str = "bond_lost";
+
+impl Core {
+    /// Records an incident of a lease, once.
+    pub(crate) fn raise(
+        &self,
+        kind: &str,
+        lease: B256,
+        what: String,
+        remedy: String,
+    ) -> Result<(), StoreError> {
+        let (kind, subject) = (kind.to_owned(), lease.to_string());
+        self.store.raise(&Incident { kind, subject, at: self.now(), what, remedy })
+    }
+
+    /// Whether an incident waits for its owner's acknowledgement.
+    pub(crate) fn is_unacknowledged(&self, kind: &str, lease: B256) -> Result<bool, StoreError> {
+        Ok(self.store.get::<Incident>(&Incident::key_of(kind, &lease.to_string()))?.is_some())
+    }
+}

@@ -1,0 +1,45 @@
+//! Announces maintenance to buyers, so that they wait for their machines while the host restarts.
+
+use sublet_market::{
+    inquiry::{Inquiry, Reply},
+    maintenance::MaintenanceNotice,
+    traits::MAINTENANCE,
+};
+use sublet_store::Promise;
+
+use super::Provider;
+use crate::{EngineError, moves::inquire};
+
+/// The store's key of whether the operator has announced maintenance.
+const ANNOUNCED: &str = "maintenance_announced";
+
+impl Provider {
+    /// The trait by which offers state how long maintenance may take.
+    pub(super) fn maintenance_offered(&self) -> Option<String> {
+        let seconds = self.config.maintenance.as_secs();
+        (seconds > 0).then(|| format!("{MAINTENANCE}={seconds}s"))
+    }
+
+    /// Whether buyers get notices while this host is drained. A host that will not come back sends none.
+    ///
+    /// # Errors
+    /// The store cannot be written.
+    pub fn announce_maintenance(&self, announced: bool) -> Result<(), EngineError> {
+        Ok(self.core.store.put_meta(ANNOUNCED, &announced)?)
+    }
+
+    /// Sends a notice for the time that the lease's offer stated. Returns until when its buyer waits, if it does.
+    pub(super) async fn send_notice(&self, promise: &Promise) -> Result<Option<u64>, EngineError> {
+        let is_announced = self.core.store.meta(ANNOUNCED)?.unwrap_or_default();
+        let Some(seconds) = promise.offer.order.traits.seconds(MAINTENANCE).filter(|_| is_announced) else {
+            return Ok(None);
+        };
+        let (lease, until) = (promise.id, self.core.now().saturating_add(seconds));
+        let signature = self.buyer.sign_as_node(&MaintenanceNotice::signed(lease, until))?;
+        let notice = Inquiry::Maintenance(MaintenanceNotice { lease, until, signature });
+        match inquire(&self.core, promise.bid.order.node, lease, &notice).await?.0 {
+            Reply::Noted => Ok(Some(until)),
+            no => Err(EngineError::Unavailable(no.to_string())),
+        }
+    }
+}

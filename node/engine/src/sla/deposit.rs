@@ -1,0 +1,64 @@
+//! What an uptime promise costs its buyer beside the rent, and whether anybody can check it.
+
+use sublet_market::{
+    Traits,
+    amount::format_duration,
+    sla::{EPOCH, SlaTerms},
+};
+
+use super::epoch_of;
+use crate::Core;
+
+/// The shortest lease in which a slot can count, seconds: slots count from the second next epoch on.
+fn shortest_checked(terms: &SlaTerms) -> u64 {
+    EPOCH.saturating_add(terms.slot.into())
+}
+
+/// What the buyer of a lease sets aside for validators, base units. Validators look only while the pay of one drawn slot is
+/// there, so it is that or nothing. `duration` is `None` for a lease that is renewed.
+pub(crate) fn validators_deposit(traits: &Traits, rate: u64, duration: Option<u32>) -> u128 {
+    let terms = SlaTerms::of(traits).ok().flatten();
+    let checked =
+        terms.filter(|terms| duration.is_none_or(|seconds| u64::from(seconds) >= shortest_checked(terms)));
+    checked.map_or(0, |terms| terms.pay(rate))
+}
+
+impl Core {
+    /// What speaks against the uptime promise that a bid with these traits and this deposit asks for.
+    pub(crate) async fn doubts_about_promise(&self, traits: &Traits, deposit: u128) -> Vec<String> {
+        let Ok(Some(terms)) = SlaTerms::of(traits) else { return Vec::new() };
+        let mut doubts = Vec::new();
+        if deposit == 0 && terms.pay_bps > 0 {
+            doubts.push(format!(
+                "validators do not check a lease of less than {}, also after a top-up: the uptime promise pays nothing",
+                format_duration(shortest_checked(&terms))
+            ));
+        }
+        match self.committees(epoch_of(self.now())).await.map(|committees| committees.row.len()) {
+            Ok(0) => doubts.push("this market has no validators: nobody checks the uptime promise".to_owned()),
+            Ok(count) if count < usize::from(terms.committee) => doubts.push(format!(
+                "the uptime promise is meant for {} validators, and this market has {count}: {} of them decide it",
+                terms.committee,
+                terms.needed(count)
+            )),
+            Ok(_) => {}
+            Err(error) => doubts.push(format!("the validators of this market cannot be counted: {error}")),
+        }
+        doubts
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_lease_that_ends_before_a_slot_can_count_needs_no_deposit() {
+        let promised = Traits::new(["uptime=99.5"]).unwrap();
+        let pay = SlaTerms::default().pay(1_000);
+        let deposits =
+            [Some(1_199), Some(1_200), None].map(|time| validators_deposit(&promised, 1_000, time));
+        assert_eq!(deposits, [0, pay, pay]);
+        assert_eq!(validators_deposit(&Traits::default(), 1_000, None), 0);
+    }
+}

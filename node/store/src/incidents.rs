@@ -1,0 +1,84 @@
+//! Incidents: what the node has ended or lost by itself. Each stays open until its owner acknowledges it.
+
+use serde::{Deserialize, Serialize};
+
+use super::{Row, Store, StoreError};
+
+/// Something that happened without the owner's order.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Incident {
+    /// One of the events in docs/alerts.md.
+    pub kind: String,
+    /// The id of the lease that it is about.
+    pub subject: String,
+    /// When it was noticed, Unix seconds of chain time.
+    pub at: u64,
+    /// What happened.
+    pub what: String,
+    /// What to do about it.
+    pub remedy: String,
+}
+
+impl Incident {
+    /// The key of the one incident of this kind that a subject can have.
+    pub fn key_of(kind: &str, subject: &str) -> Vec<u8> {
+        format!("{kind}/{subject}").into_bytes()
+    }
+}
+
+impl Row for Incident {
+    const TABLE: &'static str = "incidents";
+    const PAST_TABLE: &'static str = "past_incidents";
+    fn key(&self) -> Vec<u8> {
+        Self::key_of(&self.kind, &self.subject)
+    }
+}
+
+impl Store {
+    /// Records an incident, unless it is recorded or was acknowledged: the step that reports it may be repeated.
+    ///
+    /// # Errors
+    /// The store cannot be read or written.
+    pub fn raise(&self, incident: &Incident) -> Result<(), StoreError> {
+        if self.find::<Incident>(&incident.key())?.is_none() {
+            self.put(incident)?;
+        }
+        Ok(())
+    }
+
+    /// Closes the open incidents of one subject, or all of them, and returns them.
+    ///
+    /// # Errors
+    /// The store cannot be read or written.
+    pub fn acknowledge(&self, subject: Option<&str>) -> Result<Vec<Incident>, StoreError> {
+        let mut open = self.all::<Incident>()?;
+        open.retain(|incident| subject.is_none_or(|subject| subject == incident.subject));
+        open.iter().try_for_each(|incident| self.archive::<Incident>(&incident.key()))?;
+        Ok(open)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_incident_stays_until_it_is_acknowledged_and_does_not_come_back() {
+        let dir = tempfile::tempdir().unwrap();
+        let store = Store::open(&dir.path().join("db")).unwrap();
+        let about = |subject: &str| Incident {
+            kind: "machine_lost".into(),
+            subject: subject.into(),
+            at: 1,
+            what: String::new(),
+            remedy: String::new(),
+        };
+        for subject in ["a", "a", "b"] {
+            store.raise(&about(subject)).unwrap();
+        }
+        assert_eq!(store.acknowledge(Some("a")).unwrap(), [about("a")]);
+        store.raise(&about("a")).unwrap();
+        assert_eq!(store.acknowledge(None).unwrap(), [about("b")]);
+        assert_eq!(store.all::<Incident>().unwrap(), []);
+    }
+}
