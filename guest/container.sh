@@ -3,7 +3,8 @@
 #
 #   guest/container.sh [--install] SOURCE GUEST OUTDIR
 #
-# SOURCE is what skopeo names an image by: docker://REF or oci:DIR[:TAG]. GUEST is the image that build.sh makes: its kernel
+# SOURCE is what skopeo names an image by: docker://REF, oci:DIR[:TAG], docker-archive:FILE or oci-archive:FILE.
+# GUEST is the image that build.sh makes: its kernel
 # and its init start the container's program and the ssh server beside it. OUTDIR becomes an image directory
 # (docs/images.md). An ordinary user needs a range in /etc/subuid, as adduser gives one.
 set -euo pipefail
@@ -21,12 +22,18 @@ load() {
   [[ ! $source =~ ^docker://(localhost|127\.[0-9.]+)[:/] ]] || options=(--src-tls-verify=false)
   skopeo --insecure-policy --override-os linux --override-arch amd64 copy --quiet "${options[@]}" \
     "$source" "oci:$work/layout:image" || fail "$source cannot be loaded: the lines above say why"
+  # skopeo chooses by architecture only where there are several.
+  local platform
+  platform=$(skopeo inspect "oci:$work/layout:image" | jq -r '"\(.Os)/\(.Architecture)"')
+  [ "$platform" = linux/amd64 ] || fail "$source is for $platform, and machines here run linux/amd64: pull or build it with --platform linux/amd64"
 }
 
 # What the container's program is, as shell words for guest/init.
 describe() {
-  jq -r '.process | "user=\(.user.uid):\(.user.gid)", "groups=\(.user.additionalGids // [] | map(tostring) | join(","))",
-    "cwd=\(.cwd | @sh)", "set -- \(.args | @sh)"' "$1" >"$2/service"
+  # A shell has no variables such as discovery.type, so env sets those.
+  jq -r '.process | (.env | map(select(test("^[A-Za-z_][A-Za-z0-9_]*=") | not))) as $odd |
+    (if $odd == [] then [] else ["/.sublet/busybox", "env", "--"] + $odd end + .args) as $words | "user=\(.user.uid):\(.user.gid)", "groups=\(.user.additionalGids // [] | map(tostring) | join(","))",
+    "cwd=\(.cwd | @sh)", "set -- \($words | @sh)"' "$1" >"$2/service"
   jq -r '.process.env[] | capture("^(?<name>[A-Za-z_][A-Za-z0-9_]*)=(?<value>.*)$"; "m") | "export \(.name)=\(.value | @sh)"' \
     "$1" >"$2/environment"
 }

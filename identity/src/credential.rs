@@ -3,7 +3,10 @@
 use alloy_primitives::B256;
 use serde_json::{Map, Value, json};
 
-use crate::{Did, MAX_JWT_BYTES, Refusal, Status, StatusList, Unsigned, disclosure, jwt, jwt::Jwt, time};
+use crate::{
+    Did, MAX_JWT_BYTES, Refusal, Status, StatusList, Unsigned, WebKeys, disclosure, jwt, jwt::Jwt,
+    key_binding, time,
+};
 
 /// The context of data model 2.0: the first of each credential.
 const CONTEXT: &str = "https://www.w3.org/ns/credentials/v2";
@@ -109,19 +112,30 @@ impl Credential {
     /// Reads a credential and makes sure that its issuer has signed it. Whether it counts, [`check`](Self::check) says.
     ///
     /// # Errors
-    /// It is no credential, or forged.
+    /// It is no credential, forged, or by a `did:web` issuer.
     pub fn read(text: &str) -> Result<Self, Refusal> {
+        Self::read_with(text, &WebKeys::default())
+    }
+
+    /// As [`read`](Self::read), also for the `did:web` issuers whose keys are given.
+    ///
+    /// # Errors
+    /// It is no credential, forged, or by another `did:web` issuer.
+    pub fn read_with(text: &str, keys: &WebKeys) -> Result<Self, Refusal> {
         if text.len() > MAX_JWT_BYTES {
             return Err(Refusal::TooLong(text.len()));
         }
+        if key_binding::split(text).is_some() {
+            return Err(Refusal::Malformed("it has a key binding, so it is a presentation".into()));
+        }
         let (jwt, disclosures) = disclosure::split(text);
-        let jwt = Jwt::read(jwt)?;
-        let mut credential = Self::of(&jwt.payload)?;
+        let mut jwt = Jwt::read(jwt)?;
         if jwt.payload.get(disclosure::ALGORITHM).is_some_and(|algorithm| algorithm != disclosure::SHA256) {
             return Err(Refusal::Malformed("its claims are hidden in a way that is not known here".into()));
         }
-        disclosure::open(&mut credential.claims, disclosures)?;
-        jwt.check_signature(&credential.issuer)?;
+        disclosure::open(&mut jwt.payload, disclosures)?;
+        let credential = Self::of(&jwt.payload)?;
+        keys.check(&jwt, &credential.issuer)?;
         Ok(credential)
     }
 

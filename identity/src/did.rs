@@ -6,6 +6,8 @@ use alloy_primitives::{Address, B256};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
+use crate::web::{METHOD, NO_CHAIN, WebDid};
+
 /// The multicodec of an ed25519 public key.
 const ED25519: [u8; 2] = [0xed, 0x01];
 /// The longest key in base 58 that is decoded: 34 bytes take 47 digits.
@@ -29,11 +31,17 @@ pub enum Did {
 /// A text that names neither.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "`{0}` names neither an account nor a node: expected did:pkh:eip155:CHAIN:0xADDRESS or did:key:z6Mk…"
+    "`{0}` names neither an account nor a node: expected did:pkh:eip155:CHAIN:0xADDRESS, did:key:z6Mk… or did:web:HOST"
 )]
 pub struct DidError(String);
 
 impl Did {
+    /// Whether it stands for a `did:web` name: see [`WebDid::did`].
+    #[must_use]
+    pub const fn is_web(&self) -> bool {
+        matches!(self, Self::Account { chain_id: NO_CHAIN, .. })
+    }
+
     /// The DID document: which key speaks for the identifier. It follows from the identifier alone; `also` are other names
     /// of the same party, by its own word.
     #[must_use]
@@ -93,6 +101,7 @@ fn multibase(key: &B256) -> String {
 impl fmt::Display for Did {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
+            Self::Account { chain_id: NO_CHAIN, address } => write!(f, "{METHOD}#{address:x}"),
             Self::Account { chain_id, address } => write!(f, "did:pkh:eip155:{chain_id}:{address}"),
             Self::Node(key) => write!(f, "did:key:{}", multibase(key)),
         }
@@ -105,6 +114,10 @@ impl FromStr for Did {
     fn from_str(text: &str) -> Result<Self, DidError> {
         let found = if let Some(account) = text.strip_prefix("did:pkh:eip155:") {
             account_of(account)
+        } else if let Some(digest) = text.strip_prefix("did:web:#") {
+            digest.parse().ok().map(|address| Self::Account { chain_id: NO_CHAIN, address })
+        } else if text.starts_with(METHOD) {
+            text.parse::<WebDid>().ok().map(|name| name.did())
         } else {
             text.strip_prefix("did:key:z").and_then(node_of)
         };

@@ -71,6 +71,8 @@ const fn algorithm_of(signer: &Did) -> &'static str {
 #[derive(Debug)]
 pub(crate) struct Jwt<'a> {
     pub(crate) payload: Map<String, Value>,
+    /// The header's `typ`.
+    pub(crate) kind: String,
     algorithm: String,
     signed: &'a str,
     signature: [u8; 64],
@@ -94,12 +96,14 @@ impl<'a> Jwt<'a> {
         }
         let signature = BASE64.decode(signature).ok().and_then(|bytes| bytes.try_into().ok());
         let signature = signature.ok_or_else(|| wrong("its signature has not 64 bytes"))?;
-        Ok(Self { payload, algorithm, signed, signature })
+        let kind = header.get("typ").and_then(Value::as_str).unwrap_or_default().to_owned();
+        Ok(Self { payload, kind, algorithm, signed, signature })
     }
 
     /// That this party has signed it, by the one algorithm of its kind.
     pub(crate) fn check_signature(&self, signer: &Did) -> Result<(), Refusal> {
-        let is_theirs = self.algorithm == algorithm_of(signer)
+        let is_theirs = !signer.is_web()
+            && self.algorithm == algorithm_of(signer)
             && match signer {
                 Did::Account { address, .. } => self.is_by_account(address),
                 Did::Node(key) => signature::UnparsedPublicKey::new(&signature::ED25519, key)
@@ -107,6 +111,13 @@ impl<'a> Jwt<'a> {
                     .is_ok(),
             };
         if is_theirs { Ok(()) } else { Err(Refusal::Forged(*signer)) }
+    }
+
+    /// Whether the P-256 key with the coordinates `x ‖ y` has signed it, by ES256.
+    pub(crate) fn is_by_p256(&self, point: &[u8]) -> bool {
+        let key =
+            signature::UnparsedPublicKey::new(&signature::ECDSA_P256_SHA256_FIXED, [&[4], point].concat());
+        self.algorithm == "ES256" && key.verify(self.signed.as_bytes(), &self.signature).is_ok()
     }
 
     /// An address is not a key: whichever of the two keys that can have made the signature has it.

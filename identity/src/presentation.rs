@@ -3,10 +3,10 @@
 use serde_json::{Map, Value, json};
 
 use crate::{
-    Credential, Did, Expected, Refusal, Unsigned,
+    Credential, Did, Expected, Refusal, Unsigned, WebKeys,
     credential::{party, texts},
     jwt::Jwt,
-    time,
+    key_binding, time,
 };
 
 /// Most credentials in a presentation.
@@ -60,11 +60,34 @@ impl Presentation {
     }
 
     /// Reads a presentation to `audience` that answers `nonce`: it is signed by its holder, and each credential by its issuer
-    /// and about the holder.
+    /// and about the holder. An SD-JWT with key binding is a presentation of one credential.
     ///
     /// # Errors
     /// The first thing that is wrong.
     pub fn read(jwt: &str, audience: &str, nonce: &str, now: u64) -> Result<Self, Refusal> {
+        Self::read_with(jwt, audience, nonce, now, &WebKeys::default())
+    }
+
+    /// As [`read`](Self::read), also for the `did:web` issuers whose keys are given.
+    ///
+    /// # Errors
+    /// The first thing that is wrong.
+    pub fn read_with(
+        jwt: &str,
+        audience: &str,
+        nonce: &str,
+        now: u64,
+        keys: &WebKeys,
+    ) -> Result<Self, Refusal> {
+        if let Some((shown, proof)) = key_binding::split(jwt) {
+            let credential = Credential::read_with(shown, keys)?;
+            key_binding::check((shown, proof), audience, nonce, now)?;
+            credential.check(&Expected { now, ..Expected::default() })?;
+            return Ok(Self {
+                holder: credential.subject,
+                credentials: vec![(shown.to_owned(), credential)],
+            });
+        }
         let jwt = Jwt::read(jwt)?;
         let payload = &jwt.payload;
         let body = payload.get("vp").and_then(Value::as_object).unwrap_or(payload);
@@ -81,7 +104,7 @@ impl Presentation {
         check_time(payload, now)?;
         let expected = Expected { subject: Some(holder), now, ..Expected::default() };
         let credentials = shown(body)?.into_iter().map(|jwt| {
-            let credential = Credential::read(jwt)?;
+            let credential = Credential::read_with(jwt, keys)?;
             credential.check(&expected)?;
             Ok((jwt.to_owned(), credential))
         });
@@ -92,10 +115,11 @@ impl Presentation {
 /// Whether a JWT says that it is a presentation, and no credential.
 #[must_use]
 pub fn is_presentation(jwt: &str) -> bool {
-    Jwt::read(jwt).is_ok_and(|jwt| {
-        let body = jwt.payload.get("vp").and_then(Value::as_object).unwrap_or(&jwt.payload);
-        texts(body.get("type")).contains(&KIND)
-    })
+    key_binding::split(jwt).is_some()
+        || Jwt::read(jwt).is_ok_and(|jwt| {
+            let body = jwt.payload.get("vp").and_then(Value::as_object).unwrap_or(&jwt.payload);
+            texts(body.get("type")).contains(&KIND)
+        })
 }
 
 fn check_time(payload: &Map<String, Value>, now: u64) -> Result<(), Refusal> {
@@ -108,7 +132,7 @@ fn check_time(payload: &Map<String, Value>, now: u64) -> Result<(), Refusal> {
 }
 
 /// The JWTs, in envelopes as data model 2.0 has them, or plain.
-fn shown(body: &Map<String, Value>) -> Result<Vec<&str>, Refusal> {
+pub(crate) fn shown(body: &Map<String, Value>) -> Result<Vec<&str>, Refusal> {
     let all = match body.get("verifiableCredential") {
         Some(Value::Array(all)) => all.iter().collect(),
         one => one.into_iter().collect::<Vec<_>>(),

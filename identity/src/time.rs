@@ -1,6 +1,6 @@
 //! Times as credentials write them.
 
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, UNIX_EPOCH};
 
 use serde_json::Value;
 
@@ -15,15 +15,65 @@ pub(crate) fn text(seconds: u64) -> String {
     humantime::format_rfc3339_seconds(at).to_string()
 }
 
-/// A text of RFC 3339 in UTC, or seconds as JWTs have them. Nothing for nothing.
+/// A text of RFC 3339, or seconds as JWTs have them. Nothing for nothing.
 pub(crate) fn read(value: Option<&Value>) -> Result<Option<u64>, Refusal> {
     let wrong = || Refusal::Malformed("a time is neither like 2026-12-20T08:00:00Z nor Unix seconds".into());
     match value {
         None | Some(Value::Null) => Ok(None),
-        Some(Value::String(text)) => {
-            let at: SystemTime = humantime::parse_rfc3339(text).map_err(|_| wrong())?;
-            Ok(Some(at.duration_since(UNIX_EPOCH).map_err(|_| wrong())?.as_secs()))
+        Some(Value::String(text)) => of_text(text).map(Some).ok_or_else(wrong),
+        Some(number) => {
+            let seconds = number.as_f64().and_then(|seconds| Duration::try_from_secs_f64(seconds).ok());
+            seconds
+                .map(|seconds| seconds.as_secs())
+                .filter(|seconds| *seconds <= LAST)
+                .map(Some)
+                .ok_or_else(wrong)
         }
-        Some(number) => number.as_u64().filter(|seconds| *seconds <= LAST).map(Some).ok_or_else(wrong),
+    }
+}
+
+/// Fractions of a second are cut off.
+fn of_text(text: &str) -> Option<u64> {
+    let text = text.to_ascii_uppercase();
+    let (local, rest) = text.split_at_checked("2026-12-20T08:00:00".len())?;
+    let zone =
+        rest.strip_prefix('.').map_or(rest, |rest| rest.trim_start_matches(|c: char| c.is_ascii_digit()));
+    let local =
+        humantime::parse_rfc3339(&format!("{local}Z")).ok()?.duration_since(UNIX_EPOCH).ok()?.as_secs();
+    if zone == "Z" {
+        return Some(local);
+    }
+    let (sign, offset) = zone.split_at_checked(1)?;
+    // An offset is written as a time of the day.
+    let offset = humantime::parse_rfc3339(&format!("1970-01-01T{offset}:00Z"))
+        .ok()?
+        .duration_since(UNIX_EPOCH)
+        .ok()?
+        .as_secs();
+    match sign {
+        "+" => Some(local.saturating_sub(offset)),
+        "-" => Some(local.saturating_add(offset).min(LAST)),
+        _ => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn offsets_and_fractions_are_read() {
+        let at = |value: Value| read(Some(&value)).ok().flatten();
+        for text in
+            ["1970-01-02T00:00:00Z", "1970-01-02t05:30:00.123456789012+05:30", "1970-01-01T16:00:00-08:00"]
+        {
+            assert_eq!(at(text.into()), Some(86_400), "{text}");
+        }
+        assert_eq!(at(86_400.5.into()), Some(86_400));
+        for wrong in
+            ["1970-01-02T00:00:00", "1970-01-02T00:00:00+25:00", "1970-01-02", "1970-01-02T00:00:00*01:00"]
+        {
+            assert_eq!(at(wrong.into()), None, "{wrong}");
+        }
     }
 }

@@ -4,6 +4,9 @@ use sublet_market::clean_text;
 
 use crate::yaml::Place;
 
+/// What is kept of each end of a long message, bytes.
+const KEPT_BYTES: usize = 400;
+
 /// A document that describes no deployment.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{}{text}", at.map(|at| format!("{at}: ")).unwrap_or_default())]
@@ -16,10 +19,17 @@ pub struct DocumentError {
 
 impl DocumentError {
     pub(crate) fn at(at: Place, text: impl Into<String>) -> Self {
-        Self { at: Some(at), text: clean_text(&text.into()) }
+        Self { at: Some(at), ..Self::whole(text) }
     }
 
     pub(crate) fn whole(text: impl Into<String>) -> Self {
-        Self { at: None, text: clean_text(&text.into()) }
+        let mut text = text.into();
+        if text.len() > 2 * KEPT_BYTES {
+            // It quotes something long: the cause is at its start, the remedy at its end.
+            let cut = text.floor_char_boundary(KEPT_BYTES)
+                ..text.ceil_char_boundary(text.len().saturating_sub(KEPT_BYTES));
+            text.replace_range(cut, "…");
+        }
+        Self { at: None, text: clean_text(&text) }
     }
 }

@@ -1,22 +1,28 @@
-//! The functions of TOSCA in a document: `get_input`, `get_property`, `get_attribute` and `concat`.
+//! The functions of TOSCA in a document: `get_input`, `get_property`, `get_attribute`, `concat`, `join` and `token`.
 
-use std::{borrow::Cow, collections::BTreeMap};
+use std::borrow::Cow;
 
 use crate::{
     DocumentError, Text,
+    findings::{Findings, STEP},
+    read::{inputs::InputValues, names::plain_name},
     text::{Attribute, Piece},
     yaml::{Node, Value},
 };
 
 /// How often one function may lead to the next: a property that names itself ends here.
 const MAX_STEPS: usize = 16;
+const KNOWN: [&str; 6] = ["get_input", "get_property", "get_attribute", "concat", "join", "token"];
+/// The standard's functions that ask for what machines do not have.
+const WITHOUT_MEANING: [&str; 3] = ["get_artifact", "get_operation_output", "get_nodes_of_type"];
 
 /// What functions find.
 pub(crate) struct Scope<'a> {
+    pub(crate) findings: &'a Findings,
     /// The inputs with their values.
-    pub(crate) inputs: BTreeMap<String, Node>,
+    pub(crate) inputs: InputValues,
     /// The node templates.
-    pub(crate) nodes: Option<&'a Node>,
+    pub(crate) nodes: &'a Node,
 }
 
 /// The function that a value calls, and its arguments.
@@ -24,8 +30,7 @@ fn call(node: &Node) -> Option<(&str, &Node)> {
     let Value::Map(entries) = &node.value else { return None };
     let [(name, arguments)] = &entries[..] else { return None };
     let name = name.scalar()?;
-    let known = ["get_input", "get_property", "get_attribute", "concat", "token", "join", "get_artifact"];
-    known.contains(&name).then_some((name, arguments))
+    (KNOWN.contains(&name) || WITHOUT_MEANING.contains(&name)).then_some((name, arguments))
 }
 
 /// The arguments of a function, of which one may stand alone.
@@ -34,6 +39,14 @@ fn arguments(node: &Node) -> &[Node] {
         Value::List(items) => items,
         _ => std::slice::from_ref(node),
     }
+}
+
+/// The arguments of a function that takes only names and indexes.
+fn names(given: &Node) -> Result<Vec<&str>, DocumentError> {
+    arguments(given)
+        .iter()
+        .map(|one| one.scalar().ok_or_else(|| one.error("a name is expected here")))
+        .collect()
 }
 
 impl Scope<'_> {
@@ -47,33 +60,59 @@ impl Scope<'_> {
                 "get_property" => self.property(given, own)?,
                 _ => return Ok(found),
             };
+            self.findings.spend(node.at, next.weight())?;
             // Errors are told where the value is used.
-            found = Cow::Owned(Node { at: node.at, value: next.value.clone() });
+            found = Cow::Owned(Node { at: node.at, ..next.clone() });
         }
         Err(node
             .error(format!("more than {MAX_STEPS} functions lead from here to each other: write the value")))
     }
 
+    /// What lies behind keys and indexes in a value.
+    fn walk<'n>(&self, from: &'n Node, path: &[&str]) -> Result<Option<&'n Node>, DocumentError> {
+        let mut node = from;
+        for step in path {
+            let next = match &node.value {
+                Value::List(items) => step.parse().ok().and_then(|index: usize| items.get(index)),
+                Value::Map(entries) => {
+                    self.findings.spend(from.at, entries.len().saturating_mul(step.len().max(1)))?;
+                    node.get(step)
+                }
+                _ => None,
+            };
+            let Some(next) = next else { return Ok(None) };
+            node = next;
+        }
+        Ok(Some(node))
+    }
+
     fn input(&self, given: &Node) -> Result<&Node, DocumentError> {
-        let name = arguments(given).first().and_then(Node::scalar).unwrap_or_default();
-        self.inputs.get(name).ok_or_else(|| {
-            let known: Vec<&str> = self.inputs.keys().map(String::as_str).collect();
+        let path = names(given)?;
+        let (name, path) = path.split_first().unwrap_or((&"", &[]));
+        let input = self.inputs.get(*name).ok_or_else(|| {
+            let known: Vec<&str> = self.inputs.keys().map(String::as_str).take(20).collect();
             given.error(format!("there is no input {name:?}; there are: {}", known.join(", ")))
-        })
+        })?;
+        let input = input.as_ref().map_err(Clone::clone)?;
+        Ok(self.walk(input, path)?.unwrap_or_else(|| {
+            self.findings
+                .new_error(given.error(format!("the input {name} has nothing at {}", path.join(", "))));
+            input
+        }))
     }
 
     fn property(&self, given: &Node, own: &str) -> Result<&Node, DocumentError> {
-        let path: Vec<&str> = arguments(given).iter().filter_map(Node::scalar).collect();
-        let (group, found) = match path[..] {
-            [group, property] => (group, vec!["properties", property]),
-            [group, capability, property] => {
-                (group, vec!["capabilities", capability, "properties", property])
-            }
-            _ => return Err(given.error("write it as { get_property: [ db, image ] }")),
+        let path = names(given)?;
+        let [group, first, rest @ ..] = &path[..] else {
+            return Err(given.error("write it as { get_property: [ db, image ] }"));
         };
-        let group = if group == "SELF" { own } else { group };
-        let node = self.nodes.and_then(|nodes| nodes.get(group));
-        let found = found.into_iter().fold(node, |node, key| node?.get(key));
+        let group = if *group == "SELF" { own } else { group };
+        let of_capability = [&[group, "capabilities", first, "properties"], rest].concat();
+        let of_node = [&[group, "properties", first], rest].concat();
+        let found = match self.walk(self.nodes, &of_capability)?.filter(|_| !rest.is_empty()) {
+            None => self.walk(self.nodes, &of_node)?,
+            found => found,
+        };
         found.ok_or_else(|| {
             given.error(format!("this document gives {group} no such property: {}", path.join(", ")))
         })
@@ -86,20 +125,26 @@ impl Scope<'_> {
 
     fn text_within(&self, node: &Node, own: &str, depth: usize) -> Result<Text, DocumentError> {
         let node = self.value(node, own)?;
+        self.findings.spend(node.at, STEP.saturating_add(node.scalar().map_or(0, str::len)))?;
         if let Some(text) = node.scalar() {
             return Ok(text.into());
         }
-        match call(&node) {
-            Some(("concat", given)) if depth < MAX_STEPS => {
-                let mut text = Text::default();
-                for part in arguments(given) {
-                    text.push(self.text_within(part, own, depth.saturating_add(1))?);
-                }
-                Ok(text)
+        if depth >= MAX_STEPS {
+            return Err(node
+                .error(format!("more than {MAX_STEPS} functions lie in each other here: write the value")));
+        }
+        let inner = |node: &Node| self.text_within(node, own, depth.saturating_add(1));
+        match call(&node).map(|(name, given)| (name, given, arguments(given))) {
+            Some(("concat", _, parts)) => join(parts, None, inner),
+            Some(("join", _, [list, delimiter @ ..])) if delimiter.len() <= 1 => {
+                join(arguments(self.value(list, own)?.as_ref()), delimiter.first(), inner)
             }
-            Some(("get_attribute", given)) => self.attribute(given, own).map(|piece| Text(vec![piece])),
-            Some((name, _)) => Err(node.error(format!(
-                "the function {name} is not known here; there are get_input, get_property, get_attribute and concat"
+            Some(("join", given, _)) => Err(given.error("write it as { join: [ [ a, b ], \",\" ] }")),
+            Some(("token", given, parts)) => token(given, parts, inner),
+            Some(("get_attribute", given, _)) => self.attribute(given, own).map(|piece| Text(vec![piece])),
+            Some((name, ..)) => Err(node.error(format!(
+                "machines have nothing that {name} could give; there are {}",
+                KNOWN.join(", ")
             ))),
             None => Err(node.error("a text is expected here: put it into quotes")),
         }
@@ -111,7 +156,7 @@ impl Scope<'_> {
         };
         let name = group.scalar().unwrap_or_default();
         let name = if name == "SELF" { own } else { name };
-        if self.nodes.and_then(|nodes| nodes.get(name)).is_none() {
+        if self.nodes.get(name).is_none() {
             return Err(group.error(format!("there is no node template {name:?} in this document")));
         }
         let wanted = attribute.scalar().unwrap_or_default();
@@ -119,6 +164,42 @@ impl Scope<'_> {
             let known = Attribute::ALL.map(Attribute::as_str).join(", ");
             attribute.error(format!("machines have no attribute {wanted:?}; there are: {known}"))
         })?;
-        Ok(Piece::Of { group: name.to_owned(), attribute })
+        Ok(Piece::Of { group: plain_name(name), attribute })
     }
+}
+
+fn join(
+    parts: &[Node],
+    delimiter: Option<&Node>,
+    text_of: impl Fn(&Node) -> Result<Text, DocumentError>,
+) -> Result<Text, DocumentError> {
+    let mut text = Text::default();
+    for (at, part) in parts.iter().enumerate() {
+        if let Some(delimiter) = delimiter.filter(|_| at > 0) {
+            text.push(text_of(delimiter)?);
+        }
+        text.push(text_of(part)?);
+    }
+    Ok(text)
+}
+
+/// One of the parts of a text between any of some characters; the first has the number 0.
+fn token(
+    given: &Node,
+    parts: &[Node],
+    text_of: impl Fn(&Node) -> Result<Text, DocumentError>,
+) -> Result<Text, DocumentError> {
+    let plain = |node: &Node| {
+        text_of(node)?
+            .plain()
+            .ok_or_else(|| node.error("token cannot split what other machines say: split it in a script"))
+    };
+    let [text, characters, index] = parts else {
+        return Err(given.error("write it as { token: [ \"a:b\", \":\", 1 ] }"));
+    };
+    let (text, characters): (_, std::collections::BTreeSet<char>) =
+        (plain(text)?, plain(characters)?.chars().collect());
+    let part =
+        plain(index)?.parse().ok().and_then(|index| text.split(|c| characters.contains(&c)).nth(index));
+    part.map(Text::from).ok_or_else(|| index.error("the text has no part of this number; the first is 0"))
 }

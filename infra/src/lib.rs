@@ -14,11 +14,13 @@ mod changes;
 mod error;
 mod expression;
 mod extras;
+mod findings;
 pub mod model;
 mod read;
 pub mod scaling;
 pub mod specification;
 mod text;
+pub mod user_data;
 mod write;
 mod yaml;
 
@@ -26,8 +28,9 @@ pub use self::{
     changes::Change,
     error::DocumentError,
     extras::Extras,
+    findings::MAX_EXPANDED_BYTES,
     model::{Budget, Group, Instances, Prefer, Restart, Template},
-    read::Inputs,
+    read::{Inputs, ReadOptions, Reading},
     specification::Specification,
     text::{Attribute, Text},
     yaml::{MAX_DOCUMENT_BYTES, Place},

@@ -88,6 +88,11 @@ impl Text {
         pieces.collect()
     }
 
+    /// The text without what other groups say.
+    pub(crate) fn known_part(&self) -> String {
+        self.render(|_, _| Some(String::new())).unwrap_or_default()
+    }
+
     /// The text, if nothing in it depends on others.
     #[must_use]
     pub fn plain(&self) -> Option<String> {

@@ -3,11 +3,17 @@
 //! Documents come from strangers. The parser gives events one by one; what becomes of them is counted here, aliases as
 //! often as they are used, so that a short text cannot unfold into a large tree.
 
+mod surrogates;
+
 use std::{collections::HashMap, fmt};
 
 use saphyr_parser::{Event, Marker, Parser, ScalarStyle, Span, Tag};
 
-use crate::DocumentError;
+use self::surrogates::Masked;
+use crate::{
+    DocumentError,
+    findings::{Findings, STEP},
+};
 
 /// Longest text, bytes: a hundred groups with scripts of their own.
 pub const MAX_DOCUMENT_BYTES: usize = 1024 * 1024;
@@ -42,6 +48,17 @@ impl From<&Marker> for Place {
 pub(crate) struct Node {
     pub(crate) at: Place,
     pub(crate) value: Value,
+    pub(crate) style: Style,
+}
+
+/// How a value was written, where that tells of a mistake.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Style {
+    Usual,
+    /// Nothing stands behind its key.
+    Blank,
+    /// Below `>`, which joins lines.
+    Folded,
 }
 
 #[derive(Debug, Clone, PartialEq)]
@@ -57,6 +74,10 @@ pub(crate) enum Value {
 }
 
 impl Node {
+    pub(crate) fn new(at: Place, value: Value) -> Self {
+        Self { at, value, style: Style::Usual }
+    }
+
     pub(crate) fn error(&self, text: impl Into<String>) -> DocumentError {
         DocumentError::at(self.at, text)
     }
@@ -72,6 +93,36 @@ impl Node {
     pub(crate) fn get(&self, key: &str) -> Option<&Self> {
         let Value::Map(entries) = &self.value else { return None };
         entries.iter().find(|(name, _)| name.scalar() == Some(key)).map(|(_, value)| value)
+    }
+
+    /// Whether two values are equal, wherever they stand.
+    pub(crate) fn says_the_same(&self, other: &Self) -> bool {
+        match (&self.value, &other.value) {
+            (Value::List(one), Value::List(other)) => {
+                one.len() == other.len() && one.iter().zip(other).all(|(one, other)| one.says_the_same(other))
+            }
+            (Value::Map(one), Value::Map(other)) => {
+                let by_key: HashMap<_, _> = other.iter().map(|(key, value)| (key.scalar(), value)).collect();
+                let is_there = |(key, value): &(Self, Self)| {
+                    by_key.get(&key.scalar()).is_some_and(|its| value.says_the_same(its))
+                };
+                one.len() == other.len() && one.iter().all(is_there)
+            }
+            _ => self.scalar().is_some() && self.scalar() == other.scalar(),
+        }
+    }
+
+    /// What a copy of it costs, bytes.
+    pub(crate) fn weight(&self) -> usize {
+        let inner = match &self.value {
+            Value::Null => 0,
+            Value::Scalar(text) | Value::Literal(text) => text.len(),
+            Value::List(items) => items.iter().map(Self::weight).sum(),
+            Value::Map(entries) => {
+                entries.iter().map(|(key, value)| key.weight().saturating_add(value.weight())).sum()
+            }
+        };
+        inner.saturating_add(STEP)
     }
 
     /// Values in this one, itself too.
@@ -96,8 +147,9 @@ struct Open {
     is_map: bool,
 }
 
-#[derive(Default)]
-struct Loader {
+struct Loader<'a> {
+    findings: &'a Findings,
+    masked: &'a Masked,
     open: Vec<Open>,
     anchors: HashMap<usize, Node>,
     values: usize,
@@ -105,35 +157,55 @@ struct Loader {
 }
 
 /// Reads the one document of a text.
-pub(crate) fn load(text: &str) -> Result<Node, DocumentError> {
+pub(crate) fn load(text: &str, findings: &Findings) -> Result<Node, DocumentError> {
     if text.len() > MAX_DOCUMENT_BYTES {
         return Err(DocumentError::whole(format!(
             "the document has {} bytes, at most {MAX_DOCUMENT_BYTES} are read: put large files where machines fetch them",
             text.len()
         )));
     }
-    let mut loader = Loader::default();
-    for event in Parser::new_from_str(text) {
+    let masked = Masked::of(text.strip_prefix('\u{feff}').unwrap_or(text));
+    let mut loader = Loader {
+        findings,
+        masked: &masked,
+        open: Vec::new(),
+        anchors: HashMap::new(),
+        values: 0,
+        root: None,
+    };
+    for event in Parser::new_from_str(masked.text()) {
         let (event, span) = event.map_err(|error| DocumentError::at(error.marker().into(), error.info()))?;
         loader.take(event, &span)?;
     }
     loader.root.ok_or_else(|| DocumentError::whole("the document is empty: see docs/deployments.md for one"))
 }
 
-impl Loader {
+impl Loader<'_> {
     fn take(&mut self, event: Event<'_>, span: &Span) -> Result<(), DocumentError> {
         let at = Place::from(&span.start);
         match event {
             Event::Scalar(text, style, anchor, tag) => {
+                let text = self.masked.restore(&text, style == ScalarStyle::DoubleQuoted);
                 let value = scalar(at, &text, style, tag.as_deref())?;
-                self.put(Node { at, value }, anchor, 1)
+                let style = match style {
+                    ScalarStyle::Folded => Style::Folded,
+                    _ if value == Value::Null && (text.is_empty() || span.is_empty()) => Style::Blank,
+                    _ => Style::Usual,
+                };
+                self.put(Node { at, value, style }, anchor, 1)
+            }
+            Event::SequenceStart(_, Some(tag)) | Event::MappingStart(_, Some(tag))
+                if !tag.is_yaml_core_schema() =>
+            {
+                Err(DocumentError::at(at, format!("the tag {tag} is not known here: leave it out")))
             }
             Event::SequenceStart(anchor, _) => self.begin(at, anchor, false),
             Event::MappingStart(anchor, _) => self.begin(at, anchor, true),
             Event::SequenceEnd | Event::MappingEnd => self.end(),
             Event::Alias(anchor) => {
                 // One that is not complete yet is not there: a cycle cannot be built.
-                let Some(size) = self.anchors.get(&anchor).map(Node::size) else {
+                let Some((size, weight)) = self.anchors.get(&anchor).map(|node| (node.size(), node.weight()))
+                else {
                     return Err(DocumentError::at(
                         at,
                         "this alias stands for something that contains it: write it out",
@@ -141,12 +213,9 @@ impl Loader {
                 };
                 // Counted before it is copied.
                 self.count(at, size)?;
-                let value = self.anchors.get(&anchor).map_or(Value::Null, |node| node.value.clone());
-                let node = Node { at, value };
-                self.put(node, 0, 0)
-            }
-            Event::DocumentStart(_) if self.root.is_some() => {
-                Err(DocumentError::at(at, "a second document begins here: one file describes one deployment"))
+                self.findings.spend(at, weight)?;
+                let node = self.anchors.get(&anchor).cloned().unwrap_or(Node::new(at, Value::Null));
+                self.put(Node { at, ..node }, 0, 0)
             }
             _ => Ok(()),
         }
@@ -177,17 +246,23 @@ impl Loader {
     fn end(&mut self) -> Result<(), DocumentError> {
         let Some(Open { at, anchor, items, is_map }) = self.open.pop() else { return Ok(()) };
         let value = if is_map { map(items)? } else { Value::List(items) };
-        self.put(Node { at, value }, anchor, 1)
+        self.put(Node::new(at, value), anchor, 1)
     }
 
     fn put(&mut self, node: Node, anchor: usize, count: usize) -> Result<(), DocumentError> {
         self.count(node.at, count)?;
         if anchor > 0 {
             self.count(node.at, node.size())?;
+            self.findings.spend(node.at, node.weight())?;
             self.anchors.insert(anchor, node.clone());
         }
         match self.open.last_mut() {
             Some(open) => open.items.push(node),
+            // Markers before and behind the document make empty ones.
+            None if node.value == Value::Null => {}
+            None if self.root.is_some() => {
+                return Err(node.error("a second document begins here: one file describes one deployment"));
+            }
             None => self.root = Some(node),
         }
         Ok(())
@@ -251,6 +326,26 @@ fn map(items: Vec<Node>) -> Result<Value, DocumentError> {
 mod tests {
     use super::*;
 
+    fn load(text: &str) -> Result<Node, DocumentError> {
+        super::load(text, &Findings::default())
+    }
+
+    #[test]
+    fn escaped_emoji_and_document_markers_are_read() {
+        let pair = r"\ud83d\ude80";
+        let text =
+            format!("\u{feff}%YAML 1.2\n---\na: \"{pair} \\\\ud83d\"\nb: '{pair}'\nc:\nd: ~\n...\n---\n");
+        let yaml = load(&text).unwrap();
+        assert_eq!(
+            [yaml.get("a").unwrap().scalar(), yaml.get("b").unwrap().scalar()],
+            [Some(r"🚀 \ud83d"), Some(pair)]
+        );
+        assert_eq!(
+            [yaml.get("c").unwrap().style, yaml.get("d").unwrap().style],
+            [Style::Blank, Style::Usual]
+        );
+    }
+
     fn refused(text: &str) -> String {
         load(text).unwrap_err().to_string()
     }
@@ -292,7 +387,7 @@ mod tests {
         for (text, said) in [
             ("a: 1\na: 2\n", "line 2, column 1: a stands here for the second time"),
             ("a: [1\n", "line 2, column 1: "),
-            ("a: 1\n---\nb: 1\n", "line 2, column 1: a second document"),
+            ("a: 1\n---\nb: 1\n", "line 3, column 1: a second document"),
             ("a: !!python/object:os.system x\n", "line 1, column 4: the tag"),
             ("a: !secret x\n", "line 1, column 4: the tag !secret is not known"),
             ("", "empty"),

@@ -10,7 +10,7 @@ mod read;
 use std::fmt;
 
 pub use self::read::ParseError;
-use self::read::{AMOUNT, DISK, DURATION, Quantity, RATE, SIZE};
+use self::read::{AMOUNT, BYTES, DISK, DISK_UP, DURATION, Quantity, RATE, SIZE, SIZE_UP};
 use crate::token::{BOOK_DECIMALS, Token};
 
 /// Base units of one CTK, and of one token of any market.
@@ -112,6 +112,30 @@ pub fn parse_mib(input: &str) -> Result<u32, ParseError> {
 /// Anything else, parts of a GiB, or more than 32 bits hold.
 pub fn parse_gib(input: &str) -> Result<u32, ParseError> {
     DISK.parse(input)
+}
+
+/// Reads a minimum of memory as MiB, rounded up.
+///
+/// # Errors
+/// It is no size.
+pub fn parse_mib_up(input: &str) -> Result<u32, ParseError> {
+    SIZE_UP.parse(input)
+}
+
+/// Reads a minimum of disk as GiB, rounded up.
+///
+/// # Errors
+/// It is no size.
+pub fn parse_gib_up(input: &str) -> Result<u32, ParseError> {
+    DISK_UP.parse(input)
+}
+
+/// Reads a size as bytes, rounded up.
+///
+/// # Errors
+/// It is no size.
+pub fn parse_bytes(input: &str) -> Result<u128, ParseError> {
+    BYTES.parse(input)
 }
 
 /// Writes MiB in the largest unit that divides it: `2GiB`.

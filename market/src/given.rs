@@ -55,6 +55,19 @@ pub const MEMORY: Given = Given { what: "the memory of a unit", least: 1, most: 
 /// A price or top rate, base units a second.
 pub const RATE: Given = count("a rate in base units a second");
 
+/// A port as people write it, `80`, `80/tcp` or `53/udp`: its number, and whether it is of UDP.
+///
+/// # Errors
+/// It is none.
+pub fn parse_port(text: &str) -> Result<(u16, bool), String> {
+    let (number, protocol) = text.trim().rsplit_once('/').unwrap_or((text.trim(), "tcp"));
+    let is_udp = protocol.eq_ignore_ascii_case("udp");
+    let number =
+        number.parse().ok().filter(|number| *number > 0 && (is_udp || protocol.eq_ignore_ascii_case("tcp")));
+    let wrong = || format!("{text:?} is no port from 1 to 65535; for example 80, or 53/udp");
+    number.map(|number| (number, is_udp)).ok_or_else(wrong)
+}
+
 const fn seconds(what: &'static str, least: u32, most: u32) -> Given {
     Given { what, least: least as u64, most: most as u64, write: format_duration }
 }

@@ -30,6 +30,7 @@
 {/each}
 <ul class="stack">
   {#each plan.changes as change, at (at)}<li>{change}</li>{:else}<li>{t.deploy.same}</li>{/each}
+  {#each Object.entries(plan.new_machines ?? {}) as [group, machine] (group)}<li>{group}: {machine}</li>{/each}
 </ul>
 <table data-test="plan">
   <thead>

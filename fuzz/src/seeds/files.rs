@@ -18,7 +18,18 @@ pub(crate) fn deployments() -> Vec<Vec<u8>> {
 pub(crate) fn documents() -> Vec<Vec<u8>> {
     let json = br#"{"tosca_definitions_version":"tosca_simple_yaml_1_3","topology_template":{"node_templates":{"web":{"type":"sublet.nodes.Machine","properties":{"max_price":"9 CTK/h"}}}}}"#;
     let anchors = b"a: &a [1, 2]\nb: {<<: {c: *a}, d: [*a, *a]}\n";
+    // Each doubles its size with every step: by aliases, and by functions.
+    let head = "tosca_definitions_version: tosca_simple_yaml_1_3\ndsl_definitions:\n  a0: &a0 xxxxxxxx\n";
+    let doubled = |step: fn(usize) -> String| {
+        let steps: String =
+            (1..=12).map(|number| format!("  a{number}: &a{number} {}\n", step(number - 1))).collect();
+        let machine =
+            "{ type: sublet.nodes.Machine, properties: { max_price: 9 CTK/h, environment: { A: *a12 } } }";
+        format!("{head}{steps}topology_template: {{ node_templates: {{ web: {machine} }} }}\n").into_bytes()
+    };
     vec![
+        doubled(|last| format!("[*a{last}, *a{last}]")),
+        doubled(|last| format!("{{ concat: [*a{last}, *a{last}] }}")),
         json.to_vec(),
         anchors.to_vec(),
         include_bytes!("../../../configs/deployments/shop.yaml").to_vec(),

@@ -4,7 +4,7 @@ use serde::{Serialize, de::DeserializeOwned};
 use sublet_adapter::support::console_tail;
 use sublet_api::types::{ErrorBody, LeaseInfo, MoveTokens, PostBid, PostOffer, Status, TopUp};
 use sublet_chain::Deployment;
-use sublet_infra::{Inputs, Template};
+use sublet_infra::{Inputs, ReadOptions, Reading, Specification};
 use sublet_keys::keystore::Keystore;
 use sublet_market::{
     Form, MoveAnswer, MoveRequest,
@@ -20,16 +20,18 @@ pub(crate) fn deployment(bytes: &[u8]) -> bool {
 /// What should run, as TOSCA.
 pub(crate) fn document(bytes: &[u8]) -> bool {
     let Ok(text) = std::str::from_utf8(bytes) else { return false };
-    match Template::read_with_extras(text, Some("fuzz"), &Inputs::new()) {
-        Ok(template) => {
-            let text = template.0.to_yaml_with(&template.1);
-            let again = Template::read_with_extras(&text, None, &Inputs::new());
-            assert_eq!(again.unwrap_or_else(|error| panic!("{error}: {text}")), template, "{text}");
+    let is_specification = Specification::read_published(text).is_ok();
+    match Reading::of(text, &ReadOptions::new(Some("fuzz"), &Inputs::new())) {
+        Ok(read) => {
+            let text = read.template.to_yaml_with(&read.extras);
+            let again = Reading::of(&text, &ReadOptions::default())
+                .unwrap_or_else(|errors| panic!("{errors:?}: {text}"));
+            assert_eq!((again.template, again.extras), (read.template, read.extras), "{text}");
             true
         }
-        Err(error) => {
-            super::assert_plain(&error.to_string(), 1_024);
-            false
+        Err(errors) => {
+            errors.iter().for_each(|error| super::assert_plain(&error.to_string(), 1_024));
+            is_specification
         }
     }
 }

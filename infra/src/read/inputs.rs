@@ -4,90 +4,110 @@ use std::collections::BTreeMap;
 
 use super::{
     Inputs,
-    fields::{Fields, entries, items, named},
+    constraints::{Kind, keeps},
+    fields::{Fields, each, named},
 };
 use crate::{
     DocumentError,
+    findings::Findings,
     yaml::{self, Node, Value},
 };
 
-/// The value of each declared input.
-pub(crate) fn read(declared: Option<&Node>, given: &Inputs) -> Result<BTreeMap<String, Node>, DocumentError> {
+/// The value of each declared input. One that is at fault has none, and its error is what using it gives.
+pub(crate) type InputValues = BTreeMap<String, Result<Node, DocumentError>>;
+
+pub(crate) fn read(findings: &Findings, declared: Option<&Node>, given: &Inputs) -> InputValues {
     let mut values = BTreeMap::new();
-    for (name, declaration) in declared.map_or(Ok(Vec::new()), |node| entries(node, "inputs"))? {
-        values.insert(name.to_owned(), value(name, declaration, given.get(name))?);
+    for (name, declaration) in each(findings, declared, "inputs") {
+        values.insert(name.to_owned(), value(findings, name, declaration, given.get(name)));
     }
-    match given.keys().find(|name| !values.contains_key(*name)) {
-        None => Ok(values),
-        Some(unknown) => {
-            let known: Vec<&str> = values.keys().map(String::as_str).collect();
-            let text = format!("the document has no input {unknown:?}; it has: {}", known.join(", "));
-            Err(DocumentError::whole(text))
-        }
+    for unknown in given.keys().filter(|name| !values.contains_key(*name)).take(1) {
+        let known: Vec<&str> = values.keys().map(String::as_str).collect();
+        let text = format!("the document has no input {unknown:?}; it has: {}", known.join(", "));
+        findings.error(DocumentError::whole(text));
     }
+    values
 }
 
-fn value(name: &str, declaration: &Node, given: Option<&String>) -> Result<Node, DocumentError> {
-    let mut fields = Fields::of(declaration, format!("the input {name}"))?;
-    fields.skip(&["description", "required", "status", "entry_schema"]);
-    let kind = fields.need("type")?;
-    let (default, constraints) = (fields.take("default"), fields.take("constraints"));
-    fields.end()?;
-    let is_whole = matches!(kind.scalar(), Some("list" | "map"));
+fn value(
+    findings: &Findings,
+    name: &str,
+    declaration: &Node,
+    given: Option<&String>,
+) -> Result<Node, DocumentError> {
+    let mut fields = Fields::of(findings, declaration, format!("the input {name}"));
+    fields.skip(&["description", "status", "metadata"]);
+    let is_required = fields.take("required").is_none_or(|node| node.scalar() != Some("false"));
+    let kind = fields.read("type", Kind::of).unwrap_or(Kind::ANY);
+    let (default, constraints) = (fields.take("default"), fields.section("constraints"));
+    let entry_schema = fields.take("entry_schema");
     let value = match (given, default) {
-        (Some(text), _) if is_whole => yaml::load(text)
-            .map_err(|error| DocumentError::whole(format!("the value of the input {name}: {error}")))?,
-        (Some(text), _) => Node { at: declaration.at, value: Value::Scalar(text.clone()) },
-        (None, Some(default)) => default.clone(),
+        (Some(text), _) if kind.is_structured() => yaml::load(text, findings)
+            .map_err(|error| DocumentError::whole(format!("the value of the input {name}: {error}"))),
+        (Some(text), _) => Ok(Node::new(declaration.at, Value::Scalar(text.clone()))),
+        (None, Some(default)) => Ok(default.clone()),
         (None, None) => {
-            return Err(declaration.error(format!("the input {name} has no value: give --input {name}=…")));
+            Err(declaration.error(format!("the input {name} has no value: give --input {name}=…")))
         }
     };
-    check_kind(name, kind, &value)?;
-    for (rule, bound) in constraints.map_or(Ok(Vec::new()), |node| named(node, "constraints"))? {
-        check(name, rule, bound, &value)?;
+    let value = value.inspect_err(|error| {
+        if is_required || given.is_some() {
+            findings.error(error.clone());
+        }
+    })?;
+    let what = format!("the input {name}");
+    // 34d856f3 took any text for a size or a time.
+    let is_new = kind.name().starts_with("scalar-unit.") && value.scalar().is_some();
+    let report = if is_new { Findings::new_error } else { Findings::error };
+    check(findings, (&what, &value), (kind, constraints), report);
+    if let Some(schema) = entry_schema {
+        check_entries(findings, (&format!("an entry of {what}"), &value), schema);
     }
     Ok(value)
 }
 
-fn check_kind(name: &str, kind: &Node, value: &Node) -> Result<(), DocumentError> {
-    let text = value.scalar();
-    let fits = match kind.scalar().unwrap_or_default() {
-        "integer" => text.is_some_and(|text| text.parse::<i64>().is_ok()),
-        "float" => text.is_some_and(|text| text.parse::<f64>().is_ok()),
-        "boolean" => matches!(text, Some("true" | "false")),
-        "list" => matches!(value.value, Value::List(_)),
-        "map" => matches!(value.value, Value::Map(_)),
-        "string" | "scalar-unit.size" | "scalar-unit.time" | "version" => text.is_some(),
-        other => {
-            let known = "string, integer, float, boolean, list, map, scalar-unit.size, scalar-unit.time";
-            return Err(kind.error(format!("inputs of the type {other:?} are not known; there are: {known}")));
+fn check(
+    findings: &Findings,
+    (what, value): (&str, &Node),
+    (kind, constraints): (Kind<'_>, Option<&Node>),
+    report: fn(&Findings, DocumentError),
+) {
+    if !kind.holds(value) {
+        return report(findings, value.error(format!("{what} is no {}", kind.name())));
+    }
+    for (rule, bound) in named(findings, constraints, "constraints") {
+        match keeps(findings, kind, value, (rule, bound)) {
+            Ok(true) => {}
+            Ok(false) => report(
+                findings,
+                bound.error(format!("{what} breaks its constraint {rule}: give another value")),
+            ),
+            Err(error) => return report(findings, error),
         }
-    };
-    let text = || format!("the input {name} is no {}", kind.scalar().unwrap_or_default());
-    if fits { Ok(()) } else { Err(value.error(text())) }
+    }
 }
 
-fn check(name: &str, rule: &str, bound: &Node, value: &Node) -> Result<(), DocumentError> {
-    let number = |node: &Node| node.scalar().and_then(|text| text.parse::<f64>().ok());
-    let compare = |holds: fn(&f64, &f64) -> bool| match (number(value), number(bound)) {
-        (Some(value), Some(bound)) => holds(&value, &bound),
-        _ => false,
+fn check_entries(findings: &Findings, (what, value): (&str, &Node), schema: &Node) {
+    let (kind, constraints) = if schema.scalar().is_some() {
+        (Some(schema), None)
+    } else {
+        let mut fields = Fields::newly_checked(findings, schema, "the entry_schema");
+        fields.skip(&["description"]);
+        (fields.need("type"), fields.section("constraints"))
     };
-    let holds = match rule {
-        "valid_values" => {
-            items(bound, rule)?.iter().any(|one| one.scalar().is_some() && one.scalar() == value.scalar())
-        }
-        "equal" => value.scalar().is_some() && value.scalar() == bound.scalar(),
-        "greater_than" => compare(f64::gt),
-        "greater_or_equal" => compare(f64::ge),
-        "less_than" => compare(f64::lt),
-        "less_or_equal" => compare(f64::le),
-        _ => {
-            let known = "valid_values, equal, greater_than, greater_or_equal, less_than, less_or_equal";
-            return Err(bound.error(format!("the constraint {rule} is not known here; there are: {known}")));
-        }
+    let Some(kind) = kind.and_then(|node| Kind::of(node).map_err(|error| findings.new_error(error)).ok())
+    else {
+        return;
     };
-    let text = || format!("the input {name} breaks its constraint {rule}: give another value");
-    if holds { Ok(()) } else { Err(bound.error(text())) }
+    let entries: Vec<&Node> = match &value.value {
+        Value::List(items) => items.iter().collect(),
+        Value::Map(entries) => entries.iter().map(|(_, value)| value).collect(),
+        _ => Vec::new(),
+    };
+    for entry in entries {
+        if findings.keep(findings.spend(entry.at, schema.weight())).is_none() {
+            return;
+        }
+        check(findings, (what, entry), (kind, constraints), Findings::new_error);
+    }
 }

@@ -1,17 +1,25 @@
 //! From the text of a document to a checked [`Template`].
 
+mod capabilities;
+mod constraints;
 pub(crate) mod fields;
-pub(crate) mod group;
+mod group;
+pub(crate) mod head;
 pub(crate) mod inputs;
+pub(crate) mod machine;
+pub(crate) mod names;
 mod policies;
+pub(crate) mod values;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use self::fields::{Fields, entries, items};
+pub(crate) use self::capabilities::{DEFAULT_UNIT, properties_of, read_size};
+use self::fields::{Fields, each};
 use crate::{
     DocumentError, Extras, Text,
     expression::Scope,
-    model::{Budget, Group, MAX_NAME_BYTES, MOST_GROUPS, Template},
+    findings::{Findings, first},
+    model::{Budget, Group, MOST_GROUPS, Template},
     text::{Attribute, Piece},
     yaml::{self, Node},
 };
@@ -19,9 +27,42 @@ use crate::{
 /// Values for the inputs of a document, by name; a text each, or a list in YAML or JSON.
 pub type Inputs = BTreeMap<String, String>;
 
-pub(crate) const VERSION: &str = "tosca_simple_yaml_1_3";
-/// The file with our types: known by heart, whatever folder it is said to be in.
+/// The file with our types.
 const TYPES: &str = "sublet_types.yaml";
+
+/// What a document is read with.
+#[derive(Debug, Clone, Default)]
+#[non_exhaustive]
+pub struct ReadOptions {
+    /// The deployment's name, in place of the document's own.
+    pub name: Option<String>,
+    /// The name of its file without the extension, for a document that has no name.
+    pub file_stem: Option<String>,
+    /// Values for its inputs.
+    pub inputs: Inputs,
+    /// The most for each machine that has no `max_price`, base units a second.
+    pub max_rate: Option<u64>,
+}
+
+impl ReadOptions {
+    /// With this name, if there is one, and these inputs.
+    #[must_use]
+    pub fn new(name: Option<&str>, inputs: &Inputs) -> Self {
+        Self { name: name.map(str::to_owned), inputs: inputs.clone(), ..Self::default() }
+    }
+}
+
+/// A document that was read.
+#[derive(Debug, Clone, PartialEq)]
+#[non_exhaustive]
+pub struct Reading {
+    /// The deployment.
+    pub template: Template,
+    /// Its settings that stand beside the template.
+    pub extras: Extras,
+    /// What will probably not work as its author expects.
+    pub warnings: Vec<DocumentError>,
+}
 
 impl Template {
     /// Reads a document in YAML or JSON and puts the inputs in. `name` takes the place of the document's own.
@@ -29,144 +70,103 @@ impl Template {
     /// # Errors
     /// The first thing that is wrong, with its line and column.
     pub fn read(text: &str, name: Option<&str>, inputs: &Inputs) -> Result<Self, DocumentError> {
-        match Self::read_with_extras(text, name, inputs)? {
-            (template, extras) if extras == Extras::default() => Ok(template),
-            _ => {
-                Err(DocumentError::whole("a Template cannot hold paid_ahead: use Template::read_with_extras"))
-            }
+        let read = Reading::of(text, &ReadOptions::new(name, inputs)).map_err(first)?;
+        if read.extras != Extras::default() {
+            return Err(DocumentError::whole("a Template cannot hold paid_ahead: use Reading::of"));
         }
+        Ok(read.template)
     }
+}
 
-    /// The same, with the settings that stand beside a template.
+impl Reading {
+    /// Reads a document in YAML or JSON.
     ///
     /// # Errors
-    /// As [`Template::read`].
-    pub fn read_with_extras(
-        text: &str,
-        name: Option<&str>,
-        inputs: &Inputs,
-    ) -> Result<(Self, Extras), DocumentError> {
-        let document = yaml::load(text)?;
-        let mut head = Fields::of(&document, "the document")?;
-        let version = head.need("tosca_definitions_version")?;
-        if version.scalar() != Some(VERSION) {
-            return Err(version.error(format!("only {VERSION} is read: write that")));
-        }
-        let metadata = head.take("metadata");
-        let named_so =
-            metadata.and_then(|metadata| metadata.get("template_name")).or(head.take("template_name"));
-        let name = match (name, named_so) {
-            (Some(name), _) => check_name(name, "a deployment").map_err(DocumentError::whole)?,
-            (None, Some(node)) => node_name(node, node.scalar().unwrap_or_default(), "a deployment")?,
-            (None, None) => {
-                return Err(DocumentError::whole(
-                    "the deployment has no name: write metadata: { template_name: shop }",
-                ));
-            }
-        };
-        head.skip(&["dsl_definitions", "template_author", "template_version"]);
-        let description = describe(head.take("description"));
-        if let Some(imports) = head.take("imports") {
-            check_imports(imports)?;
-        }
-        let topology = head.need("topology_template")?;
-        head.end()?;
-        let mut extras = Extras::default();
-        let template = read_topology(topology, name, description, inputs, &mut extras)?;
-        check_order(&template, topology)?;
-        Ok((template, extras))
+    /// All that is wrong, up to 50 errors, in the order of the text.
+    pub fn of(text: &str, options: &ReadOptions) -> Result<Self, Vec<DocumentError>> {
+        let findings = Findings::default();
+        let document = findings.keep(yaml::load(text, &findings));
+        let read = document.and_then(|document| read_document(&findings, &document, options));
+        let ((template, extras), warnings) = findings.end(read)?;
+        Ok(Self { template, extras, warnings })
     }
 }
 
-pub(crate) fn describe(node: Option<&Node>) -> String {
-    node.and_then(Node::scalar).map(|text| text.trim().to_owned()).unwrap_or_default()
-}
-
-fn check_imports(imports: &Node) -> Result<(), DocumentError> {
-    for import in items(imports, "imports")? {
-        let file = import.scalar().or_else(|| import.get("file")?.scalar()).unwrap_or_default();
-        if file.rsplit('/').next() != Some(TYPES) {
-            return Err(import.error(format!(
-                "only {TYPES} can be imported, which is known by heart: write types out here"
-            )));
+fn read_document(findings: &Findings, document: &Node, options: &ReadOptions) -> Option<(Template, Extras)> {
+    let head = head::read(findings, document, TYPES);
+    let name = match (&options.name, head.name) {
+        (Some(name), _) => names::of_deployment(name).map_err(DocumentError::whole),
+        (None, Some(node)) => {
+            names::of_deployment(node.scalar().unwrap_or_default()).map_err(|text| node.error(text))
         }
-    }
-    Ok(())
-}
-
-fn read_topology(
-    topology: &Node,
-    name: String,
-    description: String,
-    given: &Inputs,
-    extras: &mut Extras,
-) -> Result<Template, DocumentError> {
-    let mut fields = Fields::of(topology, "the topology_template")?;
-    fields.skip(&["description"]);
-    let inputs = inputs::read(fields.take("inputs"), given)?;
-    let nodes = fields.need("node_templates")?;
-    let (policies, outputs) = (fields.take("policies"), fields.take("outputs"));
-    fields.end()?;
-    let scope = Scope { inputs, nodes: Some(nodes) };
-    let mut groups: BTreeMap<String, Group> = BTreeMap::new();
-    for (name, node) in entries(nodes, "node_templates")? {
-        let name = node_name(node, name, "a node template")?;
-        if groups.len() >= MOST_GROUPS {
-            return Err(node
-                .error(format!("there are more than {MOST_GROUPS} node templates: divide the deployment")));
-        }
-        let group = group::read(&scope, &name, node, extras)?;
-        groups.insert(name, group);
-    }
-    if groups.is_empty() {
-        return Err(nodes.error("there is no node template: describe at least one machine"));
-    }
+        (None, None) => options.file_stem.as_deref().and_then(names::of_file).ok_or_else(|| {
+            DocumentError::whole("the deployment has no name: write metadata: { template_name: shop }")
+        }),
+    };
     let mut template = Template {
-        name,
-        description,
-        groups,
+        name: findings.keep(name).unwrap_or_default(),
+        description: head.description,
+        groups: BTreeMap::new(),
         budget: Budget::default(),
         apart: Vec::new(),
         outputs: BTreeMap::new(),
     };
-    if let Some(policies) = policies {
-        policies::read(&scope, policies, &mut template)?;
-    }
-    for (name, output) in outputs.map_or(Ok(Vec::new()), |outputs| entries(outputs, "outputs"))? {
-        let mut fields = Fields::of(output, format!("the output {name}"))?;
+    let mut fields = Fields::of(findings, head.topology?, "the topology_template");
+    fields.skip(&["description"]);
+    let inputs = inputs::read(findings, fields.section("inputs"), &options.inputs);
+    let (policies, outputs) = (fields.section("policies"), fields.section("outputs"));
+    let scope = Scope { findings, inputs, nodes: fields.need("node_templates")? };
+    let mut extras = Extras::default();
+    template.groups = read_groups(&scope, options, &mut extras)?;
+    policies::read(&scope, policies, &mut template);
+    for (name, output) in each(findings, outputs, "outputs") {
+        let mut fields = Fields::of(findings, output, format!("the output {name}"));
         fields.skip(&["description", "type"]);
-        let value = scope.text(fields.need("value")?, "")?;
-        fields.end()?;
-        template.outputs.insert(name.to_owned(), value);
+        let value = fields.need("value").and_then(|node| findings.keep(scope.text(node, "")));
+        template.outputs.extend(value.map(|value| (name.to_owned(), value)));
     }
-    Ok(template)
+    // A group that could not be read is missing.
+    if findings.error_count() == 0 {
+        findings.keep(check_order(&template, scope.nodes));
+    }
+    Some((template, extras))
 }
 
-/// Names become parts of host names and names of networks: `shop-web-1`, `web-1.shop`.
-fn check_name(name: &str, what: &str) -> Result<String, String> {
-    let starts_well = name.starts_with(|first: char| first.is_ascii_lowercase());
-    let is_plain = name.bytes().all(|byte| byte.is_ascii_lowercase() || byte.is_ascii_digit());
-    if starts_well && is_plain && name.len() <= MAX_NAME_BYTES {
-        return Ok(name.to_owned());
+fn read_groups(
+    scope: &Scope<'_>,
+    options: &ReadOptions,
+    extras: &mut Extras,
+) -> Option<BTreeMap<String, Group>> {
+    let Scope { findings, nodes, .. } = *scope;
+    let all = findings.keep(fields::entries(nodes, "node_templates"))?;
+    if !(1..=MOST_GROUPS).contains(&all.len()) {
+        let count = all.len();
+        findings
+            .error(nodes.error(format!("there are {count} node templates: give from 1 to {MOST_GROUPS}")));
+        return None;
     }
-    Err(format!(
-        "{name:?} cannot name {what}: write 1 to {MAX_NAME_BYTES} of a-z and 0-9, a letter first, as machines are called by it"
-    ))
-}
-
-fn node_name(node: &Node, name: &str, what: &str) -> Result<String, DocumentError> {
-    check_name(name, what).map_err(|text| node.error(text))
+    let mut groups = BTreeMap::new();
+    for (written, node) in all {
+        let name = findings.keep(names::of_group(written).map_err(|text| node.error(text)));
+        let group = group::read(scope, (written, node), options.max_rate, extras);
+        if let Some((name, group)) = name.zip(group)
+            && groups.insert(name.clone(), group).is_some()
+        {
+            findings
+                .error(node.error(format!("two node templates would have the host name {name}: rename one")));
+        }
+    }
+    Some(groups)
 }
 
 /// Whoever waits for others must not be waited for by them.
-fn check_order(template: &Template, topology: &Node) -> Result<(), DocumentError> {
+fn check_order(template: &Template, nodes: &Node) -> Result<(), DocumentError> {
     let order: BTreeSet<&str> = template.order().into_iter().collect();
     let stuck: Vec<&str> =
         template.groups.keys().map(String::as_str).filter(|name| !order.contains(name)).collect();
     if stuck.is_empty() {
         return Ok(());
     }
-    let nodes = topology.get("node_templates").unwrap_or(topology);
     let first = stuck.first().and_then(|name| nodes.get(name)).unwrap_or(nodes);
     Err(first.error(format!(
         "these wait for each other, so none can start: {}; remove a dependency, or ask for host_name, which is known before",

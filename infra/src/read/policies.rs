@@ -1,111 +1,176 @@
 //! Policies: what holds for the machines of one or several groups, and for the whole.
 
-use std::collections::BTreeSet;
+mod scaling;
 
-use sublet_market::amount::{parse_amount, parse_duration};
+use std::collections::{BTreeMap, BTreeSet};
+
+use sublet_market::amount::parse_amount;
 
 use super::{
     fields::{Fields, items, named},
-    group::Values,
+    names::plain_name,
+    values::Values,
 };
 use crate::{
     DocumentError,
     expression::Scope,
-    model::{Budget, Group, Prefer, Template},
-    scaling::{Metric, Scaling, Window},
-    yaml::{Node, Value},
+    findings::Findings,
+    model::{Group, Prefer, Template},
+    yaml::{Node, Place, Value},
 };
 
 const KNOWN: &str = "sublet.policies.Placement, AntiAffinity, Scaling, Update, Saving, Migration and Budget";
 /// Less is no reason to move; nobody sells for a tenth.
 const SAVING_PERCENT: std::ops::RangeInclusive<u32> = 5..=90;
-/// Shorter averages would follow single requests.
-const LEAST_PERIOD_SECONDS: u32 = 5;
-/// Longest name of an alarm, bytes, as CloudWatch has it.
-const MOST_ALARM_NAME: usize = 255;
-const MOST_PERIODS: u32 = 60;
 
-pub(super) fn read(scope: &Scope<'_>, node: &Node, template: &mut Template) -> Result<(), DocumentError> {
-    let values = Values { scope, own: "" };
-    for (name, policy) in named(node, "policies")? {
-        let mut fields = Fields::of(policy, format!("the policy {name}"))?;
+/// Which policy has made each setting of each group. A later one may overrule an earlier one for some groups, never for all.
+#[derive(Default)]
+struct Settings<'a> {
+    by_group: BTreeMap<(&'static str, String), usize>,
+    /// Each with its policy's name, and the number of groups for which it still holds.
+    made: Vec<(&'a str, usize)>,
+}
+
+/// One policy.
+struct Policy<'a, 'b> {
+    findings: &'a Findings,
+    name: &'a str,
+    at: Place,
+    targets: BTreeSet<String>,
+    settings: &'b mut Settings<'a>,
+    template: &'b mut Template,
+}
+
+impl Policy<'_, '_> {
+    /// Makes a setting of the targets, if it has a value.
+    fn set<T: Clone>(&mut self, what: &'static str, value: Option<T>, change: impl Fn(&mut Group, T)) {
+        let Some(value) = value else { return };
+        let Settings { by_group, made } = &mut *self.settings;
+        let index = made.len();
+        made.push((self.name, self.targets.len()));
+        for target in &self.targets {
+            self.template.groups.get_mut(target).into_iter().for_each(|group| change(group, value.clone()));
+            let overruled =
+                by_group.insert((what, target.clone()), index).and_then(|before| made.get_mut(before));
+            if let Some((other, left)) = overruled {
+                *left = left.saturating_sub(1);
+                if *left == 0 {
+                    let text = format!(
+                        "the policy {other} sets {what} too, and would have no effect: remove one of the two"
+                    );
+                    self.findings.error(DocumentError::at(self.at, text));
+                }
+            }
+        }
+    }
+}
+
+pub(super) fn read(scope: &Scope<'_>, node: Option<&Node>, template: &mut Template) {
+    let (values, findings, mut settings) = (Values { scope, own: "" }, scope.findings, Settings::default());
+    for (name, node) in named(findings, node, "policies") {
+        let mut fields = Fields::of(findings, node, format!("the policy {name}"));
         fields.skip(&["description", "metadata"]);
-        let kind = fields.need("type")?;
-        let targets = read_targets(template, fields.take("targets"))?;
-        let given = fields.take("properties");
-        fields.end()?;
+        let (targets, given) = (read_targets(scope, fields.take("targets")), fields.section("properties"));
+        let Some(kind) = fields.need("type") else { continue };
         let standard = kind.scalar().and_then(|kind| kind.strip_prefix("tosca.policies."));
         if let Some(given) = given.filter(|_| standard.is_some()) {
-            return Err(given
-                .error("TOSCA's own policies have no properties: take the type sublet.policies.… for them"));
+            findings.error(
+                given.error(
+                    "TOSCA's own policies have no properties: take the type sublet.policies.… for them",
+                ),
+            );
+            continue;
         }
-        let nothing = Node { at: policy.at, value: Value::Null };
-        let mut properties = Fields::of(given.unwrap_or(&nothing), format!("the properties of {name}"))?;
+        let nothing = Node::new(node.at, Value::Null);
+        let mut properties =
+            Fields::of(findings, given.unwrap_or(&nothing), format!("the properties of {name}"));
+        let mut policy = Policy { findings, name, at: node.at, targets, settings: &mut settings, template };
         let own = kind.scalar().and_then(|kind| kind.strip_prefix("sublet.policies."));
-        match own.or(standard).unwrap_or_default() {
-            "Placement" => {
-                let spread = properties.take("spread").map(|node| values.plain(node)).transpose()?;
-                // Without a word it means what it always does: not all in one place.
-                let spread = spread.or_else(|| given.is_none().then(|| "provider".to_owned()));
-                let prefer =
-                    properties.take("prefer").map(|node| values.parse(node, read_prefer)).transpose()?;
-                each(template, &targets, |group| {
-                    group.spread = spread.clone().or(group.spread.take());
-                    group.prefer = prefer.unwrap_or(group.prefer);
-                });
-            }
-            "AntiAffinity" => template.apart.push(targets),
-            "Scaling" => {
-                let scaling = read_scaling(&values, &mut properties, template)?;
-                each(template, &targets, |group| group.scaling = Some(scaling.clone()));
-            }
-            "Update" => {
-                let at_once =
-                    properties.take("at_once").map_or(Ok(1), |node| values.number::<u32>(node))?.max(1);
-                each(template, &targets, |group| group.at_once = at_once);
-            }
-            "Saving" => {
-                let node = properties.need("percent")?;
-                let percent: u32 = values.number(node)?;
-                if !SAVING_PERCENT.contains(&percent) {
-                    return Err(node.error("give a saving from 5 to 90 percent"));
-                }
-                each(template, &targets, |group| group.saving_percent = Some(percent));
-            }
-            "Migration" => each(template, &targets, |group| group.migrates = true),
-            "Budget" => template.budget = read_budget(&values, &mut properties)?,
-            _ => {
-                let found = kind.scalar().unwrap_or_default();
-                return Err(kind.error(format!("the policy type {found:?} is not known; there are: {KNOWN}")));
-            }
+        if !apply(
+            &values,
+            own.or(standard).unwrap_or_default(),
+            (&mut properties, given.is_some()),
+            &mut policy,
+        ) {
+            let found = kind.scalar().unwrap_or_default();
+            findings.error(kind.error(format!("the policy type {found:?} is not known; there are: {KNOWN}")));
+            properties.abandon();
         }
-        properties.end()?;
     }
     // In whatever order they are written, they say the same.
     template.apart.retain(|set| !set.is_empty());
     template.apart.sort();
     template.apart.dedup();
-    Ok(())
 }
 
-fn each(template: &mut Template, targets: &BTreeSet<String>, change: impl Fn(&mut Group)) {
-    template
-        .groups
-        .iter_mut()
-        .filter(|(name, _)| targets.contains(*name))
-        .for_each(|(_, group)| change(group));
+/// Returns false for a kind that is not known.
+fn apply(
+    values: &Values<'_>,
+    kind: &str,
+    (properties, has_some): (&mut Fields<'_>, bool),
+    policy: &mut Policy<'_, '_>,
+) -> bool {
+    match kind {
+        "Placement" => {
+            // Without a word it means what it always does: not all in one place.
+            let spread = properties.read("spread", |node| values.plain(node));
+            let spread = spread.or_else(|| (!has_some).then(|| "provider".to_owned()));
+            policy.set("spread", spread, |group, spread| group.spread = Some(spread));
+            let prefer = properties.read("prefer", |node| values.parse(node, read_prefer));
+            policy.set("prefer", prefer, |group, prefer| group.prefer = prefer);
+        }
+        "AntiAffinity" => policy.template.apart.push(policy.targets.clone()),
+        "Scaling" => {
+            let rule = scaling::read(values, properties, (policy.at, policy.template));
+            policy.set("the scaling", Some(rule), |group, rule| group.scaling = Some(rule));
+        }
+        "Update" => {
+            let at_once = properties.read("at_once", |node| match values.number(node)? {
+                0 => Err(node.error("no machine would be replaced: give 1 or more")),
+                at_once => Ok(at_once),
+            });
+            policy.set("at_once", at_once.or(Some(1)), |group, at_once| group.at_once = at_once);
+        }
+        "Saving" => {
+            let percent = properties.need("percent").and_then(|node| {
+                let percent = policy.findings.keep(values.number(node))?;
+                let wrong = || node.error("give a saving from 5 to 90 percent");
+                policy
+                    .findings
+                    .keep(Some(percent).filter(|percent| SAVING_PERCENT.contains(percent)).ok_or_else(wrong))
+            });
+            policy.set("the saving", percent, |group, percent| group.saving_percent = Some(percent));
+        }
+        "Migration" => policy.set("migration", Some(()), |group, ()| group.migrates = true),
+        "Budget" => read_budget(values, (properties, has_some), policy),
+        _ => return false,
+    }
+    true
 }
 
 /// The groups that a policy is for; all without a word.
-fn read_targets(template: &Template, node: Option<&Node>) -> Result<BTreeSet<String>, DocumentError> {
-    let Some(node) = node else { return Ok(template.groups.keys().cloned().collect()) };
-    let target =
-        |item: &Node| match item.scalar() {
-            Some(name) if template.groups.contains_key(name) => Ok(name.to_owned()),
-            name => Err(item
-                .error(format!("there is no node template {:?} in this document", name.unwrap_or_default()))),
-        };
-    items(node, "targets")?.iter().map(target).collect()
+fn read_targets(scope: &Scope<'_>, node: Option<&Node>) -> BTreeSet<String> {
+    let findings = scope.findings;
+    let Some(node) = node else { return all_groups(scope) };
+    let target = |item: &Node| match item.scalar().unwrap_or_default() {
+        name if scope.nodes.get(name).is_some() => Ok(plain_name(name)),
+        name => Err(item.error(format!("there is no node template {name:?} in this document"))),
+    };
+    let all = findings.keep(items(node, "targets"));
+    if all.is_some_and(<[Node]>::is_empty) {
+        findings.warn(
+            node.error("this policy has no targets, so it has no effect: without the key it is for all"),
+        );
+    }
+    all.unwrap_or_default().iter().filter_map(|item| findings.keep(target(item))).collect()
+}
+
+fn all_groups(scope: &Scope<'_>) -> BTreeSet<String> {
+    super::fields::entries(scope.nodes, "")
+        .unwrap_or_default()
+        .into_iter()
+        .map(|(name, _)| plain_name(name))
+        .collect()
 }
 
 fn read_prefer(text: &str) -> Result<Prefer, String> {
@@ -117,91 +182,25 @@ fn read_prefer(text: &str) -> Result<Prefer, String> {
     }
 }
 
-fn read_budget(values: &Values<'_>, properties: &mut Fields<'_>) -> Result<Budget, DocumentError> {
-    let mut amount = |key| properties.take(key).map(|node| values.parse(node, parse_amount)).transpose();
-    Ok(Budget { per_day: amount("per_day")?, total: amount("total")? })
-}
-
-fn read_scaling(
+/// Several budgets add their limits up to one, each limit once.
+fn read_budget(
     values: &Values<'_>,
-    properties: &mut Fields<'_>,
-    template: &Template,
-) -> Result<Scaling, DocumentError> {
-    let mut rule = Scaling::default();
-    if let Some(node) = properties.take("metric") {
-        rule.metric = read_metric(values, node, template)?;
+    (properties, has_some): (&mut Fields<'_>, bool),
+    policy: &mut Policy<'_, '_>,
+) {
+    let refuse = |text: &str| policy.findings.error(DocumentError::at(policy.at, text));
+    if !has_some {
+        refuse("this budget limits nothing: give it the properties per_day or total");
     }
-    for (key, value) in [("above", &mut rule.above), ("below", &mut rule.below)] {
-        if let Some(node) = properties.take(key) {
-            *value = values.number(node)?;
-        }
+    if policy.targets != all_groups(values.scope) {
+        refuse("a budget is for the whole deployment: remove targets");
     }
-    for (key, value) in [("period", &mut rule.period_seconds), ("cool_down", &mut rule.cool_down_seconds)] {
-        if let Some(node) = properties.take(key) {
-            *value = values.parse(node, parse_duration)?;
-            if key == "period" && *value < LEAST_PERIOD_SECONDS {
-                return Err(node.error(format!("a period has at least {LEAST_PERIOD_SECONDS}s")));
-            }
-        }
+    let budget = &mut policy.template.budget;
+    for (key, limit) in [("per_day", &mut budget.per_day), ("total", &mut budget.total)] {
+        let read = properties.read(key, |node| match limit {
+            Some(_) => Err(node.error(format!("an earlier budget has {key} too: remove one of the two"))),
+            None => values.parse(node, parse_amount),
+        });
+        *limit = limit.or(read);
     }
-    if let Some(node) = properties.take("periods") {
-        rule.periods = values.number(node)?;
-        if !(1..=MOST_PERIODS).contains(&rule.periods) {
-            return Err(node.error(format!("give from 1 to {MOST_PERIODS} periods")));
-        }
-    }
-    if let Some(node) = properties.take("schedule") {
-        let window = |item: &Node| {
-            let text = values.plain(item)?;
-            Window::parse(&text).ok_or_else(|| {
-                item.error(format!("{text:?} is no time: write it like mon-fri 08:00-18:00 3, in UTC"))
-            })
-        };
-        rule.schedule = items(node, "schedule")?.iter().map(window).collect::<Result<_, _>>()?;
-    }
-    if rule.above.is_finite() && rule.below.is_finite() && rule.below < rule.above {
-        return Ok(rule);
-    }
-    Err(DocumentError::whole(format!(
-        "a group cannot grow above {} and shrink below {}: below has to be less than above",
-        rule.above, rule.below
-    )))
-}
-
-fn read_metric(values: &Values<'_>, node: &Node, template: &Template) -> Result<Metric, DocumentError> {
-    let text = values.plain(node)?;
-    let query = |rest: &str| {
-        let (place, path) = rest.split_once('/')?;
-        let (group, port) = place.split_once(':')?;
-        let port = port.parse().ok()?;
-        let is_open = template.groups.get(group)?.machine.ports.contains(&port);
-        let is_plain = path.bytes().all(|byte| byte.is_ascii_graphic());
-        (is_open && is_plain).then(|| Metric::Query {
-            group: group.to_owned(),
-            port,
-            path: format!("/{path}"),
-        })
-    };
-    let alarm = |rest: &str| {
-        let (region, name) = rest.split_once('/')?;
-        let is_region = !region.is_empty()
-            && region.bytes().all(|b| b.is_ascii_lowercase() || b.is_ascii_digit() || b == b'-');
-        let is_name = (1..=MOST_ALARM_NAME).contains(&name.len()) && !name.contains(char::is_control);
-        (is_region && is_name).then(|| Metric::Alarm { region: region.to_owned(), name: name.to_owned() })
-    };
-    let metric = match text.as_str() {
-        "cpu" => Some(Metric::Cpu),
-        "memory" => Some(Metric::Memory),
-        "network" => Some(Metric::Network),
-        address => match address.strip_prefix("cloudwatch://") {
-            Some(rest) => alarm(rest),
-            None => address.strip_prefix("http://").and_then(query),
-        },
-    };
-    metric.ok_or_else(|| {
-        node.error(format!(
-            "{text:?} is no metric: write cpu, memory or network, or http://GROUP:PORT/api/v1/query?query=… with a node template \
-             of this document and one of its ports, or cloudwatch://REGION/ALARM"
-        ))
-    })
 }

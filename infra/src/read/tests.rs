@@ -1,3 +1,5 @@
+mod files;
+
 use super::*;
 use crate::{Change, Prefer, Restart, scaling::Metric};
 
@@ -88,11 +90,11 @@ fn what_is_wrong_is_said_with_its_place_and_what_would_be_right() {
     for (text, said) in [
         (
             with(", imag: x", ""),
-            "line 7, column 41: the properties of web has no key \"imag\" here; there are: max_price",
+            "line 7, column 41: the properties of web has no key \"imag\" here; did you mean image?",
         ),
         (with(", image: '..'", ""), "image name"),
         (with(", lease: 1m", ""), "a lease cannot be 1m: give from 5m"),
-        (with(", ports: [ 22 ]", ""), "ssh's is always open"),
+        (with(", ports: [ 80/sctp ]", ""), "no port from 1 to 65535"),
         (with(", user_data: echo hi", ""), "machines pass this over"),
         (with(", ssh_keys: [ '' ]", ""), "no ssh key"),
         (with(", restart: often", ""), "always, on-failure, never"),
@@ -121,8 +123,8 @@ fn what_is_wrong_is_said_with_its_place_and_what_would_be_right() {
             with("", "").replace("sublet.nodes.Machine", "tosca.nodes.WebServer"),
             "there is sublet.nodes.Machine",
         ),
-        (with("", "").replace("template_name: one", "template_name: One"), "a-z and 0-9"),
-        (with("", "").replace("_1_3", "_1_0"), "only tosca_simple_yaml_1_3"),
+        (with("", "").replace("template_name: one", "template_name: 1st"), "a letter first"),
+        (with("", "").replace("_1_3", "_2_0"), "to tosca_simple_yaml_1_3 are read"),
         (policy("{ type: sublet.policies.Firewall }"), "Placement, AntiAffinity"),
         (scaling("above: 10, below: 20.0"), "less than above"),
         (scaling("metric: 'http://web:90/q'"), "one of its ports"),
@@ -141,10 +143,10 @@ fn what_is_wrong_is_said_with_its_place_and_what_would_be_right() {
 #[test]
 fn paid_ahead_is_written_back_counts_as_a_change_and_is_never_dropped() {
     let text = with(", paid_ahead: 12h", "");
-    let (template, extras) = Template::read_with_extras(&text, None, &Inputs::new()).unwrap();
+    let Reading { template, extras, .. } = Reading::of(&text, &ReadOptions::default()).unwrap();
     assert_eq!(extras.paid_ahead_of("web"), 43_200);
-    let again = Template::read_with_extras(&template.to_yaml_with(&extras), None, &Inputs::new());
-    assert_eq!(again.unwrap(), (template.clone(), extras.clone()));
+    let again = Reading::of(&template.to_yaml_with(&extras), &ReadOptions::default()).unwrap();
+    assert_eq!((&again.template, &again.extras), (&template, &extras));
     let changes = template.changes_with(&extras, Some((&template, &Extras::default())));
     assert_eq!(changes, [Change::Keep { group: "web".into() }]);
     assert!(read(&text).is_err());

@@ -32,7 +32,12 @@ const ORDER: [&str; 19] = [
 
 /// Aliases and merges are written out, comments are gone, keys are sorted; lists keep their order, which has a meaning.
 pub(super) fn text(document: &Node) -> String {
-    out(document).document()
+    let mut document = out(document);
+    if let Out::Map(entries) = &mut document {
+        // It holds only what aliases stand for.
+        entries.retain(|(name, _)| name != "dsl_definitions");
+    }
+    document.document()
 }
 
 fn out(node: &Node) -> Out {

@@ -9,6 +9,7 @@ mod canonical;
 mod probe;
 mod read;
 mod rent;
+mod terms;
 #[cfg(test)]
 mod tests;
 

@@ -3,28 +3,26 @@
 use std::collections::BTreeMap;
 
 use alloy_primitives::B256;
-use sublet_market::{
-    Traits,
-    amount::{parse_amount, parse_duration},
-    limits::SSH_PORT,
-    manifest::check_image,
-};
+use sublet_market::{Traits, limits::SSH_PORT, manifest::check_image};
 
 use super::{
-    Artifact, MOST_BYTES, MOST_NAME_BYTES, MOST_WORKERS, Probe, Specification, Terms, WorkerGroup, canonical,
+    Artifact, MOST_BYTES, MOST_NAME_BYTES, MOST_WORKERS, Probe, Specification, WorkerGroup, canonical, terms,
 };
 use crate::{
     DocumentError, Inputs,
     allot::Groups,
     expression::Scope,
+    findings::{Findings, first},
     model::{MOST_GROUPS, Machine},
     read::{
-        VERSION, describe,
+        DEFAULT_UNIT,
         fields::{Fields, entries, items, named},
-        group::{DEFAULT_UNIT, Values, read_machine, read_size},
-        inputs,
+        head, inputs,
+        machine::read_machine,
+        properties_of, read_size,
+        values::Values,
     },
-    yaml::{self, Node},
+    yaml::{self, Node, Value},
 };
 
 const TYPES: &str = "infra_types.yaml";
@@ -36,65 +34,71 @@ const PROXY: &str = "sublet.nodes.Proxy";
 const MOST_TESTS: usize = 8;
 const VALIDATOR: &str = "sublet.nodes.Validator";
 
-impl Default for Terms {
-    fn default() -> Self {
-        Self {
-            seat_stake: 1_000_000_000_000_000_000,
-            least_seats: 1,
-            most_hosts: 1_000,
-            epoch_seconds: 3_600,
-            leave_seconds: 604_800,
-            most_misses: 3,
-            pay: 0,
-        }
-    }
-}
-
 impl Specification {
     /// Reads a document in YAML or JSON. Inputs have the values that it gives them itself: the chain keeps no others.
     ///
     /// # Errors
     /// The first thing that is wrong, with its line and column.
     pub fn read(text: &str) -> Result<Self, DocumentError> {
-        let document = yaml::load(text)?;
-        let mut head = Fields::of(&document, "the document")?;
-        let version = head.need("tosca_definitions_version")?;
-        if version.scalar() != Some(VERSION) {
-            return Err(version.error(format!("only {VERSION} is read: write that")));
-        }
-        let metadata = head.need("metadata")?;
-        let name = metadata.get("template_name").unwrap_or(metadata);
-        let name = check_name(name, name.scalar().unwrap_or_default())?;
-        let description = describe(head.take("description"));
-        for import in head.take("imports").map_or(Ok(&[][..]), |node| items(node, "imports"))? {
-            let file = import.scalar().or_else(|| import.get("file")?.scalar()).unwrap_or_default();
-            if file.rsplit('/').next() != Some(TYPES) {
-                return Err(import.error(format!("only {TYPES} can be imported: write types out here")));
-            }
-        }
-        let topology = head.need("topology_template")?;
-        head.end()?;
-        let (terms, groups) = read_topology(topology)?;
-        let text = canonical::text(&document);
-        if text.len() > MOST_BYTES {
-            return Err(DocumentError::whole(format!(
-                "the specification has {} bytes, at most {MOST_BYTES} fit on chain: let user data fetch large files",
-                text.len()
-            )));
-        }
-        let read = Self { name, description, terms, groups, text };
-        if read.workers() == 0 || read.workers() > MOST_WORKERS {
-            let count = read.workers();
-            return Err(topology.error(format!("there are {count} workers: give from 1 to {MOST_WORKERS}")));
-        }
-        Ok(read)
+        Self::examine(text).map(|(read, _)| read).map_err(first)
+    }
+
+    /// The same with warnings.
+    ///
+    /// # Errors
+    /// All that is wrong, up to 50 errors, in the order of the text.
+    pub fn examine(text: &str) -> Result<(Self, Vec<DocumentError>), Vec<DocumentError>> {
+        Self::read_with(text, Findings::default())
+    }
+
+    /// Reads a document that is on chain. What 34d856f3 passed over is passed over here, so that all hosts run the same.
+    ///
+    /// # Errors
+    /// As [`Specification::read`].
+    pub fn read_published(text: &str) -> Result<Self, DocumentError> {
+        Self::read_with(text, Findings::of_published()).map(|(read, _)| read).map_err(first)
+    }
+
+    fn read_with(text: &str, findings: Findings) -> Result<(Self, Vec<DocumentError>), Vec<DocumentError>> {
+        let document = findings.keep(yaml::load(text, &findings));
+        let read = document.and_then(|document| read_document(&findings, &document));
+        findings.end(read)
     }
 
     /// The canonical document as JSON.
     #[must_use]
     pub fn to_json(&self) -> serde_json::Value {
-        yaml::load(&self.text).map_or(serde_json::Value::Null, |document| canonical::json(&document))
+        let document = yaml::load(&self.text, &Findings::default());
+        document.map_or(serde_json::Value::Null, |document| canonical::json(&document))
     }
+}
+
+fn read_document(findings: &Findings, document: &Node) -> Option<Specification> {
+    let head = head::read(findings, document, TYPES);
+    let name = head
+        .name
+        .ok_or_else(|| document.error("the application has no name: write metadata: { template_name: app }"));
+    let name = findings.keep(name.and_then(|node| check_name(node, node.scalar().unwrap_or_default())));
+    let topology = head.topology?;
+    let mut fields = Fields::of(findings, topology, "the topology_template");
+    fields.skip(&["description"]);
+    let inputs = inputs::read(findings, fields.section("inputs"), &Inputs::new());
+    let policies = fields.section("policies");
+    let scope = Scope { findings, inputs, nodes: fields.need("node_templates")? };
+    let groups = read_groups(&scope)?;
+    let (terms, text) = (terms::read(&scope, policies), canonical::text(document));
+    if text.len() > MOST_BYTES {
+        findings.error(DocumentError::whole(format!(
+            "the specification has {} bytes, at most {MOST_BYTES} fit on chain: let user data fetch large files",
+            text.len()
+        )));
+    }
+    let read = Specification { name: name?, description: head.description, terms, groups, text };
+    let count = read.workers();
+    if findings.error_count() == 0 && !(1..=MOST_WORKERS).contains(&count) {
+        findings.error(topology.error(format!("there are {count} workers: give from 1 to {MOST_WORKERS}")));
+    }
+    Some(read)
 }
 
 fn check_name(node: &Node, name: &str) -> Result<String, DocumentError> {
@@ -109,41 +113,38 @@ fn check_name(node: &Node, name: &str) -> Result<String, DocumentError> {
     )))
 }
 
-fn read_topology(topology: &Node) -> Result<(Terms, Vec<WorkerGroup>), DocumentError> {
-    let mut fields = Fields::of(topology, "the topology_template")?;
-    fields.skip(&["description"]);
-    let inputs = inputs::read(fields.take("inputs"), &Inputs::new())?;
-    let (nodes, policies) = (fields.need("node_templates")?, fields.take("policies"));
-    fields.end()?;
-    let scope = Scope { inputs, nodes: Some(nodes) };
-    let mut reader = Reader { scope: &scope, workers: BTreeMap::new(), groups: Vec::new() };
-    let all = entries(nodes, "node_templates")?;
+fn read_groups(scope: &Scope<'_>) -> Option<Vec<WorkerGroup>> {
+    let Scope { findings, nodes, .. } = *scope;
+    let all = findings.keep(entries(nodes, "node_templates"))?;
     if all.len() > MOST_GROUPS {
-        return Err(
-            nodes.error(format!("there are more than {MOST_GROUPS} node templates: join some of them"))
+        findings.error(
+            nodes.error(format!("there are more than {MOST_GROUPS} node templates: join some of them")),
         );
+        return None;
     }
-    for (name, node) in &all {
-        let kind = node.get("type").and_then(Node::scalar).unwrap_or_default();
-        if ![OPERATOR, WORKER, GROUP, PROXY, VALIDATOR].contains(&kind) {
-            return Err(node.error(format!(
-                "the type {kind:?} of {name} is not known; there are {OPERATOR}, {WORKER}, {GROUP}, {PROXY}, {VALIDATOR}"
-            )));
-        }
+    for (name, node) in
+        all.iter().filter(|(_, node)| ![OPERATOR, WORKER, GROUP, PROXY, VALIDATOR].contains(&kind_of(node)))
+    {
+        findings.error(node.error(format!(
+            "the type {:?} of {name} is not known; there are {OPERATOR}, {WORKER}, {GROUP}, {PROXY}, {VALIDATOR}",
+            kind_of(node)
+        )));
     }
+    let mut reader = Reader { scope, workers: BTreeMap::new(), groups: Vec::new() };
     // Workers first: groups are composed of them, and validators test groups.
     for kinds in [&[OPERATOR, WORKER][..], &[GROUP, PROXY], &[VALIDATOR]] {
-        for (name, node) in &all {
-            let kind = node.get("type").and_then(Node::scalar).unwrap_or_default();
-            if kinds.contains(&kind) {
-                check_name(node, name)?;
-                reader.node(name, kind, node)?;
-            }
+        for (name, node) in all.iter().filter(|(_, node)| kinds.contains(&kind_of(node))) {
+            findings.keep(check_name(node, name));
+            reader.node(name, node);
         }
     }
     let mut groups = reader.groups;
     groups.sort_by(|one, other| one.name.cmp(&other.name));
-    Ok((read_policies(&scope, policies)?, groups))
+    Some(groups)
+}
+
+fn kind_of(node: &Node) -> &str {
+    node.get("type").and_then(Node::scalar).unwrap_or_default()
 }
 
 struct Reader<'a> {
@@ -153,195 +154,164 @@ struct Reader<'a> {
 }
 
 impl Reader<'_> {
-    fn node(&mut self, name: &str, kind: &str, node: &Node) -> Result<(), DocumentError> {
+    fn node(&mut self, name: &str, node: &Node) {
         let values = Values { scope: self.scope, own: name };
-        let mut fields = Fields::of(node, format!("the node template {name}"))?;
+        let mut fields = Fields::of(self.scope.findings, node, format!("the node template {name}"));
         fields.skip(&["type", "description", "metadata"]);
-        match kind {
-            OPERATOR => fields.end(),
+        match kind_of(node) {
+            OPERATOR => {}
             WORKER => {
-                let worker = read_worker(&values, &mut fields)?;
-                self.target(&mut fields, "operated_by", &[OPERATOR])?;
-                fields.end()?;
-                self.workers.insert(name.to_owned(), worker);
-                Ok(())
+                self.target(&mut fields, "operated_by", &[OPERATOR]);
+                self.workers
+                    .extend(read_worker(&values, &mut fields, node).map(|worker| (name.to_owned(), worker)));
             }
             VALIDATOR => {
-                let (tests, place) = read_tests(&values, &mut fields)?;
-                let target = self.target(&mut fields, "validates", &[GROUP, PROXY])?;
-                fields.end()?;
-                for group in self.groups.iter_mut().filter(|group| group.name == target) {
-                    if let Some(test) = tests.iter().find(|test| !test.fits(&group.machine.unit)) {
-                        return Err(place.error(format!(
-                            "no worker of {target} can pass `{test}`: it has {} processors and {} MiB, and its system needs some of that",
-                            group.machine.unit.vcpus, group.machine.unit.memory_mib
-                        )));
-                    }
-                    // What is tested has to be open.
-                    let ports = tests.iter().filter_map(Probe::port).filter(|port| *port != SSH_PORT);
-                    group.machine.ports.extend(ports);
-                    group.machine.ports.sort_unstable();
-                    group.machine.ports.dedup();
-                    group.tests.extend(tests.iter().cloned());
+                let target = self.target(&mut fields, "validates", &[GROUP, PROXY]);
+                if let Some(((tests, place), target)) = read_tests(&values, &mut fields).zip(target) {
+                    self.add_tests(&target, &tests, place);
                 }
-                Ok(())
             }
             _ => {
-                let mut properties =
-                    Fields::of(fields.need("properties")?, format!("the properties of {name}"))?;
-                let (count, workers) = (properties.take("count"), properties.need("workers")?);
-                properties.end()?;
-                let count = count.map_or(Ok(1), |node| values.number(node))?;
-                let size = Groups { count, workers: values.number(workers)? };
-                let of = self.target(&mut fields, "composed_of", &[WORKER])?;
-                fields.end()?;
-                let Some((machine, artifact)) = self.workers.get(&of).cloned() else { return Ok(()) };
-                self.groups.push(WorkerGroup {
-                    name: name.to_owned(),
-                    size,
-                    machine,
-                    artifact,
-                    tests: Vec::new(),
-                });
-                Ok(())
+                let of = self.target(&mut fields, "composed_of", &[WORKER]);
+                let worker = of.and_then(|of| self.workers.get(&of).cloned());
+                if let Some((size, (machine, artifact))) = read_group_size(&values, &mut fields).zip(worker) {
+                    self.groups.push(WorkerGroup {
+                        name: name.to_owned(),
+                        size,
+                        machine,
+                        artifact,
+                        tests: Vec::new(),
+                    });
+                }
             }
+        }
+    }
+
+    fn add_tests(&mut self, target: &str, tests: &[Probe], place: &Node) {
+        for group in self.groups.iter_mut().filter(|group| group.name == target) {
+            if let Some(test) = tests.iter().find(|test| !test.fits(&group.machine.unit)) {
+                self.scope.findings.error(place.error(format!(
+                    "no worker of {target} can pass `{test}`: it has {} processors and {} MiB, and its system needs some of that",
+                    group.machine.unit.vcpus, group.machine.unit.memory_mib
+                )));
+            }
+            // What is tested has to be open.
+            let ports = tests.iter().filter_map(Probe::port).filter(|port| *port != SSH_PORT);
+            group.machine.ports.extend(ports);
+            group.machine.ports.sort_unstable();
+            group.machine.ports.dedup();
+            group.tests.extend(tests.iter().cloned());
         }
     }
 
     /// The one node template that a requirement names.
-    fn target(&self, fields: &mut Fields<'_>, what: &str, kinds: &[&str]) -> Result<String, DocumentError> {
-        let node = fields.need("requirements")?;
-        let [(name, target)] = named(node, "requirements")?[..] else {
-            return Err(node.error(format!("exactly one requirement is expected here: `- {what}: NAME`")));
+    fn target(&self, fields: &mut Fields<'_>, what: &str, kinds: &[&str]) -> Option<String> {
+        let (findings, node) = (self.scope.findings, fields.need("requirements")?);
+        let [(name, target)] = named(findings, Some(node), "requirements")[..] else {
+            findings.error(node.error(format!("exactly one requirement is expected here: `- {what}: NAME`")));
+            return None;
         };
-        let wanted = target.scalar().or_else(|| target.get("node")?.scalar()).unwrap_or_default();
-        let found = self.scope.nodes.and_then(|nodes| nodes.get(wanted));
-        let kind = found.and_then(|node| node.get("type")?.scalar()).unwrap_or_default();
-        if name == what && kinds.contains(&kind) {
-            return Ok(wanted.to_owned());
+        let long = || {
+            Fields::newly_checked(findings, target, format!("the requirement {name}")).take("node")?.scalar()
+        };
+        let wanted = target.scalar().or_else(long).unwrap_or_default();
+        if name == what && self.scope.nodes.get(wanted).is_some_and(|node| kinds.contains(&kind_of(node))) {
+            return Some(wanted.to_owned());
         }
-        Err(target
-            .error(format!("write `- {what}: NAME` with a node template of the type {}", kinds.join(" or "))))
+        findings.error(target.error(format!(
+            "write `- {what}: NAME` with a node template of the type {}",
+            kinds.join(" or ")
+        )));
+        None
     }
 }
 
-fn read_worker(values: &Values<'_>, fields: &mut Fields<'_>) -> Result<(Machine, Artifact), DocumentError> {
-    let (mut unit, mut tee) = (DEFAULT_UNIT, None);
-    if let Some(node) = fields.take("capabilities") {
-        let mut capabilities = Fields::of(node, "capabilities")?;
-        if let Some(size) = capabilities.take("host").and_then(|host| host.get("properties")) {
-            read_size(values, size, &mut unit)?;
-        }
-        if let Some(kind) = capabilities.take("tee").and_then(|tee| tee.get("properties")?.get("kind")) {
-            tee = Some(format!("tee={}", values.plain(kind)?));
-        }
-        capabilities.end()?;
-    }
-    let own = values.own;
-    let nothing = Node { at: yaml::Place::default(), value: yaml::Value::Null };
-    let given = fields.take("properties").unwrap_or(&nothing);
-    let mut properties = Fields::of(given, format!("the properties of {own}"))?;
-    let mut machine = read_machine(values, &mut properties, unit)?;
-    properties.end()?;
-    let mut texts = machine.environment.values().chain(&machine.user_data);
-    if texts.any(|text| text.plain().is_none()) {
-        return Err(
-            given.error("workers cannot name each other's attributes: they are at other hosts in each epoch")
+fn read_group_size(values: &Values<'_>, fields: &mut Fields<'_>) -> Option<Groups> {
+    let findings = values.scope.findings;
+    let mut properties =
+        Fields::of(findings, fields.need("properties")?, format!("the properties of {}", values.own));
+    let count = properties.read("count", |node| values.number(node)).unwrap_or(1);
+    Some(Groups { count, workers: findings.keep(values.number(properties.need("workers")?))? })
+}
+
+fn read_worker(values: &Values<'_>, fields: &mut Fields<'_>, node: &Node) -> Option<(Machine, Artifact)> {
+    let (findings, own) = (values.scope.findings, values.own);
+    let nothing = Node::new(node.at, Value::Null);
+    let mut capabilities =
+        Fields::of(findings, fields.section("capabilities").unwrap_or(&nothing), "capabilities");
+    let unit =
+        properties_of(values, &mut capabilities, "host").map_or(DEFAULT_UNIT, |size| read_size(values, size));
+    let tee = properties_of(values, &mut capabilities, "tee").and_then(|properties| {
+        let kind = Fields::newly_checked(findings, properties, "the properties of tee").need("kind")?;
+        Some(format!("tee={}", findings.keep(values.plain(kind))?))
+    });
+    let given = fields.section("properties").unwrap_or(&nothing);
+    let mut machine = read_machine(
+        values,
+        &mut Fields::of(findings, given, format!("the properties of {own}")),
+        unit,
+        None,
+    );
+    if machine.environment.values().chain(&machine.user_data).any(|text| text.plain().is_none()) {
+        findings.error(
+            given.error("workers cannot name each other's attributes: they are at other hosts in each epoch"),
         );
     }
-    let traits = machine.traits.iter().map(str::to_owned).chain(tee);
-    machine.traits = Traits::new(traits).map_err(|error| given.error(error.to_string()))?;
-    let artifact = match fields.take("artifacts") {
-        Some(node) => read_artifact(values, node)?,
-        None => Artifact {
-            name: own.to_owned(),
-            kind: "image".to_owned(),
-            uri: machine.image.clone(),
-            sha256: None,
-        },
+    let traits = Traits::new(machine.traits.iter().map(str::to_owned).chain(tee));
+    machine.traits =
+        findings.keep(traits.map_err(|error| given.error(error.to_string()))).unwrap_or_default();
+    let uri = std::mem::take(&mut machine.image);
+    let Some(artifacts) = fields.section("artifacts") else {
+        return Some((
+            machine,
+            Artifact { name: own.to_owned(), kind: "image".to_owned(), uri, sha256: None },
+        ));
     };
-    machine.image.clear();
-    Ok((machine, artifact))
+    if let Some(image) = given.get("image") {
+        findings.new_error(image.error("the artifact says what this worker boots: remove one of the two"));
+    }
+    Some((machine, read_artifact(values, artifacts)?))
 }
 
-fn read_artifact(values: &Values<'_>, node: &Node) -> Result<Artifact, DocumentError> {
-    let [("image", image)] = entries(node, "artifacts")?[..] else {
-        return Err(node.error("a worker has one artifact: image: { type: sublet.artifacts.Image, file: … }"));
+fn read_artifact(values: &Values<'_>, node: &Node) -> Option<Artifact> {
+    let findings = values.scope.findings;
+    let [("image", image)] = findings.keep(entries(node, "artifacts"))?[..] else {
+        findings
+            .error(node.error("a worker has one artifact: image: { type: sublet.artifacts.Image, file: … }"));
+        return None;
     };
-    let mut fields = Fields::of(image, "the artifact image")?;
+    let mut fields = Fields::of(findings, image, "the artifact image");
     fields.skip(&["type", "description"]);
-    let (file, checksum) = (fields.need("file")?, fields.take("checksum"));
     if let Some(kind) = fields.take("checksum_algorithm").filter(|kind| kind.scalar() != Some("SHA-256")) {
-        return Err(kind.error("the checksum_algorithm is SHA-256"));
+        findings.error(kind.error("the checksum_algorithm is SHA-256"));
     }
-    fields.end()?;
-    let digest = |node: &Node| {
+    let errors = findings.error_count();
+    let sha256 = fields.read("checksum", |node| {
         values.parse(node, |text| text.parse::<B256>().map_err(|_| "write the 64 digits of a SHA-256"))
-    };
-    let sha256 = checksum.map(digest).transpose()?;
-    let artifact =
-        Artifact { name: values.own.to_owned(), kind: "image".to_owned(), uri: values.plain(file)?, sha256 };
+    });
+    let file = fields.need("file").filter(|_| findings.error_count() == errors)?;
+    let uri = findings.keep(values.plain(file))?;
+    let artifact = Artifact { name: values.own.to_owned(), kind: "image".to_owned(), uri, sha256 };
     let image = artifact.image(Some("https://gateway")).unwrap_or_default();
-    check_image(&image).map_err(|error| file.error(format!("{error}; the digest goes into `checksum`")))?;
-    Ok(artifact)
+    findings.keep(
+        check_image(&image).map_err(|error| file.error(format!("{error}; the digest goes into `checksum`"))),
+    );
+    Some(artifact)
 }
 
 /// Some tests, and where they stand.
-fn read_tests<'a>(
-    values: &Values<'_>,
-    fields: &mut Fields<'a>,
-) -> Result<(Vec<Probe>, &'a Node), DocumentError> {
-    let mut properties = Fields::of(fields.need("properties")?, format!("the properties of {}", values.own))?;
-    let tests = properties.need("tests")?;
-    properties.end()?;
-    let all = items(tests, "tests")?;
+fn read_tests<'a>(values: &Values<'a>, fields: &mut Fields<'a>) -> Option<(Vec<Probe>, &'a Node)> {
+    let findings = values.scope.findings;
+    let tests = Fields::of(findings, fields.need("properties")?, format!("the properties of {}", values.own))
+        .need("tests")?;
+    let all = findings.keep(items(tests, "tests"))?;
     if all.len() > MOST_TESTS {
-        return Err(
-            tests.error(format!("there are more than {MOST_TESTS} tests: let one answer for several"))
+        findings.error(
+            tests.error(format!("there are more than {MOST_TESTS} tests: let one answer for several")),
         );
     }
-    let read = all.iter().map(|item| values.parse(item, str::parse::<Probe>));
-    Ok((read.collect::<Result<_, _>>()?, tests))
-}
-
-fn read_policies(scope: &Scope<'_>, policies: Option<&Node>) -> Result<Terms, DocumentError> {
-    let (values, mut terms) = (Values { scope, own: "" }, Terms::default());
-    for (name, policy) in policies.map_or(Ok(Vec::new()), |node| named(node, "policies"))? {
-        let mut fields = Fields::of(policy, format!("the policy {name}"))?;
-        fields.skip(&["description", "metadata", "targets"]);
-        let (kind, given) = (fields.need("type")?, fields.need("properties")?);
-        fields.end()?;
-        let mut properties = Fields::of(given, format!("the properties of {name}"))?;
-        let mut read = |key, set: &mut dyn FnMut(&Node) -> Result<(), DocumentError>| {
-            properties.take(key).map_or(Ok(()), set)
-        };
-        match kind.scalar() {
-            Some("sublet.policies.Stake") => {
-                read("seat", &mut |node| {
-                    values.parse(node, parse_amount).map(|seat| terms.seat_stake = seat)
-                })?;
-                read("least_seats", &mut |node| values.number(node).map(|seats| terms.least_seats = seats))?;
-                read("most_misses", &mut |node| values.number(node).map(|most| terms.most_misses = most))?;
-                read("leave_after", &mut |node| {
-                    values.parse(node, parse_duration).map(|after| terms.leave_seconds = after)
-                })?;
-            }
-            Some("sublet.policies.Decentralization") => {
-                read("most_operators", &mut |node| values.number(node).map(|most| terms.most_hosts = most))?;
-                read("epoch", &mut |node| {
-                    values.parse(node, parse_duration).map(|epoch| terms.epoch_seconds = epoch)
-                })?;
-            }
-            Some("sublet.policies.Pay") => {
-                read("worker", &mut |node| values.parse(node, parse_amount).map(|pay| terms.pay = pay))?;
-            }
-            _ => {
-                return Err(kind.error(
-                    "there are sublet.policies.Stake, sublet.policies.Decentralization and sublet.policies.Pay",
-                ));
-            }
-        }
-        properties.end()?;
-    }
-    Ok(terms)
+    Some((
+        all.iter().filter_map(|item| findings.keep(values.parse(item, str::parse::<Probe>))).collect(),
+        tests,
+    ))
 }

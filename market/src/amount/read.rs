@@ -28,6 +28,7 @@ pub(super) const UNKNOWN_UNIT: &str = "the unit is not known";
 pub(super) const TOO_LARGE: &str = "it is too large";
 pub(super) const TOO_PRECISE: &str = "it has more than 18 decimals";
 pub(super) const PART_OF_UNIT: &str = "it is not a whole multiple of the unit that is counted";
+pub(super) const AMBIGUOUS: &str = "M may mean minutes or months, so say min or month";
 pub(super) const TOO_SMALL: &str = "it is less than one base unit per second";
 
 /// Why a text does not read, and what is next to it, where that is known already.
@@ -60,7 +61,9 @@ pub(super) const RATE: Quantity<u64> = Quantity {
     read: rate,
     meant: |number, unit| {
         let per = unit.split_once('/').map_or("", |(_, per)| per);
-        let near = ["s", "min", "h", "d", "month"].into_iter().find(|known| same_letter(known, per));
+        let months = per.trim().to_ascii_lowercase().starts_with("mo") || per.trim().starts_with("mt");
+        let units = if months { ["month"; 5] } else { ["s", "min", "h", "d", "week"] };
+        let near = units.into_iter().find(|known| same_letter(known, per));
         format!("{}/{}", tokens(number), near.unwrap_or("h"))
     },
 };
@@ -92,6 +95,17 @@ pub(super) const DISK: Quantity<u32> = Quantity {
     example: "20GiB",
     read: |text| size(text, 1_024, format_gib),
     meant: |number, unit| meant_size(number, unit, "GiB"),
+};
+
+pub(super) const SIZE_UP: Quantity<u32> =
+    Quantity { read: |text| Ok(size_up(text, 1, format_mib)?.0), ..SIZE };
+pub(super) const DISK_UP: Quantity<u32> =
+    Quantity { read: |text| Ok(size_up(text, 1_024, format_gib)?.0), ..DISK };
+pub(super) const BYTES: Quantity<u128> = Quantity {
+    what: SIZE.what,
+    example: SIZE.example,
+    read: |text| Ok(bytes(text, 1)?.0),
+    meant: SIZE.meant,
 };
 
 impl<T> Quantity<T> {
@@ -135,7 +149,7 @@ fn same_letter(known: &str, typed: &str) -> bool {
 }
 
 fn meant_size(number: &str, unit: &str, usual: &str) -> String {
-    let near = ["MiB", "GiB", "TiB"].into_iter().find(|known| same_letter(known, unit));
+    let near = ["KiB", "MiB", "GiB", "TiB"].into_iter().find(|known| same_letter(known, unit));
     format!("{number}{}", near.unwrap_or(usual))
 }
 
@@ -152,6 +166,9 @@ fn rate(text: &str) -> Result<u64, Fault> {
     let (number, unit) = split(text)?;
     let (symbol, per) = unit.split_once('/').ok_or(if unit.is_empty() { NO_UNIT } else { NO_TIME })?;
     let symbol = symbol.trim_end();
+    if per.trim() == "M" {
+        return Err(Fault(AMBIGUOUS, Some(format!("{}/month", tokens(number)))));
+    }
     let seconds = seconds_of(per.trim()).filter(|_| {
         // `9/h` is in the market's token as well.
         symbol.is_empty() || symbol.eq_ignore_ascii_case(&Token::adopted().symbol)
@@ -202,17 +219,31 @@ fn duration(text: &str) -> Result<u32, Fault> {
 
 /// In counts of so many MiB. `GB` and `G` are as large as `GiB`: nobody means less memory by them.
 fn size(text: &str, mib_per_count: u128, write: fn(u32) -> String) -> Result<u32, Fault> {
+    let (count, is_whole) = size_up(text, mib_per_count, write)?;
+    if is_whole { Ok(count) } else { Err(Fault(PART_OF_UNIT, Some(write(count)))) }
+}
+
+/// The same rounded up, and whether it was whole.
+fn size_up(text: &str, mib_per_count: u128, write: fn(u32) -> String) -> Result<(u32, bool), Fault> {
+    let (count, is_whole) = bytes(text, mib_per_count.saturating_mul(1 << 20))?;
+    Ok((u32::try_from(count).map_err(|_| Fault(TOO_LARGE, Some(write(u32::MAX))))?, is_whole))
+}
+
+/// A size in counts of so many bytes, rounded up, and whether it was whole. All prefixes are binary.
+fn bytes(text: &str, per_count: u128) -> Result<(u128, bool), Fault> {
     let (number, unit) = split(text)?;
-    let mib = match unit.to_ascii_lowercase().as_str() {
+    let bytes: u128 = match unit.to_ascii_lowercase().as_str() {
         "" => return Err(NO_UNIT.into()),
-        "m" | "mb" | "mib" => 1,
-        "g" | "gb" | "gib" => 1_024,
-        "t" | "tb" | "tib" => 1_024 * 1_024,
+        "b" | "byte" | "bytes" => 1,
+        "k" | "kb" | "ki" | "kib" => 1 << 10,
+        "m" | "mb" | "mi" | "mib" => 1 << 20,
+        "g" | "gb" | "gi" | "gib" => 1 << 30,
+        "t" | "tb" | "ti" | "tib" => 1 << 40,
         _ => return Err(UNKNOWN_UNIT.into()),
     };
-    let (count, is_whole) = scaled(number, mib, mib_per_count)?;
-    let count = u32::try_from(count).map_err(|_| Fault(TOO_LARGE, Some(write(u32::MAX))))?;
-    if is_whole { Ok(count) } else { Err(Fault(PART_OF_UNIT, Some(write(count)))) }
+    // Both are powers of two: the smaller one cancels, so that large sizes do not overflow.
+    let part = |one: u128| one.checked_div(bytes.min(per_count)).unwrap_or(1);
+    Ok(scaled(number, part(bytes), part(per_count))?)
 }
 
 /// Splits a number and its unit, with or without a space between.

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::read::{
-    NO_NUMBER, NO_TIME, NO_UNIT, PART_OF_UNIT, TOO_LARGE, TOO_PRECISE, TOO_SMALL, UNKNOWN_UNIT,
+    AMBIGUOUS, NO_NUMBER, NO_TIME, NO_UNIT, PART_OF_UNIT, TOO_LARGE, TOO_PRECISE, TOO_SMALL, UNKNOWN_UNIT,
 };
 use super::*;
 
@@ -53,7 +53,7 @@ fn people_write_values_in_many_ways() {
     ] {
         assert_eq!(parse_duration(text), Ok(seconds), "{text}");
     }
-    for text in ["512MiB", "512M", "512mb", "512 MB", "0.5GiB", "0.5g"] {
+    for text in ["512MiB", "512M", "512mb", "512 MB", "0.5GiB", "0.5g", "512Mi", "524288 kB", "536870912 B"] {
         assert_eq!(parse_mib(text), Ok(512), "{text}");
     }
     for text in ["2048MiB", "2G", "2gb"] {
@@ -96,7 +96,8 @@ fn an_error_names_the_problem_and_the_nearest_text_that_reads() {
             ("cheap", NO_NUMBER, "9 CTK/h"),
             ("4", NO_UNIT, "4 CTK/h"),
             ("1 CTK", NO_TIME, "1 CTK/h"),
-            ("1 CTK/moon", UNKNOWN_UNIT, "1 CTK/min"),
+            ("1 CTK/monat", UNKNOWN_UNIT, "1 CTK/month"),
+            ("300 CTK/M", AMBIGUOUS, "300 CTK/month"),
             ("1 USD/day", UNKNOWN_UNIT, "1 CTK/d"),
             ("0 CTK/s", TOO_SMALL, "9 CTK/h"),
             ("19 CTK/s", TOO_LARGE, "18.4467 CTK/s"),
@@ -124,6 +125,7 @@ fn an_error_of_a_time_or_a_size_names_the_nearest_one_too() {
             ("512", NO_UNIT, "512MiB"),
             ("2", NO_UNIT, "2GiB"),
             ("2 gigs", UNKNOWN_UNIT, "2GiB"),
+            ("2097152 kilobytes", UNKNOWN_UNIT, "2097152KiB"),
             ("0.3GiB", PART_OF_UNIT, "308MiB"),
         ],
     );

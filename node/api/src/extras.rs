@@ -13,7 +13,7 @@ use crate::{
     amount::Amount,
     deployments::{DeploymentInfo, PlanInfo},
     schema,
-    types::{BidCheck, BidInfo, Bill, Drain, Wallet},
+    types::{BidCheck, BidInfo, Bill, BillLine, Drain, Wallet},
 };
 
 /// One JSON object with the fields of a released type and of its extras.
@@ -97,6 +97,25 @@ pub struct BillExtras {
     /// The deposit for validators, where there is or was one. It is not part of the free balance, so it has no lines.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub validators: Option<ValidatorsBill>,
+    /// What providers' bonds have paid to buyers, as for a missed uptime promise. A buyer's are among its `refund` lines too. A
+    /// provider's are negative and part of `forfeited`; they have no line, as a bond is not part of the free balance.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub compensations: Vec<BillLine>,
+}
+
+/// The query of `GET /v1/bills/{month}/focus`.
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
+#[non_exhaustive]
+pub struct FocusOptions {
+    /// The billing currency, by ISO 4217: `USD`. Without it, costs are in the token.
+    #[serde(default)]
+    pub currency: Option<String>,
+    /// The price of one token in that currency: `0.05`.
+    #[serde(default)]
+    pub rate: Option<String>,
+    /// The price of one unit of the chain's native currency. Without it, a bill with a currency has no rows for gas.
+    #[serde(default)]
+    pub gas_rate: Option<String>,
 }
 
 /// What uptime promises have cost beside the rent.
@@ -140,6 +159,9 @@ pub struct PlanExtras {
     /// The machines that it would end or replace, deleting their disks.
     #[serde(default)]
     pub lost_disks: Vec<LostDisk>,
+    /// By group, for those that get new machines: their size, image and user data, in words.
+    #[serde(default)]
+    pub new_machines: BTreeMap<String, String>,
 }
 
 /// A machine whose disk a document would delete.

@@ -74,11 +74,9 @@ words! {
 /// An amount of capacity.
 #[derive(JsonSchema)]
 pub struct Resources {
-    /// Virtual processors.
-    #[schemars(range(min = 1))]
+    /// Virtual processors; at least 1 in a bid or an offer.
     pub vcpus: u32,
-    /// Memory in MiB.
-    #[schemars(range(min = 1))]
+    /// Memory in MiB; at least 1 in a bid or an offer.
     pub memory_mib: u32,
     /// Disk in GiB.
     #[schemars(default)]

@@ -26,4 +26,5 @@ pub mod process;
 pub mod reach;
 pub mod ssh;
 pub mod ssh_config;
+pub mod text_file;
 pub mod wall;

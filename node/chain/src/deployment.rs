@@ -105,7 +105,8 @@ impl Deployment {
     /// Reads the file.
     pub fn read(path: &Path) -> Result<Self, ChainError> {
         let wrong = |reason: String| ChainError::File { what: "read", path: path.into(), reason };
-        let text = std::fs::read_to_string(path).map_err(|e| wrong(e.to_string()))?;
+        let bytes = std::fs::read(path).map_err(|e| wrong(e.to_string()))?;
+        let text = sublet_market::text_file::decode(&bytes).map_err(|e| wrong(e.to_string()))?;
         let deployment: Self = serde_json::from_str(&text).map_err(|e| wrong(clip(&e.to_string())))?;
         if !is_symbol(&deployment.symbol) || deployment.decimals > BOOK_DECIMALS {
             let problem = format!(

@@ -12,7 +12,7 @@ use sublet_contracts::{CloudToken, Sla};
 use super::{client::Chain, error::ChainError, history::wrong, trust::SLA};
 
 /// Leases that one filter names.
-const AT_ONCE: usize = 100;
+pub(crate) const AT_ONCE: usize = 100;
 
 /// Sums over some time, base units.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]

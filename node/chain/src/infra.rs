@@ -201,7 +201,7 @@ impl Application {
             return Err(problem("its hash is another one".to_owned()));
         }
         let text = String::from_utf8(found.document.to_vec()).map_err(|error| problem(error.to_string()))?;
-        let read = Specification::read(&text).map_err(|error| problem(error.to_string()))?;
+        let read = Specification::read_published(&text).map_err(|error| problem(error.to_string()))?;
         if typed(&read) != groups {
             return Err(problem("its groups are not those that the contract deals seats by".to_owned()));
         }

@@ -30,6 +30,7 @@ mod lease;
 mod market_v1;
 mod migrations;
 mod operators;
+mod penalties;
 mod permit;
 mod retry;
 mod rpc;
@@ -61,6 +62,7 @@ pub use infra::{Application, InfraOrder, InfraPart, Proposal, artifacts_in, sett
 pub use lease::{Balances, LeaseView};
 pub use market_v1::{bond_to_buyer, is_market_v1};
 pub use migrations::Moved;
+pub use penalties::Penalty;
 pub use rpc::Head;
 pub use sender::{Fees, Flight, Journal, SendOptions};
 pub use sight::{EndpointSight, look_at_endpoint};

@@ -11,7 +11,7 @@ use libp2p::identity::Keypair;
 use serde_json::{Map, Value, json};
 use sublet_chain::{Call, Chain, ChainError};
 use sublet_identity::{
-    Credential, Did, Expected, MAX_PRESENTED, Presentation, Refusal, Status, StatusList, Unsigned,
+    Credential, Did, Expected, MAX_PRESENTED, Presentation, Refusal, Status, StatusList, Unsigned, WebKeys,
     credential_id, disclose,
 };
 use sublet_store::HeldCredential;
@@ -85,7 +85,8 @@ impl Core {
     /// # Errors
     /// It is about somebody else, forged, expired or revoked.
     pub async fn add_credential(&self, jwt: String) -> Result<HeldCredential, EngineError> {
-        let credential = Credential::read(&jwt).map_err(refused)?;
+        let keys = self.issuers.keys_for(&jwt, &[]).await.map_err(EngineError::Invalid)?;
+        let credential = Credential::read_with(&jwt, &keys).map_err(refused)?;
         let subject = Some(self.did_of(self.account.maker()));
         credential.check(&Expected { issuers: &[], subject, now: self.now() }).map_err(refused)?;
         check_status(&self.chain, &credential).await?.map_err(refused)?;
@@ -98,7 +99,7 @@ impl Core {
     /// It is not there or another's, or the transaction fails.
     pub async fn revoke_credential(&self, id: B256) -> Result<Option<B256>, EngineError> {
         let held = self.credential(id)?;
-        let credential = Credential::read(&held.jwt).map_err(refused)?;
+        let credential = Credential::read_with(&held.jwt, &WebKeys::checked_before()).map_err(refused)?;
         let issuer = self.account.key();
         let Some(status) = credential.status.filter(|_| credential.issuer == self.did_of(issuer)) else {
             return Err(EngineError::Invalid(format!(
@@ -136,7 +137,7 @@ impl Core {
         disclosed: &[String],
     ) -> Result<String, EngineError> {
         let held = self.credential(id)?;
-        let subject = Credential::read(&held.jwt).map_err(refused)?.subject;
+        let subject = Credential::read_with(&held.jwt, &WebKeys::checked_before()).map_err(refused)?.subject;
         let holder = self.did_of(self.account.key());
         if subject != holder {
             return Err(EngineError::Invalid(format!(
@@ -235,8 +236,9 @@ impl Core {
         is_meant: impl Fn(&HeldCredential) -> bool,
     ) -> Result<Vec<u32>, EngineError> {
         let all = self.store.all::<HeldCredential>()?.into_iter().filter(is_meant);
-        let issued =
-            all.filter_map(|held| Credential::read(&held.jwt).ok()).filter(|one| one.issuer == *issuer);
+        let issued = all
+            .filter_map(|held| Credential::read_with(&held.jwt, &WebKeys::checked_before()).ok())
+            .filter(|one| one.issuer == *issuer);
         Ok(issued.filter_map(|credential| credential.status).map(|status| status.index).collect())
     }
 }
@@ -245,7 +247,9 @@ impl Core {
 fn telling_only(jwt: &str, names: &[String], expected: &Expected<'_>) -> Option<String> {
     let is_hidden = |name: &&String| disclose(jwt, std::slice::from_ref(*name)).is_ok();
     let told = disclose(jwt, &names.iter().filter(is_hidden).cloned().collect::<Vec<_>>()).ok()?;
-    let seen = Credential::read(&told).ok().filter(|seen| seen.check(expected).is_ok())?;
+    let seen = Credential::read_with(&told, &WebKeys::checked_before())
+        .ok()
+        .filter(|seen| seen.check(expected).is_ok())?;
     (!seen.claims.is_empty() && seen.claims.keys().all(|name| names.contains(name))).then_some(told)
 }
 

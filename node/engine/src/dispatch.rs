@@ -334,6 +334,7 @@ async fn answer(core: &Core, buyer: &Buyer, provider: Option<&Provider>, trade: 
         }
         (Some(provider), TradeRequest::Present(jwt)) => provider
             .take_presentation(node, &jwt)
+            .await
             .map_or_else(TradeResponse::Declined, |()| TradeResponse::Noted),
         (Some(provider), TradeRequest::Access { lease }) => match provider.access(node, lease).await {
             Ok(access) => TradeResponse::Access(access),

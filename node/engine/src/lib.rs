@@ -33,6 +33,7 @@ mod ending;
 mod errands;
 pub mod follower;
 pub mod incidents;
+pub mod issuers;
 pub mod jobs;
 pub mod market_view;
 mod meters;
@@ -165,6 +166,8 @@ pub struct Core {
     pub prices: Prices,
     /// Who is asked about because peers named them.
     pub strangers: Strangers,
+    /// The keys of issuers that are named by a web address.
+    pub issuers: issuers::Issuers,
     /// Who may reserve of the balance now.
     pub(crate) turns: Turns,
     /// What validators find, and who they are.
@@ -205,9 +208,9 @@ impl Core {
         p2p: P2p,
         store: Store,
         shared: Arc<SharedBook>,
-        wallet: WalletSigner,
-        maker: Option<Address>,
+        (wallet, maker): (WalletSigner, Option<Address>),
         counters: Arc<Counters>,
+        issuers: issuers::Issuers,
     ) -> Arc<Self> {
         let maker = maker.unwrap_or(chain.address());
         let node = p2p.node();
@@ -228,6 +231,7 @@ impl Core {
             market: MarketView::new(shared),
             prices,
             strangers: Strangers::default(),
+            issuers,
             turns: Turns::default(),
             sla: sla::ServiceLevels::default(),
             workers: orchestrator::Workers::default(),

@@ -103,7 +103,7 @@ pub fn read_file(path: &Path) -> Result<Passphrase, PassphraseError> {
     if !meta.is_file() || meta.len() > MOST_BYTES {
         return Err(PassphraseError::NotAFile(path.into()));
     }
-    let text = files::read_secret(path)?;
+    let text = files::read_secret_exactly(path)?;
     let line = text.lines().next().unwrap_or_default();
     Passphrase::new(Zeroizing::new(line.to_owned()))
         .ok_or_else(|| PassphraseError::Empty(format!("in {}", path.display())))

@@ -9,6 +9,7 @@ mod check;
 #[cfg(feature = "aws")]
 mod cloudwatch;
 mod human;
+mod identity;
 mod ingress;
 mod legacy;
 mod notify;
@@ -30,6 +31,7 @@ use std::{
 use libp2p::Multiaddr;
 use serde::{Deserialize, Serialize};
 use sublet_base::home::{Home, HomeError};
+use sublet_base::text_file;
 use sublet_keys::WalletConfig;
 use sublet_market::{BookLimits, Shard, amount::ctk};
 
@@ -37,6 +39,7 @@ use sublet_market::{BookLimits, Shard, amount::ctk};
 pub use self::cloudwatch::CloudWatchConfig;
 pub use self::{
     api::{ApiConfig, ApiTlsConfig},
+    identity::IdentityConfig,
     ingress::{HttpIngressConfig, IngressConfig},
     notify::NotifySection,
     orchestrator::OrchestratorConfig,
@@ -116,6 +119,9 @@ pub struct Config {
     /// What becomes of records of what machines have used.
     #[serde(default)]
     pub usage: UsageConfig,
+    /// Where issuers of credentials may be asked for their keys.
+    #[serde(default)]
+    pub identity: IdentityConfig,
     /// Where the metrics are served, beside the local API.
     #[serde(default)]
     pub metrics: Option<MetricsConfig>,
@@ -355,7 +361,7 @@ impl Config {
     pub fn load_with(home: &Home, flags: &[Override]) -> Result<Self, ConfigError> {
         home.require()?;
         let path = home.config();
-        let text = std::fs::read_to_string(&path)
+        let text = text_file::read(&path, text_file::USUAL_LIMIT)
             .map_err(|source| ConfigError::Read { path: path.clone(), source })?;
         let mut overrides = Override::from_environment(std::env::vars());
         overrides.extend_from_slice(flags);

@@ -12,6 +12,7 @@ use libp2p::{
 };
 use serde::{Deserialize, Serialize};
 use sublet_base::home::{Home, HomeError, write_atomic};
+use sublet_base::text_file;
 use sublet_chain::Deployment;
 use sublet_market::text::is_deceptive;
 use sublet_p2p::node_key;
@@ -132,7 +133,7 @@ impl NetworkFile {
     /// The network that a home has joined by a file, if it has.
     #[must_use]
     pub fn joined(home: &Home) -> Option<Network> {
-        let text = std::fs::read_to_string(Self::of_home(home)).ok()?;
+        let text = text_file::read(&Self::of_home(home), MAX_BYTES).ok()?;
         Self::read(&text, None).ok().map(|file| file.network)
     }
 

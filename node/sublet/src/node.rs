@@ -300,7 +300,15 @@ async fn connect(
     }));
     let peers = p2p_config(home, config, &chain, Arc::clone(&shared))?;
     let (p2p, inbound): (P2p, _) = p2p::spawn(peers, stop.clone()).await?;
-    let core = Core::new(chain, p2p, store, shared, wallet, config.wallet.maker, counters);
+    let core = Core::new(
+        chain,
+        p2p,
+        store,
+        shared,
+        (wallet, config.wallet.maker),
+        counters,
+        config.identity.issuers(),
+    );
     core.refresh_maker(core.account.maker()).await?;
     if !core.chain.signs_for(core.account.maker(), core.account.key()).await? {
         tracing::warn!(

@@ -17,6 +17,7 @@ use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 use sublet_adapter::AdapterError;
+use sublet_base::text_file;
 use sublet_market::manifest::{check_image, split_image};
 
 use crate::{arch::Arch, arguments::VARS, state::link_or_copy};
@@ -164,8 +165,14 @@ impl Image {
 
     /// The image of a folder, if all of it is there. The text says what is wrong.
     pub(crate) fn read(dir: &Path) -> Result<Self, String> {
-        let text = fs::read_to_string(dir.join(DESCRIPTION)).map_err(|error| error.to_string())?;
-        let unreadable = |error: toml::de::Error| format!("{DESCRIPTION}: {}", error.message());
+        let text = text_file::read(&dir.join(DESCRIPTION), text_file::USUAL_LIMIT)
+            .map_err(|error| format!("{DESCRIPTION}: {error}"))?;
+        let unreadable = |error: toml::de::Error| {
+            let before = error.span().filter(|span| span.start > 0).and_then(|span| text.get(..span.start));
+            let line =
+                before.map(|before| format!(", line {}", before.split('\n').count())).unwrap_or_default();
+            format!("{DESCRIPTION}{line}: {}", error.message())
+        };
         if let Some(description) = legacy::Description::parse(&text) {
             return description.map_err(unreadable)?.into_image(dir);
         }

@@ -97,6 +97,21 @@ pub fn list(images_dir: &Path) -> Vec<Image> {
     names.filter_map(|name| image::load(images_dir, &name).ok()).collect()
 }
 
+/// The folders that have a description and are no image, each with its fault.
+#[must_use]
+pub fn faults(images_dir: &Path) -> Vec<ImageError> {
+    let entries = fs::read_dir(images_dir).into_iter().flatten().flatten();
+    let mut names: Vec<String> =
+        entries.map(|entry| entry.file_name().to_string_lossy().into_owned()).collect();
+    names.retain(|name| !name.starts_with('.') && images_dir.join(name).join(DESCRIPTION).is_file());
+    names.sort();
+    let fault = |name: String| match (check_name(&name), Image::read(&images_dir.join(&name))) {
+        (Ok(()), read) => read.err().map(|why| ImageError::Broken(name, why)),
+        (named, _) => named.err(),
+    };
+    names.into_iter().filter_map(fault).collect()
+}
+
 /// Reads all files of an image, and compares them with the digest in its description.
 ///
 /// # Errors
@@ -175,6 +190,20 @@ pub(crate) fn sha256(mut from: impl Read) -> io::Result<String> {
 mod tests {
     use super::*;
     use crate::image::tests::write_image;
+
+    #[test]
+    fn a_faulty_description_is_named_with_its_line_and_one_saved_on_windows_is_read() {
+        let dir = tempfile::tempdir().unwrap();
+        write_image(dir.path(), "a");
+        let path = dir.path().join("a").join(DESCRIPTION);
+        let text = fs::read_to_string(&path).unwrap();
+        fs::write(&path, format!("\u{feff}{}", text.replace('\n', "\r\n"))).unwrap();
+        assert!(list(dir.path()).len() == 1 && faults(dir.path()).is_empty());
+        fs::write(&path, format!("# mine\ntakes_files = \"yes\"\n{}", text.replace("takes_files", "#")))
+            .unwrap();
+        let said = faults(dir.path())[0].to_string();
+        assert!(said.contains("\"a\" cannot be used: image.toml, line 2: invalid type"), "{said}");
+    }
 
     #[test]
     fn a_changed_file_is_noticed_and_an_image_goes_as_a_whole() {

@@ -72,5 +72,5 @@ pub use gpu::Gpu;
 pub use image::{Boot, Format, Image};
 pub use keeper::{KEEPER_COMMAND, keep_machine};
 pub use namespaces::namespaces_fault;
-pub use own::BuyersImages;
+pub use own::{BuyersImages, fetch_document};
 pub use trial::{Trial, has_booted, try_boot};

@@ -11,6 +11,7 @@
 //! Nothing is loaded before a lease pays for it. What is wrong with the file, or with where it is, is its buyer's loss: the
 //! machine starts with an empty disk, says why on its console, and counts as running.
 
+mod document;
 mod fetch;
 mod guard;
 
@@ -32,6 +33,7 @@ use sublet_market::{
 };
 use tokio::time::{Instant, timeout_at};
 
+pub use self::document::fetch_document;
 use self::{fetch::Fault, guard::Guard};
 use crate::{
     arch::Arch,

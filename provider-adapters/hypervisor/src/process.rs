@@ -159,13 +159,17 @@ mod tests {
 
     /// A process that looks like a machine: it carries the marker as an argument that does nothing.
     fn pretend(lease: B256, dir: &Path) -> std::process::Child {
-        let script = "read line";
-        Command::new("sh")
+        let script = "echo; read line";
+        let mut child = Command::new("sh")
             .args(["-c", script, &marker(lease)])
             .current_dir(dir)
             .stdin(Stdio::piped())
+            .stdout(Stdio::piped())
             .spawn()
-            .unwrap()
+            .unwrap();
+        // `spawn` may return before the kernel shows the new command line.
+        std::io::Read::read_exact(child.stdout.as_mut().unwrap(), &mut [0]).unwrap();
+        child
     }
 
     #[tokio::test]

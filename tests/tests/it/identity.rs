@@ -1,5 +1,7 @@
 //! Credentials in trades: an auditor says something of providers, a buyer requires it, and whoever cannot show it gets nothing.
 
+mod web;
+
 use std::{fs, path::PathBuf};
 
 use alloy::{hex, providers::Provider as _};

@@ -55,11 +55,27 @@ pub fn new_secret(path: &Path, text: &str) -> Result<(), HomeError> {
 /// # Errors
 /// With the path and the remedy.
 pub fn read_secret(path: &Path) -> Result<Zeroizing<String>, HomeError> {
+    require_private(path)?;
+    let bytes = Zeroizing::new(fs::read(path).map_err(io("read", path))?);
+    let text = sublet_market::text_file::decode(&bytes).map_err(std::io::Error::other);
+    Ok(Zeroizing::new(text.map_err(io("read", path))?))
+}
+
+/// The same byte for byte, for a passphrase: a mark or a line end in it has been part of it since it was chosen.
+///
+/// # Errors
+/// With the path and the remedy.
+pub fn read_secret_exactly(path: &Path) -> Result<Zeroizing<String>, HomeError> {
+    require_private(path)?;
+    Ok(Zeroizing::new(fs::read_to_string(path).map_err(io("read", path))?))
+}
+
+fn require_private(path: &Path) -> Result<(), HomeError> {
     let mode = fs::metadata(path).map_err(io("read", path))?.permissions().mode();
     if mode & 0o077 != 0 {
         return Err(HomeError::Exposed(path.into()));
     }
-    Ok(Zeroizing::new(fs::read_to_string(path).map_err(io("read", path))?))
+    Ok(())
 }
 
 /// Takes the rights of other users away from a file or directory, and says whether they had any.

@@ -98,7 +98,11 @@ impl Buyer {
             subject: Some(self.core.did_of(quote.offer.order.provider)),
             now: self.core.now(),
         };
-        let read = Credential::read(&jwt).and_then(|one| one.check(&expected).map(|()| one));
+        let keys = match self.core.issuers.keys_for(&jwt, expected.issuers).await {
+            Ok(keys) => keys,
+            Err(why) => return Ok(Err(why)),
+        };
+        let read = Credential::read_with(&jwt, &keys).and_then(|one| one.check(&expected).map(|()| one));
         let credential = match read {
             Ok(credential) => credential,
             Err(refusal) => return Ok(Err(said(refusal))),

@@ -134,6 +134,10 @@ impl Deployments {
         let is_current =
             template.groups.get(&seen.group).is_some_and(|group| decide::is_current(seen.revision, group));
         let active = one.lease.as_ref().filter(|lease| lease.view.state == LeaseState::Active);
+        let declined = || {
+            let last = one.purchase.declines.last().filter(|_| one.purchase.phase == BuyerPhase::Seeking)?;
+            Some(format!("{} declined: {}", last.provider, last.detail))
+        };
         ShownMachine {
             host_name: one.purchase.manifest.hostname.clone().unwrap_or_default(),
             group: seen.group,
@@ -143,7 +147,7 @@ impl Deployments {
             paid_until: active.map(|lease| lease.view.funded_until.into()),
             provider: seen.provider,
             rate: accept.as_ref().map_or(bid.order.max_rate, |accept| accept.order.rate),
-            trouble: one.purchase.trouble.clone(),
+            trouble: one.purchase.trouble.clone().or_else(declined),
         }
     }
 

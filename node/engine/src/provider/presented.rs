@@ -47,13 +47,15 @@ impl Provider {
     ///
     /// # Errors
     /// It is forged, was made by or for another node, or does not say what is required.
-    pub fn take_presentation(&self, node: B256, jwt: &str) -> Result<(), Decline> {
+    pub async fn take_presentation(&self, node: B256, jwt: &str) -> Result<(), Decline> {
         let required = &self.config.require;
         if required.is_empty() {
             return Ok(());
         }
         let [audience, nonce] = [self.core.node, node].map(|node| Did::Node(node).to_string());
-        let shown = Presentation::read(jwt, &audience, &nonce, self.core.now())
+        let keys = self.core.issuers.keys_for(jwt, &required.issuers).await;
+        let keys = keys.map_err(|why| decline(DeclineCode::Busy, &why))?;
+        let shown = Presentation::read_with(jwt, &audience, &nonce, self.core.now(), &keys)
             .map_err(|refusal| decline(LACKS, &format!("{refusal} ({})", refusal.code())))?;
         let all = shown.credentials.into_iter().map(|(_, credential)| credential);
         let counting: Vec<_> = all.filter(|one| required.issuers.contains(&one.issuer)).collect();

@@ -78,7 +78,9 @@ async fn specified(application: &Application, call: &specifyCall) -> Result<Opti
         let (head, rest) = before.as_bytes().split_at_checked(call.splice.offset.try_into().ok()?)?;
         let tail = rest.get(call.splice.removed.try_into().ok()?..)?;
         let text = String::from_utf8([head, &call.splice.inserted, tail].concat()).ok()?;
-        let new = Specification::read(&text).ok().filter(|new| specify(new, call.from, before) == *call)?;
+        let new = Specification::read_published(&text)
+            .ok()
+            .filter(|new| specify(new, call.from, before) == *call)?;
         let mut lines: Vec<_> = new.changes(old.as_ref()).iter().map(ToString::to_string).collect();
         lines.push(format!("from version {} to the document {}", call.from, call.digest));
         lines.push(images(&call.artifacts_)?);

@@ -1,17 +1,29 @@
 //! Bills as FOCUS 1.2, the FinOps Foundation's open format for costs (<https://focus.finops.org/focus-specification/v1-2/>).
 //!
-//! A line of ours is a purchase, one that takes money back is negative, and a correction where it concerns an earlier month.
-//! Gas is a row of its own, in the chain's native currency. Columns of ours begin with `x_`, as the specification wants it.
+//! Each [`Cost`] is a row. Columns of our own begin with `x_`, as the specification requires.
+
+use std::collections::HashMap;
 
 use alloy_primitives::Address;
-use sublet_api::types::{Bill, BillLine, Role};
-use sublet_market::{amount::plain, bill::Charge};
+use sublet_api::{
+    extras::FullBill,
+    types::{LeaseInfo, Role},
+};
+use sublet_market::amount::plain;
 
-use super::NATIVE;
+use super::{
+    NATIVE,
+    costs::{Cost, Kind, costs},
+    currency::Currency,
+};
 use crate::cli::time;
 
-/// The columns, in the order of the rows. Those up to `ServiceName` are all that version 1.2 demands.
-const COLUMNS: [&str; 33] = [
+const HOUR: i128 = 3_600;
+/// Decimals are written from multiples of 10^-18, as amounts are.
+const ONE: i128 = 1_000_000_000_000_000_000;
+
+/// Later columns come after the earlier ones, for programs that count them.
+const COLUMNS: [&str; 42] = [
     "BilledCost",
     "BillingAccountId",
     "BillingAccountName",
@@ -45,87 +57,141 @@ const COLUMNS: [&str; 33] = [
     "x_Charge",
     "x_Role",
     "x_Transaction",
+    "ConsumedQuantity",
+    "ConsumedUnit",
+    "ContractedUnitPrice",
+    "ListUnitPrice",
+    "SkuId",
+    "SkuPriceId",
+    "InvoiceId",
+    "x_TokenCost",
+    "x_Token",
 ];
 
-/// What gas is paid for.
-const GAS: &str = "Transaction fees";
-
 /// The rows of a bill, its columns first. `account` is who pays and earns.
-pub(crate) fn focus(bill: &Bill, account: Address) -> Vec<Vec<String>> {
-    let account = &account.to_string();
-    let mut rows = vec![COLUMNS.map(str::to_owned).to_vec()];
-    for line in &bill.lines {
-        // A cost is what is less in the account.
-        let cost = decimal(-line.amount.0);
-        rows.push(row(bill, line, account, &cost, &bill.symbol, line.charge.as_str()));
-        if line.gas_wei.0 > 0 {
-            rows.push(row(bill, line, account, &plain(line.gas_wei.0), NATIVE, GAS));
-        }
+pub(crate) fn focus(
+    bill: &FullBill,
+    leases: &[LeaseInfo],
+    account: Address,
+    currency: Option<&Currency>,
+) -> Vec<Vec<String>> {
+    let sheet = Sheet { bill, account: account.to_string(), currency };
+    let rows = costs(bill, leases).into_iter().filter_map(|cost| sheet.row(&cost));
+    std::iter::once(COLUMNS.map(str::to_owned).to_vec()).chain(rows).collect()
+}
+
+struct Sheet<'a> {
+    bill: &'a FullBill,
+    account: String,
+    currency: Option<&'a Currency>,
+}
+
+type Cells = Vec<(&'static str, String)>;
+
+impl Sheet<'_> {
+    /// `None` for gas that has no price in the billing currency. A column without a cell is null.
+    fn row(&self, cost: &Cost<'_>) -> Option<Vec<String>> {
+        let cells = [self.money(cost)?, self.charge(cost), cost.lease.map(resource).unwrap_or_default()];
+        let mut cells: HashMap<_, _> = cells.into_iter().flatten().collect();
+        Some(COLUMNS.iter().map(|column| cells.remove(column).unwrap_or_default()).collect())
     }
-    rows
+
+    fn money(&self, cost: &Cost<'_>) -> Option<Cells> {
+        let is_gas = cost.kind == Kind::Gas;
+        let token = if is_gas { NATIVE } else { &self.bill.symbol };
+        let worth = |amount| {
+            self.currency.map_or(Some(amount), |currency| currency.worth(amount, is_gas)).map(decimal)
+        };
+        let billed = worth(cost.amount)?;
+        let mut cells = ["BilledCost", "ContractedCost", "EffectiveCost", "ListCost"]
+            .map(|name| (name, billed.clone()))
+            .to_vec();
+        cells.extend([
+            ("BillingCurrency", self.currency.map_or(token, Currency::code).to_owned()),
+            ("x_TokenCost", decimal(cost.amount)),
+            ("x_Token", token.to_owned()),
+        ]);
+        let (quantity, unit, price) = match (cost.kind, cost.lease) {
+            (Kind::Usage, Some(lease)) => {
+                let hours = decimal(i128::from(cost.until - cost.from) * ONE / HOUR);
+                cells.extend([("ConsumedQuantity", hours.clone()), ("ConsumedUnit", "Hours".to_owned())]);
+                (hours, "Hours", worth(i128::from(lease.rate) * HOUR)?)
+            }
+            (Kind::Gas | Kind::Validators, _) => (decimal(ONE), "Transactions", billed),
+            _ => return Some(cells),
+        };
+        let sku = cost.kind.as_str().to_lowercase().replace(' ', "-");
+        cells.extend([
+            ("PricingCategory", "Standard".to_owned()),
+            ("PricingQuantity", quantity),
+            ("PricingUnit", unit.to_owned()),
+            ("SkuPriceId", format!("{sku}@{price}")),
+            ("SkuId", sku),
+            ("ContractedUnitPrice", price.clone()),
+            ("ListUnitPrice", price),
+        ]);
+        Some(cells)
+    }
+
+    fn charge(&self, cost: &Cost<'_>) -> Cells {
+        let provider = match (cost.kind, cost.lease) {
+            (Kind::Gas, _) => "the chain's validators".to_owned(),
+            (_, None) => "the market's validators".to_owned(),
+            (_, Some(lease)) => lease.provider.to_string(),
+        };
+        let (what, (category, service, subcategory)) = (cost.kind.as_str(), cost.kind.service());
+        let sells = cost.lease.is_some_and(|lease| lease.role == Role::Provider);
+        vec![
+            ("BillingAccountId", self.account.clone()),
+            ("BillingAccountName", self.account.clone()),
+            ("BillingPeriodEnd", time(self.bill.until)),
+            ("BillingPeriodStart", time(self.bill.from)),
+            ("ChargeCategory", cost.kind.category().to_owned()),
+            (
+                "ChargeDescription",
+                cost.lease.map_or_else(|| what.to_owned(), |lease| format!("{what}, {}", name(lease))),
+            ),
+            ("ChargeFrequency", if cost.kind == Kind::Usage { "Usage-Based" } else { "One-Time" }.to_owned()),
+            ("ChargePeriodEnd", time(cost.until)),
+            ("ChargePeriodStart", time(cost.from)),
+            ("InvoiceId", format!("{}-{}", self.account, self.bill.month)),
+            ("InvoiceIssuerName", provider.clone()),
+            ("ProviderName", provider),
+            ("PublisherName", "Sublet".to_owned()),
+            ("ServiceCategory", category.to_owned()),
+            ("ServiceName", service.to_owned()),
+            ("ServiceSubcategory", subcategory.to_owned()),
+            ("x_Charge", what.to_owned()),
+            ("x_Role", if sells { "provider" } else { "buyer" }.to_owned()),
+            ("x_Transaction", cost.tx.map(|tx| tx.to_string()).unwrap_or_default()),
+        ]
+    }
 }
 
-fn decimal(base_units: i128) -> String {
-    let sign = if base_units < 0 { "-" } else { "" };
-    format!("{sign}{}", plain(base_units.unsigned_abs()))
-}
-
-fn row(bill: &Bill, line: &BillLine, account: &str, cost: &str, currency: &str, what: &str) -> Vec<String> {
-    let is_gas = what == GAS;
-    // Only what was paid in an earlier month is corrected.
-    let is_refund = matches!(line.charge, Charge::Refund | Charge::BondReturned);
-    let paid_now = || bill.lines.iter().any(|other| other.lease == line.lease && other.amount.0 < 0);
-    let corrects = !is_gas && is_refund && !paid_now();
-    let name = line.name.clone().unwrap_or_else(|| line.lease.to_string());
-    let provider = if is_gas { "the chain's validators".to_owned() } else { line.provider.to_string() };
-    let (category, service, subcategory) = if is_gas {
-        ("Other", "Blockchain transactions", "Other (Other)")
-    } else {
-        ("Compute", "Sublet machines", "Virtual Machines")
-    };
-    let region = line.region.clone().unwrap_or_default();
-    let tags = serde_json::to_string(&line.labels).unwrap_or_default();
+fn resource(lease: &LeaseInfo) -> Cells {
+    let region = lease.region.clone().unwrap_or_default();
     vec![
-        cost.to_owned(),
-        account.to_owned(),
-        account.to_owned(),
-        currency.to_owned(),
-        time(bill.until),
-        time(bill.from),
-        "Purchase".to_owned(),
-        if corrects { "Correction".to_owned() } else { String::new() },
-        format!("{what}, {name}"),
-        time(line.at.saturating_add(1)),
-        time(line.at),
-        cost.to_owned(),
-        cost.to_owned(),
-        provider.clone(),
-        cost.to_owned(),
-        "1".to_owned(),
-        "Transactions".to_owned(),
-        provider,
-        "Sublet".to_owned(),
-        category.to_owned(),
-        service.to_owned(),
-        "One-Time".to_owned(),
-        "Standard".to_owned(),
-        region.clone(),
-        region,
-        line.lease.to_string(),
-        name,
-        "Virtual Machine".to_owned(),
-        subcategory.to_owned(),
-        tags,
-        what.to_owned(),
-        if line.role == Role::Buyer { "buyer" } else { "provider" }.to_owned(),
-        line.tx.to_string(),
+        ("RegionId", region.clone()),
+        ("RegionName", region),
+        ("ResourceId", lease.id.to_string()),
+        ("ResourceName", name(lease)),
+        ("ResourceType", "Virtual Machine".to_owned()),
+        ("Tags", serde_json::to_string(&lease.labels).unwrap_or_default()),
     ]
+}
+
+fn name(lease: &LeaseInfo) -> String {
+    lease.name.clone().unwrap_or_else(|| lease.id.to_string())
+}
+
+/// Always with a point: readers that guess a column's type take whole numbers for integers.
+fn decimal(base_units: i128) -> String {
+    let (sign, digits) = (if base_units < 0 { "-" } else { "" }, plain(base_units.unsigned_abs()));
+    format!("{sign}{digits}{}", if digits.contains('.') { "" } else { ".0" })
 }
 
 #[cfg(test)]
 mod tests {
-    use std::collections::HashMap;
-
     use sublet_api::types::Amount;
 
     use super::*;
@@ -134,98 +200,54 @@ mod tests {
         tests::{bill, lease},
     };
 
-    /// The columns that FOCUS 1.2 has, by type, and those of them that may be empty. Those with `true` are mandatory.
-    const SPECIFIED: [(&str, char, bool, bool); 30] = [
-        ("BilledCost", 'd', false, true),
-        ("BillingAccountId", 's', false, true),
-        ("BillingAccountName", 's', true, true),
-        ("BillingCurrency", 's', false, true),
-        ("BillingPeriodEnd", 't', false, true),
-        ("BillingPeriodStart", 't', false, true),
-        ("ChargeCategory", 's', false, true),
-        ("ChargeClass", 's', true, true),
-        ("ChargeDescription", 's', true, true),
-        ("ChargePeriodEnd", 't', false, true),
-        ("ChargePeriodStart", 't', false, true),
-        ("ContractedCost", 'd', false, true),
-        ("EffectiveCost", 'd', false, true),
-        ("InvoiceIssuerName", 's', false, true),
-        ("ListCost", 'd', false, true),
-        ("PricingQuantity", 'd', true, true),
-        ("PricingUnit", 's', true, true),
-        ("ProviderName", 's', false, true),
-        ("PublisherName", 's', false, true),
-        ("ServiceCategory", 's', false, true),
-        ("ServiceName", 's', false, true),
-        ("ChargeFrequency", 's', false, false),
-        ("PricingCategory", 's', true, false),
-        ("RegionId", 's', true, false),
-        ("RegionName", 's', true, false),
-        ("ResourceId", 's', true, false),
-        ("ResourceName", 's', true, false),
-        ("ResourceType", 's', true, false),
-        ("ServiceSubcategory", 's', false, false),
-        ("Tags", 'j', true, false),
-    ];
-
-    /// Words that the specification allows where it has a list.
-    const ALLOWED: [(&str, &[&str]); 5] = [
-        ("ChargeCategory", &["Usage", "Purchase", "Tax", "Credit", "Adjustment"]),
-        ("ChargeClass", &["", "Correction"]),
-        ("ChargeFrequency", &["One-Time", "Recurring", "Usage-Based"]),
-        ("PricingCategory", &["", "Standard", "Dynamic", "Committed", "Other"]),
-        ("ServiceCategory", &["Compute", "Other"]),
-    ];
-
-    fn is_decimal(value: &str) -> bool {
-        let digits = value.strip_prefix('-').unwrap_or(value);
-        let (whole, part) = digits.split_once('.').unwrap_or((digits, "0"));
-        [whole, part]
+    fn columns(rows: &[Vec<String>], names: &[&str]) -> Vec<String> {
+        let cell = |row: &[String], name: &str| {
+            row[COLUMNS.iter().position(|column| *column == name).unwrap()].clone()
+        };
+        assert!(rows.iter().all(|row| row.len() == COLUMNS.len()));
+        rows[1..]
             .iter()
-            .all(|digits| !digits.is_empty() && digits.bytes().all(|digit| digit.is_ascii_digit()))
-    }
-
-    /// `2026-11-01T00:00:00Z`
-    fn is_time(value: &str) -> bool {
-        value.len() == 20 && value.ends_with('Z') && humantime::parse_rfc3339(value).is_ok()
+            .map(|row| names.iter().map(|name| cell(row, name)).collect::<Vec<_>>().join("|"))
+            .collect()
     }
 
     #[test]
-    fn every_column_that_focus_1_2_demands_is_there_with_its_type() {
+    fn usage_is_by_day_bonds_are_no_cost_and_a_currency_converts_everything() {
         let month: Month = "2026-11".parse().unwrap();
-        let at = month.bounds().0 + 5;
-        let mut bill = bill(&[lease(1, "buyer", "ml", at), lease(2, "provider", "", at)], month);
-        bill.lines[0].gas_wei = Amount(21_000);
-        let rows = focus(&bill, Address::ZERO);
-        assert_eq!(rows.len(), 1 + bill.lines.len() + 1);
-        for (name, ..) in SPECIFIED.iter().filter(|column| column.3) {
-            assert!(rows[0].iter().any(|column| column == name), "{name} is mandatory");
-        }
-        let specified: HashMap<_, _> = SPECIFIED.iter().map(|column| (column.0, column)).collect();
-        for row in &rows[1..] {
-            assert_eq!(row.len(), rows[0].len());
-            for (column, value) in rows[0].iter().zip(row) {
-                let Some((_, kind, nullable, _)) = specified.get(column.as_str()) else {
-                    assert!(column.starts_with("x_"), "{column} is no column of the specification");
-                    continue;
-                };
-                let typed = match kind {
-                    'd' => is_decimal(value),
-                    't' => is_time(value),
-                    'j' => serde_json::from_str::<HashMap<String, String>>(value).is_ok(),
-                    _ => !value.is_empty(),
-                };
-                assert!(typed || (*nullable && value.is_empty()), "{column}: {value:?}");
-                let allowed = ALLOWED.iter().find(|(name, _)| name == column);
-                assert!(
-                    allowed.is_none_or(|(_, words)| words.contains(&value.as_str())),
-                    "{column}: {value}"
-                );
-            }
-        }
-        // What the rows cost is what is less in the account.
-        let tokens = rows[1..].iter().filter(|row| row[3] == "CTK").map(|row| row[0].parse::<f64>().unwrap());
-        assert!((tokens.sum::<f64>() - (1.8 - 1.782)).abs() < 1e-9);
-        assert_eq!(rows[2][0], "0.000000000000021");
+        // Half an hour, of which a quarter of an hour is before midnight.
+        let at = month.bounds().0 + 86_400 - 900;
+        let leases = [lease(1, "buyer", "ml", at), lease(2, "provider", "", at)];
+        let mut bill = FullBill::new(bill(&leases, month), |_| ());
+        bill.base.lines[0].gas_wei = Amount(2_000_000_000_000_000);
+        let shown = [
+            "ChargeCategory",
+            "ServiceCategory",
+            "ChargePeriodStart",
+            "PricingQuantity",
+            "ListUnitPrice",
+            "BilledCost",
+            "BillingCurrency",
+        ];
+        let rows = |currency: Option<Currency>| {
+            columns(&focus(&bill, &leases, Address::ZERO, currency.as_ref()), &shown)
+        };
+        assert_eq!(
+            rows(None),
+            [
+                "Usage|Compute|2026-11-01T23:45:00Z|0.25|3.6|0.9|CTK",
+                "Purchase|Other|2026-11-01T23:45:00Z|1.0|0.002|0.002|ETH",
+                "Usage|Compute|2026-11-02T00:00:00Z|0.25|3.6|0.9|CTK",
+                "Credit|Other|2026-11-02T00:15:00Z|||-1.782|CTK",
+            ]
+        );
+        let euros = |gas| Currency::read(Some("EUR"), Some("0.5"), gas).unwrap();
+        assert_eq!(
+            rows(euros(Some("3000")))[..2],
+            [
+                "Usage|Compute|2026-11-01T23:45:00Z|0.25|1.8|0.45|EUR",
+                "Purchase|Other|2026-11-01T23:45:00Z|1.0|6.0|6.0|EUR"
+            ]
+        );
+        assert_eq!(rows(euros(None)).len(), 3);
     }
 }

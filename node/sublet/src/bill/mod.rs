@@ -4,6 +4,8 @@
 //! moved, to the base unit. What is paid in advance is in the month in which it was paid, and what comes back in the month in
 //! which it came.
 
+mod costs;
+mod currency;
 mod focus;
 mod month;
 mod table;
@@ -14,13 +16,14 @@ use alloy_primitives::{Address, B256};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use sublet_api::extras::{FullBill, ValidatorsBill};
 use sublet_api::types::{Amount, Bill, BillLine, BillTotal, Change, LeaseInfo, Role};
-use sublet_chain::{Chain, ChainError, bond_to_buyer};
+use sublet_chain::{Chain, ChainError, Penalty, bond_to_buyer};
 use sublet_market::{
     MarketEvent,
     bill::{Charge, Side, movements},
 };
 
 pub(crate) use self::{
+    currency::Currency,
     focus::focus,
     month::Month,
     table::{labels, rows, separated},
@@ -42,7 +45,13 @@ pub(crate) async fn make(
     chain: &Chain,
     payers: &[Address],
 ) -> Result<FullBill, ChainError> {
-    let mut lines = lines(leases, month);
+    let (from, until) = month.bounds();
+    let may_have_run = |lease: &&LeaseInfo| {
+        lease.ended.is_none() || lease.events.iter().any(|logged| logged.timestamp >= from)
+    };
+    let started: Vec<B256> = leases.iter().filter(may_have_run).map(|lease| lease.id).collect();
+    let penalties = chain.penalties(&started, from..until).await?;
+    let (mut lines, compensations) = lines(leases, &penalties, month);
     let transactions: BTreeSet<B256> = lines.iter().map(|line| line.tx).collect();
     let costs = stream::iter(transactions)
         .map(|tx| async move { chain.gas_paid(tx).await.map(|paid| (tx, paid)) })
@@ -56,8 +65,7 @@ pub(crate) async fn make(
             line.gas_wei = Amount(wei);
         }
     }
-    let total = total(leases, &lines, month);
-    let (from, until) = month.bounds();
+    let total = total(leases, &lines, &compensations, month);
     let symbol = chain.deployment().symbol.clone();
     let validators = match payers.first() {
         Some(account) if chain.deployment().attesting().is_ok() => {
@@ -66,7 +74,7 @@ pub(crate) async fn make(
         _ => None,
     };
     let bill = Bill { month: month.to_string(), from, until, symbol, lines, total };
-    Ok(FullBill::new(bill, |extras| extras.validators = validators))
+    Ok(FullBill::new(bill, |extras| (extras.validators, extras.compensations) = (validators, compensations)))
 }
 
 async fn validators(
@@ -93,31 +101,47 @@ async fn validators(
     Ok((bill != ValidatorsBill::default()).then_some(bill))
 }
 
-fn lines(leases: &[LeaseInfo], month: Month) -> Vec<BillLine> {
-    let mut placed = Vec::new();
+/// The lines of a month, and what providers' bonds have paid to buyers in it.
+fn lines(leases: &[LeaseInfo], penalties: &[Penalty], month: Month) -> (Vec<BillLine>, Vec<BillLine>) {
+    let (mut placed, mut compensations) = (Vec::new(), Vec::new());
     for lease in leases {
+        let line = |at, tx, charge, amount| BillLine {
+            at,
+            charge,
+            amount: Change(amount),
+            lease: lease.id,
+            name: lease.name.clone(),
+            role: lease.role,
+            provider: lease.provider,
+            region: lease.region.clone(),
+            labels: lease.labels.clone(),
+            rate: lease.rate,
+            tx,
+            gas_wei: Amount(0),
+        };
+        let sign = if lease.role == Role::Buyer { 1 } else { -1 };
+        let compensation = |at, tx, amount| line(at, tx, Charge::Refund, sign * Change::more(amount).0);
         for logged in lease.events.iter().filter(|logged| month.has(logged.timestamp)) {
+            let (at, tx) = (logged.timestamp, logged.tx);
             for (charge, amount) in movements_of(lease, &logged.event) {
-                let line = BillLine {
-                    at: logged.timestamp,
-                    charge,
-                    amount: Change(amount),
-                    lease: lease.id,
-                    name: lease.name.clone(),
-                    role: lease.role,
-                    provider: lease.provider,
-                    region: lease.region.clone(),
-                    labels: lease.labels.clone(),
-                    rate: lease.rate,
-                    tx: logged.tx,
-                    gas_wei: Amount(0),
-                };
-                placed.push(((logged.block, logged.log_index), line));
+                placed.push(((logged.block, logged.log_index), line(at, tx, charge, amount)));
             }
+            let bond = bond_to_buyer(&logged.event, lease.bond.0);
+            if lease.role == Role::Buyer && bond > 0 {
+                compensations.push(compensation(at, tx, bond));
+            }
+        }
+        for penalty in penalties.iter().filter(|penalty| penalty.lease == lease.id) {
+            let line = compensation(penalty.at, penalty.tx, penalty.amount);
+            if lease.role == Role::Buyer {
+                placed.push((penalty.place, line.clone()));
+            }
+            compensations.push(line);
         }
     }
     placed.sort_by_key(|(place, _)| *place);
-    placed.into_iter().map(|(_, line)| line).collect()
+    compensations.sort_by_key(|line| line.at);
+    (placed.into_iter().map(|(_, line)| line).collect(), compensations)
 }
 
 /// What an event of a lease changes in this side's free balance, including the bond that a version 1 Market pays the buyer.
@@ -143,8 +167,10 @@ fn burns(lease: &LeaseInfo) -> bool {
 }
 
 /// The sums of some lines, and what the leases that are in them have burned in the month.
-fn total(leases: &[LeaseInfo], lines: &[BillLine], month: Month) -> BillTotal {
-    let mut total = BillTotal::default();
+fn total(leases: &[LeaseInfo], lines: &[BillLine], compensations: &[BillLine], month: Month) -> BillTotal {
+    let lost =
+        compensations.iter().map(|line| line.amount.0.min(0).unsigned_abs()).fold(0, u128::saturating_add);
+    let mut total = BillTotal { forfeited: Amount(lost), ..BillTotal::default() };
     for line in lines {
         total.balance = total.balance.and(line.amount);
         let sum = total.charges.entry(line.charge).or_default();
@@ -190,15 +216,21 @@ const NONE: &str = "(none)";
 /// The sums for each label, provider or region.
 pub(crate) fn grouped(
     leases: &[LeaseInfo],
-    bill: &Bill,
+    bill: &FullBill,
     month: Month,
     by: &By,
 ) -> BTreeMap<String, BillTotal> {
-    let mut groups: BTreeMap<String, Vec<BillLine>> = BTreeMap::new();
+    let mut groups: BTreeMap<String, (Vec<BillLine>, Vec<BillLine>)> = BTreeMap::new();
     for line in &bill.lines {
-        groups.entry(key_of(line, by)).or_default().push(line.clone());
+        groups.entry(key_of(line, by)).or_default().0.push(line.clone());
     }
-    groups.into_iter().map(|(key, lines)| (key, total(leases, &lines, month))).collect()
+    for line in &bill.extras.compensations {
+        groups.entry(key_of(line, by)).or_default().1.push(line.clone());
+    }
+    groups
+        .into_iter()
+        .map(|(key, (lines, compensations))| (key, total(leases, &lines, &compensations, month)))
+        .collect()
 }
 
 fn key_of(line: &BillLine, by: &By) -> String {
@@ -235,7 +267,7 @@ pub(crate) mod tests {
         }});
         serde_json::from_value(json!({
             "id": id, "name": format!("machine-{number}"), "role": role, "state": "ended", "labels": { "team": team },
-            "region": "eu", "buyer": Address::ZERO, "provider": Address::ZERO, "rate": rate, "started_at": 1, "paid_until": 1,
+            "region": "eu", "buyer": Address::ZERO, "provider": Address::ZERO, "rate": rate, "started_at": at, "paid_until": 1,
             "funded_until": 1, "metered_seconds": 1_800, "metered": "0", "bond": (TOKEN * 6 / 10).to_string(), "ended": null,
             "provider_phase": null, "instance": null, "access": null, "trouble": null, "console": [],
             "events": [event(10, 0, opened), event(20, 1_800, ended)]
@@ -244,10 +276,28 @@ pub(crate) mod tests {
     }
 
     pub(crate) fn bill(leases: &[LeaseInfo], month: Month) -> Bill {
-        let lines = lines(leases, month);
+        let (lines, compensations) = lines(leases, &[], month);
         let (from, until) = month.bounds();
-        let total = total(leases, &lines, month);
+        let total = total(leases, &lines, &compensations, month);
         Bill { month: month.to_string(), from, until, symbol: "CTK".into(), lines, total }
+    }
+
+    #[test]
+    fn what_a_bond_pays_is_in_the_buyers_balance_and_forfeited_by_the_provider() {
+        let month: Month = "2026-11".parse().unwrap();
+        let at = month.bounds().0;
+        for (role, balance, forfeited) in [("buyer", 7, 0), ("provider", 0, 7)] {
+            let leases = [lease(1, role, "", at)];
+            let penalty =
+                Penalty { lease: leases[0].id, amount: 7, at: at + 5, tx: B256::ZERO, place: (15, 0) };
+            let (lines, compensations) = lines(&leases, &[penalty], month);
+            let (with, without) = (total(&leases, &lines, &compensations, month), bill(&leases, month).total);
+            assert_eq!(
+                (with.balance.0 - without.balance.0, with.forfeited.0),
+                (balance, forfeited),
+                "{role}"
+            );
+        }
     }
 
     #[test]
@@ -260,7 +310,7 @@ pub(crate) mod tests {
             lease(3, "provider", "ml", at),
             lease(4, "buyer", "ml", at - 200),
         ];
-        let bill = bill(&leases, month);
+        let bill = FullBill::new(bill(&leases, month), |_| ());
         let cost = |total: &BillTotal| total.balance.0 * 10 / i128::try_from(TOKEN).unwrap();
         // Two half hours, and what the fourth got back that was paid in October; the provider's pay and no loss by its bond.
         assert_eq!(bill.total.balance.0 * 1_000, -18 * i128::try_from(TOKEN).unwrap());

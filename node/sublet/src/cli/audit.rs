@@ -6,6 +6,7 @@ use alloy_primitives::B256;
 use anyhow::Context as _;
 use clap::Subcommand;
 use serde_json::json;
+use sublet_base::text_file;
 use sublet_chain::Grant;
 use sublet_store::{AuditEntry, AuditEvent, audit_digest, check_audit};
 
@@ -78,7 +79,7 @@ impl Audit {
             Self::Verify { file, has } => {
                 let lines = match file {
                     Some(file) => {
-                        let text = fs::read_to_string(&file);
+                        let text = text_file::read(&file, usize::MAX);
                         let text = text.with_context(|| format!("cannot read {}", file.display()))?;
                         text.lines().map(str::to_owned).collect()
                     }

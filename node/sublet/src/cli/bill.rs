@@ -17,11 +17,11 @@ use sublet_market::{
 use super::{
     Context,
     door::Leases,
-    output::{Column, Room, facts, fitted, short},
+    output::{Column, Room, facts, fitted, note, short},
     unlock,
     values::time,
 };
-use crate::bill::{self, By, Month, NATIVE, labels};
+use crate::bill::{self, By, Currency, Month, NATIVE, labels};
 
 /// Which month, in which form.
 #[derive(Debug, Args)]
@@ -38,6 +38,15 @@ pub(super) struct Bill {
     /// Print comma-separated values as FOCUS 1.2, the open format for costs that FinOps tools read.
     #[arg(long, conflicts_with = "by")]
     focus: bool,
+    /// With --focus: the billing currency, such as USD. Without it, costs are in the token.
+    #[arg(long, value_name = "CODE", requires_all = ["focus", "rate"])]
+    currency: Option<String>,
+    /// The price of one token in that currency.
+    #[arg(long, value_name = "PRICE", requires = "currency")]
+    rate: Option<String>,
+    /// The price of one ETH, or whatever pays for gas, in that currency. Without it, gas is left out.
+    #[arg(long, value_name = "PRICE", requires = "currency")]
+    gas_rate: Option<String>,
 }
 
 fn by(text: &str) -> Result<By, String> {
@@ -63,14 +72,24 @@ struct Grouped {
 
 impl Bill {
     pub(super) async fn run(self, context: &Context) -> anyhow::Result<()> {
+        let currency =
+            Currency::read(self.currency.as_deref(), self.rate.as_deref(), self.gas_rate.as_deref());
+        let currency = currency.map_err(anyhow::Error::msg)?;
         let (_, chain) = context.reader().await?;
         let maker = context.maker().await?;
         let leases = Leases::open(context).await?.all().await?;
         let month = self.month.unwrap_or_else(|| Month::of(wall::unix_seconds()));
         let payers = [maker, unlock::address(context).await?];
         let bill = bill::make(&leases, month, &chain, &payers).await?;
+        if currency.is_some() && self.gas_rate.is_none() && bill.total.gas_wei.0 > 0 {
+            note(format!("{} of gas is left out: give its price with --gas-rate", gas(bill.total.gas_wei.0)));
+        }
         if self.csv || self.focus {
-            let rows = if self.focus { bill::focus(&bill, maker) } else { bill::rows(&bill) };
+            let rows = if self.focus {
+                bill::focus(&bill, &leases, maker, currency.as_ref())
+            } else {
+                bill::rows(&bill)
+            };
             return context.output.print(&rows, |rows| bill::separated(rows));
         }
         let Some(by) = self.by else {
@@ -109,6 +128,9 @@ fn list(room: Room, bill: &FullBill) -> String {
         ]
     });
     let mut sums = summed_up(&bill.total);
+    let received = bill.extras.compensations.iter().filter(|line| line.amount.0 > 0);
+    let received = received.map(|line| line.amount).reduce(Change::and);
+    sums.extend(received.map(|sum| ("of the refunds, compensation", sum.write(plain))));
     sums.extend(bill.extras.validators.iter().flat_map(of_validators));
     format!("{}\n\n{}", fitted(room, &COLUMNS, rows.collect()), facts(&sums))
 }

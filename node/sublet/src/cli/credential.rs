@@ -2,8 +2,6 @@
 
 use std::{
     collections::BTreeMap,
-    fs::File,
-    io::{self, Read},
     path::{Path, PathBuf},
 };
 
@@ -18,9 +16,15 @@ use sublet_api::{
         AddCredential, CredentialInfo, Identity, IssueCredential, PresentCredential, Presented, Revoked,
     },
 };
+use sublet_base::text_file;
 use sublet_base::wall;
 use sublet_engine::credentials::check_status;
-use sublet_identity::{Claim, Credential, Did, Expected, MAX_JWT_BYTES, Presentation, Refusal, Requirements};
+use sublet_identity::{
+    Claim, Credential, Did, Expected, MAX_JWT_BYTES, Presentation, Refusal, Requirements, WebKeys,
+    issuer_name, web_issuers,
+};
+
+use crate::config::{Config, IdentityConfig};
 
 use super::{
     Context, Refused, ids,
@@ -150,7 +154,7 @@ pub(super) struct Verify {
 /// What was found to hold.
 #[derive(Debug, Serialize)]
 struct Verified {
-    issuer: Did,
+    issuer: String,
     subject: Did,
     kind: String,
     claims: Map<String, Value>,
@@ -257,46 +261,54 @@ impl Verify {
         let now = chain.as_ref().map_or_else(wall::unix_seconds, |chain| chain.now());
         let expected = Expected { issuers: &self.issuer, subject: self.subject, now };
         let mut verified = Vec::new();
-        for credential in self.credentials(&jwt, now).map_err(refused)? {
+        let keys = self.web_keys(context, &jwt).await?;
+        let refused = |refusal: Refusal| {
+            let text = format!("{refusal} ({})", refusal.code());
+            Refused(
+                web_issuers(&jwt)
+                    .iter()
+                    .fold(text, |text, name| text.replace(&name.did().to_string(), &name.to_string())),
+            )
+        };
+        for credential in self.credentials(&jwt, now, &keys).map_err(refused)? {
             credential.check(&expected).map_err(refused)?;
             if let Some(chain) = &chain {
                 check_status(chain, &credential).await?.map_err(refused)?;
             }
             let Credential { issuer, subject, kind, claims, valid_from, valid_until, .. } = credential;
             let on_chain = chain.is_some();
+            let issuer = issuer_name(&jwt, issuer);
             verified.push(Verified { issuer, subject, kind, claims, valid_from, valid_until, on_chain });
         }
         context.output.print(&verified, |verified| verified.iter().map(told).collect::<Vec<_>>().join("\n\n"))
     }
 
+    /// A home is needed only for its `[identity]` settings.
+    async fn web_keys(&self, context: &Context, jwt: &str) -> anyhow::Result<WebKeys> {
+        let has_settings = !web_issuers(jwt).is_empty() && context.home.config().exists();
+        let settings =
+            if has_settings { Config::load(&context.home)?.identity } else { IdentityConfig::default() };
+        Ok(settings.issuers().keys_for(jwt, &self.issuer).await.map_err(Refused)?)
+    }
+
     /// That of the file, or those of a presentation.
-    fn credentials(&self, jwt: &str, now: u64) -> Result<Vec<Credential>, Refusal> {
+    fn credentials(&self, jwt: &str, now: u64, keys: &WebKeys) -> Result<Vec<Credential>, Refusal> {
         if let (Some(audience), Some(nonce)) = (&self.audience, &self.nonce) {
-            let shown = Presentation::read(jwt, audience, nonce, now)?;
+            let shown = Presentation::read_with(jwt, audience, nonce, now, keys)?;
             return Ok(shown.credentials.into_iter().map(|(_, credential)| credential).collect());
         }
         if sublet_identity::is_presentation(jwt) {
             let text = "it is a presentation: say --audience and --nonce, for whom it must have been made";
             return Err(Refusal::Malformed(text.into()));
         }
-        Ok(vec![Credential::read(jwt)?])
+        Ok(vec![Credential::read_with(jwt, keys)?])
     }
-}
-
-fn refused(refusal: Refusal) -> Refused {
-    Refused(format!("{refusal} ({})", refusal.code()))
 }
 
 /// The text of a file that somebody has sent, without the line's end.
 fn read(file: &Path) -> anyhow::Result<String> {
-    let mut text = String::new();
-    let most = MAX_JWT_BYTES as u64 + 64;
-    let read = if file == Path::new("-") {
-        io::stdin().take(most).read_to_string(&mut text)
-    } else {
-        File::open(file).and_then(|file| file.take(most).read_to_string(&mut text))
-    };
-    read.with_context(|| format!("cannot read the credential in {}", file.display()))?;
+    let text = text_file::read_or_stdin(file, MAX_JWT_BYTES + 64)
+        .with_context(|| format!("cannot read the credential in {}", file.display()))?;
     Ok(text.trim().to_owned())
 }
 
@@ -325,7 +337,7 @@ fn until(valid_until: Option<u64>) -> String {
 
 fn told(verified: &Verified) -> String {
     let mut rows = vec![
-        ("issuer", verified.issuer.to_string()),
+        ("issuer", verified.issuer.clone()),
         ("subject", verified.subject.to_string()),
         ("says", said(&verified.claims)),
         ("valid until", until(verified.valid_until)),

@@ -1,26 +1,22 @@
 //! `sublet deploy …`: machines that a file describes, and the node keeps so.
 
-use std::{
-    collections::BTreeMap,
-    io::Read as _,
-    path::{Path, PathBuf},
-    time::Duration,
-};
+use std::{collections::BTreeMap, path::PathBuf, time::Duration};
 
-use anyhow::{Context as _, anyhow};
+use anyhow::Context as _;
 use clap::{Args, Subcommand};
 use sublet_api::{
     client::ApiClient,
     deployments::{DeployedMachineInfo, DeployedMachineState, DeploymentState, Document, TakeOver},
     extras::{FullDeployment, FullPlan},
 };
-use sublet_base::wall;
-use sublet_infra::{MAX_DOCUMENT_BYTES, Template};
+use sublet_base::{text_file, wall};
+use sublet_infra::{MAX_DOCUMENT_BYTES, ReadOptions, Reading};
 use sublet_market::amount::{format_about, format_duration, format_hourly};
 
 use super::{
     Context,
     ask::confirm,
+    findings,
     output::{facts, note, short, table},
     values::{self, time},
 };
@@ -87,7 +83,7 @@ pub(super) enum Deploy {
 /// A file with what belongs to it.
 #[derive(Debug, Args)]
 pub(super) struct Source {
-    /// What should run: TOSCA Simple Profile in YAML 1.3, or `-` for stdin.
+    /// What should run: TOSCA Simple Profile in YAML 1.0 to 1.3, or `-` for stdin.
     file: PathBuf,
     /// Name of the deployment, in place of the one in the file.
     #[arg(long)]
@@ -95,6 +91,9 @@ pub(super) struct Source {
     /// Value of an input of the file; may be given several times.
     #[arg(long = "input", value_parser = input, value_name = "NAME=VALUE")]
     inputs: Vec<(String, String)>,
+    /// The most for each machine that has no `max_price` in the file, as in "9 CTK/h".
+    #[arg(long, value_parser = values::rate, value_name = "PRICE")]
+    max_price: Option<u64>,
 }
 
 fn input(text: &str) -> Result<(String, String), String> {
@@ -105,26 +104,25 @@ fn input(text: &str) -> Result<(String, String), String> {
 impl Source {
     /// The document, read here first: its errors name the file and the line.
     fn read(self) -> anyhow::Result<Document> {
-        let document = read(&self.file).with_context(|| format!("cannot read {}", self.file.display()))?;
-        let inputs: BTreeMap<String, String> = self.inputs.into_iter().collect();
-        Template::read_with_extras(&document, self.name.as_deref(), &inputs).map_err(|error| {
-            let place = error.at.map(|at| format!(":{}:{}", at.line, at.column)).unwrap_or_default();
-            anyhow!("{}{place}: {}", self.file.display(), error.text)
-        })?;
-        Ok(Document { document, name: self.name, inputs })
+        let Self { file, name, inputs, max_price } = self;
+        let document = text_file::read_or_stdin(&file, MAX_DOCUMENT_BYTES)
+            .with_context(|| format!("cannot read {}", file.display()))?;
+        let inputs: BTreeMap<String, String> = inputs.into_iter().collect();
+        let mut options = ReadOptions::new(name.as_deref(), &inputs);
+        options.file_stem = file.file_stem().map(|stem| stem.to_string_lossy().into_owned());
+        options.max_rate = max_price;
+        let read = Reading::of(&document, &options).map_err(|errors| findings::refusal(&file, &errors))?;
+        if max_price.is_none() {
+            // The plan has its warnings.
+            return Ok(Document { document, name: Some(read.template.name), inputs });
+        }
+        findings::warn(&file, &read.warnings);
+        Ok(Document {
+            document: read.template.to_yaml_with(&read.extras),
+            name: None,
+            inputs: BTreeMap::new(),
+        })
     }
-}
-
-/// One byte more than a document may have, at most: the rest of a huge file is not read.
-fn read(path: &Path) -> std::io::Result<String> {
-    let most = u64::try_from(MAX_DOCUMENT_BYTES).unwrap_or(u64::MAX).saturating_add(1);
-    let mut text = String::new();
-    if path == Path::new("-") {
-        std::io::stdin().lock().take(most).read_to_string(&mut text)?;
-    } else {
-        std::fs::File::open(path)?.take(most).read_to_string(&mut text)?;
-    }
-    Ok(text)
 }
 
 impl Deploy {
@@ -245,6 +243,9 @@ fn planned(plan: &FullPlan) -> String {
     } else {
         format!("{}:\n  {}", plan.name, plan.changes.join("\n  "))
     });
+    lines.extend(
+        plan.extras.new_machines.iter().map(|(group, what)| format!("  each new machine of {group}: {what}")),
+    );
     let rows = plan.groups.iter().map(|group| {
         let cheapest = group.cheapest.map_or_else(|| "no offer now".to_owned(), format_hourly);
         vec![group.group.clone(), group.machines.to_string(), cheapest, format_hourly(group.most)]
@@ -329,6 +330,10 @@ fn shown(deployment: &FullDeployment) -> String {
         let left = format_duration(until.saturating_sub(wall::unix_seconds()) / 60 * 60);
         ("paid until", format!("{}: it runs for {left} without this node", time(until)))
     }));
+    let all = deployment.groups.iter().flat_map(|group| &group.machines);
+    rows.extend(
+        all.filter_map(|one| Some(("note", format!("{}: {}", one.host_name, one.trouble.as_ref()?)))),
+    );
     rows.extend(deployment.trouble.clone().map(|trouble| ("problem", trouble)));
     let outputs = deployment.outputs.iter();
     rows.extend(outputs.map(|(name, value)| {

@@ -65,7 +65,7 @@ enum Action {
 #[derive(Debug, Args)]
 struct ImportArgs {
     /// A qcow2 or raw disk: a file, or its address (https://…). A container image: `oci:REF` as `docker run` takes it
-    /// (`oci:nginx:1.27`), or `oci-layout:DIR[:TAG]`.
+    /// (`oci:nginx:1.27`), `oci-layout:DIR[:TAG]`, `docker-archive:FILE` of `docker save`, or `oci-archive:FILE`.
     #[arg(value_name = "SOURCE")]
     source: String,
     /// The file's SHA-256, as its maker publishes it; needed for an address.
@@ -86,7 +86,10 @@ impl ImageCommand {
     pub(super) async fn run(self, context: &Context) -> anyhow::Result<()> {
         let (dir, qemu_img) = places(self.dir, context)?;
         match self.action {
-            Action::List => context.output.print(&images::list(&dir), |images| list(images, &dir)),
+            Action::List => {
+                images::faults(&dir).iter().for_each(|fault| note(format!("warning: {fault}")));
+                context.output.print(&images::list(&dir), |images| list(images, &dir))
+            }
             Action::Build { name } => {
                 images::build(&dir, &name)?;
                 context.output.print(&images::verify(&dir, &name)?, show)
@@ -150,6 +153,10 @@ async fn import(dir: &Path, qemu_img: PathBuf, args: ImportArgs) -> anyhow::Resu
 
 /// What `skopeo` calls a container image, and its name.
 fn container(source: &str) -> Option<(String, &str)> {
+    if let Some(file) = ["docker-archive:", "oci-archive:"].iter().find_map(|kind| source.strip_prefix(kind))
+    {
+        return Some((source.to_owned(), file.strip_suffix(".tar").unwrap_or(file)));
+    }
     let layout = source.strip_prefix("oci-layout:").map(|dir| (format!("oci:{dir}"), dir));
     layout.or_else(|| source.strip_prefix("oci:").map(|name| (format!("docker://{name}"), name)))
 }

@@ -27,6 +27,7 @@ mod events;
 mod everyday;
 mod examples;
 mod faucet;
+mod findings;
 mod fitting;
 mod follow;
 mod grant;

@@ -1,8 +1,6 @@
 //! `sublet network`, and where `sublet init` and `up` take a network file from.
 
 use std::{
-    fs::File,
-    io::Read as _,
     path::{Path, PathBuf},
     time::Duration,
 };
@@ -12,6 +10,7 @@ use clap::{Args, Subcommand};
 use libp2p::PeerId;
 use serde::Serialize;
 use sublet_api::types::Status;
+use sublet_base::text_file;
 use sublet_chain::{
     ChainError, ChainOptions, Check, DeployOptions, Deployment, check_deployment, deploy, gas_money,
 };
@@ -286,10 +285,7 @@ fn path_of(from: &str) -> PathBuf {
 }
 
 fn read(path: &Path) -> std::io::Result<String> {
-    let mut text = String::new();
-    // One byte more than it may have shows that there is more.
-    File::open(path)?.take(network::MAX_BYTES as u64 + 1).read_to_string(&mut text)?;
-    Ok(text)
+    text_file::read(path, network::MAX_BYTES)
 }
 
 async fn fetch(url: &str) -> anyhow::Result<String> {
@@ -302,5 +298,5 @@ async fn fetch(url: &str) -> anyhow::Result<String> {
             bail!("it has more than {} bytes", network::MAX_BYTES);
         }
     }
-    Ok(String::from_utf8(bytes)?)
+    Ok(sublet_market::text_file::decode(&bytes)?)
 }

@@ -1,6 +1,4 @@
 //! What a machine calls itself, finds and does at its first start, as flags of `rent` and `bid post`.
-//!
-//! What cloud-init would pass over without a word is said here, before money moves.
 
 use std::{
     fs::File,
@@ -9,8 +7,9 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use anyhow::{Context as _, bail, ensure};
-use saphyr_parser::Parser;
+use anyhow::{Context as _, ensure};
+use sublet_base::text_file;
+use sublet_infra::user_data;
 use sublet_market::{
     labels::{Labels, check_labels},
     limits::{MAX_MANIFEST_CONTENT_BYTES, MAX_USER_DATA_BYTES},
@@ -20,18 +19,6 @@ use sublet_market::{
 };
 
 use super::{output::note, values};
-
-/// How user data begins that cloud-init knows, beside scripts.
-const KINDS: [&str; 8] = [
-    "#cloud-config",
-    "#include",
-    "#cloud-boothook",
-    "#part-handler",
-    "## template:",
-    "Content-Type:",
-    "MIME-Version:",
-    "From ",
-];
 
 /// The machine's name and first start.
 #[derive(Debug, clap::Args)]
@@ -139,15 +126,13 @@ impl StartArgs {
     pub(super) fn user_data(&self) -> anyhow::Result<Option<String>> {
         let Some(path) = &self.user_data else { return Ok(None) };
         let in_file = || format!("the user data in {}", path.display());
-        let (bytes, _) =
-            read(path, MAX_USER_DATA_BYTES).with_context(|| format!("cannot read {}", in_file()))?;
-        ensure!(
-            bytes.len() <= MAX_USER_DATA_BYTES,
-            "{} has more than {MAX_USER_DATA_BYTES} bytes: let it fetch the rest",
-            in_file()
-        );
-        let text = String::from_utf8(bytes).with_context(|| format!("{} is not text", in_file()))?;
-        check(&text).with_context(in_file).map(Some)
+        let text = text_file::read(path, MAX_USER_DATA_BYTES)
+            .with_context(|| format!("cannot read {}", in_file()))?;
+        let text = user_data::check(&text).with_context(in_file)?;
+        if let Some(doubt) = user_data::doubt(&text) {
+            note(format!("warning: {doubt}"));
+        }
+        Ok(Some(text))
     }
 }
 
@@ -170,27 +155,6 @@ fn places(given: &str) -> Option<(&Path, &str, Option<u16>)> {
         (local, remote, Some(u16::from_str_radix(last, 8).ok()?))
     };
     (!local.is_empty()).then_some((Path::new(local), remote, mode))
-}
-
-/// Whether a machine would carry it out; and in a form in which it does.
-fn check(text: &str) -> anyhow::Result<String> {
-    if text.starts_with("#!") {
-        // No system finds the interpreter `/bin/sh\r`.
-        return Ok(text.replace("\r\n", "\n"));
-    }
-    if !KINDS.iter().any(|kind| text.starts_with(kind)) {
-        bail!(
-            "would be passed over: its first line has to begin with #!, for a script, or with #cloud-config"
-        );
-    }
-    if text.starts_with("#cloud-config")
-        && let Some(error) = Parser::new_from_str(text).find_map(Result::err)
-    {
-        note(format!(
-            "warning: the user data is no YAML, so cloud-init will probably not carry it out: {error}"
-        ));
-    }
-    Ok(text.to_owned())
 }
 
 fn host_name(text: &str) -> Result<String, String> {
@@ -241,6 +205,7 @@ mod tests {
     #[test]
     fn user_data_that_would_do_nothing_is_refused() {
         assert_eq!(user_data(b"#!/bin/sh\r\necho hi\r\n").unwrap(), "#!/bin/sh\necho hi\n");
+        assert_eq!(user_data(b"\xef\xbb\xbf#!/bin/sh\n").unwrap(), "#!/bin/sh\n");
         user_data(b"#cloud-config\npackages: [git]\n").unwrap();
         user_data(b"#cloud-config\npackages: [git\n").expect("a warning only: parsers differ");
         let refused: [(&[u8], &str); 4] = [

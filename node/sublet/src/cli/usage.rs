@@ -7,6 +7,7 @@ use anyhow::Context as _;
 use clap::Subcommand;
 use serde::Serialize;
 use sublet_api::types::AnchorInfo;
+use sublet_base::text_file;
 use sublet_chain::{Chain, Deployment};
 use sublet_engine::{anchors, usage};
 use sublet_market::{
@@ -177,7 +178,9 @@ fn read(file: &str) -> anyhow::Result<Option<Shown>> {
     if about.len() > MAX_FILE_BYTES {
         return Err(Refused(format!("{file} is larger than any file of `sublet usage export`")).into());
     }
-    let text = fs::read(file).with_context(|| format!("cannot read {file}"))?;
+    let text = text_file::read(file.as_ref(), usize::MAX)
+        .with_context(|| format!("cannot read {file}"))?
+        .into_bytes();
     if let Ok(proof) = serde_json::from_slice::<UsageProof>(&text) {
         return Ok(Some(Shown::Proof(Box::new(proof))));
     }

@@ -6,7 +6,7 @@ use alloy_primitives::B256;
 use anyhow::Context as _;
 use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
 use libp2p::{Multiaddr, multiaddr::Protocol};
-use sublet_base::{login_keys, phase::OnFailure};
+use sublet_base::{login_keys, phase::OnFailure, text_file};
 use sublet_market::{
     Given, Resources, Token, TraitError, Traits,
     amount::{format_gib, format_mib, parse_amount, parse_duration, parse_gib, parse_mib, parse_rate},
@@ -135,14 +135,7 @@ pub(super) struct OpenPort {
 
 /// A TCP port, `80`, or a UDP port, `53/udp`.
 pub(super) fn port(text: &str) -> Result<OpenPort, String> {
-    let (number, is_udp) = match text.rsplit_once('/') {
-        Some((number, "udp")) => (number, true),
-        Some((number, "tcp")) => (number, false),
-        _ => (text, false),
-    };
-    let number = number.parse().ok().filter(|number| *number > 0);
-    let number = number.ok_or("it is no port from 1 to 65535; for example 80, or 53/udp")?;
-    Ok(OpenPort { number, is_udp })
+    sublet_market::given::parse_port(text).map(|(number, is_udp)| OpenPort { number, is_udp })
 }
 
 /// The name of an image.
@@ -271,7 +264,7 @@ impl UnitArgs {
 }
 
 /// `1 vCPU, 512MiB, 1GiB disk`, and what else there is of it.
-pub(super) fn describe(unit: &Resources) -> String {
+pub(crate) fn describe(unit: &Resources) -> String {
     let mut text =
         format!("{} vCPU, {}, {} disk", unit.vcpus, format_mib(unit.memory_mib), format_gib(unit.disk_gib));
     for (count, what) in [(unit.gpus, "GPU"), (unit.disk_iops, "IOPS"), (unit.net_mbps, "Mbit/s")] {
@@ -292,7 +285,7 @@ pub(crate) fn time(seconds: u64) -> String {
 pub(super) fn public_keys(paths: &[PathBuf]) -> anyhow::Result<Vec<String>> {
     let mut keys = Vec::new();
     for path in paths {
-        let text = std::fs::read_to_string(path)
+        let text = text_file::read(path, text_file::USUAL_LIMIT)
             .with_context(|| format!("cannot read the ssh public key {}", path.display()))?;
         let read = login_keys::read(&text)
             .map_err(|(line, error)| anyhow::anyhow!("{}, line {line}: {error}", path.display()))?;

@@ -2,6 +2,7 @@
 //! that hold amounts themselves.
 
 use sublet_base::home::Home;
+use sublet_base::text_file;
 use sublet_chain::Deployment;
 use toml::{Table, Value};
 
@@ -11,7 +12,7 @@ impl Config {
     /// From now on, this process writes and reads amounts in the token of the home's market. Where there is no home,
     /// nothing changes.
     pub fn adopt_token(home: &Home) {
-        if let Ok(text) = std::fs::read_to_string(home.config()) {
+        if let Ok(text) = text_file::read(&home.config(), text_file::USUAL_LIMIT) {
             adopt(home, &text, &Override::from_environment(std::env::vars()));
         }
     }

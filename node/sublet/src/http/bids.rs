@@ -9,6 +9,7 @@ use axum::{
 };
 use sublet_base::phase::BuyerPhase;
 use sublet_engine::buyer::{BidCosts, NewBid};
+use sublet_infra::user_data;
 use sublet_market::Explanation;
 use sublet_store::{Decline, Purchase};
 
@@ -61,7 +62,7 @@ pub(super) async fn create(
     State(state): State<ApiState>,
     BidBody(body): BidBody,
 ) -> Result<Json<BidInfo>, ApiError> {
-    let (purchase, explanation) = state.buyer.post_bid(new(body)).await?;
+    let (purchase, explanation) = state.buyer.post_bid(new(body)?).await?;
     Ok(Json(info(purchase, Some(&explanation))))
 }
 
@@ -69,15 +70,18 @@ pub(super) async fn check(
     State(state): State<ApiState>,
     BidBody(body): BidBody,
 ) -> Result<Json<FullBidCheck>, ApiError> {
-    let BidCosts { missing, validators_deposit, warnings } = state.buyer.check_bid(&new(body)).await?;
+    let BidCosts { missing, validators_deposit, warnings } = state.buyer.check_bid(&new(body)?).await?;
     Ok(Json(FullBidCheck::new(BidCheck { missing: Amount(missing) }, |extras| {
         extras.validators_deposit = Amount(validators_deposit);
         extras.warnings = warnings;
     })))
 }
 
-fn new(body: PostBid) -> NewBid {
-    NewBid {
+fn new(mut body: PostBid) -> Result<NewBid, ApiError> {
+    let checked =
+        body.terms.user_data.as_deref().filter(|text| !text.is_empty()).map(user_data::check).transpose();
+    body.terms.user_data = checked.map_err(|error| ApiError::invalid(&format!("the user data: {error}")))?;
+    Ok(NewBid {
         terms: body.terms,
         top_up_budget: body.top_up_budget.0,
         on_failure: body.on_failure,
@@ -98,7 +102,7 @@ fn new(body: PostBid) -> NewBid {
         no_sublet: body.no_sublet,
         serves: None,
         deployed: None,
-    }
+    })
 }
 
 pub(super) async fn cancel(

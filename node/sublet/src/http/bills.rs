@@ -2,18 +2,18 @@
 
 use axum::{
     Json,
-    extract::{Path, State},
+    extract::{Path, Query, State},
     http::header,
     response::{IntoResponse as _, Response},
 };
 use sublet_api::{
-    extras::FullBill,
+    extras::{FocusOptions, FullBill},
     types::{Amount, BudgetInfo, SetBudget},
 };
 use sublet_market::budget::Budget;
 
 use super::{ApiError, ApiState};
-use crate::bill::{self, Month};
+use crate::bill::{self, Currency, Month};
 
 pub(super) async fn show(
     State(state): State<ApiState>,
@@ -34,9 +34,13 @@ pub(super) async fn csv(
 pub(super) async fn focus(
     State(state): State<ApiState>,
     Path(month): Path<String>,
+    Query(options): Query<FocusOptions>,
 ) -> Result<Response, ApiError> {
-    let account = state.core.account.maker();
-    Ok(table(&bill::focus(&make(&state, &month).await?.base, account)))
+    let currency =
+        Currency::read(options.currency.as_deref(), options.rate.as_deref(), options.gas_rate.as_deref());
+    let currency = currency.map_err(|error| ApiError::invalid(&error))?;
+    let (bill, leases) = (make(&state, &month).await?, state.records().all()?);
+    Ok(table(&bill::focus(&bill, &leases, state.core.account.maker(), currency.as_ref())))
 }
 
 async fn make(state: &ApiState, month: &str) -> Result<FullBill, ApiError> {

@@ -11,7 +11,7 @@ use sublet_api::types::{
     Revoked,
 };
 use sublet_engine::{EngineError, credentials::NewCredential};
-use sublet_identity::{Credential, Did, Reference};
+use sublet_identity::{Credential, Did, Reference, WebKeys, issuer_name};
 use sublet_store::HeldCredential;
 
 use super::{ApiError, ApiState};
@@ -87,12 +87,12 @@ fn shown(held: HeldCredential) -> Result<Json<CredentialInfo>, ApiError> {
 /// Nothing for what is no credential.
 fn info(held: HeldCredential) -> Option<CredentialInfo> {
     let HeldCredential { id, jwt, revoked } = held;
-    let credential = Credential::read(&jwt).ok()?;
+    let credential = Credential::read_with(&jwt, &WebKeys::checked_before()).ok()?;
     Some(CredentialInfo {
         id,
         named: Reference::new(&credential.kind, id).to_string(),
         kind: credential.kind,
-        issuer: credential.issuer.to_string(),
+        issuer: issuer_name(&jwt, credential.issuer),
         subject: credential.subject.to_string(),
         claims: credential.claims,
         valid_from: credential.valid_from,

@@ -15,10 +15,11 @@ use sublet_api::{
     types::{Amount, Scope},
 };
 use sublet_engine::deployments::{MachineState, Plan, Planned, ShownMachine, Status};
-use sublet_infra::{Change, Extras, Template};
+use sublet_infra::{Change, ReadOptions, Reading, Template};
 use sublet_store::Note;
 
 use super::{ApiError, ApiState, access::Caller};
+use crate::cli::values::describe;
 
 pub(super) async fn list(
     State(state): State<ApiState>,
@@ -48,9 +49,11 @@ pub(super) async fn plan(
     State(state): State<ApiState>,
     Json(body): Json<Document>,
 ) -> Result<Json<FullPlan>, ApiError> {
-    let (template, extras) = read(&body)?;
+    let Reading { template, extras, warnings: doubts, .. } = read(body).await?;
     let Plan { template, changes, lost_disks, groups, warnings } =
         state.deployments.plan(template, extras)?;
+    let warnings = doubts.iter().map(ToString::to_string).chain(warnings).collect();
+    let new_machines = new_machines(&template, &changes);
     let change = |change: &Change| match change {
         Change::Keep { group } if lost_disks.iter().any(|lost| lost.group == *group) => {
             format!("~ {group}: other numbers, prices or policies; not all its machines stay")
@@ -75,14 +78,16 @@ pub(super) async fn plan(
         budget_per_day: template.budget.per_day.map(Amount),
         budget_total: template.budget.total.map(Amount),
     };
-    Ok(Json(FullPlan::new(plan, |extras| extras.lost_disks = lost_disks.collect())))
+    Ok(Json(FullPlan::new(plan, |extras| {
+        (extras.lost_disks, extras.new_machines) = (lost_disks.collect(), new_machines)
+    })))
 }
 
 pub(super) async fn apply(
     State(state): State<ApiState>,
     Json(body): Json<Document>,
 ) -> Result<Json<FullDeployment>, ApiError> {
-    let (template, extras) = read(&body)?;
+    let Reading { template, extras, .. } = read(body).await?;
     let name = state.deployments.apply(template, extras)?.template.name;
     Ok(Json(info(state.deployments.one(&name)?)))
 }
@@ -104,9 +109,31 @@ pub(super) async fn destroy(
     Ok(Json(info(state.deployments.one(&name)?)))
 }
 
-fn read(body: &Document) -> Result<(Template, Extras), ApiError> {
-    Template::read_with_extras(&body.document, body.name.as_deref(), &body.inputs)
-        .map_err(|error| ApiError::invalid(&error.to_string()))
+/// Off the threads that serve others: a document may take a part of a second.
+async fn read(body: Document) -> Result<Reading, ApiError> {
+    let options = ReadOptions::new(body.name.as_deref(), &body.inputs);
+    let read = tokio::task::spawn_blocking(move || Reading::of(&body.document, &options)).await;
+    let read = read.map_err(|error| ApiError::invalid(&format!("the document cannot be read: {error}")))?;
+    read.map_err(|errors| {
+        ApiError::invalid(&errors.iter().map(ToString::to_string).collect::<Vec<_>>().join(
+            "
+",
+        ))
+    })
+}
+
+/// What each machine is, of the groups that get new ones.
+fn new_machines(template: &Template, changes: &[Change]) -> BTreeMap<String, String> {
+    let described = |change: &Change| {
+        let (Change::Add { group, .. } | Change::Replace { group }) = change else { return None };
+        let machine = &template.groups.get(group)?.machine;
+        let user_data = machine.user_data.as_ref().map(ToString::to_string).map_or_else(
+            || "no user data".to_owned(),
+            |text| format!("user data of {} lines", text.lines().count()),
+        );
+        Some((group.clone(), format!("{}, image {}, {user_data}", describe(&machine.unit), machine.image)))
+    };
+    changes.iter().filter_map(described).collect()
 }
 
 fn info(status: Status) -> FullDeployment {

@@ -4,11 +4,12 @@
 //! format.
 
 use std::collections::BTreeMap;
-use std::fs::{self, File};
+use std::fs::File;
 use std::io;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, PoisonError};
+use sublet_base::text_file;
 
 use serde::Deserialize;
 
@@ -47,7 +48,7 @@ impl Description {
 
     /// The description of the image in `dir`, if it is a valid one in this format.
     pub(super) fn read(dir: &Path) -> Option<Self> {
-        Self::parse(&fs::read_to_string(dir.join(DESCRIPTION)).ok()?)?.ok()
+        Self::parse(&text_file::read(&dir.join(DESCRIPTION), text_file::USUAL_LIMIT).ok()?)?.ok()
     }
 
     /// Each file by its fixed name in the current format, with its path here.
@@ -97,6 +98,8 @@ fn cached_sum(path: &Path) -> io::Result<String> {
 
 #[cfg(test)]
 mod tests {
+    use std::fs;
+
     use super::*;
     use crate::{image, images};
 

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use reqwest::{
-    Client, Response, StatusCode,
+    Client, ClientBuilder, Response, StatusCode,
     header::{CONTENT_RANGE, RANGE},
 };
 use tokio::fs::{File, OpenOptions};
@@ -51,17 +51,19 @@ impl From<io::Error> for Cut {
     }
 }
 
-/// Loads a file of at most `most` bytes. What is there of it already is not asked for again.
-pub(super) async fn fetch(guard: &Arc<Guard>, address: &str, to: &Path, most: u64) -> Result<(), Fault> {
-    let client = Client::builder()
+pub(super) fn client(guard: &Arc<Guard>) -> ClientBuilder {
+    Client::builder()
         // A proxy would look names up itself, where nothing is refused.
         .no_proxy()
         .connect_timeout(SILENCE)
         .read_timeout(SILENCE)
         .dns_resolver(guard.clone())
         .redirect(guard.clone().redirects())
-        .build()
-        .map_err(|error| Fault::Host(io::Error::other(error)))?;
+}
+
+/// Loads a file of at most `most` bytes. What is there of it already is not asked for again.
+pub(super) async fn fetch(guard: &Arc<Guard>, address: &str, to: &Path, most: u64) -> Result<(), Fault> {
+    let client = client(guard).build().map_err(|error| Fault::Host(io::Error::other(error)))?;
     let mut file = OpenOptions::new().create(true).append(true).open(to).await?;
     let (mut pause, mut attempts) = (FIRST_PAUSE, 0);
     loop {
@@ -130,8 +132,16 @@ fn starts_at(answer: &Response, have: u64) -> bool {
     range.is_some_and(|range| range.starts_with(&format!("bytes {have}-")))
 }
 
-/// What the guard has refused will be refused again. The address may have a password in it and is not repeated.
+/// What the guard has refused will be refused again.
 fn cut(error: reqwest::Error) -> Cut {
+    match explained(error) {
+        (why, true) => Cut::Over(Fault::Image(why)),
+        (why, false) => Cut::Lost(why),
+    }
+}
+
+/// The cause for people, and whether it is the guard's refusal. The address may have a password in it and is not repeated.
+pub(super) fn explained(error: reqwest::Error) -> (String, bool) {
     let error = error.without_url();
     let mut causes = Vec::new();
     let mut next: Option<&dyn Error> = Some(&error);
@@ -140,10 +150,10 @@ fn cut(error: reqwest::Error) -> Cut {
         next = cause.source();
     }
     if let Some(refused) = causes.iter().find_map(|cause| cause.downcast_ref::<Refused>()) {
-        return Cut::Over(Fault::Image(refused.to_string()));
+        return (refused.to_string(), true);
     }
     let why: Vec<String> = causes.iter().map(ToString::to_string).collect();
-    Cut::Lost(format!("it cannot be loaded: {}", why.join(": ")))
+    (format!("it cannot be loaded: {}", why.join(": ")), false)
 }
 
 #[cfg(test)]

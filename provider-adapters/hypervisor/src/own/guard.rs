@@ -35,6 +35,8 @@ impl std::error::Error for Refused {}
 
 #[derive(Debug, Clone)]
 pub(super) struct Guard {
+    /// What is loaded, in the plural.
+    what: &'static str,
     hosts: Vec<String>,
     allowed: Vec<Subnet>,
     blocked: Vec<Subnet>,
@@ -45,11 +47,26 @@ impl Guard {
     pub(super) fn of(config: &HypervisorConfig) -> Self {
         let hosts = config.buyers_images.iter().flat_map(|settings| &settings.hosts);
         Self {
+            what: "images",
             hosts: hosts.map(|host| host.to_ascii_lowercase()).collect(),
             allowed: config.allowed_networks.clone(),
             blocked: config.blocked_networks.clone(),
             blocked_ports: config.blocked_ports.clone(),
         }
+    }
+
+    pub(super) fn for_documents(allowed: &[Subnet]) -> Self {
+        Self {
+            what: "documents",
+            hosts: Vec::new(),
+            allowed: allowed.to_vec(),
+            blocked: Vec::new(),
+            blocked_ports: Vec::new(),
+        }
+    }
+
+    fn not_reached(&self, host: &str) -> Refused {
+        Refused(format!("{} are loaded from public IPv4 addresses only, and {host} has none", self.what))
     }
 
     /// [`Self::check`] for an address as the manifest has it.
@@ -68,14 +85,18 @@ impl Guard {
             host.strip_suffix(all.as_str()).is_some_and(|rest| rest.is_empty() || rest.ends_with('.'))
         };
         if !["http", "https"].contains(&url.scheme()) || self.blocked_ports.contains(&port) {
-            return Err(Refused(format!("images are not loaded by {} from port {port}", url.scheme())));
+            return Err(Refused(format!(
+                "{} are not loaded by {} from port {port}",
+                self.what,
+                url.scheme()
+            )));
         }
         if !self.hosts.is_empty() && !self.hosts.iter().any(is_within) {
             let hosts = self.hosts.join(", ");
             return Err(Refused(format!("images are loaded from {hosts} only here, not from {host}")));
         }
         match host.trim_matches(['[', ']']).parse::<IpAddr>() {
-            Ok(address) if !self.allows(address) => Err(not_reached(host)),
+            Ok(address) if !self.allows(address) => Err(self.not_reached(host)),
             _ => Ok(()),
         }
     }
@@ -108,16 +129,12 @@ impl Resolve for Guard {
             let found = tokio::net::lookup_host((name.as_str(), 0)).await?;
             let reached: Vec<SocketAddr> = found.filter(|found| guard.allows(found.ip())).collect();
             if reached.is_empty() {
-                return Err(not_reached(name.as_str()).into());
+                return Err(guard.not_reached(name.as_str()).into());
             }
             let reached: Addrs = Box::new(reached.into_iter());
             Ok(reached)
         })
     }
-}
-
-fn not_reached(host: &str) -> Refused {
-    Refused(format!("images are loaded from public IPv4 addresses only, and {host} has none"))
 }
 
 #[cfg(test)]

@@ -70,6 +70,8 @@ fn container(dir: &Path, busybox: &Path) {
     fs::remove_file(root.join("srv/old")).unwrap();
     fs::write(root.join("srv/new"), "").unwrap();
     let program = "#!/bin/sh\nexport PATH=/bin\n\
+                   echo out >/dev/stdout && echo err >/dev/stderr && busybox test -e /dev/fd/1 && : >/dev/shm/x \\\n\
+                   && busybox httpd -p 80 && busybox xargs -0 -n1 </proc/$$/environ | busybox grep a.b >/tmp/dotted\n\
                    echo \"$(busybox id -u) in $(pwd) with $(busybox ls | busybox xargs), $WORD and $EXTRA\" >/tmp/said\n\
                    while :; do busybox sleep 1; done\n";
     fs::write(root.join("bin/serve"), program).unwrap();
@@ -77,7 +79,7 @@ fn container(dir: &Path, busybox: &Path) {
     umoci(dir, "repack --image layout:web bundle");
     umoci(
         dir,
-        "config --image layout:web --config.user app --config.workingdir /srv --config.env WORD=its \
+        "config --image layout:web --config.user app --config.workingdir /srv --config.env WORD=its --config.env a.b=c \
          --config.entrypoint /bin/serve",
     );
 }
@@ -136,6 +138,16 @@ async fn a_container_image_is_a_machine_that_runs_its_program() {
     assert_eq!(both[0].version, both[1].version, "by its digest");
     assert_eq!(images::list(&all), both);
     assert!(matches!(images::import_container(&all, &source, "web"), Err(ImageError::Exists(_))));
+    for kind in ["docker-archive", "oci-archive"] {
+        let archive = format!("{kind}:{}", dir.path().join(kind).display());
+        let copy =
+            Command::new("skopeo").args(["--insecure-policy", "copy", "--quiet", &source, &archive]).status();
+        assert!(copy.unwrap().success());
+        images::import_container(&all, &archive, kind).unwrap();
+        images::verify(&all, kind).unwrap();
+    }
+    umoci(dir.path(), "config --image layout:web --architecture arm64");
+    assert!(images::import_container(&all, &source, "arm").is_err() && !all.join("arm").exists());
 
     bench.config.images_dir = all;
     let adapter = bench.open();
@@ -147,7 +159,8 @@ async fn a_container_image_is_a_machine_that_runs_its_program() {
     };
     let order = LeaseOrder { manifest, ..order };
     let access = adapter.provision(&order).await.unwrap().access.unwrap();
-    let look = "while ! busybox test -s /tmp/said; do busybox sleep 1; done; busybox cat /tmp/said";
-    assert_eq!(bench.ssh(&access, look).await.unwrap(), "1000 in /srv with new, its and mine");
+    let look =
+        "while ! busybox test -s /tmp/said; do busybox sleep 1; done; busybox cat /tmp/dotted /tmp/said";
+    assert_eq!(bench.ssh(&access, look).await.unwrap(), "a.b=c\n1000 in /srv with new, its and mine");
     adapter.deprovision(order.lease).await.unwrap();
 }

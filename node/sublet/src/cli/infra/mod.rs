@@ -15,15 +15,13 @@ use anyhow::Context as _;
 use clap::{Args, Subcommand, ValueEnum};
 use serde_json::json;
 use sublet_api::types::{Amount, InfraTransaction, Transaction};
+use sublet_base::text_file;
 use sublet_chain::{Application, Chain, InfraOrder, InfraPart};
 use sublet_contracts::{Application as Contract, Treasury};
 use sublet_infra::Specification;
 
 use super::{Context, Refused, door::Door, unlock::PassphraseArgs, values};
 use crate::http::wallet::transactions;
-
-/// The largest file that is read.
-const MAX_FILE_BYTES: u64 = 1 << 20;
 
 /// Infrastructure on chain.
 #[derive(Debug, Subcommand)]
@@ -234,14 +232,11 @@ fn said(
 /// Reads and checks a document.
 fn read(file: &Path) -> anyhow::Result<Specification> {
     let about = || format!("cannot read {}", file.display());
-    let bytes = std::fs::metadata(file).with_context(about)?.len();
-    anyhow::ensure!(
-        bytes <= MAX_FILE_BYTES,
-        "{} has {bytes} bytes, at most {MAX_FILE_BYTES} are read",
-        file.display()
-    );
-    let text = std::fs::read_to_string(file).with_context(about)?;
-    Specification::read(&text).map_err(|error| anyhow::anyhow!("{}: {error}", file.display()))
+    let text = text_file::read(file, sublet_infra::MAX_DOCUMENT_BYTES).with_context(about)?;
+    let (read, warnings) =
+        Specification::examine(&text).map_err(|errors| super::findings::refusal(file, &errors))?;
+    super::findings::warn(file, &warnings);
+    Ok(read)
 }
 
 /// A proposal by its id or the first digits of it.

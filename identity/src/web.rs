@@ -1,0 +1,208 @@
+//! Issuers that are named by a web address ([`did:web`](https://w3c-ccg.github.io/did-method-web/)). Their keys are in a
+//! document on their server. This crate fetches nothing: [`web_issuers`] says which documents a credential needs, and the caller
+//! brings them as [`WebKeys`].
+
+use std::{collections::BTreeMap, fmt, str::FromStr};
+
+use alloy_primitives::Address;
+use serde_json::Value;
+
+use crate::{
+    Did, Refusal, disclosure,
+    jwt::{Jwt, sha256},
+    key::Key,
+    presentation,
+};
+
+/// Bytes of the largest DID document that is read.
+pub const MAX_DOCUMENT_BYTES: usize = 65_536;
+
+pub(crate) const METHOD: &str = "did:web:";
+/// No chain has this id, so a [`Did::Account`] of it can stand for a web name.
+pub(crate) const NO_CHAIN: u64 = 0;
+const MAX_NAME_BYTES: usize = 256;
+
+/// `did:web:example.com`, `did:web:example.com%3A8443:issuers:audit`
+#[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
+pub struct WebDid(String);
+
+impl WebDid {
+    /// Where its document is.
+    #[must_use]
+    pub fn url(&self) -> String {
+        let name = self.0.strip_prefix(METHOD).unwrap_or_default();
+        let (host, path) = name.split_once(':').unwrap_or((name, ".well-known"));
+        format!("https://{}/{}/did.json", host.replace("%3A", ":"), path.replace(':', "/"))
+    }
+
+    /// The fixed-size form that credentials and lists of issuers hold: 160 bits of the name's SHA-256. It is written
+    /// `did:web:#` and those bits.
+    #[must_use]
+    pub fn did(&self) -> Did {
+        Did::Account { chain_id: NO_CHAIN, address: Address::from_word(sha256(self.0.as_bytes())) }
+    }
+}
+
+impl fmt::Display for WebDid {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.0)
+    }
+}
+
+impl FromStr for WebDid {
+    type Err = Refusal;
+
+    fn from_str(text: &str) -> Result<Self, Refusal> {
+        let is_plain = |part: &str| {
+            part.bytes().any(|byte| byte != b'.')
+                && part.bytes().all(|byte| byte.is_ascii_alphanumeric() || b".-_".contains(&byte))
+        };
+        let read = || {
+            let name = text.strip_prefix(METHOD).filter(|_| text.len() <= MAX_NAME_BYTES)?;
+            let (authority, path) = name.split_at(name.find(':').unwrap_or(name.len()));
+            let authority = authority.to_ascii_lowercase().replace("%3a", "%3A");
+            let (host, port) = authority.split_once("%3A").unwrap_or((&authority, "443"));
+            let is_right =
+                is_plain(host) && port.parse::<u16>().is_ok() && path.split(':').skip(1).all(is_plain);
+            is_right.then(|| Self(format!("{METHOD}{authority}{path}")))
+        };
+        read().ok_or_else(|| Refusal::Malformed("a did:web is written as did:web:example.com".into()))
+    }
+}
+
+/// The web names among the issuers of a credential, or of the credentials in a presentation. Nothing is verified here.
+#[must_use]
+pub fn web_issuers(text: &str) -> Vec<WebDid> {
+    let first = |text: &str| Jwt::read(disclosure::split(text).0).ok().map(|jwt| jwt.payload);
+    let Some(outer) = first(text) else { return Vec::new() };
+    let inner = presentation::shown(outer.get("vp").and_then(Value::as_object).unwrap_or(&outer));
+    let inner: Vec<_> = inner.unwrap_or_default().into_iter().filter_map(first).collect();
+    let mut names: Vec<WebDid> = (inner.iter().chain([&outer]))
+        .filter_map(|payload| {
+            let issuer = payload.get("vc").and_then(Value::as_object).unwrap_or(payload).get("issuer");
+            let issuer = issuer.map(|issuer| issuer.get("id").unwrap_or(issuer));
+            payload.get("iss").or(issuer)?.as_str()?.parse().ok()
+        })
+        .collect();
+    names.sort();
+    names.dedup();
+    names
+}
+
+/// What an issuer of this credential or presentation is called: its web name if it has one.
+#[must_use]
+pub fn issuer_name(text: &str, issuer: Did) -> String {
+    let name = web_issuers(text).into_iter().find(|name| name.did() == issuer);
+    name.map_or_else(|| issuer.to_string(), |name| name.0)
+}
+
+/// The keys with which web issuers sign credentials.
+#[derive(Clone, Debug, Default)]
+pub struct WebKeys {
+    known: BTreeMap<Did, Vec<Key>>,
+    is_checked_before: bool,
+}
+
+impl WebKeys {
+    /// For a credential from the reader's own store, whose signature was checked when it was stored.
+    #[must_use]
+    pub fn checked_before() -> Self {
+        Self { is_checked_before: true, ..Self::default() }
+    }
+
+    /// Takes the keys under `assertionMethod` from the document that was fetched from [`WebDid::url`].
+    ///
+    /// # Errors
+    /// It is another's document, or has no such key of a known kind.
+    pub fn add(&mut self, issuer: &WebDid, document: &[u8]) -> Result<(), Refusal> {
+        let wrong = |what: &str| Refusal::Malformed(format!("the document at {} {what}", issuer.url()));
+        let document = document.strip_prefix("\u{feff}".as_bytes()).unwrap_or(document);
+        let document: Value = serde_json::from_slice(document).map_err(|_| wrong("is not JSON"))?;
+        let id = document.get("id").and_then(Value::as_str).unwrap_or_default();
+        if id.parse::<WebDid>().ok().as_ref() != Some(issuer) {
+            return Err(wrong(&format!("does not have the id {issuer}")));
+        }
+        let list = |name: &str| document.get(name).and_then(Value::as_array).into_iter().flatten();
+        let fragment =
+            |name: &Value| name.as_str().map(|name| name.strip_prefix(id).unwrap_or(name).to_owned());
+        let methods = list("assertionMethod").filter_map(|method| match fragment(method) {
+            Some(name) => list("verificationMethod")
+                .find(|one| one.get("id").and_then(fragment).as_ref() == Some(&name)),
+            None => Some(method),
+        });
+        let keys: Vec<Key> = methods.filter_map(Key::of_method).collect();
+        if keys.is_empty() {
+            return Err(wrong("has no Ed25519, P-256 or secp256k1 key under assertionMethod"));
+        }
+        self.known.insert(issuer.did(), keys);
+        Ok(())
+    }
+
+    /// Checks the signature of a credential's issuer, of whichever kind.
+    pub(crate) fn check(&self, jwt: &Jwt<'_>, issuer: &Did) -> Result<(), Refusal> {
+        if !issuer.is_web() {
+            return jwt.check_signature(issuer);
+        }
+        match self.known.get(issuer) {
+            Some(keys) if keys.iter().any(|key| key.has_signed(jwt)) => Ok(()),
+            Some(_) => Err(Refusal::Forged(*issuer)),
+            None if self.is_checked_before => Ok(()),
+            None => Err(Refusal::WrongIssuer(*issuer)),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use base64::{Engine as _, engine::general_purpose::URL_SAFE_NO_PAD as BASE64};
+    use ring::signature::{Ed25519KeyPair, KeyPair as _};
+    use serde_json::json;
+
+    use super::*;
+    use crate::Credential;
+
+    #[test]
+    fn names_lead_to_one_https_address_each() {
+        let url = |name: &str| name.parse::<WebDid>().ok().map(|did| did.url());
+        assert_eq!(url("did:web:Example.com").unwrap(), "https://example.com/.well-known/did.json");
+        assert_eq!(url("did:web:a.test%3a8443:b:C").unwrap(), "https://a.test:8443/b/C/did.json");
+        for wrong in
+            ["", "a.test:..:b", "a.test:", "me@a.test", "a.test/b", "a.test%3Ax", "a.test?b", "a%2Fb"]
+        {
+            assert_eq!(url(&format!("did:web:{wrong}")), None, "{wrong}");
+        }
+        let did: Did = "did:web:example.com".parse().unwrap();
+        assert_eq!((did.to_string().parse(), did.is_web()), (Ok(did), true));
+        assert_ne!("did:web:example.org".parse(), Ok(did));
+    }
+
+    #[test]
+    fn only_a_key_for_assertions_in_the_issuers_own_document_signs() {
+        let name: WebDid = "did:web:example.com".parse().unwrap();
+        let [own, login] = [1, 2].map(|seed| Ed25519KeyPair::from_seed_unchecked(&[seed; 32]).unwrap());
+        let method = |id: &str, key: &Ed25519KeyPair| json!({ "id": id, "publicKeyJwk": { "crv": "Ed25519", "x": BASE64.encode(key.public_key()) } });
+        let mut document = json!({
+            "id": "did:web:example.com",
+            "verificationMethod": [method("did:web:example.com#a", &own), method("#b", &login)],
+            "assertionMethod": ["#a"],
+            "authentication": ["#b"],
+        });
+        let by = |key: &Ed25519KeyPair| {
+            let payload = json!({
+                "@context": ["https://www.w3.org/ns/credentials/v2"], "type": ["VerifiableCredential"],
+                "issuer": { "id": "did:web:example.com" }, "credentialSubject": { "id": Did::Node(sha256(b"")) },
+            });
+            let text =
+                [json!({ "alg": "EdDSA" }), payload].map(|part| BASE64.encode(part.to_string())).join(".");
+            format!("{text}.{}", BASE64.encode(key.sign(text.as_bytes())))
+        };
+        assert_eq!(web_issuers(&by(&own)), std::slice::from_ref(&name));
+        let mut keys = WebKeys::default();
+        assert_eq!(Credential::read(&by(&own)), Err(Refusal::WrongIssuer(name.did())));
+        keys.add(&name, document.to_string().as_bytes()).unwrap();
+        assert_eq!(Credential::read_with(&by(&own), &keys).unwrap().issuer, name.did());
+        assert_eq!(Credential::read_with(&by(&login), &keys), Err(Refusal::Forged(name.did())));
+        document["id"] = "did:web:example.org".into();
+        assert!(keys.add(&name, document.to_string().as_bytes()).is_err());
+    }
+}

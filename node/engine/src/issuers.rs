@@ -1,0 +1,69 @@
+//! The keys of issuers that are named by a web address.
+
+use std::{
+    collections::HashMap,
+    sync::{Mutex, PoisonError},
+    time::{Duration, Instant},
+};
+
+use async_trait::async_trait;
+use sublet_identity::{Did, WebDid, WebKeys, web_issuers};
+
+/// A key that its issuer has removed counts for at most so long.
+const KEPT_FOR: Duration = Duration::from_secs(300);
+/// A server that has failed is not asked again for so long, however many peers name it.
+const FAILURE_KEPT_FOR: Duration = Duration::from_secs(10);
+
+/// Fetches DID documents.
+#[async_trait]
+pub trait Documents: Send + Sync {
+    /// The bytes at an HTTPS address, or why there are none.
+    async fn fetch(&self, url: &str) -> Result<Vec<u8>, String>;
+}
+
+type Fetched = Result<Vec<u8>, String>;
+
+/// Resolves `did:web` issuers, and remembers their documents for a while.
+pub struct Issuers {
+    documents: Box<dyn Documents>,
+    kept: Mutex<HashMap<WebDid, (Instant, Fetched)>>,
+}
+
+impl Issuers {
+    /// With nothing remembered.
+    #[must_use]
+    pub fn new(documents: Box<dyn Documents>) -> Self {
+        Self { documents, kept: Mutex::default() }
+    }
+
+    /// The keys that a credential or presentation needs. Only issuers in `trusted` are asked, or any if it is empty, which is
+    /// for what the node's owner supplies.
+    ///
+    /// # Errors
+    /// Which document cannot be had, and why.
+    pub async fn keys_for(&self, text: &str, trusted: &[Did]) -> Result<WebKeys, String> {
+        let mut keys = WebKeys::default();
+        for issuer in web_issuers(text) {
+            if trusted.is_empty() || trusted.contains(&issuer.did()) {
+                let document = self.document(&issuer).await;
+                let document =
+                    document.map_err(|why| format!("the keys of {issuer} at {}: {why}", issuer.url()))?;
+                keys.add(&issuer, &document).map_err(|refusal| refusal.to_string())?;
+            }
+        }
+        Ok(keys)
+    }
+
+    async fn document(&self, issuer: &WebDid) -> Fetched {
+        let kept = || self.kept.lock().unwrap_or_else(PoisonError::into_inner);
+        kept().retain(|_, (at, fetched)| {
+            at.elapsed() < if fetched.is_ok() { KEPT_FOR } else { FAILURE_KEPT_FOR }
+        });
+        if let Some((_, fetched)) = kept().get(issuer) {
+            return fetched.clone();
+        }
+        let fetched = self.documents.fetch(&issuer.url()).await;
+        kept().insert(issuer.clone(), (Instant::now(), fetched.clone()));
+        fetched
+    }
+}
