@@ -47,6 +47,10 @@ pub(crate) fn of_node(state: &ApiState) -> Result<Vec<Condition>, EngineError> {
     {
         all.push(condition(Severity::Problem, ("chain_down", ""), stall, "sublet doctor"));
     }
+    all.extend(state.core.unfit_host().map(|what| {
+        let remedy = "have the document corrected, or correct this host and restart its node";
+        condition(Severity::Problem, ("host_unfit", ""), what, remedy)
+    }));
     all.extend(state.deployments.all()?.iter().filter_map(of_deployment));
     all.extend(state.buyer.shortfalls()?.into_iter().map(of_shortfall));
     for (series, reason) in state.provider.iter().flat_map(|provider| provider.refusals()) {

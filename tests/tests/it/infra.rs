@@ -2,6 +2,7 @@
 
 mod attacks;
 mod managers;
+mod unfit;
 
 use std::{fs, path::Path};
 

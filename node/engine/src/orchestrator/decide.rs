@@ -14,6 +14,8 @@ pub(super) enum Step {
     Remove(B256),
     /// Say on chain that the workers are up.
     Report,
+    /// Give up the seats, which would cost the stake.
+    Resign,
     /// End the joins for the next epoch.
     Close,
     /// Show the treasury what validators agree on.
@@ -38,7 +40,9 @@ pub(super) struct Sight<'a> {
     pub(super) lacks_room: bool,
     /// Whether this node has a stake here and has not left.
     pub(super) is_host: bool,
-    /// Whether its workers were reported in this epoch.
+    /// It cannot run its workers, and staying would cost its stake.
+    pub(super) must_resign: bool,
+    /// Whether its workers were reported in this epoch, or are not to be.
     pub(super) is_reported: bool,
     /// Whether validators agree on something that the treasury does not know.
     pub(super) has_findings: bool,
@@ -60,6 +64,10 @@ pub(super) fn decide(sight: &Sight<'_>) -> Vec<Step> {
         steps.extend(sight.machines.iter().filter(|id| !wanted.contains(*id)).map(|id| Step::Remove(*id)));
     }
     if !sight.is_host {
+        return steps;
+    }
+    if sight.must_resign {
+        steps.push(Step::Resign);
         return steps;
     }
     if sight.has_findings {
@@ -110,6 +118,7 @@ mod tests {
             machines: machines.iter().map(|n| id(*n)).collect(),
             lacks_room: false,
             is_host: true,
+            must_resign: false,
             is_reported: true,
             has_findings: false,
             epoch,

@@ -21,6 +21,7 @@ use tokio::{
     sync::{OwnedSemaphorePermit, Semaphore},
 };
 
+use super::unfit::Unfit;
 use super::{
     inside::{Inside, Own, slot_at},
     probe,
@@ -50,6 +51,7 @@ pub(super) const TERMS: SlaTerms = SlaTerms {
 pub(crate) struct Workers {
     known: Mutex<Known>,
     visitors: Arc<Semaphore>,
+    unfit: Mutex<Option<Unfit>>,
 }
 
 #[derive(Default)]
@@ -89,11 +91,19 @@ enum Target {
 
 impl Default for Workers {
     fn default() -> Self {
-        Self { known: Mutex::default(), visitors: Arc::new(Semaphore::new(MOST_VISITORS)) }
+        Self {
+            known: Mutex::default(),
+            unfit: Mutex::default(),
+            visitors: Arc::new(Semaphore::new(MOST_VISITORS)),
+        }
     }
 }
 
 impl Workers {
+    pub(super) fn unfit(&self) -> MutexGuard<'_, Option<Unfit>> {
+        self.unfit.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     /// From now on these are the workers of the application, and those of them that run here.
     pub(super) fn set(&self, inside: &Arc<Inside>, own: HashMap<B256, Own>, all: HashMap<B256, WorkerPlace>) {
         let mut known = self.lock();

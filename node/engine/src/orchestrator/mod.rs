@@ -18,6 +18,7 @@ mod known;
 mod plan;
 mod probe;
 mod steps;
+mod unfit;
 mod watch;
 
 use std::{
@@ -163,6 +164,7 @@ impl Orchestrator {
         let (plan, problem) = match planned {
             Ok(plan) => (plan, None),
             Err(error) => {
+                self.note_unfit(&application, &epoch, &error).await?;
                 let settings = application.ask(Contract::settingsCall {}).await?;
                 (Arc::new(Plan::none(&epoch, &settings)), Some(error))
             }
@@ -172,6 +174,7 @@ impl Orchestrator {
         let judged = self.judge(epoch.round).await;
         // Last, as looking at machines takes time: who has left closes no epoch.
         let own = application.ask(Contract::hostCall { account: self.core.chain.address() }).await?;
+        let must_resign = self.must_resign();
         let steps = {
             let state = self.lock();
             let wanted =
@@ -183,7 +186,8 @@ impl Orchestrator {
                 machines: machines.iter().map(|machine| machine.lease).collect(),
                 lacks_room: plan.seats.iter().any(|seat| state.no_room.contains(&seat.id)),
                 is_host: own.seats > 0 && own.freeAt == 0,
-                is_reported: known.is_some() || problem.is_some(),
+                is_reported: known.is_some() || problem.is_some() || must_resign.is_some(),
+                must_resign: must_resign == Some(true),
                 has_findings: !state.findings.is_empty(),
                 epoch: &epoch,
                 epoch_seconds: plan.epoch_seconds,
@@ -216,6 +220,7 @@ impl Orchestrator {
         epoch: &IApplication::Epoch,
     ) -> Result<Arc<Plan>, EngineError> {
         let (release, artifacts) = application.artifacts().await?;
+        self.forget_unfit_before(epoch.version, release);
         let known = self.lock().plan.clone();
         if let Some(plan) = known.filter(|plan| plan.is_for(epoch, release)) {
             return Ok(plan);
@@ -297,7 +302,7 @@ impl Orchestrator {
         // One transaction at a time, and one step for each machine.
         let id = match step {
             Step::Run(id) | Step::Remove(id) => id,
-            Step::Report | Step::Close | Step::Open(_) => B256::ZERO,
+            Step::Report | Step::Resign | Step::Close | Step::Open(_) => B256::ZERO,
             Step::Attest => ATTESTING,
         };
         let (engine, application, plan, epoch) =

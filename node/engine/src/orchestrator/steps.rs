@@ -31,7 +31,13 @@ impl Orchestrator {
     ) -> Result<(), EngineError> {
         match step {
             Step::Run(id) => match plan.seats.iter().find(|seat| seat.id == id) {
-                Some(seat) => self.provision(seat).await,
+                Some(seat) => {
+                    let done = self.provision(seat).await;
+                    if let Err(error) = &done {
+                        self.note_unfit(application, epoch, error).await?;
+                    }
+                    done
+                }
                 None => Ok(()),
             },
             Step::Remove(id) => {
@@ -48,6 +54,7 @@ impl Orchestrator {
                 Ok(())
             }
             Step::Report => self.report(application, plan, epoch).await,
+            Step::Resign => Ok(application.send(Contract::resignCall {}).await.map(drop)?),
             Step::Attest => self.attest(application, epoch.number, plan).await,
             Step::Close => {
                 self.wait_for_turn(epoch.number, plan).await;

@@ -2,11 +2,17 @@
 
 use std::io::{self, IsTerminal as _, Write as _};
 
-use super::Refused;
+use super::{Refused, output::note};
 
 /// Whether somebody can read a question and answer it.
 pub(super) fn can_ask() -> bool {
     io::stdin().is_terminal() && io::stderr().is_terminal()
+}
+
+/// Prints warnings, and asks somebody at a terminal whether to go on. Programs go on, as they did before there was a question.
+pub(super) fn despite(warnings: &[String], yes: bool) -> anyhow::Result<()> {
+    warnings.iter().for_each(|warning| note(format_args!("warning: {warning}")));
+    confirm(yes || warnings.is_empty() || !can_ask())
 }
 
 /// Lets somebody who was told what it costs say yes, unless `--yes` has.

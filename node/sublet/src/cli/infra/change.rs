@@ -12,9 +12,9 @@ use sublet_contracts::{Application as Contract, Infra, infra::factory};
 use sublet_infra::Specification;
 
 use super::{
-    Module, Target, find,
+    Module, Target, artifacts, find,
     manage::{Managed, manager},
-    order, proposal_id, read,
+    named, order, proposal_id, read,
     rent::Rent,
     said, send, values,
 };
@@ -22,6 +22,7 @@ use crate::{
     applications::{carry_out, shown_id, state_of, vote},
     cli::{
         Context, Refused,
+        ask::despite,
         output::{facts, note},
         unlock::{self, PassphraseArgs},
     },
@@ -60,6 +61,9 @@ pub(in crate::cli) struct Change {
     managed: Managed,
     /// The document, in YAML or JSON.
     file: PathBuf,
+    /// Do not ask about images that hosts may not get.
+    #[arg(long, short)]
+    yes: bool,
 }
 
 /// How to vote.
@@ -99,7 +103,9 @@ impl Create {
         if self.rent.is_wanted() {
             return self.rent.run(context, &specification).await;
         }
+        artifacts::check(&specification, self.rent.yes).await?;
         let (_, chain) = context.reader().await?;
+        check_name(&chain, &specification.name, self.rent.yes).await?;
         let set = settings_of(&specification.terms, &chain.deployment().unit(), self.draw_blocks);
         // The factory's ABI has a type of its own for the same.
         let settings = factory::IApplication::Settings {
@@ -149,6 +155,14 @@ impl Create {
             )
         })
     }
+}
+
+/// Anybody may take a name again, but mostly it is the same command run twice.
+async fn check_name(chain: &Chain, name: &str, yes: bool) -> anyhow::Result<()> {
+    let warning = |other: &Application| {
+        format!("{} is called {name} too: commands will need the address of either", other.address)
+    };
+    despite(named(chain, name).await?.first().map(warning).as_slice(), yes)
 }
 
 /// The present version with its document, and the changes that another makes.
@@ -207,8 +221,15 @@ fn stay(manager: Address) {
 }
 
 impl Change {
-    pub(super) async fn import(self, context: &Context) -> anyhow::Result<()> {
+    /// The document, with its images checked.
+    async fn checked(&self) -> anyhow::Result<Specification> {
         let new = read(&self.file)?;
+        artifacts::check(&new, self.yes).await?;
+        Ok(new)
+    }
+
+    pub(super) async fn import(self, context: &Context) -> anyhow::Result<()> {
+        let new = self.checked().await?;
         let (chain, application) = self.managed.find(context).await?;
         let (version, old, changes) = compare(&application, &new).await?;
         if changes.is_empty() {
@@ -235,7 +256,7 @@ impl Change {
     }
 
     pub(super) async fn propose(self, context: &Context) -> anyhow::Result<()> {
-        let new = read(&self.file)?;
+        let new = self.checked().await?;
         let (chain, application) = self.managed.find(context).await?;
         let (version, old, changes) = compare(&application, &new).await?;
         if changes.is_empty() {
@@ -259,7 +280,7 @@ impl Change {
     }
 
     pub(super) async fn publish(self, context: &Context) -> anyhow::Result<()> {
-        let new = read(&self.file)?;
+        let new = self.checked().await?;
         let call = Contract::publishCall { artifacts_: specify(&new, 0, "").artifacts_ };
         self.managed.decide(context, &self.managed.find(context).await?, Module::Artifacts, call).await
     }

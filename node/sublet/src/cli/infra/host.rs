@@ -8,7 +8,7 @@ use sublet_contracts::{Application as Contract, Treasury};
 use sublet_market::amount::format_amount;
 
 use super::{Target, find, order, said, values};
-use crate::cli::{Context, Refused, output::note};
+use crate::cli::{Context, Refused, ask::despite, output::note};
 
 /// How many seats.
 #[derive(Debug, Args)]
@@ -37,7 +37,13 @@ pub(in crate::cli) struct Fund {
     /// How much.
     #[arg(value_parser = values::some_amount)]
     amount: u128,
+    /// Do not ask.
+    #[arg(long, short)]
+    yes: bool,
 }
+
+const UNSAFE_POT: &str = "this Treasury contract is not safe for real money: validators, also former ones, can pay a whole pot to any \
+                          account, and the application's manager can take it. Give no more than you can lose";
 
 impl Join {
     pub(super) async fn run(self, context: &Context) -> anyhow::Result<()> {
@@ -86,6 +92,7 @@ impl Join {
 impl Fund {
     pub(super) async fn run(self, context: &Context) -> anyhow::Result<()> {
         let (chain, application) = find(context, &self.target.application).await?;
+        despite(&[UNSAFE_POT.to_owned()], self.yes)?;
         let amount = U256::from(chain.deployment().unit().coins(self.amount));
         let data = Treasury::fundCall { application: application.address, amount }.abi_encode().into();
         let (application_, part) = (Some(application.address), InfraPart::Treasury);

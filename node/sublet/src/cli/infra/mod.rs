@@ -1,5 +1,6 @@
 //! `sublet infra`: the infrastructure of an application, specified on chain, staked for and voted on.
 
+mod artifacts;
 mod change;
 mod host;
 mod manage;
@@ -154,6 +155,18 @@ impl Target {
     }
 }
 
+/// All applications of a name.
+async fn named(chain: &Chain, name: &str) -> anyhow::Result<Vec<Application>> {
+    let mut found = Vec::new();
+    for address in chain.applications().await? {
+        let application = chain.application(address).await?;
+        if application.ask(Contract::nameCall {}).await? == name {
+            found.push(application);
+        }
+    }
+    Ok(found)
+}
+
 /// The application that somebody means by its address or its name.
 async fn find(context: &Context, text: &str) -> anyhow::Result<(Chain, Application)> {
     let (_, chain) = context.reader().await?;
@@ -161,13 +174,7 @@ async fn find(context: &Context, text: &str) -> anyhow::Result<(Chain, Applicati
         let application = chain.application(address).await?;
         return Ok((chain, application));
     }
-    let mut found = Vec::new();
-    for address in chain.applications().await? {
-        let application = chain.application(address).await?;
-        if application.ask(Contract::nameCall {}).await? == text {
-            found.push(application);
-        }
-    }
+    let mut found = named(&chain, text).await?;
     match (found.pop(), found.len()) {
         (Some(application), 0) => Ok((chain, application)),
         (Some(_), _) => Err(Refused(format!(

@@ -37,7 +37,7 @@ pub(super) struct Rent {
     ipfs_gateway: Option<String>,
     /// Skip the confirmation.
     #[arg(long, short)]
-    yes: bool,
+    pub(super) yes: bool,
 }
 
 impl Rent {
