@@ -184,7 +184,8 @@ mod tests {
         let long = format!("did:key:z{}", "1".repeat(100_000));
         for wrong in [
             "",
-            "did:web:example.org",
+            "did:web:",
+            "did:ethr:0xb9c5714089478a327f09197987f16f9e5d936e8a",
             "did:pkh:eip155:1",
             "did:pkh:eip155:+1:0xb9c5714089478a327f09197987f16f9e5d936e8a",
             "did:pkh:eip155:01:0xb9c5714089478a327f09197987f16f9e5d936e8a",

@@ -33,6 +33,13 @@ fn call(node: &Node) -> Option<(&str, &Node)> {
     (KNOWN.contains(&name) || WITHOUT_MEANING.contains(&name)).then_some((name, arguments))
 }
 
+/// The function that a map of one key probably means.
+fn misspelt(node: &Node) -> Option<&'static str> {
+    let Value::Map(entries) = &node.value else { return None };
+    let [(name, _)] = &entries[..] else { return None };
+    crate::read::fields::nearest(name, &KNOWN)
+}
+
 /// The arguments of a function, of which one may stand alone.
 fn arguments(node: &Node) -> &[Node] {
     match &node.value {
@@ -146,7 +153,10 @@ impl Scope<'_> {
                 "machines have nothing that {name} could give; there are {}",
                 KNOWN.join(", ")
             ))),
-            None => Err(node.error("a text is expected here: put it into quotes")),
+            None => Err(node.error(match misspelt(&node) {
+                Some(name) => format!("there is no such function: did you mean {name}?"),
+                None => "a text is expected here: put it into quotes".to_owned(),
+            })),
         }
     }
 

@@ -127,7 +127,7 @@ impl Drop for Fields<'_> {
 }
 
 /// The known key of which this one may be a misspelling.
-fn nearest(key: &Node, known: &[&'static str]) -> Option<&'static str> {
+pub(crate) fn nearest(key: &Node, known: &[&'static str]) -> Option<&'static str> {
     let name = key.scalar().filter(|name| name.len() <= MAX_KEY_BYTES)?.to_ascii_lowercase();
     let distances = known.iter().map(|one| (strsim::osa_distance(&name, one), *one));
     distances.filter(|(distance, one)| *distance <= one.len().div_ceil(4)).min().map(|(_, one)| one)

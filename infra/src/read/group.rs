@@ -2,10 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use sublet_market::{
-    amount::{parse_duration, parse_rate},
-    given,
-};
+use sublet_market::{amount::parse_rate, given};
 
 use super::{
     capabilities::{self, Capabilities},
@@ -87,7 +84,7 @@ pub(super) fn read(
 }
 
 fn read_lease(values: &Values<'_>, node: &Node) -> Result<u32, DocumentError> {
-    let seconds = values.parse(node, parse_duration)?;
+    let seconds = values.duration(node)?;
     given::LEASE.check(seconds).map_err(|error| node.error(error.to_string()))?;
     Ok(seconds)
 }

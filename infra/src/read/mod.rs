@@ -14,14 +14,17 @@ pub(crate) mod values;
 use std::collections::{BTreeMap, BTreeSet};
 
 pub(crate) use self::capabilities::{DEFAULT_UNIT, properties_of, read_size};
-use self::fields::{Fields, each};
+use self::{
+    constraints::Kind,
+    fields::{Fields, each},
+};
 use crate::{
     DocumentError, Extras, Text,
     expression::Scope,
     findings::{Findings, first},
     model::{Budget, Group, MOST_GROUPS, Template},
     text::{Attribute, Piece},
-    yaml::{self, Node},
+    yaml::{self, Node, Value},
 };
 
 /// Values for the inputs of a document, by name; a text each, or a list in YAML or JSON.
@@ -121,15 +124,33 @@ fn read_document(findings: &Findings, document: &Node, options: &ReadOptions) ->
     policies::read(&scope, policies, &mut template);
     for (name, output) in each(findings, outputs, "outputs") {
         let mut fields = Fields::of(findings, output, format!("the output {name}"));
-        fields.skip(&["description", "type"]);
+        fields.skip(&["description"]);
         let value = fields.need("value").and_then(|node| findings.keep(scope.text(node, "")));
+        if let Some((kind, value)) = fields.read("type", Kind::of).zip(value.as_ref())
+            && !kind.holds(&Node::new(output.at, Value::Scalar(value.to_string())))
+        {
+            findings
+                .error(output.error(format!("the output {name} is no {}: write type: string", kind.name())));
+        }
         template.outputs.extend(value.map(|value| (name.to_owned(), value)));
+    }
+    for (name, _) in template.groups.iter().filter(|(_, group)| waits_for_public_address(group)) {
+        findings.warn(scope.nodes.error(format!(
+            "{name} waits for a public_address, which only machines with an address of their own have, as on EC2 or a bridge; \
+             host_name reaches any machine of the deployment"
+        )));
     }
     // A group that could not be read is missing.
     if findings.error_count() == 0 {
         findings.keep(check_order(&template, scope.nodes));
     }
     Some((template, extras))
+}
+
+fn waits_for_public_address(group: &Group) -> bool {
+    let mut pieces =
+        group.machine.environment.values().chain(&group.machine.user_data).flat_map(|text| &text.0);
+    pieces.any(|piece| matches!(piece, Piece::Of { attribute: Attribute::PublicAddress, .. }))
 }
 
 fn read_groups(

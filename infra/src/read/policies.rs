@@ -113,7 +113,7 @@ fn apply(
     match kind {
         "Placement" => {
             // Without a word it means what it always does: not all in one place.
-            let spread = properties.read("spread", |node| values.plain(node));
+            let spread = properties.read("spread", |node| read_spread(values, node));
             let spread = spread.or_else(|| (!has_some).then(|| "provider".to_owned()));
             policy.set("spread", spread, |group, spread| group.spread = Some(spread));
             let prefer = properties.read("prefer", |node| values.parse(node, read_prefer));
@@ -122,6 +122,14 @@ fn apply(
         "AntiAffinity" => policy.template.apart.push(policy.targets.clone()),
         "Scaling" => {
             let rule = scaling::read(values, properties, (policy.at, policy.template));
+            for (name, group) in
+                policy.template.groups.iter().filter(|(name, _)| policy.targets.contains(*name))
+            {
+                let doubt = scaling::doubt(&rule, group.instances);
+                doubt.into_iter().for_each(|text| {
+                    policy.findings.warn(DocumentError::at(policy.at, format!("{name}: {text}")))
+                });
+            }
             policy.set("the scaling", Some(rule), |group, rule| group.scaling = Some(rule));
         }
         "Update" => {
@@ -149,6 +157,19 @@ fn apply(
 }
 
 /// The groups that a policy is for; all without a word.
+/// Any key of a trait may be meant, so a likely misspelling is only a warning.
+fn read_spread(values: &Values<'_>, node: &Node) -> Result<String, DocumentError> {
+    let key = values.plain(node)?;
+    let near = super::fields::nearest(node, &["provider", "region", "operator"]).filter(|near| *near != key);
+    if let Some(near) = near {
+        values
+            .scope
+            .findings
+            .warn(node.error(format!("machines are spread by the trait {key}: did you mean {near}?")));
+    }
+    Ok(key)
+}
+
 fn read_targets(scope: &Scope<'_>, node: Option<&Node>) -> BTreeSet<String> {
     let findings = scope.findings;
     let Some(node) = node else { return all_groups(scope) };

@@ -2,6 +2,8 @@
 
 use std::str::FromStr;
 
+use sublet_market::amount::parse_duration;
+
 use super::fields::items;
 use crate::{DocumentError, expression::Scope, yaml::Node};
 
@@ -25,6 +27,14 @@ impl Values<'_> {
     pub(crate) fn plain(&self, node: &Node) -> Result<String, DocumentError> {
         let text = self.scope.text(node, self.own)?;
         text.plain().ok_or_else(|| node.error("this cannot depend on other machines: write the value"))
+    }
+
+    /// In seconds.
+    pub(crate) fn duration(&self, node: &Node) -> Result<u32, DocumentError> {
+        if self.plain(node)?.split(|letter: char| !letter.is_ascii_alphabetic()).any(|unit| unit == "M") {
+            self.scope.findings.new_error(node.error("M may mean minutes or months: write min or month"));
+        }
+        self.parse(node, parse_duration)
     }
 
     pub(crate) fn number<T: FromStr>(&self, node: &Node) -> Result<T, DocumentError> {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use sublet_market::amount::{parse_amount, parse_duration};
+use sublet_market::amount::parse_amount;
 
 use super::Terms;
 use crate::{
@@ -74,11 +74,11 @@ pub(super) fn read(scope: &Scope<'_>, policies: Option<&Node>) -> Terms {
                 once.set("seat", &mut terms.seat_stake, |node| values.parse(node, parse_amount));
                 once.set("least_seats", &mut terms.least_seats, |node| values.number(node));
                 once.set("most_misses", &mut terms.most_misses, |node| values.number(node));
-                once.set("leave_after", &mut terms.leave_seconds, |node| values.parse(node, parse_duration));
+                once.set("leave_after", &mut terms.leave_seconds, |node| values.duration(node));
             }
             Some("sublet.policies.Decentralization") => {
                 once.set("most_operators", &mut terms.most_hosts, |node| values.number(node));
-                once.set("epoch", &mut terms.epoch_seconds, |node| values.parse(node, parse_duration));
+                once.set("epoch", &mut terms.epoch_seconds, |node| values.duration(node));
             }
             Some("sublet.policies.Pay") => {
                 once.set("worker", &mut terms.pay, |node| values.parse(node, parse_amount))

@@ -162,6 +162,9 @@ pub struct PlanExtras {
     /// By group, for those that get new machines: their size, image and user data, in words.
     #[serde(default)]
     pub new_machines: BTreeMap<String, String>,
+    /// By group: how many machines it may grow to by itself.
+    #[serde(default)]
+    pub most_machines: BTreeMap<String, u32>,
 }
 
 /// A machine whose disk a document would delete.

@@ -122,7 +122,7 @@ pub fn verify(images_dir: &Path, name: &str) -> Result<Image, ImageError> {
     let sums = sums(&dir, &image.files())?;
     let found = digest(&sums);
     if found == image.digest {
-        return Ok(image);
+        return Ok(Image { name: name.to_owned(), ..image });
     }
     let is_changed = |(file, sum): &(&String, &String)| image.sums.get(*file) != Some(*sum);
     let changed: Vec<&str> = sums.iter().filter(is_changed).map(|(file, _)| file.as_str()).collect();

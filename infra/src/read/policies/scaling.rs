@@ -1,9 +1,8 @@
 //! The properties of a scaling policy.
 
-use sublet_market::amount::parse_duration;
-
 use crate::{
     DocumentError, Place, Template,
+    model::Instances,
     read::{fields::Fields, names::plain_name, values::Values},
     scaling::{Metric, Scaling, Window},
     yaml::Node,
@@ -22,7 +21,7 @@ pub(super) fn read(
     (at, template): (Place, &Template),
 ) -> Scaling {
     let usual = Scaling::default();
-    let period = |node: &Node| match values.parse(node, parse_duration)? {
+    let period = |node: &Node| match values.duration(node)? {
         ..LEAST_PERIOD_SECONDS => Err(node.error(format!("a period has at least {LEAST_PERIOD_SECONDS}s"))),
         seconds => Ok(seconds),
     };
@@ -43,7 +42,7 @@ pub(super) fn read(
         period_seconds: properties.read("period", period).unwrap_or(usual.period_seconds),
         periods: properties.read("periods", periods).unwrap_or(usual.periods),
         cool_down_seconds: properties
-            .read("cool_down", |node| values.parse(node, parse_duration))
+            .read("cool_down", |node| values.duration(node))
             .unwrap_or(usual.cool_down_seconds),
         schedule: properties
             .read("schedule", |node| values.list(node, "schedule", window))
@@ -57,6 +56,22 @@ pub(super) fn read(
         values.scope.findings.error(DocumentError::at(at, text));
     }
     rule
+}
+
+/// Why a rule will not do what it says for a group with these bounds.
+pub(super) fn doubt(rule: &Scaling, Instances { min, max, .. }: Instances) -> Option<String> {
+    let scheduled = rule.schedule.iter().map(|window| window.least).max().unwrap_or_default();
+    if min == max {
+        Some(
+            "the group cannot scale: give its capability scalable a max_instances above min_instances"
+                .to_owned(),
+        )
+    } else if scheduled > max {
+        Some(format!("the schedule asks for {scheduled} machines, and max_instances allows {max}"))
+    } else {
+        let is_never = matches!(rule.metric, Metric::Cpu | Metric::Memory) && rule.above >= 100.0;
+        is_never.then(|| format!("load is never above {} %, so it adds no machine", rule.above))
+    }
 }
 
 fn read_metric(values: &Values<'_>, node: &Node, template: &Template) -> Result<Metric, DocumentError> {

@@ -230,8 +230,11 @@ fn maps(value: &Value, at: &str) -> Vec<String> {
 /// Each key is renamed, doubled, and moved into every other map but `metadata`, whose keys are free.
 fn assert_every_key_counts<T: PartialEq>(valid: &Value, read: impl Fn(&str) -> Option<T>) {
     let (before, all) = (read(&valid.to_string()).expect("the sample is valid"), maps(valid, ""));
-    let check = |text: String, how: String| {
-        assert!(read(&text).is_none_or(|after| after != before), "{how} changes nothing")
+    let mut silent = Vec::new();
+    let mut check = |text: String, how: String| {
+        if read(&text).is_some_and(|after| after == before) {
+            silent.push(how);
+        }
     };
     for from in &all {
         // The name of a policy is for people.
@@ -253,6 +256,7 @@ fn assert_every_key_counts<T: PartialEq>(valid: &Value, read: impl Fn(&str) -> O
             }
         }
     }
+    assert!(silent.is_empty(), "these change nothing: {silent:#?}");
 }
 
 #[test]
@@ -282,4 +286,33 @@ fn what_is_on_chain_keeps_its_meaning_and_is_refused_in_a_new_file() {
     let mut shared = specification();
     shared["dsl_definitions"] = json!({ "size": { "num_cpus": 4 } });
     assert_eq!(Specification::read(&shared.to_string()), Specification::read(&specification().to_string()));
+}
+
+#[test]
+fn what_would_have_no_effect_is_warned_of() {
+    let web = "/topology_template/node_templates/web";
+    let policy =
+        |number: u8, key: &str| format!("/topology_template/policies/{number}/policy/properties/{key}");
+    assert_eq!(said(&examine(&deployment().to_string()).unwrap().warnings), "");
+    for (pointer, value, warning) in [
+        (policy(1, "above"), json!(150), "never above 150 %"),
+        (policy(2, "spread"), json!("providers"), "did you mean provider?"),
+        (format!("{web}/capabilities/scalable/properties/min_instances"), json!(3), "cannot scale"),
+        (
+            format!("{web}/properties/environment/A"),
+            json!({ "get_attribute": ["db", "public_address"] }),
+            "waits for a public_address",
+        ),
+        (
+            format!("{web}/properties/environment/A"),
+            json!({ "get_inptu": "count" }),
+            "did you mean get_input?",
+        ),
+        (format!("{web}/properties/lease"), json!("6M"), "minutes or months"),
+    ] {
+        let mut changed = deployment();
+        *changed.pointer_mut(&pointer).unwrap() = value;
+        let told = examine(&changed.to_string()).map_or_else(|errors| errors, |read| said(&read.warnings));
+        assert!(told.contains(warning), "{pointer}: {told}");
+    }
 }

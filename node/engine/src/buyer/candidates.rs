@@ -55,11 +55,21 @@ impl Buyer {
 
     /// The offers that a bid on these terms would find now, the best first.
     pub(crate) fn quotes_for(&self, terms: &BidTerms) -> Result<Vec<Quote>, EngineError> {
+        let (bid, spec) = self.imagined(terms)?;
+        Ok(self.core.market.book().search(&bid, &spec, self.core.now(), MOST_QUOTES).quotes)
+    }
+
+    /// Why offers would not fit a bid on these terms.
+    pub(crate) fn explain_terms(&self, terms: &BidTerms) -> Result<sublet_market::Explanation, EngineError> {
+        let (bid, spec) = self.imagined(terms)?;
+        Ok(self.core.market.book().explain(&bid, &spec, self.core.now()))
+    }
+
+    fn imagined(&self, terms: &BidTerms) -> Result<(sublet_market::Bid, Spec), EngineError> {
         let BidTerms { unit, units, traits, .. } = terms.clone();
         let spec = Spec { unit, units, traits, manifest: B256::ZERO };
         let epoch = self.core.market.book().maker(&self.core.account.maker()).map_or(0, |maker| maker.epoch);
-        let bid = self.draft(terms, terms.least_bond(), None, &spec, epoch)?;
-        Ok(self.core.market.book().search(&bid, &spec, self.core.now(), MOST_QUOTES).quotes)
+        Ok((self.draft(terms, terms.least_bond(), None, &spec, epoch)?, spec))
     }
 
     fn best_of_all(&self, purchase: &Purchase, open: &impl Fn(&Quote) -> bool) -> Option<Quote> {

@@ -3,13 +3,15 @@
 use std::collections::HashMap;
 
 use alloy_primitives::B256;
-use sublet_infra::{Change, Extras, Template, budget::Spending};
+use sublet_infra::{Change, Extras, Group, Template};
+use sublet_market::amount::{format_amount, format_hourly};
 use sublet_store::Deployment;
 
 use super::{
     Deployments,
     decide::{Fate, State, applied, fate, has_net, wanted},
     members::can_join,
+    sight::Known,
 };
 use crate::EngineError;
 
@@ -20,7 +22,9 @@ pub struct Planned {
     pub group: String,
     /// How many machines it is to have.
     pub machines: u32,
-    /// The cheapest offer that fits, base units a second; none does now if it is missing.
+    /// How many it may grow to by itself.
+    pub most_machines: u32,
+    /// The lowest price among the machines that stay and the offers for new ones, base units a second; none does now if it is missing.
     pub cheapest: Option<u64>,
     /// The most that one may cost, base units a second.
     pub most: u64,
@@ -66,8 +70,9 @@ impl Deployments {
             &extras,
             before.as_ref().filter(|one| !one.ending).map(|one| (&one.template, &one.extras)),
         );
+        let mut warnings: Vec<String> =
+            before.iter().flat_map(|before| lifted(&before.template, &template)).collect();
         let after = Deployment { extras, ..applied(before, template, self.core.now()) };
-        let mut warnings = Vec::new();
         let lost_disks = self.lost_disks(&after, &mut warnings)?;
         for change in &mut changes {
             // An update that is taken back replaces nothing.
@@ -114,18 +119,32 @@ impl Deployments {
     }
 
     fn costs(&self, after: &Deployment, warnings: &mut Vec<String>) -> Result<Vec<Planned>, EngineError> {
-        let (template, mut groups, mut spending) = (&after.template, Vec::new(), Spending::default());
+        let (template, known, mut groups) = (&after.template, self.known(&after.template.name)?, Vec::new());
+        let mut spending = self.spending_without(after, &known, None)?;
         for name in template.order() {
             let Some(group) = template.groups.get(name) else { continue };
             let (machines, terms) = (wanted(after, name), self.terms(group)?);
+            let staying: Vec<&Known> = (known.iter().filter(|one| one.machine.group == name))
+                .filter(|one| {
+                    let seen = self.seen(after, one, &HashMap::new());
+                    seen.state != State::Leaving && fate(after, &seen) == Fate::Stays
+                })
+                .collect();
+            warnings.extend(
+                staying
+                    .iter()
+                    .filter_map(|one| Some(format!("{}: {}", one.purchase.called(), too_dear(one, group)?))),
+            );
             let quotes = self.buyer.quotes_for(&terms)?;
-            if quotes.is_empty() {
-                warnings
-                    .push(format!("{name}: no offer fits now; see `sublet offer list`, or raise max_price"));
+            let new = machines.saturating_sub(staying.len().try_into().unwrap_or(u32::MAX));
+            if quotes.is_empty() && new > 0 {
+                warnings.push(format!("{name}: no offer fits now: {}", self.buyer.explain_terms(&terms)?));
             }
-            for _ in 0..machines {
+            // Machines that stay need more time, which costs what a new one does.
+            for round in 0..new.max(machines.min(1)) {
                 match self.affordable(template, &spending, &terms) {
-                    Ok(seconds) => spending.add(&self.promise_of(&terms, seconds)),
+                    Ok(seconds) if round < new => spending.add(&self.promise_of(&terms, seconds)),
+                    Ok(_) => {}
                     Err(error) => {
                         warnings
                             .push(format!("{name}: the budget does not suffice for all machines: {error}"));
@@ -133,9 +152,47 @@ impl Deployments {
                     }
                 }
             }
-            let cheapest = quotes.first().map(|quote| quote.rate);
-            groups.push(Planned { group: name.to_owned(), machines, cheapest, most: group.max_rate });
+            let rates = || staying.iter().filter_map(|one| Some(one.purchase.accept.as_ref()?.order.rate));
+            groups.push(Planned {
+                group: name.to_owned(),
+                machines,
+                most_machines: if group.scaling.is_some() { group.instances.max } else { machines },
+                cheapest: rates()
+                    .chain(
+                        quotes
+                            .first()
+                            .map(|quote| quote.rate)
+                            .filter(|_| new > 0 || rates().next().is_none()),
+                    )
+                    .min(),
+                most: rates().fold(group.max_rate, u64::max),
+            });
         }
         Ok(groups)
     }
+}
+
+/// What to say of a machine that was rented before its group's price was lowered. It stays, as it has a disk.
+pub(super) fn too_dear(one: &Known, group: &Group) -> Option<String> {
+    let rate =
+        one.purchase.accept.as_ref().map(|accept| accept.order.rate).filter(|rate| *rate > group.max_rate)?;
+    Some(format!(
+        "it stays at {}, above max_price, and is paid on; `sublet close {}` replaces it with an empty machine",
+        format_hourly(rate),
+        one.purchase.called()
+    ))
+}
+
+/// The limits of a budget that a document takes away.
+fn lifted(before: &Template, after: &Template) -> impl Iterator<Item = String> + use<> {
+    let limits = [
+        ("per_day", before.budget.per_day, after.budget.per_day),
+        ("total", before.budget.total, after.budget.total),
+    ];
+    limits.into_iter().filter_map(|(key, before, after)| {
+        Some(format!(
+            "the budget's {key} of {} is removed",
+            format_amount(before.filter(|_| after.is_none())?)
+        ))
+    })
 }

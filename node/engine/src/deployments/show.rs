@@ -147,7 +147,12 @@ impl Deployments {
             paid_until: active.map(|lease| lease.view.funded_until.into()),
             provider: seen.provider,
             rate: accept.as_ref().map_or(bid.order.max_rate, |accept| accept.order.rate),
-            trouble: one.purchase.trouble.clone().or_else(declined),
+            trouble: one
+                .purchase
+                .trouble
+                .clone()
+                .or_else(declined)
+                .or_else(|| super::plan::too_dear(one, template.groups.get(&one.machine.group)?)),
         }
     }
 

@@ -40,8 +40,7 @@ impl Kind {
     /// FOCUS's `ChargeCategory`.
     pub(super) const fn category(self) -> &'static str {
         match self {
-            Self::Usage => "Usage",
-            Self::Validators | Self::Gas => "Purchase",
+            Self::Usage | Self::Validators | Self::Gas => "Usage",
             Self::Compensation | Self::Earned => "Credit",
             Self::Penalty | Self::BondLost => "Adjustment",
         }

@@ -114,7 +114,6 @@ impl Sheet<'_> {
         let (quantity, unit, price) = match (cost.kind, cost.lease) {
             (Kind::Usage, Some(lease)) => {
                 let hours = decimal(i128::from(cost.until - cost.from) * ONE / HOUR);
-                cells.extend([("ConsumedQuantity", hours.clone()), ("ConsumedUnit", "Hours".to_owned())]);
                 (hours, "Hours", worth(i128::from(lease.rate) * HOUR)?)
             }
             (Kind::Gas | Kind::Validators, _) => (decimal(ONE), "Transactions", billed),
@@ -123,6 +122,8 @@ impl Sheet<'_> {
         let sku = cost.kind.as_str().to_lowercase().replace(' ', "-");
         cells.extend([
             ("PricingCategory", "Standard".to_owned()),
+            ("ConsumedQuantity", quantity.clone()),
+            ("ConsumedUnit", unit.to_owned()),
             ("PricingQuantity", quantity),
             ("PricingUnit", unit.to_owned()),
             ("SkuPriceId", format!("{sku}@{price}")),
@@ -151,7 +152,10 @@ impl Sheet<'_> {
                 "ChargeDescription",
                 cost.lease.map_or_else(|| what.to_owned(), |lease| format!("{what}, {}", name(lease))),
             ),
-            ("ChargeFrequency", if cost.kind == Kind::Usage { "Usage-Based" } else { "One-Time" }.to_owned()),
+            (
+                "ChargeFrequency",
+                if cost.kind.category() == "Usage" { "Usage-Based" } else { "One-Time" }.to_owned(),
+            ),
             ("ChargePeriodEnd", time(cost.until)),
             ("ChargePeriodStart", time(cost.from)),
             ("InvoiceId", format!("{}-{}", self.account, self.bill.month)),
@@ -235,7 +239,7 @@ mod tests {
             rows(None),
             [
                 "Usage|Compute|2026-11-01T23:45:00Z|0.25|3.6|0.9|CTK",
-                "Purchase|Other|2026-11-01T23:45:00Z|1.0|0.002|0.002|ETH",
+                "Usage|Other|2026-11-01T23:45:00Z|1.0|0.002|0.002|ETH",
                 "Usage|Compute|2026-11-02T00:00:00Z|0.25|3.6|0.9|CTK",
                 "Credit|Other|2026-11-02T00:15:00Z|||-1.782|CTK",
             ]
@@ -245,7 +249,7 @@ mod tests {
             rows(euros(Some("3000")))[..2],
             [
                 "Usage|Compute|2026-11-01T23:45:00Z|0.25|1.8|0.45|EUR",
-                "Purchase|Other|2026-11-01T23:45:00Z|1.0|6.0|6.0|EUR"
+                "Usage|Other|2026-11-01T23:45:00Z|1.0|6.0|6.0|EUR"
             ]
         );
         assert_eq!(rows(euros(None)).len(), 3);

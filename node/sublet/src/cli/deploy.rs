@@ -246,16 +246,23 @@ fn planned(plan: &FullPlan) -> String {
     lines.extend(
         plan.extras.new_machines.iter().map(|(group, what)| format!("  each new machine of {group}: {what}")),
     );
+    let grown = |group: &sublet_api::deployments::PlannedGroup| {
+        plan.extras.most_machines.get(&group.group).copied().unwrap_or(group.machines)
+    };
     let rows = plan.groups.iter().map(|group| {
+        let machines = match grown(group) {
+            most if most > group.machines => format!("{}, up to {most}", group.machines),
+            _ => group.machines.to_string(),
+        };
         let cheapest = group.cheapest.map_or_else(|| "no offer now".to_owned(), format_hourly);
-        vec![group.group.clone(), group.machines.to_string(), cheapest, format_hourly(group.most)]
+        vec![group.group.clone(), machines, cheapest, format_hourly(group.most)]
     });
     lines.push(table(&["group", "machines", "from, each", "at most"], rows));
-    let sum = |price: fn(&sublet_api::deployments::PlannedGroup) -> u64| {
-        let sums = plan.groups.iter().map(|group| price(group).saturating_mul(u64::from(group.machines)));
-        sums.fold(0, u64::saturating_add)
-    };
-    let (now, most) = (sum(|group| group.cheapest.unwrap_or(group.most)), sum(|group| group.most));
+    let (mut now, mut most) = (0_u64, 0_u64);
+    for group in &plan.groups {
+        now = now.saturating_add(group.cheapest.unwrap_or(group.most).saturating_mul(group.machines.into()));
+        most = most.saturating_add(group.most.saturating_mul(grown(group).into()));
+    }
     let day = |rate: u64| format_about(u128::from(rate).saturating_mul(86_400));
     lines.push(format!("costs {} a day now, at most {}", day(now), day(most)));
     let budgets = [("a day", plan.budget_per_day), ("in all", plan.budget_total)];

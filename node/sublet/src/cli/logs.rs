@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use alloy_primitives::B256;
-use sublet_api::types::{Console, Role};
+use sublet_api::types::{Console, LeaseInfo, Role};
 use sublet_chain::Deployment;
 use sublet_engine::{EngineError, buyer::fetch_console};
 use sublet_market::LeaseState;
@@ -46,6 +46,13 @@ pub(super) async fn print(context: &Context, lease: &str, follow: bool) -> anyho
                 Err(error) if error.kind() == std::io::ErrorKind::BrokenPipe => return Ok(()),
                 printed => printed?,
             }
+        } else if client
+            .get::<LeaseInfo>(&format!("/v1/leases/{id}"))
+            .await
+            .is_ok_and(|lease| lease.ended.is_some())
+        {
+            note("the lease has ended");
+            return Ok(());
         }
     }
 }

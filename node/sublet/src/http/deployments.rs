@@ -66,8 +66,9 @@ pub(super) async fn plan(
         lease: lost.lease,
         replaced: lost.replaced,
     });
+    let most_machines = groups.iter().map(|one| (one.group.clone(), one.most_machines)).collect();
     let group = |group: Planned| {
-        let Planned { group, machines, cheapest, most } = group;
+        let Planned { group, machines, cheapest, most, .. } = group;
         PlannedGroup { group, machines, cheapest, most }
     };
     let plan = PlanInfo {
@@ -79,7 +80,8 @@ pub(super) async fn plan(
         budget_total: template.budget.total.map(Amount),
     };
     Ok(Json(FullPlan::new(plan, |extras| {
-        (extras.lost_disks, extras.new_machines) = (lost_disks.collect(), new_machines)
+        (extras.lost_disks, extras.new_machines, extras.most_machines) =
+            (lost_disks.collect(), new_machines, most_machines)
     })))
 }
 

@@ -175,7 +175,8 @@ fn listed_price(product: &str) -> Option<Dollars> {
 /// `{"eu-north-1": {"t3.micro": "0.0108"}}`
 fn from_file(file: &Path, region: &str, name: &str) -> Result<Dollars, AdapterError> {
     let failed = |why: String| unknown_price(region, name, &format!("{}: {why}", file.display()));
-    let text = std::fs::read_to_string(file).map_err(|error| failed(error.to_string()))?;
+    let bytes = std::fs::read(file).map_err(|error| failed(error.to_string()))?;
+    let text = sublet_market::text_file::decode(&bytes).map_err(|error| failed(error.to_string()))?;
     let prices: BTreeMap<String, BTreeMap<String, Dollars>> =
         serde_json::from_str(&text).map_err(|error| failed(error.to_string()))?;
     let price = prices.get(region).and_then(|region| region.get(name)).copied();

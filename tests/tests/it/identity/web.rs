@@ -56,6 +56,14 @@ async fn trusting(node: &NodeProcess, dir: &Path) -> NodeProcess {
     NodeProcess::start(node.name(), &wrapper, node.home().clone()).await.unwrap()
 }
 
+fn publish(site: &Path, issuer: &str, key: &EcdsaKeyPair) {
+    let (x, y) = key.public_key().as_ref()[1..].split_at(32);
+    let jwk = json!({ "kty": "EC", "crv": "P-256", "x": BASE64.encode(x), "y": BASE64.encode(y) });
+    let document = json!({ "id": issuer, "assertionMethod": [{ "id": "#1", "publicKeyJwk": jwk }] });
+    fs::create_dir_all(site.join(".well-known")).unwrap();
+    fs::write(site.join(".well-known/did.json"), document.to_string()).unwrap();
+}
+
 #[tokio::test]
 async fn a_credential_of_a_web_issuer_counts_while_its_key_is_on_its_server() {
     let site = tempfile::tempdir().unwrap();
@@ -66,14 +74,7 @@ async fn a_credential_of_a_web_issuer_counts_while_its_key_is_on_its_server() {
         let secret = EcdsaKeyPair::generate_pkcs8(&ES256, &random).unwrap();
         EcdsaKeyPair::from_pkcs8(&ES256, secret.as_ref(), &random).unwrap()
     });
-    let publish = |key: &EcdsaKeyPair| {
-        let (x, y) = key.public_key().as_ref()[1..].split_at(32);
-        let jwk = json!({ "kty": "EC", "crv": "P-256", "x": BASE64.encode(x), "y": BASE64.encode(y) });
-        let document = json!({ "id": issuer, "assertionMethod": [{ "id": "#1", "publicKeyJwk": jwk }] });
-        fs::create_dir_all(site.path().join(".well-known")).unwrap();
-        fs::write(site.path().join(".well-known/did.json"), document.to_string()).unwrap();
-    };
-    publish(&key);
+    publish(site.path(), &issuer, &key);
 
     let (_dir, mut net) = devnet().await;
     net.add_node("hub", 0, None).await.unwrap();
@@ -119,7 +120,7 @@ async fn a_credential_of_a_web_issuer_counts_while_its_key_is_on_its_server() {
     };
     until("the bids are not judged by their issuers", SOON, are_judged).await.unwrap();
 
-    publish(&next);
+    publish(site.path(), &issuer, &next);
     let replaced = ask(&buyer, &verify).await;
     assert!(replaced.stderr.contains(&format!("{issuer} has not signed it")), "{replaced:?}");
     for node in [provider, buyer] {
