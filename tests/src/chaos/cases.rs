@@ -9,6 +9,8 @@ pub enum Flow {
     Sold,
     /// Bid, machine, the funds run out, the provider finishes.
     Finish,
+    /// The same while the provider's node is away: the buyer finishes.
+    Abandoned,
     /// The buyer's node dies with an accept in its hands and stays away until it has lapsed.
     Unsettled,
     /// Nobody sells at the bid's price: it expires.
@@ -44,7 +46,7 @@ impl Flow {
             Self::Switched => "stopped, started and rebooted as told; closed, paid for what was metered",
             Self::Close => "closed, paid for what was metered",
             Self::Sold => "settled and closed by the provider, paid for what was metered",
-            Self::Finish => "finished, paid in full",
+            Self::Finish | Self::Abandoned => "finished, paid in full",
             Self::Unsettled | Self::Unsold => "never settled, nothing locked",
             Self::ProviderAway | Self::BothAway => "aborted, the escrow to the buyer, the bond burned",
             Self::TopUp => "topped up once, closed, paid for what was metered",
@@ -89,8 +91,8 @@ const fn short(case: Case) -> Case {
 }
 
 use Flow::{
-    BothAway, Close, Finish, GivenUp, Left, Offline, ProviderAway, ProviderCloses, Rebid, Reject, Revived,
-    Sold, Switched, TopUp, Unsettled, Unsold,
+    Abandoned, BothAway, Close, Finish, GivenUp, Left, Offline, ProviderAway, ProviderCloses, Rebid, Reject,
+    Revived, Sold, Switched, TopUp, Unsettled, Unsold,
 };
 use Who::{Buyer, Provider};
 
@@ -165,6 +167,8 @@ pub const CASES: &[Case] = &[
     case(Provider, Finish, "sender.finish.sent"),
     case(Provider, Finish, "sender.finish.mined"),
     short(case(Provider, Finish, "provider.finish.after")),
+    case(Buyer, Abandoned, "buyer.finish.before"),
+    case(Buyer, Abandoned, "buyer.finish.after"),
     case(Provider, Unsettled, "provider.lapse.before"),
     case(Provider, Unsettled, "provider.lapse.after"),
     case(Provider, Unsettled, "provider.retire.before"),

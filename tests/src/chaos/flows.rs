@@ -32,6 +32,7 @@ pub(super) async fn perform(stage: &mut Stage<'_>, case: &Case) -> anyhow::Resul
         Flow::Close => close(stage, case).await?,
         Flow::Sold => sold(stage, case).await?,
         Flow::Finish => finish(stage, case).await?,
+        Flow::Abandoned => abandoned(stage, case).await?,
         Flow::Unsettled => unsettled(stage, case).await?,
         Flow::Unsold => unsold(stage, case).await?,
         Flow::ProviderAway => provider_away(stage, case).await?,
@@ -133,6 +134,19 @@ async fn finish(stage: &mut Stage<'_>, case: &Case) -> anyhow::Result<String> {
     stage
         .until("the lease ends", SOON, async |stage| Ok(stage.state(id).await? == LeaseState::Ended))
         .await?;
+    stage.until_concluded(id).await?;
+    stage.check_end(id, "finished").await
+}
+
+async fn abandoned(stage: &mut Stage<'_>, case: &Case) -> anyhow::Result<String> {
+    let id = rented(stage, case).await?;
+    stage.take_down(Who::Provider);
+    // The ten minutes, the hold, and the time that a provider has to finish.
+    stage.advance(760).await?;
+    stage
+        .until("the lease ends", SOON, async |stage| Ok(stage.state(id).await? == LeaseState::Ended))
+        .await?;
+    stage.bring_up(Who::Provider).await?;
     stage.until_concluded(id).await?;
     stage.check_end(id, "finished").await
 }
