@@ -45,6 +45,8 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(10);
 const START_POLL: Duration = Duration::from_millis(25);
 /// How often [`Anvil::mine_during`] looks for transactions.
 pub const PENDING_POLL: Duration = Duration::from_millis(20);
+/// A block that was begun before mining paused is complete by then; anvil has no request that waits for it.
+const BLOCK_IN_PROGRESS: Duration = Duration::from_millis(150);
 /// A child that cannot bind its port has ended by then.
 const BIND_TIME: Duration = Duration::from_millis(200);
 /// A free port can be taken by somebody else before anvil binds it; so many ports are tried.
@@ -342,7 +344,25 @@ impl Anvil {
     }
 
     /// Replaces the newest `depth` blocks by as many empty ones.
+    ///
+    /// Interval mining pauses meanwhile: anvil does not lock it out, and a block that is mined during the rollback leaves a
+    /// gap in the chain. The block time must be whole seconds, as anvil cannot be set back to any other.
     pub async fn reorg(&self, depth: u64) -> Result<(), AnvilError> {
+        let interval = self.provider.raw_request("anvil_getIntervalMining".into(), ()).await;
+        let interval: Option<u64> = interval.map_err(|e| refused("anvil_getIntervalMining", &e))?;
+        let Some(seconds) = interval else { return self.replace_blocks(depth).await };
+        if seconds == 0 {
+            let reason = "blocks come faster than one a second".into();
+            return Err(AnvilError::Request { what: "anvil_reorg", reason });
+        }
+        self.set_block_time(0).await?;
+        tokio::time::sleep(BLOCK_IN_PROGRESS).await;
+        let replaced = self.replace_blocks(depth).await;
+        self.set_block_time(seconds).await?;
+        replaced
+    }
+
+    async fn replace_blocks(&self, depth: u64) -> Result<(), AnvilError> {
         let no_transactions: [(); 0] = [];
         let done = self.provider.raw_request("anvil_reorg".into(), (depth, no_transactions)).await;
         done.map(|_: serde_json::Value| ()).map_err(|e| refused("anvil_reorg", &e))

@@ -1,20 +1,20 @@
 //! A machine boots while its settlement gets deep: nobody gets in before that, and it goes when the settlement is undone.
 
-use std::fs;
+use std::{fs, time::Duration};
 
 use alloy_primitives::B256;
 use sublet::devnet::market::{BUYER_FUNDS, SELLERS, add_seller, deposit};
 use sublet_market::LeaseState;
 use sublet_tests::{command::until, images};
 
-use crate::support::{SOON, ask, devnet, reconfigured, told, until_offers};
+use crate::support::{SOON, ask, devnet_with_blocks, reconfigured, told, until_offers};
 
 /// Far more blocks than this test lasts.
 const DEEP: &str = "confirmations = 2000";
 
 #[tokio::test]
 async fn a_machine_boots_behind_its_door_and_goes_when_its_settlement_is_undone() {
-    let (_dir, mut net) = devnet().await;
+    let (_dir, mut net) = devnet_with_blocks(Duration::from_secs(1)).await;
     net.add_node("hub", 0, None).await.unwrap();
     add_seller(&mut net, &SELLERS[2], &images().unwrap()).await.unwrap();
     let provider = reconfigured(&mut net, SELLERS[2].name, |text| {
