@@ -50,7 +50,7 @@ contract Infra {
     /// @notice Who runs which worker of an application: host 160 bits | its seat 16 | group in the specification 16 | which of
     /// those groups 32 | worker in it 32, the highest first. In the order of the deal: the first workers of all groups, then
     /// the second ones.
-    function allotment(address application) external view returns (uint256[] memory) {
+    function allotment(address application) external view virtual returns (uint256[] memory) {
         IApplication.Epoch memory epoch = IApplication(application).epoch();
         IApplication.Group[] memory groups = IApplication(application).groups(epoch.version);
         return Lot.deal(IApplication(application).members(), epoch.seed, groups);
@@ -60,6 +60,7 @@ contract Infra {
     function deal(uint256[] memory members, bytes32 seed, IApplication.Group[] memory groups)
         external
         pure
+        virtual
         returns (uint256[] memory)
     {
         return Lot.deal(members, seed, groups);

@@ -46,12 +46,12 @@ contract Sla is ISla, Funds {
     uint256 private constant LATEST = 6 days;
 
     /// @dev Base units in a coin.
-    uint256 private immutable UNIT;
+    uint256 internal immutable UNIT;
 
     mapping(address arbiter => Terms) private _terms;
     // Written by reference, which slither does not see.
     // slither-disable-next-line uninitialized-state
-    mapping(bytes32 lease => mapping(uint256 window => Window)) private _windows;
+    mapping(bytes32 lease => mapping(uint256 window => Window)) internal _windows;
 
     /// @inheritdoc ISla
     mapping(bytes32 lease => uint256) public countsFrom;
@@ -85,7 +85,7 @@ contract Sla is ISla, Funds {
     }
 
     /// @inheritdoc ISla
-    function credit(bytes32 lease, Finding[] calldata findings) external {
+    function credit(bytes32 lease, Finding[] calldata findings) external virtual {
         IMarket.LeaseView memory leased = MARKET.lease(lease);
         Terms memory terms = _termsOf(lease, leased.arbiter);
         uint256 number = findings[0].slot / terms.window;
@@ -154,13 +154,13 @@ contract Sla is ISla, Funds {
         return Create2.computeAddress(_salt(terms), keccak256(creation));
     }
 
-    function _termsOf(bytes32 lease, address arbiter_) private view returns (Terms memory terms) {
+    function _termsOf(bytes32 lease, address arbiter_) internal view virtual returns (Terms memory terms) {
         terms = _terms[arbiter_];
         if (terms.window == 0) revert NoTerms(lease);
     }
 
     /// @dev Reverts unless a slot lies in the lease, as far as it counts, and is young enough.
-    function _within(bytes32 lease, IMarket.LeaseView memory leased, Terms memory terms, uint64 slot) private view {
+    function _within(bytes32 lease, IMarket.LeaseView memory leased, Terms memory terms, uint64 slot) internal view {
         uint256 from = countsFrom[lease];
         uint256 end = uint256(slot) + terms.slot;
         bool isIn = from != 0 && slot >= from && end <= leased.fundedUntil;
@@ -170,7 +170,7 @@ contract Sla is ISla, Funds {
 
     /// @dev Reverts unless enough of the slot's committee have found the machine so.
     function _judge(bytes32 lease, Terms memory terms, Finding calldata finding, bool up)
-        private
+        internal
         view
         returns (uint256 seats, address[] memory voters)
     {
@@ -205,7 +205,7 @@ contract Sla is ISla, Funds {
         if (!isWhole || !isMajority || !isPromise || terms.payBps > ALL || terms.lot == 0) revert TermsOutOfRange();
     }
 
-    function _bit(Terms memory terms, uint256 number, uint64 slot) private pure returns (uint256) {
+    function _bit(Terms memory terms, uint256 number, uint64 slot) internal pure returns (uint256) {
         if (slot % terms.slot != 0 || slot / terms.window != number) revert WrongSlot(slot);
         // One bit, as far up as the slot's place.
         // forge-lint: disable-next-line(incorrect-shift)
@@ -213,7 +213,7 @@ contract Sla is ISla, Funds {
     }
 
     /// @dev Seconds of rent for the slots that are missing to the promise.
-    function _owed(Terms memory terms, uint256 missed) private pure returns (uint256) {
+    function _owed(Terms memory terms, uint256 missed) internal pure returns (uint256) {
         // A window has whole slots.
         uint256 all = terms.window / terms.slot;
         // slither-disable-next-line divide-before-multiply

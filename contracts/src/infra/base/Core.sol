@@ -6,10 +6,10 @@ import { IApplication } from "../IApplication.sol";
 /// @title What an application is called, its settings, and who may change what
 abstract contract Core is IApplication {
     /// @dev A view walks over all hosts.
-    uint16 private constant MOST_HOSTS = 2_000;
+    uint16 internal constant MOST_HOSTS = 2_000;
     /// @dev The hash of an older block is not to be had on every chain.
     uint16 private constant MOST_DRAW_BLOCKS = 200;
-    uint32 private constant LONGEST = 366 days;
+    uint32 internal constant LONGEST = 366 days;
 
     /// @inheritdoc IApplication
     string public name;
@@ -38,7 +38,7 @@ abstract contract Core is IApplication {
     }
 
     /// @inheritdoc IApplication
-    function change(Settings calldata settings_) external {
+    function change(Settings calldata settings_) external virtual {
         _only(Module.Core);
         _change(settings_);
     }

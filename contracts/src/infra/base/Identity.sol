@@ -33,20 +33,20 @@ abstract contract Identity is Core, Votes, ReentrancyGuardTransient {
     /// @dev More would make `hosts` dearer than endpoints answer.
     uint256 private constant MOST_DID_BYTES = 256;
     /// @dev A stake waits for the end of the last epoch of its host, but no longer than this: there may be no next one.
-    uint256 private constant LATEST = 30 days;
+    uint256 internal constant LATEST = 30 days;
     /// @dev The last epoch that an entry has room for.
     uint32 private constant FOR_EVER = type(uint24).max;
-    address private constant DEAD = 0x000000000000000000000000000000000000dEaD;
+    address internal constant DEAD = 0x000000000000000000000000000000000000dEaD;
 
     /// @inheritdoc IApplication
     address public immutable TOKEN;
     /// @inheritdoc IApplication
     address public immutable TREASURY;
 
-    mapping(address => Host) private _hosts;
+    mapping(address => Host) internal _hosts;
     /// @dev host 160 | seats 16 | since 24 | until 24 | silent 32, the highest first: the first epoch that it is in, the first
     /// that it is not in any more, and the first round that it is not in unless it says that it is there.
-    uint256[] private _places;
+    uint256[] internal _places;
     /// @dev Where a place was last given away.
     uint256 private _cursor;
     /// @dev Of hosts that have not left.
@@ -76,7 +76,7 @@ abstract contract Identity is Core, Votes, ReentrancyGuardTransient {
     }
 
     /// @inheritdoc IApplication
-    function resign() external {
+    function resign() external virtual {
         Host storage own = _present(msg.sender);
         _transferVotingUnits(msg.sender, address(0), own.stake);
         own.freeAt = (block.timestamp + _settings.leaveSeconds).toUint64();
@@ -86,7 +86,7 @@ abstract contract Identity is Core, Votes, ReentrancyGuardTransient {
     }
 
     /// @inheritdoc IApplication
-    function withdraw() external nonReentrant {
+    function withdraw() external virtual nonReentrant {
         Host storage own = _hosts[msg.sender];
         if (own.seats == 0) revert NotJoined(msg.sender);
         (uint96 stake, uint64 freeAt, uint256 entry) = (own.stake, own.freeAt, _places[own.place]);
@@ -239,7 +239,7 @@ abstract contract Identity is Core, Votes, ReentrancyGuardTransient {
     }
 
     /// @dev Takes a host out of every epoch that is not fixed yet.
-    function _end(address account, uint32 place) private {
+    function _end(address account, uint32 place) internal {
         uint256 entry = _places[place];
         uint32 next = _nextOpen();
         if (!_isOf(entry, account) || _until(entry) <= next) return;
@@ -248,13 +248,13 @@ abstract contract Identity is Core, Votes, ReentrancyGuardTransient {
         _places[place] = _pack(account, uint16(entry >> 80), _since(entry), next, _silent(entry));
     }
 
-    function _isOf(uint256 entry, address account) private pure returns (bool) {
+    function _isOf(uint256 entry, address account) internal pure returns (bool) {
         // A field of the packed word.
         // forge-lint: disable-next-line(unsafe-typecast)
         return address(uint160(entry >> 96)) == account;
     }
 
-    function _isIn(uint256 entry) private view returns (bool) {
+    function _isIn(uint256 entry) internal view returns (bool) {
         uint32 number = _epoch.number;
         return _since(entry) <= number && number < _until(entry) && _epoch.round < _silent(entry);
     }
@@ -275,13 +275,13 @@ abstract contract Identity is Core, Votes, ReentrancyGuardTransient {
         return who | (uint256(since) << 56) | (uint256(until) << 32) | silent;
     }
 
-    function _since(uint256 entry) private pure returns (uint32) {
+    function _since(uint256 entry) internal pure returns (uint32) {
         // A field of the packed word.
         // forge-lint: disable-next-line(unsafe-typecast)
         return uint24(entry >> 56);
     }
 
-    function _until(uint256 entry) private pure returns (uint32) {
+    function _until(uint256 entry) internal pure returns (uint32) {
         // A field of the packed word.
         // forge-lint: disable-next-line(unsafe-typecast)
         return uint24(entry >> 32);

@@ -40,13 +40,13 @@ abstract contract Security is Identity {
     }
 
     /// @inheritdoc IApplication
-    function expel(address account, uint96 forfeit) external nonReentrant {
+    function expel(address account, uint96 forfeit) external virtual nonReentrant {
         _only(Module.Security);
         _expel(account, forfeit);
     }
 
     /// @inheritdoc IApplication
-    function sanction(address account, uint96 forfeit, bool isExpelled) external nonReentrant {
+    function sanction(address account, uint96 forfeit, bool isExpelled) external virtual nonReentrant {
         if (msg.sender != TREASURY) revert NotTreasury(msg.sender);
         if (isExpelled) _expel(account, forfeit);
         else _suspend(account);

@@ -1,0 +1,155 @@
+// SPDX-License-Identifier: Apache-2.0 OR MIT
+pragma solidity 0.8.37;
+
+import { ISla } from "../../src/trust/interfaces/ISla.sol";
+import { IValidators } from "../../src/trust/interfaces/IValidators.sol";
+import { Sla2 } from "../../src/v2/Sla2.sol";
+import { ValidatorsFixture } from "./ValidatorsFixture.sol";
+
+/// @title Sixteen validators, of which eleven are a quorum, and the default terms
+abstract contract Sla2Fixture is ValidatorsFixture {
+    uint256 internal constant BACKING = 1.1 ether;
+    uint256 internal constant SLOT_RENT = uint256(RATE) * 600;
+
+    Sla2 internal sla;
+    uint64 private salt;
+
+    function setUp() public virtual override {
+        super.setUp();
+        sla = Sla2(deployWith("Sla2", abi.encode(market, validators)));
+        addValidators(16);
+        fund(buyer, 100_000 ether);
+    }
+
+    function leaseUnder(address attesting, uint32 bond) internal returns (bytes32 id) {
+        Trade memory t = goodTrade();
+        address arbiter = sla.offer(ISla.Terms(IValidators(attesting), 9950, 86_400, 600, 48, 71, 5000, 100, 1));
+        (t.bid.arbiter, t.accept.arbiter, t.bid.salt) = (arbiter, arbiter, ++salt);
+        (t.bid.validUntil, t.accept.settleBy) = (uint64(block.timestamp + 600), uint64(block.timestamp + 300));
+        (t.bid.duration, t.accept.maxDuration, t.accept.bondSeconds) = (60 days, 60 days, bond);
+        resign(t);
+        id = settle(t);
+        VM.prank(provider);
+        market.activate(id);
+    }
+
+    function watched(uint32 bond) internal returns (bytes32 id) {
+        id = leaseUnder(address(validators), bond);
+        sla.begin(id);
+        pass(2 * EPOCH);
+    }
+
+    /// @dev The present slot was down; the next one begins.
+    function outage(bytes32 id) internal returns (ISla.Finding[] memory found) {
+        uint64 slot = uint64(block.timestamp / 600 * 600);
+        found = new ISla.Finding[](1);
+        found[0] = ISla.Finding(slot, votes(id, slot, 11, false));
+        pass(600);
+    }
+
+    function assertRecord(uint256 credited, uint256 unpaid) internal view {
+        (uint256 paid, uint256 owed) = sla.recordOf(provider);
+        assertEq(paid, credited, "credited");
+        assertEq(owed, unpaid, "unpaid");
+    }
+}
+
+contract Sla2Test is Sla2Fixture {
+    function test_an_outage_is_credited_once_and_by_a_quorum_only() public {
+        bytes32 id = watched(3600);
+        uint256 free = freeOf(buyer);
+        ISla.Finding[] memory found = outage(id);
+        IValidators.Vote[] memory enough = found[0].votes;
+        found[0].votes = votes(id, found[0].slot, 10, false);
+        VM.expectRevert(abi.encodeWithSelector(ISla.NoQuorum.selector, found[0].slot, 10, 11));
+        sla.credit(id, found);
+        found[0].votes = enough;
+        sla.credit(id, found);
+        assertEq(freeOf(buyer) - free, SLOT_RENT, "the rent of the slot");
+        assertRecord(SLOT_RENT, 0);
+        VM.expectRevert(abi.encodeWithSelector(ISla.SlotDecided.selector, found[0].slot));
+        sla.credit(id, found);
+        found[0].slot -= 600;
+        VM.expectRevert(abi.encodeWithSelector(ISla.OutsideLease.selector, found[0].slot));
+        sla.credit(id, found);
+    }
+
+    function test_credits_end_at_the_backing_and_it_returns_within_a_week() public {
+        bytes32 id = watched(86_400);
+        assertEq(sla.backing(48, 71), BACKING, "a thousandth of eleven stakes");
+        sla.credit(id, outage(id));
+        sla.credit(id, outage(id));
+        // The first credit has faded by a second's rent.
+        assertRecord(BACKING + RATE, 2 * SLOT_RENT - BACKING - RATE);
+        pass(7 days);
+        sla.credit(id, outage(id));
+        assertRecord(BACKING + RATE + SLOT_RENT, 2 * SLOT_RENT - BACKING - RATE);
+    }
+
+    function test_two_validators_back_nothing_and_three_do() public {
+        for (uint256 i = 0; i < 14; ++i) {
+            if (i == 13) assertEq(sla.backing(48, 71), 0.3 ether, "three");
+            VM.prank(validator(i));
+            validators.quit();
+            pass(3 * EPOCH);
+        }
+        assertEq(sla.backing(48, 71), 0, "two");
+    }
+
+    /// forge-config: default.fuzz.runs = 12
+    function testFuzz_false_outages_bring_a_thousandth_of_the_stake_for_each_week_that_it_is_locked(uint256 seed)
+        public
+    {
+        bytes32[2] memory ids = [watched(86_400), watched(86_400)];
+        (uint256 free, uint256 begun) = (freeOf(buyer), block.timestamp);
+        for (uint256 i = 0; i < 12; ++i) {
+            seed = uint256(keccak256(abi.encode(seed)));
+            if (seed % 3 == 0) pass((seed >> 8) % 3 days);
+            sla.credit(ids[seed % 2], outage(ids[seed % 2]));
+            uint256 locked = block.timestamp - begun + 7 days;
+            assertTrue(freeOf(buyer) - free <= BACKING * locked / 7 days, "no more than that");
+        }
+        assertRecord(freeOf(buyer) - free, 12 * SLOT_RENT - (freeOf(buyer) - free));
+    }
+
+    function test_a_close_ahead_of_the_claim_stays_in_the_record_up_to_the_bond() public {
+        bytes32 id = watched(900);
+        ISla.Finding[][3] memory found = [outage(id), outage(id), outage(id)];
+        pass(HOLD);
+        VM.prank(provider);
+        market.providerClose(id);
+        for (uint256 i = 0; i < 3; ++i) {
+            sla.credit(id, found[i]);
+            assertRecord(0, i == 0 ? SLOT_RENT : uint256(RATE) * 900);
+        }
+        assertEq(sla.unpaid(id), 900, "seconds");
+    }
+
+    function test_a_buyer_who_has_closed_cannot_add_to_the_record() public {
+        bytes32 id = watched(3600);
+        ISla.Finding[] memory found = outage(id);
+        VM.prank(buyer);
+        market.close(id);
+        VM.expectRevert(abi.encodeWithSelector(ISla.NotRunning.selector, id));
+        sla.credit(id, found);
+    }
+
+    function test_funds_pay_no_other_validators() public {
+        token.transfer(buyer, 1 ether);
+        VM.startPrank(buyer);
+        token.approve(address(sla), 1 ether);
+        sla.fund(buyer, 1 ether);
+        VM.stopPrank();
+        bytes32 side = leaseUnder(firstValidators, 600);
+        VM.expectRevert(abi.encodeWithSelector(ISla.NoTerms.selector, side));
+        sla.begin(side);
+        bytes32 id = watched(600);
+        ISla.Finding memory found = outage(id)[0];
+        VM.expectRevert(abi.encodeWithSelector(ISla.NoTerms.selector, side));
+        sla.pay(side, found);
+        VM.prank(validator(0));
+        sla.pay(id, found);
+        (uint256 left,) = sla.fundsOf(buyer);
+        assertEq(left, 1 ether - SLOT_RENT / 100 * 11 / 16, "its own were paid");
+    }
+}
