@@ -94,7 +94,7 @@ infra-test: tools guest build ## Eight hosts run an application on chain, and th
 	@$(BIN)/suite infra
 
 .PHONY: trust-test
-trust-test: tools guest build ## An outage is attested by five validators of which two lie, and credited; credentials; grants: reports/trust.json, 3 minutes (ALONE=1: the outage only)
+trust-test: tools guest build ## An outage is attested by seven validators of which two lie, and credited; credentials; grants: reports/trust.json, 3 minutes (ALONE=1: the outage only)
 	@$(BIN)/suite trust
 	@$(if $(ALONE),,$(NEXTEST) -E 'binary_id(sublet-tests::it) & test(/^(identity|access)::/)' && scripts/report-tests trust)
 

@@ -4,10 +4,15 @@
 //! In: the hosts that are in the epoch with their seats, the epoch's seed, how many workers there are in which groups. The
 //! hosts are shuffled by swap-or-not (Hoang, Morris, Rogaway 2012), their seats laid out one after the other and dealt: one
 //! to each group, then a second one to each. Seats of one host are neighbours, so they fall into different groups as long
-//! as there are as many that still take workers. What is left over is in reserve.
+//! as there are as many that still take workers. What is left over is in reserve. Applications of the second version deal by
+//! [`allot_seats`].
+
+mod seats;
 
 use alloy_primitives::{Address, B256, U256, keccak256};
 use serde::{Deserialize, Serialize};
+
+pub use self::seats::allot_seats;
 
 /// As many rounds as the beacon chain's shuffle has.
 const ROUNDS: u32 = 90;
@@ -111,15 +116,19 @@ pub fn allot(members: &[Member], seed: B256, groups: &[Groups]) -> Vec<Worker> {
     let mut members = members.to_vec();
     shuffle(&mut members, seed);
     let seats = members.iter().flat_map(|member| (0..member.seats).map(move |seat| (member.host, seat)));
-    let rounds = groups.iter().map(|group| group.workers).max().unwrap_or_default();
-    let places = (0..rounds).flat_map(|worker| {
-        let taking = (0_u16..).zip(groups).filter(move |(_, group)| group.workers > worker);
-        taking.flat_map(move |(group, all)| (0..all.count).map(move |instance| (group, instance, worker)))
-    });
-    let dealt = places.zip(seats);
+    let dealt = places(groups).zip(seats);
     dealt
         .map(|((group, instance, worker), (host, seat))| Worker { group, instance, worker, host, seat })
         .collect()
+}
+
+/// Entry, group and worker of each turn: the first workers of all groups, then the second ones.
+fn places(groups: &[Groups]) -> impl Iterator<Item = (u16, u32, u32)> {
+    let rounds = groups.iter().map(|group| group.workers).max().unwrap_or_default();
+    (0..rounds).flat_map(move |worker| {
+        let taking = (0_u16..).zip(groups).filter(move |(_, group)| group.workers > worker);
+        taking.flat_map(move |(group, all)| (0..all.count).map(move |instance| (group, instance, worker)))
+    })
 }
 
 #[cfg(test)]

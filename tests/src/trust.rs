@@ -1,5 +1,5 @@
-//! `make trust-test`: a machine under terms of service, looked at by a committee of five validators of which two lie. What the
-//! liars say alone is refused, an outage is credited, and a liar that contradicts itself loses its stake. Who did the work is paid.
+//! `make trust-test`: a machine under terms of service, looked at by a committee of seven validators of which two lie. What the
+//! liars say alone is refused, a liar that contradicts itself loses its stake, and an outage is credited. Who did the work is paid.
 
 use std::{
     fs,
@@ -28,7 +28,7 @@ use sublet::{
 };
 use sublet_adapter_hypervisor::Network;
 use sublet_api::types::{OfferInfo, Wallet};
-use sublet_chain::{Call, Chain, SlotFinding, TrustCall};
+use sublet_chain::{Chain, SlotFinding, TrustCall, Version::Second};
 use sublet_market::{
     OrderKey, Resources, Traits,
     amount::BASE_UNITS_PER_CTK,
@@ -47,10 +47,12 @@ use crate::{
 
 /// For each step: a machine boots within twenty seconds under emulation.
 const LIMIT: Duration = Duration::from_secs(90);
-/// No slot of a window may be missing, three of five decide, and each slot is paid.
-const TERMS: &str = "90/2m/20s/3of5/8000ms/50%/1";
-/// Base units a second.
-const PRICE: u64 = 1_000_000_000_000_000;
+/// The default terms, but each slot is paid: the default lot falls once a week.
+const TERMS: &str = "99.5/1d/10m/48of71/5000ms/1%/1";
+/// Base units a second: the stake of five validators backs four slots of it.
+const PRICE: u64 = 200_000_000_000_000;
+/// Validators have chosen their moments by this second of a slot of ten minutes.
+pub const ALL_HAVE_LOOKED: u64 = 591;
 /// What a validator needs: its stake, and some more.
 const VALIDATOR_FUNDS: u128 = 110 * BASE_UNITS_PER_CTK;
 
@@ -99,9 +101,10 @@ impl Liars {
             net.fund(wallet.address(), VALIDATOR_FUNDS).await?;
             keys.push(OrderKey::from_bytes(&wallet.to_bytes().0)?);
             let chain = Chain::connect(net.anvil.url(), net.deployment.clone(), wallet).await?;
-            let (_, _, coins) = chain.validator(chain.address()).await?;
-            for call in [TrustCall::ApproveStake { coins }, TrustCall::Join] {
-                chain.execute(Call::Trust(call)).await?;
+            let (_, _, coins) = chain.validator(Second, chain.address()).await?;
+            // They never reveal.
+            for call in [TrustCall::ApproveStake { coins }, TrustCall::JoinWith { commitment: B256::ZERO }] {
+                chain.execute(Second.call(call)).await?;
             }
         }
         let stop = CancellationToken::new();
@@ -159,10 +162,7 @@ impl Liars {
     /// Tries to have their own word credited, and gives the reason why not.
     async fn try_credit(&self, lease: B256, terms: &SlaTerms) -> anyhow::Result<String> {
         let slot = self.slot(terms).await?;
-        if let Some(call) = self.chain.undrawn(slot / EPOCH).await? {
-            self.chain.execute(Call::Trust(call)).await?;
-        }
-        let committees = self.chain.committees(slot / EPOCH).await?.context("the epoch has begun")?;
+        let committees = self.chain.committees(Second, slot / EPOCH).await?.context("the epoch has begun")?;
         let mut votes = Vec::new();
         for (seat, validator) in (0..=u8::MAX).zip(&committees.row) {
             if let Some(key) = self.keys.iter().find(|key| key.address() == *validator) {
@@ -171,17 +171,17 @@ impl Liars {
         }
         ensure!(votes.len() == 2, "both sit in the committee of {:?}", committees.row);
         let findings = vec![SlotFinding { slot, votes }];
-        let tried = self.chain.execute(Call::Trust(TrustCall::Credit { lease, findings, worth: 0 })).await;
+        let tried = self.chain.execute(Second.call(TrustCall::Credit { lease, findings, worth: 0 })).await;
         let error = tried.err().context("a credit by two liars alone was paid")?;
         Ok(error.revert_name().context(error.to_string())?.to_owned())
     }
 }
 
 impl Trust {
-    /// Five validators who have joined so long ago that they are drawn.
+    /// Seven validators who have joined so long ago that they are drawn.
     async fn validators(&mut self, net: &mut Devnet) -> anyhow::Result<Arc<Liars>> {
         let mut honest = Vec::new();
-        for name in ["vera", "vito", "vivian"] {
+        for name in ["vera", "vito", "vivian", "volker", "vanda"] {
             let path = net.add_node(name, VALIDATOR_FUNDS, None).await?.home().config();
             fs::write(&path, fs::read_to_string(&path)? + "\n[validator]\nstay = true\n")?;
             let node = net.restart(name, None)?;
@@ -193,13 +193,13 @@ impl Trust {
         let liars = Liars::join(net, peers).await?;
         for address in honest.iter().copied() {
             until("a node with [validator] does not join", LIMIT, async || {
-                Ok(net.bank.validator(address).await?.0.then_some(()))
+                Ok(net.bank.validator(Second, address).await?.0.then_some(()))
             })
             .await?;
         }
         net.anvil.advance(3 * EPOCH).await?;
         self.honest = honest;
-        self.report.validators = [3, 2];
+        self.report.validators = [5, 2];
         Ok(Arc::new(liars))
     }
 
@@ -219,6 +219,8 @@ impl Trust {
         let begun = Instant::now();
         signal_machines(net, Signal::SIGSTOP)?;
         liars.is_up.store(false, Ordering::Relaxed);
+        // A validator may have seen the machine up in this slot, so the next one is the first that is down for all.
+        go_to_next_slot(net, ALL_HAVE_LOOKED).await?;
         let credit = until("the outage is not credited", LIMIT, async || {
             let now = free().await?;
             Ok((now > before).then(|| now - before))
@@ -243,7 +245,7 @@ impl Trust {
             liars.p2p.attest(&signed).await?;
         }
         until("who says both keeps its stake", LIMIT, async || {
-            let (is_seated, free_at, _) = liars.chain.validator(liar.address()).await?;
+            let (is_seated, free_at, _) = liars.chain.validator(Second, liar.address()).await?;
             Ok((!is_seated && free_at == 0).then_some(()))
         })
         .await?;
@@ -255,10 +257,11 @@ impl Trust {
 impl Trust {
     /// Who looked is paid.
     async fn earned(&mut self, net: &Devnet) -> anyhow::Result<()> {
+        go_to_next_slot(net, 0).await?;
         let earned = until("nobody is paid for looking", LIMIT, async || {
             let mut least = u128::MAX;
             for validator in &self.honest {
-                least = least.min(net.bank.funds_of(*validator).await?.amount);
+                least = least.min(net.bank.funds_of(Second, *validator).await?.amount);
             }
             Ok((least > 0).then_some(least))
         })
@@ -272,7 +275,7 @@ impl Tale for Trust {
     async fn tell(&mut self, net: &mut Devnet) -> anyhow::Result<()> {
         let begun = Instant::now();
         let terms: SlaTerms = TERMS.parse()?;
-        say("a provider, and five validators of which two lie")?;
+        say("a provider, and seven validators of which two lie")?;
         let seller = add_host(net).await?;
         let liars = self.validators(net).await?;
         say("the provider promises uptime, and somebody rents of it")?;
@@ -283,24 +286,27 @@ impl Tale for Trust {
             Ok((!offers.is_empty()).then_some(()))
         })
         .await?;
-        let rent = ["rent", "--memory", "128MiB", "--for", "3h", "--uptime", TERMS, "--yes"];
+        let rent =
+            ["rent", "--memory", "128MiB", "--for", "3h", "--uptime", TERMS, "--on-failure", "keep", "--yes"];
         let rented: Value = json(buyer.binary(), buyer.home().path(), &rent).await?;
         let lease = rented["id"].as_str().context("a bid without an id")?.parse()?;
         until("nobody asks validators to look, or pays them", LIMIT, async || {
-            let funds = net.bank.funds_of(buyer.address()?).await?;
-            Ok((net.bank.counts_from(lease).await? > 0 && funds.amount > 0).then_some(()))
+            let funds = net.bank.funds_of(Second, buyer.address()?).await?;
+            Ok((net.bank.counts_from(Second, lease).await? > 0 && funds.amount > 0).then_some(()))
         })
         .await?;
-        net.anvil.advance(2 * EPOCH).await?;
+        for _ in 0..2 {
+            go_to_next_slot(net, 0).await?;
+        }
         liars.keep_lying(lease, terms);
         self.report.false_credit = liars.try_credit(lease, &terms).await?;
         ensure!(self.report.false_credit == "NoQuorum", "refused as {}", self.report.false_credit);
         say(&format!("a credit that only the liars have signed is refused: {}", self.report.false_credit))?;
+        self.contradiction(lease, &liars, &terms).await?;
+        say(&format!("a liar that said both has lost its stake after {:.0} s", self.report.slashed_s))?;
         self.outage(net, &buyer, &liars, &terms).await?;
         let (credit, after) = (&self.report.credit_ctk, self.report.credited_s);
         say(&format!("the machine stands still; {credit} CTK of its rent are back after {after:.0} s"))?;
-        self.contradiction(lease, &liars, &terms).await?;
-        say(&format!("a liar that said both has lost its stake after {:.0} s", self.report.slashed_s))?;
         self.earned(net).await?;
         say(&format!("an honest validator has earned {} CTK", self.report.earned_ctk))?;
         self.report.total_s = begun.elapsed().as_secs_f64();
@@ -312,6 +318,15 @@ impl Tale for Trust {
         say(&format!("report: {}", write_report("trust", &self.report)?.display()))?;
         Ok(ended)
     }
+}
+
+/// Moves the chain's clock to a second of the next slot of ten minutes.
+///
+/// # Errors
+/// The chain does not answer.
+pub async fn go_to_next_slot(net: &Devnet, second: u64) -> anyhow::Result<()> {
+    let now = net.bank.head().await?.timestamp;
+    Ok(net.anvil.advance(EPOCH - now % EPOCH + second).await?)
 }
 
 async fn add_host(net: &mut Devnet) -> anyhow::Result<NodeProcess> {

@@ -11,6 +11,7 @@ mod convert;
 mod enums;
 mod infra_revert;
 mod revert;
+mod second_revert;
 mod sol;
 
 pub use enums::{UnknownVariant, end_reason, lease_state};
@@ -24,6 +25,10 @@ pub use sol::{
         factory::Infra,
         governance::Governance,
         treasury::{ITreasury, IValidators as TreasuryVotes, Treasury},
+    },
+    second::{
+        application2::Application2, infra2::Infra2, sla2::Sla2, treasury2::Treasury2,
+        validators2::Validators2,
     },
     service::{ISla, IValidators as SlaVotes, Sla},
 };

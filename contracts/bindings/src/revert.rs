@@ -7,7 +7,7 @@ use sublet_market::text::clean;
 
 use crate::{
     Access::AccessErrors, CloudToken::CloudTokenErrors, Market::MarketErrors, Sla::SlaErrors,
-    Validators::ValidatorsErrors, infra_revert, lease_state,
+    Validators::ValidatorsErrors, infra_revert, lease_state, second_revert,
 };
 
 /// Longest reason of a contract that is shown, in characters: whoever answers for the chain chooses it.
@@ -51,6 +51,9 @@ pub fn decode_revert(data: &[u8]) -> Option<MarketRevert> {
             name,
             text: plain(&format!("refused by the contract Validators: {error:?}")),
         });
+    }
+    if let Some(refused) = second_revert::decode(data) {
+        return Some(refused);
     }
     if let Ok(Revert { reason }) = Revert::abi_decode(data) {
         return Some(MarketRevert { name: "Error", text: plain(&reason) });

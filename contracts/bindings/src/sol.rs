@@ -110,3 +110,46 @@ pub(crate) mod service {
         "../abi/Sla.json"
     );
 }
+
+/// The second versions. Calls that the first ones have too are the same on the wire.
+pub(crate) mod second {
+    pub mod validators2 {
+        alloy::sol!(
+            #[derive(Debug, PartialEq, Eq)]
+            Validators2,
+            "../abi/Validators2.json"
+        );
+    }
+
+    pub mod sla2 {
+        alloy::sol!(
+            #[derive(Debug, PartialEq, Eq)]
+            Sla2,
+            "../abi/Sla2.json"
+        );
+    }
+
+    pub mod treasury2 {
+        alloy::sol!(
+            #[derive(Debug, PartialEq, Eq)]
+            Treasury2,
+            "../abi/Treasury2.json"
+        );
+    }
+
+    pub mod application2 {
+        alloy::sol!(
+            #[derive(Debug, PartialEq, Eq)]
+            Application2,
+            "../abi/Application2.json"
+        );
+    }
+
+    pub mod infra2 {
+        alloy::sol!(
+            #[derive(Debug, PartialEq, Eq)]
+            Infra2,
+            "../abi/Infra2.json"
+        );
+    }
+}

@@ -13,7 +13,7 @@ use crate::{
     amount::Amount,
     deployments::{DeploymentInfo, PlanInfo},
     schema,
-    types::{BidCheck, BidInfo, Bill, BillLine, Drain, Wallet},
+    types::{BidCheck, BidInfo, Bill, BillLine, Drain, Points, Wallet},
 };
 
 /// One JSON object with the fields of a released type and of its extras.
@@ -62,6 +62,8 @@ pub type FullDeployment = Extended<DeploymentInfo, DeploymentExtras>;
 pub type FullDrain = Extended<Drain, DrainExtras>;
 /// `POST /v1/plans`
 pub type FullPlan = Extended<PlanInfo, PlanExtras>;
+/// `GET /v1/points/{address}`
+pub type FullPoints = Extended<Points, PointsExtras>;
 /// `GET /v1/wallet`
 pub type FullWallet = Extended<Wallet, WalletExtras>;
 
@@ -177,6 +179,18 @@ pub struct LostDisk {
     pub lease: B256,
     /// Whether a machine with an empty disk takes its place.
     pub replaced: bool,
+}
+
+/// Of [`Points`].
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
+#[non_exhaustive]
+pub struct PointsExtras {
+    /// What the account has paid its buyers for missed uptime promises. The Market has taken points for that too.
+    #[serde(default)]
+    pub uptime_credited: Amount,
+    /// What validators have attested as owed and it has not paid: it closed the lease first, or their stake did not back it.
+    #[serde(default)]
+    pub uptime_unpaid: Amount,
 }
 
 /// Of a [`Wallet`].

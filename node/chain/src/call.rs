@@ -8,7 +8,7 @@ use sublet_market::{Accept, Bid, MarketEvent, Migration, OrderSignature, Signed,
 
 use super::{
     access::Grant, credentials, deployment::Deployment, error::ChainError, infra, migrations,
-    trust::TrustCall,
+    trust::TrustCall, version::Version,
 };
 
 /// The name of the Ledger among the contracts beside the Market.
@@ -199,13 +199,15 @@ pub enum Call {
         /// Selector and arguments.
         data: Bytes,
     },
-    /// Something of validators and service levels.
+    /// Something of validators and service levels, in their first version.
     Trust(TrustCall),
     /// Makes a call that another key has signed, and pays its gas.
     For {
         /// The signed call.
         call: SignedCall,
     },
+    /// As [`Call::Trust`], in the second version.
+    Trust2(TrustCall),
 }
 
 impl Call {
@@ -243,7 +245,7 @@ impl Call {
             Self::CreateCouncil { .. } => "createCouncil",
             Self::Agree { .. } => "agree",
             Self::Infra { data, .. } => infra::name_of(data),
-            Self::Trust(call) => call.name(),
+            Self::Trust(call) | Self::Trust2(call) => call.name(),
             Self::For { .. } => "callFor",
         }
     }
@@ -260,7 +262,8 @@ impl Call {
             deployment.require_current()?;
         }
         let to = match self {
-            Self::Trust(call) => return call.encode(deployment),
+            Self::Trust(call) => return call.encode(deployment, Version::First),
+            Self::Trust2(call) => return call.encode(deployment, Version::Second),
             Self::Approve { .. } | Self::Transfer { .. } => deployment.token,
             Self::Anchor { .. } => deployment.ledger()?,
             Self::RecordMove { .. } | Self::ActivateAndRecord { .. } => deployment.migrations()?,
@@ -334,7 +337,7 @@ impl Call {
             }
             Self::Infra { data, .. } => data.to_vec(),
             // Goes to contracts of its own: see `encode`.
-            Self::Trust(_) => Vec::new(),
+            Self::Trust(_) | Self::Trust2(_) => Vec::new(),
             Self::For { call } => call_for(call),
         }
     }

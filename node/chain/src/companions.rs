@@ -55,6 +55,11 @@ pub(crate) static COMPANIONS: &[Companion] = &[
     companion!("governance", Governance),
     companion!("infra", Infra, "application", "governance"),
     companion!("sla", Sla),
+    companion!("validators2", Validators2, "validators"),
+    companion!("treasury2", Treasury2, "validators2"),
+    companion!("application2", Application2, "treasury2"),
+    companion!("infra2", Infra2, "application2", "governance"),
+    companion!("sla2", Sla2, "validators2"),
 ];
 
 impl Companion {

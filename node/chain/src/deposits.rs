@@ -1,4 +1,4 @@
-//! The history of what an account has set aside for validators, in the companion `Sla`.
+//! The history of what an account has set aside for validators, in the companions `Sla` and `Sla2`.
 
 use std::ops::Range;
 
@@ -9,7 +9,7 @@ use alloy::{
 use alloy_primitives::{Address, B256, U256};
 use sublet_contracts::{CloudToken, Sla};
 
-use super::{client::Chain, error::ChainError, history::wrong, trust::SLA};
+use super::{client::Chain, error::ChainError, history::wrong};
 
 /// Leases that one filter names.
 pub(crate) const AT_ONCE: usize = 100;
@@ -36,15 +36,16 @@ impl Chain {
         leases: &[B256],
         time: Range<u64>,
     ) -> Result<DepositFlows, ChainError> {
-        let (sla, token) = (self.deployment().companion(SLA)?, self.deployment().token);
-        let of_sla = |event: B256| Filter::new().address(sla).event_signature(event);
+        let (slas, token) = (self.slas()?, self.deployment().token);
+        let of_sla = |event: B256| Filter::new().address(slas.clone()).event_signature(event);
         let funded = of_sla(Sla::Funded::SIGNATURE_HASH).topic1(account.into_word());
         let funded = self.all(&[funded]).await?;
         if funded.is_empty() {
             return Ok(DepositFlows::default());
         }
         let back = Filter::new().address(token).event_signature(CloudToken::Transfer::SIGNATURE_HASH);
-        let back = self.all(&[back.topic1(sla.into_word()).topic2(account.into_word())]).await?;
+        let senders: Vec<B256> = slas.iter().map(|sla| sla.into_word()).collect();
+        let back = self.all(&[back.topic1(senders).topic2(account.into_word())]).await?;
         let paid = leases.chunks(AT_ONCE).map(|ids| of_sla(Sla::Paid::SIGNATURE_HASH).topic1(ids.to_vec()));
         let paid = self.all(&paid.collect::<Vec<_>>()).await?;
         Ok(DepositFlows {

@@ -1,5 +1,5 @@
-//! Epochs of the contract `Validators`: among whom committees are drawn, and the random numbers by which they are, in the first
-//! block of each.
+//! Epochs of validators: among whom committees are drawn, and by which random numbers. The first version takes them from the
+//! first block of each epoch, the second from validators' reveals.
 
 use alloy::{providers::Provider as _, rpc::types::Block, sol_types::SolCall as _};
 use alloy_primitives::{Address, B256, Bytes, U256, keccak256};
@@ -7,12 +7,10 @@ use serde::{Deserialize, Serialize};
 use sublet_contracts::Validators;
 use sublet_market::sla::EPOCH;
 
-use super::{
-    client::Chain,
-    error::ChainError,
-    history::wrong,
-    trust::{TrustCall, VALIDATORS},
-};
+use super::{client::Chain, error::ChainError, history::wrong, trust::TrustCall, version::Version};
+
+/// The second version has no committee of fewer seats.
+pub const LEAST_SEATS: usize = 3;
 
 /// The first block of an epoch, which draws the committees of the next one.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -27,7 +25,7 @@ pub struct EpochBlock {
 pub struct Committees {
     /// The random number.
     pub seed: B256,
-    /// The validators, in their order.
+    /// The validators, in their order; none where they are too few for a committee.
     pub row: Vec<Address>,
 }
 
@@ -43,33 +41,40 @@ impl Chain {
     ///
     /// # Errors
     /// As [`Chain::arbiter_of`].
-    pub async fn committees(&self, epoch: u64) -> Result<Option<Committees>, ChainError> {
+    pub async fn committees(&self, version: Version, epoch: u64) -> Result<Option<Committees>, ChainError> {
         if self.now() < epoch.saturating_mul(EPOCH) {
             return Ok(None);
         }
-        let contract = self.deployment().companion(VALIDATORS)?;
-        let Some(first) = self.first_block(epoch.saturating_sub(1)).await? else { return Ok(None) };
+        let contract = self.deployment().validators(version)?;
+        let Some(seed) = self.epoch_seed(version, epoch.saturating_sub(1)).await? else { return Ok(None) };
         let call = Validators::validatorsCall { epoch: U256::from(epoch) };
-        let row = self.rpc().view("Validators.validators", contract, call).await?;
-        let seed = keccak256(first.header.mix_hash);
+        let mut row = self.rpc().view("Validators.validators", contract, call).await?;
+        if version == Version::Second && row.len() < LEAST_SEATS {
+            row.clear();
+        }
         Ok(Some(Committees { seed, row }))
     }
 
     /// The random number of an epoch, by which the committees of the next one are drawn, and which slots before it are paid; `None`
-    /// before it has begun.
+    /// before it is fixed.
     ///
     /// # Errors
     /// The RPC does not answer.
-    pub async fn epoch_seed(&self, epoch: u64) -> Result<Option<B256>, ChainError> {
-        Ok(self.first_block(epoch).await?.map(|first| keccak256(first.header.mix_hash)))
+    pub async fn epoch_seed(&self, version: Version, epoch: u64) -> Result<Option<B256>, ChainError> {
+        match version {
+            Version::First => {
+                Ok(self.first_block(epoch).await?.map(|first| keccak256(first.header.mix_hash)))
+            }
+            Version::Second => self.revealed_seed(epoch).await,
+        }
     }
 
-    /// What has to be shown to the contract before it can check the committees of `epoch`; `None` if it was.
+    /// What has to be shown to the first contract before it can check the committees of `epoch`; `None` if it was.
     ///
     /// # Errors
     /// As [`Chain::arbiter_of`], or the endpoint tells headers that are not those of its blocks.
     pub async fn undrawn(&self, epoch: u64) -> Result<Option<TrustCall>, ChainError> {
-        let contract = self.deployment().companion(VALIDATORS)?;
+        let contract = self.deployment().validators(Version::First)?;
         let epoch = epoch.saturating_sub(1);
         let call = Validators::seedsCall { epoch: U256::from(epoch) };
         if !self.rpc().view("Validators.seeds", contract, call).await?.is_zero() {

@@ -8,20 +8,18 @@ use alloy::{
 use alloy_primitives::{Address, B256, Bytes, U256, keccak256};
 use serde::{Deserialize, Serialize};
 use sublet_contracts::{
-    Application as Contract, Application::ApplicationCalls, CloudToken, Governance,
-    Governance::GovernanceCalls, IApplication, Infra, Infra::InfraCalls, Treasury::TreasuryCalls,
+    Application as Contract, Application::ApplicationCalls, Application2::Application2Calls, CloudToken,
+    Governance, Governance::GovernanceCalls, IApplication, Infra, Infra::InfraCalls, Treasury::TreasuryCalls,
     infra::Artifact as SolArtifact,
 };
 use sublet_infra::{
-    allot::{Groups, Member, Worker, allot},
+    allot::{Groups, Member, Worker, allot, allot_seats},
     specification::{Artifact, Specification, Terms},
 };
 use sublet_market::Token;
 
-use super::{Call, Chain, ChainError, TxReport, history::wrong, treasury};
+use super::{Call, Chain, ChainError, TxReport, Version, history::wrong};
 
-/// The factory's name in `deployment.json`.
-const NAME: &str = "infra";
 /// What cannot be read while an epoch ends.
 const HOSTS: &str = "the hosts of an epoch";
 
@@ -60,6 +58,8 @@ pub struct Application {
     pub address: Address,
     /// The votes on it.
     pub governance: Address,
+    /// Of its contracts.
+    pub version: Version,
 }
 
 /// What is or was voted on.
@@ -85,6 +85,7 @@ pub struct Proposal {
 pub(crate) fn name_of(data: &[u8]) -> &'static str {
     let Some(selector) = data.first_chunk::<4>() else { return "call" };
     ApplicationCalls::name_by_selector(*selector)
+        .or_else(|| Application2Calls::name_by_selector(*selector))
         .or_else(|| GovernanceCalls::name_by_selector(*selector))
         .or_else(|| TreasuryCalls::name_by_selector(*selector))
         .or_else(|| InfraCalls::name_by_selector(*selector))
@@ -98,8 +99,12 @@ impl Chain {
     /// # Errors
     /// The network has none of these contracts, or the RPC does not answer.
     pub async fn applications(&self) -> Result<Vec<Address>, ChainError> {
-        let factory = self.deployment().companion(NAME)?;
-        self.rpc().view("Infra.applications", factory, Infra::applicationsCall {}).await
+        let mut all = Vec::new();
+        for version in self.deployment().versions() {
+            let factory = self.deployment().infra(*version)?;
+            all.extend(self.rpc().view("Infra.applications", factory, Infra::applicationsCall {}).await?);
+        }
+        Ok(all)
     }
 
     /// One of them.
@@ -107,16 +112,15 @@ impl Chain {
     /// # Errors
     /// [`ChainError::NoApplication`] if the factory has not made it; or as [`Chain::applications`].
     pub async fn application(&self, address: Address) -> Result<Application, ChainError> {
-        let factory = self.deployment().companion(NAME)?;
-        if !self
-            .rpc()
-            .view("Infra.isApplication", factory, Infra::isApplicationCall { application: address })
-            .await?
-        {
-            return Err(ChainError::NoApplication(address));
+        for &version in self.deployment().versions().iter().rev() {
+            let (factory, call) =
+                (self.deployment().infra(version)?, Infra::isApplicationCall { application: address });
+            if self.rpc().view("Infra.isApplication", factory, call).await? {
+                let governance = self.rpc().view("governance", address, Contract::governanceCall {}).await?;
+                return Ok(Application { chain: self.clone(), address, governance, version });
+            }
         }
-        let governance = self.rpc().view("governance", address, Contract::governanceCall {}).await?;
-        Ok(Application { chain: self.clone(), address, governance })
+        Err(ChainError::NoApplication(address))
     }
 
     /// The application that a transaction has made.
@@ -139,12 +143,12 @@ impl Chain {
     pub async fn carry_out(&self, order: &InfraOrder) -> Result<Vec<TxReport>, ChainError> {
         let mut done = Vec::new();
         let to = match (order.part, order.application) {
-            (InfraPart::Factory, _) | (_, None) => self.deployment().companion(NAME)?,
+            (InfraPart::Factory, _) | (_, None) => self.deployment().infra(self.deployment().newest())?,
             (part, Some(address)) => {
                 let application = self.application(address).await?;
                 let to = match part {
                     InfraPart::Governance => application.governance,
-                    InfraPart::Treasury => self.deployment().companion(treasury::NAME)?,
+                    InfraPart::Treasury => self.deployment().treasury(application.version)?,
                     InfraPart::Factory | InfraPart::Application => address,
                 };
                 if order.stake > 0 {
@@ -223,7 +227,10 @@ impl Application {
         }
         let groups: Vec<_> =
             groups.iter().map(|group| Groups { count: group.count, workers: group.workers }).collect();
-        Ok(allot(&members, epoch.seed, &groups))
+        Ok(match self.version {
+            Version::First => allot(&members, epoch.seed, &groups),
+            Version::Second => allot_seats(&members, epoch.seed, &groups),
+        })
     }
 
     /// The epoch that lasts, with who runs what in it.
@@ -248,7 +255,7 @@ impl Application {
     /// # Errors
     /// As [`Application::ask`].
     pub async fn allotment_on_chain(&self) -> Result<Vec<Worker>, ChainError> {
-        let factory = self.chain.deployment().companion(NAME)?;
+        let factory = self.chain.deployment().infra(self.version)?;
         let call = Infra::allotmentCall { application: self.address };
         let workers = self.chain.rpc().view("Infra.allotment", factory, call).await?;
         Ok(workers.into_iter().map(Worker::unpack).collect())
@@ -261,24 +268,6 @@ impl Application {
     pub async fn artifacts(&self) -> Result<(u32, Vec<Artifact>), ChainError> {
         let found = self.ask(Contract::artifactsCall {}).await?;
         Ok((found.release, artifacts_in(&found.encoded)?))
-    }
-
-    /// A block's header in RLP, by which an epoch is opened.
-    ///
-    /// # Errors
-    /// The endpoint has no such block, or its fields do not make its hash.
-    pub async fn header(&self, number: u64) -> Result<Bytes, ChainError> {
-        let rpc = self.chain.rpc();
-        let block =
-            rpc.ask("eth_getBlockByNumber", rpc.provider().get_block_by_number(number.into())).await?;
-        let problem =
-            |reason: &str| ChainError::Decode { what: "a block's header", reason: reason.to_owned() };
-        let header = block.ok_or_else(|| problem("the endpoint does not have the block"))?.header;
-        let encoded = alloy_rlp::encode(&header.inner);
-        if keccak256(&encoded) != header.hash {
-            return Err(problem("its fields do not make its hash: this chain's headers have others"));
-        }
-        Ok(encoded.into())
     }
 
     /// All proposals, the oldest first.

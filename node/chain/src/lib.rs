@@ -9,6 +9,7 @@
 
 mod access;
 pub mod anvil;
+mod beacon;
 mod call;
 mod client;
 mod companions;
@@ -25,6 +26,7 @@ mod faucet;
 #[doc(hidden)]
 pub mod fuzzing;
 mod history;
+mod hosting;
 mod infra;
 mod lease;
 mod market_v1;
@@ -43,10 +45,12 @@ mod time;
 mod treasury;
 mod trust;
 mod verify;
+mod version;
 mod watcher;
 mod witness;
 
 pub use access::{Grant, GrantLog, Holding};
+pub use beacon::{Duty, HashChain};
 pub use call::{Call, TxReport};
 pub use client::{Chain, ChainOptions};
 pub use companions::extend;
@@ -54,7 +58,7 @@ pub use cursor::{BlockMark, Cursor, REMEMBERED_BLOCKS};
 pub use deploy::{DeployOptions, deploy};
 pub use deployment::{CodeHashes, Deployment};
 pub use deposits::DepositFlows;
-pub use epochs::{Committees, EpochBlock};
+pub use epochs::{Committees, EpochBlock, LEAST_SEATS};
 pub use error::ChainError;
 pub use faucet::{faucet, gas_money};
 pub use history::{LeaseHistory, Transfer};
@@ -69,7 +73,8 @@ pub use sight::{EndpointSight, look_at_endpoint};
 pub use signed::read_errand;
 pub use time::{ChainTime, ManualTime, SeenHead};
 pub use treasury::{Standing, WorkerPlace};
-pub use trust::{Decided, Funds, SlotFinding, TrustCall, TrustNews};
+pub use trust::{Decided, Funds, ProviderRecord, SlotFinding, TrustCall, TrustNews};
 pub use verify::{Check, CheckResult, check_deployment};
+pub use version::Version;
 pub use watcher::{ChainEvent, WatchConfig, watch};
 pub use witness::LeaseSeen;

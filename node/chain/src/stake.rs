@@ -4,7 +4,7 @@
 use alloy_primitives::U256;
 use sublet_market::{Accept, Bid, Migration, Signed};
 
-use super::{call::Call, client::Chain, error::ChainError, lease::LeaseView, trust::TrustCall};
+use super::{call::Call, client::Chain, error::ChainError, lease::LeaseView};
 
 /// Wei in one unit of the native currency.
 const WEI: u128 = 1_000_000_000_000_000_000;
@@ -35,12 +35,7 @@ impl Chain {
             | Call::ProviderClose { id }
             | Call::Finish { id } => self.lease(*id).await?.holds(),
             // What costs more than it brings is not worth it.
-            Call::Trust(
-                TrustCall::Credit { worth, .. }
-                | TrustCall::Pay { worth, .. }
-                | TrustCall::Release { worth }
-                | TrustCall::TakeFunds { worth },
-            ) => *worth,
+            Call::Trust(call) | Call::Trust2(call) => call.worth(),
             _ => 0,
         };
         let wei = U256::from(tokens) * U256::from(WEI) / U256::from(price);

@@ -8,8 +8,6 @@ use sublet_contracts::{Application as Contract, IApplication, ITreasury, Treasur
 
 use super::{Application, Call, ChainError, SlotFinding, TxReport};
 
-/// Its name in `deployment.json`.
-pub(crate) const NAME: &str = "treasury";
 /// How long a second endpoint has for its answer.
 const SECOND_LIMIT: Duration = Duration::from_secs(10);
 
@@ -60,7 +58,7 @@ impl Application {
     /// # Errors
     /// The network has none, or the RPC does not answer.
     pub async fn ask_treasury<C: SolCall>(&self, call: C) -> Result<C::Return, ChainError> {
-        let treasury = self.chain.deployment().companion(NAME)?;
+        let treasury = self.chain.deployment().treasury(self.version)?;
         self.chain.rpc().view("the treasury's answer", treasury, call).await
     }
 
@@ -105,7 +103,7 @@ impl Application {
         self.send_treasury(Treasury::attestCall { application: self.address, findings }).await
     }
 
-    /// Shows that a host has reported one machine as two workers.
+    /// Shows that a host has reported one machine as two workers; the first version only.
     ///
     /// # Errors
     /// As [`super::Chain::execute`].
@@ -114,7 +112,7 @@ impl Application {
     }
 
     async fn send_treasury(&self, call: impl SolCall) -> Result<TxReport, ChainError> {
-        let to = self.chain.deployment().companion(NAME)?;
+        let to = self.chain.deployment().treasury(self.version)?;
         self.chain.execute(Call::Infra { to, data: call.abi_encode().into() }).await
     }
 

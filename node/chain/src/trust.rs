@@ -6,7 +6,7 @@ use alloy::{
 };
 use alloy_primitives::{Address, B256, Bytes, U256};
 use serde::{Deserialize, Serialize};
-use sublet_contracts::{CloudToken, ISla, IValidators, Market, Sla, SlaVotes, Validators};
+use sublet_contracts::{CloudToken, ISla, IValidators, Market, Sla, Sla2, SlaVotes, Validators, Validators2};
 use sublet_market::sla::{Attestation, SignedAttestation, SlaTerms};
 
 use super::{
@@ -17,10 +17,8 @@ use super::{
     error::ChainError,
     history::{RANGE, wrong},
     lease::LeaseView,
+    version::Version,
 };
-
-pub(crate) const VALIDATORS: &str = "validators";
-pub(crate) const SLA: &str = "sla";
 
 /// A transaction about validators and service levels.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -31,7 +29,7 @@ pub enum TrustCall {
         /// In the token's smallest coins.
         coins: U256,
     },
-    /// Becomes a validator.
+    /// Becomes a validator of the first version.
     Join,
     /// Is none any more.
     Quit,
@@ -103,6 +101,18 @@ pub enum TrustCall {
         /// What it says of the same slot too.
         other: SignedAttestation,
     },
+    /// Becomes a validator of the second version.
+    JoinWith {
+        /// The end of its [`HashChain`](super::HashChain).
+        commitment: B256,
+    },
+    /// Adds to the random number of an epoch.
+    Reveal {
+        /// The present epoch.
+        epoch: u64,
+        /// The next link of the chain.
+        link: B256,
+    },
 }
 
 /// What seats of a committee have said of a slot.
@@ -142,6 +152,15 @@ impl Funds {
     }
 }
 
+/// What uptime promises have cost a provider under the second version, base units.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct ProviderRecord {
+    /// Paid to buyers out of its bonds.
+    pub credited: u128,
+    /// Attested as owed, and not paid.
+    pub unpaid: u128,
+}
+
 /// What the contract has decided of a lease's window, with a bit for each slot.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Decided {
@@ -157,7 +176,8 @@ impl TrustCall {
     pub(crate) fn name(&self) -> &'static str {
         match self {
             Self::ApproveStake { .. } => "approveStake",
-            Self::Join => "join",
+            Self::Join | Self::JoinWith { .. } => "join",
+            Self::Reveal { .. } => "reveal",
             Self::Quit => "quit",
             Self::TakeStake => "takeStake",
             Self::Offer { .. } => "offerTerms",
@@ -174,14 +194,33 @@ impl TrustCall {
         }
     }
 
-    pub(crate) fn encode(&self, deployment: &Deployment) -> Result<(Address, Bytes), ChainError> {
-        let (validators, sla) = (deployment.companion(VALIDATORS)?, deployment.companion(SLA)?);
+    /// What it brings to its sender, base units; 0 if it is sent whatever it costs.
+    pub(crate) fn worth(&self) -> u128 {
+        match self {
+            Self::Credit { worth, .. }
+            | Self::Pay { worth, .. }
+            | Self::Release { worth }
+            | Self::TakeFunds { worth } => *worth,
+            _ => 0,
+        }
+    }
+
+    pub(crate) fn encode(
+        &self,
+        deployment: &Deployment,
+        version: Version,
+    ) -> Result<(Address, Bytes), ChainError> {
+        let (validators, sla) = (deployment.validators(version)?, deployment.sla(version)?);
         let (to, data) = match self {
             Self::ApproveStake { coins } => {
                 let call = CloudToken::approveCall { spender: validators, value: *coins };
                 (deployment.token, call.abi_encode())
             }
             Self::Join => (validators, Validators::joinCall {}.abi_encode()),
+            &Self::JoinWith { commitment } => (validators, Validators2::joinCall { commitment }.abi_encode()),
+            &Self::Reveal { epoch, link } => {
+                (validators, Validators2::revealCall { epoch: U256::from(epoch), link }.abi_encode())
+            }
             Self::Quit => (validators, Validators::quitCall {}.abi_encode()),
             Self::TakeStake => (validators, Validators::withdrawCall {}.abi_encode()),
             Self::Offer { terms } => {
@@ -256,31 +295,32 @@ impl SlotFinding {
 }
 
 impl Deployment {
-    /// What a validator's signature is bound to: the chain and the contract.
+    /// What a validator's signature is bound to: the chain and the first contract, for both versions.
     ///
     /// # Errors
     /// The network has no validators.
     pub fn attesting(&self) -> Result<(u64, Address), ChainError> {
-        Ok((self.chain_id, self.companion(VALIDATORS)?))
+        Ok((self.chain_id, self.validators(Version::First)?))
     }
 }
 
 impl Chain {
-    /// The arbiter of leases under these terms, whether it was made or not.
+    /// The arbiter of new leases under these terms, whether it was made or not.
     ///
     /// # Errors
     /// The network has no service levels, or the RPC does not answer.
     pub async fn arbiter_of(&self, terms: &SlaTerms) -> Result<Address, ChainError> {
-        let (sla, validators) = (self.deployment().companion(SLA)?, self.deployment().companion(VALIDATORS)?);
+        let version = self.deployment().newest();
+        let (sla, validators) = (self.deployment().sla(version)?, self.deployment().validators(version)?);
         self.rpc().view("Sla.arbiter", sla, Sla::arbiterCall { terms: solidity(terms, validators) }).await
     }
 
-    /// The terms that an arbiter stands for; `None` for another kind of arbiter, and one of other validators.
+    /// The terms that an arbiter of a version stands for; `None` for another kind of arbiter, and one of other validators.
     ///
     /// # Errors
     /// As [`Chain::arbiter_of`].
-    pub async fn terms_of(&self, arbiter: Address) -> Result<Option<SlaTerms>, ChainError> {
-        let (sla, validators) = (self.deployment().companion(SLA)?, self.deployment().companion(VALIDATORS)?);
+    pub async fn terms_of(&self, version: Version, arbiter: Address) -> Result<Option<SlaTerms>, ChainError> {
+        let (sla, validators) = (self.deployment().sla(version)?, self.deployment().validators(version)?);
         let terms = self.rpc().view("Sla.termsOf", sla, Sla::termsOfCall { arbiter_: arbiter }).await?;
         Ok((terms.window > 0 && terms.validators == validators).then_some(SlaTerms {
             uptime_bps: terms.uptimeBps,
@@ -298,9 +338,9 @@ impl Chain {
     ///
     /// # Errors
     /// As [`Chain::arbiter_of`].
-    pub async fn decided(&self, lease: B256, window: u64) -> Result<Decided, ChainError> {
+    pub async fn decided(&self, version: Version, lease: B256, window: u64) -> Result<Decided, ChainError> {
         let call = Sla::slotsCall { lease, window: U256::from(window) };
-        let slots = self.rpc().view("Sla.slots", self.deployment().companion(SLA)?, call).await?;
+        let slots = self.rpc().view("Sla.slots", self.deployment().sla(version)?, call).await?;
         let Sla::slotsReturn { _0: missed, _1: confirmed, _2: paid } = slots;
         Ok(Decided { missed, confirmed, paid })
     }
@@ -309,8 +349,8 @@ impl Chain {
     ///
     /// # Errors
     /// As [`Chain::arbiter_of`].
-    pub async fn counts_from(&self, lease: B256) -> Result<u64, ChainError> {
-        let sla = self.deployment().companion(SLA)?;
+    pub async fn counts_from(&self, version: Version, lease: B256) -> Result<u64, ChainError> {
+        let sla = self.deployment().sla(version)?;
         let from = self.rpc().view("Sla.countsFrom", sla, Sla::countsFromCall { lease }).await?;
         Ok(from.saturating_to())
     }
@@ -319,19 +359,65 @@ impl Chain {
     ///
     /// # Errors
     /// As [`Chain::arbiter_of`].
-    pub async fn funds_of(&self, account: Address) -> Result<Funds, ChainError> {
-        let sla = self.deployment().companion(SLA)?;
+    pub async fn funds_of(&self, version: Version, account: Address) -> Result<Funds, ChainError> {
+        let sla = self.deployment().sla(version)?;
         let funds = self.rpc().view("Sla.fundsOf", sla, Sla::fundsOfCall { account }).await?;
         let amount = self.deployment().unit().base_units(funds.coins.saturating_to());
         Ok(Funds { amount, free_at: funds.freeAt.saturating_to() })
+    }
+
+    /// The same in all versions together; it can be taken once all of it can.
+    ///
+    /// # Errors
+    /// As [`Chain::arbiter_of`].
+    pub async fn all_funds_of(&self, account: Address) -> Result<Funds, ChainError> {
+        let mut held = Vec::new();
+        for version in self.deployment().versions() {
+            held.extend(Some(self.funds_of(*version, account).await?).filter(|funds| funds.amount > 0));
+        }
+        let is_leaving = held.iter().all(|funds| funds.free_at > 0);
+        let free_at = held.iter().map(|funds| funds.free_at).max().filter(|_| is_leaving).unwrap_or_default();
+        Ok(Funds { amount: held.iter().map(|funds| funds.amount).sum(), free_at })
+    }
+
+    /// What uptime promises have cost a provider; nothing on a market without the second version.
+    ///
+    /// # Errors
+    /// The RPC does not answer.
+    pub async fn record_of(&self, provider: Address) -> Result<ProviderRecord, ChainError> {
+        let Ok(sla) = self.deployment().sla(Version::Second) else { return Ok(ProviderRecord::default()) };
+        let record = self.rpc().view("Sla2.recordOf", sla, Sla2::recordOfCall { provider }).await?;
+        Ok(ProviderRecord {
+            credited: record.credited.saturating_to(),
+            unpaid: record.unpaid_.saturating_to(),
+        })
+    }
+
+    /// The most that one provider pays in credits in a week under these terms, base units.
+    ///
+    /// # Errors
+    /// The market has no second version, or the RPC does not answer.
+    pub async fn backing(&self, terms: &SlaTerms) -> Result<u128, ChainError> {
+        let call = Sla2::backingCall { quorum: terms.quorum, committee: terms.committee };
+        let most = self.rpc().view("Sla2.backing", self.deployment().sla(Version::Second)?, call).await?;
+        Ok(most.saturating_to())
+    }
+
+    /// The contracts `Sla` of all versions.
+    pub(crate) fn slas(&self) -> Result<Vec<Address>, ChainError> {
+        self.deployment().versions().iter().map(|version| self.deployment().sla(*version)).collect()
     }
 
     /// Whether an account is a validator, when its stake is free if it has left (0 if not), and the stake in coins.
     ///
     /// # Errors
     /// As [`Chain::arbiter_of`].
-    pub async fn validator(&self, account: Address) -> Result<(bool, u64, U256), ChainError> {
-        let contract = self.deployment().companion(VALIDATORS)?;
+    pub async fn validator(
+        &self,
+        version: Version,
+        account: Address,
+    ) -> Result<(bool, u64, U256), ChainError> {
+        let contract = self.deployment().validators(version)?;
         let call = Validators::statusCall { validator: account };
         let status = self.rpc().view("Validators.status", contract, call).await?;
         let stake = self.rpc().view("Validators.stake", contract, Validators::stakeCall {}).await?;
@@ -348,12 +434,12 @@ impl Chain {
         if last < first {
             return Ok(news);
         }
-        let (market, sla) = (self.deployment().market, self.deployment().companion(SLA)?);
+        let (market, slas) = (self.deployment().market, self.slas()?);
         let opened = Filter::new().address(market).event_signature(Market::LeaseOpened::SIGNATURE_HASH);
-        let begun = Filter::new().address(sla).event_signature(Sla::Begun::SIGNATURE_HASH);
+        let begun = Filter::new().address(slas).event_signature(Sla::Begun::SIGNATURE_HASH);
         let invalid = |error: alloy::sol_types::Error| wrong(error.to_string());
         for log in self.between(&[opened, begun], first, last).await? {
-            if log.address() == sla {
+            if log.address() != market {
                 let event = Sla::Begun::decode_log(&log.inner).map_err(invalid)?;
                 news.begun.push((event.lease, event.from.saturating_to()));
             } else {

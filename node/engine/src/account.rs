@@ -77,6 +77,11 @@ impl Account {
         signed.map_err(|error| ChainError::Signing(error.to_string()))
     }
 
+    /// The secret of the hash chain for this key's `stake`-th stake as a validator.
+    pub(super) async fn beacon_secret(&self, stake: u64) -> Result<B256, ChainError> {
+        self.chain.beacon_secret(&self.wallet, stake).await
+    }
+
     /// Whether the key has anything to pay gas with.
     ///
     /// # Errors

@@ -51,6 +51,17 @@ pub(crate) fn of_node(state: &ApiState) -> Result<Vec<Condition>, EngineError> {
         let remedy = "have the document corrected, or correct this host and restart its node";
         condition(Severity::Problem, ("host_unfit", ""), what, remedy)
     }));
+    all.extend(state.core.host_notice().map(|what| {
+        condition(Severity::Warning, ("host_notice", ""), what, "stay, or leave in time: sublet infra leave")
+    }));
+    all.extend(state.core.validator_trouble().map(|what| {
+        condition(
+            Severity::Warning,
+            ("validator_trouble", ""),
+            what,
+            "see docs/trust.md, \"Being a validator\"",
+        )
+    }));
     all.extend(state.deployments.all()?.iter().filter_map(of_deployment));
     all.extend(state.buyer.shortfalls()?.into_iter().map(of_shortfall));
     for (series, reason) in state.provider.iter().flat_map(|provider| provider.refusals()) {

@@ -20,6 +20,7 @@ mod provider;
 mod routers;
 mod settings;
 mod token;
+mod validator;
 
 use std::{
     collections::BTreeSet,
@@ -47,6 +48,7 @@ pub use self::{
     overrides::Override,
     provider::ProviderConfig,
     routers::RelaySection,
+    validator::ValidatorConfig,
 };
 
 /// What can be wrong with a configuration.
@@ -258,14 +260,6 @@ pub struct UsageConfig {
     pub anchor_every: Duration,
 }
 
-/// `[validator]`
-#[derive(Debug, Clone, Serialize, Deserialize)]
-#[serde(deny_unknown_fields, default)]
-pub struct ValidatorConfig {
-    /// Whether this node locks the stake and serves; if not, it leaves, and takes the stake back when it is free.
-    pub stay: bool,
-}
-
 /// `[metrics]`
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -331,12 +325,6 @@ impl Default for MarketConfig {
             max_orders_per_maker,
             offer_lifetime: Duration::from_secs(600),
         }
-    }
-}
-
-impl Default for ValidatorConfig {
-    fn default() -> Self {
-        Self { stay: true }
     }
 }
 

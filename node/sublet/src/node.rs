@@ -383,7 +383,7 @@ impl Engines {
                 let watch = WorkerWatch::new(Arc::clone(&core), Arc::clone(&buyer), stop.clone());
                 tasks.spawn(watch.run(stop.clone()));
             }
-            tasks.spawn(Validator::new(core, buyer, section.stay, stop.clone()).run(stop.clone()));
+            tasks.spawn(Validator::new(core, buyer, section.staking(), stop.clone()).run(stop.clone()));
         }
         if let Some(provider) = &self.provider {
             tasks.spawn(Arc::clone(provider).run(stop.clone()));

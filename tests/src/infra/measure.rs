@@ -137,7 +137,7 @@ async fn on_chain(block_time: Option<Duration>) -> anyhow::Result<OnChain> {
             measurement: B256::repeat_byte(1),
         };
         let reports = (0..SEATS).map(report).collect();
-        shop.send(Contract::reportCall { node: B256::ZERO, reports }).await?;
+        shop.report(0, B256::ZERO, reports).await?;
     }
     seen.creations_per_s = (f64::from(REPORTS * u32::from(SEATS)) / begun.elapsed().as_secs_f64()).round();
     let begun = Instant::now();

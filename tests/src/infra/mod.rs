@@ -26,6 +26,8 @@ use sublet::{
     setup::{Backend, ProviderSetup},
 };
 use sublet_adapter_hypervisor::Network;
+use sublet_chain::Version;
+use sublet_contracts::Application as Contract;
 use sublet_infra::Specification;
 use sublet_market::{Resources, amount::BASE_UNITS_PER_CTK, sla::EPOCH as COMMITTEES};
 
@@ -140,6 +142,7 @@ impl Tale for Infra {
         }
         (self.report.hosts, self.report.validators) = (HOSTS.len(), VALIDATORS.len());
         say("eight hosts have staked for a seat each, and three validators watch")?;
+        shop.until_up(net, 1).await?;
 
         self.report.voted_in_s = shop.vote_in(net, &[("db", 1), ("web", 2)], "two groups").await?;
         let after = self.report.voted_in_s;
@@ -186,12 +189,13 @@ impl Infra {
         until("the dead host keeps its worker", LIMIT, async || {
             // Validators look once in a slot.
             pass(net).await?;
+            skip_to_draws(net).await?;
             let now = shop.workers().await?;
             let is_moved = now.iter().all(|worker| host_of(worker) != victim);
             Ok((is_moved && now.len() == count).then_some(()))
         })
         .await?;
-        shop.until_up(count).await?;
+        shop.until_up(net, count).await?;
         self.report.replaced_s = begun.elapsed().as_secs_f64();
         let status = shop.status().await?;
         let hosts = status["hosts"].as_array().context("hosts")?;
@@ -205,7 +209,7 @@ impl Infra {
         while self.report.moved == 0 {
             let before = places(&shop.workers().await?);
             shop.next_epoch(net).await?;
-            shop.until_up(before.len()).await?;
+            shop.until_up(net, before.len()).await?;
             let after = places(&shop.workers().await?);
             self.report.moved = after.iter().filter(|(name, host)| before.get(*name) != Some(host)).count();
         }
@@ -243,6 +247,18 @@ pub async fn pass(net: &Devnet) -> anyhow::Result<()> {
     Ok(net.anvil.advance(STEP).await?)
 }
 
+/// Moves the clock to the validators' next epoch, if an application waits for its random number.
+pub async fn skip_to_draws(net: &Devnet) -> anyhow::Result<()> {
+    for address in net.bank.applications().await? {
+        let drawn_in = net.bank.application(address).await?.ask(Contract::epochCall {}).await?.drawBlock;
+        let wait = (drawn_in * COMMITTEES).saturating_sub(net.bank.head().await?.timestamp);
+        if wait > 0 {
+            net.anvil.advance(wait).await?;
+        }
+    }
+    Ok(())
+}
+
 /// Accounts are written in two ways.
 fn host_of(one: &Value) -> String {
     one["host"].as_str().unwrap_or_default().to_lowercase()
@@ -269,7 +285,7 @@ impl Shop {
         self.write(&[("web", 1)])?;
         let file = self.file.to_string_lossy().into_owned();
         let rules = ["--voting-delay", "1s", "--voting-period", "60s", "--execution-delay", "60s"];
-        let create = [&["infra", "create", &file, "--draw-blocks", "2"][..], &rules].concat();
+        let create = [&["infra", "create", &file][..], &rules].concat();
         let made = self.run(&self.founder, &create).await?;
         self.application = made["application"].as_str().context("an address")?.to_owned();
         self.run(&self.founder, &["infra", "fund", "shop", "20 CTK"]).await?;
@@ -307,14 +323,15 @@ impl Shop {
         }
         let begun = Instant::now();
         let count: u32 = groups.iter().map(|(_, workers)| workers).sum();
-        self.until_up(usize::try_from(count)?).await?;
+        self.until_up(net, usize::try_from(count)?).await?;
         Ok(begun.elapsed().as_secs_f64())
     }
 
     /// Waits until so many workers are up, and says who runs them.
-    async fn until_up(&self, count: usize) -> anyhow::Result<BTreeSet<String>> {
+    async fn until_up(&self, net: &Devnet, count: usize) -> anyhow::Result<BTreeSet<String>> {
         let begun = Instant::now();
         loop {
+            skip_to_draws(net).await?;
             let workers = self.workers().await?;
             let up = workers.iter().filter(|worker| worker["alive"] == true);
             if workers.len() == count && up.count() == count {
@@ -345,11 +362,12 @@ impl Shop {
     /// Lets the epoch end once the workers are up and their hosts have said that they go on.
     async fn next_epoch(&self, net: &Devnet) -> anyhow::Result<()> {
         let before = self.status().await?["epoch"].as_u64().unwrap_or_default();
-        self.until_up(self.workers().await?.len()).await?;
+        self.until_up(net, self.workers().await?.len()).await?;
         // Who has nothing but reserves says so within a pass or two.
         tokio::time::sleep(Duration::from_secs(3)).await;
         net.anvil.advance(EPOCH).await?;
         until("the next epoch does not begin", LIMIT, async || {
+            skip_to_draws(net).await?;
             Ok((self.status().await?["epoch"].as_u64() > Some(before)).then_some(()))
         })
         .await
@@ -368,7 +386,7 @@ pub async fn add_validators(net: &mut Devnet) -> anyhow::Result<()> {
     }
     for address in addresses {
         until("a node with [validator] does not join", LIMIT, async || {
-            Ok(net.bank.validator(address).await?.0.then_some(()))
+            Ok(net.bank.validator(Version::Second, address).await?.0.then_some(()))
         })
         .await?;
     }

@@ -69,7 +69,7 @@ mod pages {
             let reader = alloy::signers::local::PrivateKeySigner::random();
             let chain = Chain::connect(session.fact("rpc_url"), deployment, reader).await.unwrap();
             let now = chain.head().await.unwrap().timestamp;
-            (now, chain.committees(now / EPOCH).await.unwrap().unwrap())
+            (now, chain.committees(sublet_chain::Version::Second, now / EPOCH).await.unwrap().unwrap())
         });
         assert_eq!(committees.row.len(), 3);
         assert!(now.abs_diff(sublet_base::wall::unix_seconds()) < 60, "chain time {now} is not the clock's");

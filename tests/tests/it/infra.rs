@@ -3,6 +3,7 @@
 mod attacks;
 mod managers;
 mod unfit;
+mod versions;
 
 use std::{fs, path::Path};
 

@@ -55,7 +55,10 @@ struct Stage {
 
 impl Stage {
     async fn new(deposited: u128) -> Self {
-        let (dir, mut net) = devnet().await;
+        Self::on(devnet().await, deposited).await
+    }
+
+    async fn on((dir, mut net): (TempDir, Devnet), deposited: u128) -> Self {
         // Whom all know: a node has another address after each start.
         net.add_node("hub", 0, None).await.unwrap();
         let provider = seller(&mut net, "provider", 2).await;

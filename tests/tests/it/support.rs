@@ -49,6 +49,11 @@ pub(crate) async fn devnet_with_blocks(block_time: Duration) -> (TempDir, Devnet
     (dir, Devnet::start_on(chain, options).await.unwrap())
 }
 
+/// From now on new nodes take the market for one that was deployed before the second versions of its contracts.
+pub(crate) fn forget_second_versions(net: &mut Devnet) {
+    net.deployment.companions.retain(|name, _| !name.ends_with('2'));
+}
+
 /// A chain that makes a block of each transaction at once.
 pub(crate) async fn instant_chain() -> Anvil {
     Anvil::start(AnvilConfig { block_time: None, ..AnvilConfig::default() }).await.unwrap()

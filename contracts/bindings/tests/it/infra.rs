@@ -27,8 +27,17 @@ type Seats = fn(u64) -> u16;
 
 #[test]
 fn the_contract_and_every_node_deal_the_same_seats() {
+    compare(&Infra::BYTECODE, allot);
+}
+
+#[test]
+fn the_second_contract_and_every_node_deal_the_same_seats() {
+    compare(&sublet_contracts::Infra2::BYTECODE, sublet_infra::allot::allot_seats);
+}
+
+fn compare(code: &alloy::primitives::Bytes, allot: fn(&[Member], B256, &[Groups]) -> Vec<Worker>) {
     let mut chain = Chain::new(&Params::default(), 1_800_000_000);
-    let infra = chain.companion(&Infra::BYTECODE);
+    let infra = chain.companion(code);
     let group = |count, workers| Groups { count, workers };
     let cases: [(u64, Seats, Vec<Groups>); 5] = [
         (1_000, |_| 5, vec![group(20, 250)]),

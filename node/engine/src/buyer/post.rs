@@ -107,7 +107,7 @@ impl Buyer {
         Ok(BidCosts {
             missing: Token::adopted().payable(needed.saturating_sub(means.account.free)),
             validators_deposit: deposit,
-            warnings: self.core.doubts_about_promise(&spec.traits, deposit).await,
+            warnings: self.core.doubts_about_promise(&spec.traits, bid.max_rate, deposit).await,
         })
     }
 

@@ -20,7 +20,7 @@ pub(super) enum Step {
     Close,
     /// Show the treasury what validators agree on.
     Attest,
-    /// Begin the next epoch, by the randomness of this block.
+    /// Begin the next epoch, by the randomness of this block or epoch of validators.
     Open(u64),
 }
 
@@ -50,8 +50,10 @@ pub(super) struct Sight<'a> {
     pub(super) epoch_seconds: u64,
     /// Chain time.
     pub(super) now: u64,
-    /// The newest block.
-    pub(super) head: u64,
+    /// Whether the number that deals the next epoch is there.
+    pub(super) is_drawn: bool,
+    /// Whether that takes minutes, in which workers are reported as at other times.
+    pub(super) is_draw_slow: bool,
 }
 
 pub(super) fn decide(sight: &Sight<'_>) -> Vec<Step> {
@@ -74,15 +76,15 @@ pub(super) fn decide(sight: &Sight<'_>) -> Vec<Step> {
         steps.push(Step::Attest);
     }
     let epoch = sight.epoch;
-    if epoch.drawBlock > 0 {
-        if sight.head > epoch.drawBlock {
-            steps.push(Step::Open(epoch.drawBlock));
-        }
-    } else if all_up && !sight.is_reported && epoch.number > 0 {
+    let is_drawing = epoch.drawBlock > 0;
+    if sight.is_drawn {
+        steps.push(Step::Open(epoch.drawBlock));
+    } else if all_up && !sight.is_reported && epoch.number > 0 && (!is_drawing || sight.is_draw_slow) {
         steps.push(Step::Report);
-    } else if epoch.number == 0
-        || epoch.stale
-        || sight.now >= epoch.startedAt.saturating_add(sight.epoch_seconds)
+    } else if !is_drawing
+        && (epoch.number == 0
+            || epoch.stale
+            || sight.now >= epoch.startedAt.saturating_add(sight.epoch_seconds))
     {
         // The first epoch waits for seats: the contract knows.
         steps.push(Step::Close);
@@ -124,7 +126,8 @@ mod tests {
             epoch,
             epoch_seconds: 100,
             now: 1_050,
-            head: 50,
+            is_drawn: false,
+            is_draw_slow: false,
         }
     }
 
@@ -174,6 +177,8 @@ mod tests {
         assert_eq!(decide(&sight(&epoch, &[], &[])), [Step::Close]);
         epoch.drawBlock = 50;
         assert_eq!(decide(&sight(&epoch, &[], &[])), []);
-        assert_eq!(decide(&Sight { head: 51, ..sight(&epoch, &[], &[]) }), [Step::Open(50)]);
+        assert_eq!(decide(&Sight { is_drawn: true, ..sight(&epoch, &[], &[]) }), [Step::Open(50)]);
+        let unsaid = |is_draw_slow| Sight { is_reported: false, is_draw_slow, ..sight(&epoch, &[], &[]) };
+        assert_eq!([false, true].map(|slow| decide(&unsaid(slow))), [vec![], vec![Step::Report]]);
     }
 }

@@ -2,26 +2,28 @@
 //! missing.
 
 use alloy_primitives::B256;
-use sublet_chain::{Application, SlotFinding, Standing, WorkerPlace};
+use sublet_chain::{Application, SlotFinding, Standing, Version, WorkerPlace};
 
-use super::{Orchestrator, known::TERMS, plan::Plan};
+use super::{Orchestrator, known::terms, plan::Plan};
 use crate::{
     EngineError,
     sla::{agreed, epoch_of},
 };
 
-/// Findings of one transaction: sixteen signatures each at most, of some 10,000 gas.
-const MOST_AT_ONCE: usize = 20;
+/// Findings of one transaction: 48 signatures each at most, of some 12,000 gas.
+const MOST_AT_ONCE: usize = 10;
 
 impl Orchestrator {
     /// Notes what committees agree on by now.
-    pub(super) async fn judge(&self, round: u32) -> Result<(), EngineError> {
-        let own = self.core.chain.address();
-        for (place, attested) in self.core.workers.news(self.core.p2p.said()) {
+    pub(super) async fn judge(&self, version: Version, round: u32) -> Result<(), EngineError> {
+        let (own, news) = (self.core.chain.address(), self.core.workers.news(self.core.p2p.said()));
+        let slashed = if news.is_empty() { Vec::new() } else { self.core.chain.slashed(version).await? };
+        for (place, mut attested) in news {
             self.core.slash(&attested).await;
-            let committees = self.core.committees(epoch_of(attested.slot)).await?;
+            attested.votes.retain(|(validator, _)| !slashed.contains(validator));
+            let committees = self.core.committees(version, epoch_of(attested.slot)).await?;
             // A host shows what speaks for it, and others what speaks against it.
-            if let Some(finding) = agreed(&committees, &TERMS, &attested, place.host == own) {
+            if let Some(finding) = agreed(&committees, &terms(version), &attested, place.host == own) {
                 let mut state = self.lock();
                 if !state.said.contains(&attested.lease) {
                     state.findings.entry(attested.lease).or_insert((place, finding));
@@ -34,6 +36,13 @@ impl Orchestrator {
         Ok(())
     }
 
+    /// Findings whose slots have begun by the chain's newest block, which this node's clock may be ahead of.
+    pub(super) fn ready_findings(&self) -> Vec<(B256, (WorkerPlace, SlotFinding))> {
+        let (state, now) = (self.lock(), self.core.chain.newest().head.timestamp);
+        let ready = state.findings.iter().filter(|(_, (_, finding))| finding.slot <= now);
+        ready.take(MOST_AT_ONCE).map(|(id, finding)| (*id, finding.clone())).collect()
+    }
+
     /// Shows the treasury what is not known there yet.
     pub(super) async fn attest(
         &self,
@@ -42,10 +51,7 @@ impl Orchestrator {
         plan: &Plan,
     ) -> Result<(), EngineError> {
         let own = self.core.chain.address();
-        let ready: Vec<(B256, (WorkerPlace, SlotFinding))> = {
-            let state = self.lock();
-            state.findings.iter().take(MOST_AT_ONCE).map(|(id, finding)| (*id, finding.clone())).collect()
-        };
+        let ready = self.ready_findings();
         if ready.iter().any(|(_, (place, _))| place.host != own) {
             self.wait_for_turn(epoch, plan).await;
         }
@@ -55,7 +61,7 @@ impl Orchestrator {
             let is_news =
                 if place.host == own { standing == Standing::Unknown } else { standing != Standing::Missing };
             if is_news {
-                self.core.draw(finding.slot).await?;
+                self.core.draw(application.version, finding.slot).await?;
                 news.push((*place, finding.clone()));
             }
         }

@@ -19,6 +19,7 @@ use std::{
 use alloy_primitives::{B256, keccak256};
 use sublet_adapter::Adapter;
 use sublet_base::{home::Home, ssh};
+use sublet_chain::Version;
 use sublet_infra::specification::{Probe, Work};
 use sublet_market::limits::SSH_PORT;
 use tokio::{
@@ -71,6 +72,7 @@ pub(super) struct Own {
     pub(super) machine: B256,
     pub(super) tests: Vec<Probe>,
     pub(super) epoch_seconds: u32,
+    pub(super) version: Version,
 }
 
 impl Own {

@@ -8,7 +8,7 @@ use std::{
 
 use alloy_primitives::{Address, B256};
 use sublet_adapter::Connection;
-use sublet_chain::WorkerPlace;
+use sublet_chain::{Version, WorkerPlace};
 use sublet_infra::specification::Probe;
 use sublet_market::{
     TunnelRefusal, TunnelRequest, TunnelTarget,
@@ -26,7 +26,7 @@ use super::{
     inside::{Inside, Own, slot_at},
     probe,
 };
-use crate::{Core, streams::tell};
+use crate::{Core, sla::Judged, streams::tell};
 
 /// Peers that may be connected to workers at a time without showing that they are drawn.
 const MOST_VISITORS: usize = 64;
@@ -35,23 +35,24 @@ const RESERVED: usize = 4;
 /// Slots of workers of which attestations are remembered.
 const MOST_SLOTS: usize = 16_384;
 
-/// How committees for workers are drawn, and how many of one must agree: the contract `Treasury` has the same numbers.
-pub(super) const TERMS: SlaTerms = SlaTerms {
-    uptime_bps: 10_000,
-    window: 0,
-    slot: 0,
-    quorum: 16,
-    committee: 24,
-    latency_ms: u32::MAX,
-    pay_bps: 0,
-    lot: 1,
-};
+/// How committees for workers are drawn, and how many of one must agree: the treasuries have the same numbers.
+pub(super) fn terms(version: Version) -> Judged {
+    let (quorum, committee) = match version {
+        Version::First => (16, 24),
+        Version::Second => (48, 71),
+    };
+    let (window, slot, latency_ms) = (0, 0, u32::MAX);
+    let terms =
+        SlaTerms { uptime_bps: 10_000, window, slot, quorum, committee, latency_ms, pay_bps: 0, lot: 1 };
+    Judged { version, terms }
+}
 
 /// All that is known.
 pub(crate) struct Workers {
     known: Mutex<Known>,
     visitors: Arc<Semaphore>,
     unfit: Mutex<Option<Unfit>>,
+    notices: Mutex<Vec<String>>,
 }
 
 #[derive(Default)]
@@ -94,6 +95,7 @@ impl Default for Workers {
         Self {
             known: Mutex::default(),
             unfit: Mutex::default(),
+            notices: Mutex::default(),
             visitors: Arc::new(Semaphore::new(MOST_VISITORS)),
         }
     }
@@ -104,6 +106,10 @@ impl Workers {
         self.unfit.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    pub(super) fn notices(&self) -> MutexGuard<'_, Vec<String>> {
+        self.notices.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     /// From now on these are the workers of the application, and those of them that run here.
     pub(super) fn set(&self, inside: &Arc<Inside>, own: HashMap<B256, Own>, all: HashMap<B256, WorkerPlace>) {
         let mut known = self.lock();
@@ -112,8 +118,8 @@ impl Workers {
     }
 
     /// The length of a worker's slots, seconds, and how its committees are drawn, if it runs here.
-    pub(crate) fn committee_terms(&self, worker: B256) -> Option<(u32, SlaTerms)> {
-        self.lock().own.get(&worker).map(|own| (slot_at(own.epoch_seconds, 0).1, TERMS))
+    pub(crate) fn committee_terms(&self, worker: B256) -> Option<(u32, Judged)> {
+        self.lock().own.get(&worker).map(|own| (slot_at(own.epoch_seconds, 0).1, terms(own.version)))
     }
 
     /// The way to what is tested of a worker, if it is one that runs here. `drawn` is a validator of its committee.
@@ -221,6 +227,7 @@ mod tests {
             machine,
             tests: tests.iter().map(|test| test.parse().unwrap()).collect(),
             epoch_seconds: 3_600,
+            version: Version::Second,
         };
         let reaches = |lease, target| workers.visit(&TunnelRequest { lease, target }, None).is_some();
         workers.set(&inside, [(worker, own(&["command true"]))].into(), [(worker, place)].into());

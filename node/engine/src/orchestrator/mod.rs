@@ -15,6 +15,7 @@ mod decide;
 mod findings;
 mod inside;
 mod known;
+mod notices;
 mod plan;
 mod probe;
 mod steps;
@@ -30,7 +31,7 @@ use std::{
 use alloy_primitives::{Address, B256};
 use sublet_adapter::{Adapter, Instance};
 use sublet_base::home::Home;
-use sublet_chain::{Application, SlotFinding, WorkerPlace};
+use sublet_chain::{Application, SlotFinding, Version, WorkerPlace};
 use sublet_contracts::{Application as Contract, IApplication};
 use sublet_market::Resources;
 use tokio_util::sync::CancellationToken;
@@ -96,6 +97,8 @@ struct State {
     findings: BTreeMap<B256, (WorkerPlace, SlotFinding)>,
     said: HashSet<B256>,
     trouble: String,
+    /// When announcements were last read.
+    noticed_at: Option<Instant>,
 }
 
 impl Orchestrator {
@@ -171,10 +174,12 @@ impl Orchestrator {
         };
         let machines = if problem.is_none() { self.adapter.list().await? } else { Vec::new() };
         self.look_at(&plan, &machines).await;
-        let judged = self.judge(epoch.round).await;
+        let judged = self.judge(application.version, epoch.round).await;
+        let (is_drawn, has_findings) =
+            (application.is_drawn(&epoch).await?, !self.ready_findings().is_empty());
         // Last, as looking at machines takes time: who has left closes no epoch.
         let own = application.ask(Contract::hostCall { account: self.core.chain.address() }).await?;
-        let must_resign = self.must_resign();
+        let (is_host, must_resign) = (own.seats > 0 && own.freeAt == 0, self.must_resign());
         let steps = {
             let state = self.lock();
             let wanted =
@@ -185,19 +190,21 @@ impl Orchestrator {
                 wanted: wanted.collect(),
                 machines: machines.iter().map(|machine| machine.lease).collect(),
                 lacks_room: plan.seats.iter().any(|seat| state.no_room.contains(&seat.id)),
-                is_host: own.seats > 0 && own.freeAt == 0,
+                is_host,
                 is_reported: known.is_some() || problem.is_some() || must_resign.is_some(),
                 must_resign: must_resign == Some(true),
-                has_findings: !state.findings.is_empty(),
+                has_findings,
                 epoch: &epoch,
                 epoch_seconds: plan.epoch_seconds,
                 now: self.core.now(),
-                head: self.core.chain.newest().head.number,
+                is_drawn,
+                is_draw_slow: application.version == Version::Second,
             })
         };
         for step in steps {
             self.start(step, &application, &plan, &epoch);
         }
+        self.read_notices(&application, is_host).await?;
         problem.map_or(judged, Err)
     }
 
@@ -252,7 +259,12 @@ impl Orchestrator {
             let place =
                 WorkerPlace { host: self.core.chain.address(), seat: seat.number, round: epoch.round };
             let tests = seat.probes.clone();
-            let own = Own { machine: seat.id, tests, epoch_seconds: settings.epochSeconds };
+            let own = Own {
+                machine: seat.id,
+                tests,
+                epoch_seconds: settings.epochSeconds,
+                version: application.version,
+            };
             (application.worker_id(&place), own)
         });
         self.core.workers.set(&self.inside, doors.collect(), named);
@@ -313,6 +325,12 @@ impl Orchestrator {
                 // Another host has done it: nothing is wrong.
                 Err(EngineError::Chain(error))
                     if matches!(step, Step::Close | Step::Open(_)) && error.revert_name().is_some() =>
+                {
+                    JobEnd::Later(PASS_INTERVAL)
+                }
+                // The epoch is over, or the next one is being dealt without this host.
+                Err(EngineError::Chain(error))
+                    if matches!(error.revert_name(), Some("OtherEpoch" | "WaitForEpoch")) =>
                 {
                     JobEnd::Later(PASS_INTERVAL)
                 }

@@ -141,7 +141,7 @@ impl Orchestrator {
         let parts = reports.chunks(MOST_REPORTS).map(<[_]>::to_vec);
         // Who has nothing but reserves says that too.
         for reports in parts.chain(reports.is_empty().then(Vec::new)) {
-            application.send(Contract::reportCall { node, reports }).await?;
+            application.report(epoch.number, node, reports).await?;
         }
         failpoint::reach(&["infra.reported"]);
         self.lock().reported = Some((epoch.number, plan.ids()));

@@ -13,7 +13,7 @@ use std::{
 };
 
 use alloy_primitives::{Address, B256, U256, keccak256};
-use sublet_chain::{Application, WorkerPlace};
+use sublet_chain::{Application, Version, WorkerPlace};
 use sublet_contracts::{Application as Contract, IApplication::HostView};
 use sublet_infra::specification::Probe;
 use sublet_market::{TunnelTarget, sla::Attestation};
@@ -22,7 +22,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::{
     inside::{self, SLOT_SECONDS, slot_at},
-    known::TERMS,
+    known::terms,
     probe::passes,
 };
 use crate::{
@@ -73,6 +73,17 @@ struct Worker {
     id: B256,
     place: WorkerPlace,
     tests: Arc<[Probe]>,
+}
+
+/// When and where a worker is tried.
+struct Look {
+    application: Application,
+    epoch: u32,
+    /// Its host's node.
+    node: B256,
+    slot: u64,
+    /// Seconds of the slot.
+    length: u32,
 }
 
 impl Worker {
@@ -181,7 +192,9 @@ impl WorkerWatch {
         let hosts = watched.application.ask(Contract::hostsCall {}).await?;
         watched.hosts = hosts.into_iter().map(|host| (host.host, host)).collect();
         watched.read_at = Instant::now();
-        self.compare(&mut watched).await?;
+        if watched.application.version == Version::First {
+            self.compare(&mut watched).await?;
+        }
         Ok(Some(watched))
     }
 
@@ -214,20 +227,23 @@ impl WorkerWatch {
         if slot <= began || slot < watched.started_at || watched.is_stale(now) {
             return Ok(());
         }
-        let committees = self.core.committees(epoch_of(slot)).await?;
+        let terms = terms(watched.application.version);
+        let committees = self.core.committees(terms.version, epoch_of(slot)).await?;
         self.looked().retain(|_, last| last.saturating_add(SLOT_SECONDS.1.into()) >= slot);
         for worker in watched.workers.iter().filter(|worker| watched.is_due(worker, now)) {
             let is_ours = worker.place.host == self.core.chain.address();
             if is_ours || now < slot.saturating_add(self.moment(worker, slot, length)) {
                 continue;
             }
-            let is_drawn = committee_of(&committees, worker.id, slot, &TERMS).any(|(_, drawn)| drawn == key);
+            let is_drawn = committee_of(&committees, worker.id, slot, &terms).any(|(_, drawn)| drawn == key);
             if !is_drawn || !self.is_first(worker.id, slot) {
                 continue;
             }
             let node = watched.hosts.get(&worker.place.host).map(|host| host.node).unwrap_or_default();
             let (watch, worker) = (Arc::clone(self), worker.clone());
-            self.jobs.start(worker.id, async move { watch.look(node, &worker, slot).await });
+            let look =
+                Look { application: watched.application.clone(), epoch: watched.epoch, node, slot, length };
+            self.jobs.start(worker.id, async move { watch.look(&look, &worker).await });
         }
         Ok(())
     }
@@ -248,8 +264,8 @@ impl WorkerWatch {
         (U256::from_be_bytes(hash.0) % U256::from(spread)).saturating_to()
     }
 
-    async fn look(&self, node: B256, worker: &Worker, slot: u64) -> JobEnd {
-        let begun = Instant::now();
+    async fn look(&self, look: &Look, worker: &Worker) -> JobEnd {
+        let (begun, &Look { node, slot, .. }) = (Instant::now(), look);
         let failed = match self.judge(node, worker, slot).await {
             Ok(failed) => failed,
             Err(error) => {
@@ -260,7 +276,7 @@ impl WorkerWatch {
         // Who reaches nobody says nothing.
         let is_alone = !self.core.p2p.status().await.is_ok_and(|status| !status.peers.is_empty());
         let up = failed.is_none();
-        if !up && is_alone {
+        if !up && (is_alone || self.came_too_late(look, worker, begun.elapsed()).await) {
             return JobEnd::Done;
         }
         let latency_ms = if up { u32::try_from(begun.elapsed().as_millis()).unwrap_or(u32::MAX) } else { 0 };
@@ -271,6 +287,15 @@ impl WorkerWatch {
             tracing::warn!(%host, seat, slot, %error, "cannot say what was found");
         }
         JobEnd::Done
+    }
+
+    /// Whether a host may rightly have refused: it removes workers in the next epoch, and does no work for a slot that is over.
+    async fn came_too_late(&self, look: &Look, worker: &Worker, took: Duration) -> bool {
+        let is_slot_over = self.core.now() >= look.slot.saturating_add(look.length.into());
+        if worker.has_work() && is_slot_over && took.as_secs() < u64::from(look.length / 2) {
+            return true;
+        }
+        !look.application.ask(Contract::epochCall {}).await.is_ok_and(|epoch| epoch.number == look.epoch)
     }
 
     /// What is wrong with a worker, if anything is.

@@ -94,11 +94,12 @@ impl Provider {
     pub(super) async fn validator(&self, node: B256, voucher: &Voucher) -> Result<Address, TunnelRefusal> {
         let core = &self.core;
         let signer = voucher.signer(node, &core.chain.domain()).ok().filter(|_| voucher.until >= core.now());
-        let committees = core.committees(core.now() / EPOCH).await.map_err(|error| {
+        let signer = signer.ok_or(TunnelRefusal::NotGranted)?;
+        let is_validator = core.is_validator(signer, core.now() / EPOCH).await.map_err(|error| {
             tracing::debug!(%node, %error, "cannot tell whether a visitor is a validator");
             TunnelRefusal::Busy
         })?;
-        signer.filter(|signer| committees.row.contains(signer)).ok_or(TunnelRefusal::NotGranted)
+        is_validator.then_some(signer).ok_or(TunnelRefusal::NotGranted)
     }
 
     /// Has the visitors looked at once more, now that one has his place.

@@ -7,13 +7,13 @@
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use alloy_primitives::{B256, U256};
-use sublet_chain::{Call, Decided, SlotFinding, TrustCall};
-use sublet_market::{LeaseState, sla::SlaTerms};
+use sublet_chain::{Decided, SlotFinding, TrustCall, Version};
+use sublet_market::{EndReason, LeaseState};
 use sublet_store::{Attested, ChainLease, Purchase};
 use tokio::time::MissedTickBehavior;
 use tokio_util::sync::CancellationToken;
 
-use super::{contain, epoch_of, quorum::agreed, uptime::LATE};
+use super::{Judged, contain, epoch_of, quorum::agreed, uptime::LATE};
 use crate::{Core, EngineError};
 
 /// How often it is looked for claims that nobody woke us for.
@@ -33,7 +33,7 @@ pub async fn run(core: Arc<Core>, stop: CancellationToken) {
         // This network has no service levels.
         return stop.cancelled().await;
     }
-    let (mut rounds, mut funded) = (0_u32, 0);
+    let (mut rounds, mut funded) = (0_u32, BTreeMap::new());
     let mut due = tokio::time::interval(PASS);
     due.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
@@ -51,7 +51,9 @@ pub async fn run(core: Arc<Core>, stop: CancellationToken) {
         match core.begin_service_levels().await {
             Ok(wanted) => {
                 if wanted != funded || rounds.is_multiple_of(FUNDS_ROUNDS) {
-                    report("tend the balance for validators", core.tend_funds(wanted).await);
+                    for (version, amount) in &wanted {
+                        report("tend the balance for validators", core.tend_funds(*version, *amount).await);
+                    }
                     funded = wanted;
                 }
             }
@@ -88,9 +90,8 @@ impl Core {
 
     async fn settle_disputes(&self, lease: B256, slots: Vec<Attested>) -> Result<(), EngineError> {
         let known = self.store.get::<ChainLease>(lease.as_slice())?;
-        let known = known.filter(|known| known.view.state == LeaseState::Active);
         let terms = self.terms_of_ours(lease).await?;
-        match known.zip(terms) {
+        match known.zip(terms).filter(|(known, terms)| can_be_credited(known, terms.version)) {
             Some((known, terms)) => self.claim_for(&known, &terms, slots).await,
             None => slots.iter().try_for_each(|slot| self.forget(slot)),
         }
@@ -99,7 +100,7 @@ impl Core {
     async fn claim_for(
         &self,
         lease: &ChainLease,
-        terms: &SlaTerms,
+        terms: &Judged,
         slots: Vec<Attested>,
     ) -> Result<(), EngineError> {
         let oldest = terms.window_of(self.now()).saturating_sub(KEPT_WINDOWS);
@@ -110,12 +111,14 @@ impl Core {
             return Ok(());
         };
         let mut windows: BTreeMap<u64, Vec<SlotFinding>> = BTreeMap::new();
-        for attested in slots {
+        let slashed = self.chain.slashed(terms.version).await?;
+        for mut attested in slots {
             if terms.window_of(attested.slot) < oldest {
                 self.forget(&attested)?;
                 continue;
             }
             self.slash(&attested).await;
+            attested.votes.retain(|(validator, _)| !slashed.contains(validator));
             let end = attested.slot.saturating_add(terms.slot.into());
             // Its provider has done as it was told.
             let is_excused = purchase.as_ref().is_some_and(|one| {
@@ -124,7 +127,7 @@ impl Core {
             if is_excused || attested.slot < from || end > u64::from(lease.view.funded_until) {
                 continue;
             }
-            let committees = self.committees(epoch_of(attested.slot)).await;
+            let committees = self.committees(terms.version, epoch_of(attested.slot)).await;
             let Some(committees) = contain(lease.id, "read the committee of a slot", committees) else {
                 continue;
             };
@@ -134,8 +137,11 @@ impl Core {
             {
                 contain(lease.id, "prove that a machine was up", self.confirm(lease.id, terms, up).await);
             } else if let (true, Some(finding)) = (is_buyer, down)
-                && contain(lease.id, "show the seed of a slot", self.keep_provable(&attested).await)
-                    == Some(true)
+                && contain(
+                    lease.id,
+                    "show the seed of a slot",
+                    self.keep_provable(terms.version, &attested).await,
+                ) == Some(true)
             {
                 windows.entry(terms.window_of(attested.slot)).or_default().push(finding);
             }
@@ -150,11 +156,11 @@ impl Core {
     async fn claim(
         &self,
         lease: &ChainLease,
-        terms: &SlaTerms,
+        terms: &Judged,
         window: u64,
         mut findings: Vec<SlotFinding>,
     ) -> Result<(), EngineError> {
-        let Decided { missed, confirmed, .. } = self.chain.decided(lease.id, window).await?;
+        let Decided { missed, confirmed, .. } = self.chain.decided(terms.version, lease.id, window).await?;
         findings.retain(|finding| (terms.bit_of(finding.slot) & (missed | confirmed)).is_zero());
         let all = findings.iter().fold(missed, |all, finding| all | terms.bit_of(finding.slot));
         let secs = terms.owed(count(all)).saturating_sub(terms.owed(count(missed)));
@@ -166,7 +172,7 @@ impl Core {
         let slots = findings.len();
         let worth = u128::from(lease.view.rate).saturating_mul(secs.into());
         let call = TrustCall::Credit { lease: lease.id, findings, worth };
-        let done = self.account.execute(Call::Trust(call)).await?;
+        let done = self.account.execute(terms.version.call(call)).await?;
         tracing::info!(lease = %lease.id, slots, secs, tx = %done.hash, gas = done.gas_used, "claimed the rent of a missing machine");
         let now = self.now();
         self.store.update::<Purchase>(lease.id.as_slice(), |purchase| {
@@ -178,8 +184,8 @@ impl Core {
 
     /// Shows the seed of a missed slot as soon as it is missed: the chain forgets the seed's block long before the window ends.
     /// Returns false, and forgets the slot, where that is too late.
-    async fn keep_provable(&self, attested: &Attested) -> Result<bool, EngineError> {
-        match self.draw(attested.slot).await {
+    async fn keep_provable(&self, version: Version, attested: &Attested) -> Result<bool, EngineError> {
+        match self.draw(version, attested.slot).await {
             Err(EngineError::Chain(error)) if error.revert_name() == Some("UnknownBlock") => {
                 let (lease, slot) = (attested.lease, attested.slot);
                 tracing::warn!(%lease, slot, "a missed slot cannot be claimed: the chain no longer knows the block of its seed");
@@ -195,52 +201,62 @@ impl Core {
         let Some(lease) = self.store.get::<ChainLease>(id.as_slice())? else { return Ok(None) };
         let slot = terms.slot_at(since).saturating_add(terms.slot.into());
         let end = slot.saturating_add(terms.slot.into());
-        let counts =
-            (1..=slot).contains(&self.chain.counts_from(id).await?) && end <= lease.view.funded_until.into();
-        let missed = count(self.chain.decided(id, terms.window_of(slot)).await?.missed);
+        let counts = (1..=slot).contains(&self.chain.counts_from(terms.version, id).await?)
+            && end <= lease.view.funded_until.into();
+        let missed = count(self.chain.decided(terms.version, id, terms.window_of(slot)).await?.missed);
         let is_owed = terms.owed(missed.saturating_add(1)) > terms.owed(missed);
         let has_validators = self.needed_now(id, &terms).await? > 0;
         Ok((counts && is_owed && has_validators).then(|| end.saturating_add(LATE)))
     }
 
-    async fn confirm(&self, lease: B256, terms: &SlaTerms, finding: SlotFinding) -> Result<(), EngineError> {
+    async fn confirm(&self, lease: B256, terms: &Judged, finding: SlotFinding) -> Result<(), EngineError> {
         let Decided { missed, confirmed, .. } =
-            self.chain.decided(lease, terms.window_of(finding.slot)).await?;
+            self.chain.decided(terms.version, lease, terms.window_of(finding.slot)).await?;
         if !(terms.bit_of(finding.slot) & (missed | confirmed)).is_zero() {
             return Ok(());
         }
-        self.draw(finding.slot).await?;
+        self.draw(terms.version, finding.slot).await?;
         let slot = finding.slot;
-        let done = self.account.execute(Call::Trust(TrustCall::Confirm { lease, finding })).await?;
+        let done = self.account.execute(terms.version.call(TrustCall::Confirm { lease, finding })).await?;
         tracing::warn!(%lease, slot, tx = %done.hash, "a committee said both that a machine was up and down; proved that it was up");
         Ok(())
     }
 
-    /// Makes sure that the contract can check the committee of a slot.
-    pub(crate) async fn draw(&self, slot: u64) -> Result<(), EngineError> {
-        if let Some(call) = self.chain.undrawn(epoch_of(slot)).await? {
-            self.account.execute(Call::Trust(call)).await?;
+    /// Makes sure that the contract can check the committee of a slot: the first version has to be shown a block.
+    pub(crate) async fn draw(&self, version: Version, slot: u64) -> Result<(), EngineError> {
+        if version == Version::First
+            && let Some(call) = self.chain.undrawn(epoch_of(slot)).await?
+        {
+            self.account.execute(version.call(call)).await?;
         }
         Ok(())
     }
 
-    /// Has the stake of a validator burned that has contradicted itself. Others may be faster: that is no trouble.
+    /// Has the stakes of a validator burned that has contradicted itself. Others may be faster: that is no trouble.
     pub(crate) async fn slash(&self, attested: &Attested) {
         let Some((validator, one, other)) = attested.contradiction() else { return };
-        if matches!(self.chain.validator(validator).await, Ok((false, 0, _)) | Err(_)) {
-            return;
-        }
-        match self.account.execute(Call::Trust(TrustCall::Slash { one, other })).await {
-            Ok(done) => {
-                tracing::warn!(%validator, tx = %done.hash, "a validator has contradicted itself: its stake is burned")
+        for version in self.chain.deployment().versions() {
+            if matches!(self.chain.validator(*version, validator).await, Ok((false, 0, _)) | Err(_)) {
+                continue;
             }
-            Err(error) => tracing::debug!(%validator, %error, "cannot have a stake burned"),
+            match self.account.execute(version.call(TrustCall::Slash { one, other })).await {
+                Ok(done) => {
+                    tracing::warn!(%validator, tx = %done.hash, "a validator has contradicted itself: its stake is burned")
+                }
+                Err(error) => tracing::debug!(%validator, %error, "cannot have a stake burned"),
+            }
         }
     }
 
     fn forget(&self, attested: &Attested) -> Result<(), EngineError> {
         Ok(self.store.remove::<Attested>(&Attested::key_of(attested.lease, attested.slot))?)
     }
+}
+
+/// The second version takes findings after a provider's close too, for its record.
+fn can_be_credited(lease: &ChainLease, version: Version) -> bool {
+    lease.view.state == LeaseState::Active
+        || (version == Version::Second && lease.view.reason == Some(EndReason::ProviderClosed))
 }
 
 fn count(bits: U256) -> usize {

@@ -1,8 +1,9 @@
 //! What an uptime promise costs its buyer beside the rent, and whether anybody can check it.
 
+use sublet_chain::{LEAST_SEATS, Version};
 use sublet_market::{
     Traits,
-    amount::format_duration,
+    amount::{format_amount, format_duration},
     sla::{EPOCH, SlaTerms},
 };
 
@@ -24,8 +25,13 @@ pub(crate) fn validators_deposit(traits: &Traits, rate: u64, duration: Option<u3
 }
 
 impl Core {
-    /// What speaks against the uptime promise that a bid with these traits and this deposit asks for.
-    pub(crate) async fn doubts_about_promise(&self, traits: &Traits, deposit: u128) -> Vec<String> {
+    /// What speaks against the uptime promise that a bid with these traits, rate and deposit asks for.
+    pub(crate) async fn doubts_about_promise(
+        &self,
+        traits: &Traits,
+        rate: u64,
+        deposit: u128,
+    ) -> Vec<String> {
         let Ok(Some(terms)) = SlaTerms::of(traits) else { return Vec::new() };
         let mut doubts = Vec::new();
         if deposit == 0 && terms.pay_bps > 0 {
@@ -34,8 +40,13 @@ impl Core {
                 format_duration(shortest_checked(&terms))
             ));
         }
-        match self.committees(epoch_of(self.now())).await.map(|committees| committees.row.len()) {
-            Ok(0) => doubts.push("this market has no validators: nobody checks the uptime promise".to_owned()),
+        let version = self.chain.deployment().newest();
+        if version == Version::Second {
+            doubts.extend(self.doubt_about_backing(&terms, rate).await);
+        }
+        match self.committees(version, epoch_of(self.now())).await.map(|committees| committees.row.len()) {
+            Ok(0) => doubts
+                .push("this market has no validators, or too few: nobody checks the uptime promise".to_owned()),
             Ok(count) if count < usize::from(terms.committee) => doubts.push(format!(
                 "the uptime promise is meant for {} validators, and this market has {count}: {} of them decide it",
                 terms.committee,
@@ -45,6 +56,20 @@ impl Core {
             Err(error) => doubts.push(format!("the validators of this market cannot be counted: {error}")),
         }
         doubts
+    }
+
+    /// Where the validators' stake does not back the credit for one hour of an outage.
+    async fn doubt_about_backing(&self, terms: &SlaTerms, rate: u64) -> Option<String> {
+        if usize::from(terms.committee) < LEAST_SEATS {
+            return Some(format!("a committee needs {LEAST_SEATS} seats: the uptime promise pays nothing"));
+        }
+        let most = self.chain.backing(terms).await.ok()?;
+        (1..u128::from(rate).saturating_mul(3_600)).contains(&most).then(|| {
+            format!(
+                "the validators' stake backs credits of {} a week from one provider, less than an hour of this rent",
+                format_amount(most)
+            )
+        })
     }
 }
 

@@ -6,9 +6,10 @@ use std::{
 };
 
 use alloy_primitives::{Address, B256};
-use sublet_market::{LeaseState, sla::SlaTerms};
+use sublet_market::LeaseState;
 use sublet_store::{ChainLease, Promise, Purchase};
 
+use super::Judged;
 use crate::{Core, EngineError};
 
 /// Leases that one question names, and that a pass asks about: who invents some has nobody else forgotten.
@@ -24,7 +25,7 @@ pub(super) struct Facts {
     pub(super) provider: Address,
     /// Base units a second.
     pub(super) rate: u64,
-    pub(super) terms: SlaTerms,
+    pub(super) terms: Judged,
     /// The first second that counts.
     pub(super) from: u64,
 }
@@ -59,7 +60,7 @@ impl Core {
         if !new.is_empty() {
             for (lease, (view, arbiter)) in new.iter().zip(self.chain.judged_leases(new.clone()).await?) {
                 let from = match self.terms_of(arbiter).await? {
-                    Some(terms) => Some((terms, self.chain.counts_from(*lease).await?)),
+                    Some(terms) => Some((terms, self.chain.counts_from(terms.version, *lease).await?)),
                     None => None,
                 };
                 let facts = from.filter(|(_, from)| *from > 0).map(|(terms, from)| Facts {
@@ -80,7 +81,7 @@ impl Core {
     }
 
     /// This node's running leases under terms of service.
-    pub(super) async fn under_terms(&self) -> Result<Vec<(ChainLease, SlaTerms)>, EngineError> {
+    pub(super) async fn under_terms(&self) -> Result<Vec<(ChainLease, Judged)>, EngineError> {
         let mut all = Vec::new();
         for lease in self.store.all::<ChainLease>()? {
             if lease.view.state == LeaseState::Active
@@ -93,7 +94,7 @@ impl Core {
     }
 
     /// The terms of service of a lease of this node.
-    pub(crate) async fn terms_of_ours(&self, lease: B256) -> Result<Option<SlaTerms>, EngineError> {
+    pub(crate) async fn terms_of_ours(&self, lease: B256) -> Result<Option<Judged>, EngineError> {
         self.terms_of(self.arbiter_of_ours(lease)?).await
     }
 

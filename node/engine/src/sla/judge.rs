@@ -8,12 +8,11 @@ use std::{
 };
 
 use alloy_primitives::{Address, B256};
-use sublet_chain::Committees;
 use sublet_market::sla::SignedAttestation;
 use sublet_p2p::{AttestationVerdict, InboundAttestation};
 use sublet_store::{Attested, ChainLease};
 
-use super::{CLOCKS, committee_of, epoch_of};
+use super::{CLOCKS, epoch_of};
 use crate::{Core, EngineError};
 
 /// How long an attestation is news, seconds.
@@ -70,12 +69,11 @@ impl Core {
         }
         let (chain_id, contract) = self.chain.deployment().attesting()?;
         let Ok(validator) = signed.signer(chain_id, contract) else { return Ok(None) };
-        let committees = self.committees(epoch_of(slot)).await?;
-        if !committees.row.contains(&validator) {
+        if !self.is_validator(validator, epoch_of(slot)).await? {
             return Ok(None);
         }
         let is_ours = self.store.get::<ChainLease>(lease.as_slice())?.is_some();
-        if is_ours && !self.has_seat(&committees, lease, slot, validator).await? {
+        if is_ours && !self.has_seat(lease, slot, validator).await? {
             return Ok(None);
         }
         if !self.sla.counts.count(epoch_of(slot), validator) || !said.add(validator, *signed) {
@@ -90,16 +88,9 @@ impl Core {
     }
 
     /// Whether a validator's word on a slot of our lease can count: else it could fill the disk.
-    async fn has_seat(
-        &self,
-        committees: &Committees,
-        lease: B256,
-        slot: u64,
-        validator: Address,
-    ) -> Result<bool, EngineError> {
+    async fn has_seat(&self, lease: B256, slot: u64, validator: Address) -> Result<bool, EngineError> {
         let Some(terms) = self.terms_of_ours(lease).await? else { return Ok(false) };
-        let mut committee = committee_of(committees, lease, slot, &terms);
-        Ok(terms.slot_at(slot) == slot && committee.any(|(_, drawn)| drawn == validator))
+        Ok(terms.slot_at(slot) == slot && self.is_drawn((lease, slot), &terms, validator).await?)
     }
 
     /// On disk is only what is disputed: most slots are up by all.

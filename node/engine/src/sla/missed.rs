@@ -7,10 +7,9 @@ use std::{
 };
 
 use alloy_primitives::{B256, keccak256};
-use sublet_market::sla::SlaTerms;
 use tokio::time::timeout;
 
-use super::{contain, uptime::LATE};
+use super::{Judged, contain, uptime::LATE};
 use crate::{Core, EngineError};
 
 /// How old a slot may be, seconds.
@@ -57,7 +56,7 @@ impl Core {
     async fn first_missed(
         &self,
         lease: B256,
-        terms: &SlaTerms,
+        terms: &Judged,
         from: u64,
         newest: u64,
     ) -> Result<Option<u64>, EngineError> {

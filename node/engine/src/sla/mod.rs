@@ -14,6 +14,7 @@ pub(crate) mod key_exchange;
 mod missed;
 mod pay;
 mod quorum;
+mod stake;
 mod uptime;
 mod validator;
 
@@ -23,22 +24,23 @@ use std::{
 };
 
 use alloy_primitives::{Address, B256};
-use sublet_chain::{Call, ChainError, Committees, TrustCall};
+use sublet_chain::{ChainError, Committees, TrustCall, Version};
 use sublet_market::{
     Traits,
-    sla::{Attestation, EPOCH, SignedAttestation, SlaTerms, arbiter_trait, seats},
+    sla::{Attestation, EPOCH, SignedAttestation, SlaTerms, arbiter_of, arbiter_trait, seats},
 };
 
 pub use self::{
     claims::run as run_claims,
+    stake::Staking,
     uptime::{FoundSlot, MachineUptime},
     validator::Validator,
 };
 pub(crate) use self::{deposit::validators_deposit, judge::judge, quorum::agreed};
 use super::{Core, EngineError};
 
-/// Epochs whose committees are remembered: those of two windows of a day, for which disputes are kept, and more.
-const MOST_EPOCHS: usize = 512;
+/// Epochs whose committees are remembered: those of two windows of a day, for which disputes are kept, in both versions.
+const MOST_EPOCHS: usize = 1_024;
 /// What clocks may differ by, of two nodes or of two runs, seconds.
 const CLOCKS: u64 = 10;
 /// The newest slot that was signed.
@@ -46,15 +48,30 @@ const SIGNED_KEY: &str = "attested_until";
 /// Arbiters whose terms are remembered.
 const MOST_TERMS: usize = 4_096;
 
+/// Terms of service, and the version of the contracts that judge by them.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Judged {
+    pub(crate) version: Version,
+    pub(crate) terms: SlaTerms,
+}
+
+impl std::ops::Deref for Judged {
+    type Target = SlaTerms;
+
+    fn deref(&self) -> &SlaTerms {
+        &self.terms
+    }
+}
+
 /// What is known here of validators and terms.
 #[derive(Default)]
 pub(crate) struct ServiceLevels {
-    epochs: Mutex<BTreeMap<u64, Arc<Committees>>>,
-    terms: Mutex<HashMap<Address, SlaTerms>>,
+    epochs: Mutex<BTreeMap<(u64, Version), Arc<Committees>>>,
+    terms: Mutex<HashMap<Address, Judged>>,
     /// Many attestations come at the beginning of an epoch: the chain is asked once.
     asking: tokio::sync::Mutex<()>,
     /// The random numbers by which it is drawn which slots are paid.
-    lots: Mutex<BTreeMap<u64, B256>>,
+    lots: Mutex<BTreeMap<(u64, Version), B256>>,
     /// The newest slot that this process has signed.
     signed: Mutex<u64>,
     /// Held while a disputed slot is read and written: of two words that come at once none is lost.
@@ -65,38 +82,53 @@ pub(crate) struct ServiceLevels {
     counted: uptime::Counted,
     asked: missed::Asked,
     earnings: pay::Earnings,
+    stake_trouble: Mutex<Option<String>>,
 }
 
 impl Core {
     /// The committees of an epoch that has begun.
-    pub(crate) async fn committees(&self, epoch: u64) -> Result<Arc<Committees>, EngineError> {
+    pub(crate) async fn committees(
+        &self,
+        version: Version,
+        epoch: u64,
+    ) -> Result<Arc<Committees>, EngineError> {
         let known = || self.sla.epochs.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some(found) = known().get(&epoch) {
+        if let Some(found) = known().get(&(epoch, version)) {
             return Ok(Arc::clone(found));
         }
         let _turn = self.sla.asking.lock().await;
-        if let Some(found) = known().get(&epoch) {
+        if let Some(found) = known().get(&(epoch, version)) {
             return Ok(Arc::clone(found));
         }
-        let found = self.chain.committees(epoch).await?;
+        let found = self.chain.committees(version, epoch).await?;
         let found = found.ok_or_else(|| EngineError::Unavailable(format!("epoch {epoch} has not begun")))?;
         let found = Arc::new(found);
         let mut epochs = known();
-        epochs.insert(epoch, Arc::clone(&found));
+        epochs.insert((epoch, version), Arc::clone(&found));
         while epochs.len() > MOST_EPOCHS {
             epochs.pop_first();
         }
         Ok(found)
     }
 
+    /// Whether an account is a validator of an epoch, in any version.
+    pub(crate) async fn is_validator(&self, account: Address, epoch: u64) -> Result<bool, EngineError> {
+        for version in self.chain.deployment().versions().iter().rev() {
+            if self.committees(*version, epoch).await?.row.contains(&account) {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
     /// Whether a validator has a seat in the committee of a slot.
     pub(crate) async fn is_drawn(
         &self,
         (lease, slot): (B256, u64),
-        terms: &SlaTerms,
+        terms: &Judged,
         validator: Address,
     ) -> Result<bool, EngineError> {
-        let committees = self.committees(epoch_of(slot)).await?;
+        let committees = self.committees(terms.version, epoch_of(slot)).await?;
         Ok(committee_of(&committees, lease, slot, terms).any(|(_, drawn)| drawn == validator))
     }
 
@@ -104,7 +136,7 @@ impl Core {
     pub(crate) async fn is_drawn_now(
         &self,
         (lease, length): (B256, u32),
-        terms: &SlaTerms,
+        terms: &Judged,
         validator: Address,
     ) -> Result<bool, EngineError> {
         let now = self.now();
@@ -150,7 +182,7 @@ impl Core {
     }
 
     /// The terms that an arbiter stands for, if it is one of service levels.
-    pub(crate) async fn terms_of(&self, arbiter: Address) -> Result<Option<SlaTerms>, EngineError> {
+    pub(crate) async fn terms_of(&self, arbiter: Address) -> Result<Option<Judged>, EngineError> {
         let known = || self.sla.terms.lock().unwrap_or_else(PoisonError::into_inner);
         if arbiter.is_zero() {
             return Ok(None);
@@ -158,22 +190,24 @@ impl Core {
         if let Some(found) = known().get(&arbiter) {
             return Ok(Some(*found));
         }
-        let found = self.chain.terms_of(arbiter).await?;
-        if let Some(terms) = found {
+        for &version in self.chain.deployment().versions().iter().rev() {
+            let Some(terms) = self.chain.terms_of(version, arbiter).await? else { continue };
             let mut all = known();
             if all.len() >= MOST_TERMS {
                 all.clear();
             }
-            all.insert(arbiter, terms);
+            all.insert(arbiter, Judged { version, terms });
+            return Ok(Some(Judged { version, terms }));
         }
-        Ok(found)
+        Ok(None)
     }
 
     /// The traits of an offer, with the arbiter of the terms of service that they name; its contract is made if there is none.
     pub(crate) async fn offer_service_levels(&self, traits: &Traits) -> Result<Traits, EngineError> {
         let Some((terms, arbiter)) = self.arbiter_for(traits).await? else { return Ok(traits.clone()) };
-        if self.chain.terms_of(arbiter).await?.is_none() {
-            let made = self.account.execute(Call::Trust(TrustCall::Offer { terms })).await?;
+        let version = self.chain.deployment().newest();
+        if self.chain.terms_of(version, arbiter).await?.is_none() {
+            let made = self.account.execute(version.call(TrustCall::Offer { terms })).await?;
             tracing::info!(%terms, %arbiter, tx = %made.hash, "made the arbiter of new terms of service");
         }
         with_arbiter(traits, arbiter)
@@ -181,10 +215,12 @@ impl Core {
 
     /// The traits of a bid, with the arbiter of the terms of service that they name.
     pub(crate) async fn want_service_levels(&self, traits: &Traits) -> Result<Traits, EngineError> {
-        match self.arbiter_for(traits).await? {
-            Some((_, arbiter)) => with_arbiter(traits, arbiter),
-            None => Ok(traits.clone()),
-        }
+        let Some((terms, arbiter)) = self.arbiter_for(traits).await? else { return Ok(traits.clone()) };
+        // A bid that continues an old lease names the arbiter of the first version, and would fit no offer with both.
+        let former = arbiter_of(traits);
+        let is_same = self.terms_of(former).await?.is_some_and(|judged| judged.terms == terms);
+        let kept = traits.iter().filter(|one| !is_same || *one != arbiter_trait(former));
+        with_arbiter(&Traits::new(kept).map_err(|error| EngineError::Invalid(error.to_string()))?, arbiter)
     }
 
     async fn arbiter_for(&self, traits: &Traits) -> Result<Option<(SlaTerms, Address)>, EngineError> {

@@ -2,7 +2,7 @@
 //! committees paid on whose slots the lot has fallen, and takes its earnings.
 
 use std::{
-    collections::BTreeSet,
+    collections::{BTreeMap, BTreeSet},
     sync::{
         Mutex, PoisonError,
         atomic::{AtomicBool, Ordering},
@@ -10,7 +10,7 @@ use std::{
 };
 
 use alloy_primitives::{B256, U256};
-use sublet_chain::{Call, Funds, TrustCall};
+use sublet_chain::{Funds, TrustCall, Version};
 use sublet_market::{amount::format_amount, sla::EPOCH};
 use sublet_store::{Attested, Purchase};
 
@@ -35,14 +35,17 @@ pub(super) struct Earnings {
 }
 
 impl Core {
-    /// Has validators look at the machines of this buyer's leases. Gives what a slot of each may cost together, base units.
-    pub(super) async fn begin_service_levels(&self) -> Result<u128, EngineError> {
-        let (mut pay, maker) = (0_u128, self.account.maker());
+    /// Has validators look at the machines of this buyer's leases. Gives what a slot of each may cost together in each
+    /// version of the contracts, base units.
+    pub(super) async fn begin_service_levels(&self) -> Result<BTreeMap<Version, u128>, EngineError> {
+        let maker = self.account.maker();
+        let mut pay: BTreeMap<Version, u128> =
+            self.chain.deployment().versions().iter().map(|version| (*version, 0)).collect();
         let mut leases = self.under_terms().await?;
         leases.retain(|(lease, _)| lease.view.buyer == maker);
         // Without gas nobody can be asked for anything.
         if leases.is_empty() || !self.account.has_gas().await? {
-            return Ok(0);
+            return Ok(pay);
         }
         let begun = self.facts_of(&leases.iter().map(|(lease, _)| lease.id).collect()).await?;
         for (lease, terms) in leases {
@@ -52,17 +55,21 @@ impl Core {
             if quoted.is_some_and(|quoted| quoted < deposit) {
                 continue;
             }
-            pay = pay.saturating_add(deposit);
+            pay.entry(terms.version).and_modify(|pay| *pay = pay.saturating_add(deposit));
             if !begun.contains_key(&lease.id) {
-                contain(lease.id, "have validators look at a machine", self.begin(lease.id).await);
+                contain(
+                    lease.id,
+                    "have validators look at a machine",
+                    self.begin(terms.version, lease.id).await,
+                );
             }
         }
         Ok(pay)
     }
 
-    async fn begin(&self, lease: B256) -> Result<(), EngineError> {
-        if self.chain.counts_from(lease).await? == 0 {
-            let done = self.account.execute(Call::Trust(TrustCall::Begin { lease })).await?;
+    async fn begin(&self, version: Version, lease: B256) -> Result<(), EngineError> {
+        if self.chain.counts_from(version, lease).await? == 0 {
+            let done = self.account.execute(version.call(TrustCall::Begin { lease })).await?;
             tracing::info!(%lease, tx = %done.hash, "validators look at a machine from the second next epoch on");
         }
         self.sla.known.forget(&lease);
@@ -70,30 +77,30 @@ impl Core {
     }
 
     /// Keeps as much in the contract as this buyer's leases may have to pay at once, and takes back what is not needed.
-    pub(super) async fn tend_funds(&self, wanted: u128) -> Result<(), EngineError> {
+    pub(super) async fn tend_funds(&self, version: Version, wanted: u128) -> Result<(), EngineError> {
         let (maker, key) = (self.account.maker(), self.account.key());
         if wanted > 0 {
-            let Funds { amount, free_at } = self.chain.funds_of(maker).await?;
+            let Funds { amount, free_at } = self.chain.funds_of(version, maker).await?;
             if amount < wanted || free_at > 0 {
-                self.put_in(wanted.saturating_sub(amount)).await?;
+                self.put_in(version, wanted.saturating_sub(amount)).await?;
             }
         }
         if wanted > 0 && key == maker {
             return Ok(());
         }
-        let Funds { amount: worth, free_at } = self.chain.funds_of(key).await?;
+        let Funds { amount: worth, free_at } = self.chain.funds_of(version, key).await?;
         let call = match free_at {
             _ if worth == 0 => return Ok(()),
             0 => TrustCall::Release { worth },
             free_at if free_at <= self.now() => TrustCall::TakeFunds { worth },
             _ => return Ok(()),
         };
-        let done = self.account.execute(Call::Trust(call)).await?;
+        let done = self.account.execute(version.call(call)).await?;
         tracing::info!(call = done.call, amount = %format_amount(worth), tx = %done.hash, "what is left or earned of validators' pay");
         Ok(())
     }
 
-    async fn put_in(&self, missing: u128) -> Result<(), EngineError> {
+    async fn put_in(&self, version: Version, missing: u128) -> Result<(), EngineError> {
         let (token, key) = (self.chain.deployment().unit(), self.account.key());
         let missing = token.payable(missing);
         let wallet = self.chain.balances(key).await?.wallet;
@@ -114,10 +121,10 @@ impl Core {
         }
         let coins = U256::from(token.coins(missing));
         if !coins.is_zero() {
-            self.account.execute(Call::Trust(TrustCall::ApproveFunds { coins })).await?;
+            self.account.execute(version.call(TrustCall::ApproveFunds { coins })).await?;
         }
         let call = TrustCall::Fund { account: self.account.maker(), coins };
-        let done = self.account.execute(Call::Trust(call)).await?;
+        let done = self.account.execute(version.call(call)).await?;
         tracing::info!(amount = %format_amount(missing), tx = %done.hash, "put in what validators may earn");
         Ok(())
     }
@@ -151,7 +158,7 @@ impl Core {
     /// Whether there is nothing left to do about a slot.
     async fn claim_pay_of(&self, lease: B256, slot: u64, facts: &Facts) -> Result<bool, EngineError> {
         let Facts { terms, rate, .. } = facts;
-        let drawn_by = terms.drawn_by(slot);
+        let (version, drawn_by) = (terms.version, terms.drawn_by(slot));
         let end = slot.saturating_add(terms.slot.into());
         let due = if terms.lot == 1 { end } else { drawn_by.saturating_mul(EPOCH) };
         let now = self.now();
@@ -159,13 +166,15 @@ impl Core {
             return Ok(terms.pay_bps == 0);
         }
         if terms.lot > 1 {
-            let Some(seed) = self.lot_of(drawn_by).await? else { return Ok(false) };
+            let Some(seed) = self.lot_of(version, drawn_by).await? else { return Ok(false) };
             if !terms.is_paid(seed, lease, slot) {
                 return Ok(true);
             }
         }
-        let attested = Attested { lease, slot, votes: self.p2p.said().of_slot(lease, slot) };
-        let committees = self.committees(epoch_of(slot)).await?;
+        let (mut votes, slashed) = (self.p2p.said().of_slot(lease, slot), self.chain.slashed(version).await?);
+        votes.retain(|(validator, _)| !slashed.contains(validator));
+        let attested = Attested { lease, slot, votes };
+        let committees = self.committees(version, epoch_of(slot)).await?;
         let is = |up| majority(&committees, terms, &attested, up);
         // Others may have heard more.
         let Some(votes) = is(true).or_else(|| is(false)) else { return Ok(false) };
@@ -176,19 +185,21 @@ impl Core {
         if now < due.saturating_add(u64::try_from(place).unwrap_or(u64::MAX).saturating_mul(TURN)) {
             return Ok(false);
         }
-        if !(self.chain.decided(lease, terms.window_of(slot)).await?.paid & terms.bit_of(slot)).is_zero() {
+        if !(self.chain.decided(version, lease, terms.window_of(slot)).await?.paid & terms.bit_of(slot))
+            .is_zero()
+        {
             return Ok(true);
         }
-        self.draw(slot).await?;
+        self.draw(version, slot).await?;
         if terms.lot > 1 {
-            self.draw(drawn_by.saturating_add(1).saturating_mul(EPOCH)).await?;
+            self.draw(version, drawn_by.saturating_add(1).saturating_mul(EPOCH)).await?;
         }
         let earners = u128::try_from(votes.len()).unwrap_or(u128::MAX);
         // Its own part, and a quarter of the others'.
         let part = terms.pay(*rate) / u128::from(terms.committee).max(1);
         let worth = (part / 4).saturating_mul(earners.saturating_add(3));
         let call = TrustCall::Pay { lease, finding: finding(slot, votes), worth };
-        match self.account.execute(Call::Trust(call)).await {
+        match self.account.execute(version.call(call)).await {
             Ok(done) => {
                 tracing::info!(%lease, slot, earners, tx = %done.hash, gas = done.gas_used, "a committee was paid")
             }
@@ -202,14 +213,14 @@ impl Core {
     }
 
     /// The random number by which the lot is drawn, once it is there.
-    async fn lot_of(&self, epoch: u64) -> Result<Option<B256>, EngineError> {
+    async fn lot_of(&self, version: Version, epoch: u64) -> Result<Option<B256>, EngineError> {
         let known = || self.sla.lots.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some(seed) = known().get(&epoch) {
+        if let Some(seed) = known().get(&(epoch, version)) {
             return Ok(Some(*seed));
         }
-        let Some(seed) = self.chain.epoch_seed(epoch).await? else { return Ok(None) };
+        let Some(seed) = self.chain.epoch_seed(version, epoch).await? else { return Ok(None) };
         let mut lots = known();
-        lots.insert(epoch, seed);
+        lots.insert((epoch, version), seed);
         while lots.len() > super::MOST_EPOCHS {
             lots.pop_first();
         }

@@ -13,7 +13,7 @@ use sublet_market::{
 use sublet_store::{Attested, ChainLease, WeightedTime};
 
 use super::{
-    committee_of, contain, epoch_of,
+    Judged, committee_of, contain, epoch_of,
     quorum::{agreed, down_share},
 };
 use crate::{Core, EngineError};
@@ -88,7 +88,7 @@ impl Core {
             if end.saturating_add(LATE) > now {
                 continue;
             }
-            let committees = self.committees(epoch_of(slot)).await;
+            let committees = self.committees(facts.terms.version, epoch_of(slot)).await;
             let Some(committees) = contain(lease, "count a slot", committees) else { continue };
             counted.push((slot, lease));
             let attested = Attested { lease, slot, votes: said.of_slot(lease, slot) };
@@ -134,9 +134,9 @@ impl Core {
     }
 
     /// What the committee of a slot has agreed on, as far as this node has heard.
-    async fn found(&self, lease: B256, slot: u64, terms: &SlaTerms) -> Result<Option<bool>, EngineError> {
+    async fn found(&self, lease: B256, slot: u64, terms: &Judged) -> Result<Option<bool>, EngineError> {
         let attested = Attested { lease, slot, votes: self.p2p.said().of_slot(lease, slot) };
-        let committees = self.committees(epoch_of(slot)).await?;
+        let committees = self.committees(terms.version, epoch_of(slot)).await?;
         let is = |up| agreed(&committees, terms, &attested, up).is_some();
         Ok(if is(true) { Some(true) } else { is(false).then_some(false) })
     }
@@ -156,7 +156,7 @@ impl Core {
             _ => lease.view.funded_until.into(),
         };
         let end = terms.slot_at(end);
-        let from = self.chain.counts_from(id).await?;
+        let from = self.chain.counts_from(terms.version, id).await?;
         let mut slots = Vec::new();
         let first = end.saturating_sub(length.saturating_mul(SHOWN)).max(from);
         let mut slot = if from == 0 { end } else { terms.slot_at(first.saturating_add(length - 1)) };
@@ -164,11 +164,11 @@ impl Core {
             slots.push(self.shown(id, slot, &terms).await?);
             slot = slot.saturating_add(length);
         }
-        let decided = self.chain.decided(id, terms.window_of(self.now())).await?;
-        Ok(Some(MachineUptime { terms, from, slots, credited: decided.missed.count_ones() }))
+        let decided = self.chain.decided(terms.version, id, terms.window_of(self.now())).await?;
+        Ok(Some(MachineUptime { terms: *terms, from, slots, credited: decided.missed.count_ones() }))
     }
 
-    async fn shown(&self, lease: B256, at: u64, terms: &SlaTerms) -> Result<FoundSlot, EngineError> {
+    async fn shown(&self, lease: B256, at: u64, terms: &Judged) -> Result<FoundSlot, EngineError> {
         let votes = self.p2p.said().of_slot(lease, at);
         if votes.is_empty() {
             return Ok(FoundSlot { at, up: None, latency_ms: 0 });
@@ -185,8 +185,8 @@ impl Core {
     }
 
     /// How many of a slot's committee must agree now.
-    pub(super) async fn needed_now(&self, lease: B256, terms: &SlaTerms) -> Result<usize, EngineError> {
-        let committees = self.committees(epoch_of(self.now())).await?;
+    pub(super) async fn needed_now(&self, lease: B256, terms: &Judged) -> Result<usize, EngineError> {
+        let committees = self.committees(terms.version, epoch_of(self.now())).await?;
         Ok(terms.needed(committee_of(&committees, lease, 0, terms).count()))
     }
 }

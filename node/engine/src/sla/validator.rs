@@ -12,16 +12,19 @@ use std::{
 };
 
 use alloy_primitives::{Address, B256};
-use sublet_chain::{Call, TrustCall};
 use sublet_market::{
     LeaseState,
-    amount::format_amount,
     sla::{Attestation, SlaTerms},
 };
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
-use super::{contain, excuse::Parties, key_exchange};
+use super::{
+    Judged, contain,
+    excuse::Parties,
+    key_exchange,
+    stake::{Stakes, Staking},
+};
 use crate::{
     Core, EngineError,
     buyer::Buyer,
@@ -47,8 +50,7 @@ const LONGEST_SPREAD: u64 = 1_800;
 pub struct Validator {
     core: Arc<Core>,
     buyer: Arc<Buyer>,
-    /// Whether it is to be one, or to leave.
-    stay: bool,
+    staking: Staking,
     jobs: Arc<Jobs>,
     /// The host keys that were seen first, by lease.
     keys: Mutex<HashMap<B256, Vec<u8>>>,
@@ -64,7 +66,7 @@ struct Watched {
     nodes: Parties,
     buyer: Address,
     rate: u64,
-    terms: SlaTerms,
+    terms: Judged,
     /// The first second that counts.
     from: u64,
     /// Its funds end here, as far as is known.
@@ -90,11 +92,11 @@ struct Memory {
 }
 
 impl Validator {
-    /// An engine; nothing happens before [`Validator::run`]. One that is not to stay leaves, and takes its stake back.
+    /// An engine; nothing happens before [`Validator::run`].
     #[must_use]
-    pub fn new(core: Arc<Core>, buyer: Arc<Buyer>, stay: bool, stop: CancellationToken) -> Arc<Self> {
+    pub fn new(core: Arc<Core>, buyer: Arc<Buyer>, staking: Staking, stop: CancellationToken) -> Arc<Self> {
         let (keys, over) = (Mutex::default(), Mutex::default());
-        Arc::new(Self { core, buyer, stay, jobs: Jobs::new(stop), keys, over, secret: RandomState::new() })
+        Arc::new(Self { core, buyer, staking, jobs: Jobs::new(stop), keys, over, secret: RandomState::new() })
     }
 
     /// Looks at machines until `stop`.
@@ -102,50 +104,43 @@ impl Validator {
         let Some(began) = self.core.attests_after() else { return stop.cancelled().await };
         self.core.sla.earnings.is_validator.store(true, Ordering::Relaxed);
         let mut memory = Memory { next_block: self.core.chain.deployment().block, ..Memory::default() };
-        for pass in 0_u32.. {
-            if pass.is_multiple_of(STAKE_PASSES)
-                && let Err(error) = self.tend_stake().await
-            {
-                tracing::warn!(%error, "this node is no validator yet, or cannot leave; trying again in a minute");
+        let looking = async {
+            loop {
+                if let Err(error) = self.pass(&mut memory, began).await {
+                    tracing::warn!(%error, "cannot tell which machines to look at; trying again");
+                }
+                tokio::time::sleep(PASS).await;
             }
-            if let Err(error) = self.pass(&mut memory, began).await {
-                tracing::warn!(%error, "cannot tell which machines to look at; trying again");
-            }
-            tokio::select! {
-                biased;
-                () = stop.cancelled() => break,
-                () = tokio::time::sleep(PASS) => {}
-            }
+        };
+        // Side by side: a transaction that waits for its block holds up no probe.
+        tokio::select! {
+            biased;
+            () = stop.cancelled() => {}
+            () = self.keep_stakes() => {}
+            () = looking => {}
         }
     }
 
-    /// Joins, or leaves and takes the stake back when it is free.
-    async fn tend_stake(&self) -> Result<(), EngineError> {
-        let (core, key) = (&self.core, self.core.account.key());
-        let (is_seated, free_at, coins) = core.chain.validator(key).await?;
-        let is_free = free_at > 0 && free_at <= core.now();
-        let calls = match (self.stay, is_seated) {
-            (_, false) if is_free => vec![TrustCall::TakeStake],
-            (true, false) if free_at == 0 => {
-                let stake = core.chain.deployment().unit().base_units(coins.saturating_to());
-                let wallet = core.chain.balances(key).await?.wallet;
-                if wallet < stake {
-                    return Err(EngineError::Funds(format!(
-                        "a validator locks {}, the wallet {key} holds {}: get more, or remove [validator] from node.toml",
-                        format_amount(stake),
-                        format_amount(wallet)
-                    )));
-                }
-                vec![TrustCall::ApproveStake { coins }, TrustCall::Join]
+    async fn keep_stakes(&self) {
+        let mut stakes = Stakes::new(Arc::clone(&self.core), self.staking.clone());
+        let mut of_stakes = None;
+        for pass in 0_u32.. {
+            if pass.is_multiple_of(STAKE_PASSES) {
+                let tended = async {
+                    stakes.tend().await?;
+                    stakes.remark().await
+                };
+                of_stakes = tended
+                    .await
+                    .unwrap_or_else(|error| Some(format!("this validator cannot join or leave: {error}")));
             }
-            (false, true) => vec![TrustCall::Quit],
-            _ => return Ok(()),
-        };
-        for call in calls {
-            let done = core.account.execute(Call::Trust(call)).await?;
-            tracing::info!(call = done.call, tx = %done.hash, "the stake of this validator");
+            let of_reveal = stakes.reveal().await.err();
+            let of_reveal = of_reveal.map(|error| {
+                format!("this validator cannot reveal, which is fined at the end of the epoch: {error}")
+            });
+            self.core.note_validator_trouble(of_reveal.or_else(|| of_stakes.clone()));
+            tokio::time::sleep(PASS).await;
         }
-        Ok(())
     }
 
     async fn pass(self: &Arc<Self>, memory: &mut Memory, began: u64) -> Result<(), EngineError> {
@@ -237,7 +232,7 @@ impl Validator {
     /// Looks once, and says what it found.
     async fn look(&self, lease: B256, watched: Watched, slot: u64) -> JobEnd {
         let Watched { nodes, buyer, rate, terms, .. } = watched;
-        let funds = self.core.chain.funds_of(buyer).await;
+        let funds = self.core.chain.funds_of(terms.version, buyer).await;
         if funds.is_ok_and(|funds| funds.counted() < terms.pay(rate)) {
             tracing::debug!(%lease, slot, %buyer, "nobody pays for a look at this machine");
             return JobEnd::Done;

@@ -21,6 +21,7 @@ pub(crate) async fn effect(
     call: &[u8],
 ) -> Result<String, ChainError> {
     let amount = |coins: u128| format_amount(token.base_units(coins));
+    let is_first = application.version == sublet_chain::Version::First;
     let text = match Calls::abi_decode(call) {
         Ok(Calls::specify(call)) => specified(application, &call).await?,
         Ok(Calls::publish(call)) => images(&call.artifacts_),
@@ -36,10 +37,11 @@ pub(crate) async fn effect(
                 pay,
             } = call.settings_;
             let [stake, pay] = [seatStake, pay].map(|coins| amount(coins.to()));
+            let drawn =
+                if is_first { format!(" and is drawn {drawBlocks} blocks ahead") } else { String::new() };
             Some(format!(
-                "a seat takes {stake}, a worker earns {pay}; an epoch lasts {epochSeconds} s and is drawn {drawBlocks} blocks \
-                 ahead; at most {mostHosts} hosts of at least {leastSeats} seats, who leave in {leaveSeconds} s and are out after \
-                 {mostMisses} misses"
+                "a seat takes {stake}, a worker earns {pay}; an epoch lasts {epochSeconds} s{drawn}; at most {mostHosts} hosts \
+                 of at least {leastSeats} seats, who leave in {leaveSeconds} s and are out after {mostMisses} misses"
             ))
         }
         Ok(Calls::entrust(call)) => {
@@ -51,7 +53,16 @@ pub(crate) async fn effect(
             MODULES.get(usize::from(call.module)).map(|module| format!("entrust {module} to {manager}"))
         }
         Ok(Calls::expel(call)) => {
-            Some(format!("expel {}, and burn {} of its stake", call.account, amount(call.forfeit.to())))
+            let bound = if is_first || call.forfeit.is_zero() {
+                ""
+            } else {
+                ", a tenth at most, unless it leaves in time"
+            };
+            Some(format!(
+                "expel {}, and burn {} of its stake{bound}",
+                call.account,
+                amount(call.forfeit.to())
+            ))
         }
         Ok(Calls::setBlocked(call)) => {
             Some(format!("{} {}", if call.blocked_ { "block" } else { "unblock" }, call.what))

@@ -90,7 +90,7 @@ async fn validators(
     }
     let (from, until) = month.bounds();
     let (flows, funds) =
-        (chain.deposit_flows(account, &bought, from..until).await?, chain.funds_of(account).await?);
+        (chain.deposit_flows(account, &bought, from..until).await?, chain.all_funds_of(account).await?);
     let bill = ValidatorsBill {
         deposited: Amount(flows.deposited),
         paid: Amount(flows.paid),

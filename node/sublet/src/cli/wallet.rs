@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use alloy_primitives::Address;
 use clap::{Args, Subcommand};
 use serde_json::json;
-use sublet_api::types;
+use sublet_api::{extras::FullPoints, types};
 use sublet_base::home::Home;
 use sublet_keys as keys;
 use sublet_keys::{
@@ -131,7 +131,7 @@ impl OperatorKey {
 /// Reputation points.
 #[derive(Debug, Subcommand)]
 pub(super) enum Points {
-    /// Show points and free balance of an address.
+    /// Show points, free balance and uptime credits of an address.
     Show {
         /// The account's address; this node's own by default.
         #[arg(value_name = "ADDRESS")]
@@ -175,18 +175,17 @@ impl Points {
             Some(address) => address,
             None => context.maker().await?,
         };
-        let points: types::Points = match context.node_if_running().await? {
+        let points: FullPoints = match context.node_if_running().await? {
             Some(client) => client.get(&format!("/v1/points/{address}")).await?,
-            None => {
-                let maker = context.reader().await?.1.maker(address).await?;
-                types::Points { address, points: maker.points, free: types::Amount(maker.free) }
-            }
+            None => crate::http::wallet::reputation(&context.reader().await?.1, address).await?,
         };
         context.output.print(&points, |points| {
             facts(&[
                 ("address", points.address.to_string()),
                 ("points", points.points.to_string()),
                 ("free in the Market", points.free.to_string()),
+                ("uptime credits paid", points.extras.uptime_credited.to_string()),
+                ("uptime credits unpaid", points.extras.uptime_unpaid.to_string()),
             ])
         })
     }

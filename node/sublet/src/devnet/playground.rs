@@ -15,7 +15,7 @@ use sublet_base::{
     port::free_port,
     wall,
 };
-use sublet_chain::{Call, Chain, TrustCall, anvil::AnvilConfig};
+use sublet_chain::{Chain, HashChain, TrustCall, Version, anvil::AnvilConfig};
 use sublet_keys::NewWallet;
 use sublet_market::{
     Resources, Traits,
@@ -177,11 +177,12 @@ async fn fund(net: &Devnet, member: &Member) -> anyhow::Result<()> {
     if !member.is_validator {
         return Ok(net.fund(address, member.funds).await?);
     }
-    let (_, _, stake) = net.bank.validator(address).await?;
+    let (_, _, stake) = net.bank.validator(Version::Second, address).await?;
     net.fund(address, member.funds.saturating_add(stake.saturating_to())).await?;
     let chain = Chain::connect(net.anvil.url(), net.deployment.clone(), member.key.clone()).await?;
-    for call in [TrustCall::ApproveStake { coins: stake }, TrustCall::Join] {
-        chain.execute(Call::Trust(call)).await?;
+    let commitment = HashChain::new(chain.beacon_secret(&member.key.clone().into(), 1).await?).commitment();
+    for call in [TrustCall::ApproveStake { coins: stake }, TrustCall::JoinWith { commitment }] {
+        chain.execute(Version::Second.call(call)).await?;
     }
     Ok(())
 }

@@ -5,10 +5,10 @@ use axum::{
     Json,
     extract::{Path, State},
 };
-use sublet_chain::{InfraOrder, InfraPart, TxReport};
+use sublet_chain::{Chain, ChainError, InfraOrder, InfraPart, TxReport};
 use sublet_engine::{EngineError, account::Account};
 
-use sublet_api::extras::FullWallet;
+use sublet_api::extras::{FullPoints, FullWallet};
 use sublet_api::types::{
     Amount, InfraTransaction, MoveTokens, Operator, Points, SendTokens, Transaction, Wallet,
 };
@@ -19,7 +19,7 @@ pub(super) async fn show(State(state): State<ApiState>) -> Result<Json<FullWalle
     let wallet = wallet(&state.core.account, state.buyer.floor()).await?;
     let (chain, reserved) = (&state.core.chain, Some(Amount(state.core.reserved()?)));
     let has_validators = chain.deployment().attesting().is_ok();
-    let funds = if has_validators { Some(chain.funds_of(wallet.address).await?) } else { None };
+    let funds = if has_validators { Some(chain.all_funds_of(wallet.address).await?) } else { None };
     let funds = funds.filter(|funds| funds.amount > 0);
     Ok(Json(FullWallet::new(Wallet { reserved, ..wallet }, |extras| {
         extras.for_validators = funds.map(|funds| Amount(funds.amount));
@@ -108,9 +108,16 @@ pub(super) async fn set_operator(
 pub(super) async fn points(
     State(state): State<ApiState>,
     Path(address): Path<Address>,
-) -> Result<Json<Points>, ApiError> {
-    let maker = state.core.chain.maker(address).await?;
-    Ok(Json(Points { address, points: maker.points, free: Amount(maker.free) }))
+) -> Result<Json<FullPoints>, ApiError> {
+    Ok(Json(reputation(&state.core.chain, address).await?))
+}
+
+/// An account's points, and beside them what uptime promises have cost it.
+pub(crate) async fn reputation(chain: &Chain, address: Address) -> Result<FullPoints, ChainError> {
+    let (maker, record) = (chain.maker(address).await?, chain.record_of(address).await?);
+    Ok(FullPoints::new(Points { address, points: maker.points, free: Amount(maker.free) }, |extras| {
+        (extras.uptime_credited, extras.uptime_unpaid) = (Amount(record.credited), Amount(record.unpaid));
+    }))
 }
 
 pub(crate) fn transaction(call: &str, report: &TxReport) -> Transaction {

@@ -6,7 +6,7 @@ use sublet::devnet::{Devnet, NodeProcess};
 use sublet_market::{amount::BASE_UNITS_PER_CTK, sla::EPOCH};
 use sublet_tests::{
     command::until,
-    infra::{add_validators, pass},
+    infra::{add_validators, pass, skip_to_draws},
 };
 
 use super::{QUICK, document, state, wait, write};
@@ -59,6 +59,11 @@ async fn a_worker_with_less_memory_than_specified_is_missed() {
     wait(&net, EPOCH).await;
     let stingy = other_qemu(dir.path().join("qemu"), MEMORY_OF_256_MIB, "128M");
     let host = add_host(&mut net, "stingy", &application, [&stingy, ""]).await;
+    let has_begun = async || {
+        skip_to_draws(&net).await?;
+        Ok((state(&host).await["epoch"] == 1).then_some(()))
+    };
+    until("the validators draw no epoch", SOON, has_begun).await.unwrap();
     until_printed(&host, "sublet-guest: ready").await;
     // It is other hosts who show what speaks against one.
     add_host(&mut net, "honest", &application, ["", ""]).await;

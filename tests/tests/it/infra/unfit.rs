@@ -37,8 +37,6 @@ async fn a_host_stays_out_while_it_cannot_run_the_document_and_resigns_where_tha
     let founder = net.add_node("founder", 10 * BASE_UNITS_PER_CTK, None).await.unwrap();
     let typo = document(1, "1h").replace("image: tiny", "image: tinny");
     let (ada, shop) = unfit_host(&mut net, &founder, ("ada", &write(dir.path(), &typo))).await;
-    let funded = ask(&founder, &["infra", "fund", "shop", "1 CTK"]).await;
-    assert!(funded.code == Some(0) && funded.stderr.contains("not safe for real money"), "{funded:?}");
     let (shop, account) =
         (net.bank.application(shop.parse().unwrap()).await.unwrap(), ada.address().unwrap());
     // Out from the second epoch on; a host that went on reporting would be back in the third.

@@ -45,7 +45,7 @@ pub(in crate::cli) struct Create {
     /// Part of all stake that has to vote, in percent.
     #[arg(long, default_value_t = 40, value_parser = clap::value_parser!(u8).range(1..=100), value_name = "PERCENT", help_heading = "Votes, for good")]
     quorum: u8,
-    /// Blocks from the end of the joins to the one whose randomness deals the seats.
+    /// Blocks from the end of the joins to the one whose randomness deals the seats; on a market without the second contracts only.
     #[arg(long, default_value_t = 32, value_name = "N")]
     draw_blocks: u16,
     #[command(flatten)]
@@ -200,13 +200,17 @@ pub(super) async fn plan(context: &Context, text: &str, file: &Path) -> anyhow::
     })
 }
 
-/// The call that brings the settings to what a document's policies say, and who may make it; nothing where they are so.
+/// The call that brings the settings to what a document's policies say, and who may make it; nothing where they are so, or
+/// announced.
 async fn resettle(
     chain: &Chain,
     application: &Application,
     new: &Specification,
 ) -> anyhow::Result<Option<(Address, Contract::changeCall)>> {
-    let now = application.ask(Contract::settingsCall {}).await?;
+    let now = match application.announced().await? {
+        Some((announced, _)) => announced,
+        None => application.ask(Contract::settingsCall {}).await?,
+    };
     let settings_ = settings_of(&new.terms, &chain.deployment().unit(), now.drawBlocks);
     if settings_ == now {
         return Ok(None);
@@ -252,6 +256,7 @@ impl Change {
             Some((manager, _)) => stay(manager),
             None => {}
         }
+        super::show::note_announced(&chain, &application).await?;
         said(context, &application, &done, &format!("version {} says:\n{}", version + 1, changes.join("\n")))
     }
 
@@ -288,9 +293,11 @@ impl Change {
     pub(super) async fn configure(self, context: &Context) -> anyhow::Result<()> {
         let (new, found) = (read(&self.file)?, self.managed.find(context).await?);
         let Some((_, call)) = resettle(&found.0, &found.1, &new).await? else {
+            super::show::note_announced(&found.0, &found.1).await?;
             return said(context, &found.1, &[], "nothing has changed");
         };
-        self.managed.decide(context, &found, Module::Core, call).await
+        self.managed.decide(context, &found, Module::Core, call).await?;
+        super::show::note_announced(&found.0, &found.1).await
     }
 }
 

@@ -3,7 +3,7 @@
 use alloy::sol_types::SolCall as _;
 use alloy_primitives::{Address, B256, U256};
 use clap::Args;
-use sublet_chain::{InfraOrder, InfraPart};
+use sublet_chain::{InfraOrder, InfraPart, Version};
 use sublet_contracts::{Application as Contract, Treasury};
 use sublet_market::amount::format_amount;
 
@@ -42,7 +42,7 @@ pub(in crate::cli) struct Fund {
     yes: bool,
 }
 
-const UNSAFE_POT: &str = "this Treasury contract is not safe for real money: validators, also former ones, can pay a whole pot to any \
+const UNSAFE_POT: &str = "this application has the first Treasury contract, which is not safe for real money: validators, also former ones, can pay a whole pot to any \
                           account, and the application's manager can take it. Give no more than you can lose";
 
 impl Join {
@@ -92,7 +92,9 @@ impl Join {
 impl Fund {
     pub(super) async fn run(self, context: &Context) -> anyhow::Result<()> {
         let (chain, application) = find(context, &self.target.application).await?;
-        despite(&[UNSAFE_POT.to_owned()], self.yes)?;
+        if application.version == Version::First {
+            despite(&[UNSAFE_POT.to_owned()], self.yes)?;
+        }
         let amount = U256::from(chain.deployment().unit().coins(self.amount));
         let data = Treasury::fundCall { application: application.address, amount }.abi_encode().into();
         let (application_, part) = (Some(application.address), InfraPart::Treasury);

@@ -35,7 +35,7 @@ pub(in crate::cli) struct Expel {
     managed: Managed,
     /// The host.
     host: Address,
-    /// How much of its stake is burned.
+    /// How much of its stake is burned: a tenth at most, and only if it does not leave in time.
     #[arg(long, default_value = "0", value_parser = values::amount, value_name = "AMOUNT")]
     burn: u128,
 }

@@ -1,8 +1,9 @@
 //! What the chain says of applications.
 
+use alloy::sol_types::SolCall as _;
 use serde_json::json;
 use sublet_api::infra::{ApplicationInfo, ApplicationStatus, HostInfo, WorkerInfo};
-use sublet_chain::Application;
+use sublet_chain::{Application, Chain, Version};
 use sublet_contracts::Application as Contract;
 use sublet_infra::Specification;
 
@@ -11,7 +12,7 @@ use crate::{
     applications,
     cli::{
         Context, Refused,
-        output::{Output, facts, table},
+        output::{Output, facts, note, table},
         values::time,
     },
 };
@@ -62,7 +63,22 @@ pub(super) async fn list(context: &Context) -> anyhow::Result<()> {
 pub(super) async fn status(context: &Context, text: &str) -> anyhow::Result<()> {
     let (chain, application) = find(context, text).await?;
     let status = applications::status(&chain, &application).await?;
-    context.output.print(&status, told)
+    context.output.print(&status, told)?;
+    let is_drawing = application.ask(Contract::epochCall {}).await?.drawBlock > 0;
+    if is_drawing && application.version == Version::Second {
+        note(format_args!("the next epoch waits for the validators' random number, 20 minutes at most"));
+    }
+    note_announced(&chain, &application).await
+}
+
+/// Says which settings wait, if any do.
+pub(super) async fn note_announced(chain: &Chain, application: &Application) -> anyhow::Result<()> {
+    if let Some((settings_, due_at)) = application.announced().await? {
+        let call = Contract::changeCall { settings_ }.abi_encode();
+        let what = applications::effect(application, &chain.deployment().unit(), &call).await?;
+        note(format_args!("announced for the first epoch after {}: {what}", time(due_at)));
+    }
+    Ok(())
 }
 
 fn told(status: &ApplicationStatus) -> String {

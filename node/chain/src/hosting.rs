@@ -1,0 +1,88 @@
+//! What a host does and hears in an application, where the two versions differ.
+
+use alloy::{providers::Provider as _, sol_types::SolValue as _};
+use alloy_primitives::{Address, B256, Bytes, keccak256};
+use sublet_contracts::{Application as Contract, Application2, IApplication};
+
+use super::{Application, ChainError, TxReport, Version, history::wrong};
+
+impl Application {
+    /// Says which workers are up in an epoch.
+    ///
+    /// # Errors
+    /// As [`super::Chain::execute`]; the second version refuses it once that epoch is over.
+    pub async fn report(
+        &self,
+        number: u32,
+        node: B256,
+        reports: Vec<IApplication::Report>,
+    ) -> Result<TxReport, ChainError> {
+        if self.version == Version::First {
+            return self.send(Contract::reportCall { node, reports }).await;
+        }
+        let report =
+            |IApplication::Report { seat, addressHash: hash, measurement }| (seat, hash, measurement).into();
+        let reports = reports.into_iter().map(report).collect();
+        self.send(Application2::reportInCall { number, node, reports }).await
+    }
+
+    /// Whether the number that deals the next epoch is there.
+    ///
+    /// # Errors
+    /// The RPC does not answer.
+    pub async fn is_drawn(&self, epoch: &IApplication::Epoch) -> Result<bool, ChainError> {
+        Ok(match (epoch.drawBlock, self.version) {
+            (0, _) => false,
+            (block, Version::First) => self.chain.newest().head.number > block,
+            (number, Version::Second) => self.chain.revealed_seed(number).await?.is_some(),
+        })
+    }
+
+    /// What `openEpoch` is shown of the draw: the block's header in RLP, and nothing in the second version.
+    ///
+    /// # Errors
+    /// The endpoint has no such block, or its fields do not make its hash.
+    pub async fn header(&self, number: u64) -> Result<Bytes, ChainError> {
+        if self.version == Version::Second {
+            return Ok(Bytes::new());
+        }
+        let rpc = self.chain.rpc();
+        let block =
+            rpc.ask("eth_getBlockByNumber", rpc.provider().get_block_by_number(number.into())).await?;
+        let problem =
+            |reason: &str| ChainError::Decode { what: "a block's header", reason: reason.to_owned() };
+        let header = block.ok_or_else(|| problem("the endpoint does not have the block"))?.header;
+        let encoded = alloy_rlp::encode(&header.inner);
+        if keccak256(&encoded) != header.hash {
+            return Err(problem("its fields do not make its hash: this chain's headers have others"));
+        }
+        Ok(encoded.into())
+    }
+
+    /// Settings that wait, and from when on they may hold.
+    ///
+    /// # Errors
+    /// The RPC does not answer.
+    pub async fn announced(&self) -> Result<Option<(IApplication::Settings, u64)>, ChainError> {
+        if self.version == Version::First {
+            return Ok(None);
+        }
+        let found = self.ask(Application2::announcedCall {}).await?;
+        let settings = IApplication::Settings::abi_decode(&found.settings_.abi_encode());
+        let settings = settings.map_err(|error| wrong(error.to_string()))?;
+        Ok((found.dueAt > 0).then_some((settings, found.dueAt)))
+    }
+
+    /// What a manager wants burned of a host's stake, base units, unless the stake is free by a moment.
+    ///
+    /// # Errors
+    /// The RPC does not answer.
+    pub async fn forfeit(&self, host: Address) -> Result<Option<(u128, u64)>, ChainError> {
+        if self.version == Version::First {
+            return Ok(None);
+        }
+        let found = self.ask(Application2::forfeitsCall { host }).await?;
+        let amount = self.chain.deployment().unit().base_units(found.coins.to());
+        Ok((amount > 0).then_some((amount, found.dueAt)))
+    }
+}

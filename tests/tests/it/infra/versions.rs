@@ -1,0 +1,127 @@
+//! A market gets the second versions of its contracts: what is in the first ones stays readable and can be withdrawn.
+
+use std::fs;
+
+use sublet::devnet::{
+    Devnet, NodeProcess,
+    market::{BUYER_FUNDS, deposit},
+};
+use sublet_chain::{Chain, Deployment, TrustCall, Version};
+use sublet_market::{
+    amount::BASE_UNITS_PER_CTK,
+    sla::{EPOCH, SlaTerms, arbiter_trait},
+};
+use sublet_tests::command::until;
+
+use super::{document, wait, write};
+use crate::support::{SOON, ask, devnet, forget_second_versions, reconfigured, told};
+
+const DAY: u64 = 86_400;
+
+/// Runs `chain extend`, and gives a reader of the market as it is then.
+async fn extend(net: &Devnet, node: &NodeProcess) -> Chain {
+    node.stop(SOON).await;
+    let file = node.home().path().join("deployment.json");
+    for command in ["extend", "verify"] {
+        told(node, &["chain", command, "--rpc-url", net.anvil.url(), "--deployment", file.to_str().unwrap()])
+            .await;
+    }
+    let deployment = Deployment::read(&file).unwrap();
+    Chain::connect(net.anvil.url(), deployment, net.wallet().await.unwrap()).await.unwrap()
+}
+
+#[tokio::test]
+async fn an_old_application_stays_as_it_is_and_a_new_one_announces_its_settings() {
+    let (dir, mut net) = devnet().await;
+    forget_second_versions(&mut net);
+    let ada = net.add_node("ada", 10 * BASE_UNITS_PER_CTK, None).await.unwrap();
+    let file = write(dir.path(), &document(1, "1h"));
+    let old = told(&ada, &["infra", "create", &file]).await["application"].as_str().unwrap().to_owned();
+    told(&ada, &["infra", "join", &old]).await;
+    let chain = extend(&net, &ada).await;
+    let new = told(&ada, &["infra", "create", &file]).await["application"].as_str().unwrap().to_owned();
+    assert_eq!(told(&ada, &["infra", "status"]).await.as_array().unwrap().len(), 2);
+    for (application, version) in [(&old, Version::First), (&new, Version::Second)] {
+        assert_eq!(chain.application(application.parse().unwrap()).await.unwrap().version, version);
+        let funded = ask(&ada, &["infra", "fund", application, "1 CTK"]).await;
+        assert_eq!(
+            funded.stderr.contains("not safe for real money"),
+            version == Version::First,
+            "{funded:?}"
+        );
+        assert_eq!(
+            told(&ada, &["infra", "status", application]).await["pot"],
+            BASE_UNITS_PER_CTK.to_string()
+        );
+    }
+    told(&ada, &["infra", "leave", &old]).await;
+    wait(&net, 61).await;
+    told(&ada, &["infra", "withdraw", &old]).await;
+    assert_eq!(told(&ada, &["wallet", "balance"]).await["wallet"], (8 * BASE_UNITS_PER_CTK).to_string());
+
+    let file = write(dir.path(), &document(1, "2h"));
+    for sent in [1, 0] {
+        let done = ask(&ada, &["infra", "configure", &new, &file, "-o", "json"]).await;
+        assert!(done.stderr.contains("announced for") && done.stderr.contains("7200 s"), "{done:?}");
+        assert_eq!(done.stdout.matches("\"tx\"").count(), sent, "{done:?}");
+    }
+    net.down().await.unwrap();
+}
+
+#[tokio::test]
+async fn a_bid_that_continues_an_old_promise_asks_for_the_new_arbiter_alone() {
+    let (_dir, mut net) = devnet().await;
+    forget_second_versions(&mut net);
+    let buyer = net.add_node("buyer", BUYER_FUNDS, None).await.unwrap();
+    deposit(&buyer, BUYER_FUNDS).await.unwrap();
+    let terms = SlaTerms::default();
+    let first =
+        Chain::connect(net.anvil.url(), net.deployment.clone(), net.wallet().await.unwrap()).await.unwrap();
+    first.execute(Version::First.call(TrustCall::Offer { terms })).await.unwrap();
+    let old = arbiter_trait(first.arbiter_of(&terms).await.unwrap());
+    let new = arbiter_trait(extend(&net, &buyer).await.arbiter_of(&terms).await.unwrap());
+    let buyer = reconfigured(&mut net, "buyer", |text| text).await;
+    let bid = ["bid", "post", "--max-rate", "1 CTK/h", "--for", "10m", "--uptime", "99.5", "--trait", &old];
+    let posted = told(&buyer, &bid).await.to_string();
+    assert!(posted.contains(&new) && !posted.contains(&old), "{posted}");
+    net.down().await.unwrap();
+}
+
+#[tokio::test]
+async fn a_validator_moves_its_stake_only_when_told_and_reveals_with_a_lost_store() {
+    let (_dir, mut net) = devnet().await;
+    forget_second_versions(&mut net);
+    net.add_node("vera", 200 * BASE_UNITS_PER_CTK, None).await.unwrap();
+    let vera = reconfigured(&mut net, "vera", |text| text + "\n[validator]\n").await;
+    let account = vera.address().unwrap();
+    let has_joined = async || Ok(net.bank.validator(Version::First, account).await?.0.then_some(()));
+    until("it does not join", SOON, has_joined).await.unwrap();
+    let chain = extend(&net, &vera).await;
+    let seats = async || {
+        let (first, second) =
+            (chain.validator(Version::First, account), chain.validator(Version::Second, account));
+        anyhow::Ok([first.await?.0, second.await?.0])
+    };
+    let vera = reconfigured(&mut net, "vera", |text| text).await;
+    let is_told =
+        async || Ok(ask(&vera, &["status"]).await.stdout.contains("validator.versions").then_some(()));
+    until("it does not say how to move", SOON, is_told).await.unwrap();
+    assert_eq!(seats().await.unwrap(), [true, false]);
+    let vera = reconfigured(&mut net, "vera", |text| text + "versions = [2]\n").await;
+    until("it does not move", SOON, async || Ok((seats().await? == [false, true]).then_some(())))
+        .await
+        .unwrap();
+
+    vera.stop(SOON).await;
+    fs::remove_file(vera.home().store()).unwrap();
+    wait(&net, 7 * DAY).await;
+    net.restart("vera", None).unwrap();
+    let is_done = async || {
+        let epoch = chain.head().await?.timestamp / EPOCH;
+        let has_revealed = chain.epoch_seed(Version::Second, epoch).await?.is_some();
+        Ok((has_revealed && chain.balances(account).await?.wallet == 100 * BASE_UNITS_PER_CTK).then_some(()))
+    };
+    until("it does not reveal, or leaves its first stake", SOON, is_done).await.unwrap();
+    assert_eq!(chain.stake_of(account).await.unwrap(), (100 * BASE_UNITS_PER_CTK, 1));
+    net.down().await.unwrap();
+}
