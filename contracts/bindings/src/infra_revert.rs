@@ -47,7 +47,7 @@ fn application_text(error: &ApplicationErrors) -> Option<String> {
         }
         E::StakeHeld(e) => {
             format!(
-                "the stake is free at {} (Unix time), and from epoch {} on; this is epoch {}",
+                "the stake is free at {} (Unix time), and from epoch {} on; this is epoch {}. It is free 30 days after that time in any case",
                 e.freeAt, e.until, e.epoch
             )
         }

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0 OR MIT
 pragma solidity 0.8.37;
 
+import { Governance } from "../../src/infra/Governance.sol";
 import { IApplication } from "../../src/infra/IApplication.sol";
 import { Application2 } from "../../src/v2/Application2.sol";
 import { Lot2 } from "../../src/v2/Lot2.sol";
@@ -53,6 +54,15 @@ contract Application2Test is HostsFixture {
         assertEq(app.settings().pay, early == 0 ? 500 ether : PAY, "with the first epoch after the notice");
         (, uint256 dueAt) = app.announced();
         assertEq(dueAt, early == 0 ? 0 : due, "what waits");
+    }
+
+    function test_a_name_has_one_to_64_bytes() public {
+        Governance.Rules memory rules = Governance.Rules(1, 1, 1, 1, 1, 1);
+        infra.create(string(new bytes(64)), usual(), rules, stranger);
+        for (uint256 length = 0; length <= 65; length += 65) {
+            VM.expectRevert(abi.encodeWithSelector(IApplication.BadSettings.selector));
+            infra.create(string(new bytes(length)), usual(), rules, stranger);
+        }
     }
 
     function test_only_managers_change_and_only_within_bounds() public {

@@ -1,9 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0 OR MIT
 pragma solidity 0.8.37;
 
+import { CloudToken } from "../../src/market/CloudToken.sol";
 import { ISla } from "../../src/trust/interfaces/ISla.sol";
 import { IValidators } from "../../src/trust/interfaces/IValidators.sol";
 import { Sla2 } from "../../src/v2/Sla2.sol";
+import { Validators2 } from "../../src/v2/Validators2.sol";
+import { DividedToken } from "../market/Tokens.sol";
 import { ValidatorsFixture } from "./ValidatorsFixture.sol";
 
 /// @title Sixteen validators, of which eleven are a quorum, and the default terms
@@ -54,6 +57,16 @@ abstract contract Sla2Fixture is ValidatorsFixture {
     }
 }
 
+contract Sla2DecimalsTest is ValidatorsFixture {
+    function test_the_backing_is_in_base_units_whatever_the_token() public {
+        token = CloudToken(address(new DividedToken(6)));
+        market = deploy(token, defaultParams(), SALT);
+        validators = Validators2(deployWith("Validators2", abi.encode(market, firstValidators)));
+        addValidators(3);
+        assertEq(Sla2(deployWith("Sla2", abi.encode(market, validators))).backing(48, 71), 0.3 ether, "as with CTK");
+    }
+}
+
 contract Sla2Test is Sla2Fixture {
     function test_an_outage_is_credited_once_and_by_a_quorum_only() public {
         bytes32 id = watched(3600);
@@ -88,9 +101,9 @@ contract Sla2Test is Sla2Fixture {
 
     function test_two_validators_back_nothing_and_three_do() public {
         for (uint256 i = 0; i < 14; ++i) {
-            if (i == 13) assertEq(sla.backing(48, 71), 0.3 ether, "three");
             VM.prank(validator(i));
             validators.quit();
+            if (i == 13) assertEq(sla.backing(48, 71), 0.3 ether, "three, until it is gone");
             pass(3 * EPOCH);
         }
         assertEq(sla.backing(48, 71), 0, "two");

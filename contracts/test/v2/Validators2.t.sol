@@ -14,10 +14,13 @@ contract BeaconTest is ValidatorsFixture {
 
     function test_a_number_is_unknown_until_all_have_revealed_or_its_epoch_is_over() public {
         assertTrue(validators.seeds(current()) != 0, "nobody to wait for");
+        assertEq(validators.nextDraw(), current() - 1, "nor is there for a draw");
         addValidators(8);
         uint256 epoch = current();
+        assertEq(validators.nextDraw(), epoch + 1, "the first that nobody can know");
         for (uint256 i = 0; i < 8; ++i) {
             assertEq(validators.seeds(epoch), 0, "somebody is missing");
+            assertEq(validators.revealers(epoch)[i], validator(i), "each has one seat");
             reveal(validator(i));
         }
         bytes32 seed = validators.seeds(epoch);

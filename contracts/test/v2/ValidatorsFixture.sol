@@ -48,9 +48,9 @@ abstract contract ValidatorsFixture is MarketFixture {
         for (uint256 i = 0; i < count; ++i) {
             address account = validator(joins);
             keyOf[account] = FIRST_KEY + joins++;
-            token.transfer(account, STAKE);
+            token.transfer(account, validators.stake());
             VM.startPrank(account);
-            token.approve(address(validators), STAKE);
+            token.approve(address(validators), validators.stake());
             validators.join(link(account, LINKS));
             VM.stopPrank();
         }

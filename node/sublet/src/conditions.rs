@@ -52,7 +52,12 @@ pub(crate) fn of_node(state: &ApiState) -> Result<Vec<Condition>, EngineError> {
         condition(Severity::Problem, ("host_unfit", ""), what, remedy)
     }));
     all.extend(state.core.host_notice().map(|what| {
-        condition(Severity::Warning, ("host_notice", ""), what, "stay, or leave in time: sublet infra leave")
+        condition(
+            Severity::Warning,
+            ("host_notice", ""),
+            what,
+            "to leave before that: sublet infra leave APPLICATION",
+        )
     }));
     all.extend(state.core.validator_trouble().map(|what| {
         condition(

@@ -35,7 +35,7 @@ impl Orchestrator {
             ));
         }
         if is_host && let Some((amount, due_at)) = application.forfeit(self.core.chain.address()).await? {
-            notices.push(format!(
+            notices.insert(0, format!(
                 "this host is expelled, and {} of its stake are burned unless the stake is free within {}",
                 format_amount(amount),
                 until(due_at)

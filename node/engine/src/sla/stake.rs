@@ -56,7 +56,8 @@ impl Stakes {
         self.revealed = 0;
         let wanted = self.wanted_versions().await?;
         let mut done = Ok(());
-        for version in self.core.chain.deployment().versions() {
+        // The newest first, where the wallet has only one stake.
+        for version in self.core.chain.deployment().versions().iter().rev() {
             done = done.and(self.tend_in(*version, wanted.contains(version)).await);
         }
         done
@@ -135,8 +136,9 @@ impl Stakes {
         let wallet = core.chain.balances(key).await?.wallet;
         if wallet < stake {
             return Err(EngineError::Funds(format!(
-                "a validator locks {}, the wallet {key} holds {}: get more, or remove [validator] from node.toml",
+                "a validator locks {} in version {} of the contracts, the wallet {key} holds {}: get more, or change [validator] in node.toml",
                 format_amount(stake),
+                version.number(),
                 format_amount(wallet)
             )));
         }

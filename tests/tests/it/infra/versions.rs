@@ -2,15 +2,18 @@
 
 use std::fs;
 
+use alloy_primitives::Bytes;
 use sublet::devnet::{
     Devnet, NodeProcess,
     market::{BUYER_FUNDS, deposit},
 };
 use sublet_chain::{Chain, Deployment, TrustCall, Version};
+use sublet_contracts::Application as Contract;
 use sublet_market::{
     amount::BASE_UNITS_PER_CTK,
     sla::{EPOCH, SlaTerms, arbiter_trait},
 };
+use sublet_store::{Purchase, Store};
 use sublet_tests::command::until;
 
 use super::{document, wait, write};
@@ -65,6 +68,19 @@ async fn an_old_application_stays_as_it_is_and_a_new_one_announces_its_settings(
         assert!(done.stderr.contains("announced for") && done.stderr.contains("7200 s"), "{done:?}");
         assert_eq!(done.stdout.matches("\"tx\"").count(), sent, "{done:?}");
     }
+
+    // The only host, whose node begins no epoch after it has left.
+    told(&ada, &["infra", "join", &new]).await;
+    let application = chain.application(new.parse().unwrap()).await.unwrap();
+    application.send(Contract::closeEpochCall {}).await.unwrap();
+    application.send(Contract::openEpochCall { header: Bytes::new() }).await.unwrap();
+    let expelled =
+        ask(&ada, &["infra", "expel", &new, &ada.address().unwrap().to_string(), "--burn", "2 CTK"]).await;
+    assert!(expelled.stderr.contains("0.2 CTK are burned unless"), "{expelled:?}");
+    told(&ada, &["infra", "leave", &new]).await;
+    wait(&net, 61).await;
+    told(&ada, &["infra", "withdraw", &new]).await;
+    assert_eq!(told(&ada, &["wallet", "balance"]).await["wallet"], (8 * BASE_UNITS_PER_CTK).to_string());
     net.down().await.unwrap();
 }
 
@@ -82,8 +98,10 @@ async fn a_bid_that_continues_an_old_promise_asks_for_the_new_arbiter_alone() {
     let new = arbiter_trait(extend(&net, &buyer).await.arbiter_of(&terms).await.unwrap());
     let buyer = reconfigured(&mut net, "buyer", |text| text).await;
     let bid = ["bid", "post", "--max-rate", "1 CTK/h", "--for", "10m", "--uptime", "99.5", "--trait", &old];
-    let posted = told(&buyer, &bid).await.to_string();
-    assert!(posted.contains(&new) && !posted.contains(&old), "{posted}");
+    told(&buyer, &bid).await;
+    buyer.stop(SOON).await;
+    let posted = Store::open(&buyer.home().store()).unwrap().all::<Purchase>().unwrap().remove(0);
+    assert!(posted.spec.traits.contains(&new) && !posted.spec.traits.contains(&old), "{:?}", posted.spec);
     net.down().await.unwrap();
 }
 

@@ -3,11 +3,11 @@
 use alloy::sol_types::SolCall as _;
 use alloy_primitives::{Address, B256, U256};
 use clap::Args;
-use sublet_chain::{InfraOrder, InfraPart, Version};
+use sublet_chain::{Application, InfraOrder, InfraPart, Version};
 use sublet_contracts::{Application as Contract, Treasury};
 use sublet_market::amount::format_amount;
 
-use super::{Target, find, order, said, values};
+use super::{Target, find, order, said, send, values};
 use crate::cli::{Context, Refused, ask::despite, output::note};
 
 /// How many seats.
@@ -82,10 +82,43 @@ impl Join {
         let joining = InfraOrder { application: application_, part, data, stake };
         let done = order(context, &self.target.passphrase, joining).await?;
         let text = format!(
-            "staked; workers fall to the seats from the next epoch on: node.toml needs\n[orchestrator]\napplication = \"{}\"",
+            "staked; workers fall to the seats from the next epoch on: restart the node with this in node.toml\n[orchestrator]\napplication = \"{}\"",
             application.address
         );
         said(context, &application, &done, &text)
+    }
+}
+
+impl Target {
+    /// Stake and pay wait for epochs, which the nodes of hosts begin. The last host that leaves has to do that itself.
+    pub(super) async fn begin_due_epoch(
+        &self,
+        context: &Context,
+        application: &Application,
+    ) -> anyhow::Result<()> {
+        let hosts = application.ask(Contract::hostsCall {}).await?;
+        let epoch = application.ask(Contract::epochCall {}).await?;
+        if epoch.number == 0 || hosts.iter().any(|host| host.present && host.freeAt == 0) {
+            return Ok(());
+        }
+        let (chain, part) = (context.reader().await?.1, InfraPart::Application);
+        let length = application.ask(Contract::settingsCall {}).await?.epochSeconds;
+        let is_over = chain.head().await?.timestamp >= epoch.startedAt.saturating_add(length.into());
+        if epoch.drawBlock == 0 && (epoch.stale || is_over) {
+            send(context, &self.passphrase, application, part, Contract::closeEpochCall {}).await?;
+        }
+        let epoch = application.ask(Contract::epochCall {}).await?;
+        if application.is_drawn(&epoch).await? {
+            let call = Contract::openEpochCall { header: application.header(epoch.drawBlock).await? };
+            if let Err(error) = send(context, &self.passphrase, application, part, call).await {
+                note(format_args!("the next epoch could not be begun: {error}"));
+            }
+        } else if epoch.drawBlock > 0 {
+            note(format_args!(
+                "the next epoch is being drawn, and no host is left to begin it: run this again in 20 minutes"
+            ));
+        }
+        Ok(())
     }
 }
 

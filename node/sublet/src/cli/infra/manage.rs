@@ -75,6 +75,12 @@ pub(super) async fn manager(application: &Application, module: Module) -> anyhow
     Ok(application.ask(Contract::managerCall { module: show::module(module) }).await?)
 }
 
+/// What has become of a call that went through: new settings may have to wait.
+async fn outcome(application: &Application, call: &[u8]) -> anyhow::Result<&'static str> {
+    let waits = call.starts_with(&Contract::changeCall::SELECTOR) && application.announced().await?.is_some();
+    Ok(if waits { "announced" } else { "done" })
+}
+
 impl Managed {
     pub(super) async fn find(&self, context: &Context) -> anyhow::Result<(Chain, Application)> {
         find(context, &self.target.application).await
@@ -88,7 +94,8 @@ impl Managed {
         module: Module,
         call: impl SolCall,
     ) -> anyhow::Result<()> {
-        let what = effect(application, &chain.deployment().unit(), &call.abi_encode()).await?;
+        let inner = call.abi_encode();
+        let what = effect(application, &chain.deployment().unit(), &inner).await?;
         let manager = manager(application, module).await?;
         if manager == application.address {
             return self.sign(context, chain, application, call.abi_encode().into(), &what).await;
@@ -101,7 +108,7 @@ impl Managed {
                 .await;
         }
         let done = send(context, &self.target.passphrase, application, InfraPart::Application, call).await?;
-        said(context, application, &done, &format!("done: {what}"))
+        said(context, application, &done, &format!("{}: {what}", outcome(application, &inner).await?))
     }
 
     /// Puts calls of the application to the vote.
@@ -189,8 +196,9 @@ impl Managed {
         }
         let signatures =
             approvals.values().map(|one| Bytes::copy_from_slice(one.signature.as_bytes())).collect();
+        let inner = act.data.clone();
         let call = Contract::actCall { data: act.data, validUntil: act.validUntil, signatures };
         let done = send(context, &self.target.passphrase, application, InfraPart::Application, call).await?;
-        said(context, application, &done, &format!("done: {what}"))
+        said(context, application, &done, &format!("{}: {what}", outcome(application, &inner).await?))
     }
 }

@@ -125,7 +125,7 @@ impl InfraCommand {
             Self::Verify { application } => show::verify(context, &application).await,
             Self::Join(command) => command.run(context).await,
             Self::Leave(target) => target.call(context, Contract::resignCall {}).await,
-            Self::Withdraw(target) => target.call(context, Contract::withdrawCall {}).await,
+            Self::Withdraw(target) => target.withdraw(context).await,
             Self::Entrust(command) => command.run(context).await,
             Self::Fund(command) => command.run(context).await,
             Self::Collect(target) => target.collect(context).await,
@@ -142,9 +142,16 @@ impl InfraCommand {
 impl Target {
     async fn collect(&self, context: &Context) -> anyhow::Result<()> {
         let (_, application) = find(context, &self.application).await?;
+        self.begin_due_epoch(context, &application).await?;
         let call = Treasury::collectCall { application: application.address };
         let done = send(context, &self.passphrase, &application, InfraPart::Treasury, call).await?;
         said(context, &application, &done, "it is in the wallet")
+    }
+
+    async fn withdraw(&self, context: &Context) -> anyhow::Result<()> {
+        let (_, application) = find(context, &self.application).await?;
+        self.begin_due_epoch(context, &application).await?;
+        self.call(context, Contract::withdrawCall {}).await
     }
 
     /// One transaction to the application.

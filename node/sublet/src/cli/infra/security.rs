@@ -4,6 +4,7 @@ use alloy::sol_types::SolValue as _;
 use alloy_primitives::{Address, B256, keccak256};
 use clap::Args;
 use sublet_contracts::Application as Contract;
+use sublet_market::amount::format_amount;
 
 use super::{
     Module,
@@ -11,7 +12,7 @@ use super::{
     manage::{Managed, manager},
     proposal_id, show, values,
 };
-use crate::cli::{Context, Refused};
+use crate::cli::{Context, Refused, output::note};
 
 /// As many as the contract takes.
 const MOST_MEMBERS: usize = 32;
@@ -109,7 +110,12 @@ impl Expel {
         let burn = found.0.deployment().unit().coins(self.burn);
         let forfeit = burn.try_into().map_err(|_| anyhow::anyhow!("there is no such stake"))?;
         let call = Contract::expelCall { account: self.host, forfeit };
-        self.managed.decide(context, &found, Module::Security, call).await
+        self.managed.decide(context, &found, Module::Security, call).await?;
+        if let Some((amount, due_at)) = found.1.forfeit(self.host).await? {
+            let (amount, due_at) = (format_amount(amount), values::time(due_at));
+            note(format_args!("{amount} are burned unless its stake is free by {due_at}"));
+        }
+        Ok(())
     }
 }
 

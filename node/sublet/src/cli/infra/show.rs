@@ -64,9 +64,13 @@ pub(super) async fn status(context: &Context, text: &str) -> anyhow::Result<()> 
     let (chain, application) = find(context, text).await?;
     let status = applications::status(&chain, &application).await?;
     context.output.print(&status, told)?;
-    let is_drawing = application.ask(Contract::epochCall {}).await?.drawBlock > 0;
-    if is_drawing && application.version == Version::Second {
-        note(format_args!("the next epoch waits for the validators' random number, 20 minutes at most"));
+    let epoch = application.ask(Contract::epochCall {}).await?;
+    if epoch.drawBlock > 0 && application.version == Version::Second {
+        let awaited = match application.is_drawn(&epoch).await? {
+            true => "a host's node to begin it",
+            false => "the validators' random number, 20 minutes at most",
+        };
+        note(format_args!("the next epoch waits for {awaited}"));
     }
     note_announced(&chain, &application).await
 }
