@@ -76,6 +76,8 @@ async fn a_stopped_machine_stays_so_and_its_lease_goes_on_until_it_is_started() 
     told(&buyer, &["lease", "reboot", id]).await;
     assert_ne!(in_guest(&buyer, id, boot).await, first);
     assert!(runs(&provider, id));
+    let log = std::fs::read_to_string(provider.home().path().join("node.log")).unwrap();
+    assert_eq!(log.matches("the machine has rebooted").count(), 1, "{log}");
     let shown = told(&provider, &["lease", "show", id, "--usage"]).await;
     let is_counted = |counter: &str| shown[counter].as_u64() > Some(0);
     assert!(is_counted("cpu_ms") && is_counted("disk_written_bytes"), "{shown}");

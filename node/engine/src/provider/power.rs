@@ -74,6 +74,11 @@ impl Provider {
     }
 
     pub(super) async fn reboot(&self, id: B256) -> Result<(), EngineError> {
+        // A pass reads its promises before it looks at the machines, so the reboot that it saw wanted may be done by now.
+        let promise = self.core.store.get::<Promise>(id.as_slice())?;
+        if promise.is_none_or(|promise| promise.power != Power::Reboot) {
+            return Ok(());
+        }
         let Instance { access, state, .. } = self.adapter.reboot(id).await?;
         tracing::info!(lease = %id, state = state.as_str(), "the machine has rebooted, as its buyer has asked");
         self.update_if_there(id, |promise| {
