@@ -237,9 +237,10 @@ impl Trust {
     async fn contradiction(&mut self, lease: B256, liars: &Liars, terms: &SlaTerms) -> anyhow::Result<()> {
         let begun = Instant::now();
         let liar = liars.keys.first().context("there are two")?;
-        let slot = liars.slot(terms).await?;
-        // In time and too late. Not "down", which has one form only: it may have said that already, to nodes whose clocks
-        // were behind, and nobody carries it twice.
+        // The slot from before the clock was moved: a node that has not seen that yet ignores later ones, and nobody carries
+        // an attestation twice.
+        let slot = liars.slot(terms).await? - 2 * u64::from(terms.slot);
+        // In time and too late.
         for latency_ms in [7, 60_000] {
             let signed = liars.sign(liar, Attestation { lease, slot, up: true, latency_ms })?;
             liars.p2p.attest(&signed).await?;
