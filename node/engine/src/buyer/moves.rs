@@ -23,6 +23,8 @@ const WAY_BACK: u64 = 300;
 
 /// How long the book is watched for a destination: an offer that has just become free takes a moment to arrive.
 const HEAR_OFFERS: Duration = Duration::from_secs(10);
+/// How long a migration waits for the one before it: the machine is polled at least once in that time.
+const COMPLETE_WITHIN: Duration = Duration::from_secs(40);
 const POLL: Duration = Duration::from_millis(200);
 
 /// What is said of a machine that has not come along.
@@ -58,6 +60,9 @@ impl Buyer {
     /// There is no such machine, it moves already, too little time is left, or the bid cannot be posted.
     pub async fn migrate(&self, id: B256, to: Destination) -> Result<(Purchase, Explanation), EngineError> {
         self.until_billed(id).await?;
+        if to.now {
+            self.until_arrived(id).await?;
+        }
         let _turn = self.moving.lock().await;
         let (purchase, _) = self.running(id)?;
         require_terms(&purchase)?;
@@ -114,6 +119,20 @@ impl Buyer {
             tokio::time::sleep(POLL).await;
         }
         self.post_bid(NewBid { source: Some(source), ..new }).await
+    }
+
+    /// Lets the migration into a lease complete. A machine that left before that would keep its earlier lease open and paid,
+    /// and lose its published ports.
+    async fn until_arrived(&self, id: B256) -> Result<(), EngineError> {
+        let deadline = tokio::time::Instant::now() + COMPLETE_WITHIN;
+        while tokio::time::Instant::now() < deadline {
+            let (purchase, _) = self.running(id)?;
+            if purchase.stopped || self.migration_waits_for(&purchase)?.is_none() {
+                break;
+            }
+            tokio::time::sleep(POLL).await;
+        }
+        Ok(())
     }
 
     /// Why no offer in the book can take a machine, if none can.
