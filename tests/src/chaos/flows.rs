@@ -129,8 +129,10 @@ async fn switched(stage: &mut Stage<'_>, case: &Case) -> anyhow::Result<String> 
 
 async fn finish(stage: &mut Stage<'_>, case: &Case) -> anyhow::Result<String> {
     let id = rented(stage, case).await?;
-    // The ten minutes, and the hold.
-    stage.advance(700).await?;
+    // To the end of the hold and no further: half a minute later its buyer would finish it too.
+    let bank = &stage.net.bank;
+    let due = u64::from(bank.lease(id).await?.funded_until) + u64::from(bank.params().hold);
+    stage.advance(due.saturating_sub(bank.head().await?.timestamp)).await?;
     stage
         .until("the lease ends", SOON, async |stage| Ok(stage.state(id).await? == LeaseState::Ended))
         .await?;
