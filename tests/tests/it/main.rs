@@ -50,6 +50,7 @@ mod ports;
 mod power;
 mod released_data;
 mod rent;
+mod restart;
 mod revive;
 mod rpc;
 mod sales;

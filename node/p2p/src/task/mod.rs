@@ -274,6 +274,9 @@ impl Task {
                 self.on_connected(peer_id, connection_id, &endpoint);
             }
             SwarmEvent::ConnectionClosed { peer_id, connection_id, num_established, cause, .. } => {
+                if num_established > 0 && cause.is_some() {
+                    self.repeat_subscriptions(peer_id, connection_id);
+                }
                 tracing::debug!(peer = %peer_id, cause = cause.map(tracing::field::display), "disconnected");
                 if let Some(peer) = self.state.peers.get_mut(&peer_id) {
                     peer.came.retain(|came| *came != connection_id);

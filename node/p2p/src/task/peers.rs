@@ -7,7 +7,7 @@ use libp2p::{
     Multiaddr, PeerId,
     core::ConnectedPoint,
     identify,
-    swarm::{ConnectionId, DialError},
+    swarm::{ConnectionId, DialError, FromSwarm, NetworkBehaviour as _, behaviour::ConnectionEstablished},
 };
 use sublet_base::{home::write_atomic, wall};
 use tokio::{sync::mpsc, task::JoinHandle};
@@ -16,7 +16,7 @@ use super::{Peer, Task};
 use crate::{
     BanCounters, Inbound,
     address::{self, clean_agent},
-    behaviour::{BLAMED, GRAYLIST},
+    behaviour::{BLAMED, GRAYLIST, Gossip},
     eviction::{self, Guest},
     sync::{Blame, PeerEvent},
 };
@@ -25,6 +25,25 @@ use crate::{
 const PARTNER_FOR: Duration = Duration::from_secs(600);
 
 impl Task {
+    /// Tells a peer our topics again, after one of several connections to it has failed. Gossipsub tells them on the first connection
+    /// only. A peer that crashed and came back before its QUIC connection timed out would never learn them, and send us no order.
+    pub(super) fn repeat_subscriptions(&mut self, peer_id: PeerId, connection_id: ConnectionId) {
+        // Gossipsub has no call for this but the news of a first connection. Without an address, that changes nothing else.
+        let endpoint =
+            ConnectedPoint::Listener { local_addr: Multiaddr::empty(), send_back_addr: Multiaddr::empty() };
+        let first = ConnectionEstablished {
+            peer_id,
+            connection_id,
+            endpoint: &endpoint,
+            failed_addresses: &[],
+            other_established: 0,
+        };
+        Gossip::on_swarm_event(
+            &mut self.swarm.behaviour_mut().gossip,
+            FromSwarm::ConnectionEstablished(first),
+        );
+    }
+
     pub(super) fn on_dial_failure(&mut self, connection: ConnectionId, error: &DialError) {
         let obtained = match error {
             DialError::LocalPeerId { .. } => Some(*self.swarm.local_peer_id()),
