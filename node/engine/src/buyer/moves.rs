@@ -60,9 +60,7 @@ impl Buyer {
     /// There is no such machine, it moves already, too little time is left, or the bid cannot be posted.
     pub async fn migrate(&self, id: B256, to: Destination) -> Result<(Purchase, Explanation), EngineError> {
         self.until_billed(id).await?;
-        if to.now {
-            self.until_arrived(id).await?;
-        }
+        self.until_arrived(id, &to).await?;
         let _turn = self.moving.lock().await;
         let (purchase, _) = self.running(id)?;
         require_terms(&purchase)?;
@@ -123,9 +121,9 @@ impl Buyer {
 
     /// Lets the migration into a lease complete. A machine that left before that would keep its earlier lease open and paid,
     /// and lose its published ports.
-    async fn until_arrived(&self, id: B256) -> Result<(), EngineError> {
+    async fn until_arrived(&self, id: B256, next: &Destination) -> Result<(), EngineError> {
         let deadline = tokio::time::Instant::now() + COMPLETE_WITHIN;
-        while tokio::time::Instant::now() < deadline {
+        while next.now && tokio::time::Instant::now() < deadline {
             let (purchase, _) = self.running(id)?;
             if purchase.stopped || self.migration_waits_for(&purchase)?.is_none() {
                 break;
