@@ -9,6 +9,7 @@ async fn its_offers_reach_its_peers_by_gossip() {
     let (_dir, mut net) = devnet().await;
     net.add_node("buyer", 0, None).await.unwrap();
     let buyer = reconfigured(&mut net, "buyer", |text| {
+        assert!(text.contains("/tcp/0") && text.contains("[p2p]\n"), "{text}");
         // A comparison of books would bring the offer too.
         text.replace("/tcp/0", "/udp/0/quic-v1").replace("[p2p]\n", "[p2p]\nsync_interval = \"1d\"\n")
     })
