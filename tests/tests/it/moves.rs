@@ -79,6 +79,16 @@ impl Stage {
         lease["access"]["host_key"].as_str().unwrap().to_owned()
     }
 
+    /// Returns with the activation of a bid's lease, which is before the buyer's node logs in.
+    async fn until_paid(&self, bid: &str) {
+        until("the bid wins no lease", SOON, || async {
+            Ok((ask(&self.buyer, &["lease", "show", bid]).await.code == Some(0)).then_some(()))
+        })
+        .await
+        .unwrap();
+        until_active(&self.buyer, bid).await;
+    }
+
     async fn until_over(&self, lease: &str) {
         until_ended(&self.buyer, lease).await;
     }
@@ -141,6 +151,26 @@ async fn a_machine_goes_on_with_another_provider_as_it_was_and_nobody_pays_for_i
     let back = back["id"].as_str().unwrap().to_owned();
     assert_eq!(in_guest(&stage.buyer, &back, "cat /data/note").await, "from the first host");
     assert_eq!(stage.host_key(&back).await, key);
+    stage.net.down().await.unwrap();
+}
+
+#[tokio::test]
+async fn a_machine_that_migrates_twice_and_stops_without_a_pause_has_one_lease_left() {
+    let stage = Stage::new(&[]).await;
+    let second = stage.migrate(&[]).await;
+    stage.until_paid(&second).await;
+    let third = told(&stage.buyer, &["lease", "migrate", &second, "--cold"]).await;
+    let third = third["id"].as_str().unwrap();
+    stage.until_paid(third).await;
+    told(&stage.buyer, &["lease", "stop", third]).await;
+    for left in [&stage.lease, &second] {
+        stage.until_over(left).await;
+        let old = told(&stage.buyer, &["lease", "show", left]).await;
+        assert_eq!(old["ended"]["reason"], "closed", "{old}");
+    }
+    told(&stage.buyer, &["lease", "start", third]).await;
+    assert_eq!(in_guest(&stage.buyer, third, "cat /data/note").await, "from the first host");
+    assert_eq!((running(&stage.first).await, running(&stage.second).await), (1, 0));
     stage.net.down().await.unwrap();
 }
 

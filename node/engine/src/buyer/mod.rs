@@ -6,6 +6,7 @@
 mod access;
 mod admit;
 mod adopt;
+mod arrival;
 mod ask;
 mod attested;
 mod auction;

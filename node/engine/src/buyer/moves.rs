@@ -1,5 +1,5 @@
-//! A machine of ours that moves to another provider: a new lease is bid for, its provider is told where the machine is, and the
-//! old lease is closed once this node has logged in to the machine in its new place.
+//! A machine of ours that moves to another provider: a new lease is bid for, and its provider is told where the machine is.
+//! [`arrival`](super::arrival) closes the old lease.
 //!
 //! Nothing of it is remembered but the new lease's manifest, which names the old one. While it is open, nobody judges the
 //! machine in its old place.
@@ -13,9 +13,9 @@ use sublet_market::{
     limits::{MAX_ACTIVATE_WITHIN_SECONDS, MIN_DURATION_SECONDS},
     traits::LIVE,
 };
-use sublet_store::{ChainLease, DeployedMachine, Ending, Purchase, Source};
+use sublet_store::{ChainLease, DeployedMachine, Purchase, Source};
 
-use super::{Buyer, NewBid, adopt::require_terms, rebid::like, source::fits};
+use super::{Buyer, NewBid, adopt::require_terms, arrival::COMPLETE_WITHIN, rebid::like, source::fits};
 use crate::{EngineError, jobs::JobEnd, moves::ask};
 
 /// For so many seconds after its new lease has ended, a machine may still be on its way back.
@@ -23,18 +23,7 @@ const WAY_BACK: u64 = 300;
 
 /// How long the book is watched for a destination: an offer that has just become free takes a moment to arrive.
 const HEAR_OFFERS: Duration = Duration::from_secs(10);
-/// How long a migration waits for the one before it: the machine is polled at least once in that time.
-const COMPLETE_WITHIN: Duration = Duration::from_secs(40);
 const POLL: Duration = Duration::from_millis(200);
-
-/// What is said of a machine that has not come along.
-const ANOTHER: &str = "the machine at the new provider has another host key than the one that was to move there: the old lease is \
-                       kept, as its disk may be the only one; reject this lease, or close the old one yourself";
-
-/// Whether the machine in the new place is not the one of the old place, as far as that was ever known.
-pub(super) fn is_another(old: &Purchase, new: &Purchase) -> bool {
-    matches!((&old.access, &new.access), (Some(old), Some(new)) if old.host_key != new.host_key)
-}
 
 /// Where a machine is to go.
 #[derive(Debug, Clone, Default)]
@@ -59,8 +48,7 @@ impl Buyer {
     /// # Errors
     /// There is no such machine, it moves already, too little time is left, or the bid cannot be posted.
     pub async fn migrate(&self, id: B256, to: Destination) -> Result<(Purchase, Explanation), EngineError> {
-        self.until_billed(id).await?;
-        self.until_arrived(id, &to).await?;
+        self.until_arrived(id, if to.now { COMPLETE_WITHIN } else { Duration::ZERO }).await?;
         let _turn = self.moving.lock().await;
         let (purchase, _) = self.running(id)?;
         require_terms(&purchase)?;
@@ -119,20 +107,6 @@ impl Buyer {
         self.post_bid(NewBid { source: Some(source), ..new }).await
     }
 
-    /// Lets the migration into a lease complete. A machine that left before that would keep its earlier lease open and paid,
-    /// and lose its published ports.
-    async fn until_arrived(&self, id: B256, next: &Destination) -> Result<(), EngineError> {
-        let deadline = tokio::time::Instant::now() + COMPLETE_WITHIN;
-        while next.now && tokio::time::Instant::now() < deadline {
-            let (purchase, _) = self.running(id)?;
-            if purchase.stopped || self.migration_waits_for(&purchase)?.is_none() {
-                break;
-            }
-            tokio::time::sleep(POLL).await;
-        }
-        Ok(())
-    }
-
     /// Why no offer in the book can take a machine, if none can.
     fn why_no_destination(&self, new: &NewBid, source: &Source) -> Result<Option<&'static str>, EngineError> {
         let mut quotes = self.quotes_for(&new.terms)?;
@@ -152,24 +126,6 @@ impl Buyer {
             )
         } else {
             None
-        })
-    }
-
-    /// What is left to do before a migration into this lease is complete, unless it never will be.
-    pub(super) fn migration_waits_for(
-        &self,
-        purchase: &Purchase,
-    ) -> Result<Option<&'static str>, EngineError> {
-        let is_well = !self.machines.is_locked(purchase.id) && purchase.trouble.as_deref() != Some(ANOTHER);
-        let Some(old) = purchase.manifest.migrate_from.filter(|_| is_well) else {
-            return Ok(None);
-        };
-        let is_left = self.core.store.get::<Purchase>(old.as_slice())?.is_none_or(|old| old.ending.is_some());
-        let is_published = purchase.source.as_ref().is_none_or(|source| source.publish.is_empty());
-        Ok(match (purchase.reached && is_left, is_published) {
-            (false, _) => Some("checking the machine at its new provider"),
-            (true, false) => Some("publishing its ports"),
-            (true, true) => None,
         })
     }
 
@@ -219,33 +175,10 @@ impl Buyer {
             match lease.view.state {
                 LeaseState::Opened if !purchase.move_ordered => self.start_order(purchase.id, old),
                 LeaseState::Active if purchase.reached && purchase.ending.is_none() => {
-                    self.leave_behind(old, purchase)?
+                    self.leave_behind(purchase)?;
                 }
                 _ => {}
             }
-        }
-        Ok(())
-    }
-
-    /// The machine has left this lease.
-    fn leave_behind(&self, old: B256, new: &Purchase) -> Result<(), EngineError> {
-        let Some(purchase) = self.core.store.get::<Purchase>(old.as_slice())? else { return Ok(()) };
-        // A taker that stops telling the host key proves nothing by that.
-        if purchase.ending.is_some() || new.access.is_none() {
-            return Ok(());
-        }
-        if is_another(&purchase, new) {
-            // The disk of the real one is still in its old place.
-            if new.trouble.as_deref() != Some(ANOTHER) {
-                tracing::error!(lease = %new.id, %old, "{ANOTHER}");
-                self.update(new.id, |new| new.trouble = Some(ANOTHER.to_owned()))?;
-            }
-        } else {
-            tracing::info!(lease = %old, "the machine runs at its new provider: the old lease is closed");
-            // To its deployment that is no loss.
-            self.core.store.update::<DeployedMachine>(old.as_slice(), |old| old.released = true)?;
-            self.core.store.update::<Purchase>(old.as_slice(), |old| old.ending = Some(Ending::Close))?;
-            self.core.wake.buyer.notify_one();
         }
         Ok(())
     }
@@ -293,23 +226,5 @@ impl Buyer {
             MoveAnswer::Noted => self.update(id, |purchase| purchase.move_ordered = true),
             no => Err(EngineError::Unavailable(format!("the new provider says: {no}"))),
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::samples::{access, purchase};
-    use sublet_market::Access;
-
-    #[test]
-    fn the_old_place_is_kept_when_something_else_answers_in_the_new_one() {
-        let with = |key: Option<&str>| Purchase {
-            access: key.map(|key| Access { host_key: key.into(), ..access() }),
-            ..purchase(BuyerPhase::Leased)
-        };
-        assert!(is_another(&with(Some("a")), &with(Some("b"))));
-        assert!(!is_another(&with(Some("a")), &with(Some("a"))));
-        assert!(!is_another(&with(None), &with(Some("b"))), "the old one never answered");
     }
 }

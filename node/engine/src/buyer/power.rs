@@ -14,7 +14,7 @@ use sublet_market::{
 use sublet_store::{ChainLease, Purchase};
 use tokio::time::{Instant, sleep};
 
-use super::{Buyer, access::Word, machines::Trouble};
+use super::{Buyer, access::Word, arrival::COMPLETE_WITHIN, machines::Trouble};
 use crate::EngineError;
 
 /// How long a machine may take to stop or to start while somebody waits for it.
@@ -39,6 +39,9 @@ impl Buyer {
     /// When there is no such machine, its provider refuses, or it is not done within 5 minutes. Where the provider cannot be
     /// reached now, a stop or a start is carried out once it can.
     pub async fn set_power(&self, id: B256, power: Power) -> Result<(), EngineError> {
+        if power == Power::Stop {
+            self.until_arrived(id, COMPLETE_WITHIN).await?;
+        }
         let (before, node) = self.started(id).await?;
         self.want_stopped(id, power == Power::Stop)?;
         Box::pin(self.send_stop_notice(id, node)).await?;

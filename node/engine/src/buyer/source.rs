@@ -30,6 +30,18 @@ pub(super) fn fits(source: &Source, offer: &Offer) -> bool {
         && (!source.needs_ingress || source.publish.iter().all(publishes))
 }
 
+/// What a machine needs published at its next provider: what is `published` now, and what its last migration still owes it.
+fn to_publish(published: Vec<PublishedPort>, purchase: &Purchase) -> Vec<PortAction> {
+    let again = |one: PublishedPort| PortAction::Publish { port: one.port, by_name: one.at.contains("://") };
+    let mut all: Vec<PortAction> = published.into_iter().map(again).collect();
+    for owed in purchase.source.iter().flat_map(|source| &source.publish) {
+        if !all.contains(owed) {
+            all.push(*owed);
+        }
+    }
+    all
+}
+
 impl Buyer {
     /// Narrows `terms` to destinations that can run the machine of a lease, so that others decline before anything is settled.
     /// A provider that does not answer leaves the image and the ports unknown.
@@ -56,10 +68,7 @@ impl Buyer {
         {
             terms.image = pinned;
         }
-        let again =
-            |one: PublishedPort| PortAction::Publish { port: one.port, by_name: one.at.contains("://") };
-        let publish =
-            published.ok().and_then(Result::ok).unwrap_or_default().into_iter().map(again).collect();
+        let publish = to_publish(published.ok().and_then(Result::ok).unwrap_or_default(), &purchase);
         Ok(Source { image, publish, ..Source::default() })
     }
 
@@ -115,10 +124,24 @@ impl Buyer {
 
 #[cfg(test)]
 mod tests {
+    use sublet_base::phase::BuyerPhase;
     use sublet_market::{Resources, Traits};
 
     use super::*;
-    use crate::samples::quote;
+    use crate::samples::{purchase, quote};
+
+    #[test]
+    fn ports_that_the_last_migration_has_not_published_yet_go_along() {
+        let publish = vec![
+            PortAction::Publish { port: 80, by_name: true },
+            PortAction::Publish { port: 5432, by_name: false },
+        ];
+        let source = Some(Source { publish: publish.clone(), ..Source::default() });
+        let arrived = Purchase { source, ..purchase(BuyerPhase::Leased) };
+        let site = PublishedPort { port: 80, at: "https://web1.example.org".to_owned() };
+        assert_eq!(to_publish(vec![site], &arrived), publish);
+        assert_eq!(to_publish(Vec::new(), &arrived), publish);
+    }
 
     #[test]
     fn a_destination_has_the_size_for_a_live_migration_and_the_ingress_for_published_ports() {

@@ -30,7 +30,7 @@ use tokio::{
 use tokio_util::sync::CancellationToken;
 
 use self::{setup::Known, switch::Switch};
-use super::{Buyer, inspect, moves::is_another};
+use super::{Buyer, arrival::is_another, inspect};
 use crate::EngineError;
 
 /// The UDP port of WireGuard in each machine.
