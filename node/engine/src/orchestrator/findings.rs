@@ -10,7 +10,7 @@ use crate::{
     sla::{agreed, epoch_of},
 };
 
-/// Findings of one transaction: 48 signatures each at most, of some 12,000 gas.
+/// Findings of one transaction: 48 signatures each at most, of some 22,000 gas.
 const MOST_AT_ONCE: usize = 10;
 
 impl Orchestrator {

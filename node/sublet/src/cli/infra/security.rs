@@ -36,7 +36,7 @@ pub(in crate::cli) struct Expel {
     managed: Managed,
     /// The host.
     host: Address,
-    /// How much of its stake is burned: a tenth at most, and only if it does not leave in time.
+    /// How much of its stake is burned. With the second contracts: a tenth at most, and only if it does not leave in time.
     #[arg(long, default_value = "0", value_parser = values::amount, value_name = "AMOUNT")]
     burn: u128,
 }
