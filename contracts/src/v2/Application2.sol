@@ -22,6 +22,8 @@ contract Application2 is Forfeits, Topology {
 
     Settings private _announced;
     uint64 private _announcedFor;
+    // Written by reference, which slither does not see.
+    // slither-disable-next-line uninitialized-state
     mapping(address account => mapping(uint16 seat => Worker)) private _workers;
 
     /// @notice The settings that `announced` gives come into force with the first epoch that begins from `dueAt` on.

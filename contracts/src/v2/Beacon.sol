@@ -6,6 +6,9 @@ import { Checkpoints } from "@openzeppelin/contracts/utils/structs/Checkpoints.s
 
 import { Stakes } from "./Stakes.sol";
 
+// Epochs and seats are compared exactly; none of them is a balance that a stranger could change.
+// slither-disable-start incorrect-equality
+
 /// @title A random number for each epoch, made by validators
 /// @notice Each validator commits to the end of a chain of hashes when it joins. In each epoch eight are drawn, and each reveals
 /// the link before its last one. The links are mixed in a way that does not depend on their order, so a validator can only
@@ -86,6 +89,8 @@ abstract contract Beacon is Stakes {
         drawn = new address[](length < REVEALERS ? length : REVEALERS);
         bytes32 seed = seeds(epoch - 1);
         for (uint256 seat = 0; seat < drawn.length; ++seat) {
+            // The clock only picks the epoch; the seed is what validators have revealed.
+            // slither-disable-next-line weak-prng
             drawn[seat] = _at(epoch, length > REVEALERS ? uint256(keccak256(abi.encode(seed, seat))) % length : seat);
         }
     }
@@ -97,8 +102,8 @@ abstract contract Beacon is Stakes {
         if (turn.waiting == 0 || turn.epoch == block.timestamp / EPOCH) return;
         _turn.waiting = 0;
         address[] memory drawn = revealers(turn.epoch);
-        for (uint256 seat = 0; seat < drawn.length; ++seat) {
-            if ((turn.waiting >> seat) & 1 == 1) _fine(drawn[seat], turn.epoch);
+        for (uint256 bit = 0; bit < drawn.length; ++bit) {
+            if ((turn.waiting >> bit) & 1 == 1) _fine(drawn[bit], turn.epoch);
         }
     }
 
@@ -113,3 +118,4 @@ abstract contract Beacon is Stakes {
         }
     }
 }
+// slither-disable-end incorrect-equality

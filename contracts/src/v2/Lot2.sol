@@ -26,6 +26,8 @@ library Lot2 {
         uint256 side = _side(seats);
         turn = (seat + seats - uint256(seed) % seats) % seats;
         do {
+            // The remainder is kept, so the division loses nothing.
+            // slither-disable-next-line divide-before-multiply
             (uint256 left, uint256 right) = (turn / side, turn % side);
             for (uint256 round = ROUNDS; round != 0; --round) {
                 uint256 added = uint256(keccak256(abi.encode(seed, ((round - 1) << 32) | left))) % side;

@@ -56,6 +56,7 @@ contract Sla2 is Sla {
             record.unpaid += ((secs - paid) * leased.rate).toUint128();
             emit Unpaid(lease, leased.provider, (secs - paid) * leased.rate);
         }
+        // slither-disable-next-line incorrect-equality
         if (paid == 0) return;
         uint256 amount = paid * leased.rate;
         record.credited += amount.toUint128();

@@ -260,6 +260,8 @@ contract Treasury2 is Deals, ReentrancyGuardTransient {
     }
 
     /// @dev A host's account, after closing the rounds that cannot be attested any more.
+    // Every caller holds the guard, so the application can only read while it is called.
+    // slither-disable-next-line reentrancy-no-eth
     function _rolled(address application, address host) private returns (Account storage own) {
         own = _accounts[application][host];
         uint32 round = _round(application);

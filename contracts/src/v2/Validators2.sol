@@ -92,6 +92,8 @@ contract Validators2 is Beacon {
         view
         returns (address)
     {
+        // The clock only picks the epoch; the seed is what validators have revealed.
+        // slither-disable-next-line weak-prng,incorrect-equality
         return _at(slot / EPOCH, seed == 0 ? seat : uint256(keccak256(abi.encode(seed, lease, slot, seat))) % length);
     }
 
