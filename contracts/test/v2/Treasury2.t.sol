@@ -15,6 +15,12 @@ contract Treasury2Test is HostsFixture {
         deal();
     }
 
+    function test_no_round_can_be_attested_before_the_first_epoch() public {
+        ITreasury.Finding[] memory findings = new ITreasury.Finding[](1);
+        findings[0].round = 1;
+        refuse(findings, abi.encodeWithSelector(ITreasury.NotNow.selector, 1, 0));
+    }
+
     function strict(uint8 mostMisses) private {
         IApplication.Settings memory settings = usual();
         settings.mostMisses = mostMisses;

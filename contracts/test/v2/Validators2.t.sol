@@ -55,6 +55,13 @@ contract BeaconTest is ValidatorsFixture {
         assertTrue(validators.seeds(epoch) != seed, "another");
     }
 
+    function test_fewer_validators_than_seats_complete_a_number_within_its_epoch() public {
+        addValidators(3);
+        assertEq(validators.revealers(current()).length, 3, "a seat for each, and no empty one");
+        allReveal();
+        assertTrue(validators.seeds(current()) != 0, "nobody is missing");
+    }
+
     function test_revealers_are_drawn_by_the_number_before() public {
         addValidators(9);
         address[] memory drawn = validators.revealers(current());
