@@ -298,6 +298,19 @@ impl P2p {
         if peer == self.own {
             return Err(RequestError::OwnNode(node));
         }
+        match self.open_once(purpose, node, peer).await {
+            // A QUIC connection outlives a peer's crash by seconds, in which the peer may have come back by a new one.
+            Err(RequestError::ConnectionLost) => self.open_once(purpose, node, peer).await,
+            opened => opened,
+        }
+    }
+
+    async fn open_once(
+        &self,
+        purpose: Purpose,
+        node: B256,
+        peer: PeerId,
+    ) -> Result<TunnelStream, RequestError> {
         let opened =
             self.call(self.request_limit, |reply| Command::Stream { purpose, node, peer, reply }).await;
         match opened {

@@ -103,7 +103,8 @@ impl Machine {
             let arguments = ["lease", "ssh", &self.lease, "--", script];
             let login = command::sublet(self.buyer.binary(), self.buyer.home().path(), &arguments).await?;
             // Nothing moves or dies meanwhile.
-            ensure!(!login.stderr.contains("closed by remote host"), "a session was cut off: {script}");
+            let said = &login.stderr;
+            ensure!(!said.contains("closed by remote host"), "a session was cut off: {script}\n{said}");
             Ok((login.code == Some(0)).then(|| login.stdout.trim().to_owned()))
         })
         .await

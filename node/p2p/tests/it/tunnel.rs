@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use sublet_p2p::{Inbound, RequestError, TunnelStream};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
-use crate::support::{Node, POLL, within};
+use crate::support::{Node, POLL, config, within};
 
 /// More than any window, in chunks of so many bytes.
 const MOST: usize = 64 << 20;
@@ -146,4 +146,30 @@ async fn a_stream_over_tcp_carries_bytes_beside_others_that_nobody_reads() {
 #[tokio::test]
 async fn a_stream_over_quic_carries_bytes_beside_others_that_nobody_reads() {
     carries_bytes("/ip4/127.0.0.1/udp/0/quic-v1").await;
+}
+
+#[tokio::test]
+async fn a_stream_reaches_a_peer_that_has_crashed_and_come_back_meanwhile() {
+    let quic = || vec!["/ip4/127.0.0.1/udp/0/quic-v1".parse().unwrap()];
+    let mut buyer = Node::start_with(&[], |config| config.listen = quic()).await;
+    let settings = sublet_p2p::P2pConfig { listen: quic(), ..config(&[buyer.address()]) };
+    let (first, (crash, crashed)) = (settings.clone(), tokio::sync::oneshot::channel::<()>());
+    // The end of its runtime tells nobody, as the end of a process does not over QUIC.
+    let life = tokio::task::spawn_blocking(move || {
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+        let node = runtime.block_on(Node::with(first));
+        runtime.block_on(crashed).unwrap();
+        drop(runtime);
+        node.p2p.node()
+    });
+    buyer.joined().await;
+    crash.send(()).unwrap();
+    let node = life.await.unwrap();
+
+    let mut opening = std::pin::pin!(buyer.p2p.open_tunnel(node));
+    let early = tokio::time::timeout(Duration::from_millis(200), &mut opening).await;
+    assert!(early.is_err(), "the buyer knows of the crash: {early:?}");
+    let mut provider = Node::with(settings).await;
+    let _here = within(opening).await.unwrap();
+    taken(&mut provider).await;
 }
