@@ -85,11 +85,15 @@ impl Incus {
     /// Its instance of ours, running, stopped, or there for its disk alone.
     async fn any_of_ours(&self, lease: B256) -> Result<Option<Entry>, AdapterError> {
         let is_it = |entry: &Entry| entry.owner() == Some(self.owner) && entry.lease() == Some(lease);
-        match self.entry(lease).await?.filter(is_it) {
-            // While it is moved it has another name for a moment.
-            None => Ok(self.everything().await?.into_iter().find(is_it)),
-            found => Ok(found),
+        if let Some(entry) = self.entry(lease).await?.filter(is_it) {
+            return Ok(Some(entry));
         }
+        // While it is moved it has another name for a moment.
+        if let Some(entry) = self.everything().await?.into_iter().find(is_it) {
+            return Ok(Some(entry));
+        }
+        // A list leaves out what is renamed while the server makes it: then it has its own name again.
+        Ok(self.entry(lease).await?.filter(is_it))
     }
 
     pub(crate) async fn ours(&self, lease: B256) -> Result<Option<Entry>, AdapterError> {
