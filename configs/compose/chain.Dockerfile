@@ -13,5 +13,6 @@ COPY --from=npm /contracts/node_modules/@foundry-rs/anvil-linux-amd64/bin/anvil 
 USER chain
 WORKDIR /chain
 # A block a second, for everybody in the network. What has happened is written every ten seconds and at the end.
+# The states of past blocks are limited, as anvil's default of 3,600 takes gigabytes of the volume.
 ENTRYPOINT ["tini", "--", "anvil", "--host", "0.0.0.0", "--block-time", "1", "--accounts", "1", "--silent"]
-CMD ["--state", "/chain/state.json", "--state-interval", "10"]
+CMD ["--state", "/chain/state.json", "--state-interval", "10", "--max-persisted-states", "256"]

@@ -1,5 +1,5 @@
 //! A development chain in a child process: Foundry's `anvil`, found, started on a free port, bounded in memory
-//! and never left behind.
+//! and on disk, and never left behind.
 //!
 //! The child has a process group of its own, so that a Ctrl-C in the terminal reaches this process first; where
 //! util-linux's `setpriv` is there, the kernel ends the child when this process dies by `kill -9`. A keeper thread
@@ -29,6 +29,7 @@ use nix::{
     sys::signal::{Signal, kill},
     unistd::Pid,
 };
+use tempfile::TempDir;
 use tokio::sync::watch;
 
 pub use child::find_anvil;
@@ -134,6 +135,8 @@ pub struct Anvil {
     exited: watch::Receiver<Option<String>>,
     keeps_state: bool,
     provider: RootProvider<Ethereum>,
+    /// The states of past blocks. A killed anvil does not remove them, so the folder goes with this handle.
+    _history: TempDir,
 }
 
 impl fmt::Debug for Anvil {
@@ -167,7 +170,10 @@ impl Anvil {
     }
 
     async fn start_on(binary: &Path, config: &AnvilConfig, port: u16) -> Result<Self, AnvilError> {
-        let (pid, exited) = keep(command(binary, config, port), binary)?;
+        let history = TempDir::with_prefix("sublet-anvil-").map_err(|error| {
+            AnvilError::NotUp(format!("cannot make a temporary folder, as TMPDIR names it ({error})"))
+        })?;
+        let (pid, exited) = keep(command(binary, config, port, history.path()), binary)?;
         let url = format!("http://127.0.0.1:{port}");
         let http = reqwest::Client::builder().no_proxy().timeout(START_TIMEOUT).build();
         let http = http.map_err(|e| AnvilError::NotUp(e.to_string()))?;
@@ -180,6 +186,7 @@ impl Anvil {
             exited,
             keeps_state: config.state.is_some(),
             provider: RootProvider::new(client),
+            _history: history,
         };
         anvil.wait_until_up().await?;
         Ok(anvil)

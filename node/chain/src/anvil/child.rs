@@ -18,6 +18,8 @@ use super::{ANVIL_ENV, AnvilConfig, AnvilError};
 
 /// Lines of anvil's error output that are kept for messages.
 const KEPT_LINES: usize = 12;
+/// States of past blocks that anvil keeps on disk: twice what common endpoints serve. Its default of 3,600 takes gigabytes.
+const KEPT_STATES: u32 = 256;
 
 /// Finds the binary: `SUBLET_ANVIL`, `PATH`, then `contracts/node_modules` of this folder or one above it.
 pub fn find_anvil() -> Result<PathBuf, AnvilError> {
@@ -64,8 +66,8 @@ pub(super) fn free_port() -> Result<u16, AnvilError> {
 }
 
 /// The command line, wrapped by what the system has of `setpriv` and `prlimit` (both replace themselves by the
-/// next command, so the child's id is anvil's).
-pub(super) fn command(binary: &Path, config: &AnvilConfig, port: u16) -> Command {
+/// next command, so the child's id is anvil's). The states of past blocks go into the folder `history`.
+pub(super) fn command(binary: &Path, config: &AnvilConfig, port: u16, history: &Path) -> Command {
     let mut words: Vec<String> = Vec::new();
     if let Some(setpriv) = on_path("setpriv") {
         let signal = if config.state.is_some() { "TERM" } else { "KILL" };
@@ -86,6 +88,14 @@ pub(super) fn command(binary: &Path, config: &AnvilConfig, port: u16) -> Command
     }
     if let Some(state) = &config.state {
         words.extend(["--state".into(), state.display().to_string()]);
+    }
+    // anvil refuses an option that is given twice, and a number of states on disk beside `--prune-history`.
+    let is_given = |option: &str| config.extra.iter().any(|word| word.starts_with(option));
+    if !is_given("--cache-path") {
+        words.extend(["--cache-path".into(), history.display().to_string()]);
+    }
+    if !is_given("--max-persisted-states") && !is_given("--prune-history") {
+        words.extend(["--max-persisted-states".into(), KEPT_STATES.to_string()]);
     }
     words.extend(config.extra.iter().cloned());
     let mut words = words.into_iter();

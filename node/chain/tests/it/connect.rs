@@ -187,3 +187,32 @@ async fn a_dropped_anvil_is_gone() {
     ended.await;
     assert!(!process.exists());
 }
+
+#[tokio::test]
+async fn the_states_of_past_blocks_are_bounded_and_go_with_the_chain() {
+    // Without EIP-2935, so that the many blocks are cheap.
+    let extra = vec!["--hardfork".into(), "cancun".into()];
+    let anvil = Anvil::start(AnvilConfig { extra, ..instant() }).await.unwrap();
+    let words = std::fs::read_to_string(format!("/proc/{}/cmdline", anvil.pid())).unwrap();
+    let history = words.split('\0').skip_while(|word| *word != "--cache-path").nth(1).unwrap();
+    let history = std::path::PathBuf::from(history);
+
+    anvil.mine(1_200).await.unwrap();
+    let balance_at = |block: u64| anvil.provider().get_balance(Address::ZERO).number(block);
+    balance_at(1_200 - 128).await.unwrap();
+    balance_at(1).await.unwrap_err();
+    assert_ne!(std::fs::read_dir(&history).unwrap().count(), 0, "anvil writes its states elsewhere");
+
+    anvil.stop().await;
+    assert!(!history.exists());
+}
+
+#[tokio::test]
+async fn a_caller_may_set_the_history_itself() {
+    let folder = tempfile::tempdir().unwrap();
+    let path = format!("--cache-path={}", folder.path().display());
+    for extra in [vec![path, "--max-persisted-states=9".into()], vec!["--prune-history".into()]] {
+        let anvil = Anvil::start(AnvilConfig { extra, ..instant() }).await.unwrap();
+        assert_eq!(anvil.provider().get_block_number().await.unwrap(), 0);
+    }
+}
