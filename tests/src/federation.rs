@@ -80,6 +80,9 @@ pub fn places() -> impl Iterator<Item = &'static str> {
 const ROUNDS: usize = 5;
 /// As near to a chain that mines at once as one can be whose events get deep by themselves.
 const BLOCK_TIME: Duration = Duration::from_millis(100);
+/// The oldest rules that the contracts run on. Later ones store each block's hash in a contract (EIP-2935), and anvil hashes
+/// all storage for each block: after some thousand blocks it cannot keep [`BLOCK_TIME`] on a busy host.
+const HARDFORK: &str = "cancun";
 /// Of each provider's host, each way.
 const LINK_MBIT: u32 = 1_000;
 const BUSY: &str = "it moves while it is full and busy";
@@ -205,7 +208,8 @@ const fn calm(what: &'static str, live: bool) -> Journey {
 impl Tale for Federation {
     async fn start(&mut self, options: DevnetOptions) -> anyhow::Result<Devnet> {
         self.links = Some(Links::new(host::NAMES.len(), LINK_MBIT)?);
-        let chain = AnvilConfig { block_time: Some(BLOCK_TIME), ..AnvilConfig::default() };
+        let extra = vec!["--hardfork".into(), HARDFORK.into()];
+        let chain = AnvilConfig { block_time: Some(BLOCK_TIME), extra, ..AnvilConfig::default() };
         Ok(Devnet::start_on(chain, options).await?)
     }
 
