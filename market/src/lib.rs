@@ -86,7 +86,7 @@ pub use rule::{Maker, MatchContext, Rule};
 pub use settle::{Locked, SettleRefusal, check_settle};
 pub use shard::Shard;
 pub use signature::{OrderKey, OrderSignature, SignatureError, Signed};
-pub use terms::{BidTerms, DEFAULT_ACTIVATE_WITHIN, OfferTerms, OfferVersion};
+pub use terms::{BidTerms, DEFAULT_ACTIVATE_WITHIN, DEFAULT_BOND_SECONDS, OfferTerms, OfferVersion};
 pub use ticket::{Pass, Ticket};
 pub use token::Token;
 pub use trade::{

@@ -177,7 +177,7 @@ pub struct BidTerms {
 pub const DEFAULT_ACTIVATE_WITHIN: u32 = 600;
 /// The bond that a bid wants unless it says otherwise, in seconds of its own top rate: in those of the provider's rate, who
 /// asks for next to nothing would risk as little.
-const DEFAULT_BOND_SECONDS: u32 = 600;
+pub const DEFAULT_BOND_SECONDS: u32 = 600;
 
 fn default_activate_within() -> u32 {
     DEFAULT_ACTIVATE_WITHIN

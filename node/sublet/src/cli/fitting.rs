@@ -6,8 +6,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use alloy_primitives::Address;
 use sublet_api::types::OfferInfo;
 use sublet_market::{
-    Resources, Traits,
+    DEFAULT_BOND_SECONDS, Resources, Traits,
     amount::format_duration,
+    limits::MAX_RAISED_BOND_SECONDS,
     manifest::{image_trait, is_own},
 };
 
@@ -42,13 +43,17 @@ pub(super) struct Estimate {
     pub(super) top: u64,
     /// That rate is the ceiling: there are dearer offers that the bid would have covered.
     pub(super) is_ceiling: bool,
+    /// The bid's minimum bond, in base units. Offers that cannot lock it are not counted above.
+    pub(super) bond: u128,
 }
 
 impl Wish {
     /// The prices of those who could serve it, each provider's lowest: one with many dear offers does not move the median.
-    fn prices(&self, offers: &[OfferInfo]) -> Vec<u64> {
+    /// Only offers that can lock `bond` base units count.
+    fn prices(&self, offers: &[OfferInfo], bond: u128) -> Vec<u64> {
         let mut lowest: BTreeMap<Address, u64> = BTreeMap::new();
-        for offer in offers.iter().filter(|offer| offer.terms.units > 0 && self.is_met(offer, None)) {
+        let fitting = offers.iter().filter(|offer| offer.terms.units > 0 && self.is_met(offer, None));
+        for offer in fitting.filter(|offer| largest_bond(offer) >= bond) {
             let price = offer.terms.price_per_second;
             lowest.entry(offer.provider).and_modify(|least| *least = price.min(*least)).or_insert(price);
         }
@@ -59,14 +64,17 @@ impl Wish {
 
     /// What it costs; `None` if no offer fits.
     pub(super) fn estimate(&self, offers: &[OfferInfo], max_rate: Option<u64>) -> Option<Estimate> {
-        let prices = self.prices(offers);
-        let cheapest = *prices.first()?;
-        let usual = prices.get((prices.len() - 1) / 2).copied().unwrap_or(cheapest);
-        let covered = prices.get(OFFERS_COVERED - 1).or(prices.last()).copied().unwrap_or(cheapest);
+        let prices = self.prices(offers, 0);
+        let covered = *prices.get(OFFERS_COVERED - 1).or(prices.last())?;
+        let usual = *prices.get((prices.len() - 1) / 2)?;
         let ceiling = usual.saturating_mul(MOST_TIMES_USUAL);
         let top = max_rate.unwrap_or(covered.min(ceiling));
+        // A generous `max_rate` does not raise the bond: that would shut out the offers at the usual price.
+        let bond = u128::from(top.min(covered).min(ceiling)) * u128::from(DEFAULT_BOND_SECONDS);
+        let prices = self.prices(offers, bond);
+        let cheapest = *prices.first()?;
         let providers = prices.iter().filter(|price| **price <= top).count();
-        Some(Estimate { providers, cheapest, top, is_ceiling: max_rate.is_none() && covered > ceiling })
+        Some(Estimate { providers, cheapest, top, is_ceiling: max_rate.is_none() && covered > ceiling, bond })
     }
 
     /// Whether an offer meets all that is wanted, but for one demand that is left out.
@@ -109,6 +117,12 @@ impl Wish {
             ),
         }
     }
+}
+
+/// The largest bond that an offer's provider locks for one unit, in base units.
+fn largest_bond(offer: &OfferInfo) -> u128 {
+    let seconds = offer.terms.bond_seconds.max(MAX_RAISED_BOND_SECONDS);
+    u128::from(offer.terms.price_per_second) * u128::from(seconds)
 }
 
 /// One thing that an offer may fail on.
@@ -215,14 +229,33 @@ mod tests {
         }
     }
 
+    fn at(prices: &[u64]) -> Vec<OfferInfo> {
+        (1..).zip(prices).map(|(who, price)| offer(who, *price, 1, &["image=debian-12"])).collect()
+    }
+
+    #[test]
+    fn the_quoted_offers_can_lock_the_bond_of_the_bid() {
+        let quote = |offers: &[OfferInfo], max| {
+            let Estimate { providers, cheapest, bond, .. } = wish().estimate(offers, max).unwrap();
+            (providers, cheapest, bond)
+        };
+        assert_eq!(quote(&at(&[10]), None), (1, 10, 6_000));
+        assert_eq!(quote(&at(&[10]), Some(900)), (1, 10, 6_000));
+        assert_eq!(quote(&at(&[10, 11, 900]), Some(900)), (3, 10, 19_800));
+        assert_eq!(quote(&at(&[10, 11, 12]), Some(11)), (2, 10, 6_600));
+        // Who asks next to nothing cannot lower the bond, and is quoted only if it risks as much as the others.
+        let mut bait = at(&[1, 11, 12]);
+        assert_eq!(quote(&bait, None), (2, 11, 7_200));
+        bait[0].terms.bond_seconds = 7_200;
+        assert_eq!(quote(&bait, None), (3, 1, 7_200));
+    }
+
     #[test]
     fn nobody_pays_three_times_the_usual_price_unless_told_to() {
-        let at = |prices: &[u64]| -> Vec<OfferInfo> {
-            (1..).zip(prices).map(|(who, price)| offer(who, *price, 1, &["image=debian-12"])).collect()
-        };
-        let estimate = |prices: &[u64], max| wish().estimate(&at(prices), max);
-        let expected =
-            |providers, cheapest, top, is_ceiling| Some(Estimate { providers, cheapest, top, is_ceiling });
+        let seen =
+            |estimate: Estimate| (estimate.providers, estimate.cheapest, estimate.top, estimate.is_ceiling);
+        let estimate = |prices: &[u64], max| wish().estimate(&at(prices), max).map(seen);
+        let expected = |providers, cheapest, top, is_ceiling| Some((providers, cheapest, top, is_ceiling));
         assert_eq!(estimate(&[10, 11, 12, 90], None), expected(3, 10, 12, false));
         assert_eq!(estimate(&[10, 11, 900], None), expected(2, 10, 33, true));
         assert_eq!(estimate(&[10, 900], None), expected(1, 10, 30, true));
@@ -230,7 +263,7 @@ mod tests {
         // One who posts many dear offers is one provider.
         let mut flood = at(&[10, 11]);
         flood.extend((0..9).map(|_| offer(9, 900, 1, &["image=debian-12"])));
-        assert_eq!(wish().estimate(&flood, None), expected(2, 10, 33, true));
+        assert_eq!(wish().estimate(&flood, None).map(seen), expected(2, 10, 33, true));
         assert_eq!(estimate(&[], None), None);
     }
 

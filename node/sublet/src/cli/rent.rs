@@ -122,7 +122,7 @@ impl Rent {
             .into());
         }
         // Before any money is moved: a key file that cannot be read, a name that is taken and a budget are found out here.
-        let bid = self.bid(context, &wish, estimate.top)?;
+        let bid = self.bid(context, &wish, &estimate)?;
         let check: FullBidCheck = client.post("/v1/bids/check", &bid).await?;
         let (missing, BidCheckExtras { validators_deposit, warnings, .. }) =
             (check.base.missing.0, check.extras);
@@ -152,7 +152,7 @@ impl Rent {
         let prices = |rate: u64| {
             format!("{} ({}/day, {})", format_hourly(rate), for_seconds(rate, 86_400), format_monthly(rate))
         };
-        let Estimate { providers, cheapest, top, is_ceiling } = *estimate;
+        let Estimate { providers, cheapest, top, is_ceiling, .. } = *estimate;
         let up_to = if top > cheapest { format!(", at most {}", prices(top)) } else { String::new() };
         let ceiling = if is_ceiling {
             "\n  there are dearer offers: without --max-rate no more is paid than three times the median"
@@ -180,15 +180,15 @@ impl Rent {
         )
     }
 
-    fn bid(&self, context: &Context, wish: &Wish, max_rate: u64) -> anyhow::Result<PostBid> {
+    fn bid(&self, context: &Context, wish: &Wish, estimate: &Estimate) -> anyhow::Result<PostBid> {
         let keys = public_keys(&[&[context.home.ssh_public_key()], &self.ssh_key[..]].concat())?;
         let image = image_trait(&wish.image);
         let terms = BidTerms {
             unit: wish.unit,
             units: 1,
             traits: Traits::new(wish.traits.iter().chain([image.as_str()]))?,
-            max_rate,
-            min_bond: None,
+            max_rate: estimate.top,
+            min_bond: Some(estimate.bond),
             min_points: 0,
             duration: self.duration,
             max_activate_within: DEFAULT_ACTIVATE_WITHIN,
