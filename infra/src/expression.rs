@@ -25,6 +25,9 @@ pub(crate) struct Scope<'a> {
     pub(crate) nodes: &'a Node,
 }
 
+/// The error of a map or a list in the place of a text.
+pub(crate) const NO_TEXT: &str = "a text is expected here: put one line into quotes, and several below `|`";
+
 /// The function that a value calls, and its arguments.
 fn call(node: &Node) -> Option<(&str, &Node)> {
     let Value::Map(entries) = &node.value else { return None };
@@ -155,7 +158,10 @@ impl Scope<'_> {
             ))),
             None => Err(node.error(match misspelt(&node) {
                 Some(name) => format!("there is no such function: did you mean {name}?"),
-                None => "a text is expected here: put it into quotes".to_owned(),
+                None if node.value == Value::Null => {
+                    "this has no value: give it one, or \"\" for an empty text".to_owned()
+                }
+                None => NO_TEXT.to_owned(),
             })),
         }
     }

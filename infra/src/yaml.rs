@@ -59,6 +59,8 @@ pub(crate) enum Style {
     Blank,
     /// Below `>`, which joins lines.
     Folded,
+    /// In quotes over several lines, which became one.
+    Joined,
 }
 
 #[derive(Debug, Clone, PartialEq)]
@@ -189,6 +191,11 @@ impl Loader<'_> {
                 let value = scalar(at, &text, style, tag.as_deref())?;
                 let style = match style {
                     ScalarStyle::Folded => Style::Folded,
+                    ScalarStyle::SingleQuoted | ScalarStyle::DoubleQuoted
+                        if span.end.line() > at.line && !text.trim_end().contains('\n') =>
+                    {
+                        Style::Joined
+                    }
                     _ if value == Value::Null && (text.is_empty() || span.is_empty()) => Style::Blank,
                     _ => Style::Usual,
                 };
@@ -245,6 +252,9 @@ impl Loader<'_> {
 
     fn end(&mut self) -> Result<(), DocumentError> {
         let Some(Open { at, anchor, items, is_map }) = self.open.pop() else { return Ok(()) };
+        if is_map && !self.findings.is_published() {
+            refuse_cut_numbers(&items)?;
+        }
         let value = if is_map { map(items)? } else { Value::List(items) };
         self.put(Node::new(at, value), anchor, 1)
     }
@@ -267,6 +277,24 @@ impl Loader<'_> {
         }
         Ok(())
     }
+}
+
+/// Between `{` and `}` a comma ends a value, so `{ total: 1,000 CTK }` has the value `1` and the key `000 CTK`.
+fn refuse_cut_numbers(keys_and_values: &[Node]) -> Result<(), DocumentError> {
+    for entries in keys_and_values.windows(4).step_by(2) {
+        let [_, number, key, nothing] = entries else { continue };
+        let (Value::Literal(digits), Some(rest)) = (&number.value, key.scalar()) else { continue };
+        let after_comma = number.at.column.saturating_add(digits.len()).saturating_add(1);
+        let is_cut = key.at == Place { column: after_comma, ..number.at }
+            && nothing.style == Style::Blank
+            && rest.starts_with(|first: char| first.is_ascii_digit());
+        if is_cut {
+            return Err(
+                number.error("a comma ends this value: write numbers without one, such as 1000 or 1.5")
+            );
+        }
+    }
+    Ok(())
 }
 
 fn scalar(at: Place, text: &str, style: ScalarStyle, tag: Option<&Tag>) -> Result<Value, DocumentError> {

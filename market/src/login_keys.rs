@@ -39,6 +39,9 @@ pub enum LoginKeyError {
     /// Something else, or a damaged key.
     #[error("this is not an OpenSSH public key ({0}): paste one whole line of a .pub file")]
     Broken(String),
+    /// A further key stands where the comment is, and would never log in.
+    #[error("there is a second key in this line, which would count as a comment: give each key by itself")]
+    Several,
 }
 
 /// Checks one line.
@@ -73,6 +76,7 @@ pub fn check(line: &str) -> Result<(), LoginKeyError> {
         Ok(Algorithm::Other(_)) | Err(ssh_key::Error::AlgorithmUnknown) => {
             Err(LoginKeyError::Unknown(first.to_owned()))
         }
+        Ok(_) if rest.split_ascii_whitespace().skip(1).any(is_key_data) => Err(LoginKeyError::Several),
         Ok(_) => Ok(()),
         Err(_) if first.parse::<Algorithm>().is_err() => Err(LoginKeyError::Unknown(first.to_owned())),
         Err(error) => Err(LoginKeyError::Broken(error.to_string())),
@@ -91,6 +95,11 @@ pub fn read(text: &str) -> Result<Vec<String>, (usize, LoginKeyError)> {
             check(line).map(|()| line.to_owned()).map_err(|error| (at.saturating_add(1), error))
         })
         .collect()
+}
+
+/// Whether a word is a key in base64: each begins with the length of its type's name, and the shortest has 68 characters.
+fn is_key_data(word: &str) -> bool {
+    word.starts_with("AAAA") && word.len() >= 68
 }
 
 /// Whether a word names a type of key, as `ssh-ed25519`, `ecdsa-sha2-nistp521` and `sk-ssh-ed25519@openssh.com` do.

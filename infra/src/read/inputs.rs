@@ -23,7 +23,8 @@ pub(crate) fn read(findings: &Findings, declared: Option<&Node>, given: &Inputs)
     }
     for unknown in given.keys().filter(|name| !values.contains_key(*name)).take(1) {
         let known: Vec<&str> = values.keys().map(String::as_str).collect();
-        let text = format!("the document has no input {unknown:?}; it has: {}", known.join(", "));
+        let known = if known.is_empty() { "none".to_owned() } else { known.join(", ") };
+        let text = format!("the document has no input {unknown:?}; it has: {known}");
         findings.error(DocumentError::whole(text));
     }
     values

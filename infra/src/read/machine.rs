@@ -17,6 +17,7 @@ use super::{
 };
 use crate::{
     DocumentError, Text,
+    expression::NO_TEXT,
     model::Machine,
     text::Piece,
     user_data,
@@ -51,7 +52,7 @@ pub(crate) fn read_machine(
     let architecture = os.and_then(|os| os.architecture).map(|name| format!("arch={name}"));
     let with = |traits: Vec<String>| Traits::new(traits.into_iter().chain(architecture.clone()));
     let traits = properties.read("traits", |node| {
-        with(values.list(node, "traits", |node| values.plain(node))?)
+        with(values.list(node, "traits", |node| read_trait(values, node))?)
             .map_err(|error| node.error(error.to_string()))
     });
     let traits = traits.or_else(|| with(Vec::new()).ok()).unwrap_or_default();
@@ -78,6 +79,13 @@ fn image_for(values: &Values<'_>, named: Option<String>, os: Option<&Os>) -> Str
     image
 }
 
+fn read_trait(values: &Values<'_>, node: &Node) -> Result<String, DocumentError> {
+    values.plain(node).map_err(|error| match error.text.as_str() {
+        NO_TEXT => node.error("write a trait as key=value, such as region=eu"),
+        _ => error,
+    })
+}
+
 fn read_environment(values: &Values<'_>, node: &Node) -> Result<BTreeMap<String, Text>, DocumentError> {
     let map = values.scope.value(node, values.own)?;
     let all = entries(&map, "environment")?;
@@ -99,9 +107,12 @@ fn read_environment(values: &Values<'_>, node: &Node) -> Result<BTreeMap<String,
 
 fn read_user_data(values: &Values<'_>, node: &Node) -> Result<Text, DocumentError> {
     let findings = values.scope.findings;
-    if values.scope.value(node, values.own)?.style == Style::Folded {
-        findings.new_error(node.error("`>` joins these lines into one, so nothing would run: write | for >"));
-    }
+    let joined = match values.scope.value(node, values.own)?.style {
+        Style::Folded => Some("`>` joins these lines into one, so nothing would run: write | for >"),
+        Style::Joined => Some("quotes join these lines into one, so nothing would run: write them below `|`"),
+        Style::Usual | Style::Blank => None,
+    };
+    joined.into_iter().for_each(|why| findings.new_error(node.error(why)));
     let mut text = values.scope.text(node, values.own)?;
     let start =
         if matches!(text.0.first(), Some(Piece::Plain(_))) { text.known_part() } else { String::new() };
@@ -124,6 +135,11 @@ fn read_keys(values: &Values<'_>, node: &Node) -> Result<Vec<String>, DocumentEr
     let keys = values.list(node, "ssh_keys", |node| {
         let key = values.plain(node)?;
         let key = key.trim_end_matches('\n');
+        if key.contains('\n') && !key.starts_with('-') {
+            return Err(
+                node.error("there are several lines here: give each key an item of its own, on one line")
+            );
+        }
         if key.trim().is_empty() || key.contains(char::is_control) {
             return Err(node.error("this is no ssh key: paste one line of a .pub file"));
         }

@@ -54,6 +54,36 @@ fn no_policy_erases_another() {
 }
 
 #[test]
+fn what_yaml_joins_or_cuts_is_refused_with_a_remedy_that_works() {
+    for (lines, why) in [
+        ("user_data: '#!/bin/sh\n  date'", "quotes join these lines"),
+        ("user_data: \"#cloud-config\n  packages: [ git ]\"", "quotes join these lines"),
+        ("user_data:\n  #cloud-config\n  packages: [ git ]", "several below `|`"),
+        (&format!("ssh_keys:\n  - >\n    {KEY}\n    {KEY}"), "a second key in this line"),
+        (&format!("ssh_keys: [ {KEY}{KEY} ]"), "a second key in this line"),
+        (&format!("ssh_keys:\n  - |\n    {KEY}\n    {KEY}"), "an item of its own"),
+        ("environment: { D: }", "\"\" for an empty text"),
+        ("traits: [ region: eu ]", "key=value"),
+        ("environment: { A: b, D: 1,5 GB }", "line 9, column 33: a comma ends this value"),
+    ] {
+        let error = examine(&block(lines)).unwrap_err();
+        assert!(error.contains(why) && error.lines().count() == 1, "{lines}: {error}");
+    }
+    let thousand = examine(&policies(&["Budget, properties: { total: 1,000 CTK }"])).unwrap_err();
+    assert!(thousand.contains("a comma ends this value") && thousand.lines().count() == 1, "{thousand}");
+    // The first three are how programs write a text of several lines.
+    for lines in [
+        "user_data: '#!/bin/sh\n\n  date'",
+        "user_data: \"#!/bin/sh\\n\\\n  date\"",
+        "user_data: \"#!/bin/sh\\ndate\"",
+        "user_data: '#!/bin/true'\nlease: 1h",
+        "environment: { D: \"\", E: 1,F: 2 }",
+    ] {
+        assert_eq!(examine(&block(lines)).err(), None, "{lines}");
+    }
+}
+
+#[test]
 fn user_data_keys_ports_and_sizes_are_checked_as_for_a_single_machine() {
     for (lines, why) in [
         ("user_data: >\n  #!/bin/sh\n  date", "write | for >"),
