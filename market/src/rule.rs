@@ -100,7 +100,9 @@ impl Rule {
             Self::Traits => "ask for fewer or other traits",
             Self::Units => "ask for fewer units, or split the bid",
             Self::Price => "raise the top rate",
-            Self::Bond => "ask for a smaller bond",
+            Self::Bond => {
+                "ask for a smaller bond, or lower the highest price: by default the bond is ten minutes of it"
+            }
             Self::Duration => "choose a duration within the offer's window",
             Self::Activation => "give the provider more time to start the machine",
             Self::Points => "ask for fewer points",

@@ -2,13 +2,13 @@
 
 use sublet_base::phase::BuyerPhase;
 use sublet_market::{
-    Bid, LeaseState, MarketEvent,
+    Bid, BidTerms, LeaseState, MarketEvent,
     budget::{Budget, Spending},
 };
 use sublet_store::{ChainLease, Purchase};
 
 use super::Buyer;
-use crate::EngineError;
+use crate::{EngineError, sla::validators_deposit};
 
 /// The store's key of the budget.
 const BUDGET_KEY: &str = "budget";
@@ -57,6 +57,13 @@ impl Buyer {
         budget.check(&others, &today(deposit, self.core.now())).map_err(|over| {
             EngineError::Funds(format!("the uptime promise needs a deposit for validators: {over}"))
         })
+    }
+
+    /// Whether `count` bids on these terms fit the budget together.
+    pub(crate) fn check_budget_of_terms(&self, terms: &BidTerms, count: u32) -> Result<(), EngineError> {
+        let bid = self.imagined(terms)?.0;
+        let deposit = validators_deposit(&terms.traits, bid.max_rate, None).saturating_mul(count.into());
+        self.check_budget_of_bid(&Bid { max_rate: bid.max_rate.saturating_mul(count.into()), ..bid }, deposit)
     }
 
     /// What a bid comes to at its top rate, whenever its machine starts.

@@ -65,7 +65,8 @@ impl Buyer {
         Ok(self.core.market.book().explain(&bid, &spec, self.core.now()))
     }
 
-    fn imagined(&self, terms: &BidTerms) -> Result<(sublet_market::Bid, Spec), EngineError> {
+    /// An unsigned bid on these terms.
+    pub(super) fn imagined(&self, terms: &BidTerms) -> Result<(sublet_market::Bid, Spec), EngineError> {
         let BidTerms { unit, units, traits, .. } = terms.clone();
         let spec = Spec { unit, units, traits, manifest: B256::ZERO };
         let epoch = self.core.market.book().maker(&self.core.account.maker()).map_or(0, |maker| maker.epoch);

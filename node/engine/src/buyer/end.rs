@@ -102,6 +102,20 @@ impl Buyer {
         Ok(())
     }
 
+    /// Takes back what [`Buyer::grant`] has allowed and the engine has not spent.
+    ///
+    /// # Errors
+    /// The store cannot be written.
+    pub(crate) fn revoke_grant(&self, id: B256) -> Result<(), EngineError> {
+        self.update(id, |purchase| {
+            let unspent = purchase.top_up_budget.min(purchase.top_up_granted);
+            purchase.top_up_budget = purchase.top_up_budget.saturating_sub(unspent);
+            purchase.top_up_granted = purchase.top_up_granted.saturating_sub(unspent);
+            // It says why that top-up was not sent.
+            purchase.trouble = None;
+        })
+    }
+
     /// Whether a provider has accepted the bid, and its lease is not over.
     ///
     /// # Errors

@@ -141,9 +141,9 @@ impl Buyer {
     /// The step of the engine: on disk first that the budget is spent, then the transaction. A crash in between costs
     /// budget, never more money than the budget.
     pub(super) async fn top_up_by_itself(&self, id: B256) -> Result<(), EngineError> {
-        let purchase = self.purchase_of(id)?;
         let lease = self.core.chain.lease(id).await?;
         let means = self.core.means().await?;
+        let purchase = self.purchase_of(id)?;
         let wanted = due_top_up(&purchase, &lease, self.core.now());
         let is_urgent = ending_in(&lease, purchase.bid.order.duration, self.core.now()).is_some();
         // Paying ahead leaves what other machines need now, and is worth no transaction for a part.
@@ -164,7 +164,15 @@ impl Buyer {
         }
         self.check_budget(&more_time(&lease, secs))?;
         let cost = u128::from(lease.rate) * u128::from(secs);
-        self.update(id, |p| p.top_up_budget = p.top_up_budget.saturating_sub(cost))?;
+        // A deployment may have revoked it since it was read.
+        let mut is_allowed = false;
+        self.update(id, |p| {
+            let left = p.top_up_budget.checked_sub(cost);
+            (is_allowed, p.top_up_budget) = (left.is_some(), left.unwrap_or(p.top_up_budget));
+        })?;
+        if !is_allowed {
+            return Ok(());
+        }
         match self.core.execute_about(Call::TopUp { id, secs }, id).await {
             Ok(report) => {
                 tracing::info!(lease = %id, tx = %report.hash, secs, cost = format_amount(cost), "topped up");

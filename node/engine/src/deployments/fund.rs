@@ -1,6 +1,7 @@
-//! More time for a machine, within its deployment's budget.
+//! More time for a machine, within its deployment's budget, and the withdrawal of what an earlier document allowed.
 
 use alloy_primitives::B256;
+use sublet_base::phase::BuyerPhase;
 use sublet_infra::budget::Promised;
 use sublet_store::Deployment;
 
@@ -44,5 +45,40 @@ impl Deployments {
         };
         let ahead = deployment.extras.paid_ahead_of(&one.machine.group);
         self.buyer.grant(lease, u128::from(view.rate).saturating_mul(u128::from(secs)), ahead)
+    }
+
+    /// Revokes the top-ups that are not sent yet and that the document no longer allows. What it does allow is granted anew.
+    pub(super) fn revoke_top_ups(&self, deployment: &Deployment, known: &[Known]) -> Result<(), EngineError> {
+        for one in known.iter().filter(|one| one.purchase.top_up_budget.min(one.purchase.top_up_granted) > 0)
+        {
+            let is_too_early = one.purchase.paid_ahead > deployment.extras.paid_ahead_of(&one.machine.group);
+            if is_too_early || !self.fits_budget(deployment, known, one)? {
+                self.buyer.revoke_grant(one.machine.lease)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Cancels the standing bids that exceed the document's budget or price.
+    pub(super) fn cancel_bids(&self, deployment: &Deployment, known: &[Known]) -> Result<(), EngineError> {
+        for one in known.iter().filter(|one| one.purchase.phase == BuyerPhase::Seeking) {
+            let group = deployment.template.groups.get(&one.machine.group);
+            let is_too_dear = group.is_some_and(|group| one.purchase.bid.order.max_rate > group.max_rate);
+            if is_too_dear || !self.fits_budget(deployment, known, one)? {
+                self.release(deployment, known, one.machine.lease)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn fits_budget(
+        &self,
+        deployment: &Deployment,
+        known: &[Known],
+        one: &Known,
+    ) -> Result<bool, EngineError> {
+        let others = self.spending_without(deployment, known, Some(one.machine.lease))?;
+        let own = promised(one, self.core.chain.params(), self.core.now());
+        Ok(deployment.template.budget.check(&others, &own).is_ok())
     }
 }

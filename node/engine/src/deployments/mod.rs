@@ -164,6 +164,8 @@ impl Deployments {
         if deployment.ending && known.is_empty() {
             return self.finish(&deployment);
         }
+        // A top-up that was under way when the document changed may have failed since.
+        self.revoke_top_ups(&deployment, &known)?;
         let cheaper = self.cheaper(&deployment, &known)?;
         let seen: Vec<_> = known.iter().map(|one| self.seen(&deployment, one, &cheaper)).collect();
         let mut failed = Ok(());
@@ -277,7 +279,10 @@ impl Deployments {
         let changed = changes.iter().map(ToString::to_string).collect::<Vec<_>>().join("; ");
         deployment
             .note(now, if changed.is_empty() { "applied".to_owned() } else { format!("applied: {changed}") });
+        let known = self.known(&name)?;
+        self.revoke_top_ups(&deployment, &known)?;
         store.put(&deployment)?;
+        self.cancel_bids(&deployment, &known)?;
         self.wake.notify_one();
         Ok(deployment)
     }

@@ -3,8 +3,11 @@
 use std::collections::HashMap;
 
 use alloy_primitives::B256;
-use sublet_infra::{Change, Extras, Group, Template};
-use sublet_market::amount::{format_amount, format_hourly};
+use sublet_infra::{Change, Extras, Group, Template, budget::Spending};
+use sublet_market::{
+    BidTerms,
+    amount::{format_amount, format_hourly},
+};
 use sublet_store::Deployment;
 
 use super::{
@@ -140,6 +143,7 @@ impl Deployments {
             if quotes.is_empty() && new > 0 {
                 warnings.push(format!("{name}: no offer fits now: {}", self.buyer.explain_terms(&terms)?));
             }
+            warnings.extend(self.over_node_budget(template, &spending, (name, &terms), new));
             // Machines that stay need more time, which costs what a new one does.
             for round in 0..new.max(machines.min(1)) {
                 match self.affordable(template, &spending, &terms) {
@@ -169,6 +173,20 @@ impl Deployments {
             });
         }
         Ok(groups)
+    }
+
+    /// What to say where the budget of the whole node has no room for the `new` machines of a group.
+    fn over_node_budget(
+        &self,
+        template: &Template,
+        spending: &Spending,
+        (group, terms): (&str, &BidTerms),
+        new: u32,
+    ) -> Option<String> {
+        let duration =
+            self.affordable(template, spending, terms).ok().filter(|_| new > 0)?.try_into().ok()?;
+        let error = self.buyer.check_budget_of_terms(&BidTerms { duration, ..terms.clone() }, new).err()?;
+        Some(format!("{group}: this node's budget does not suffice for all machines: {error}"))
     }
 }
 

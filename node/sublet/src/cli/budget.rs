@@ -22,9 +22,11 @@ pub(super) enum BudgetCommand {
 
 fn per_day(text: &str) -> Result<u128, String> {
     let amount = text.strip_suffix("/day").or_else(|| text.strip_suffix("/d"));
-    values::some_amount(
-        amount.ok_or_else(|| format!("'{text}' is no daily budget: write it as 20/day"))?.trim(),
-    )
+    let amount = amount.ok_or_else(|| format!("'{text}' is no daily budget: write it as 20/day"))?;
+    match values::amount(amount.trim())? {
+        0 => Err("a budget is more than nothing, such as 20/day; `sublet budget clear` removes it".into()),
+        amount => Ok(amount),
+    }
 }
 
 impl BudgetCommand {
