@@ -21,8 +21,8 @@ use crate::{
 /// A chain that has shown no new block for so long is down, seconds.
 const CHAIN_DOWN_AFTER: u64 = 120;
 /// Kinds that come and go by themselves, or that the owner has caused: they are shown, and raise no alert.
-pub(crate) const QUIET: [&str; 4] =
-    ["deployment_changing", "lease_trouble", "machine_remade", "machine_stopped"];
+pub(crate) const QUIET: [&str; 5] =
+    ["deployment_changing", "draining", "lease_trouble", "machine_remade", "machine_stopped"];
 
 /// A condition that ends with its cause.
 pub(crate) fn condition(
@@ -67,6 +67,19 @@ pub(crate) fn of_node(state: &ApiState) -> Result<Vec<Condition>, EngineError> {
             "see docs/trust.md, \"Being a validator\"",
         )
     }));
+    all.extend(state.core.deposit_trouble().map(|why| {
+        let what = format!("no uptime promise is checked: {why}");
+        condition(
+            Severity::Warning,
+            ("uptime_unchecked", ""),
+            what,
+            "add tokens or gas: sublet wallet balance",
+        )
+    }));
+    if state.provider.as_ref().map(|provider| provider.is_draining()).transpose()? == Some(true) {
+        let what = "this host is drained, and sells nothing";
+        all.push(condition(Severity::Note, ("draining", ""), what, "sublet provider resume"));
+    }
     all.extend(state.deployments.all()?.iter().filter_map(of_deployment));
     all.extend(state.buyer.shortfalls()?.into_iter().map(of_shortfall));
     for (series, reason) in state.provider.iter().flat_map(|provider| provider.refusals()) {
@@ -136,6 +149,10 @@ fn of_purchase(records: &Records<'_>, lease: &ChainLease, purchase: &Purchase) -
             );
         } else if let Some(text) = down {
             add(Severity::Warning, "machine_down", &text, &show);
+        }
+        if let Some(why) = records.buyer.and_then(|buyer| buyer.evacuation_trouble(id)) {
+            let what = format!("its provider wants it to go, and it cannot: {why}");
+            add(Severity::Warning, "evacuation_blocked", &what, &format!("lease migrate {called}"));
         }
         if let Some(left) = ending_in(&lease.view, purchase.bid.order.duration, now) {
             let what = format!("the funds end in {left} s, and its machine with them");

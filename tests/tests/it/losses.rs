@@ -1,6 +1,7 @@
 //! Where features meet, no disk and no money is lost without its owner's order, and `status` says what has happened.
 
 mod migration;
+mod spending;
 mod uptime;
 
 use std::{fs, time::Duration};
@@ -369,16 +370,5 @@ async fn the_deposit_for_validators_is_in_the_quote_and_the_budget_and_hopeless_
     let hopeless = ask(&stage.buyer, &rent).await;
     assert!(hopeless.code == Some(4) && hopeless.stderr.contains("runs no user data"), "{hopeless:?}");
     assert_eq!(told(&stage.buyer, &["bid", "list"]).await[0]["phase"], "cancelled");
-    stage.net.down().await.unwrap();
-}
-
-#[tokio::test]
-async fn a_generous_top_rate_rents_the_offer_that_was_quoted() {
-    let stage = Stage::new(BUYER_FUNDS).await;
-    // Ten minutes of this rate are more than the hour of its own price that a provider locks at most.
-    let rent = ["rent", "--memory", "128MiB", "--for", "5m", "--max-rate", "90 CTK/h", "--yes"];
-    let rented = told(&stage.buyer, &rent).await;
-    let lease = until_active(&stage.buyer, rented["id"].as_str().unwrap()).await;
-    assert_eq!(lease.rate, RATE);
     stage.net.down().await.unwrap();
 }

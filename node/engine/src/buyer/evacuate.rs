@@ -3,12 +3,33 @@
 //!
 //! One that a cloud takes back cannot move: its like is rented elsewhere while it still runs, and its lease closed once that answers.
 
+use std::{
+    collections::HashMap,
+    sync::{Mutex, MutexGuard, PoisonError},
+    time::{Duration, Instant},
+};
+
 use alloy_primitives::B256;
 use sublet_market::{LeaseState, MoveAnswer, limits::MIN_DURATION_SECONDS, traits::SPOT};
 use sublet_store::{ChainLease, DeployedMachine, Deployment, Ending, Purchase};
 
 use super::{Buyer, Destination, rebid::again};
 use crate::{EngineError, incidents::MACHINE_LOST};
+
+/// A provider that drains asks twice a minute. One that has not asked for so long no longer wants the machine to go.
+const ASKS_WITHIN: Duration = Duration::from_secs(120);
+
+/// Why machines cannot go that their providers have asked to, and when each last asked.
+#[derive(Debug, Default)]
+pub(super) struct Blocked(Mutex<HashMap<B256, (Instant, String)>>);
+
+impl Blocked {
+    fn recent(&self) -> MutexGuard<'_, HashMap<B256, (Instant, String)>> {
+        let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        all.retain(|_, (asked, _)| asked.elapsed() < ASKS_WITHIN);
+        all
+    }
+}
 
 /// What a provider asks for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -31,10 +52,24 @@ fn is_spot(purchase: &Purchase) -> bool {
 impl Buyer {
     /// Answers the node of a provider that wants the machine of a lease to go.
     pub(crate) async fn evacuate(&self, node: B256, lease: B256, how: Evacuation) -> MoveAnswer {
-        Box::pin(self.try_evacuate(node, lease, how)).await.unwrap_or_else(|error| {
-            tracing::warn!(%lease, %error, "the machine's provider wants it to go, and it has no other place");
-            MoveAnswer::NotNow("its buyer's node cannot bid for another place".to_owned())
-        })
+        match Box::pin(self.try_evacuate(node, lease, how)).await {
+            Ok(MoveAnswer::Noted) => {
+                self.blocked.recent().remove(&lease);
+                MoveAnswer::Noted
+            }
+            Ok(refusal) => refusal,
+            Err(error) => {
+                tracing::warn!(%lease, %error, "the machine's provider wants it to go, and it has no other place");
+                self.blocked.recent().insert(lease, (Instant::now(), error.to_string()));
+                MoveAnswer::NotNow("its buyer's node cannot bid for another place".to_owned())
+            }
+        }
+    }
+
+    /// Why no other place is bid for, although the machine's provider has asked for that and its owner has allowed it.
+    #[must_use]
+    pub fn evacuation_trouble(&self, lease: B256) -> Option<String> {
+        self.blocked.recent().get(&lease).map(|(_, why)| why.clone())
     }
 
     async fn try_evacuate(&self, node: B256, id: B256, how: Evacuation) -> Result<MoveAnswer, EngineError> {

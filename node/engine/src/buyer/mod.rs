@@ -144,6 +144,8 @@ pub struct Buyer {
     records: tokio::sync::Mutex<()>,
     /// One move at a time is begun: a machine has one place to go to.
     moving: tokio::sync::Mutex<()>,
+    /// Evacuations that cannot begin.
+    blocked: evacuate::Blocked,
 }
 
 impl Buyer {
@@ -170,6 +172,7 @@ impl Buyer {
             uses: Uses::default(),
             records: tokio::sync::Mutex::new(()),
             moving: tokio::sync::Mutex::new(()),
+            blocked: evacuate::Blocked::default(),
         })
     }
 

@@ -104,10 +104,12 @@ impl Buyer {
         let Drafted { bid, means, spec, deposit, .. } = self.drafted(new).await?;
         let needed = bid.budget().max(self.floor).saturating_add(means.reserved);
         let needed = needed.saturating_add(self.renewal_reserve()?);
+        let mut warnings = self.core.doubts_about_promise(&spec.traits, bid.max_rate, deposit).await;
+        warnings.extend(self.core.doubt_about_deposit(deposit, means.account.free, needed).await?);
         Ok(BidCosts {
             missing: Token::adopted().payable(needed.saturating_sub(means.account.free)),
             validators_deposit: deposit,
-            warnings: self.core.doubts_about_promise(&spec.traits, bid.max_rate, deposit).await,
+            warnings,
         })
     }
 
@@ -356,9 +358,14 @@ fn manifest_of(new: &NewBid) -> Result<Manifest, EngineError> {
         env: new.terms.env.clone(),
         files: new.terms.files.clone(),
     };
+    let is_stored = new.deployed.is_some() || new.continues.or(new.disk_of).or(new.migrate_from).is_some();
     for (at, key) in (1..).zip(&manifest.ssh_authorized_keys) {
-        login_keys::check(key)
-            .map_err(|error| EngineError::Invalid(format!("ssh key {at} cannot be used: {error}")))?;
+        match login_keys::check(key) {
+            Ok(()) => {}
+            // Releases took such a line, and its first key works: a machine that has it can still move or be replaced.
+            Err(login_keys::LoginKeyError::Several) if is_stored => {}
+            Err(error) => return Err(EngineError::Invalid(format!("ssh key {at} cannot be used: {error}"))),
+        }
     }
     manifest.check().map_err(|error| EngineError::Invalid(error.to_string()))?;
     Ok(manifest)

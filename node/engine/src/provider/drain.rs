@@ -98,7 +98,8 @@ impl Provider {
     pub fn set_draining(&self, draining: bool) -> Result<(), EngineError> {
         self.core.store.put_meta(DRAINING, &draining)?;
         self.drain.answers().clear();
-        self.drain.notices().clear();
+        // The buyers still wait when the order to drain is only repeated.
+        self.drain.notices().retain(|_, _| draining);
         tracing::info!(draining, "the operator has decided whether this host sells");
         self.core.wake.provider.notify_one();
         Ok(())

@@ -51,10 +51,8 @@ pub async fn run(core: Arc<Core>, stop: CancellationToken) {
         match core.begin_service_levels().await {
             Ok(wanted) => {
                 if wanted != funded || rounds.is_multiple_of(FUNDS_ROUNDS) {
-                    for (version, amount) in &wanted {
-                        report("tend the balance for validators", core.tend_funds(*version, *amount).await);
-                    }
-                    funded = wanted;
+                    // What has failed is tried again in the next round.
+                    funded = if core.tend_all_funds(&wanted).await { wanted } else { BTreeMap::new() };
                 }
             }
             failed => report("have validators look at machines", failed.map(drop)),

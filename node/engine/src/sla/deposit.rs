@@ -1,14 +1,17 @@
 //! What an uptime promise costs its buyer beside the rent, and whether anybody can check it.
 
+use std::sync::PoisonError;
+
 use sublet_chain::{LEAST_SEATS, Version};
 use sublet_market::{
     Traits,
     amount::{format_amount, format_duration},
     sla::{EPOCH, SlaTerms},
 };
+use sublet_store::Purchase;
 
 use super::epoch_of;
-use crate::Core;
+use crate::{Core, EngineError};
 
 /// The shortest lease in which a slot can count, seconds: slots count from the second next epoch on.
 fn shortest_checked(terms: &SlaTerms) -> u64 {
@@ -25,6 +28,41 @@ pub(crate) fn validators_deposit(traits: &Traits, rate: u64, duration: Option<u3
 }
 
 impl Core {
+    /// Why validators do not check this buyer's machines: their deposit could not be made.
+    #[must_use]
+    pub fn deposit_trouble(&self) -> Option<String> {
+        self.sla.deposit_trouble.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    pub(super) fn note_deposit_trouble(&self, trouble: Option<String>) {
+        *self.sla.deposit_trouble.lock().unwrap_or_else(PoisonError::into_inner) = trouble;
+    }
+
+    /// Where the account cannot make a further `deposit` for validators. `free` is its balance in the Market, and `rent` what
+    /// it needs there. All are base units.
+    pub(crate) async fn doubt_about_deposit(
+        &self,
+        deposit: u128,
+        free: u128,
+        rent: u128,
+    ) -> Result<Option<String>, EngineError> {
+        if deposit == 0 {
+            return Ok(None);
+        }
+        let open = self.store.all::<Purchase>()?.into_iter().filter(Purchase::is_open);
+        let wanted = open.filter_map(|one| one.validators_deposit).fold(deposit, u128::saturating_add);
+        let held = self.chain.funds_of(self.chain.deployment().newest(), self.account.maker()).await?.amount;
+        let wallet = self.chain.balances(self.account.key()).await?.wallet;
+        let spare = free.saturating_add(wallet).saturating_sub(rent);
+        let missing = wanted.saturating_sub(held).saturating_sub(spare);
+        Ok((missing > 0).then(|| {
+            format!(
+                "up to {} are missing for the validators' deposit: nobody checks the uptime promise until they are in the wallet",
+                format_amount(missing)
+            )
+        }))
+    }
+
     /// What speaks against the uptime promise that a bid with these traits, rate and deposit asks for.
     pub(crate) async fn doubts_about_promise(
         &self,

@@ -83,6 +83,8 @@ pub(crate) struct ServiceLevels {
     asked: missed::Asked,
     earnings: pay::Earnings,
     stake_trouble: Mutex<Option<String>>,
+    /// Why this buyer's deposit for validators could not be made.
+    deposit_trouble: Mutex<Option<String>>,
 }
 
 impl Core {

@@ -76,8 +76,28 @@ impl Core {
         Ok(())
     }
 
+    /// Tends the funds in each version of the contracts, and notes why a deposit is missing. Says whether all deposits are made.
+    pub(super) async fn tend_all_funds(&self, wanted: &BTreeMap<Version, u128>) -> bool {
+        let (mut is_funded, mut trouble) = (true, None);
+        for (version, amount) in wanted {
+            let Err(error) = self.tend_funds(*version, *amount).await else { continue };
+            tracing::warn!(%error, "cannot tend the balance for validators; trying again");
+            is_funded &= *amount == 0;
+            trouble = match error {
+                _ if *amount == 0 => trouble,
+                // An endpoint that fails says nothing about the deposit.
+                EngineError::Chain(error) if error.is_retryable() => {
+                    trouble.or_else(|| self.deposit_trouble())
+                }
+                error => Some(error.to_string()),
+            };
+        }
+        self.note_deposit_trouble(trouble);
+        is_funded
+    }
+
     /// Keeps as much in the contract as this buyer's leases may have to pay at once, and takes back what is not needed.
-    pub(super) async fn tend_funds(&self, version: Version, wanted: u128) -> Result<(), EngineError> {
+    async fn tend_funds(&self, version: Version, wanted: u128) -> Result<(), EngineError> {
         let (maker, key) = (self.account.maker(), self.account.key());
         if wanted > 0 {
             let Funds { amount, free_at } = self.chain.funds_of(version, maker).await?;
