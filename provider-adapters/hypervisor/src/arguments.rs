@@ -34,7 +34,7 @@ pub(crate) const VARS: &str = "uefi-vars.fd";
 const TRANSLATED_MIB: u32 = 64;
 
 /// What an emulated machine has more of memory, KiB. Where that is a multiple of 64 pages, QEMU 7.2 collects written pages in a
-/// way that misses later writes, and a machine that moves while it runs loses them (decision 180).
+/// way that misses later writes, and a machine that moves while it runs loses them (docs/design/migration-and-resale.md).
 const ODD_KIB: u64 = 8;
 
 /// All arguments of a lease's machine, whose folder is the working directory.
