@@ -6,7 +6,7 @@ import { MarketFixture } from "./MarketFixture.sol";
 
 /// @dev One lease as a game: a machine that works or dies, one side that does what it always does, and the other, of which
 /// every sequence of up to MOST_CALLS calls at the moments below is tried. What the honest move gets is set against the
-/// best of all. The table of docs/contracts.md ("The game") is what came out; `bin/test --gas` writes it there.
+/// best of all. The table of docs/contracts.md ("Game analysis") is the result; `bin/test --gas` writes it there.
 contract GameTest is MarketFixture {
     /// @dev What the other side does.
     enum Partner {

@@ -1,4 +1,4 @@
-//! Which crate may stand on which: the floor plan of ARCHITECTURE.md, held against what Cargo knows.
+//! Which crate may stand on which: the crate layout of ARCHITECTURE.md, held against what Cargo knows.
 
 use std::{
     collections::BTreeMap,
