@@ -217,7 +217,8 @@ fn of_deployment(status: &Status) -> Option<Condition> {
     let wanted: u32 = status.wanted.values().sum();
     let is_short = !status.deployment.ending && u32::try_from(up).is_ok_and(|up| up < wanted);
     is_short.then(|| {
-        let what = format!("the deployment {name} has {up} of its {wanted} machines up");
+        let what =
+            format!("the deployment {name} has {up} of its {wanted} machines up as its file describes them");
         condition(Severity::Note, ("deployment_changing", name), what, show)
     })
 }
