@@ -30,9 +30,13 @@ const MARK: &str = "echo precious >/data/mark && sync";
 const READ_MARK: &str = "cat /data/mark 2>/dev/null || echo empty";
 
 async fn seller(net: &mut Devnet, name: &str, units: u32) -> NodeProcess {
+    seller_at(net, name, units, RATE).await
+}
+
+async fn seller_at(net: &mut Devnet, name: &str, units: u32, rate: u64) -> NodeProcess {
     let node = net.add_node(name, SELLER_FUNDS, Some(host(units.min(2), 512, 8))).await.unwrap();
     deposit(&node, SELLER_FUNDS).await.unwrap();
-    let mut offer = offer_of(unit(128), RATE, false);
+    let mut offer = offer_of(unit(128), rate, false);
     offer.terms.units = units;
     post_offer(&node, &offer).await;
     node
@@ -147,6 +151,27 @@ async fn a_deployment_whose_node_slept_gets_its_disk_back_and_status_says_so_unt
     let dark = status(&stage.buyer).await;
     stage.net.anvil.resume();
     assert!(dark["well"] == false && dark["needs"][0]["kind"] == "chain_down", "{dark}");
+    stage.net.down().await.unwrap();
+}
+
+#[tokio::test]
+async fn a_deployment_with_a_generous_price_finds_a_cheap_machine_and_gets_its_disk_back() {
+    let mut stage = Stage::new(BUYER_FUNDS).await;
+    // Ten minutes of this price are more than the hour of its own price that a provider locks at most.
+    let db = group("db", "lease: 5m").replace("9 CTK/h", "63 CTK/h");
+    assert_eq!(stage.deploy("plan", &db).await["warnings"], Value::Array(Vec::new()));
+    stage.deploy("apply", &db).await;
+    let old = stage.until_another("").await;
+    in_guest(&stage.buyer, &old, MARK).await;
+
+    // An offer that can lock the whole bond does not shut out the provider who keeps the disk.
+    seller_at(&mut stage.net, "dear", 1, 2 * RATE).await;
+    until_offers(&stage.buyer, 2).await;
+    stage.buyer.stop(SOON).await;
+    stage.net.anvil.advance(400).await.unwrap();
+    stage.restart_buyer().await;
+    let new = stage.until_another(&old).await;
+    assert_eq!(in_guest(&stage.buyer, &new, READ_MARK).await, "precious");
     stage.net.down().await.unwrap();
 }
 

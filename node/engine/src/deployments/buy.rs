@@ -87,12 +87,19 @@ impl Deployments {
         };
         let wanted = match disk {
             Disk::Undecided => return Ok(()),
-            Disk::Kept(old) => {
+            Disk::Kept { lease, bond } => {
                 // User data has run on that disk.
-                (new.disk_of, new.terms.user_data, new.terms.valid_for) = (Some(old), None, RESTORE_BID_LIFE);
+                (new.disk_of, new.terms.user_data, new.terms.valid_for) =
+                    (Some(lease), None, RESTORE_BID_LIFE);
+                // Only one provider has the disk, and it may be unable to lock more than it did.
+                new.terms.min_bond = Some(bond.min(new.terms.least_bond()));
                 "its kept disk"
             }
             Disk::New => {
+                // A move that only saves money never takes a smaller bond.
+                if wish.top.is_none() {
+                    new.terms.min_bond = self.bond_on_offer(&new.terms)?;
+                }
                 self.choose_place(deployment, known, (wish, group), &mut new).await?;
                 "a machine"
             }

@@ -1,4 +1,4 @@
-//! What the market offers a deployment: cheaper machines than it has, and providers that are near.
+//! What the market offers a deployment: cheaper machines than it has, the bond that offers can lock, and providers that are near.
 
 use std::{
     collections::HashMap,
@@ -7,7 +7,7 @@ use std::{
 
 use alloy_primitives::{Address, B256};
 use futures::{StreamExt as _, stream::FuturesUnordered};
-use sublet_market::{Quote, TradeRequest};
+use sublet_market::{BidTerms, Quote, TradeRequest};
 use sublet_store::Deployment;
 use tokio::time::timeout;
 
@@ -65,6 +65,17 @@ impl Deployments {
             }
         }
         Ok(found)
+    }
+
+    /// The bond to require when `max_rate` is so generous that no offer can lock the default one: the default bond at the
+    /// rate of the dearest offer that fits otherwise. While any offer can lock the default, cheap offers cannot lower it.
+    pub(super) fn bond_on_offer(&self, terms: &BidTerms) -> Result<Option<u128>, EngineError> {
+        if !self.buyer.quotes_for(terms)?.is_empty() {
+            return Ok(None);
+        }
+        let unbonded = self.buyer.quotes_for(&BidTerms { min_bond: Some(0), ..terms.clone() })?;
+        let dearest = unbonded.iter().map(|quote| quote.rate).max();
+        Ok(dearest.map(|max_rate| BidTerms { max_rate, ..terms.clone() }.least_bond()))
     }
 
     /// How long the nodes of the best offers take to answer.

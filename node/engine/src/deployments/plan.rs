@@ -126,7 +126,8 @@ impl Deployments {
         let mut spending = self.spending_without(after, &known, None)?;
         for name in template.order() {
             let Some(group) = template.groups.get(name) else { continue };
-            let (machines, terms) = (wanted(after, name), self.terms(group)?);
+            let (machines, mut terms) = (wanted(after, name), self.terms(group)?);
+            terms.min_bond = self.bond_on_offer(&terms)?;
             let staying: Vec<&Known> = (known.iter().filter(|one| one.machine.group == name))
                 .filter(|one| {
                     let seen = self.seen(after, one, &HashMap::new());

@@ -25,8 +25,11 @@ const END_WITHIN: u64 = 300;
 /// The disk of the next machine of a place.
 pub(super) enum Disk {
     New,
-    /// The one that the provider of this lease keeps.
-    Kept(B256),
+    /// The one that the provider of `lease` keeps. `bond` is what that lease's bid required, in base units.
+    Kept {
+        lease: B256,
+        bond: u128,
+    },
     /// The old lease has not ended yet, so its disk cannot be had yet.
     Undecided,
 }
@@ -77,7 +80,9 @@ impl Deployments {
             _ if !is_current(machine.revision, group) => "its group has changed",
             _ if known.iter().any(must_avoid) => "a policy keeps it away from its provider",
             None if lease.end.is_none() && now < ended_by => return Ok(Disk::Undecided),
-            Some(until) if now < until => return Ok(Disk::Kept(loss.lease)),
+            Some(until) if now < until => {
+                return Ok(Disk::Kept { lease: loss.lease, bond: purchase.bid.order.min_bond });
+            }
             _ => "its provider no longer keeps it",
         };
         self.give_up_restore(&deployment.template.name, host, loss.lease, why)?;
