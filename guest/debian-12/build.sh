@@ -20,18 +20,36 @@ ROOT_SIZE=1900M
 # tool:package that has it
 TOOLS="mmdebstrap:mmdebstrap newuidmap:uidmap qemu-img:qemu-utils mkfs.ext4:e2fsprogs debugfs:e2fsprogs lz4:lz4
        sha256sum:coreutils flock:util-linux unshare:util-linux tar:tar grep:grep"
+umask 022
 MIRROR=${SUBLET_DEBIAN_MIRROR:-http://deb.debian.org}
 
+# Whether every user can enter a folder.
+is_reachable() {
+  local dir
+  dir=$(realpath -e "$1") || return 1
+  while [ "$dir" != / ]; do
+    (($(stat -c 0%a "$dir") & 1)) || return 1
+    dir=$(dirname "$dir")
+  done
+}
+
+# For an ordinary user mmdebstrap works under a subordinate id, which cannot enter that user's private folders. So it needs
+# none of them: the hook comes in its environment, and the archive leaves by its standard output.
 install_packages() {
-  local mode=unshare
-  [ "$(id -u)" != 0 ] || mode=root
-  mmdebstrap --quiet --mode=$mode --variant=minbase --include="$PACKAGES" --components=main \
+  local mode=root scratch=${TMPDIR:-/tmp}
+  if [ "$(id -u)" != 0 ]; then
+    mode=unshare
+    is_reachable "$scratch" || scratch=/var/tmp
+  fi
+  # shellcheck disable=SC2016
+  env --chdir=/ HOME=/nonexistent TMPDIR="$(realpath "$scratch")" CUSTOMIZE="$(cat "$here/debian-12/customize.sh")" \
+    mmdebstrap --quiet --mode=$mode --variant=minbase --include="$PACKAGES" --components=main \
     --aptopt='Acquire::Languages "none"' \
     --dpkgopt=force-unsafe-io --dpkgopt='path-exclude=/usr/share/man/*' --dpkgopt='path-exclude=/usr/share/locale/*' \
     --dpkgopt='path-exclude=/usr/share/doc/*' --dpkgopt='path-include=/usr/share/doc/*/copyright' \
-    --customize-hook="sh $work/customize.sh \"\$1\"" bookworm "$work/root.tar" \
+    --customize-hook='sh -c "$CUSTOMIZE" customize.sh "$1"' --format=tar bookworm - \
     "deb $MIRROR/debian bookworm main" "deb $MIRROR/debian bookworm-updates main" \
-    "deb $MIRROR/debian-security bookworm-security main"
+    "deb $MIRROR/debian-security bookworm-security main" >"$work/root.tar"
 }
 
 # From the tar of all files: the file system, the kernel and its initrd, the list of packages.
@@ -70,8 +88,6 @@ main() {
   export SOURCE_DATE_EPOCH=${SOURCE_DATE_EPOCH:-1686355200}
   begin "$here/debian-12/build.sh" "$here/debian-12/customize.sh"
   trap 'as_root rm -rf "$work"' EXIT
-  cp "$here/debian-12/customize.sh" "$work/"
-  open_to_namespace
   echo "building $out: this takes a minute or two" >&2
   install_packages
   make_disk
