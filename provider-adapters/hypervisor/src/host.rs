@@ -12,7 +12,11 @@ use sublet_market::Resources;
 use tokio::process::Command;
 use tokio::time::timeout;
 
-use crate::{arch::Arch, config::HypervisorConfig, limits::OVERHEAD_MIB};
+use crate::{
+    arch::Arch,
+    config::HypervisorConfig,
+    limits::{self, OVERHEAD_MIB},
+};
 
 /// Starts new sessions; part of Debian's essential util-linux.
 pub(crate) const SETSID: &str = "setsid";
@@ -49,13 +53,18 @@ pub(crate) async fn version(qemu: &Path) -> Result<String, AdapterError> {
 
 /// A program's word about its version.
 pub(crate) async fn run(program: &Path) -> io::Result<Output> {
+    run_with(program, &["--version"]).await
+}
+
+/// Runs a program that only prints something about itself.
+pub(crate) async fn run_with(program: &Path, arguments: &[&str]) -> io::Result<Output> {
     let mut command = Command::from(child::command(program));
-    let output = command.arg("--version").envs(path()).stdin(Stdio::null()).kill_on_drop(true).output();
+    let output = command.args(arguments).envs(path()).stdin(Stdio::null()).kill_on_drop(true).output();
     let output = timeout(ANSWER_WITHIN, output).await??;
     if output.status.success() {
         return Ok(output);
     }
-    Err(io::Error::other(format!("--version ended with {}", output.status)))
+    Err(io::Error::other(format!("{} ended with {}", arguments.join(" "), output.status)))
 }
 
 fn missing(program: &Path, package: &str, key: &str, error: &io::Error) -> AdapterError {
@@ -63,6 +72,12 @@ fn missing(program: &Path, package: &str, key: &str, error: &io::Error) -> Adapt
         format!("{} cannot be started: {error}", program.display()),
         format!("as root: apt-get install -y --no-install-recommends {package}   (or correct {key})"),
     )
+}
+
+/// A warning if machines that all reach their memory limits would take more than this host has. [`HostSize::check`] counts
+/// only QEMU's fixed part, and a capacity that passes it must go on selling.
+pub(crate) fn memory_warning(config: &HypervisorConfig) -> Option<AdapterError> {
+    HostSize::of(&config.state_dir).ok()?.memory_warning(&config.capacity, config.overcommit)
 }
 
 /// What this host has that machines can use.
@@ -94,6 +109,19 @@ impl HostSize {
             cores: u64::try_from(cores.get()).unwrap_or(u64::MAX),
             memory_mib: memory >> 20,
             disk_mib: disk.f_blocks.saturating_mul(disk.f_frsize) >> 20,
+        })
+    }
+
+    fn memory_warning(&self, capacity: &Resources, overcommit: u32) -> Option<AdapterError> {
+        // At worst each processor is a machine of its own.
+        let overhead = limits::overhead_mib(capacity.vcpus, capacity.vcpus, capacity.memory_mib);
+        let needed = u64::from(capacity.memory_mib).saturating_add(overhead);
+        let excess = needed.saturating_sub(self.memory_mib.saturating_mul(overcommit.into()));
+        (excess > 0).then(|| {
+            AdapterError::configuration(
+                format!("a full host may run out of memory: QEMU and page tables take up to {overhead} MiB"),
+                format!("lower memory_mib of capacity by {excess}"),
+            )
         })
     }
 
@@ -144,6 +172,15 @@ mod tests {
             assert!(error.remedy().contains("overcommit = 2"), "{error}");
             HOST.check(&more, 2).unwrap();
         }
+    }
+
+    #[test]
+    fn a_capacity_without_room_for_page_tables_sells_with_a_warning() {
+        let tight = capacity(2, 24_105 - 2 * OVERHEAD_MIB, 10);
+        HOST.check(&tight, 1).unwrap();
+        assert_eq!(HOST.memory_warning(&tight, 1).unwrap().remedy(), "lower memory_mib of capacity by 237");
+        assert!(HOST.memory_warning(&capacity(2, tight.memory_mib - 237, 10), 1).is_none());
+        assert!(HOST.memory_warning(&tight, 2).is_none());
     }
 
     #[test]

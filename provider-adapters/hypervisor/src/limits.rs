@@ -10,12 +10,13 @@ use std::process::Stdio;
 
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use serde::{Deserialize, Serialize};
+use sublet_adapter::AdapterError;
 use sublet_base::child;
 use sublet_market::Resources;
 
 /// The most memory that QEMU takes beside the guest's own, MiB: translated code, its copies of kernel and initrd, buffers.
 pub(crate) const OVERHEAD_MIB: u32 = 192;
-/// What the kernel counts as well although nothing is there, MiB: arenas, the buffers of idle connections, and the stacks of
+/// What the kernel counts as well although nothing is there, MiB: arenas and the stacks of
 /// the 64 threads that QEMU starts for a busy disk. It ends if there is no room for one.
 const UNTOUCHED_MIB: u32 = 640;
 /// The same for each processor: its thread has a stack, and 256 requests that it may have at the disk have 1 MiB each.
@@ -24,8 +25,17 @@ const UNTOUCHED_MIB_PER_VCPU: u32 = 272;
 const STACK_MIB: u64 = 4;
 /// What a control group is charged for as well, MiB: tables and buffers in the kernel.
 const KERNEL_MIB: u32 = 64;
-/// How many files QEMU may have open: some for each processor, and one for each connection to the guest's ssh.
-const MOST_FILES: u32 = 1024;
+/// What each processor adds to that, MiB: its thread, and its state in QEMU and KVM.
+const OVERHEAD_MIB_PER_VCPU: u64 = 8;
+/// The guest's memory divided by its page tables: each 4 KiB take 8 bytes in QEMU's tables, and 8 in KVM's.
+const MEMORY_PER_PAGE_TABLES: u64 = 256;
+/// QEMU has a descriptor for each connection to or from the guest. As their buffers are the host's memory, a machine gets
+/// one for each MiB of its own, within these bounds. The upper one fits the service's `LimitNOFILE`.
+const MIN_CONNECTIONS: u32 = 4_096;
+const MAX_CONNECTIONS: u32 = 32_768;
+/// What QEMU allocates for a TCP connection, KiB: two buffers of 128 and its state. It aborts if an allocation fails.
+const CONNECTION_KIB: u64 = 272;
+/// Descriptors for each processor and its queues.
 const FILES_PER_VCPU: u32 = 8;
 /// Threads beside those of the processors: QEMU has up to 64 for its disk.
 const MOST_THREADS: u32 = 128;
@@ -49,6 +59,13 @@ const GROUP: &str = "sublet";
 const NODE: &str = "node";
 /// Another launcher may sweep a group before it is used.
 const ATTEMPTS: u32 = 5;
+
+/// The memory that so many machines may take beside their guests', MiB. `vcpus` and `memory_mib` are their totals.
+pub(crate) fn overhead_mib(machines: u32, vcpus: u32, memory_mib: u32) -> u64 {
+    u64::from(machines) * u64::from(OVERHEAD_MIB + KERNEL_MIB)
+        + u64::from(vcpus) * OVERHEAD_MIB_PER_VCPU
+        + u64::from(memory_mib).div_ceil(MEMORY_PER_PAGE_TABLES)
+}
 
 /// What a machine may take.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -76,22 +93,28 @@ impl Limits {
         for group in Groups::find().map(|groups| groups.folders).unwrap_or_default() {
             self.join(&group)?;
         }
-        let memory_mib =
-            [self.memory_mib, OVERHEAD_MIB, UNTOUCHED_MIB, UNTOUCHED_MIB_PER_VCPU.saturating_mul(self.vcpus)];
-        let memory_mib: u64 = memory_mib.into_iter().map(u64::from).sum();
-        let files = MOST_FILES.saturating_add(FILES_PER_VCPU.saturating_mul(self.vcpus));
-        for (resource, most) in [
-            (Resource::Data, memory_mib << 20),
-            (Resource::Stack, STACK_MIB << 20),
-            (Resource::Nofile, files.into()),
-            (Resource::Core, 0),
-            (Resource::Fsize, self.file_gib << 30),
-        ] {
+        for (resource, most) in self.rlimits() {
             // Less than that may be all that the node has itself.
             let most = getrlimit(resource).maximum.map_or(most, |own| own.min(most));
             setrlimit(resource, Rlimit { current: Some(most), maximum: Some(most) })?;
         }
         Ok(())
+    }
+
+    fn rlimits(&self) -> [(Resource, u64); 5] {
+        let memory_mib =
+            [self.memory_mib, OVERHEAD_MIB, UNTOUCHED_MIB, UNTOUCHED_MIB_PER_VCPU.saturating_mul(self.vcpus)];
+        let memory_mib: u64 = memory_mib.into_iter().map(u64::from).sum();
+        let connections = self.memory_mib.clamp(MIN_CONNECTIONS, MAX_CONNECTIONS);
+        let buffers_kib = u64::from(connections) * CONNECTION_KIB;
+        let files = connections.saturating_add(FILES_PER_VCPU.saturating_mul(self.vcpus));
+        [
+            (Resource::Data, (memory_mib << 20) + (buffers_kib << 10)),
+            (Resource::Stack, STACK_MIB << 20),
+            (Resource::Nofile, files.into()),
+            (Resource::Core, 0),
+            (Resource::Fsize, self.file_gib << 30),
+        ]
     }
 
     /// Stays on the processors that are its own, if any are.
@@ -151,7 +174,7 @@ impl Limits {
 
     /// Of both versions; each group has the files of its own.
     fn settings(&self) -> [(&'static str, String); 11] {
-        let memory_mib = [self.memory_mib, OVERHEAD_MIB, KERNEL_MIB].into_iter().map(u64::from).sum::<u64>();
+        let memory_mib = u64::from(self.memory_mib) + overhead_mib(1, self.vcpus, self.memory_mib);
         let memory = (memory_mib << 20).to_string();
         let quota = u64::from(self.vcpus).saturating_mul(PERIOD_US).saturating_add(DEVICES_US);
         // Where processors are scarce, or the disk is busy, each machine gets its part by what was sold.
@@ -259,10 +282,18 @@ fn is_writable(group: &Path) -> bool {
 pub(crate) fn held_by() -> String {
     match Groups::find() {
         Some(groups) => format!("control groups (version {}) and limits of processes", groups.version),
-        None => "limits of processes alone: processor time is not limited; run the node as root, or delegate control groups \
-                 to it, for more"
-            .to_owned(),
+        None => "limits of processes alone".to_owned(),
     }
+}
+
+/// A warning if this process can give machines no control groups.
+pub(crate) fn cgroups_warning() -> Option<AdapterError> {
+    Groups::find().is_none().then(|| {
+        AdapterError::configuration(
+            "this process may make no control groups, so a node that is started like it does not limit processor time",
+            "run the node as a systemd service with Delegate=yes, as the package does (docs/systemd.md)",
+        )
+    })
 }
 
 /// Holds a process that works for a machine to that machine's limits: what its tenant has it do is the tenant's part.
@@ -287,13 +318,32 @@ mod tests {
     use super::*;
 
     #[test]
+    fn a_large_guest_has_room_for_its_page_tables() {
+        let total = Resources { memory_mib: 512 << 10, vcpus: 64, ..Resources::default() };
+        let mib: u64 = (512 << 10) + 256 + 64 * 8 + 2 * 1024;
+        assert!(Limits::of(&total, &[], 0).settings().contains(&("memory.max", (mib << 20).to_string())));
+    }
+
+    #[test]
+    fn descriptors_grow_with_the_guest_and_run_out_before_their_buffers_do() {
+        for (memory_mib, files) in [(96, 4_104), (16_384, 16_392), (1 << 20, 32_776)] {
+            let total = Resources { memory_mib, vcpus: 1, ..Resources::default() };
+            let limits = Limits::of(&total, &[], 0).rlimits();
+            let limit = |wanted| limits.iter().find(|(resource, _)| *resource == wanted).unwrap().1;
+            assert_eq!(limit(Resource::Nofile), files);
+            let idle = u64::from(memory_mib + OVERHEAD_MIB + UNTOUCHED_MIB) << 20;
+            assert!(limit(Resource::Data) > idle + files * (256 << 10));
+        }
+    }
+
+    #[test]
     fn a_machine_gets_what_was_sold_and_what_its_devices_take() {
         let total = Resources { memory_mib: 256, vcpus: 2, disk_gib: 10, ..Resources::default() };
         let limits = Limits::of(&total, &[], 3);
         assert_eq!(limits.file_gib, 10 * 4 + 1 + 2);
         let settings = limits.settings();
         let value = |name: &str| settings.iter().find(|(file, _)| *file == name).unwrap().1.clone();
-        assert_eq!(value("memory.max"), ((256 + 192 + 64) << 20).to_string());
+        assert_eq!(value("memory.max"), ((256 + 192 + 64 + 2 * 8 + 1) << 20).to_string());
         assert_eq!(value("cpu.max"), "210000 100000");
         assert_eq!(value("pids.max"), "132");
         assert_eq!((value("cpu.weight"), value("cpu.shares")), ("200".to_owned(), "2048".to_owned()));
