@@ -11,6 +11,16 @@ use sublet_adapter_incus::Incus;
 
 use crate::config::{Config, ProviderConfig};
 
+/// The chain of anvil and Hardhat, and so of `sublet devnet`, where nobody pays real money for a slow machine.
+const DEVELOPMENT_CHAIN_ID: u64 = 31_337;
+
+/// The `accel` that a new home gets for `--accel`. Outside a development chain `auto` becomes `kvm`, so that a new host sells
+/// emulated machines only by choice. In a configuration, `auto` keeps its released meaning and falls back to them.
+#[must_use]
+pub fn accel_of_new_host(flag: &str, chain_id: Option<u64>) -> &str {
+    if flag == "auto" && chain_id != Some(DEVELOPMENT_CHAIN_ID) { "kvm" } else { flag }
+}
+
 /// The adapter for the machines of `owner`. Nothing is started or checked yet.
 ///
 /// # Errors

@@ -26,6 +26,7 @@ use crate::{
     arch::Arch,
     capacity,
     config::{Accel, HypervisorConfig},
+    examine::examine_host,
     gpu, host, image, keeper, limits, own,
     reach::Way,
     shared::{Shared, joined},
@@ -126,7 +127,7 @@ impl Adapter for Hypervisor {
     }
 
     async fn examine(&self) -> Vec<Finding> {
-        self.shared.examine().await
+        examine_host(&self.shared.config).await.findings
     }
 
     async fn capacity(&self) -> Result<Resources, AdapterError> {
@@ -287,6 +288,9 @@ impl Shared {
             held_by = limits::held_by(),
             "machines"
         );
+        for warning in host::memory_warning(&self.config).into_iter().chain(limits::cgroups_warning()) {
+            tracing::warn!("{warning}");
+        }
         for lease in self.blocking("look for leftovers", |state| state.leftovers()).await? {
             // Whoever holds the lock is at work on it right now.
             let Some(_guard) = self.locks.try_lock(lease) else { continue };

@@ -66,6 +66,7 @@ pub(crate) fn arguments(machine: &Machine<'_>) -> Vec<OsString> {
         ("-mon", "chardev=qmp,mode=control".to_owned()),
     ];
     let text = text.into_iter().chain(own(machine)).chain(memory(machine)).chain(gpus(machine.gpus));
+    let text = text.chain(machine.video.map(|device| ("-device", device.to_owned())));
     arguments.extend(text.flat_map(|(option, value)| [option.into(), value.into()]));
     if machine.sandbox {
         arguments.extend(["-sandbox".into(), SANDBOX.into()]);
@@ -207,6 +208,7 @@ mod tests {
             accel,
             total,
             gpus: &[],
+            video: None,
             hugepages: false,
             ssh: SocketAddrV4::new(Ipv4Addr::LOCALHOST, 2222),
             link,

@@ -110,7 +110,7 @@ pub struct HypervisorConfig {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum AccelChoice {
-    /// KVM if a probe shows that guests boot under it, software emulation otherwise.
+    /// KVM if a probe shows that guests boot under it, otherwise software emulation with a warning.
     #[default]
     Auto,
     /// KVM or nothing.

@@ -3,42 +3,75 @@
 
 use sublet_adapter::{AdapterError, Finding};
 
-use crate::{egress::Network, gpu, host, image, limits, namespaces, shared::Shared};
+use crate::{
+    accel::{self, CachedFailure},
+    config::HypervisorConfig,
+    egress::Network,
+    gpu, host, image, limits, namespaces,
+};
 
-impl Shared {
-    /// What is there, and what is missing. Takes nothing, so a node may run beside it.
-    pub(crate) async fn examine(&self) -> Vec<Finding> {
-        let config = &self.config;
-        let mut findings = vec![
-            match host::version(&config.qemu_binary).await {
-                Ok(version) => Finding::good(version),
-                Err(fault) => Finding::bad("QEMU", fault),
-            },
-            Finding::of("the programs beside it", host::check_programs(config).await),
-            Finding::of(
-                &format!("images: {}", image::names(&config.images_dir).join(", ")),
-                image::check(&config.images_dir),
-            ),
-            Finding::of("as much as [provider.hypervisor] sells", config.check_host()),
-        ];
-        let isolation = namespaces::fault(config).await;
-        findings.push(match (isolation, config.network) {
-            (None, _) => Finding::good("namespaces for machines".to_owned()),
-            (Some(why), Network::None) => {
-                Finding::good(format!("no namespaces, so no network for machines: {why}"))
-            }
-            (Some(why), _) => Finding::bad(
+/// The result of [`examine_host`].
+#[derive(Debug)]
+#[non_exhaustive]
+pub struct HostReport {
+    /// What works, and the faults that keep the node from starting.
+    pub findings: Vec<Finding>,
+    /// Faults with which machines still run, but slower, without a network or less confined.
+    pub warnings: Vec<AdapterError>,
+}
+
+/// Checks this host against a configuration. It takes no lock, so a node may run beside it. Unless KVM is known to work or
+/// not wanted, it boots a guest, which takes up to 30 s.
+pub async fn examine_host(config: &HypervisorConfig) -> HostReport {
+    let findings = vec![
+        match host::version(&config.qemu_binary).await {
+            Ok(version) => Finding::good(version),
+            Err(fault) => Finding::bad("QEMU", fault),
+        },
+        Finding::of("the programs beside it", host::check_programs(config).await),
+        Finding::of(
+            &format!("images: {}", image::names(&config.images_dir).join(", ")),
+            image::check(&config.images_dir),
+        ),
+    ];
+    let mut report = HostReport { findings, warnings: Vec::new() };
+    // The test guest needs all of the above.
+    if report.findings.iter().all(|finding| finding.fault.is_none()) {
+        report.add_accelerator(config).await;
+    }
+    report.findings.push(Finding::of("as much as [provider.hypervisor] sells", config.check_host()));
+    report.warnings.extend(host::memory_warning(config));
+    report.add_isolation(config).await;
+    match limits::cgroups_warning() {
+        None => report.findings.push(Finding::good(format!("machines are held by {}", limits::held_by()))),
+        Some(warning) => report.warnings.push(warning),
+    }
+    report.findings.extend(config.gpu.iter().map(|gpu| {
+        Finding::of(&format!("{} at {}", gpu.model, gpu.address), gpu::check(gpu, config.capacity.memory_mib))
+    }));
+    report
+}
+
+impl HostReport {
+    async fn add_accelerator(&mut self, config: &HypervisorConfig) {
+        match accel::decide(config, CachedFailure::Retest).await {
+            Ok((accel, None)) => self.findings.push(Finding::good(format!("machines run under {accel}"))),
+            Ok((_, Some(warning))) => self.warnings.push(warning),
+            Err(fault) => self.findings.push(Finding::bad("KVM", fault)),
+        }
+    }
+
+    async fn add_isolation(&mut self, config: &HypervisorConfig) {
+        match (namespaces::fault(config).await, config.network) {
+            (None, _) => self.findings.push(Finding::good("namespaces for machines".to_owned())),
+            (Some(why), Network::None) => self.warnings.push(AdapterError::configuration(
+                format!("machines get no namespaces and no network: {why}"),
+                "then set network = \"internet\" to give them one",
+            )),
+            (Some(why), _) => self.findings.push(Finding::bad(
                 "namespaces and network for machines",
                 AdapterError::configuration(why, "or set network = \"none\""),
-            ),
-        });
-        findings.push(Finding::good(format!("machines are held by {}", limits::held_by())));
-        findings.extend(config.gpu.iter().map(|gpu| {
-            Finding::of(
-                &format!("{} at {}", gpu.model, gpu.address),
-                gpu::check(gpu, config.capacity.memory_mib),
-            )
-        }));
-        findings
+            )),
+        }
     }
 }

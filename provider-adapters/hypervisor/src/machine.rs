@@ -26,7 +26,7 @@ use crate::{
     shared::Shared,
     standby,
     state::{ReadyBy, Record, StateDir, Wanted, remove_file, write_private},
-    uplink,
+    uplink, video,
 };
 
 /// How long a started QEMU may take to show up among the processes: it takes a millisecond.
@@ -132,6 +132,7 @@ impl Shared {
         let accel = self.accel().await?;
         record.confined = self.confines().await?;
         let image = self.image_of(record).await?;
+        let video = video::device(&self.config, &image).await?;
         let ssh = ssh_address(self.config.ssh_bind, record.ssh_port).map_err(|error| {
             AdapterError::retryable(format!("no free port for ssh: {error}"), "try again")
         })?;
@@ -153,22 +154,20 @@ impl Shared {
         self.blocking("forget what was said of the machine", forget).await?;
         let (network, ports, udp_ports) = (self.config.network, &record.ports, &record.udp_ports);
         let link = if record.confined { Link::Namespace { network, ports, udp_ports } } else { Link::Host };
-        let (total, sandbox) = (record.total(), self.config.sandbox);
-        let (gpus, hugepages) = (record.gpus.as_slice(), self.config.hugepages);
-        let (arch, image) = (Arch::here(), &image);
         let dir = self.state.lease_dir(lease);
         let has_setup = dir.join(qemu::SETUP).exists();
         let machine = qemu::Machine {
             lease,
-            image,
-            arch,
+            image: &image,
+            arch: Arch::here(),
             accel,
-            total,
-            gpus,
-            hugepages,
+            total: record.total(),
+            gpus: &record.gpus,
+            video,
+            hugepages: self.config.hugepages,
             ssh,
             link,
-            sandbox,
+            sandbox: self.config.sandbox,
             has_setup,
             arrives: record.arriving,
         };

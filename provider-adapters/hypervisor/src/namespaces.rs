@@ -29,6 +29,7 @@ use crate::{
     shared::Shared,
     snapshots,
     state::{Record, StateDir},
+    tun,
     uplink::{self, SLIRP},
 };
 
@@ -148,6 +149,9 @@ async fn fault_with(keeper: &Path, bridge: Option<&Bridge>) -> Option<String> {
             ));
         }
     }
+    if let Some(why) = tun::fault() {
+        return Some(why);
+    }
     let dir = match probe_dir() {
         Ok(dir) => dir,
         Err(error) => return Some(format!("no folder to try it in: {error}")),
@@ -201,7 +205,7 @@ async fn try_in(keeper: &Path, bridge: Option<&Bridge>, dir: &Path) -> io::Resul
     }
     link?;
     let said = console::tail(&dir.join(qemu::LOG), 3).unwrap_or_default().join(" | ");
-    let hint = "user namespaces may be forbidden: see kernel.apparmor_restrict_unprivileged_userns and \
-                user.max_user_namespaces of sysctl";
+    let hint = "user namespaces may be forbidden: see user.max_user_namespaces of sysctl, and on Ubuntu the AppArmor \
+                profile in docs/systemd.md";
     Err(io::Error::other(format!("{said} ({hint})")))
 }

@@ -55,6 +55,8 @@ pub(crate) struct Machine<'a> {
     pub(crate) total: Resources,
     /// Where its GPUs are.
     pub(crate) gpus: &'a [String],
+    /// QEMU's device for its video adapter, if it has one.
+    pub(crate) video: Option<&'a str>,
     /// Whether its memory is made of huge pages.
     pub(crate) hugepages: bool,
     /// The host's end of the guest's ssh port.

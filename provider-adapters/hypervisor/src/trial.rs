@@ -9,9 +9,10 @@ use std::{
 use sublet_adapter::AdapterError;
 
 use crate::{
-    accel::{self, boots, smallest},
+    accel,
     config::HypervisorConfig,
     host, image,
+    probe::{boots, smallest},
     state::{StateDir, replace},
 };
 
@@ -41,17 +42,17 @@ pub async fn try_boot(config: &HypervisorConfig) -> Result<Trial, AdapterError> 
     image::check(&config.images_dir)?;
     StateDir::new(config.state_dir.clone()).prepare().map_err(|error| unwritable(config, &error))?;
     let accel = accel::choose(config).await?;
-    let Some(image) = smallest(config) else {
-        return Err(AdapterError::configuration(
-            "no image says by a ready_line when it is up, so none can be tried",
-            "build one with `sublet image build`",
-        ));
-    };
+    let image = smallest(config)?;
     let start = Instant::now();
     if let Err(why) = boots(config, accel, &image, PATIENCE).await {
+        let remedy = if image.ready_line.is_some() {
+            "look whether QEMU runs for this user, and whether `sublet image verify` finds the image whole"
+        } else {
+            "set its ready_line to what it prints when it is up, or run `sublet image build tiny`"
+        };
         return Err(AdapterError::configuration(
             format!("the image {} did not boot under {accel}: {why}", image.name),
-            "look whether QEMU runs for this user, and whether `sublet image verify` finds the image whole",
+            remedy,
         ));
     }
     let took = start.elapsed();

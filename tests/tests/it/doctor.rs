@@ -1,7 +1,8 @@
 //! `sublet doctor`: what keeps a provider from selling is found, with what to do.
 
 use serde_json::Value;
-use sublet::devnet::market::SELLER_FUNDS;
+use sublet::{backend::accel_of_new_host, devnet::market::SELLER_FUNDS};
+use sublet_tests::{command::run, sublet_binary};
 
 use crate::support::{ask, devnet, host};
 
@@ -38,4 +39,44 @@ async fn the_doctor_finds_what_keeps_a_provider_from_selling_and_what_does_not()
     net.anvil.resume();
     assert_eq!((code, &finding(&found, "chain")["verdict"]), (Some(4), &Value::from("failed")), "{found}");
     net.down().await.unwrap();
+}
+
+#[tokio::test]
+async fn provider_check_names_unusable_devices_and_never_calls_them_ok() {
+    /// Runs a command with a `/dev` that has neither `kvm` nor `net/tun`.
+    const WITHOUT_DEVICES: [&str; 5] = ["--bind", "/", "/", "--dev", "/dev"];
+    let (_dir, mut net) = devnet().await;
+    let provider = net.add_node("provider", SELLER_FUNDS, Some(host(1, 512, 4))).await.unwrap();
+    let check = async |accel: &str, network: &str| {
+        let mut command = tokio::process::Command::new("bwrap");
+        command.args(WITHOUT_DEVICES).arg(sublet_binary().unwrap()).arg("--home").arg(provider.home().path());
+        command.args(["--output", "json", "provider", "check"]);
+        command.env("SUBLET__PROVIDER__HYPERVISOR__ACCEL", accel);
+        command.env("SUBLET__PROVIDER__HYPERVISOR__NETWORK", network);
+        run(command).await.unwrap()
+    };
+    let causes = ["/dev/kvm cannot be opened", "accel = ", "/dev/net/tun cannot be opened", "modprobe tun"];
+
+    let degraded = check("auto", "none").await;
+    assert_eq!(degraded.code, Some(0), "{degraded:?}");
+    let report: Value = serde_json::from_str(&degraded.stdout).unwrap();
+    assert!(causes.iter().all(|cause| report["warnings"].to_string().contains(cause)), "{report}");
+    assert!(!report["found"].to_string().contains("namespaces"), "{report}");
+
+    let refused = check("kvm", "internet").await;
+    assert_ne!(refused.code, Some(0), "{refused:?}");
+    assert!(causes.iter().all(|cause| refused.stderr.contains(cause)), "{refused:?}");
+    net.down().await.unwrap();
+}
+
+#[test]
+fn a_new_host_sells_emulated_machines_only_by_choice_or_on_a_development_chain() {
+    for (flag, chain, written) in [
+        ("auto", Some(8453), "kvm"),
+        ("auto", None, "kvm"),
+        ("auto", Some(31_337), "auto"),
+        ("tcg", Some(8453), "tcg"),
+    ] {
+        assert_eq!(accel_of_new_host(flag, chain), written);
+    }
 }

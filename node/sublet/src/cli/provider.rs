@@ -6,6 +6,7 @@ use anyhow::Context as _;
 use clap::Subcommand;
 use serde_json::json;
 use sublet_adapter::Finding;
+use sublet_adapter_hypervisor::examine_host;
 use sublet_api::extras::FullDrain;
 
 use super::{
@@ -18,7 +19,7 @@ use crate::{backend, config::Config, identity};
 /// What a provider asks of its own host.
 #[derive(Debug, Subcommand)]
 pub(super) enum Provider {
-    /// See whether this host can run machines as node.toml says: programs, images, isolation, GPUs. Needs no running node.
+    /// See whether this host can run machines as node.toml says: programs, images, KVM, isolation, GPUs. Needs no running node.
     Check,
     /// Empty this host, to restart or mend it: sell nothing more, and let the buyers' nodes take their machines to other providers,
     /// where they have allowed that. The other buyers get a maintenance notice, and wait as long as the offer stated. Lists what is left; exit code 4 while that stays.
@@ -109,12 +110,20 @@ async fn check(context: &Context) -> anyhow::Result<()> {
     let config = Config::load(&context.home)?;
     let owner = identity::owner(&context.home, &config)?;
     let provider = config.provider.as_ref().context("node.toml has no [provider] section")?;
-    let findings = backend::open(provider, owner)?.examine().await;
+    let adapter = backend::open(provider, owner)?;
+    let (findings, warnings) = match &provider.hypervisor {
+        Some(hypervisor) => {
+            let report = examine_host(hypervisor).await;
+            (report.findings, report.warnings.iter().map(ToString::to_string).collect())
+        }
+        None => (adapter.examine().await, Vec::new()),
+    };
     let faults: Vec<&Finding> = findings.iter().filter(|finding| finding.fault.is_some()).collect();
     if faults.is_empty() {
         let all: Vec<&str> = findings.iter().map(|finding| finding.what.as_str()).collect();
-        return context.output.print(&json!({ "ready": true, "found": all }), |_| {
-            all.iter().map(|what| format!("ok  {what}\n")).collect()
+        return context.output.print(&json!({ "ready": true, "found": all, "warnings": warnings }), |_| {
+            let found = all.iter().map(|what| format!("ok  {what}\n"));
+            found.chain(warnings.iter().map(|warning| format!("warning: {warning}\n"))).collect()
         });
     }
     for finding in &findings {
@@ -122,6 +131,9 @@ async fn check(context: &Context) -> anyhow::Result<()> {
             None => note(format_args!("ok       {}", finding.what)),
             Some(fault) => note(format_args!("missing  {}: {fault}", finding.what)),
         }
+    }
+    for warning in &warnings {
+        note(format_args!("warning  {warning}"));
     }
     let missing: Vec<&str> = faults.iter().map(|finding| finding.what.as_str()).collect();
     anyhow::bail!("this host cannot run machines yet; missing: {}", missing.join("; "))

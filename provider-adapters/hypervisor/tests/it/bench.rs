@@ -200,10 +200,15 @@ pub(crate) fn images_dir() -> PathBuf {
         PathBuf::from(std::env::var_os("HOME").expect("HOME or SUBLET_IMAGES")).join(".cache/sublet/images")
     };
     let dir = std::env::var_os("SUBLET_IMAGES").map_or_else(cache, PathBuf::from);
-    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../guest/build.sh");
+    let script = repository().join("guest/build.sh");
     let built = std::process::Command::new("bash").arg(script).arg(dir.join(IMAGE)).output().unwrap();
     assert!(built.status.success(), "{}", String::from_utf8_lossy(&built.stderr));
     dir
+}
+
+/// The root of the checkout.
+pub(crate) fn repository() -> PathBuf {
+    PathBuf::from(std::env::var_os("CARGO_MANIFEST_DIR").expect("run this through cargo")).join("../..")
 }
 
 fn processes_in(dir: &Path) -> Vec<i32> {

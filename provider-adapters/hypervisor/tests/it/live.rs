@@ -26,7 +26,11 @@ async fn counted(bench: &HypervisorBench, access: &Access) -> (u64, String) {
     (number.parse().unwrap_or_else(|_| panic!("{said}")), boot.to_owned())
 }
 
-async fn sends(host: &dyn Adapter, order: &LeaseOrder, Doors { disk, memory }: Doors) -> Result<(), String> {
+pub(crate) async fn sends(
+    host: &dyn Adapter,
+    order: &LeaseOrder,
+    Doors { disk, memory }: Doors,
+) -> Result<(), String> {
     let live = host.mover().unwrap().live().unwrap();
     let all = async {
         live.copied(order.lease).await?;

@@ -6,6 +6,7 @@ mod bench;
 mod conformance;
 mod debian;
 mod full_disk;
+mod grub;
 mod host;
 mod images;
 mod keeper;
