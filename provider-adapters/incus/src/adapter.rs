@@ -24,10 +24,11 @@ use tokio::{
 };
 
 use crate::{
-    capacity,
+    address, capacity,
     client::Client,
     config::IncusConfig,
-    launch,
+    images::Images,
+    launch, listing,
     machine::{self, Entry, READY, STOPPED},
     network,
     server::Kind,
@@ -36,8 +37,6 @@ use crate::{
 const PAUSE: Duration = Duration::from_millis(200);
 /// How often what machines have used is noted, for the case that one ends by itself.
 const NOTE_EVERY: Duration = Duration::from_secs(60);
-/// All instances with their state.
-const ALL: &str = "/1.0/instances?recursion=2";
 
 /// Runs one machine per lease on a server or cluster.
 #[derive(Debug)]
@@ -50,8 +49,11 @@ pub struct Incus {
     pub(crate) consoles: LeaseLocks,
     /// Held from counting what is free to having made the machine.
     room: Mutex<()>,
+    /// Held from finding a free address to having assigned it.
+    pub(crate) addresses: Mutex<()>,
     /// Known once the server was asked.
     server: OnceCell<Kind>,
+    images: OnceCell<Images>,
     noted: Lock<Option<Instant>>,
 }
 
@@ -64,16 +66,27 @@ impl Incus {
         config.validate()?;
         let client = Client::new(&config)?;
         let (locks, consoles, room) = (LeaseLocks::default(), LeaseLocks::default(), Mutex::default());
-        let (server, noted) = (OnceCell::new(), Lock::default());
-        Ok(Self { client, config, owner, locks, consoles, room, server, noted })
+        let (server, images) = (OnceCell::new(), OnceCell::new());
+        let (addresses, noted) = (Mutex::default(), Lock::default());
+        Ok(Self { client, config, owner, locks, consoles, room, addresses, server, images, noted })
+    }
+
+    /// Creates the network of the leases if it is missing, and applies its rules. [`Adapter::check`] does the same, but with a
+    /// restricted certificate it can only verify that this was done.
+    ///
+    /// # Errors
+    /// The certificate is restricted, the network is not a managed one, or the server refuses.
+    pub async fn setup_network(&self) -> Result<(), AdapterError> {
+        network::apply(&self.client, &self.config, self.kind_of_server().await?.is_cluster).await
     }
 
     pub(crate) async fn kind_of_server(&self) -> Result<&Kind, AdapterError> {
         self.server.get_or_try_init(|| Kind::look(&self.client, &self.config)).await
     }
 
-    async fn is_vm(&self) -> Result<bool, AdapterError> {
-        Ok(self.kind_of_server().await?.is_vm)
+    pub(crate) async fn images(&self) -> Result<&Images, AdapterError> {
+        let runs_vms = self.kind_of_server().await?.runs_vms;
+        self.images.get_or_try_init(|| Images::read(&self.client, &self.config, runs_vms)).await
     }
 
     /// A lease's machine, whosever it is.
@@ -89,11 +102,7 @@ impl Incus {
             return Ok(Some(entry));
         }
         // While it is moved it has another name for a moment.
-        if let Some(entry) = self.everything().await?.into_iter().find(is_it) {
-            return Ok(Some(entry));
-        }
-        // A list leaves out what is renamed while the server makes it: then it has its own name again.
-        Ok(self.entry(lease).await?.filter(is_it))
+        Ok(self.everything().await?.into_iter().find(is_it))
     }
 
     pub(crate) async fn ours(&self, lease: B256) -> Result<Option<Entry>, AdapterError> {
@@ -108,7 +117,7 @@ impl Incus {
 
     /// All instances of leases, those of other nodes and markets too, and those that are there for their disks alone.
     pub(crate) async fn everything(&self) -> Result<Vec<Entry>, AdapterError> {
-        let mut entries: Vec<Entry> = self.client.get(ALL).await?.unwrap_or_default();
+        let mut entries = listing::instances(&self.client).await?;
         entries.retain(|entry| entry.lease().is_some());
         // One that is being moved is there twice: the one with its lease's name comes first.
         entries.sort_by_key(|entry| {
@@ -133,9 +142,9 @@ impl Incus {
 
     /// Takes the room that an order needs and makes its machine, which does not run yet.
     async fn make(&self, order: &LeaseOrder) -> Result<(), AdapterError> {
-        let is_vm = self.is_vm().await?;
-        let fit = capacity::fit(&self.config, is_vm, &order.unit, order.units, &order.manifest)?;
-        let body = launch::body(&self.config, is_vm, order, &fit, self.owner)?;
+        let images = self.images().await?;
+        let fit = capacity::fit(&self.config, images, &order.unit, order.units, &order.manifest)?;
+        let body = launch::body(&self.config, images.is_vm, order, &fit, self.owner)?;
         let _room = self.room.lock().await;
         let (held, remedy) =
             (self.all().await?, "wait until another lease ends, or raise capacity in [provider.incus]");
@@ -164,14 +173,14 @@ impl Incus {
         };
         loop {
             let entry = self.known(lease).await?;
-            if entry.is_ready() && entry.address().is_some() {
+            if entry.is_ready() {
                 return Ok(entry.instance(lease));
             }
             if entry.is_moving() {
                 // Whoever moves it needs it as it is.
             } else if entry.is_stopped() {
                 self.start(&entry, order).await?;
-            } else if entry.runs() && entry.address().is_some() {
+            } else if entry.runs() {
                 timeout_at(deadline, self.greeting(&entry)).await.map_err(|_| late())??;
                 self.set(lease, &[(READY, entry.pid())]).await?;
                 continue;
@@ -186,7 +195,7 @@ impl Incus {
     async fn start(&self, entry: &Entry, order: Option<&LeaseOrder>) -> Result<(), AdapterError> {
         let is_new = !entry.config.contains_key(READY);
         if let Some(order) = order.filter(|_| is_new)
-            && !self.is_vm().await?
+            && !entry.is_vm()
         {
             let vendor_data = entry.config.get("cloud-init.vendor-data").map_or("", String::as_str);
             launch::give_files(&self.client, order, vendor_data).await?;
@@ -196,8 +205,18 @@ impl Incus {
             // An empty value removes a key.
             self.client.change(Method::PATCH, &path, json!({ "config": { STOPPED: "" } })).await?;
         }
+        if entry.address().is_none() {
+            self.assign_address(entry).await?;
+        }
         let start = json!({ "action": "start", "timeout": 30 });
-        Ok(self.client.change(Method::PUT, &format!("{path}/state"), start).await?)
+        match self.client.change(Method::PUT, &format!("{path}/state"), start).await {
+            // Another node took the address at the same moment, or has it on the member that the machine has moved to. The
+            // caller finds the machine stopped, and starts it again.
+            Err(failure) if address::is_conflict(&failure) => {
+                self.assign_address(&self.known(entry.lease().unwrap_or_default()).await?).await
+            }
+            started => Ok(started?),
+        }
     }
 
     /// Ends a machine: politely first, if it is to go on later.
@@ -243,7 +262,9 @@ impl Adapter for Incus {
         let net = if self.config.internet { "net=internet" } else { "net=none" };
         let snapshots = format!("snapshots={}", self.config.snapshots);
         let mut traits = vec!["adapter=incus".to_owned(), net.to_owned(), snapshots];
-        if let Some(Kind { is_vm, architecture, .. }) = self.server.get() {
+        if let Some((Kind { architecture, .. }, Images { is_vm, .. })) =
+            self.server.get().zip(self.images.get())
+        {
             let isolation = if *is_vm { "isolation=vm" } else { "isolation=container" };
             traits.extend([isolation.to_owned(), format!("arch={architecture}")]);
         }
@@ -267,16 +288,9 @@ impl Adapter for Incus {
             ),
             Some(_) => {}
         }
-        for (name, image) in &self.config.images {
-            let alias = format!("/1.0/images/aliases/{}", image.alias);
-            if self.client.get::<Value>(&alias).await?.is_none() {
-                return Err(AdapterError::configuration(
-                    format!("image {name:?}: the server has none with the alias {:?}", image.alias),
-                    format!("copy one there: incus image copy images:{0} local: --alias {0}", image.alias),
-                ));
-            }
-        }
-        network::ensure(&self.client, &self.config, is_cluster).await
+        self.images().await?;
+        network::ensure(&self.client, &self.config, is_cluster).await?;
+        self.adopt_addresses().await
     }
 
     async fn capacity(&self) -> Result<Resources, AdapterError> {
@@ -290,7 +304,7 @@ impl Adapter for Incus {
     }
 
     async fn validate(&self, spec: &Spec, manifest: &Manifest) -> Result<(), AdapterError> {
-        capacity::fit_spec(&self.config, self.is_vm().await?, spec, manifest)
+        capacity::fit_spec(&self.config, self.images().await?, spec, manifest)
     }
 
     async fn provision(&self, order: &LeaseOrder) -> Result<Instance, AdapterError> {

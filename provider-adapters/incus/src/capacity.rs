@@ -6,19 +6,23 @@ use sublet_adapter::{
 };
 use sublet_market::{Manifest, Resources, Spec};
 
-use crate::config::{IncusConfig, IncusImage};
+use crate::{
+    config::{IncusConfig, IncusImage},
+    images::{Images, Requirements},
+};
 
 /// What a fitting order comes to.
 #[derive(Debug)]
 pub(crate) struct Fit<'a> {
     pub(crate) total: Resources,
     pub(crate) image: &'a IncusImage,
+    pub(crate) requirements: Requirements,
 }
 
 /// Whether an order could run if no other lease did.
 pub(crate) fn fit<'a>(
     config: &'a IncusConfig,
-    is_vm: bool,
+    images: &Images,
     unit: &Resources,
     units: u32,
     manifest: &Manifest,
@@ -35,8 +39,8 @@ pub(crate) fn fit<'a>(
         let problem = format!("the image {} has no cloud-init, so it runs no user data", manifest.image);
         return Err(AdapterError::permanent(problem, "choose another image, or leave the user data out"));
     }
-    if !manifest.env.is_empty() || (is_vm && !manifest.files.is_empty()) {
-        let what = if is_vm { "variables or files" } else { "variables" };
+    if !manifest.env.is_empty() || (images.is_vm && !manifest.files.is_empty()) {
+        let what = if images.is_vm { "variables or files" } else { "variables" };
         let problem = format!("machines here take no {what} from a manifest");
         return Err(AdapterError::permanent(problem, "set them by user data, or ask for adapter=hypervisor"));
     }
@@ -53,16 +57,23 @@ pub(crate) fn fit<'a>(
         let problem = format!("{units} × ({}) is more than is leased here", text(unit));
         return Err(AdapterError::permanent(problem, format!("ask for at most {}", text(&config.capacity))));
     };
-    Ok(Fit { total, image })
+    let requirements = images.requirements.get(&manifest.image).copied().unwrap_or_default();
+    if total.disk_gib < requirements.min_disk_gib {
+        return Err(AdapterError::permanent(
+            format!("the image {} does not fit on a disk of {} GiB", manifest.image, total.disk_gib),
+            format!("ask for at least {} GiB", requirements.min_disk_gib),
+        ));
+    }
+    Ok(Fit { total, image, requirements })
 }
 
 /// [`fit`] for what a bid says, and that its spec speaks of this manifest.
 pub(crate) fn fit_spec(
     config: &IncusConfig,
-    is_vm: bool,
+    images: &Images,
     spec: &Spec,
     manifest: &Manifest,
 ) -> Result<(), AdapterError> {
-    fit(config, is_vm, &spec.unit, spec.units, manifest)?;
+    fit(config, images, &spec.unit, spec.units, manifest)?;
     check_manifest(spec, manifest)
 }

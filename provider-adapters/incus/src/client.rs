@@ -1,14 +1,14 @@
 //! The few calls of the REST API that are needed. <https://linuxcontainers.org/incus/docs/main/rest-api/>
 
-use std::{fs, path::Path, time::Duration};
+use std::{path::Path, time::Duration};
 
-use reqwest::{Certificate, Identity, Method, StatusCode, Upgraded, Url, header};
+use reqwest::{Method, StatusCode, Upgraded, Url, header};
 use serde::{Deserialize, de::DeserializeOwned};
 use serde_json::Value;
 use sublet_adapter::AdapterError;
 use tokio_tungstenite::tungstenite::handshake::client::generate_key;
 
-use crate::config::IncusConfig;
+use crate::{config::IncusConfig, tls};
 
 /// What an answer may take beyond the time that was asked for.
 const ANSWERS_WITHIN: Duration = Duration::from_secs(30);
@@ -70,18 +70,18 @@ impl Client {
             http = http.unix_socket(Path::new(&config.server));
             "http://incus".to_owned()
         } else {
-            let read = |path: &Option<std::path::PathBuf>| {
-                let path = path.clone().unwrap_or_default();
-                fs::read(&path).map_err(|error| wrong(format!("{} cannot be read: {error}", path.display())))
-            };
-            let unusable = |error: reqwest::Error| wrong(format!("a certificate cannot be used: {error}"));
-            let ours = Identity::from_pem(&read(&config.client_certificate)?).map_err(unusable)?;
-            let theirs = Certificate::from_pem(&read(&config.server_certificate)?).map_err(unusable)?;
-            http = http.identity(ours).tls_certs_only([theirs]);
+            let ours = config.client_certificate.clone().unwrap_or_default();
+            let theirs = config.server_certificate.clone().unwrap_or_default();
+            http = http.tls_backend_preconfigured(tls::config(&ours, &theirs)?);
             config.server.trim_end_matches('/').to_owned()
         };
         let http = http.build().map_err(|error| wrong(format!("no connection can be made: {error}")))?;
         Ok(Self { http, base, project: config.project.clone(), server: config.server.clone() })
+    }
+
+    /// The same server, for requests about another project.
+    pub(crate) fn in_project(&self, project: &str) -> Self {
+        Self { project: project.to_owned(), ..self.clone() }
     }
 
     /// What is at a path; `None` when nothing is.
@@ -207,9 +207,9 @@ impl Client {
     }
 }
 
-/// Of an operation, which may name its project behind it.
-fn path_of(operation: &str) -> &str {
-    operation.split('?').next().unwrap_or_default()
+/// A URL of the server's without the project that it may name.
+pub(crate) fn path_of(url: &str) -> &str {
+    url.split('?').next().unwrap_or_default()
 }
 
 /// The innermost cause: "connection refused" says more than "error sending request".
@@ -224,6 +224,10 @@ fn root(error: &reqwest::Error) -> String {
 impl From<Failure> for AdapterError {
     fn from(Failure { status, reason, server }: Failure) -> Self {
         match status {
+            None if reason.contains("invalid peer certificate") => Self::configuration(
+                format!("{server} does not present the pinned certificate: {reason}"),
+                "copy its /var/lib/incus/server.crt (in a cluster, cluster.crt) to the file that server_certificate names",
+            ),
             None => Self::retryable(
                 format!("{server} does not answer: {reason}"),
                 "see that the server runs, and `server` in [provider.incus]",

@@ -19,7 +19,7 @@ pub struct IncusConfig {
     /// Certificate and private key (PEM, one file) that an `https://` server trusts for the project.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub client_certificate: Option<PathBuf>,
-    /// The certificate (PEM) of an `https://` server: no other is believed.
+    /// The certificate (PEM) of an `https://` server. It is pinned, so the names in it do not matter.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub server_certificate: Option<PathBuf>,
     /// The project in which machines are made.
@@ -40,7 +40,8 @@ pub struct IncusConfig {
     /// Ports that they reach nowhere: those of mail servers and of file sharing, unless it says otherwise.
     #[serde(default = "default_blocked_ports")]
     pub blocked_ports: Vec<u16>,
-    /// From where machines are reached, beside the server itself: the node's address, if it runs elsewhere.
+    /// From where machines are reached, beside the server itself: the node's address, if it runs elsewhere and has a
+    /// route to them. If this is empty, an `https://` server proxies the node's connections.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub reached_from: Vec<String>,
     /// Virtual machines or containers.
@@ -65,7 +66,7 @@ pub struct IncusConfig {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct IncusImage {
-    /// Its alias or fingerprint there.
+    /// Its alias there.
     pub alias: String,
     /// Who logs in.
     #[serde(default = "default_user")]
@@ -79,7 +80,7 @@ pub struct IncusImage {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Isolation {
-    /// Virtual machines where the server can run them, containers otherwise.
+    /// Whichever the images are made for.
     #[default]
     Auto,
     /// Virtual machines or nothing.
@@ -134,7 +135,7 @@ impl IncusConfig {
         if self.images.is_empty() {
             return wrong(
                 "images is empty, so no machine could be made",
-                "for example [provider.incus.images.debian-12] with alias = \"debian/12/cloud\"",
+                "for example [provider.incus.images.debian-12] with alias = \"sublet/debian-12\"",
             );
         }
         if self.capacity.vcpus == 0 || self.capacity.memory_mib == 0 || self.capacity.disk_gib == 0 {
@@ -208,7 +209,7 @@ mod tests {
         server = "/var/lib/incus/unix.socket"
         capacity = { vcpus = 64, memory_mib = 131072, disk_gib = 2000, gpus = 0, disk_iops = 0, net_mbps = 0 }
         [images.debian-12]
-        alias = "debian/12/cloud"
+        alias = "sublet/debian-12"
     "#;
 
     #[test]
@@ -228,7 +229,7 @@ mod tests {
             said(IncusConfig { server: "https://rack:8443".into(), ..good.clone() })
                 .contains("client_certificate")
         );
-        assert!(said(IncusConfig { images: BTreeMap::new(), ..good.clone() }).contains("debian/12/cloud"));
+        assert!(said(IncusConfig { images: BTreeMap::new(), ..good.clone() }).contains("sublet/debian-12"));
         assert!(said(IncusConfig { capacity: Resources::default(), ..good }).contains("vcpus = 64"));
     }
 }

@@ -9,7 +9,7 @@ use sublet_adapter::{AdapterError, KeptDisk, LeaseOrder};
 
 use crate::{
     adapter::Incus,
-    machine::{self, Entry, KEPT, READY, STOPPED, USED},
+    machine::{self, ADDRESS, Entry, KEPT, NIC, READY, STOPPED, USED},
 };
 
 impl Incus {
@@ -66,7 +66,14 @@ impl Incus {
                 config[key] = json!("");
             }
         }
-        let changed = json!({ "config": config, "devices": body["devices"] });
+        let mut devices = body["devices"].clone();
+        // Its snapshots name the address too, so no other machine may get it.
+        if let Some(address) = disk.address()
+            && disk.nic_setting("network") == Some(&self.config.network)
+        {
+            devices[NIC][ADDRESS] = json!(address);
+        }
+        let changed = json!({ "config": config, "devices": devices });
         Ok(self.client.change(Method::PATCH, &format!("/1.0/instances/{name}"), changed).await?)
     }
 }

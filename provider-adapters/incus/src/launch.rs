@@ -10,7 +10,7 @@ use crate::{
     capacity::Fit,
     client::{Client, Failure},
     config::IncusConfig,
-    machine::{self, Made},
+    machine::{self, Made, NIC, VM},
 };
 
 const HOST_KEY: &str = "/etc/ssh/ssh_host_ed25519_key";
@@ -28,6 +28,13 @@ pub(crate) fn body(
     let made = Made::of(order, &fit.image.user, key.public_line()?)?;
     let mut settings = machine::keys(order.lease, owner, order.provider, &made);
     settings.extend(limits(&fit.total));
+    if fit.requirements.no_secure_boot {
+        settings.insert("security.secureboot".to_owned(), "false".to_owned());
+    }
+    let mut devices = devices(config, &fit.total);
+    if fit.requirements.agent_disk {
+        devices["agent"] = json!({ "type": "disk", "source": "agent:config" });
+    }
     let vendor = json!({
         "disable_root": false,
         "ssh_authorized_keys": order.manifest.ssh_authorized_keys,
@@ -42,12 +49,12 @@ pub(crate) fn body(
     Ok(json!({
         "name": machine::name(order.lease),
         "description": format!("lease {}", order.lease),
-        "type": if is_vm { "virtual-machine" } else { "container" },
+        "type": if is_vm { VM } else { "container" },
         "source": { "type": "image", "alias": fit.image.alias },
         // Nothing of what the server gives to others.
         "profiles": [],
         "config": settings,
-        "devices": devices(config, &fit.total),
+        "devices": devices,
     }))
 }
 
@@ -68,12 +75,12 @@ fn devices(config: &IncusConfig, total: &Resources) -> Value {
     if total.disk_iops > 0 {
         disk["limits.max"] = json!(format!("{}iops", total.disk_iops));
     }
-    let mut card = json!({ "type": "nic", "name": "eth0", "network": config.network,
+    let mut card = json!({ "type": "nic", "name": NIC, "network": config.network,
         "security.port_isolation": "true", "security.mac_filtering": "true", "security.ipv4_filtering": "true" });
     if total.net_mbps > 0 {
         card["limits.max"] = json!(format!("{}Mbit", total.net_mbps));
     }
-    json!({ "root": disk, "eth0": card })
+    json!({ "root": disk, NIC: card })
 }
 
 /// Gives a container that has not started yet its keys and its manifest's files: so also images without cloud-init have them.

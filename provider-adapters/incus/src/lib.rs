@@ -1,25 +1,29 @@
 //! Provider adapter: one machine per lease on an Incus or LXD server, or on a cluster of them. Both speak the same REST API.
 //!
 //! ```text
-//!   check ─▶ the network that leases have to themselves, and its rules                     (network.rs)
-//!   provision ─▶ fits? ─▶ there already? ─▶ room? ─▶ POST /1.0/instances ─▶ files ─▶ start ─▶ ssh greets
-//!            (capacity.rs)  (machine.rs)              (launch.rs)                      (adapter.rs)
+//!   check ─▶ what the images need ─▶ the leases' own network, and its rules     (images.rs, network.rs, hosts.rs)
+//!   provision ─▶ fits? ─▶ there already? ─▶ room? ─▶ POST /1.0/instances ─▶ files ─▶ address ─▶ start ─▶ ssh greets
+//!            (capacity.rs)  (machine.rs)              (launch.rs)                  (address.rs) (adapter.rs)
 //!   list, describe ◀─ the instances' own `user.sublet.*` keys: they are the memory, a lost disk loses nothing
-//!   connect ─▶ to its address, or through the server where a cluster has no common network        (reach.rs)
+//!   connect ─▶ to its address, or through the server where the node has no route to it        (reach.rs)
 //!   snapshots, kept disks, console, moves to another member or pool  (snapshots.rs, kept.rs, console.rs, relocate.rs)
 //! ```
 //!
 //! An instance is named after its lease, so that the server itself sees to it that a lease has one. Which member of a
-//! cluster runs it is the cluster's to decide, and its operator's (relocate.rs). With hardware virtualization machines are virtual machines, without it
-//! unprivileged system containers; offers tell which (`isolation=vm|container`).
+//! cluster runs it is the cluster's to decide, and its operator's (relocate.rs). Machines are virtual machines or
+//! unprivileged system containers, as the images are; offers tell which (`isolation=vm|container`).
 
 mod adapter;
+mod address;
 mod capacity;
 mod client;
 mod config;
 mod console;
+mod hosts;
+mod images;
 mod kept;
 mod launch;
+mod listing;
 mod machine;
 mod network;
 mod reach;
@@ -27,6 +31,10 @@ mod relocate;
 mod server;
 mod snapshots;
 mod socket;
+mod subnet;
+#[cfg(test)]
+mod tests;
+mod tls;
 
 pub use adapter::Incus;
 pub use config::{IncusConfig, IncusImage, Isolation};

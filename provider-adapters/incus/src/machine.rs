@@ -25,11 +25,19 @@ pub(crate) const KEPT: &str = "user.sublet.kept";
 pub(crate) const MOVING: &str = "user.sublet.moving";
 /// What it had used when that was last noted: the server counts anew at each start.
 pub(crate) const USED: &str = "user.sublet.used";
+/// The device that connects a machine to the network of the leases.
+pub(crate) const NIC: &str = "eth0";
+/// The setting of that device that holds the machine's address.
+pub(crate) const ADDRESS: &str = "ipv4.address";
+/// The type of instances and images that are no containers.
+pub(crate) const VM: &str = "virtual-machine";
 
 /// An answer of `/1.0/instances` with its state.
 #[derive(Debug, Clone, Deserialize)]
 pub(crate) struct Entry {
     pub(crate) name: String,
+    #[serde(default, rename = "type")]
+    kind: String,
     #[serde(default)]
     pub(crate) config: BTreeMap<String, String>,
     #[serde(default)]
@@ -65,16 +73,7 @@ struct Memory {
 #[derive(Debug, Clone, Deserialize)]
 struct Card {
     #[serde(default)]
-    addresses: Vec<CardAddress>,
-    #[serde(default)]
     counters: Counters,
-}
-
-#[derive(Debug, Clone, Deserialize)]
-struct CardAddress {
-    family: String,
-    address: String,
-    scope: String,
 }
 
 #[derive(Debug, Clone, Default, Deserialize)]
@@ -189,8 +188,13 @@ impl Entry {
         self.state.as_ref().map_or("", |state| &state.status)
     }
 
+    pub(crate) fn is_vm(&self) -> bool {
+        self.kind == VM
+    }
+
+    /// `Ready` is a running machine whose guest has reported the end of its boot.
     pub(crate) fn runs(&self) -> bool {
-        self.status() == "Running"
+        matches!(self.status(), "Running" | "Ready")
     }
 
     pub(crate) fn is_stopped(&self) -> bool {
@@ -206,12 +210,13 @@ impl Entry {
         self.runs() && self.config.get(READY) == Some(&self.pid())
     }
 
-    /// Its address in the network of the leases, once it has one.
+    pub(crate) fn nic_setting(&self, key: &str) -> Option<&str> {
+        self.devices.get(NIC)?[key].as_str()
+    }
+
+    /// The address that the host has assigned. Those in the instance's state are the guest's to choose, and are never read.
     pub(crate) fn address(&self) -> Option<Ipv4Addr> {
-        let cards = self.state.as_ref()?.network.as_ref()?;
-        let mut addresses = cards.values().flat_map(|card| &card.addresses);
-        let global = addresses.find(|address| address.family == "inet" && address.scope == "global")?;
-        global.address.parse().ok()
+        self.nic_setting(ADDRESS)?.parse().ok()
     }
 
     /// What it has used over all its starts.
@@ -258,9 +263,12 @@ impl Entry {
     /// What the node is told.
     pub(crate) fn instance(&self, lease: B256) -> Instance {
         let made = self.made();
-        let access = made.as_ref().zip(self.address()).map(|(made, address)| Access {
+        let access = made.as_ref().filter(|_| self.runs()).map(|made| Access {
             user: made.user.clone(),
-            host: address.to_string(),
+            // Without an address only the node's tunnel leads there, and this name resolves nowhere (RFC 6761).
+            host: self
+                .address()
+                .map_or_else(|| format!("{}.invalid", self.name), |address| address.to_string()),
             port: SSH_PORT,
             host_key: made.host_key.clone(),
         });
@@ -273,8 +281,8 @@ impl Entry {
                 let reason = "its provider moves it to another host, and starts it again there";
                 InstanceState::Blocked { reason: reason.into() }
             }
-            (_, "Running") if self.is_ready() && access.is_some() => InstanceState::Running,
-            (_, "Running" | "Starting") => InstanceState::Starting,
+            _ if self.is_ready() => InstanceState::Running,
+            (_, "Running" | "Ready" | "Starting") => InstanceState::Starting,
             (_, "Frozen" | "Freezing") => {
                 InstanceState::Blocked { reason: "the server has frozen it".into() }
             }

@@ -1,9 +1,12 @@
 //! The way to a machine's ports.
 //!
-//! Where the node reaches the network of the leases it goes there. In a cluster, each member's bridge is an island: then the
-//! server carries the bytes, from a program in the machine that connects to its own port.
+//! The node connects to the address that it has assigned, if it has a route there. Otherwise the server proxies the
+//! connection, through a program in the machine that connects to its own port.
 
-use std::{net::SocketAddr, time::Duration};
+use std::{
+    net::{Ipv4Addr, SocketAddr},
+    time::Duration,
+};
 
 use reqwest::Method;
 use serde_json::json;
@@ -32,23 +35,27 @@ const OPENS_WITHIN: Duration = Duration::from_secs(10);
 const PAUSE: Duration = Duration::from_millis(200);
 
 impl Incus {
+    /// The address at which the node reaches a machine without the server's help.
+    async fn direct_address(&self, entry: &Entry) -> Result<Option<Ipv4Addr>, AdapterError> {
+        Ok(if self.kind_of_server().await?.is_proxied { None } else { entry.address() })
+    }
+
     /// Connects to a port of a machine.
     pub(crate) async fn reach(&self, entry: &Entry, port: u16) -> Result<Connection, AdapterError> {
-        if self.kind_of_server().await?.is_island {
+        if !entry.runs() {
+            let problem = format!("the machine {} does not run", entry.name);
+            return Err(AdapterError::retryable(problem, "try again when it has started"));
+        }
+        let Some(address) = self.direct_address(entry).await? else {
             let late = |_| AdapterError::retryable("the server opens no way to the machine", "try again");
             return Ok(timeout(OPENS_WITHIN, self.through_server(entry, port)).await.map_err(late)??);
-        }
-        let address = entry.address().ok_or_else(|| {
-            let problem = format!("the machine {} has no address yet", entry.name);
-            AdapterError::retryable(problem, "try again when it has started")
-        })?;
+        };
         connect(entry.lease().unwrap_or_default(), port, (address, port)).await
     }
 
     /// Returns once the machine's ssh server greets. Waits for ever: the caller has the clock.
     pub(crate) async fn greeting(&self, entry: &Entry) -> Result<(), AdapterError> {
-        let is_island = self.kind_of_server().await?.is_island;
-        if let Some(address) = entry.address().filter(|_| !is_island) {
+        if let Some(address) = self.direct_address(entry).await? {
             ssh_greeting(SocketAddr::new(address.into(), SSH_PORT)).await;
             return Ok(());
         }

@@ -27,14 +27,14 @@ struct Environment {
 /// What offers say of its machines, and what it needs.
 #[derive(Debug)]
 pub(crate) struct Kind {
-    /// Virtual machines, or containers.
-    pub(crate) is_vm: bool,
+    /// Whether it can run virtual machines.
+    pub(crate) runs_vms: bool,
     /// Such as `x86_64`.
     pub(crate) architecture: String,
     /// Whether there may be other members.
     pub(crate) is_cluster: bool,
-    /// Whether each member has a network of the leases for itself, which nobody reaches from elsewhere.
-    pub(crate) is_island: bool,
+    /// Whether the node has no route to the machines: each member of a cluster has a bridge of its own, or the server is remote.
+    pub(crate) is_proxied: bool,
 }
 
 /// How the network of the leases is made; a bridge unless somebody has made another.
@@ -54,17 +54,18 @@ impl Kind {
             ));
         };
         let Environment { driver, kernel_architecture, server_clustered } = server.environment;
-        let can = driver.contains("qemu");
-        if config.isolation == Isolation::Vm && !can {
+        let runs_vms = driver.contains("qemu");
+        if config.isolation == Isolation::Vm && !runs_vms {
             return Err(AdapterError::configuration(
                 format!("{} runs no virtual machines", config.server),
                 "see its log for what is missing (KVM, QEMU), or set isolation = \"container\"",
             ));
         }
-        let is_vm = can && config.isolation != Isolation::Container;
         let network: Option<Network> = client.get(&format!("/1.0/networks/{}", config.network)).await?;
         let is_bridge = network.is_none_or(|network| network.kind == "bridge");
-        let (is_cluster, is_island) = (server_clustered, server_clustered && is_bridge);
-        Ok(Self { is_vm, architecture: kernel_architecture, is_cluster, is_island })
+        // Without `reached_from`, the network's rules admit only the server itself.
+        let is_unrouted = config.server.starts_with("https://") && config.reached_from.is_empty();
+        let is_proxied = is_unrouted || (server_clustered && is_bridge);
+        Ok(Self { runs_vms, architecture: kernel_architecture, is_cluster: server_clustered, is_proxied })
     }
 }

@@ -1,5 +1,7 @@
 //! `sublet provider incus`: an Incus or LXD server, seen by who leases its machines out.
 
+use std::path::PathBuf;
+
 use anyhow::Context as _;
 use clap::{Args, Subcommand};
 use serde_json::json;
@@ -19,6 +21,12 @@ pub(super) enum IncusCommand {
         #[command(flatten)]
         to: To,
     },
+    /// Create the network of the leases and apply its firewall rules, for a node whose restricted certificate cannot.
+    SetupNetwork {
+        /// An unrestricted certificate with its private key (PEM), used in place of client_certificate.
+        #[arg(long, value_name = "FILE")]
+        certificate: Option<PathBuf>,
+    },
 }
 
 #[derive(Debug, Args)]
@@ -34,15 +42,26 @@ pub(super) struct To {
 
 impl IncusCommand {
     pub(super) async fn run(self, context: &Context) -> anyhow::Result<()> {
-        let Self::Move { lease, to: To { member, pool } } = self;
         let config = Config::load(&context.home)?;
         let owner = identity::owner(&context.home, &config)?;
         let provider = config.provider.as_ref().context("node.toml has no [provider] section")?;
-        let settings = provider.incus.clone().context("node.toml has no [provider.incus] section")?;
-        let lease = context.lease_id(&lease).await?;
-        Incus::new(settings, owner)?.relocate(lease, &Place { member, pool }).await?;
-        context.output.print(&json!({ "lease": lease, "moved": true }), |_| {
-            format!("the machine of lease {lease} is moved; the node starts it again")
-        })
+        let mut settings = provider.incus.clone().context("node.toml has no [provider.incus] section")?;
+        match self {
+            Self::Move { lease, to: To { member, pool } } => {
+                let lease = context.lease_id(&lease).await?;
+                Incus::new(settings, owner)?.relocate(lease, &Place { member, pool }).await?;
+                context.output.print(&json!({ "lease": lease, "moved": true }), |_| {
+                    format!("the machine of lease {lease} is moved; the node starts it again")
+                })
+            }
+            Self::SetupNetwork { certificate } => {
+                settings.client_certificate = certificate.or(settings.client_certificate);
+                let network = settings.network.clone();
+                Incus::new(settings, owner)?.setup_network().await?;
+                context.output.print(&json!({ "network": network }), |_| {
+                    format!("the network {network} has the rules of this configuration")
+                })
+            }
+        }
     }
 }

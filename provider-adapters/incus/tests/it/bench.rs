@@ -1,6 +1,11 @@
 //! A bench for the tests: a project of its own on the server that `scripts/incus-up` has started.
 
-use std::{collections::BTreeMap, path::Path, sync::Arc, time::Duration};
+use std::{
+    collections::BTreeMap,
+    path::{Path, PathBuf},
+    sync::Arc,
+    time::Duration,
+};
 
 use alloy_primitives::B256;
 use async_trait::async_trait;
@@ -16,43 +21,93 @@ use tokio::process::Command;
 pub(crate) const SERVER: &str = "/var/lib/sublet-test-lxd";
 /// As in `scripts/incus-cluster-up`: the first of three members.
 pub(crate) const RACK: &str = "/var/lib/sublet-test-rack/1";
+/// As in `scripts/incus-remote-up`.
+pub(crate) const REMOTE: &str = "/var/lib/sublet-test-incus";
 /// A storage pool there that holds machines to the size of their disks.
 pub(crate) const QUOTAS: &str = "quotas";
 
 pub(crate) struct IncusBench {
     pub(crate) config: IncusConfig,
-    server: &'static str,
+    pub(crate) server: &'static str,
+    /// Holds the certificates.
+    pub(crate) dir: tempfile::TempDir,
 }
 
 impl IncusBench {
     pub(crate) async fn new() -> Self {
-        Self::on(SERVER).await
+        match std::env::var("INCUS_TEST_SERVER").ok().as_deref() {
+            None => Self::on(SERVER).await,
+            Some("remote") => {
+                let mut bench = Self::remote(0).await;
+                bench.config.reached_from = vec!["10.91.0.254".to_owned()];
+                bench.with_network().await
+            }
+            Some(other) => panic!("INCUS_TEST_SERVER is {other:?}: set it to \"remote\", or unset it"),
+        }
     }
 
-    /// On another server than the usual one.
-    pub(crate) async fn on(server: &'static str) -> Self {
+    fn without_project(server: &'static str) -> Self {
         assert!(
             Path::new(server).exists(),
-            "there is no server to test with: as root, run scripts/incus-up and scripts/incus-cluster-up"
+            "there is no server to test with: as root, run scripts/incus-up, incus-cluster-up and incus-remote-up"
         );
+        let dir = tempfile::tempdir().unwrap();
         let unit = unit().checked_mul(2).unwrap();
         let image = IncusImage { alias: "tiny".into(), user: "root".into(), cloud_init: false };
         let mut config = IncusConfig::new(unit, BTreeMap::from([("tiny".to_owned(), image)]));
         config.server = format!("{server}/unix.socket");
-        config.project = format!("test-{}", std::process::id());
+        config.project = format!("test{}", dir.path().file_name().unwrap().display()).replace(".tmp", "-");
         config.network_address = Some("10.77.0.1/24".to_owned());
         config.stop_timeout = Duration::from_secs(5);
+        Self { config, server, dir }
+    }
+
+    /// On a server's socket.
+    pub(crate) async fn on(server: &'static str) -> Self {
+        let bench = Self::without_project(server);
         let shared = ["-c", "features.images=false", "-c", "features.profiles=false"];
-        lxc(server, &[&["project", "create", &config.project], &shared[..]].concat()).await;
-        let bench = Self { config, server };
+        lxc(server, &[&["project", "create", &bench.config.project], &shared[..]].concat()).await;
+        bench.with_network().await
+    }
+
+    /// With the project and certificate that the guide's commands make. The network is not set up yet. Network 0 is shared
+    /// and has a route; any other belongs to one test.
+    pub(crate) async fn remote(network: u8) -> Self {
+        let mut bench = Self::without_project(REMOTE);
+        let (config, dir) = (&mut bench.config, bench.dir.path());
+        config.server = "https://10.91.0.1:8443".to_owned();
+        config.client_certificate = Some(dir.join("client.pem"));
+        config.server_certificate = Some(dir.join("server.pem"));
+        config.network = format!("sublet{network}");
+        config.network_address = Some(format!("10.78.{network}.1/24"));
+        let guide = std::fs::read_to_string(root().join("docs/provider-incus.md")).unwrap();
+        let block = guide.split("```").find(|block| block.starts_with("sh\nincus project create")).unwrap();
+        let script = block["sh".len()..]
+            .replace("leases", &config.project)
+            .replace("sublet0", &config.network)
+            .replace("/var/lib/incus", REMOTE);
+        let script = format!("exec </dev/null; PATH={REMOTE}/bin:$PATH{script}");
+        let output = Command::new("sh").args(["-ec", &script]).current_dir(dir).output().await.unwrap();
+        assert!(output.status.success(), "{output:?}");
+        bench
+    }
+
+    /// The adapter with all rights on the server.
+    pub(crate) fn admin(&self) -> Incus {
+        let client_certificate = (self.server == REMOTE).then(|| Path::new(REMOTE).join("admin.pem"));
+        Incus::new(IncusConfig { client_certificate, ..self.config.clone() }, OWNER).unwrap()
+    }
+
+    pub(crate) async fn with_network(self) -> Self {
         // On a new server several tests make the network at once: who comes second tries again, as a node does.
         let mut tries = 0;
-        while let Err(error) = bench.open().check().await {
+        while let Err(error) = self.admin().check().await {
             assert!(error.is_retryable() && tries < 10, "{error:?}");
             tries += 1;
             tokio::time::sleep(Duration::from_secs(1)).await;
         }
-        bench
+        self.open().check().await.unwrap();
+        self
     }
 
     /// Runs the command line client on the bench's project.
@@ -75,9 +130,7 @@ impl IncusBench {
 impl Drop for IncusBench {
     fn drop(&mut self) {
         let project = ["--project", &self.config.project];
-        let lxc = |arguments: &[&str]| {
-            std::process::Command::new("lxc").env("LXD_DIR", self.server).args(arguments).output()
-        };
+        let lxc = |arguments: &[&str]| client(self.server).args(arguments).output();
         // What a failed test has left would be in the way of the next one.
         if let Ok(left) = lxc(&[&["list", "--format", "csv", "-c", "n"], &project[..]].concat()) {
             for name in String::from_utf8_lossy(&left.stdout).lines() {
@@ -85,12 +138,28 @@ impl Drop for IncusBench {
             }
         }
         let _ = lxc(&["project", "delete", &self.config.project]);
+        if self.config.network != "sublet0" {
+            let _ = lxc(&["network", "delete", &self.config.network]);
+            let _ = lxc(&["network", "acl", "delete", &self.config.network]);
+        }
     }
+}
+
+/// The checkout.
+pub(crate) fn root() -> PathBuf {
+    Path::new(&std::env::var_os("CARGO_MANIFEST_DIR").unwrap()).join("../..")
+}
+
+fn client(server: &str) -> std::process::Command {
+    let program = if server == REMOTE { &format!("{REMOTE}/bin/incus") } else { "lxc" };
+    let mut command = std::process::Command::new(program);
+    command.env("LXD_DIR", server).stdin(std::process::Stdio::null());
+    command
 }
 
 /// Leaves a row for `reports/cluster.json`.
 pub(crate) fn report(name: &str, got: String) {
-    let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../reports/cluster");
+    let dir = root().join("reports/cluster");
     std::fs::create_dir_all(&dir).unwrap();
     let row = serde_json::json!({ "name": name, "got": got });
     std::fs::write(dir.join(format!("{}.json", name.replace(' ', "-"))), row.to_string()).unwrap();
@@ -98,7 +167,7 @@ pub(crate) fn report(name: &str, got: String) {
 
 /// Runs the command line client.
 pub(crate) async fn lxc(server: &str, arguments: &[&str]) -> String {
-    let output = Command::new("lxc").env("LXD_DIR", server).args(arguments).output().await.unwrap();
+    let output = Command::from(client(server)).args(arguments).output().await.unwrap();
     assert!(output.status.success(), "lxc {arguments:?}: {}", String::from_utf8_lossy(&output.stderr));
     String::from_utf8(output.stdout).unwrap()
 }

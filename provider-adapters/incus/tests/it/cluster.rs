@@ -9,7 +9,7 @@ use sublet_adapter::{
 use sublet_adapter_incus::Place;
 use tokio::io::AsyncReadExt as _;
 
-use crate::bench::{IncusBench, RACK, report};
+use crate::bench::{IncusBench, RACK, lxc, report};
 
 /// The member that runs a lease's machine.
 async fn member(bench: &IncusBench, lease: alloy_primitives::B256) -> String {
@@ -21,7 +21,13 @@ async fn member(bench: &IncusBench, lease: alloy_primitives::B256) -> String {
 async fn a_cluster_is_one_provider_and_its_machines_are_reached_wherever_they_move() {
     let mut bench = IncusBench::on(RACK).await;
     bench.config.capacity = bench.unit().checked_mul(3).unwrap();
+    bench.config.internet = true;
+    bench.incus().check().await.unwrap();
+    let rules = lxc(RACK, &["network", "acl", "show", "sublet0"]).await;
+    assert!(rules.contains("10.90.0.1,10.90.0.2,10.90.0.3"), "all members are blocked: {rules}");
+    bench.config.internet = false;
     let adapter = bench.incus();
+    adapter.check().await.unwrap();
     let orders = ["one", "two", "three"].map(|name| order(&bench, name));
     let mut members = BTreeSet::new();
     for order in &orders {

@@ -77,9 +77,10 @@ async fn a_machine_that_its_provider_moves_is_left_alone_and_goes_on_with_its_di
     loop {
         tokio::select! {
             moved = &mut moving => break moved.unwrap(),
-            seen = node.describe(lease) => {
+            (seen, listed) = async { tokio::join!(node.describe(lease), node.list()) } => {
                 // The server may not know either, for a moment.
                 assert!(!matches!(seen, Ok(None)), "gone after {looks} looks");
+                assert!(!listed.is_ok_and(|all| all.len() != 1), "not listed once after {looks} looks");
                 looks += 1;
             }
         }

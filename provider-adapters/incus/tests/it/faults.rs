@@ -1,13 +1,13 @@
 //! What can become of the server under running leases.
 
-use std::{path::Path, time::Duration};
+use std::time::Duration;
 
 use serde_json::Value;
 use sublet_adapter::{ErrorKind, conformance::Bench as _};
 use tokio::process::Command;
 
 use crate::{
-    bench::{IncusBench, SERVER, lxc, report},
+    bench::{IncusBench, REMOTE, lxc, report, root},
     tenant::Tenant,
 };
 
@@ -18,7 +18,7 @@ async fn a_server_that_is_killed_takes_no_machine_with_it() {
     let (adapter, tenant) = (bench.open(), Tenant::new(&bench, "survivor").await);
     let machine = adapter.provision(&tenant.order).await.unwrap();
     let began = tenant.told(&machine, "cat /proc/1/stat | cut -d' ' -f22").await;
-    let server: Value = serde_json::from_str(&lxc(SERVER, &["query", "/1.0"]).await).unwrap();
+    let server: Value = serde_json::from_str(&lxc(bench.server, &["query", "/1.0"]).await).unwrap();
     let pid = server["environment"]["server_pid"].to_string();
     assert!(Command::new("kill").args(["-KILL", &pid]).status().await.unwrap().success());
     let error = loop {
@@ -30,8 +30,8 @@ async fn a_server_that_is_killed_takes_no_machine_with_it() {
     assert_eq!(error.kind(), ErrorKind::Retryable, "{error}");
     assert_eq!(tenant.told(&machine, "echo still here").await, "still here");
 
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
-    let up = Command::new("scripts/incus-up").current_dir(root).output().await.unwrap();
+    let script = if bench.server == REMOTE { "scripts/incus-remote-up" } else { "scripts/incus-up" };
+    let up = Command::new(root().join(script)).output().await.unwrap();
     assert!(up.status.success(), "{up:?}");
     let again = adapter.provision(&tenant.order).await.unwrap();
     assert_eq!(again, machine);

@@ -79,7 +79,7 @@ async fn a_wrong_setting_says_what_to_do() {
     bench.config.storage_pool = "default".into();
     bench.config.images.get_mut("tiny").unwrap().alias = "gone".into();
     let said = bench.open().check().await.unwrap_err().to_string();
-    assert!(said.contains("incus image copy images:gone"), "{said}");
+    assert!(said.contains("\"gone\"") && said.contains("ssh server"), "{said}");
     bench.config.server = "/nowhere/unix.socket".into();
     let said = bench.open().check().await.unwrap_err().to_string();
     assert!(said.contains("does not answer") && said.contains("provider.incus"), "{said}");

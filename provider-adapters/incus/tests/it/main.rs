@@ -1,7 +1,11 @@
 //! The adapter against a real server, which `scripts/incus-up` has started: containers where there is no KVM. Nothing is
 //! skipped: without the server each test fails with the remedy.
+//!
+//! With `INCUS_TEST_SERVER=remote`, tests that name no server use that of `scripts/incus-remote-up`: Incus over TLS, with a
+//! restricted certificate.
 #![allow(clippy::unwrap_used, clippy::expect_used, reason = "these are tests")]
 
+mod address;
 mod bench;
 mod cluster;
 mod conformance;
@@ -9,4 +13,5 @@ mod disk;
 mod faults;
 mod lease;
 mod limits;
+mod remote;
 mod tenant;

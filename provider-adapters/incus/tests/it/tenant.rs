@@ -2,8 +2,9 @@
 
 use std::{os::unix::fs::PermissionsExt as _, process::Output};
 
-use sublet_adapter::{Instance, LeaseOrder, conformance::order};
-use tokio::process::Command;
+use alloy_primitives::B256;
+use sublet_adapter::{Adapter, Instance, LeaseOrder, conformance::order};
+use tokio::{io::AsyncReadExt as _, process::Command};
 
 use crate::bench::IncusBench;
 
@@ -53,4 +54,11 @@ impl Tenant {
         assert!(said.status.success(), "{command}: {said:?}");
         String::from_utf8(said.stdout).unwrap().trim().to_owned()
     }
+}
+
+/// Asserts that the node reaches a machine's ssh server.
+pub(crate) async fn assert_greets(adapter: &dyn Adapter, lease: B256) {
+    let mut greeting = [0; 4];
+    adapter.connect(lease, 22).await.unwrap().read_exact(&mut greeting).await.unwrap();
+    assert_eq!(&greeting, b"SSH-");
 }
