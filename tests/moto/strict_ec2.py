@@ -13,6 +13,10 @@ What is added to moto:
   - all public addresses are STRICT_EC2_ADDRESS where that is set; with 127.0.0.0/8 each instance has one of its own;
   - members of the default security group reach each other, and eu-north-1 has a group for leases, LEASES_GROUP;
   - spot instances cannot be stopped, and a security group ends after the instances that use it;
+  - in a subnet that is not a default one, only a network interface that asks gets a public address; security groups are
+    named in the interface or beside it, never both;
+  - CreateImage tags snapshots;
+  - POST /strict/requests answers with the requests since its last call, for the IAM evaluator in iam/;
   - POST /strict/faults {"action", "code", "status", "message", "times", "delay", "carried_out"} orders errors.
 """
 
@@ -41,7 +45,7 @@ from moto.core import DEFAULT_ACCOUNT_ID  # noqa: E402
 from moto.ec2 import ec2_backends  # noqa: E402
 from moto.ec2.exceptions import EC2ClientError  # noqa: E402
 from moto.ec2.models import instances as models  # noqa: E402
-from moto.ec2.models import security_groups  # noqa: E402
+from moto.ec2.models import amis, security_groups  # noqa: E402
 from moto.ec2.responses import instances as responses  # noqa: E402
 from moto.moto_server.werkzeug_app import DomainDispatcherApplication, create_backend_app  # noqa: E402
 from werkzeug.serving import WSGIRequestHandler, make_server  # noqa: E402
@@ -99,6 +103,19 @@ def check_arguments(backend, image_id, user_data, arguments):
                 )
 
 
+def lift_groups(backend, arguments):
+    """moto neither checks the groups of a network interface nor shows them as the instance's."""
+    if not arguments["nics"]:
+        return
+    template = arguments["launch_template"] and backend._get_template_from_args(arguments["launch_template"]).data
+    if arguments["security_group_ids"] or template.get("SecurityGroupIds"):
+        raise error(
+            "InvalidParameterCombination",
+            "Network interfaces and an instance-level security groups may not be specified on the same request",
+        )
+    arguments["security_group_ids"] = arguments["nics"][0].pop("Groups", [])
+
+
 run_lock = threading.Lock()
 moto_run_instances = models.InstanceBackend.run_instances
 
@@ -108,6 +125,7 @@ def run_instances(self, image_id, count, user_data, security_group_names, **argu
     if arguments["client_token"] == "ABCDE":
         arguments["client_token"] = None
     check_arguments(self, image_id, user_data, arguments)
+    lift_groups(self, arguments)
     token = arguments["client_token"]
     key = json.dumps([image_id, count, str(user_data), security_group_names, arguments], default=str, sort_keys=True)
     with run_lock:
@@ -204,7 +222,7 @@ machines = itertools.count(1)
 
 
 def address_of(instance):
-    if instance.state not in ("pending", "running"):
+    if instance.state not in ("pending", "running") or not instance.nics[0].public_ip:
         return None
     if not ADDRESS.endswith("/8"):
         return ADDRESS
@@ -216,6 +234,23 @@ def address_of(instance):
 if ADDRESS:
     address = property(address_of)
     models.Instance.public_ip = models.Instance.public_ip_address = address
+
+
+# --- images
+
+moto_create_image = amis.AmiBackend.create_image
+
+
+def create_image(self, instance_id, name, description, tag_specifications):
+    of_snapshots = [one for one in tag_specifications if one["ResourceType"] == "snapshot"]
+    others = [one for one in tag_specifications if one not in of_snapshots]
+    image = moto_create_image(self, instance_id, name, description, others)
+    for one in of_snapshots:
+        image.ebs_snapshot.add_tags({tag["Key"]: tag["Value"] for tag in one["Tags"]})
+    return image
+
+
+amis.AmiBackend.create_image = create_image
 
 
 # --- security groups
@@ -306,12 +341,29 @@ def refusal(environ, body):
     return None
 
 
+RESOURCE_PARAMETER = re.compile(r".*Id(\.\d+)?")
+
+
+def record(environ, action, body):
+    """A request, with the tags that the resources named in it have before it is carried out."""
+    _, region, service, *_ = AUTHORIZATION.fullmatch(environ["HTTP_AUTHORIZATION"]).groups()
+    request = {"service": service, "region": region, "action": action}
+    if service != "ec2":
+        rest = {"method": environ["REQUEST_METHOD"], "path": environ["PATH_INFO"]}
+        return request | rest | {"params": json.loads(body or "{}")}
+    params = {key: values[0] for key, values in parse_qs(body.decode()).items()}
+    tags = ec2_backends[DEFAULT_ACCOUNT_ID][region].tags
+    named = [value for key, value in params.items() if RESOURCE_PARAMETER.fullmatch(key)]
+    return request | {"params": params, "resources": {name: dict(tags.get(name, {})) for name in named}}
+
+
 class Strict:
     """The application around moto's."""
 
     def __init__(self, app):
         self.app = app
         self.faults = []
+        self.requests = None
         self.lock = threading.Lock()
 
     def __call__(self, environ, start_response):
@@ -322,6 +374,11 @@ class Strict:
                 self.faults.append(json.loads(body))
             start_response("204 No Content", [])
             return []
+        if environ["PATH_INFO"] == "/strict/requests":
+            with self.lock:
+                taken, self.requests = json.dumps(self.requests or []).encode(), []
+            start_response("200 OK", [("Content-Length", str(len(taken)))])
+            return [taken]
         if environ["PATH_INFO"] == "/strict/market":
             arrange(json.loads(body))  # noqa: F821, of strict_market.py
             start_response("204 No Content", [])
@@ -337,6 +394,9 @@ class Strict:
         if refused:
             return say_error(start_response, 401, *refused)
         action = target.split(".")[-1] if target else parse_qs(body.decode()).get("Action", [""])[0]
+        with self.lock:
+            if self.requests is not None:
+                self.requests.append(record(environ, action, body))
         fault = self.next_fault(action)
         if fault is None and action == "GetProducts":
             start_response("200 OK", [("Content-Type", "application/x-amz-json-1.1")])

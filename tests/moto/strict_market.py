@@ -2,20 +2,28 @@
 
 POST /strict/market arranges it, each key by itself:
   - "spot", "on_demand": {"t3.micro": "0.0031"}: dollars an hour. Other types have moto's spot price and no other;
+    "gp3" in "on_demand" is a GiB of disk for a month;
   - "quotas": {"L-1216C47A": 5}: vCPUs, 32 where nothing is said;
   - "take_back": "i-…", "within": 2: the instance is marked for termination now, and ends after so many seconds;
+  - "age": "i-…", "days": 70: the instance of eu-north-1 was launched so long ago. CloudWatch has no values for a period
+    that is too fine for the age of a query's start;
+  - "metric": "NetworkOut", "of": "i-…", "value": 1, "hours_ago": 2: what EC2 has reported to CloudWatch in eu-north-1;
   - "notice": true: the metadata service, which every caller has under /latest/, has a spot notice from now on.
 """
 
 import json
 import threading
+from datetime import timedelta
 
+from moto.cloudwatch import models as metric_models
 from moto.core.responses import ActionResult
+from moto.core.utils import utcnow
+from moto.ec2 import ec2_backends
 from moto.ec2.models import instances as market_models
 from moto.ec2.responses import spot_instances
 from moto.servicequotas import models as quota_models
 
-spot_prices, on_demand_prices, quotas, marked = {}, {"t3.micro": "0.0108"}, {}, {}
+spot_prices, on_demand_prices, quotas, marked = {}, {"t3.micro": "0.0108", "gp3": "0.0836"}, {}, {}
 notices = []
 TOKEN, TOKEN_TTL = "strict-token", "X-aws-ec2-metadata-token-ttl-seconds"
 
@@ -26,6 +34,17 @@ def arrange(wish):
     quotas.update(wish.get("quotas", {}))
     if wish.get("notice"):
         notices.append(json.dumps({"action": "terminate", "time": "2030-01-01T00:02:00Z"}))
+    if "age" in wish:
+        instance = ec2_backends["123456789012"]["eu-north-1"].get_instance(wish["age"])
+        instance.launch_time -= timedelta(days=wish["days"])
+    if "metric" in wish:
+        datum = {
+            "MetricName": wish["metric"],
+            "Dimensions": [{"Name": "InstanceId", "Value": wish["of"]}],
+            "Value": wish["value"],
+            "Timestamp": utcnow() - timedelta(hours=wish["hours_ago"]),
+        }
+        metric_models.cloudwatch_backends["123456789012"]["eu-north-1"].put_metric_data("AWS/EC2", [datum])
     if "take_back" in wish:
         marked[wish["take_back"]] = True
         timer = threading.Timer(wish["within"], take_back, [wish["take_back"]])
@@ -46,8 +65,6 @@ def metadata(environ):
 
 
 def take_back(instance_id):
-    from moto.ec2 import ec2_backends
-
     marked.pop(instance_id, None)
     for region in ec2_backends["123456789012"].values():
         for reservation in region.reservations.values():
@@ -92,11 +109,24 @@ def get_service_quota(self, service_code, quota_code):
 
 quota_models.ServiceQuotasBackend.get_service_quota = get_service_quota
 
+moto_metric_data = metric_models.CloudWatchBackend.get_metric_data
+
+
+def get_metric_data(self, queries, start_time, end_time, scan_by="TimestampAscending"):
+    hours = (utcnow() - start_time.replace(tzinfo=None)) / timedelta(hours=1)
+    resolution = 3600 if hours > 63 * 24 else 300 if hours > 15 * 24 else 60 if hours > 3 else 1
+    too_fine = [query["Id"] for query in queries if int(query.get("MetricStat", {}).get("Period", 0)) % resolution]
+    results = moto_metric_data(self, queries, start_time, end_time, scan_by)
+    return [result | {"values": [], "timestamps": []} if result["id"] in too_fine else result for result in results]
+
+
+metric_models.CloudWatchBackend.get_metric_data = get_metric_data
+
 
 def get_products(body):
     """The Price List API, which moto has not: one product at most, by its type."""
     filters = {entry["Field"]: entry["Value"] for entry in json.loads(body)["Filters"]}
-    price = on_demand_prices.get(filters["instanceType"])
+    price = on_demand_prices.get(filters.get("volumeApiName") or filters["instanceType"])
     dimension = {"unit": "Hrs", "pricePerUnit": {"USD": f"{price}00000"}}
     product = {"terms": {"OnDemand": {"term": {"priceDimensions": {"hour": dimension}}}}}
     found = [json.dumps(product)] if price else []

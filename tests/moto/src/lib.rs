@@ -11,6 +11,7 @@
 
 mod cli;
 mod environment;
+pub mod iam;
 mod server;
 
 use std::time::Duration;
@@ -105,6 +106,9 @@ pub enum MotoError {
     /// The server did not take a fault.
     #[error("the strict EC2 did not answer: {0}; is it still running?")]
     NoAnswer(String),
+    /// The IAM evaluator failed.
+    #[error("cannot evaluate the IAM policy: {0}; if a package is missing, run `make tools`")]
+    Iam(String),
     /// The AWS command line refused or failed.
     #[error("aws {arguments} failed: {reason}; try it by hand against the endpoint")]
     Cli {

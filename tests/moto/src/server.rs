@@ -111,13 +111,24 @@ impl Moto {
         self.order("/strict/market", wish).await
     }
 
+    /// The requests since the last call, for [`iam::evaluate`](crate::iam::evaluate). The first call starts the recording.
+    ///
+    /// # Errors
+    /// When the server is gone.
+    pub async fn take_requests(&self) -> Result<Vec<serde_json::Value>, MotoError> {
+        let said = self.post("/strict/requests", "").await;
+        let said = said.map_err(|error| MotoError::NoAnswer(error.to_string()))?;
+        let body = said.split_once("\r\n\r\n").and_then(|(_, body)| serde_json::from_str(body).ok());
+        body.ok_or(MotoError::NoAnswer(said))
+    }
+
     async fn order(&self, path: &str, what: &serde_json::Value) -> Result<(), MotoError> {
         let said = self.post(path, &what.to_string()).await;
         let said = said.map_err(|error| MotoError::NoAnswer(error.to_string()))?;
         if said.contains(" 204 ") { Ok(()) } else { Err(MotoError::NoAnswer(said)) }
     }
 
-    /// The least of an HTTP client: the answer's first line.
+    /// The least of an HTTP client: the whole answer.
     async fn post(&self, path: &str, body: &str) -> std::io::Result<String> {
         let mut stream = TcpStream::connect(("127.0.0.1", self.port)).await?;
         let length = body.len();
@@ -125,9 +136,9 @@ impl Moto {
             "POST {path} HTTP/1.1\r\nHost: 127.0.0.1\r\nConnection: close\r\nContent-Length: {length}\r\n\r\n"
         );
         stream.write_all(format!("{head}{body}").as_bytes()).await?;
-        let mut line = String::new();
-        BufReader::new(stream).read_line(&mut line).await?;
-        Ok(line)
+        let mut answer = String::new();
+        stream.read_to_string(&mut answer).await?;
+        Ok(answer)
     }
 }
 
