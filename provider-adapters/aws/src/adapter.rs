@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use alloy_primitives::B256;
 use async_trait::async_trait;
-use futures::try_join;
+use futures::{join, try_join};
 use sublet_adapter::{
     Adapter, AdapterError, Connection, Instance, KeptDisk, LeaseOrder, support::console_tail,
 };
@@ -116,7 +116,8 @@ impl Adapter for Region {
     }
 
     async fn leaving(&self) -> Result<Vec<(B256, String)>, AdapterError> {
-        self.taken_back().await
+        let (taken_back, exceeded) = join!(self.taken_back(), self.over_allowance());
+        Ok([taken_back?, exceeded].concat())
     }
 
     async fn connect(&self, lease: B256, port: u16) -> Result<Connection, AdapterError> {

@@ -15,7 +15,10 @@ use sublet_market::{Manifest, Resources, Spec, Traits, Usage};
 use crate::{
     config::AwsConfig,
     region::Region,
-    selling::{listing::Listing, room::Spending},
+    selling::{
+        listing::{Estimate, Listing},
+        room::Spending,
+    },
 };
 
 /// Runs one EC2 instance for each lease.
@@ -41,7 +44,15 @@ impl Aws {
     /// # Errors
     /// When AWS does not tell its prices, or the account cannot be asked.
     pub async fn listings(&self) -> Result<Vec<Listing>, AdapterError> {
-        Ok(try_join_all(self.regions.iter().map(Region::listings)).await?.concat())
+        Ok(self.estimates().await?.into_iter().map(|estimate| estimate.listing).collect())
+    }
+
+    /// The same listings, each with what its machines cost.
+    ///
+    /// # Errors
+    /// As [`Aws::listings`].
+    pub async fn estimates(&self) -> Result<Vec<Estimate>, AdapterError> {
+        Ok(try_join_all(self.regions.iter().map(Region::estimates)).await?.concat())
     }
 
     pub(crate) fn regions(&self) -> &[Region] {
@@ -97,6 +108,9 @@ impl Adapter for Aws {
 
     fn traits(&self) -> Vec<String> {
         let mut traits: Vec<String> = self.regions.iter().flat_map(Region::traits).collect();
+        // Such an offer may be served by any type, so it promises the lowest baseline.
+        let baselines = self.regions.iter().filter_map(|region| region.ec2.baselines.get());
+        traits.extend(baselines.flat_map(|types| types.values()).min().map(|lowest| lowest.to_trait()));
         traits.sort();
         traits.dedup();
         traits

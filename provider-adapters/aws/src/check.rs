@@ -32,12 +32,9 @@ impl Ec2 {
             return Err(open_to_tenants(group, &self.config.security_group_ids));
         }
         self.check_template().await?;
-        // All machines are asked for in the same way, so one rehearsal for each type says it for every image.
-        if let Some(image) = self.config.images.values().next() {
-            for name in names {
-                self.rehearse(name, &image.ami).await?;
-            }
-        }
+        self.check_routes().await?;
+        self.note_baselines(&infos);
+        self.dry_run().await?;
         Ok(architecture)
     }
 }

@@ -1,6 +1,7 @@
 //! The requests to EC2 that the adapter makes, each one named by what it is for.
 
 use std::collections::BTreeMap;
+use std::sync::OnceLock;
 
 use alloy_primitives::B256;
 use aws_sdk_ec2::Client;
@@ -13,10 +14,12 @@ use sublet_adapter::Owner;
 use tokio::sync::{Mutex, OnceCell};
 
 use crate::{
+    burstable::Baseline,
     client::{self, Clients},
     config::AwsConfig,
     error::{Failure, explain},
     machine::{Machine, sorted},
+    network::Subnet,
     selling::prices::Memory,
     tags,
 };
@@ -37,14 +40,15 @@ pub(crate) struct Ec2 {
     images: Mutex<BTreeMap<String, Image>>,
     /// Prices and quotas.
     pub(crate) rates: Memory,
-    /// The network of the configured subnet.
-    pub(crate) network: OnceCell<Option<String>>,
+    pub(crate) subnet: OnceCell<Subnet>,
+    /// The burstable types; known after the first check, listing or launch.
+    pub(crate) baselines: OnceLock<BTreeMap<String, Baseline>>,
 }
 
 impl Ec2 {
     pub(crate) fn new(config: AwsConfig, owner: Owner) -> Self {
-        let (clients, network) = (OnceCell::new(), OnceCell::new());
-        Self { config, owner, clients, images: Mutex::default(), rates: Memory::default(), network }
+        let (clients, subnet, baselines) = (OnceCell::new(), OnceCell::new(), OnceLock::new());
+        Self { config, owner, clients, images: Mutex::default(), rates: Memory::default(), subnet, baselines }
     }
 
     pub(crate) async fn client(&self) -> &Client {

@@ -9,7 +9,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use alloy_primitives::B256;
-use aws_sdk_ec2::types::{Filter, IpPermission, IpRange, Ipv6Range, ResourceType, TagSpecification};
+use aws_sdk_ec2::types::{Filter, IpPermission, IpRange, Ipv6Range, ResourceType, Tag, TagSpecification};
 use sublet_adapter::LeaseOrder;
 
 use crate::{ec2::Ec2, error::Failure, launch::Plan, tags};
@@ -17,7 +17,7 @@ use crate::{ec2::Ec2, error::Failure, launch::Plan, tags};
 /// EC2's codes for what is there already, or not any more.
 const DUPLICATE: &str = "InvalidGroup.Duplicate";
 const SAME_RULE: &str = "InvalidPermission.Duplicate";
-const NOT_THERE: &str = "InvalidGroup.NotFound";
+pub(crate) const NOT_THERE: &str = "InvalidGroup.NotFound";
 const IN_USE: &str = "DependencyViolation";
 
 /// What a lease's group is called.
@@ -40,7 +40,7 @@ impl Ec2 {
         if !self.has_own_groups() {
             return Ok(self.config.security_group_ids.clone());
         }
-        match self.make_group(order, plan).await {
+        match self.make_group(name(order.lease), plan.labels.tags(order.cost)).await {
             Err(failure) if failure.has_code(DUPLICATE) => {
                 self.group(order.lease).await?.map(|id| vec![id]).ok_or(failure)
             }
@@ -64,33 +64,21 @@ impl Ec2 {
         }
     }
 
-    async fn make_group(&self, order: &LeaseOrder, plan: &Plan<'_>) -> Result<String, Failure> {
+    pub(crate) async fn make_group(&self, name: String, tags: Vec<Tag>) -> Result<String, Failure> {
         let tags = TagSpecification::builder()
             .resource_type(ResourceType::SecurityGroup)
-            .set_tags(Some(plan.labels.tags(order.cost)))
+            .set_tags(Some(tags))
             .build();
         let request = self
             .client()
             .await
             .create_security_group()
-            .group_name(name(order.lease))
+            .group_name(name)
             .description("the machine of one lease")
-            .set_vpc_id(self.network().await?)
+            .set_vpc_id(self.subnet().await?.vpc.clone())
             .tag_specifications(tags);
         let answer = request.send().await.map_err(|error| self.failure("make a security group", error))?;
         Ok(answer.group_id().unwrap_or_default().to_owned())
-    }
-
-    /// The network of the configured subnet; `None` for the account's default one.
-    async fn network(&self) -> Result<Option<String>, Failure> {
-        let Some(subnet) = &self.config.subnet_id else { return Ok(None) };
-        let look = || async {
-            let answer = self.client().await.describe_subnets().subnet_ids(subnet).send().await;
-            let answer = answer.map_err(|error| self.failure(&format!("look up {subnet}"), error))?;
-            Ok(answer.subnets().first().and_then(|subnet| subnet.vpc_id()).map(str::to_owned))
-        };
-        // It never moves to another.
-        self.network.get_or_try_init(look).await.cloned()
     }
 
     async fn group(&self, lease: B256) -> Result<Option<String>, Failure> {

@@ -30,7 +30,8 @@ impl Ec2 {
     }
 
     async fn make_image(&self, machine: &Machine, labels: &Labels) -> Result<(), Failure> {
-        let tags = TagSpecification::builder().resource_type(ResourceType::Image);
+        let tags =
+            |kind| TagSpecification::builder().resource_type(kind).set_tags(Some(labels.tags(0))).build();
         let request = self
             .client()
             .await
@@ -39,7 +40,9 @@ impl Ec2 {
             .name(format!("sublet-{}", hex::encode(machine.lease)))
             // It is stopped, or cannot be.
             .no_reboot(true)
-            .tag_specifications(tags.set_tags(Some(labels.tags(0))).build());
+            .tag_specifications(tags(ResourceType::Image))
+            // The IAM policy lets the node delete only tagged snapshots.
+            .tag_specifications(tags(ResourceType::Snapshot));
         request.send().await.map(drop).map_err(|error| self.failure("keep a disk", error))
     }
 

@@ -6,13 +6,14 @@ use aws_sdk_ec2::types::{
     BlockDeviceMapping, CreditSpecificationRequest, EbsBlockDevice, HttpTokensState, Image,
     InstanceInterruptionBehavior, InstanceMarketOptionsRequest, InstanceMetadataOptionsRequest,
     InstanceMetadataTagsState, InstanceType, MarketType, ResourceType, ShutdownBehavior, SpotInstanceType,
-    SpotMarketOptions, TagSpecification,
+    SpotMarketOptions, Tag, TagSpecification, VolumeType,
 };
 use sublet_adapter::{AdapterError, LeaseOrder};
 
 use crate::{
     capacity::Fit,
     ec2::Ec2,
+    egress::Allowance,
     error::Failure,
     machine::{Machine, Phase},
     tags::{self, Labels},
@@ -22,14 +23,10 @@ use crate::{
 /// How often a lease's machine may have been ended by others within a day (so long EC2 remembers a token) and is still
 /// replaced.
 const MAX_GENERATIONS: u32 = 16;
-/// Types whose processors run on credit; by default EC2 would bill the provider for a tenant who overdraws.
-const BURSTABLE: [&str; 4] = ["t2.", "t3.", "t3a.", "t4g."];
 /// Where the second volume is attached; Linux shows it as the next NVMe disk.
 const EXTRA_VOLUME: &str = "/dev/sdf";
 /// EC2's code for a token whose machine was ended.
 const SPENT: &str = "IdempotentInstanceTerminated";
-/// EC2's answer to a rehearsal that would have been carried out.
-const WOULD_WORK: &str = "DryRunOperation";
 
 /// All that a machine is made from.
 pub(crate) struct Plan<'a> {
@@ -64,14 +61,16 @@ impl Ec2 {
             None => self.image(&plan.fit.image.ami).await?,
         };
         let disk = plan.disk.as_ref().and_then(|disk| disk.image_id()).unwrap_or_default();
+        let mut tags = plan.labels.tags(plan.order.cost);
+        tags.extend(Allowance::of_offer(&plan.order.traits).map(tags::egress_tag));
         for generation in 0..MAX_GENERATIONS {
             let lease = plan.order.lease;
-            let request = self.request(plan.fit.instance_type, &image, plan.fit.total.disk_gib).await;
+            let request =
+                self.request(plan.fit.instance_type, &image, plan.fit.total.disk_gib, &plan.groups).await?;
             let request = request
                 .client_token(client_token(lease, generation, disk))
                 .user_data(&plan.user_data)
-                .set_security_group_ids(Some(plan.groups.clone()))
-                .set_tag_specifications(Some(tag_specifications(plan)));
+                .set_tag_specifications(Some(tag_specifications(&tags)));
             let answer = request.send().await.map_err(|error| self.failure("start a machine", error));
             let answer = match answer {
                 Err(failure) if failure.has_code(SPENT) => continue,
@@ -89,18 +88,14 @@ impl Ec2 {
         Err(Failure { code: None, in_doubt: false, error })
     }
 
-    /// Asks EC2 whether it would start such a machine, with all that the policy in the guide insists on.
-    pub(crate) async fn rehearse(&self, instance_type: &str, ami: &str) -> Result<(), Failure> {
-        let request = self.request(instance_type, &self.image(ami).await?, 0).await;
-        let tags = TagSpecification::builder().resource_type(ResourceType::Instance).tags(tags::allocated());
-        let answer = request.tag_specifications(tags.build()).dry_run(true).send().await;
-        match answer.map_err(|error| self.failure("rehearse starting a machine", error)) {
-            Err(failure) if failure.has_code(WOULD_WORK) => Ok(()),
-            other => other.map(drop),
-        }
-    }
-
-    async fn request(&self, instance_type: &str, image: &Image, disk_gib: u32) -> RunInstancesFluentBuilder {
+    /// What a launch and its dry run have in common.
+    pub(crate) async fn request(
+        &self,
+        instance_type: &str,
+        image: &Image,
+        disk_gib: u32,
+        groups: &[String],
+    ) -> Result<RunInstancesFluentBuilder, Failure> {
         let config = &self.config;
         // Version 2 of the metadata service, for the machine itself only: neither a request forged through a tenant's
         // web server reaches it, nor a container. What the tags say is the provider's.
@@ -109,14 +104,17 @@ impl Ec2 {
             .http_put_response_hop_limit(1)
             .instance_metadata_tags(InstanceMetadataTagsState::Disabled)
             .build();
-        let credits = BURSTABLE
-            .iter()
-            .any(|family| instance_type.starts_with(family))
+        // By default EC2 would bill the provider for a tenant who stays above the baseline.
+        let credits = self
+            .baselines()
+            .await?
+            .contains_key(instance_type)
             .then(|| CreditSpecificationRequest::builder().cpu_credits("standard").build());
         // EC2 does not stop spot instances that it would not start again.
         let shutdown =
             if config.is_spot(instance_type) { ShutdownBehavior::Terminate } else { ShutdownBehavior::Stop };
-        self.client()
+        let request = self
+            .client()
             .await
             .run_instances()
             .set_launch_template(config.launch_template.as_ref().map(LaunchTemplate::specification))
@@ -128,13 +126,9 @@ impl Ec2 {
             .set_block_device_mappings(Some(disks(image, disk_gib, config.root_disk_gib)))
             .metadata_options(metadata)
             .set_credit_specification(credits)
-            .set_subnet_id(config.subnet_id.clone())
-            .set_ipv6_address_count(config.ipv6.then_some(1))
             .set_instance_market_options(config.is_spot(instance_type).then(spot))
-            .set_security_group_ids(
-                Some(config.security_group_ids.clone()).filter(|groups| !groups.is_empty()),
-            )
-            .set_key_name(config.key_name.clone())
+            .set_key_name(config.key_name.clone());
+        self.with_network(request, groups).await
     }
 }
 
@@ -155,11 +149,14 @@ fn disks(image: &Image, disk_gib: u32, root_gib: Option<u32>) -> Vec<BlockDevice
     let root = image.root_device_name();
     let gib = |gib: u32| i32::try_from(gib).unwrap_or(i32::MAX);
     let ordered = gib(root_gib.map_or(disk_gib, |root| root.min(disk_gib)));
+    // One volume type, whatever the image says, so that the price is known.
+    let volume =
+        || EbsBlockDevice::builder().volume_type(VolumeType::Gp3).delete_on_termination(true).encrypted(true);
     let mut extra = gib(disk_gib);
     let mut disks: Vec<BlockDeviceMapping> = Vec::new();
     for mapping in image.block_device_mappings() {
         let Some(ebs) = mapping.ebs() else { continue };
-        let mut disk = EbsBlockDevice::builder().delete_on_termination(true).encrypted(true);
+        let mut disk = volume();
         if mapping.device_name() == root {
             let size = ordered.max(ebs.volume_size().unwrap_or(0));
             extra = extra.saturating_sub(size);
@@ -169,17 +166,16 @@ fn disks(image: &Image, disk_gib: u32, root_gib: Option<u32>) -> Vec<BlockDevice
         disks.push(BlockDeviceMapping::builder().set_device_name(name).ebs(disk.build()).build());
     }
     if root_gib.is_some() && extra > 0 {
-        let disk = EbsBlockDevice::builder().delete_on_termination(true).encrypted(true).volume_size(extra);
+        let disk = volume().volume_size(extra);
         disks.push(BlockDeviceMapping::builder().device_name(EXTRA_VOLUME).ebs(disk.build()).build());
     }
     disks
 }
 
 /// The volumes carry the tags too: a bill by tag is then complete.
-fn tag_specifications(plan: &Plan<'_>) -> Vec<TagSpecification> {
-    let tags = plan.labels.tags(plan.order.cost);
+pub(crate) fn tag_specifications(tags: &[Tag]) -> Vec<TagSpecification> {
     let specification =
-        |kind| TagSpecification::builder().resource_type(kind).set_tags(Some(tags.clone())).build();
+        |kind| TagSpecification::builder().resource_type(kind).set_tags(Some(tags.to_vec())).build();
     vec![specification(ResourceType::Instance), specification(ResourceType::Volume)]
 }
 

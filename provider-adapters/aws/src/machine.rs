@@ -7,6 +7,7 @@ use sublet_market::{Access, Resources};
 
 use crate::{
     config::Ready,
+    egress::Allowance,
     firewall,
     tags::{self, Labels},
 };
@@ -45,6 +46,8 @@ pub(crate) struct Machine {
     pub(crate) spot: bool,
     /// The security group that is its lease's alone, if it has one.
     pub(crate) door: Option<String>,
+    /// What it may send, if its offer had a limit.
+    pub(crate) egress: Option<Allowance>,
     /// Why it is in this state: EC2's code, and its words.
     pub(crate) reason: Option<(String, String)>,
     /// The tags, or what is wrong with them.
@@ -83,6 +86,7 @@ impl Machine {
             instance_type: text(instance.instance_type().map(|name| name.as_str())),
             spot: instance.instance_lifecycle() == Some(&InstanceLifecycleType::Spot),
             door: door_of(instance, lease),
+            egress: tags::egress_of(instance.tags()),
             reason,
             labels: Labels::read(instance.tags()),
         })

@@ -19,6 +19,7 @@ use crate::{
     capacity,
     config::{AwsConfig, Ready},
     ec2::Ec2,
+    egress::Meter,
     error,
     hostkey::Secret,
     launch::Plan,
@@ -51,6 +52,7 @@ pub(crate) struct Region {
     room: Mutex<()>,
     pub(crate) recent: Recent,
     pub(crate) others: Others,
+    pub(crate) egress: Meter,
     /// Known after the first check.
     pub(crate) architecture: OnceLock<String>,
     /// What the leases' instances of all regions cost.
@@ -68,6 +70,7 @@ impl Region {
             room: Mutex::default(),
             recent: Recent::default(),
             others: Others::default(),
+            egress: Meter::default(),
             architecture: OnceLock::new(),
             spent: spending.place(),
             spending,
@@ -82,6 +85,8 @@ impl Region {
     pub(crate) fn facts_of(&self, instance_type: &str) -> Vec<String> {
         let mut facts = self.config().facts_of([instance_type]);
         facts.extend(self.architecture.get().map(|architecture| format!("arch={architecture}")));
+        let baseline = self.ec2.baselines.get().and_then(|types| types.get(instance_type));
+        facts.extend(baseline.map(|baseline| baseline.to_trait()));
         facts
     }
 }
@@ -139,13 +144,13 @@ impl Region {
         let mut held = self.recent.unseen(&seen);
         held.extend(machines.iter().map(Machine::total));
         capacity::check_room(self.config(), &held, order, &plan.fit.total)?;
-        self.check_spending(machines, plan.fit.instance_type).await?;
+        self.check_spending(machines, &plan).await?;
         plan.disk = self.old_disk(order).await?;
         // Before there is a group that a sweep could take for one that is left.
         self.recent.begin(order.lease, plan.labels.order, plan.fit.total);
         plan.groups =
             self.ec2.groups_of(order, &plan).await.inspect_err(|_| self.recent.forget(order.lease))?;
-        match self.ec2.run(&plan).await {
+        match Box::pin(self.ec2.run(&plan)).await {
             Ok(id) => {
                 tracing::info!(lease = %order.lease, instance = %id, "a machine is ordered");
                 let door = if self.ec2.has_own_groups() { plan.groups.pop() } else { None };
@@ -324,7 +329,7 @@ impl Region {
         let problem = format!("instance {id} of lease {lease} is not ready after {after} s ({seen})");
         let remedy = match self.config().ready {
             Ready::Ssh => {
-                "open port 22 in security_group_ids or leave them out, use a subnet_id with public addresses, or raise \
+                "open port 22 in security_group_ids or leave them out, use a subnet_id with an internet gateway, or raise \
                  boot_timeout"
             }
             Ready::Running => "raise boot_timeout",

@@ -9,8 +9,10 @@ use aws_sdk_ec2::types::{Filter, Tag};
 use sublet_adapter::{AdapterError, LeaseOrder, Owner};
 use sublet_market::{Resources, amount::plain};
 
+use crate::egress::Allowance;
+
 /// Marks everything that was started for a lease.
-const ALLOCATED_BY: (&str, &str) = ("AllocatedBy", "TokenSystem");
+pub(crate) const ALLOCATED_BY: (&str, &str) = ("AllocatedBy", "TokenSystem");
 /// What the lease was settled for in the market's token, a decimal number.
 const TOKEN_COST: &str = "TokenCost";
 /// The name that AWS's console shows.
@@ -33,7 +35,9 @@ const HOST_KEY: &str = "sublet:host-key";
 /// There if the machine's tenant has said what it does when it starts.
 const START: &str = "sublet:start";
 /// The launch time (Unix seconds) of the start that was seen to be ready; a later start is not ready yet.
-const READY: &str = "sublet:ready";
+pub(crate) const READY: &str = "sublet:ready";
+/// The egress allowance of the offer on which the lease was sold.
+const EGRESS: &str = "sublet:egress";
 
 /// What an instance's tags say.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -123,9 +127,21 @@ fn number(tags: &[Tag], key: &str) -> Option<B256> {
     tags.iter().find(|tag| tag.key() == Some(key))?.value()?.parse().ok()
 }
 
-/// The mark of everything that was started for a lease.
-pub(crate) fn allocated() -> Tag {
-    tag(ALLOCATED_BY.0, ALLOCATED_BY.1.to_owned())
+/// The tags of a resource that belongs to a node but to no lease.
+pub(crate) fn owned_by(owner: Owner) -> Vec<Tag> {
+    vec![
+        tag(ALLOCATED_BY.0, ALLOCATED_BY.1.to_owned()),
+        tag(MARKET, number_text(owner.market)),
+        tag(NODE, number_text(owner.node)),
+    ]
+}
+
+pub(crate) fn egress_tag(allowance: Allowance) -> Tag {
+    tag(EGRESS, allowance.to_string())
+}
+
+pub(crate) fn egress_of(tags: &[Tag]) -> Option<Allowance> {
+    Allowance::parse(tags.iter().find(|tag| tag.key() == Some(EGRESS))?.value()?)
 }
 
 /// The tag that notes a start as ready.

@@ -51,7 +51,12 @@ impl Ec2 {
                 "set launch_template to a version that `aws ec2 describe-launch-template-versions` shows";
             return Err(AdapterError::configuration(problem, remedy));
         };
-        match fault(data, self.config.key_name.as_deref()) {
+        let has_groups = !data.security_group_ids().is_empty() || !data.security_groups().is_empty();
+        let conflict = (has_groups && self.asks_for_ipv4().await?).then_some((
+            "names security groups, so the node cannot ask for a public address",
+            "make a version without them, or let the subnet assign public IPv4 addresses",
+        ));
+        match fault(data, self.config.key_name.as_deref()).or(conflict) {
             None => Ok(()),
             Some((what, remedy)) => {
                 let problem = format!("version {version} of launch template {id} {what}");

@@ -12,6 +12,10 @@ use crate::{ec2::Ec2, machine::Machine, region::Region};
 
 /// EC2 reports so often without detailed monitoring.
 const PERIOD_SECONDS: i64 = 300;
+/// A query that starts over 63 days ago gets no values unless its period is whole hours. One day is margin, for clocks and
+/// for rounding the start down. <https://docs.aws.amazon.com/AmazonCloudWatch/latest/APIReference/API_MetricStat.html>
+const HOURLY_AFTER_SECONDS: i64 = 62 * 86_400;
+const HOUR_SECONDS: i64 = 3_600;
 /// One answer holds so many values of a metric, and a longer life is read in longer periods.
 const MOST_VALUES: i64 = 10_000;
 /// What is asked for: a name of ours, CloudWatch's, and how the values of a period are put together.
@@ -38,40 +42,54 @@ impl Region {
 
 impl Ec2 {
     async fn usage(&self, machine: &Machine) -> Result<Usage, AdapterError> {
-        let silent = |why: &str| {
-            let problem = format!("CloudWatch does not tell what {} uses: {why}", machine.id);
-            AdapterError::retryable(problem, "allow cloudwatch:GetMetricData; see docs/provider-aws.md")
-        };
         let now = DateTime::from(SystemTime::now()).secs();
-        let life = now.saturating_sub(machine.made).max(PERIOD_SECONDS);
-        let period = (life / MOST_VALUES / PERIOD_SECONDS).saturating_add(1).saturating_mul(PERIOD_SECONDS);
+        let period = period(now.saturating_sub(machine.made));
         let begin = machine.made - machine.made.rem_euclid(period);
         let queries: Vec<Value> = METRICS.iter().map(|metric| query(metric, &machine.id, period)).collect();
-        let question = json!({
-            "StartTime": begin, "EndTime": now.saturating_add(1), "ScanBy": "TimestampAscending",
-            "MetricDataQueries": queries,
-        });
-        let service = self.clients().await.metrics.as_ref().map_err(|why| silent(why))?;
-        let answer = service.call("GetMetricData", &question).await.map_err(|why| silent(&why))?;
-        let sum = |name: &str| sum(&answer, name);
-        // Percent of all processors over a period.
-        let cpu_seconds =
-            sum("cpu") / 100.0 * as_float(period) * f64::from(self.config.vcpus_of(&machine.instance_type));
+        let answer = self.metric_data(queries, begin, now).await?;
+        let vcpus = f64::from(self.config.vcpus_of(&machine.instance_type));
+        let cpu_seconds = busy_seconds(&answer, period, machine.made, now) * vcpus;
         Ok(Usage {
             cpu_ms: whole(cpu_seconds * 1_000.0),
-            disk_read_bytes: whole(sum("read")),
-            disk_written_bytes: whole(sum("written")),
-            disk_reads: whole(sum("reads")),
-            disk_writes: whole(sum("writes")),
-            net_received_bytes: whole(sum("received")),
-            net_sent_bytes: whole(sum("sent")),
+            disk_read_bytes: total(&answer, "read"),
+            disk_written_bytes: total(&answer, "written"),
+            disk_reads: total(&answer, "reads"),
+            disk_writes: total(&answer, "writes"),
+            net_received_bytes: total(&answer, "received"),
+            net_sent_bytes: total(&answer, "sent"),
             // Nobody outside of the machine counts its memory.
             ..Usage::default()
         })
     }
+
+    /// Runs [`query`]s from `begin` to `end` inclusive, in Unix seconds.
+    pub(crate) async fn metric_data(
+        &self,
+        queries: Vec<Value>,
+        begin: i64,
+        end: i64,
+    ) -> Result<Value, AdapterError> {
+        let silent = |why: &str| {
+            let problem = format!("CloudWatch does not tell what machines use: {why}");
+            AdapterError::retryable(problem, "allow cloudwatch:GetMetricData; see docs/provider-aws.md")
+        };
+        let question = json!({
+            "StartTime": begin, "EndTime": end.saturating_add(1), "ScanBy": "TimestampAscending",
+            "MetricDataQueries": queries,
+        });
+        let service = self.clients().await.metrics.as_ref().map_err(|why| silent(why))?;
+        service.call("GetMetricData", &question).await.map_err(|why| silent(&why))
+    }
 }
 
-fn query((id, metric, statistic): &(&str, &str, &str), instance: &str, period: i64) -> Value {
+/// The shortest period in which CloudWatch returns a life of so many seconds in one answer.
+fn period(life: i64) -> i64 {
+    let step = if life < HOURLY_AFTER_SECONDS { PERIOD_SECONDS } else { HOUR_SECONDS };
+    (life.max(0) / MOST_VALUES / step).saturating_add(1).saturating_mul(step)
+}
+
+/// One metric of one instance.
+pub(crate) fn query((id, metric, statistic): &(&str, &str, &str), instance: &str, period: i64) -> Value {
     json!({ "Id": id, "MetricStat": {
         "Metric": {
             "Namespace": "AWS/EC2", "MetricName": metric,
@@ -81,20 +99,55 @@ fn query((id, metric, statistic): &(&str, &str, &str), instance: &str, period: i
     }})
 }
 
-/// All values of one metric together.
-fn sum(answer: &Value, id: &str) -> f64 {
-    let results = answer["MetricDataResults"].as_array().map_or(&[][..], Vec::as_slice);
-    let values =
-        results.iter().filter(|result| result["Id"] == id).filter_map(|result| result["Values"].as_array());
-    values.flatten().filter_map(Value::as_f64).sum()
+/// The `Values` or `Timestamps` of one query.
+fn column<'a>(answer: &'a Value, id: &'a str, name: &'a str) -> impl Iterator<Item = f64> + 'a {
+    let results = answer["MetricDataResults"].as_array().into_iter().flatten();
+    let columns =
+        results.filter(move |result| result["Id"] == id).filter_map(move |result| result[name].as_array());
+    columns.flatten().filter_map(Value::as_f64)
+}
+
+/// The sum of one query's values.
+pub(crate) fn total(answer: &Value, id: &str) -> u64 {
+    whole(column(answer, id, "Values").sum())
+}
+
+/// Seconds of full load. The average of the first and of the current period covers only the part in the machine's life.
+fn busy_seconds(answer: &Value, period: i64, made: i64, now: i64) -> f64 {
+    let report = |time: i64| time - time.rem_euclid(PERIOD_SECONDS);
+    let (first, last) = (as_float(report(made)), as_float(report(now) + PERIOD_SECONDS));
+    let seconds = |start: f64| ((start + as_float(period)).min(last) - start.max(first)).max(0.0);
+    let averages = column(answer, "cpu", "Timestamps").zip(column(answer, "cpu", "Values"));
+    averages.map(|(start, percent)| percent / 100.0 * seconds(start)).sum()
 }
 
 fn as_float(seconds: i64) -> f64 {
-    i32::try_from(seconds).map_or(f64::MAX, f64::from)
+    u32::try_from(seconds).map_or(f64::MAX, f64::from)
 }
 
 /// CloudWatch's numbers are floating; the node's are whole.
 fn whole(number: f64) -> u64 {
     // The sum of no values is -0.
     format!("{:.0}", number.abs()).parse().unwrap_or(u64::MAX)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn cloudwatch_has_values_for_the_period_at_every_age() {
+        for life in (0..500 * 86_400).step_by(599) {
+            let period = period(life);
+            let resolution = if life + period > 63 * 86_400 { 3_600 } else { 300 };
+            assert!(period % resolution == 0 && life / period <= MOST_VALUES, "{life}: {period}");
+        }
+    }
+
+    #[test]
+    fn a_part_of_an_hour_does_not_count_as_a_whole_one() {
+        let cpu = json!({ "Id": "cpu", "Timestamps": [0, 3_600, 7_200], "Values": [100, 50, 100] });
+        let busy = busy_seconds(&json!({ "MetricDataResults": [cpu] }), 3_600, 3_010, 7_210);
+        assert_eq!(whole(busy), 600 + 1_800 + 300);
+    }
 }

@@ -43,11 +43,13 @@ const SPARE: u32 = 300;
 /// How long a bid for a machine that is sold on stands, seconds.
 const BID_LIFE: u32 = 60;
 /// What of a partner's offer is about the machine, and so true of ours: the keys of its traits.
-const FACTS: [&str; 11] = [
+const FACTS: [&str; 13] = [
     "accel",
     "adapter",
     "arch",
     "country",
+    "cpu-baseline",
+    "egress",
     "gpu",
     "image",
     "images",

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use anyhow::Context as _;
 use clap::Subcommand;
 use serde_json::json;
-use sublet_adapter_aws::{Aws, Leftover, Listing};
+use sublet_adapter_aws::{Aws, AwsConfig, Dollars, Estimate, Leftover};
 use sublet_api::types::{LeaseInfo, Role};
 use sublet_market::amount::format_hourly;
 
@@ -24,6 +24,8 @@ const HOURS_PER_MONTH: f64 = 720.0;
 pub(super) enum AwsCommand {
     /// See what [provider.aws.selling] in node.toml would offer now, and earn. Needs no running node.
     Plan,
+    /// Print the IAM policy that [provider.aws] in node.toml needs. Needs no credentials and no running node.
+    Policy,
     /// List what is left in the account of leases that are over, and remove it.
     Audit {
         /// Remove it, after a question.
@@ -38,57 +40,83 @@ pub(super) enum AwsCommand {
 impl AwsCommand {
     pub(super) async fn run(self, context: &Context) -> anyhow::Result<()> {
         let config = Config::load(&context.home)?;
-        let owner = identity::owner(&context.home, &config)?;
         let provider = config.provider.as_ref().context("node.toml has no [provider] section")?;
-        let settings = provider.aws.clone().context("node.toml has no [provider.aws] section")?;
+        let settings = provider.aws.as_ref().context("node.toml has no [provider.aws] section")?;
         let sells = settings.selling.is_some();
-        let account = Aws::new(settings, owner)?;
+        let account = || anyhow::Ok(Aws::new(settings.clone(), identity::owner(&context.home, &config)?)?);
         match self {
             Self::Plan if !sells => anyhow::bail!(
                 "node.toml has no [provider.aws.selling], so nothing is offered by itself: add it with price = \
                  \"on-demand * 1.2\" and dollar = \"1 CTK\""
             ),
             Self::Plan => {
-                let listings = account.listings().await?;
-                context.output.print(&listings, |listings| plan(listings))
+                let estimates = account()?.estimates().await?;
+                context.output.print(&estimates, |estimates| plan(estimates))
             }
-            Self::Audit { remove, yes } => audit(context, &account, remove, yes).await,
+            Self::Policy => policy(context, settings),
+            Self::Audit { remove, yes } => audit(context, &account()?, remove, yes).await,
         }
     }
 }
 
-/// A line for each kind of instance, and what all of them bring.
-fn plan(listings: &[Listing]) -> String {
-    let monthly = |listing: &Listing| {
-        let number = f64::from(listing.running.saturating_add(listing.left));
-        let price: f64 = listing.price.to_string().parse().unwrap_or_default();
-        let cost: f64 = listing.cost.and_then(|cost| cost.to_string().parse().ok()).unwrap_or_default();
-        (number * price * HOURS_PER_MONTH, number * cost * HOURS_PER_MONTH)
-    };
-    let rows = listings.iter().map(|listing| {
-        let kind = if listing.spot { "spot" } else { "on-demand" };
-        let cost = listing.cost.map_or_else(|| "?".to_owned(), |cost| format!("${cost}/h"));
+fn policy(context: &Context, settings: &AwsConfig) -> anyhow::Result<()> {
+    let policy = settings.iam_policy()?;
+    if !policy.fits_managed_policy() {
+        note("note: this is too long for one managed policy: divide its statements among several");
+    }
+    let text = serde_json::to_string_pretty(&policy)?;
+    context.output.print(&policy, |_| text)
+}
+
+/// A row for each kind of instance, and then its costs.
+fn plan(estimates: &[Estimate]) -> String {
+    let rows = estimates.iter().map(|Estimate { listing, total_cost, .. }| {
         vec![
             listing.region.clone(),
             listing.instance_type.clone(),
-            kind.to_owned(),
+            if listing.spot { "spot" } else { "on-demand" }.to_owned(),
             describe(&listing.unit),
             listing.running.to_string(),
             listing.left.to_string(),
-            cost,
-            format!("${}/h", listing.price),
+            total_cost.map_or_else(|| "?".to_owned(), |cost| format!("${:.4}/h", number(cost))),
+            format!("${:.4}/h", number(listing.price)),
             format_hourly(listing.price_per_second),
         ]
     });
     let headers =
         ["region", "type", "capacity", "unit", "leased", "left", "AWS asks", "you ask", "in tokens"];
-    let (earned, spent) =
-        listings.iter().map(monthly).fold((0.0, 0.0), |sum, one| (sum.0 + one.0, sum.1 + one.1));
-    format!(
-        "{}\na month with all of them leased brings ${earned:.2}; AWS bills ${spent:.2} for the instances, and disks, \
-         addresses and traffic beside",
-        table(&headers, rows)
-    )
+    let months: Vec<String> = estimates.iter().map(month).collect();
+    format!("{}\n\n{}", table(&headers, rows), months.join("\n"))
+}
+
+/// What one machine earns and costs in a month.
+fn month(estimate: &Estimate) -> String {
+    let listing = &estimate.listing;
+    let monthly = |hourly: Dollars| format!("${:.2}", number(hourly) * HOURS_PER_MONTH);
+    let mut text = format!(
+        "a month of one {} in {} brings {}; AWS bills: instance {}, address {}, disk {}, egress {}",
+        listing.instance_type,
+        listing.region,
+        monthly(listing.price),
+        listing.cost.map_or_else(|| "?".to_owned(), monthly),
+        monthly(estimate.address_cost),
+        monthly(estimate.disk_cost),
+        estimate.egress_cost.map_or_else(|| "?".to_owned(), monthly),
+    );
+    match estimate.total_cost {
+        Some(cost) if cost > listing.price => text.push_str("\n  this loses money: raise the price"),
+        Some(_) => {}
+        None => text.push_str("\n  the instance's cost was not read: set dollars_a_day to see it"),
+    }
+    if estimate.egress_cost.is_none() {
+        text.push_str("\n  egress is neither limited nor paid for: add \"+ 2 GiB/day\" to the price");
+    }
+    text
+}
+
+/// For display only.
+fn number(dollars: Dollars) -> f64 {
+    dollars.to_string().parse().unwrap_or_default()
 }
 
 async fn audit(context: &Context, account: &Aws, remove: bool, yes: bool) -> anyhow::Result<()> {

@@ -1,5 +1,8 @@
 //! `sublet init`
 
+#[cfg(feature = "aws")]
+mod aws;
+
 use std::path::{Path, PathBuf};
 
 use clap::Args;
@@ -28,7 +31,7 @@ pub(super) struct Init {
     /// How often to ask for the newest block.
     #[arg(long, default_value = "1s", value_name = "DURATION", help_heading = "Chain")]
     poll: humantime::Duration,
-    /// Sell machines of this host, run by QEMU.
+    /// Sell machines: by default those of this host, run by QEMU.
     #[arg(long, help_heading = "Provider")]
     provider: bool,
     /// Folder of the images, made by `sublet image`.
@@ -58,6 +61,9 @@ pub(super) struct Init {
     /// How many times over this host's cores, memory and disk may be leased; offers say it.
     #[arg(long, default_value_t = 1, requires = "provider", value_name = "N", help_heading = "Provider")]
     overcommit: u32,
+    #[cfg(feature = "aws")]
+    #[command(flatten)]
+    aws: aws::AwsArgs,
 }
 
 /// What machines are to reach: the internet, where this host can keep them from everything else.
@@ -71,26 +77,42 @@ async fn network() -> Network {
 }
 
 impl Init {
+    async fn backend(&self) -> anyhow::Result<Backend> {
+        #[cfg(feature = "aws")]
+        if let Some(settings) = self.aws.settings()? {
+            return Ok(Backend::Aws(Box::new(settings)));
+        }
+        Ok(Backend::Hypervisor {
+            images_dir: self.images.clone(),
+            capacity: Resources {
+                vcpus: self.capacity_vcpus,
+                memory_mib: self.capacity_memory,
+                disk_gib: self.capacity_disk,
+                ..Resources::default()
+            },
+            overcommit: self.overcommit,
+            accel: self.accel.clone(),
+            network: network().await,
+        })
+    }
+
     pub(super) async fn run(self, context: &Context) -> anyhow::Result<()> {
         let market = self.market.setup().await?;
         let has_deployment = market.deployment.is_some();
+        if let Some(deployment) = &market.deployment {
+            // Amounts among the flags are in the market's token.
+            deployment.unit().adopt();
+        }
+        let backend = if self.provider { Some(self.backend().await?) } else { None };
+        let permit = match backend {
+            #[cfg(feature = "aws")]
+            Some(Backend::Aws(_)) => {
+                "give the node's IAM user what `sublet provider aws policy` prints, then "
+            }
+            _ => "",
+        };
+        let provider = backend.map(|backend| ProviderSetup { claim_every: "1h".into(), backend });
         let (maker, wallet) = (self.wallet.maker, self.wallet.wallet().await?);
-        let network = if self.provider { network().await } else { Network::None };
-        let provider = self.provider.then(|| ProviderSetup {
-            claim_every: "1h".into(),
-            backend: Backend::Hypervisor {
-                images_dir: self.images,
-                capacity: Resources {
-                    vcpus: self.capacity_vcpus,
-                    memory_mib: self.capacity_memory,
-                    disk_gib: self.capacity_disk,
-                    ..Resources::default()
-                },
-                overcommit: self.overcommit,
-                accel: self.accel,
-                network,
-            },
-        });
         let setup = Setup {
             poll: self.poll.to_string(),
             confirmations: self.confirmations,
@@ -115,7 +137,7 @@ impl Init {
                 format!("`sublet wallet operator approve {address}` in the home of {maker}, then ")
             });
             let approve = approve.unwrap_or_default();
-            format!("{}\nnext: {deployment}{approve}`sublet node start --home {home}`", facts(&rows))
+            format!("{}\nnext: {deployment}{approve}{permit}`sublet node start --home {home}`", facts(&rows))
         })
     }
 }

@@ -28,7 +28,6 @@ fn the_least_file_is_enough_and_round_trips() {
 
 #[test]
 fn the_guide_shows_settings_that_work_and_names_every_key() {
-    const GUIDE: &str = include_str!("../../../../docs/provider-aws.md");
     #[derive(Deserialize)]
     struct File {
         provider: Provider,
@@ -37,10 +36,16 @@ fn the_guide_shows_settings_that_work_and_names_every_key() {
     struct Provider {
         aws: AwsConfig,
     }
-    let example = GUIDE.split("```toml").nth(1).unwrap().split("```").next().unwrap();
+    let folder = PathBuf::from(std::env::var_os("CARGO_MANIFEST_DIR").unwrap());
+    let guide = std::fs::read_to_string(folder.join("../../docs/provider-aws.md")).unwrap();
+    let example = guide.split("```toml").nth(1).unwrap().split("```").next().unwrap();
     let config = toml::from_str::<File>(example).unwrap().provider.aws;
     config.validate().unwrap();
     assert_eq!(config.instance_types, default_instance_types());
+    let policy = config.iam_policy().unwrap();
+    let shown = guide.split("```json\n").nth(1).unwrap().split("\n```").next().unwrap();
+    let printed = serde_json::to_string_pretty(&policy).unwrap();
+    assert!(shown == printed, "the guide's policy must be:\n{printed}");
     let place = toml::from_str("images = {}").unwrap();
     let full = AwsConfig {
         capacity: Some(DEFAULT_TYPE_RESOURCES),
@@ -61,7 +66,7 @@ fn the_guide_shows_settings_that_work_and_names_every_key() {
         ..config
     };
     for key in toml::Table::try_from(&full).unwrap().keys() {
-        assert!(GUIDE.contains(&format!("`{key}`")), "{key} is not in the guide's table");
+        assert!(guide.contains(&format!("`{key}`")), "{key} is not in the guide's table");
     }
 }
 

@@ -24,6 +24,10 @@ impl Dollars {
         u64::try_from(scaled.div_ceil(u128::from(BILLIONTHS) * SECONDS_PER_HOUR)).ok()
     }
 
+    pub(crate) fn saturating_add(self, other: Self) -> Self {
+        Self(self.0.saturating_add(other.0))
+    }
+
     /// So many times as much, for sums over hours and days.
     pub(crate) fn saturating_mul(self, times: u64) -> Self {
         Self(self.0.saturating_mul(times))

@@ -7,7 +7,7 @@ use sublet_adapter::{AdapterError, Ware};
 use sublet_market::{OfferTerms, Resources, Traits};
 
 use super::{Dollars, Selling, prices::Rates, room::quota_of};
-use crate::{capacity, machine::Machine, region::Region};
+use crate::{capacity, egress::Allowance, launch::Plan, machine::Machine, region::Region};
 
 /// Terms of the offers that are posted by themselves; the defaults of `sublet offer post`.
 const BOND_SECONDS: u32 = 600;
@@ -31,7 +31,7 @@ pub struct Listing {
     pub running: u32,
     /// How many more could be started.
     pub left: u32,
-    /// What AWS asks, dollars an hour; unknown where no rule needs it.
+    /// What AWS asks for the instance alone, dollars an hour; unknown where no rule needs it.
     pub cost: Option<Dollars>,
     /// What the tenant is asked, dollars an hour.
     pub price: Dollars,
@@ -39,6 +39,23 @@ pub struct Listing {
     pub price_per_second: u64,
     /// What the offer says of it.
     pub traits: Vec<String>,
+}
+
+/// A listing with what AWS bills for one of its machines. Amounts are dollars an hour.
+#[derive(Debug, Clone, Serialize)]
+#[non_exhaustive]
+pub struct Estimate {
+    /// What is for sale.
+    #[serde(flatten)]
+    pub listing: Listing,
+    /// The public IPv4 address.
+    pub address_cost: Dollars,
+    /// The disks.
+    pub disk_cost: Dollars,
+    /// The whole egress allowance; `None` if traffic is unlimited.
+    pub egress_cost: Option<Dollars>,
+    /// The sum of these and [`Listing::cost`], where that is known.
+    pub total_cost: Option<Dollars>,
 }
 
 impl Listing {
@@ -67,26 +84,29 @@ impl Listing {
 
 impl Region {
     /// All that is for sale here by `[provider.aws.selling]`; nothing without that section.
-    pub(crate) async fn listings(&self) -> Result<Vec<Listing>, AdapterError> {
+    pub(crate) async fn estimates(&self) -> Result<Vec<Estimate>, AdapterError> {
         let Some(selling) = &self.config().selling else { return Ok(Vec::new()) };
         let rates = self.ec2.rates(selling).await?;
+        self.ec2.baselines().await?;
         let machines = self.all().await?;
         self.note_spending(&machines, &rates);
         let names = self.config().types().map(|(name, unit)| (name.to_owned(), *unit));
-        let listings = names.filter_map(|(name, unit)| self.listing(selling, &rates, &machines, name, unit));
+        let listings = names.filter_map(|(name, unit)| self.estimate(selling, &rates, &machines, name, unit));
         Ok(listings.collect())
     }
 
-    fn listing(
+    fn estimate(
         &self,
         selling: &Selling,
         rates: &Rates,
         machines: &[Machine],
         name: String,
         unit: Resources,
-    ) -> Option<Listing> {
+    ) -> Option<Estimate> {
         let costs = rates.costs.get(&name)?;
-        let priced = selling.policy(&name).price(costs).map(|price| price.max(selling.floor));
+        let policy = selling.policy(&name);
+        let surcharges = rates.tariff.surcharges(unit.disk_gib, policy.egress());
+        let priced = policy.price(costs, surcharges).map(|price| price.max(selling.floor));
         let rated =
             priced.and_then(|price| Some((price, price.rate(selling.dollar).filter(|rate| *rate > 0)?)));
         let Some((price, price_per_second)) = rated else {
@@ -95,17 +115,28 @@ impl Region {
         };
         let spot = self.config().is_spot(&name);
         let own = |machine: &&Machine| machine.owner == Some(self.ec2.owner) && machine.instance_type == name;
-        Some(Listing {
+        let listing = Listing {
             region: self.config().region.clone(),
             running: u32::try_from(machines.iter().filter(own).count()).unwrap_or(u32::MAX),
             left: self.left(selling, rates, machines, &name, &unit),
             cost: if spot { costs.spot } else { costs.on_demand },
-            traits: self.facts_of(&name),
+            traits: self
+                .facts_of(&name)
+                .into_iter()
+                .chain(policy.egress().map(Allowance::to_trait))
+                .collect(),
             instance_type: name,
             spot,
             unit,
             price,
             price_per_second,
+        };
+        Some(Estimate {
+            address_cost: surcharges.address,
+            disk_cost: surcharges.disk,
+            egress_cost: surcharges.egress,
+            total_cost: listing.cost.map(|cost| cost.saturating_add(surcharges.total())),
+            listing,
         })
     }
 
@@ -130,32 +161,38 @@ impl Region {
             let used = machines.iter().filter(same).map(vcpus).fold(0, u32::saturating_add);
             limit.saturating_sub(used).checked_div(unit.vcpus)
         });
-        by_config.min(by_quota.unwrap_or(u32::MAX)).min(self.affordable(selling, rates, name))
+        let cost = self.cost(rates, name, unit.disk_gib, selling.policy(name).egress());
+        let by_money = selling.dollars_a_day.map(|limit| self.spending.room(limit, cost));
+        by_quota.into_iter().chain(by_money).fold(by_config, u32::min)
     }
 
-    /// How many more of a type the daily limit allows, over all regions.
-    fn affordable(&self, selling: &Selling, rates: &Rates, name: &str) -> u32 {
-        let Some(limit) = selling.dollars_a_day else { return u32::MAX };
-        self.spending.room(limit, self.cost(rates, name))
-    }
-
-    fn cost(&self, rates: &Rates, name: &str) -> Dollars {
+    /// What a machine counts against the daily limit, dollars an hour.
+    fn cost(&self, rates: &Rates, name: &str, disk_gib: u32, egress: Option<Allowance>) -> Dollars {
         let costs = rates.costs.get(name).copied().unwrap_or_default();
-        if self.config().is_spot(name) { costs.spot } else { costs.on_demand }.unwrap_or_default()
+        let instance = if self.config().is_spot(name) { costs.spot } else { costs.on_demand };
+        instance.unwrap_or_default().saturating_add(rates.tariff.surcharges(disk_gib, egress).total())
     }
 
     fn note_spending(&self, machines: &[Machine], rates: &Rates) {
-        let costs = machines.iter().map(|machine| self.cost(rates, &machine.instance_type).0);
+        let costs = machines
+            .iter()
+            .map(|one| self.cost(rates, &one.instance_type, one.total().disk_gib, one.egress).0);
         self.spent.store(costs.fold(0, u64::saturating_add), Ordering::Relaxed);
     }
 
-    /// Whether one more of a type may be started for the money that leases' instances may cost in a day.
-    pub(crate) async fn check_spending(&self, machines: &[Machine], name: &str) -> Result<(), AdapterError> {
+    /// Whether one more machine may be started for the money that leases may cost in a day.
+    pub(crate) async fn check_spending(
+        &self,
+        machines: &[Machine],
+        plan: &Plan<'_>,
+    ) -> Result<(), AdapterError> {
         let Some(selling) = &self.config().selling else { return Ok(()) };
         let Some(limit) = selling.dollars_a_day else { return Ok(()) };
         let rates = self.ec2.last_rates(selling).await?;
         self.note_spending(machines, &rates);
-        if self.affordable(selling, &rates, name) > 0 {
+        let name = plan.fit.instance_type;
+        let cost = self.cost(&rates, name, plan.fit.total.disk_gib, Allowance::of_offer(&plan.order.traits));
+        if self.spending.room(limit, cost) > 0 {
             return Ok(());
         }
         Err(AdapterError::quota(

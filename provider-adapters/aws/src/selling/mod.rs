@@ -2,6 +2,7 @@
 //!
 //! ```text
 //!   DescribeSpotPriceHistory, Price List API or a file ─▶ Costs (prices.rs) ─▶ Policy (policy.rs) ─▶ Dollars ─▶ rate
+//!   address, disk and egress ─▶ Surcharges (tariff.rs) ─▶ Policy, dollars_a_day
 //!   Service Quotas, max_instances, dollars_a_day ─▶ how many more (room.rs) ─▶ Listing (listing.rs) ─▶ Ware, plan
 //! ```
 
@@ -10,6 +11,7 @@ pub(crate) mod listing;
 pub(crate) mod policy;
 pub(crate) mod prices;
 pub(crate) mod room;
+pub(crate) mod tariff;
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -37,7 +39,7 @@ pub struct Selling {
     /// Other rules for some types.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub prices: BTreeMap<String, Policy>,
-    /// What all instances of leases together may cost at AWS in a day, dollars. Nothing is started beyond.
+    /// What all leases may cost at AWS in a day, with addresses, disks and egress allowances, dollars. Nothing is started beyond.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub dollars_a_day: Option<Dollars>,
     /// On-demand prices by region and type, for when the Price List API is not to be asked.
@@ -49,6 +51,20 @@ pub struct Selling {
 }
 
 impl Selling {
+    /// Sells by this rule, where a dollar is worth `dollar` base units; defaults for the rest.
+    #[must_use]
+    pub fn new(price: Policy, dollar: u128) -> Self {
+        Self {
+            price,
+            dollar,
+            floor: Dollars::default(),
+            prices: BTreeMap::new(),
+            dollars_a_day: None,
+            price_file: None,
+            refresh: default_refresh(),
+        }
+    }
+
     pub(crate) fn policy(&self, instance_type: &str) -> &Policy {
         self.prices.get(instance_type).unwrap_or(&self.price)
     }

@@ -1,11 +1,18 @@
 //! How a price follows AWS's: `spot * 1.25 + 0.001`, `on-demand * 1.1`, or a fixed number. Dollars an hour.
+//!
+//! `spot` and `on-demand` stand for the instance with its address and disk. A term such as `2 GiB/day` limits egress to that
+//! and adds its cost.
 
 use std::fmt;
 use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
-use super::dollars::{BILLIONTHS, Dollars};
+use super::{
+    dollars::{BILLIONTHS, Dollars},
+    tariff::Surcharges,
+};
+use crate::egress::Allowance;
 
 /// What AWS asks for an instance, in dollars an hour, as far as it is known.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -31,19 +38,27 @@ pub struct Policy {
     follows: Option<(Source, Dollars)>,
     /// What comes on top, or the whole of a fixed price.
     plus: Dollars,
+    /// The outgoing traffic that the price includes.
+    egress: Option<Allowance>,
 }
 
 impl Policy {
     /// The price by AWS's prices; `None` while the one that it follows is not known.
-    pub(crate) fn price(&self, costs: &Costs) -> Option<Dollars> {
-        let Some((source, factor)) = self.follows else { return Some(self.plus) };
+    pub(crate) fn price(&self, costs: &Costs, surcharges: Surcharges) -> Option<Dollars> {
+        let plus = self.plus.saturating_add(surcharges.egress.unwrap_or_default());
+        let Some((source, factor)) = self.follows else { return Some(plus) };
         let cost = match source {
             Source::Spot => costs.spot,
             Source::OnDemand => costs.on_demand,
         }?;
+        let cost = cost.saturating_add(surcharges.address).saturating_add(surcharges.disk);
         let scaled = u128::from(cost.0) * u128::from(factor.0);
         let scaled = u64::try_from(scaled.div_ceil(u128::from(BILLIONTHS))).ok()?;
-        scaled.checked_add(self.plus.0).map(Dollars)
+        scaled.checked_add(plus.0).map(Dollars)
+    }
+
+    pub(crate) fn egress(&self) -> Option<Allowance> {
+        self.egress
     }
 
     pub(crate) fn follows(&self, source: Source) -> bool {
@@ -72,9 +87,14 @@ impl FromStr for Policy {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let wrong = || format!("{text:?} is no rule for a price; write one like \"spot * 1.25 + 0.001\"");
-        let (mut follows, mut plus) = (None, None);
+        let wrong =
+            || format!("{text:?} is no rule for a price; write one like \"spot * 1.25 + 0.001 + 2 GiB/day\"");
+        let (mut follows, mut plus, mut egress) = (None, None, None);
         for term in text.split('+').map(str::trim) {
+            if let (None, Some(allowance)) = (egress, Allowance::parse(term)) {
+                egress = Some(allowance);
+                continue;
+            }
             let (first, second) = term.split_once(['*', '×']).unwrap_or((term, "1"));
             let (first, second) = (first.trim(), second.trim());
             let source = Source::read(first).map(|source| (source, second));
@@ -88,7 +108,10 @@ impl FromStr for Policy {
                 _ => return Err(wrong()),
             }
         }
-        Ok(Self { follows, plus: plus.unwrap_or_default() })
+        if follows.is_none() && plus.is_none() {
+            return Err(wrong());
+        }
+        Ok(Self { follows, plus: plus.unwrap_or_default(), egress })
     }
 }
 
@@ -97,7 +120,8 @@ impl fmt::Display for Policy {
         match self.follows {
             None => write!(f, "{}", self.plus),
             Some((source, factor)) => write!(f, "{} * {factor} + {}", source.as_str(), self.plus),
-        }
+        }?;
+        self.egress.map_or(Ok(()), |allowance| write!(f, " + {allowance}"))
     }
 }
 
@@ -123,25 +147,45 @@ mod tests {
     fn prices_follow_what_the_rule_names() {
         let dollars = |text: &str| text.parse::<Dollars>().unwrap();
         let costs = Costs { spot: Some(dollars("0.004")), on_demand: Some(dollars("0.0108")) };
+        let surcharges = Surcharges { address: dollars("0.005"), disk: dollars("0.003"), egress: None };
         for (rule, price) in [
-            ("spot × 1.25 + 0.001", "0.006"),
-            ("0.001 + 1.25*spot", "0.006"),
-            ("on-demand", "0.0108"),
-            ("on-demand * 1.1", "0.01188"),
+            ("spot × 1.25 + 0.001", "0.016"),
+            ("0.001 + 1.25*spot", "0.016"),
+            ("on-demand", "0.0188"),
+            ("on-demand * 1.1", "0.02068"),
+            ("on-demand * 2 + 2 GiB/day", "0.0451"),
+            ("2GiB/day + 0.02", "0.0275"),
             ("0.02", "0.02"),
         ] {
             let policy: Policy = rule.parse().unwrap();
-            assert_eq!(policy.price(&costs), Some(dollars(price)), "{rule}");
+            let egress = policy.egress().map(|_| dollars("0.0075"));
+            assert_eq!(
+                policy.price(&costs, Surcharges { egress, ..surcharges }),
+                Some(dollars(price)),
+                "{rule}"
+            );
             assert_eq!(policy.to_string().parse(), Ok(policy), "{rule}");
         }
         let unknown = Costs { spot: None, ..costs };
-        assert_eq!("spot".parse::<Policy>().unwrap().price(&unknown), None, "never a guess");
+        assert_eq!("spot".parse::<Policy>().unwrap().price(&unknown, surcharges), None, "never a guess");
     }
 
     #[test]
     fn what_is_no_rule_is_refused_with_an_example() {
-        for wrong in ["", "spot +", "spot * spot", "spot + on-demand", "2 * 3", "1 + 2", "cheap", "spot - 1"]
-        {
+        for wrong in [
+            "",
+            "spot +",
+            "spot * spot",
+            "spot + on-demand",
+            "2 * 3",
+            "1 + 2",
+            "cheap",
+            "spot - 1",
+            "2 GiB/day",
+            "1 + 0 GiB/day",
+            "1 + 2 GiB",
+            "1 + 1 GiB/day + 2 GiB/day",
+        ] {
             let error = wrong.parse::<Policy>().unwrap_err();
             assert!(error.contains("spot * 1.25 + 0.001"), "{wrong}: {error}");
         }

@@ -17,6 +17,7 @@ use super::{
     Dollars, Selling,
     policy::{Costs, Source},
     room::{Quota, quota_of},
+    tariff::Tariff,
 };
 use crate::ec2::Ec2;
 
@@ -28,6 +29,7 @@ const PRODUCT: &str = "Linux/UNIX";
 pub(crate) struct Rates {
     /// By instance type.
     pub(crate) costs: BTreeMap<String, Costs>,
+    pub(crate) tariff: Tariff,
     /// vCPUs that the account may run, by quota; those that are not known have no limit here.
     pub(crate) quotas: BTreeMap<Quota, u32>,
 }
@@ -44,7 +46,8 @@ impl Ec2 {
         if let Some((true, rates)) = known {
             return Ok(rates);
         }
-        let rates = match (self.read_rates(selling).await, known) {
+        let last = known.as_ref().map(|(_, rates)| &rates.tariff);
+        let rates = match (Box::pin(self.read_rates(selling, last)).await, known) {
             (Ok(rates), _) => Arc::new(rates),
             (Err(error), Some((_, old))) => {
                 tracing::warn!(%error, "AWS's prices cannot be read: the last ones count on");
@@ -66,8 +69,8 @@ impl Ec2 {
         }
     }
 
-    async fn read_rates(&self, selling: &Selling) -> Result<Rates, AdapterError> {
-        let mut rates = Rates::default();
+    async fn read_rates(&self, selling: &Selling, last: Option<&Tariff>) -> Result<Rates, AdapterError> {
+        let mut rates = Rates { tariff: self.tariff(selling, last).await?, ..Rates::default() };
         let names: Vec<String> = self.config.types().map(|(name, _)| name.to_owned()).collect();
         let wants = |source, name: &String| selling.needs(source, name, self.config.is_spot(name));
         let by_spot: Vec<&String> = names.iter().filter(|name| wants(Source::Spot, name)).collect();
@@ -121,16 +124,25 @@ impl Ec2 {
         if let Some(file) = &selling.price_file {
             return from_file(file, region, name);
         }
-        let mut request = self.clients().await.pricing.get_products().service_code("AmazonEC2");
         let facts = [
-            ("regionCode", region.as_str()),
             ("instanceType", name),
             ("operatingSystem", "Linux"),
             ("tenancy", "Shared"),
             ("preInstalledSw", "NA"),
             ("capacitystatus", "Used"),
         ];
-        for (field, value) in facts {
+        self.list_price(name, &facts).await
+    }
+
+    /// The Price List API's price in this region for the product `name`, which has these attributes.
+    pub(super) async fn list_price(
+        &self,
+        name: &str,
+        facts: &[(&str, &str)],
+    ) -> Result<Dollars, AdapterError> {
+        let region = self.config.region.as_str();
+        let mut request = self.clients().await.pricing.get_products().service_code("AmazonEC2");
+        for (field, value) in [facts, &[("regionCode", region)]].concat() {
             let filter = Filter::builder().r#type(FilterType::TermMatch).field(field).value(value).build();
             request =
                 request.filters(filter.map_err(|error| unknown_price(region, name, &error.to_string()))?);
@@ -162,7 +174,7 @@ impl Ec2 {
     }
 }
 
-/// The hourly price in dollars of a product of the Price List API.
+/// The price in dollars for one unit of a product of the Price List API.
 /// <https://docs.aws.amazon.com/awsaccountbilling/latest/aboutv2/reading-service-price-list-file-for-services.html>
 fn listed_price(product: &str) -> Option<Dollars> {
     let product: Value = serde_json::from_str(product).ok()?;
@@ -172,15 +184,24 @@ fn listed_price(product: &str) -> Option<Dollars> {
     prices.filter_map(|price| price["pricePerUnit"]["USD"].as_str()?.parse().ok()).max()
 }
 
-/// `{"eu-north-1": {"t3.micro": "0.0108"}}`
 fn from_file(file: &Path, region: &str, name: &str) -> Result<Dollars, AdapterError> {
-    let failed = |why: String| unknown_price(region, name, &format!("{}: {why}", file.display()));
+    let price = read_file(file, region)?.remove(name);
+    price.ok_or_else(|| unknown_price(region, name, &format!("{} has no such price", file.display())))
+}
+
+/// One region's prices in a file like `{"eu-north-1": {"t3.micro": "0.0108"}}`.
+pub(super) fn read_file(file: &Path, region: &str) -> Result<BTreeMap<String, Dollars>, AdapterError> {
+    let failed = |why: String| {
+        AdapterError::configuration(
+            format!("cannot read the prices in {}: {why}", file.display()),
+            format!("set selling.price_file to a file with {{\"{region}\": {{\"t3.micro\": \"0.0108\"}}}}"),
+        )
+    };
     let bytes = std::fs::read(file).map_err(|error| failed(error.to_string()))?;
     let text = sublet_market::text_file::decode(&bytes).map_err(|error| failed(error.to_string()))?;
-    let prices: BTreeMap<String, BTreeMap<String, Dollars>> =
+    let mut prices: BTreeMap<String, BTreeMap<String, Dollars>> =
         serde_json::from_str(&text).map_err(|error| failed(error.to_string()))?;
-    let price = prices.get(region).and_then(|region| region.get(name)).copied();
-    price.ok_or_else(|| failed("it has no such price".into()))
+    Ok(prices.remove(region).unwrap_or_default())
 }
 
 fn unknown_price(region: &str, name: &str, why: &str) -> AdapterError {

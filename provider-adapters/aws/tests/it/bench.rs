@@ -7,12 +7,15 @@ use std::time::Duration;
 
 use alloy_primitives::B256;
 use async_trait::async_trait;
+use aws_sdk_ec2::Client;
 use serde_json::Value;
 use sublet_adapter::{Adapter, LeaseOrder, Owner, conformance::Bench};
 use sublet_adapter_aws::{Aws, AwsConfig, AwsImage, Ready};
+use sublet_cloud_aws::{Access, Limits, sdk_config};
 use sublet_market::Resources;
 use sublet_moto::{IMAGE_DISK_GIB, IMAGE_ID, IMAGE_USER, Moto, MotoOptions, REGION, SECURITY_GROUP};
 use tempfile::TempDir;
+use tokio::{io::AsyncWriteExt as _, net::TcpListener};
 
 pub(crate) const IMAGE: &str = "amazon-linux";
 
@@ -47,6 +50,61 @@ impl AwsBench {
 
     pub(crate) fn order(&self, name: &str) -> LeaseOrder {
         sublet_adapter::conformance::order(self, name)
+    }
+
+    /// For set-up: much quicker than the command line.
+    pub(crate) async fn client(&self) -> Client {
+        let access = Access {
+            region: REGION.into(),
+            endpoint_url: self.config.endpoint_url.clone(),
+            profile: None,
+            credentials_file: self.config.credentials_file.clone(),
+        };
+        let limit = self.config.api_timeout;
+        let limits =
+            Limits { connect: limit, attempt: limit, operation: limit, attempts: 1, max_backoff: limit };
+        Client::new(&sdk_config(&access, &limits).await)
+    }
+
+    /// Moves to a new subnet of a new VPC, with a group for each lease. Returns the VPC.
+    pub(crate) async fn use_new_subnet(&mut self) -> String {
+        let client = self.client().await;
+        let vpc = client.create_vpc().cidr_block("10.9.0.0/16").send().await.unwrap();
+        let vpc = vpc.vpc.unwrap().vpc_id.unwrap();
+        let subnet = client.create_subnet().vpc_id(&vpc).cidr_block("10.9.1.0/24").send().await.unwrap();
+        self.config.subnet_id = subnet.subnet.unwrap().subnet_id;
+        self.config.security_group_ids.clear();
+        vpc
+    }
+
+    /// Routes the subnet to an internet gateway, by a route table of its own.
+    pub(crate) async fn add_gateway(&self, vpc: &str) {
+        let client = self.client().await;
+        let gateway = client.create_internet_gateway().send().await.unwrap();
+        let gateway = gateway.internet_gateway.unwrap().internet_gateway_id.unwrap();
+        client.attach_internet_gateway().internet_gateway_id(&gateway).vpc_id(vpc).send().await.unwrap();
+        let table = client.create_route_table().vpc_id(vpc).send().await.unwrap();
+        let table = table.route_table.unwrap().route_table_id.unwrap();
+        let route = client.create_route().route_table_id(&table).destination_cidr_block("0.0.0.0/0");
+        route.gateway_id(gateway).send().await.unwrap();
+        let link = client.associate_route_table().route_table_id(table);
+        link.set_subnet_id(self.config.subnet_id.clone()).send().await.unwrap();
+    }
+
+    /// A bench on which machines are ready when a listener of this test greets like an ssh server.
+    pub(crate) async fn with_ssh() -> Self {
+        let listener = TcpListener::bind(("127.0.0.1", 0)).await.unwrap();
+        let port = listener.local_addr().unwrap().port();
+        tokio::spawn(async move {
+            while let Ok((mut stream, _)) = listener.accept().await {
+                let _ = stream.write_all(b"SSH-2.0-test\r\n").await;
+            }
+        });
+        let mut bench =
+            Self::with(MotoOptions { address: Some("127.0.0.1".into()), ..MotoOptions::default() }).await;
+        bench.config.ready = Ready::Ssh;
+        bench.config.images.values_mut().for_each(|image| image.ssh_port = port);
+        bench
     }
 
     /// All that EC2 has of a lease, as the AWS command line shows it.

@@ -51,6 +51,7 @@ async fn the_account_shows_what_belongs_to_which_lease() {
     let volumes = bench.moto.aws_cli(&volumes).await.unwrap();
     let [volume] = volumes.as_array().unwrap().as_slice() else { panic!("{volumes}") };
     assert_eq!(volume["Size"], IMAGE_DISK_GIB);
+    assert_eq!(volume["VolumeType"], "gp3", "the type whose price is counted");
     assert_eq!(volume["Encrypted"], true);
     assert_eq!(seen["BlockDeviceMappings"][0]["Ebs"]["DeleteOnTermination"], true);
     assert_eq!(tag(volume, "AllocatedBy"), Some("TokenSystem"));

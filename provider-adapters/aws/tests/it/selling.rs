@@ -10,18 +10,18 @@ use sublet_adapter::{
 };
 use sublet_adapter_aws::{Aws, AwsImage, Place, Selling};
 use sublet_market::{Resources, Traits, amount::BASE_UNITS_PER_CTK};
-use sublet_moto::IMAGE_USER;
+use sublet_moto::{Fault, IMAGE_USER};
 
 use crate::bench::{AwsBench, IMAGE};
 
 /// Amazon Linux in us-east-1, as moto has it.
-const EAST_IMAGE: &str = "ami-0b2426823b6375c0b";
+pub(crate) const EAST_IMAGE: &str = "ami-0b2426823b6375c0b";
 
 fn selling(price: &str) -> Selling {
     Selling {
         price: price.parse().unwrap(),
         dollar: BASE_UNITS_PER_CTK,
-        floor: "0.002".parse().unwrap(),
+        floor: "0.012".parse().unwrap(),
         prices: BTreeMap::new(),
         dollars_a_day: None,
         price_file: None,
@@ -42,7 +42,8 @@ async fn prices_follow_the_spot_market_and_never_fall_below_the_floor() {
     let mut bench = bench("spot × 1.25 + 0.001").await;
     bench.config.spot_types = ["t3.micro".to_owned()].into();
     let adapter = bench.open();
-    for (spot, hourly) in [("0.0040", 0.006), ("0.0080", 0.011), ("0.0001", 0.002)] {
+    // The address and 30 GiB of disk cost 0.008483 dollars an hour.
+    for (spot, hourly) in [("0.0040", 0.016_604), ("0.0080", 0.021_604), ("0.0001", 0.012)] {
         bench.moto.arrange(&json!({ "spot": { "t3.micro": spot } })).await.unwrap();
         let wares = adapter.wares().await.unwrap();
         let [ware] = wares.as_slice() else { panic!("{wares:?}") };
@@ -62,9 +63,9 @@ async fn no_more_is_offered_than_quota_and_money_allow() {
     // Five vCPUs of a new account are two machines of two.
     bench.moto.arrange(&json!({ "quotas": { "L-1216C47A": 5 } })).await.unwrap();
     assert_eq!(units(&bench).await, 2);
-    // One costs 0.2592 dollars a day.
+    // Two cost 0.52 dollars a day, 0.76 with addresses, and 0.84 with the smallest disks.
     let mut with_limit = selling("on-demand * 1.2");
-    with_limit.dollars_a_day = Some("0.3".parse().unwrap());
+    with_limit.dollars_a_day = Some("0.8".parse().unwrap());
     bench.config.selling = Some(with_limit);
     assert_eq!(units(&bench).await, 1);
 
@@ -126,4 +127,52 @@ async fn each_region_sells_its_own_machines_and_gives_what_was_offered() {
     account.deprovision(order.lease).await.unwrap();
     assert_eq!(account.list().await.unwrap(), []);
     assert!(!order.traits.contains("region=eu-north-1") && order.traits != Traits::default());
+}
+
+#[tokio::test]
+async fn the_cost_has_the_address_the_disk_and_the_egress_allowance() {
+    let mut bench = bench("on-demand + 2 GiB/day").await;
+    let open = |bench: &AwsBench| Aws::new(bench.config.clone(), OWNER).unwrap();
+    let costs = async |account: &Aws| {
+        let estimate = json!(account.estimates().await.unwrap()[0]);
+        assert_eq!(estimate["price"], estimate["total_cost"], "this rule sells at cost");
+        ["cost", "address_cost", "disk_cost", "egress_cost", "total_cost"].map(|key| estimate[key].clone())
+    };
+    let (account, listed) = (open(&bench), ["0.0108", "0.005", "0.003483334", "0.0075", "0.026783334"]);
+    assert_eq!(costs(&account).await, listed);
+    let denied = Fault::new("GetProducts", "AccessDeniedException", 400);
+    bench.moto.fault(&denied).await.unwrap();
+    assert_eq!(costs(&account).await, listed, "the last disk price stays");
+
+    // IPv6 alone is free, and a disk of 1 GiB is billed as the image's 15.
+    bench.use_new_subnet().await;
+    bench.config.ipv6 = true;
+    bench.config.instance_types.values_mut().for_each(|unit| unit.disk_gib = 1);
+    let file = bench.config.state_dir.with_file_name("prices.json");
+    std::fs::write(&file, r#"{"eu-north-1": {"t3.micro": "0.01", "gp3": "0.144", "egress": "0.12"}}"#)
+        .unwrap();
+    bench.config.selling.as_mut().unwrap().price_file = Some(file);
+    assert_eq!(costs(&open(&bench)).await, ["0.01", "0", "0.003", "0.01", "0.023"]);
+}
+
+#[tokio::test]
+async fn offers_of_burstable_types_state_the_baseline_at_which_they_are_launched() {
+    let mut bench = bench("0.2").await;
+    let unit = crate::bench::unit();
+    bench.config.instance_types =
+        ["m5.large", "t3.micro", "t3.nano"].map(|name| (name.to_owned(), unit)).into();
+    bench.config.max_egress_gib_per_hour = 315;
+    let adapter = bench.open();
+    let wares = adapter.wares().await.unwrap();
+    let stated: Vec<_> = wares.iter().map(|ware| ware.terms.traits.value("cpu-baseline")).collect();
+    assert_eq!(stated, [None, Some("10%"), Some("5%")]);
+    assert_eq!(Traits::new(adapter.traits()).unwrap().value("cpu-baseline"), Some("5%"), "the lowest");
+
+    bench.moto.take_requests().await.unwrap();
+    adapter.check().await.unwrap();
+    let requests = bench.moto.take_requests().await.unwrap();
+    let launches = requests.iter().filter(|request| request["action"] == "RunInstances");
+    let modes: Vec<_> =
+        launches.map(|launch| launch["params"]["CreditSpecification.CpuCredits"].as_str()).collect();
+    assert_eq!(modes, [None, Some("standard"), Some("standard")]);
 }

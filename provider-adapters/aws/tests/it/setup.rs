@@ -23,8 +23,14 @@ async fn a_sound_account_passes_and_offers_name_what_it_has() {
     let adapter = bench.open();
     adapter.check().await.unwrap();
     let traits = adapter.traits();
-    let facts =
-        ["adapter=aws", "arch=x86_64", "image=amazon-linux", "instance-type=t3.micro", "region=eu-north-1"];
+    let facts = [
+        "adapter=aws",
+        "arch=x86_64",
+        "cpu-baseline=10%",
+        "image=amazon-linux",
+        "instance-type=t3.micro",
+        "region=eu-north-1",
+    ];
     assert_eq!(traits, facts);
     assert_eq!(adapter.list().await.unwrap(), Vec::new(), "the rehearsal has started nothing");
 }

@@ -9,15 +9,10 @@ use sublet::{
 };
 use sublet_tests::command::until;
 
-use super::{Cloud, SOON, TYPE, settings};
+use super::{Cloud, PRICE, SOON, TYPE, rate, settings};
 use crate::support::{told, until_ended, until_offers};
 
 const BLOCKS: Duration = Duration::from_millis(250);
-
-/// Base units a second for so many billionths of a dollar an hour, at a token for a dollar.
-fn rate(billionths: u64) -> u64 {
-    (billionths * 1_000_000_000).div_ceil(3_600)
-}
 
 #[tokio::test]
 async fn an_account_sells_itself_at_the_spot_price_and_tells_when_aws_takes_a_machine_back() {
@@ -27,12 +22,13 @@ async fn an_account_sells_itself_at_the_spot_price_and_tells_when_aws_takes_a_ma
     })
     .await;
     cloud.moto.arrange(&json!({ "spot": { TYPE: "0.004" } })).await.unwrap();
-    let offer = cloud.priced(rate(6_000_000)).await;
+    let offer = cloud.priced(rate(14_427_084)).await;
     assert!(offer["traits"].as_array().unwrap().contains(&json!("capacity-type=spot")), "{offer}");
+    assert!(offer["traits"].as_array().unwrap().contains(&json!("cpu-baseline=10%")), "{offer}");
     cloud.moto.arrange(&json!({ "spot": { TYPE: "0.008" } })).await.unwrap();
-    cloud.priced(rate(11_000_000)).await;
+    cloud.priced(rate(19_427_084)).await;
     let plan = told(&cloud.provider, &["provider", "aws", "plan"]).await;
-    assert_eq!((&plan[0]["price"], &plan[0]["left"]), (&json!("0.011"), &json!(4)), "{plan}");
+    assert_eq!((&plan[0]["price"], &plan[0]["left"]), (&json!("0.019427084"), &json!(4)), "{plan}");
 
     let bid = cloud.rent(&["--port", "8080"]).await;
     let id = bid.id.to_string();
@@ -51,7 +47,7 @@ async fn an_account_sells_itself_at_the_spot_price_and_tells_when_aws_takes_a_ma
 #[tokio::test]
 async fn a_spot_machine_whose_buyer_allows_evacuation_has_its_like_elsewhere_before_it_goes() {
     let mut cloud = Cloud::open(BLOCKS, |config| config.spot_types = [TYPE.to_owned()].into()).await;
-    cloud.priced(rate(14_500_000)).await;
+    cloud.priced(PRICE).await;
     let old = cloud.rent(&["--name", "web1", "--port", "8080", "--allow-evacuation"]).await.id.to_string();
     let instance = cloud.machines().await[0]["InstanceId"].clone();
     let backend = Backend::Aws(Box::new(settings(&cloud.moto, cloud.credentials.clone())));
@@ -73,7 +69,7 @@ async fn a_spot_machine_whose_buyer_allows_evacuation_has_its_like_elsewhere_bef
 #[tokio::test]
 async fn both_sides_sign_what_cloudwatch_has_counted() {
     let cloud = Cloud::open(BLOCKS, |_| {}).await;
-    cloud.priced(rate(14_500_000)).await;
+    cloud.priced(PRICE).await;
     let id = cloud.rent(&[]).await.id.to_string();
     let machines = cloud.machines().await;
     let dimension = format!("InstanceId={}", machines[0]["InstanceId"].as_str().unwrap());

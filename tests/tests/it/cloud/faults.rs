@@ -15,7 +15,7 @@ const BLOCKS: Duration = Duration::from_millis(250);
 async fn a_lease_gets_its_machine_whatever_the_cloud_says_at_first() {
     // Retries of the SDK hide what is to be seen here.
     let cloud = Cloud::open(BLOCKS, |config| config.retries = 0).await;
-    cloud.priced(4_027_777_777_778).await;
+    cloud.priced(super::PRICE).await;
     let rows = [
         ("throttled", "RunInstances", "RequestLimitExceeded", 503, 3, false),
         ("out of machines", "RunInstances", "InsufficientInstanceCapacity", 500, 3, false),
@@ -39,7 +39,7 @@ async fn a_lease_gets_its_machine_whatever_the_cloud_says_at_first() {
 #[tokio::test]
 async fn a_removal_that_fails_when_the_machine_is_gone_is_taken_up_again() {
     let cloud = Cloud::open(BLOCKS, |config| config.retries = 0).await;
-    cloud.priced(4_027_777_777_778).await;
+    cloud.priced(super::PRICE).await;
     let id = cloud.rent(&[]).await.id.to_string();
     until_active(&cloud.buyer, &id).await;
     cloud.moto.fault(&Fault::new("DeleteSecurityGroup", "RequestLimitExceeded", 503)).await.unwrap();
@@ -50,7 +50,7 @@ async fn a_removal_that_fails_when_the_machine_is_gone_is_taken_up_again() {
 #[tokio::test]
 async fn a_machine_that_somebody_ends_by_hand_is_replaced_and_the_buyer_is_told() {
     let cloud = Cloud::open(BLOCKS, |_| {}).await;
-    cloud.priced(4_027_777_777_778).await;
+    cloud.priced(super::PRICE).await;
     let id = cloud.rent(&[]).await.id.to_string();
     let first = cloud.machines().await[0]["InstanceId"].as_str().unwrap().to_owned();
     cloud.moto.aws_cli(&["ec2", "terminate-instances", "--instance-ids", &first]).await.unwrap();

@@ -4,6 +4,7 @@
 mod account;
 mod boot;
 mod faults;
+mod guide;
 mod overhead;
 mod scaling;
 
@@ -43,13 +44,21 @@ const BID: [&str; 17] = [
     "--image",
     IMAGE,
     "--max-rate",
-    "0.03 CTK/h",
+    "0.04 CTK/h",
     "--for",
     "1h",
     "--on-failure",
     "keep",
     "--wait",
 ];
+
+/// What [`settings`] ask: (0.0108 for the instance + 0.005 for its address + 0.001741667 for its disk) × 1.25 + 0.001.
+const PRICE: u64 = rate(22_927_084);
+
+/// Base units a second for so many billionths of a dollar an hour, at a token for a dollar.
+const fn rate(billionths: u64) -> u64 {
+    (billionths * 1_000_000_000).div_ceil(3_600)
+}
 
 /// How often a devnet's nodes look at the chain; with quicker blocks they look more often.
 const POLL: Duration = Duration::from_millis(250);
@@ -169,6 +178,11 @@ impl Cloud {
     /// Ends a lease and sees that nothing of it is left in the account.
     async fn end(&self, id: &str) {
         told(&self.buyer, &["lease", "close", id]).await;
+        self.cleaned_up(id).await;
+    }
+
+    /// Waits until the provider is done with a lease, and sees that nothing of it is left.
+    async fn cleaned_up(&self, id: &str) {
         // The audit has nothing to say of a lease that its provider holds to be open.
         until("the provider is not done with the lease", SOON, async || {
             Ok((self.lease(&self.provider, id).await["provider_phase"] == "done").then_some(()))

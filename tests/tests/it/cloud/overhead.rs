@@ -14,7 +14,7 @@ use aws_sdk_ec2::{
 use serde::Serialize;
 use sublet_moto::{IMAGE_DISK_GIB, IMAGE_ID};
 
-use super::{Cloud, TYPE};
+use super::{Cloud, PRICE, TYPE, rate};
 
 /// As good as a chain that makes a block of each transaction at once, which would never bury one.
 const BLOCKS: Duration = Duration::from_millis(50);
@@ -43,16 +43,16 @@ fn median(mut times: Vec<f64>) -> f64 {
 #[tokio::test]
 async fn the_market_adds_a_fraction_of_what_was_published() {
     let mut rows = Vec::new();
-    for (scenario, extra_gib, published) in [
-        ("an instance in a security group", 0_u32, 5.8),
-        ("an instance in a security group, with an extra volume", 5, 5.2),
+    for (scenario, extra_gib, price, published) in [
+        ("an instance in a security group", 0_u32, PRICE, 5.8),
+        ("an instance in a security group, with an extra volume", 5, rate(23_652_779), 5.2),
     ] {
         let cloud = Cloud::open(BLOCKS, |config| {
             config.root_disk_gib = Some(IMAGE_DISK_GIB);
             config.instance_types.values_mut().for_each(|unit| unit.disk_gib += extra_gib);
         })
         .await;
-        cloud.priced(4_027_777_777_778).await;
+        cloud.priced(price).await;
         let client = cloud.client().await;
         let (mut bare, mut market) = (Vec::new(), Vec::new());
         for run in 0..RUNS {

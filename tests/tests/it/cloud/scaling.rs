@@ -72,7 +72,7 @@ async fn a_group_of_instances_follows_the_numbers_behind_a_cloudwatch_alarm() {
         cloud.credentials
     );
     cloud.buyer = reconfigured(&mut cloud.net, "buyer", |text| text + &section).await;
-    cloud.priced(4_027_777_777_778).await;
+    cloud.priced(super::PRICE).await;
     cloud.moto.aws_cli(&[&["cloudwatch", "put-metric-alarm"][..], &METRIC, &ALARM].concat()).await.unwrap();
 
     let file = cloud.net.dir().join("shop.yaml");
