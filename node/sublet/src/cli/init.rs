@@ -43,7 +43,7 @@ pub(super) struct Init {
         help_heading = "Provider"
     )]
     images: PathBuf,
-    /// Acceleration: `auto`, `kvm` or `tcg` (software emulation).
+    /// Acceleration: `kvm`, or `tcg` to sell emulated machines; `auto` is `kvm`, with a fallback only on a development chain.
     #[arg(long, default_value = "auto", value_parser = ["auto", "kvm", "tcg"], requires = "provider")]
     #[arg(value_name = "KIND", help_heading = "Provider")]
     accel: String,
@@ -77,7 +77,7 @@ async fn network() -> Network {
 }
 
 impl Init {
-    async fn backend(&self) -> anyhow::Result<Backend> {
+    async fn backend(&self, chain_id: Option<u64>) -> anyhow::Result<Backend> {
         #[cfg(feature = "aws")]
         if let Some(settings) = self.aws.settings()? {
             return Ok(Backend::Aws(Box::new(settings)));
@@ -91,7 +91,7 @@ impl Init {
                 ..Resources::default()
             },
             overcommit: self.overcommit,
-            accel: self.accel.clone(),
+            accel: crate::backend::accel_of_new_host(&self.accel, chain_id).to_owned(),
             network: network().await,
         })
     }
@@ -103,7 +103,8 @@ impl Init {
             // Amounts among the flags are in the market's token.
             deployment.unit().adopt();
         }
-        let backend = if self.provider { Some(self.backend().await?) } else { None };
+        let chain_id = market.deployment.as_ref().map(|deployment| deployment.chain_id);
+        let backend = if self.provider { Some(self.backend(chain_id).await?) } else { None };
         let permit = match backend {
             #[cfg(feature = "aws")]
             Some(Backend::Aws(_)) => {
