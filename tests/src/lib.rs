@@ -66,7 +66,7 @@ pub fn images() -> anyhow::Result<PathBuf> {
 }
 
 /// Writes one row of a report that several tests make together, to `reports/REPORT/NAME.json` of the workspace.
-pub(crate) fn record<T: serde::Serialize>(report: &str, name: &str, row: &T) -> anyhow::Result<()> {
+pub fn record<T: serde::Serialize>(report: &str, name: &str, row: &T) -> anyhow::Result<()> {
     let package =
         std::env::var_os("CARGO_MANIFEST_DIR").context("run by cargo, which names the package's folder")?;
     let dir = PathBuf::from(package).join("../reports").join(report);

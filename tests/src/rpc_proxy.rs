@@ -1,6 +1,8 @@
 //! A JSON-RPC endpoint that misbehaves on demand: everything goes to a real one behind it, and comes back
 //! altered by the fault that is set.
 
+mod profile;
+
 use std::{
     sync::{
         Arc, Mutex, PoisonError,
@@ -21,6 +23,8 @@ use axum::{
 use serde_json::{Value, json};
 use sublet_contracts::Market;
 use tokio_util::sync::{CancellationToken, DropGuard};
+
+pub use self::profile::{L1_FEE, Quirk, profile};
 
 /// What is wrong with the endpoint.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -65,6 +69,8 @@ pub enum Fault {
     NoEvents,
     /// A lie: validators take no transaction without a tip of so many wei.
     Tip(u64),
+    /// The habits of a real endpoint.
+    Quirks(&'static [Quirk]),
 }
 
 impl Fault {
@@ -92,6 +98,7 @@ impl Fault {
             Self::Ended => "the RPC says that all leases have ended".into(),
             Self::Active => "says that every lease is active".into(),
             Self::NoEvents => "the RPC says that there were no events".into(),
+            Self::Quirks(quirks) => format!("the RPC has the quirks {quirks:?}"),
             Self::Tip(wei) => format!("the RPC wants a tip of {wei} wei"),
         }
     }
@@ -116,6 +123,9 @@ struct Shared {
     requests: AtomicU64,
     /// How many of them read a contract.
     reads: AtomicU64,
+    /// How many were refused for their rate or their range of blocks.
+    refusals: AtomicU64,
+    recent: Mutex<profile::Recent>,
 }
 
 impl RpcProxy {
@@ -129,6 +139,8 @@ impl RpcProxy {
             frozen: AtomicU64::new(0),
             requests: AtomicU64::new(0),
             reads: AtomicU64::new(0),
+            refusals: AtomicU64::new(0),
+            recent: Mutex::default(),
         });
         let listener = tokio::net::TcpListener::bind(("127.0.0.1", 0)).await?;
         let url = format!("http://{}", listener.local_addr()?);
@@ -164,6 +176,12 @@ impl RpcProxy {
     #[must_use]
     pub fn reads(&self) -> u64 {
         self.shared.reads.load(Ordering::Relaxed)
+    }
+
+    /// How many requests were refused for their rate or their range of blocks.
+    #[must_use]
+    pub fn refusals(&self) -> u64 {
+        self.shared.refusals.load(Ordering::Relaxed)
     }
 
     /// From now on this is wrong.
@@ -208,6 +226,7 @@ async fn answer(State(shared): State<Arc<Shared>>, body: Bytes) -> Response {
     match shared.fault() {
         Fault::None => forward(&shared, &shared.upstream, &request).await,
         Fault::Cut => cut(),
+        Fault::Quirks(quirks) => profile::answer(&shared, quirks, request).await.unwrap_or_else(|_| cut()),
         Fault::Flaky(percent) => match shared.dice(200) {
             dice if dice < percent => cut(),
             dice if dice < 2 * percent => {

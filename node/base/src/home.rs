@@ -246,7 +246,28 @@ impl Home {
         }
         new_secret(&self.node_key(), &hex::encode(random()?.as_slice()))?;
         new_secret(&self.api_token(), &hex::encode(random()?.as_slice()))?;
+        let created = format!("{} {}\n", self.public_node_key()?, crate::wall::unix_seconds());
+        write_atomic(&self.node_created(), &created, 0o600)?;
         self.create_ssh_key(&*random()?)
+    }
+
+    /// When the node's key was made, Unix seconds. Unknown for a key that an earlier release made, or that was replaced.
+    pub fn created_at(&self) -> Option<u64> {
+        let text = fs::read_to_string(self.node_created()).ok()?;
+        text.strip_prefix(&self.public_node_key().ok()?)?.trim().parse().ok()
+    }
+
+    fn node_created(&self) -> PathBuf {
+        self.0.join("node.created")
+    }
+
+    fn public_node_key(&self) -> Result<String, HomeError> {
+        Ok(hex::encode(self.node_identity()?.public().encode_protobuf()))
+    }
+
+    /// The folder for what was read from the chain. It may be deleted at any time.
+    pub fn cache(&self) -> PathBuf {
+        self.0.join("cache")
     }
 
     /// The folders above get the usual mode, the home itself is closed to others from its first moment.

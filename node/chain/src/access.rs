@@ -96,7 +96,8 @@ impl Chain {
         Ok(Roles::from_bits(rpc.view_at("Access.rolesOf", access, call, head).await?))
     }
 
-    /// What was granted on these leases and taken back, from the block `first` to `last`, the oldest first.
+    /// What was granted on these leases and taken back, from the block `first` on, the oldest first, and the block up to
+    /// which that was read: `last` at most.
     ///
     /// # Errors
     /// As [`Chain::roles_of`].
@@ -105,9 +106,9 @@ impl Chain {
         leases: Vec<B256>,
         first: u64,
         last: u64,
-    ) -> Result<Vec<GrantLog>, ChainError> {
-        let filter = self.grants()?.topic1(leases);
-        self.read_grants(self.all_between(&[filter], first, last).await?).await
+    ) -> Result<(Vec<GrantLog>, u64), ChainError> {
+        let page = self.rpc().next_logs(&self.grants()?.topic1(leases), first, last).await?;
+        Ok((self.read_grants(page.logs).await?, *page.blocks.end()))
     }
 
     /// The grants on a lease, those that are over too: what each account was given last.

@@ -1,24 +1,28 @@
 //! The chain client of the node: verified once, reads with time-outs, writes one call at a time.
 
-use std::{sync::Arc, time::Duration};
+use std::{path::PathBuf, sync::Arc, time::Duration};
 
-use alloy::rpc::types::TransactionReceipt;
-use alloy_primitives::{Address, B256, TxKind, U256};
+use alloy_primitives::{Address, B256, Bytes, TxKind, U256};
 use sublet_contracts::{CloudToken, IMarket, Market};
 use sublet_keys::WalletSigner;
 use sublet_market::{Domain, Maker, lease::Params};
 use tokio::sync::watch;
 
 use super::{
+    cache::Cache,
     call::{Call, TxReport},
+    consistency::LastReceipt,
     deployment::Deployment,
     error::ChainError,
     event,
+    history::Reach,
     lease::{self, Balances, LeaseView},
+    receipt::Receipt,
     rpc::{Head, Rpc},
     sender::{Journal, SendOptions, Sender, TxRequest, Unwritten},
     time::{ChainTime, HeadClock, SeenHead},
     verify::verify,
+    watcher::Tempo,
 };
 
 /// How the chain is talked to.
@@ -33,6 +37,10 @@ pub struct ChainOptions {
     /// What one unit of the native currency is worth, in base units of the token: then no transaction about a lease
     /// costs more than the lease holds. 0 if nobody knows.
     pub native_price: u128,
+    /// A folder for the histories that were read and the block of the last receipt, which later processes then know.
+    pub cache: Option<PathBuf>,
+    /// Tells the user that a history is incomplete.
+    pub warn: fn(&ChainError),
 }
 
 impl Default for ChainOptions {
@@ -42,6 +50,8 @@ impl Default for ChainOptions {
             send: SendOptions::default(),
             journal: Arc::new(Unwritten::default()),
             native_price: 0,
+            cache: None,
+            warn: |cut| tracing::warn!("{cut}"),
         }
     }
 }
@@ -56,6 +66,9 @@ struct Inner {
     deployment: Deployment,
     sender: Sender,
     clock: HeadClock,
+    tempo: Tempo,
+    cache: Cache,
+    reach: Reach,
     native_price: u128,
 }
 
@@ -79,15 +92,18 @@ impl Chain {
         signer: impl Into<WalletSigner>,
         options: ChainOptions,
     ) -> Result<Self, ChainError> {
-        let rpc = Rpc::several(rpc_urls, options.request_timeout)?;
+        let mut rpc = Rpc::several(rpc_urls, options.request_timeout)?;
         if rpc.has_fallbacks() {
             rpc.elect(&deployment).await;
         }
         verify(&rpc, &deployment).await?;
+        let cache = Cache::new(options.cache, deployment.domain().separator());
+        rpc.last_receipt = Arc::new(LastReceipt::open(cache.clone()));
         let clock = HeadClock::new(rpc.credible_head(&deployment).await?);
         let sender =
             Sender::new(rpc.clone(), signer.into(), deployment.chain_id, options.send, options.journal);
-        Ok(Self(Arc::new(Inner { rpc, deployment, sender, clock, native_price: options.native_price })))
+        let (tempo, reach, native_price) = (Tempo::default(), Reach::new(options.warn), options.native_price);
+        Ok(Self(Arc::new(Inner { rpc, deployment, sender, clock, tempo, cache, reach, native_price })))
     }
 
     /// The contracts.
@@ -128,6 +144,18 @@ impl Chain {
 
     pub(crate) fn rpc(&self) -> &Rpc {
         &self.0.rpc
+    }
+
+    pub(crate) fn tempo(&self) -> &Tempo {
+        &self.0.tempo
+    }
+
+    pub(crate) fn cache(&self) -> &Cache {
+        &self.0.cache
+    }
+
+    pub(crate) fn reach(&self) -> &Reach {
+        &self.0.reach
     }
 
     pub(crate) fn clock(&self) -> &HeadClock {
@@ -194,12 +222,7 @@ impl Chain {
     /// The same, with the height of the block that it was read at.
     pub async fn lease_at_head(&self, id: B256) -> Result<(LeaseView, u64), ChainError> {
         let rpc = &self.0.rpc;
-        let seen = self.newest().head.number;
-        let head = rpc.block_number().await?;
-        if head < seen {
-            let url = rpc.label().to_owned();
-            return Err(ChainError::Behind { url, head, read: seen });
-        }
+        let head = rpc.height_from(self.newest().head.number).await?;
         Ok((lease::read_one(rpc, &self.0.deployment, id, head).await?, head))
     }
 
@@ -241,12 +264,27 @@ impl Chain {
         Ok(signer == maker || self.is_operator(maker, signer).await?)
     }
 
-    /// What so much gas costs at most now, in wei.
+    /// What so much gas and so many bytes of call data cost at most now, in wei.
     ///
     /// # Errors
     /// The RPC does not answer, or gas costs more than this node may pay.
-    pub async fn price_of(&self, gas: u64) -> Result<u128, ChainError> {
-        self.0.sender.price(gas).await
+    pub async fn price_of(&self, gas: u64, bytes: usize) -> Result<u128, ChainError> {
+        self.0.sender.price(gas, bytes).await
+    }
+
+    /// The native balance of the key that sends the transactions, in wei.
+    pub async fn gas_balance(&self) -> Result<u128, ChainError> {
+        self.0.rpc.balance(self.address()).await
+    }
+
+    /// Whether there is a contract at `address`.
+    pub async fn has_code(&self, address: Address) -> Result<bool, ChainError> {
+        self.0.rpc.has_code(address).await
+    }
+
+    /// Whether transactions cost nothing, as on many private chains.
+    pub async fn is_gas_free(&self) -> Result<bool, ChainError> {
+        Ok(self.0.rpc.gas_price().await? == 0)
     }
 
     /// Carries out one call: simulates it, sends it, and waits until it is mined. Calls queue; each is sent
@@ -260,8 +298,24 @@ impl Chain {
     pub async fn execute(&self, call: Call) -> Result<TxReport, ChainError> {
         let (to, input) = call.encode(&self.0.deployment)?;
         let at_stake = self.at_stake(&call, self.0.native_price).await?;
-        let order = TxRequest { call: call.name(), to: TxKind::Call(to), input, at_stake };
-        let receipt = self.0.sender.send(&order).await?;
+        self.send(TxRequest { call: call.name(), to: TxKind::Call(to), input, value: 0, at_stake }).await
+    }
+
+    /// Sends `value` wei of the native currency, as [`Chain::execute`] sends a call.
+    pub async fn send_native(&self, to: Address, value: u128) -> Result<TxReport, ChainError> {
+        self.send(TxRequest {
+            call: "a transfer of gas",
+            to: TxKind::Call(to),
+            input: Bytes::new(),
+            value,
+            at_stake: None,
+        })
+        .await
+    }
+
+    async fn send(&self, order: TxRequest) -> Result<TxReport, ChainError> {
+        let receipt = Box::pin(self.0.sender.send(&order)).await?;
+        self.follow_closely();
         report(order.call, &receipt, self.0.deployment.market)
     }
 }
@@ -273,11 +327,7 @@ impl ChainTime for Chain {
 }
 
 /// What a receipt says, with the Market's events.
-pub(crate) fn report(
-    call: &str,
-    receipt: &TransactionReceipt,
-    market: Address,
-) -> Result<TxReport, ChainError> {
+pub(crate) fn report(call: &str, receipt: &Receipt, market: Address) -> Result<TxReport, ChainError> {
     let logs = receipt.inner.logs().iter().filter(|log| log.address() == market);
     let events: Vec<_> = logs.map(event::decode).collect::<Result<_, _>>()?;
     Ok(TxReport {
@@ -285,7 +335,7 @@ pub(crate) fn report(
         hash: receipt.transaction_hash,
         block: receipt.block_number.unwrap_or_default(),
         gas_used: receipt.gas_used,
-        fee_wei: receipt.effective_gas_price.saturating_mul(u128::from(receipt.gas_used)),
+        fee_wei: receipt.fee_wei(),
         events: events.into_iter().flatten().collect(),
     })
 }

@@ -3,6 +3,8 @@
 //! A network may have been deployed before one of them existed: `deployment.json` names those that are there, and
 //! [`extend`] adds the others.
 
+use std::collections::BTreeMap;
+
 use alloy::sol_types::SolValue as _;
 use alloy_primitives::{Address, Bytes};
 use sublet_keys::WalletSigner;
@@ -10,7 +12,7 @@ use sublet_keys::WalletSigner;
 use super::{
     call::TxReport,
     client::ChainOptions,
-    deploy::create,
+    creator::Creator,
     deployment::Deployment,
     error::ChainError,
     rpc::Rpc,
@@ -86,24 +88,28 @@ pub async fn extend(
     deployment.require_current()?;
     let rpc = Rpc::new(rpc_url, options.request_timeout)?;
     serves(&rpc, deployment).await?;
-    let sender = Sender::new(rpc, signer.into(), deployment.chain_id, options.send, options.journal);
-    deploy_missing(&sender, deployment).await
+    let sender = Sender::new(rpc.clone(), signer.into(), deployment.chain_id, options.send, options.journal);
+    let mut creator = Creator::new(rpc, sender, deployment.chain_id, missing_sizes(&deployment.companions));
+    deploy_missing(&mut creator, deployment).await?;
+    Ok(creator.into_reports())
+}
+
+/// The bytes of creation code of those that are not among `present`, in the order of their deployment.
+pub(crate) fn missing_sizes(present: &BTreeMap<String, Address>) -> Vec<usize> {
+    COMPANIONS.iter().filter(|one| !present.contains_key(one.name)).map(|one| one.creation.len()).collect()
 }
 
 pub(crate) async fn deploy_missing(
-    sender: &Sender,
+    creator: &mut Creator,
     deployment: &mut Deployment,
-) -> Result<Vec<TxReport>, ChainError> {
-    let mut reports = Vec::new();
+) -> Result<(), ChainError> {
     for companion in COMPANIONS {
         if !deployment.companions.contains_key(companion.name) {
-            let code = companion.creation(deployment);
-            let (address, report) = create(sender, companion.deploying, code).await?;
-            deployment.companions.insert(companion.name.to_owned(), address);
-            reports.push(report);
+            let created = creator.create(companion.deploying, companion.creation(deployment)).await?;
+            deployment.companions.insert(companion.name.to_owned(), created.address);
         }
     }
-    Ok(reports)
+    Ok(())
 }
 
 /// Compares the code of those that a deployment names with what this binary would deploy.

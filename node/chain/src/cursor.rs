@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use super::rpc::Head;
 
-/// How many blocks back the hashes are remembered. Deeper reorgs than this make the watcher start over from the
+/// How many block hashes are remembered. A reorg below the oldest of them makes the watcher start over from the
 /// deployment; none was seen on a public proof-of-stake chain.
 pub const REMEMBERED_BLOCKS: u64 = 64;
 
@@ -68,8 +68,9 @@ impl Cursor {
     pub(crate) fn remember(&mut self, mark: BlockMark) {
         if self.newest().is_none_or(|newest| newest.number < mark.number) {
             self.marks.push(mark);
-            let oldest = mark.number.saturating_sub(REMEMBERED_BLOCKS);
-            self.marks.retain(|m| m.number > oldest || m.number == mark.number);
+            if self.marks.len() as u64 > REMEMBERED_BLOCKS {
+                self.marks.remove(0);
+            }
         }
     }
 

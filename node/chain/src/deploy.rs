@@ -1,9 +1,9 @@
 //! Deploys a Market, with a new token or for one that exists, and verifies by reading back that they are as requested.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, path::PathBuf};
 
 use alloy::sol_types::SolConstructor as _;
-use alloy_primitives::{Address, B256, Bytes, TxKind};
+use alloy_primitives::{Address, B256};
 use ring::rand::{SecureRandom as _, SystemRandom};
 use sublet_contracts::{CloudToken, Market};
 use sublet_keys::WalletSigner;
@@ -11,12 +11,13 @@ use sublet_market::{Token, lease::Params, token::is_symbol};
 
 use super::{
     call::TxReport,
-    client::{ChainOptions, report},
-    companions::deploy_missing,
+    client::ChainOptions,
+    companions::{deploy_missing, missing_sizes},
+    creator::{Created, Creator},
     deployment::Deployment,
     error::ChainError,
     rpc::{Rpc, clip},
-    sender::{Sender, TxRequest},
+    sender::Sender,
     verify::{code_hashes, verify},
 };
 
@@ -31,6 +32,8 @@ pub struct DeployOptions {
     pub token: Option<Address>,
     /// Time-outs and fees.
     pub chain: ChainOptions,
+    /// A file that records each contract, so that another call with it pays for none of them again. The caller removes it.
+    pub progress: Option<PathBuf>,
 }
 
 /// Deploys a Market for a token that exists, or for a new CloudToken, whose whole supply goes to the signer.
@@ -44,31 +47,34 @@ pub async fn deploy(
 ) -> Result<(Deployment, Vec<TxReport>), ChainError> {
     let rpc = Rpc::new(rpc_url, options.chain.request_timeout)?;
     let chain_id = rpc.chain_id().await?;
+    let sender = Sender::new(rpc.clone(), signer.into(), chain_id, options.chain.send, options.chain.journal);
+    let own_token = options.token.is_none().then(|| CloudToken::BYTECODE.len());
+    let planned =
+        own_token.into_iter().chain([Market::BYTECODE.len()]).chain(missing_sizes(&BTreeMap::new()));
+    let mut creator = Creator::new(rpc.clone(), sender, chain_id, planned.collect());
+    if let Some(file) = options.progress {
+        creator.resume(file)?;
+    }
     let salt = match options.salt {
         Some(salt) => salt,
-        None => random_salt()?,
+        None => creator.salt(random_salt()?),
     };
-    let sender = Sender::new(rpc.clone(), signer.into(), chain_id, options.chain.send, options.chain.journal);
 
-    let mut reports = Vec::new();
     let (token, unit) = match options.token {
         Some(token) => (token, unit_of(&rpc, token).await?),
         None => {
             let code = CloudToken::BYTECODE.clone();
-            let (token, report) = create(&sender, "deploy CloudToken", code).await?;
-            reports.push(report);
-            (token, Token::default())
+            (creator.create("deploy CloudToken", code).await?.address, Token::default())
         }
     };
 
     let params = options.params;
     let arguments = Market::constructorCall { token_: token, params_: (&params).into(), salt };
     let code = [Market::BYTECODE.as_ref(), &arguments.abi_encode()].concat();
-    let (market, market_report) = create(&sender, "deploy Market", code.into()).await?;
+    let Created { address: market, block } = creator.create("deploy Market", code.into()).await?;
 
     let code_hashes = code_hashes(&rpc, token, market).await?;
     let Token { symbol, decimals } = unit;
-    let block = market_report.block;
     let companions = BTreeMap::new();
     let mut deployment = Deployment {
         chain_id,
@@ -82,10 +88,9 @@ pub async fn deploy(
         code_hashes,
         companions,
     };
-    reports.push(market_report);
-    reports.extend(deploy_missing(&sender, &mut deployment).await?);
+    deploy_missing(&mut creator, &mut deployment).await?;
     verify(&rpc, &deployment).await?;
-    Ok((deployment, reports))
+    Ok((deployment, creator.into_reports()))
 }
 
 /// What a token says of itself.
@@ -99,19 +104,6 @@ async fn unit_of(rpc: &Rpc, token: Address) -> Result<Token, ChainError> {
         what: "the token's symbol",
         reason: clip(&format!("no amounts can be written in {symbol:?}")),
     })
-}
-
-pub(crate) async fn create(
-    sender: &Sender,
-    call: &'static str,
-    code: Bytes,
-) -> Result<(Address, TxReport), ChainError> {
-    let receipt = sender.send(&TxRequest { call, to: TxKind::Create, input: code, at_stake: None }).await?;
-    let address = receipt.contract_address.ok_or_else(|| ChainError::Decode {
-        what: "the receipt of a deployment",
-        reason: "it names no contract".into(),
-    })?;
-    Ok((address, report(call, &receipt, address)?))
 }
 
 fn random_salt() -> Result<B256, ChainError> {

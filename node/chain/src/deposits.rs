@@ -26,7 +26,7 @@ pub struct DepositFlows {
 }
 
 impl Chain {
-    /// What has moved in `time` (Unix seconds) for an account that has bought these leases.
+    /// What has moved in `time` (Unix seconds) for an account that has bought these leases, none before block `first`.
     ///
     /// # Errors
     /// The network has no service levels, or the RPC does not answer.
@@ -34,24 +34,22 @@ impl Chain {
         &self,
         account: Address,
         leases: &[B256],
+        first: u64,
         time: Range<u64>,
     ) -> Result<DepositFlows, ChainError> {
         let (slas, token) = (self.slas()?, self.deployment().token);
         let of_sla = |event: B256| Filter::new().address(slas.clone()).event_signature(event);
         let funded = of_sla(Sla::Funded::SIGNATURE_HASH).topic1(account.into_word());
-        let funded = self.all(&[funded]).await?;
-        if funded.is_empty() {
-            return Ok(DepositFlows::default());
-        }
         let back = Filter::new().address(token).event_signature(CloudToken::Transfer::SIGNATURE_HASH);
         let senders: Vec<B256> = slas.iter().map(|sla| sla.into_word()).collect();
-        let back = self.all(&[back.topic1(senders).topic2(account.into_word())]).await?;
+        let back = back.topic1(senders).topic2(account.into_word());
         let paid = leases.chunks(AT_ONCE).map(|ids| of_sla(Sla::Paid::SIGNATURE_HASH).topic1(ids.to_vec()));
-        let paid = self.all(&paid.collect::<Vec<_>>()).await?;
+        let filters: Vec<Filter> = paid.chain([funded, back]).collect();
+        let logs = self.complete(&filters, first, time.start).await?;
         Ok(DepositFlows {
-            deposited: self.sum(&funded, &time, |event: &Sla::Funded| event.coins).await?,
-            paid: self.sum(&paid, &time, |event: &Sla::Paid| event.coins).await?,
-            returned: self.sum(&back, &time, |event: &CloudToken::Transfer| event.value).await?,
+            deposited: self.sum(&logs, &time, |event: &Sla::Funded| event.coins).await?,
+            paid: self.sum(&logs, &time, |event: &Sla::Paid| event.coins).await?,
+            returned: self.sum(&logs, &time, |event: &CloudToken::Transfer| event.value).await?,
         })
     }
 
@@ -63,7 +61,7 @@ impl Chain {
     ) -> Result<u128, ChainError> {
         let mut sum = U256::ZERO;
         for log in logs {
-            if time.contains(&self.place(log).await?.2) {
+            if log.topic0() == Some(&E::SIGNATURE_HASH) && time.contains(&self.place(log).await?.2) {
                 let event = E::decode_log(&log.inner).map_err(|error| wrong(error.to_string()))?;
                 sum = sum.saturating_add(coins(&event.data));
             }

@@ -7,7 +7,10 @@ use serde::{Deserialize, Serialize};
 use sublet_contracts::Validators;
 use sublet_market::sla::EPOCH;
 
-use super::{client::Chain, error::ChainError, history::wrong, trust::TrustCall, version::Version};
+use super::{
+    client::Chain, consistency::outwait_lag, error::ChainError, history::wrong, trust::TrustCall,
+    version::Version,
+};
 
 /// The second version has no committee of fewer seats.
 pub const LEAST_SEATS: usize = 3;
@@ -100,7 +103,7 @@ impl Chain {
     }
 
     /// Found from the head backwards, as it is mostly young.
-    async fn first_block_since(&self, begin: u64) -> Result<Option<Block>, ChainError> {
+    pub(crate) async fn first_block_since(&self, begin: u64) -> Result<Option<Block>, ChainError> {
         let head = self.head().await?;
         if head.timestamp < begin {
             return Ok(None);
@@ -124,14 +127,13 @@ impl Chain {
     }
 
     async fn time_of(&self, number: u64) -> Result<u64, ChainError> {
-        let time = self.block_timestamp(number).await?;
-        time.ok_or_else(|| wrong(format!("the endpoint does not have block {number}")))
+        Ok(self.rpc().known_block(number).await?.timestamp)
     }
 
     async fn full_block(&self, number: u64) -> Result<Block, ChainError> {
         let rpc = self.rpc();
-        let found =
-            rpc.ask("eth_getBlockByNumber", rpc.provider().get_block_by_number(number.into())).await?;
+        let ask = || rpc.ask("eth_getBlockByNumber", rpc.provider().get_block_by_number(number.into()));
+        let found = outwait_lag(ask, Option::is_some).await?;
         found.ok_or_else(|| wrong(format!("the endpoint does not have block {number}")))
     }
 }

@@ -112,6 +112,17 @@ pub enum ChainError {
         /// What the system or the parser said.
         reason: String,
     },
+    /// The progress file of a deployment cannot be read or written.
+    #[error(
+        "cannot keep the deployment's progress in {path}: {reason}; choose a folder that you can write to, or remove a \
+         damaged file to start anew"
+    )]
+    Progress {
+        /// The file.
+        path: PathBuf,
+        /// What the system or the parser said.
+        reason: String,
+    },
     /// A contract refused a call before anything was sent: no gas was spent.
     #[error("the contract refused {call}: {text} ({name})")]
     Reverted {
@@ -265,6 +276,27 @@ pub enum ChainError {
         /// The newest block that was seen.
         read: u64,
     },
+    /// The endpoint has dropped old logs.
+    #[error(
+        "the RPC at {url} has pruned the logs of block {block}: set `chain.rpc_url` to one that keeps all logs"
+    )]
+    LogsPruned {
+        /// The RPC, without anything that may be a secret.
+        url: String,
+        /// A block whose logs were asked for.
+        block: u64,
+    },
+    /// Older logs are needed than were read.
+    #[error(
+        "the history from the RPC at {url} reaches back to block {since} only: repeat the command to read further, or set \
+         `chain.rpc_url` to an endpoint that keeps all logs and serves wide ranges"
+    )]
+    HistoryCut {
+        /// The RPC, without anything that may be a secret.
+        url: String,
+        /// The oldest block that was read.
+        since: u64,
+    },
     /// An endpoint tells a time that cannot be true, and no other one bears it out.
     #[error(
         "the RPC at {url} says that it is {ahead} s later than it can be, and no other endpoint says so: take it out of \
@@ -302,7 +334,7 @@ pub enum ChainError {
     },
     /// The faucet was asked for on a chain where money is not free.
     #[error(
-        "the chain at {url} is not a development chain ({version}) and has no faucet: get CTK and gas money \
+        "the chain at {url} is not a development chain ({version}) and has no faucet: get tokens and gas money \
          from whoever runs the market"
     )]
     NotADevnet {

@@ -86,12 +86,9 @@ async fn decree(rpc: &Rpc, method: &'static str, params: Value) -> Result<(), Ch
 
 /// Whom the token's supply was minted to.
 async fn supply_holder(rpc: &Rpc, token: Address) -> Result<Address, ChainError> {
-    let minted = Filter::new()
-        .address(token)
-        .event_signature(CloudToken::Transfer::SIGNATURE_HASH)
-        .topic1(B256::ZERO)
-        .from_block(0);
-    let logs = rpc.ask("eth_getLogs", rpc.provider().get_logs(&minted)).await?;
+    let minted =
+        Filter::new().address(token).event_signature(CloudToken::Transfer::SIGNATURE_HASH).topic1(B256::ZERO);
+    let logs = rpc.logs(&minted, 0, rpc.block_number().await?).await?;
     let holder = logs.first().and_then(|log| log.topics().get(2)).map(|topic| Address::from_word(*topic));
     holder.ok_or(ChainError::Decode { what: "the token's first transfer", reason: "there is none".into() })
 }
@@ -112,9 +109,7 @@ async fn send(
 async fn mined(rpc: &Rpc, hash: TxHash, to: Address) -> Result<(), ChainError> {
     let deadline = tokio::time::Instant::now() + MINED_WITHIN;
     loop {
-        let receipt =
-            rpc.ask("eth_getTransactionReceipt", rpc.provider().get_transaction_receipt(hash)).await?;
-        match receipt {
+        match rpc.receipt(hash).await? {
             Some(receipt) if receipt.status() => return Ok(()),
             Some(_) => {
                 let text = "the holder of the supply does not have enough left".to_owned();

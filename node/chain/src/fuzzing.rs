@@ -27,7 +27,7 @@ pub fn decode_event(log: &Log) -> Result<Option<MarketEvent>, ChainError> {
 /// # Errors
 /// A log that no Market of ours can have written.
 pub fn read_receipt(receipt: &TransactionReceipt, market: Address) -> Result<TxReport, ChainError> {
-    client::report("settle", receipt, market)
+    client::report("settle", &receipt.clone().into(), market)
 }
 
 /// The contract's error in an error of the RPC, by name and in words.

@@ -1,8 +1,12 @@
 //! What the chain remembers of an account: the tokens that its wallet has got and given, and its leases. For those who ask
 //! once; a node follows the chain by [`watch()`](super::watch()).
 
+use std::{
+    sync::{Mutex, PoisonError},
+    time::{Duration, Instant},
+};
+
 use alloy::{
-    providers::Provider as _,
     rpc::types::{Filter, Log},
     sol_types::SolEvent as _,
 };
@@ -11,14 +15,18 @@ use serde::Serialize;
 use sublet_contracts::{CloudToken, Ledger, Market};
 use sublet_market::{LoggedEvent, MarketEvent};
 
-use super::{client::Chain, error::ChainError, event, lease::LeaseView};
+use super::{
+    client::Chain,
+    error::ChainError,
+    event,
+    lease::LeaseView,
+    scan::{EVERYTHING, Enough},
+};
 
-/// Blocks that are asked for at first; an endpoint that gives less is asked for less.
-pub(crate) const RANGE: u64 = 100_000;
 /// Nobody reads more; a wallet with more transfers is an exchange's.
 const MOST: usize = 10_000;
-/// Logs of which none may be missing: each costs whoever makes it some 40,000 gas.
-const MOST_OF_ALL: usize = 500_000;
+/// How long a node reports that a history was cut short.
+const REPORTED_FOR: Duration = Duration::from_secs(600);
 /// Ids that one question names.
 const IDS: usize = 100;
 
@@ -50,7 +58,28 @@ pub struct LeaseHistory {
     pub events: Vec<LoggedEvent>,
 }
 
+/// Reports histories that were cut short.
+#[derive(Debug)]
+pub(crate) struct Reach {
+    /// The block of the last cut, and when that was.
+    last: Mutex<Option<(u64, Instant)>>,
+    warn: fn(&ChainError),
+}
+
+impl Reach {
+    pub(crate) fn new(warn: fn(&ChainError)) -> Self {
+        Self { last: Mutex::default(), warn }
+    }
+}
+
 impl Chain {
+    /// Says how far back a history reaches, if one that was read lately is incomplete.
+    #[must_use]
+    pub fn cut_history(&self) -> Option<u64> {
+        let (since, at) = (*self.reach().last.lock().unwrap_or_else(PoisonError::into_inner))?;
+        (at.elapsed() < REPORTED_FOR).then_some(since)
+    }
+
     /// All transfers to and from a wallet since the Market is there, the oldest first; the latest 10,000 of more.
     ///
     /// # Errors
@@ -76,11 +105,7 @@ impl Chain {
     /// # Errors
     /// The RPC does not answer.
     pub async fn gas_paid(&self, tx: B256) -> Result<Option<(Address, u128)>, ChainError> {
-        let rpc = self.rpc();
-        let asked = rpc.provider().get_transaction_receipt(tx);
-        let receipt = rpc.ask("eth_getTransactionReceipt", asked).await?;
-        let cost = |gas: u64, price: u128| price.saturating_mul(gas.into());
-        Ok(receipt.map(|receipt| (receipt.from, cost(receipt.gas_used, receipt.effective_gas_price))))
+        Ok(self.rpc().receipt(tx).await?.map(|receipt| (receipt.from, receipt.fee_wei())))
     }
 
     /// When an account has anchored a root of usage records: the transaction and its time, Unix seconds.
@@ -94,7 +119,10 @@ impl Chain {
             .topic1(account.into_word())
             .topic2(root);
         // The first counts: an anchor may be repeated.
-        let Some(log) = self.past(&[anchored]).await?.into_iter().next() else { return Ok(None) };
+        let history = self.scan(&[anchored], self.deployment().block, EVERYTHING).await?;
+        let Some(log) = history.logs.into_iter().next() else {
+            return history.cut_at.map_or(Ok(None), |since| Err(self.cut_at(since)));
+        };
         let (_, tx, timestamp) = self.place(&log).await?;
         Ok(Some((tx, timestamp)))
     }
@@ -119,7 +147,7 @@ impl Chain {
         let opened = Filter::new()
             .address(self.deployment().market)
             .event_signature(Market::LeaseOpened::SIGNATURE_HASH);
-        let logs = self.between(&[opened], settlement.block, settlement.block).await?;
+        let logs = self.rpc().logs(&opened, settlement.block, settlement.block).await?;
         let its = logs.iter().filter(|log| log.transaction_hash == Some(settlement.tx));
         let events: Vec<_> =
             its.filter_map(|log| event::decode(log).transpose()).collect::<Result<_, _>>()?;
@@ -139,7 +167,9 @@ impl Chain {
         for ids in ids.chunks(IDS) {
             let views = self.leases(ids.to_vec()).await?;
             let mut events = Vec::new();
-            for log in self.past(&[market.clone().topic1(ids.to_vec())]).await? {
+            let all_opened: Enough =
+                (ids.len(), |log| log.topic0() == Some(&Market::LeaseOpened::SIGNATURE_HASH));
+            for log in self.reached(&[market.clone().topic1(ids.to_vec())], all_opened).await? {
                 if let Some(event) = event::decode(&log)? {
                     let (block, tx, timestamp) = self.place(&log).await?;
                     let log_index = log.log_index.unwrap_or_default();
@@ -155,84 +185,45 @@ impl Chain {
         Ok(leases)
     }
 
-    /// The logs that any of the filters lets through, each once, the oldest first.
+    /// The newest logs that any of the filters lets through, each once, the oldest first.
     pub(crate) async fn past(&self, filters: &[Filter]) -> Result<Vec<Log>, ChainError> {
-        let last = self.head().await?.number;
-        self.past_between(filters, self.deployment().block, last).await
-    }
-
-    /// The same from the block `first` to `last`.
-    pub(crate) async fn past_between(
-        &self,
-        filters: &[Filter],
-        first: u64,
-        last: u64,
-    ) -> Result<Vec<Log>, ChainError> {
-        let mut logs = self.back_from(filters, first, last, MOST).await?;
+        let mut logs = self.reached(filters, (MOST, |_| true)).await?;
         Ok(logs.split_off(logs.len().saturating_sub(MOST)))
     }
 
     /// As [`Chain::past`], where the oldest counts as much as the newest: nobody shall hide one behind many others.
     pub(crate) async fn all(&self, filters: &[Filter]) -> Result<Vec<Log>, ChainError> {
-        let last = self.head().await?.number;
-        self.all_between(filters, self.deployment().block, last).await
+        self.reached(filters, EVERYTHING).await
     }
 
-    /// The same from the block `first` to `last`.
-    pub(crate) async fn all_between(
-        &self,
-        filters: &[Filter],
-        first: u64,
-        last: u64,
-    ) -> Result<Vec<Log>, ChainError> {
-        let logs = self.back_from(filters, first, last, MOST_OF_ALL).await?;
-        if logs.len() < MOST_OF_ALL {
-            return Ok(logs);
+    /// For lists, of which the newer part is of use by itself. A cut is reported.
+    async fn reached(&self, filters: &[Filter], enough: Enough) -> Result<Vec<Log>, ChainError> {
+        let history = self.scan(filters, self.deployment().block, enough).await?;
+        if let Some(since) = history.cut_at {
+            (self.reach().warn)(&self.cut_at(since));
+            *self.reach().last.lock().unwrap_or_else(PoisonError::into_inner) = Some((since, Instant::now()));
         }
-        Err(wrong(format!("more than {MOST_OF_ALL} logs where all are needed")))
+        Ok(history.logs)
     }
 
-    /// At least the `most` newest ones, if there are so many.
-    async fn back_from(
+    /// For sums: fails unless it has every log that is from block `first` on and not older than `time` (Unix seconds).
+    pub(crate) async fn complete(
         &self,
         filters: &[Filter],
         first: u64,
-        last: u64,
-        most: usize,
+        time: u64,
     ) -> Result<Vec<Log>, ChainError> {
-        let (mut end, mut range) = (last, RANGE);
-        let mut logs: Vec<Log> = Vec::new();
-        while end >= first && logs.len() < most {
-            let begin = end.saturating_sub(range - 1).max(first);
-            match self.between(filters, begin, end).await {
-                // Most likely more blocks or logs than this RPC gives at once.
-                Err(ChainError::Rpc { .. }) if range > 1 => {
-                    range = (range / 4).max(1);
-                    continue;
-                }
-                found => logs.extend(found?),
+        let history = self.scan(filters, first.max(self.deployment().block), EVERYTHING).await?;
+        match history.cut_at {
+            Some(since) if self.block_timestamp(since).await?.is_none_or(|at| at >= time) => {
+                Err(self.cut_at(since))
             }
-            let Some(next) = begin.checked_sub(1) else { break };
-            end = next;
+            _ => Ok(history.logs),
         }
-        logs.sort_by_key(|log| (log.block_number, log.log_index));
-        logs.dedup_by_key(|log| (log.block_number, log.log_index));
-        Ok(logs)
     }
 
-    pub(crate) async fn between(
-        &self,
-        filters: &[Filter],
-        begin: u64,
-        end: u64,
-    ) -> Result<Vec<Log>, ChainError> {
-        let mut logs = Vec::new();
-        for filter in filters {
-            let filter = filter.clone().from_block(begin).to_block(end);
-            let rpc = self.rpc();
-            logs.extend(rpc.ask("eth_getLogs", rpc.provider().get_logs(&filter)).await?);
-        }
-        Ok(logs)
+    fn cut_at(&self, since: u64) -> ChainError {
+        ChainError::HistoryCut { url: self.rpc_label().to_owned(), since }
     }
 
     /// Block, transaction and time of a log.

@@ -1,7 +1,6 @@
 //! Applications whose infrastructure is specified on chain: the companion `Infra` and the contracts that it makes.
 
 use alloy::{
-    providers::Provider as _,
     rpc::types::Filter,
     sol_types::{SolCall, SolEvent as _, SolValue as _},
 };
@@ -128,8 +127,7 @@ impl Chain {
     /// # Errors
     /// It has made none, or the RPC does not answer.
     pub async fn application_of(&self, tx: B256) -> Result<Application, ChainError> {
-        let asked = self.rpc().provider().get_transaction_receipt(tx);
-        let receipt = self.rpc().ask("eth_getTransactionReceipt", asked).await?;
+        let receipt = self.rpc().recent_receipt(tx).await?;
         let logs = receipt.iter().flat_map(|receipt| receipt.inner.logs());
         let made = logs.filter_map(|log| Infra::Created::decode_log(&log.inner).ok()).next();
         let made = made.ok_or_else(|| wrong(format!("the transaction {tx} has made no application")))?;

@@ -24,11 +24,16 @@ pub struct Penalty {
 }
 
 impl Chain {
-    /// The payments of these leases in `time` (Unix seconds).
+    /// The payments of these leases in `time` (Unix seconds). None of them was opened before block `first`.
     ///
     /// # Errors
     /// The RPC does not answer.
-    pub async fn penalties(&self, leases: &[B256], time: Range<u64>) -> Result<Vec<Penalty>, ChainError> {
+    pub async fn penalties(
+        &self,
+        leases: &[B256],
+        first: u64,
+        time: Range<u64>,
+    ) -> Result<Vec<Penalty>, ChainError> {
         if leases.is_empty() {
             return Ok(Vec::new());
         }
@@ -36,7 +41,7 @@ impl Chain {
             Filter::new().address(self.deployment().market).event_signature(LeasePenalized::SIGNATURE_HASH);
         let filters: Vec<_> = leases.chunks(AT_ONCE).map(|ids| all.clone().topic1(ids.to_vec())).collect();
         let mut found = Vec::new();
-        for log in self.all(&filters).await? {
+        for log in self.complete(&filters, first, time.start).await? {
             let (block, tx, at) = self.place(&log).await?;
             if time.contains(&at) {
                 let event =

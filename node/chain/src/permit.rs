@@ -30,7 +30,10 @@ impl Chain {
                 return Err(ChainError::Decode { what: "the token's nonces", reason });
             }
         };
-        let Some(nonce) = nonce else { return Ok(None) };
+        let Some(pending) = nonce else { return Ok(None) };
+        // The pending state of a node that lags lacks the last deposit.
+        let nonce =
+            pending.max(rpc.view("the token's nonces", token, CloudToken::noncesCall { owner }).await?);
         let separator =
             rpc.view("the token's DOMAIN_SEPARATOR", token, CloudToken::DOMAIN_SEPARATORCall {}).await?;
         let coins = U256::from(self.deployment().unit().coins(amount));

@@ -7,7 +7,7 @@ use std::{
     error::Error as StdError,
     future::IntoFuture,
     sync::{
-        Arc,
+        Arc, Mutex,
         atomic::{AtomicUsize, Ordering},
     },
     time::Duration,
@@ -24,8 +24,12 @@ use alloy::{
 use alloy_primitives::{Address, B256, Bytes};
 use serde::{Deserialize, Serialize};
 use sublet_market::text;
+use tokio::sync::OnceCell;
 
-use super::{error::ChainError, failover::Agreement, retry};
+use super::{
+    consistency::LastReceipt, error::ChainError, failover::Agreement, logs::SpanLimit, throttle::Throttle,
+    transport,
+};
 
 /// The most of a server's error text that goes into a message of ours, in characters.
 const MAX_REASON: usize = 300;
@@ -54,6 +58,9 @@ pub(crate) struct Rpc {
     current: Arc<AtomicUsize>,
     pub(super) timeout: Duration,
     pub(super) agreement: Arc<Agreement>,
+    pub(super) last_receipt: Arc<LastReceipt>,
+    /// Whether the chain charges an L1 fee beside the gas.
+    pub(super) is_rollup: Arc<OnceCell<bool>>,
 }
 
 /// One of them.
@@ -62,6 +69,8 @@ pub(super) struct Endpoint {
     pub(super) provider: RootProvider<Ethereum>,
     /// Without anything that may be a secret (path, query, user).
     pub(super) label: String,
+    pub(super) throttle: Arc<Throttle>,
+    pub(super) span_limit: Mutex<SpanLimit>,
 }
 
 impl Endpoint {
@@ -72,14 +81,11 @@ impl Endpoint {
             return Err(bad("it must start with http:// or https://".into()));
         }
         // Without a time-out of its own: `ask` has one for every question.
-        let mut http = reqwest::Client::builder();
-        if is_loopback(&parsed) {
-            // A proxy from the environment cannot know what listens on our loopback.
-            http = http.no_proxy();
-        }
-        let http = http.build().map_err(|e| bad(root_cause(&e)))?;
+        let http = http_client(&parsed).build().map_err(|e| bad(root_cause(&e)))?;
         let label = label(&parsed);
-        Ok(Self { provider: RootProvider::new(retry::client(http, parsed)), label })
+        let throttle = Arc::default();
+        let provider = RootProvider::new(transport::client(http, parsed, Arc::clone(&throttle)));
+        Ok(Self { provider, label, throttle, span_limit: Mutex::default() })
     }
 }
 
@@ -109,7 +115,14 @@ impl Rpc {
         if endpoints.is_empty() {
             return Err(ChainError::Url { url: String::new(), reason: "there is none".into() });
         }
-        Ok(Self { endpoints, current: Arc::default(), timeout, agreement: Arc::default() })
+        Ok(Self {
+            endpoints,
+            current: Arc::default(),
+            timeout,
+            agreement: Arc::default(),
+            last_receipt: Arc::default(),
+            is_rollup: Arc::default(),
+        })
     }
 
     /// The endpoints that are not in use now, each to be asked by itself, for so long.
@@ -172,6 +185,24 @@ impl Rpc {
         }
     }
 
+    /// The same for a question that the caller can do without. Any answer but a result is a refusal, with its reason: clients
+    /// report pruned state and missing methods with all kinds of codes, or with `null`.
+    pub(crate) async fn ask_optional<T, F>(
+        &self,
+        method: &'static str,
+        question: F,
+    ) -> Result<Result<T, String>, ChainError>
+    where
+        F: IntoFuture<Output = TransportResult<T>>,
+    {
+        match self.ask_raw(question).await? {
+            Ok(answer) => Ok(Ok(answer)),
+            Err(error @ RpcError::Transport(_)) => Err(self.error(method, &error)),
+            Err(RpcError::ErrorResp(payload)) => Ok(Err(clip(&payload.message))),
+            Err(_) => Ok(Err("its answer is empty".into())),
+        }
+    }
+
     /// The same, with the RPC's own error still whole (it may carry revert data); time-outs are ours already.
     pub(crate) async fn ask_raw<T, F>(&self, question: F) -> Result<TransportResult<T>, ChainError>
     where
@@ -231,7 +262,8 @@ impl Rpc {
 
     /// The code at `address`; empty where there is no contract.
     pub(crate) async fn code(&self, address: Address) -> Result<Bytes, ChainError> {
-        self.ask("eth_getCode", self.provider().get_code_at(address)).await
+        let block = self.read_block().await?;
+        self.ask("eth_getCode", self.provider().get_code_at(address).block_id(block.into())).await
     }
 
     /// Native balance in wei.
@@ -252,7 +284,7 @@ impl Rpc {
         to: Address,
         call: C,
     ) -> Result<C::Return, ChainError> {
-        self.view_at(what, to, call, BlockNumberOrTag::Latest).await
+        self.view_at(what, to, call, self.read_block().await?).await
     }
 
     /// Calls a view function of the contract `to` on a block; an endpoint that does not have it says so.
@@ -276,12 +308,18 @@ fn label(url: &reqwest::Url) -> String {
     format!("{}://{}{port}", url.scheme(), url.host_str().unwrap_or_default())
 }
 
+/// A proxy from the environment cannot know what listens on our loopback.
+pub(crate) fn http_client(url: &reqwest::Url) -> reqwest::ClientBuilder {
+    let http = reqwest::Client::builder();
+    if is_loopback(url) { http.no_proxy() } else { http }
+}
+
 fn is_loopback(url: &reqwest::Url) -> bool {
     matches!(url.host_str(), Some(host) if host == "localhost" || host.starts_with("127.") || host == "[::1]")
 }
 
 /// The deepest cause: the outer texts of HTTP clients repeat the URL, which may hold a key.
-fn root_cause(error: &dyn StdError) -> String {
+pub(crate) fn root_cause(error: &dyn StdError) -> String {
     let mut cause = error;
     while let Some(deeper) = cause.source() {
         cause = deeper;

@@ -7,10 +7,7 @@
 
 use std::collections::BTreeSet;
 
-use alloy::{
-    providers::Provider as _,
-    rpc::types::{Filter, Log},
-};
+use alloy::rpc::types::{Filter, Log};
 use alloy_primitives::Address;
 
 use super::{cursor::BlockMark, error::ChainError, failover::PROBE_LIMIT, rpc::Rpc};
@@ -58,10 +55,10 @@ impl SecondLook {
         if end.number < self.from {
             return Vec::new();
         }
-        let filter = Filter::new().address(market).from_block(self.from).to_block(end.number);
+        let (filter, from) = (Filter::new().address(market), self.from);
         let asked = rpc.others(PROBE_LIMIT).map(|other| {
             let filter = &filter;
-            async move { tokio::time::timeout(PROBE_LIMIT, logs(&other, filter, end)).await.ok()?.ok()? }
+            async move { tokio::time::timeout(PROBE_LIMIT, logs(&other, filter, from, end)).await.ok()?.ok()? }
         });
         let answers: Vec<Vec<Log>> = futures::future::join_all(asked).await.into_iter().flatten().collect();
         if answers.is_empty() {
@@ -85,8 +82,9 @@ impl SecondLook {
 }
 
 /// `None` from an endpoint that is not on the same chain of blocks.
-async fn logs(rpc: &Rpc, filter: &Filter, end: BlockMark) -> Result<Option<Vec<Log>>, ChainError> {
-    let logs = rpc.ask("eth_getLogs", rpc.provider().get_logs(filter)).await?;
+async fn logs(rpc: &Rpc, filter: &Filter, from: u64, end: BlockMark) -> Result<Option<Vec<Log>>, ChainError> {
+    // One that serves narrow ranges would never finish a long backlog in time, and would check nothing from then on.
+    let logs = rpc.logs(filter, from.max(end.number.saturating_sub(rpc.log_step())), end.number).await?;
     let same = rpc.block(end.number).await?.is_some_and(|block| block.hash == end.hash);
     Ok(same.then_some(logs))
 }

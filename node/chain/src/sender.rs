@@ -1,6 +1,6 @@
 //! Sends transactions: one at a time for one key, so that nonces never race.
 //!
-//! In goes a contract call. It is simulated on the pending state first, so that what the contract would refuse
+//! In goes a contract call. It is simulated first, so that what the contract would refuse
 //! costs nothing. Then nonce, gas and fees are read afresh, the transaction is signed once, and from there on the
 //! sender only ever broadcasts versions of *that* nonce: the same bytes again, or the same call with a higher fee
 //! when it is stuck. Whatever the RPC says in between, at most one of them can be mined. Out comes the receipt, or
@@ -10,8 +10,10 @@
 //! has left in the pool would hold up everything behind it, so it comes first.
 
 mod earlier;
+mod fees;
 mod flight;
 mod land;
+mod simulate;
 
 use std::{sync::Arc, time::Duration};
 
@@ -20,10 +22,10 @@ use alloy::{
     eips::{BlockId, BlockNumberOrTag, eip2718::Encodable2718 as _},
     network::{EthereumWallet, NetworkTransactionBuilder as _, TransactionBuilder as _},
     providers::Provider as _,
-    rpc::types::{TransactionReceipt, TransactionRequest},
+    rpc::types::TransactionRequest,
     transports::TransportError,
 };
-use alloy_primitives::{Address, Bytes, TxKind};
+use alloy_primitives::{Address, Bytes, TxKind, U256};
 use sublet_base::failpoint;
 use sublet_keys::WalletSigner;
 use tokio::sync::Mutex;
@@ -33,6 +35,7 @@ pub(crate) use self::flight::Unwritten;
 pub use self::flight::{Fees, Flight, Journal};
 use super::{
     error::ChainError,
+    receipt::Receipt,
     rpc::{Rpc, clip},
 };
 
@@ -78,6 +81,8 @@ pub(crate) struct TxRequest {
     pub(crate) to: TxKind,
     /// Call data or creation code.
     pub(crate) input: Bytes,
+    /// The native currency that it carries, in wei.
+    pub(crate) value: u128,
     /// The most that it may cost, in wei, if that is known.
     pub(crate) at_stake: Option<u128>,
 }
@@ -127,14 +132,13 @@ impl Sender {
     }
 
     /// Carries out one call and returns the receipt of its success.
-    pub(crate) async fn send(&self, order: &TxRequest) -> Result<TransactionReceipt, ChainError> {
+    pub(crate) async fn send(&self, order: &TxRequest) -> Result<Receipt, ChainError> {
         let _turn = self.turn.lock().await;
         if let Some(receipt) = self.clear_the_way(order).await? {
             return Ok(receipt);
         }
-        self.simulate(order).await?;
         for attempt in 1..=NONCE_ATTEMPTS {
-            let mut flight = self.prepare(order).await?;
+            let mut flight = Box::pin(self.prepare(order)).await?;
             self.journal.note(&flight).map_err(ChainError::Journal)?;
             failpoint::reach(&["sender", order.call, "signed"]);
             let mut gone = false;
@@ -173,11 +177,7 @@ impl Sender {
     }
 
     /// Waits for the receipt. While none is known the transaction stays in the journal.
-    async fn finish(
-        &self,
-        call: &'static str,
-        flight: &mut Flight,
-    ) -> Result<TransactionReceipt, ChainError> {
+    async fn finish(&self, call: &'static str, flight: &mut Flight) -> Result<Receipt, ChainError> {
         let landed = self.land(call, flight).await;
         if !matches!(landed, Err(ChainError::Unconfirmed { .. })) {
             self.forget(flight);
@@ -199,60 +199,42 @@ impl Sender {
         ChainError::Superseded { call, address: self.address, nonce }
     }
 
-    fn request(&self, to: TxKind, input: &Bytes) -> TransactionRequest {
+    fn request(&self, to: TxKind, input: &Bytes, value: u128) -> TransactionRequest {
         let mut request = TransactionRequest::default().with_from(self.address).with_input(input.clone());
         request.set_kind(to);
+        request.set_value(U256::from(value));
         request
     }
 
-    /// Runs the call without sending it; a refusal comes back decoded.
-    async fn simulate(&self, order: &TxRequest) -> Result<(), ChainError> {
-        let call = self.rpc.provider().call(self.request(order.to, &order.input)).block(BlockId::pending());
-        match self.rpc.ask_raw(call).await? {
-            Ok(_) => Ok(()),
-            Err(e) => Err(self.refusal(order, "eth_call", &e)),
-        }
+    /// How many transactions of this key a block has behind it.
+    async fn count(&self, block: BlockId) -> Result<u64, ChainError> {
+        let counted = self.rpc.provider().get_transaction_count(self.address).block_id(block);
+        self.rpc.ask("eth_getTransactionCount", counted).await
     }
 
-    fn refusal(&self, order: &TxRequest, method: &'static str, error: &TransportError) -> ChainError {
-        match revert(error) {
-            Some((name, text)) => ChainError::Reverted { call: order.call, name, text },
-            None => self.rpc.error(method, error),
-        }
-    }
-
-    /// Reads nonce, gas and fees, checks the money and signs.
+    /// Simulates, reads nonce and fees, checks the money and signs.
     async fn prepare(&self, order: &TxRequest) -> Result<Flight, ChainError> {
-        let provider = self.rpc.provider();
-        let estimate = provider.estimate_gas(self.request(order.to, &order.input)).block(BlockId::pending());
-        let nonce = provider.get_transaction_count(self.address).pending();
-        let (estimate, nonce, have, fees) = tokio::join!(
-            self.rpc.ask_raw(estimate),
-            self.rpc.ask("eth_getTransactionCount", nonce),
+        let block = self.rpc.write_block().await?;
+        let estimate = self.simulate(order, block).await?;
+        let (nonce, have, fees, l1_fee) = tokio::try_join!(
+            self.next_nonce(block),
             self.rpc.balance(self.address),
             self.fees(),
-        );
-        let (nonce, have, fees) = (nonce?, have?, fees?);
-        let money = |gas: u64| ChainError::GasMoney {
-            call: order.call,
-            address: self.address,
-            have,
-            need: fees.max.saturating_mul(u128::from(gas)),
-        };
-        let gas = match estimate? {
-            // A quarter more: the state may have changed until the transaction is mined.
-            Ok(gas) => gas.saturating_add(gas / 4),
-            Err(e) if lacks_money(&e) => return Err(money(21_000)),
-            Err(e) => return Err(self.refusal(order, "eth_estimateGas", &e)),
-        };
-        if have < fees.max.saturating_mul(u128::from(gas)) {
-            return Err(money(gas));
+            self.rpc.l1_fee(order.input.len()),
+        )?;
+        // A quarter more: the state may have changed until the transaction is mined.
+        let gas = estimate.map_or(21_000, |gas| gas.saturating_add(gas / 4));
+        let need =
+            fees.max.saturating_mul(u128::from(gas)).saturating_add(l1_fee).saturating_add(order.value);
+        if estimate.is_none() || have < need {
+            return Err(ChainError::GasMoney { call: order.call, address: self.address, have, need });
         }
-        let worth = order.at_stake.map_or(u128::MAX, |wei| wei / u128::from(gas.max(1)));
+        let worth =
+            order.at_stake.map_or(u128::MAX, |wei| wei.saturating_sub(l1_fee) / u128::from(gas.max(1)));
         // Half of what is allowed beyond the tip is the base fee as it is now.
         let now = fees.priority.saturating_add((fees.max - fees.priority) / 2);
         if now > worth {
-            let (call, fee) = (order.call, now.saturating_mul(u128::from(gas)));
+            let (call, fee) = (order.call, now.saturating_mul(u128::from(gas)).saturating_add(l1_fee));
             return Err(ChainError::FeeAboveStake {
                 call,
                 fee,
@@ -267,6 +249,7 @@ impl Sender {
             call: order.call.to_owned(),
             to: order.to,
             input: order.input.clone(),
+            value: order.value,
             gas,
             worth,
             fees,
@@ -277,27 +260,9 @@ impl Sender {
         Ok(flight)
     }
 
-    /// What so much gas costs at most now, in wei.
-    pub(crate) async fn price(&self, gas: u64) -> Result<u128, ChainError> {
-        Ok(self.fees().await?.max.saturating_mul(u128::from(gas)))
-    }
-
-    async fn fees(&self) -> Result<Fees, ChainError> {
-        let estimate = self.rpc.ask("eth_feeHistory", self.rpc.provider().estimate_eip1559_fees()).await?;
-        let cap = self.options.max_fee_per_gas;
-        // The estimate is twice the base fee plus the tip.
-        let base_fee = estimate.max_fee_per_gas.saturating_sub(estimate.max_priority_fee_per_gas) / 2;
-        if base_fee > cap {
-            return Err(ChainError::FeeTooHigh { base_fee, cap });
-        }
-        let priority = estimate.max_priority_fee_per_gas.min(self.options.max_tip_per_gas);
-        let max = base_fee.saturating_mul(2).saturating_add(priority).min(cap);
-        Ok(Fees { max, priority: priority.min(max) })
-    }
-
     async fn sign(&self, flight: &mut Flight) -> Result<(), ChainError> {
         let request = self
-            .request(flight.to, &flight.input)
+            .request(flight.to, &flight.input, flight.value)
             .with_chain_id(self.chain_id)
             .with_nonce(flight.nonce)
             .with_gas_limit(flight.gas)
@@ -328,14 +293,10 @@ impl Sender {
     /// What became of a transaction that the endpoint answered with an error. An answer that got lost has the same
     /// bytes sent again, and each kind of node has its own words for "I have that already": so hash and nonce tell.
     async fn whereabouts(&self, call: &'static str, flight: &Flight, refusal: ChainError) -> Broadcast {
-        let count = |block: BlockNumberOrTag| {
-            let counted = self.rpc.provider().get_transaction_count(self.address).block_id(block.into());
-            self.rpc.ask("eth_getTransactionCount", counted)
-        };
         let seen = tokio::try_join!(
             self.is_known(flight),
-            count(BlockNumberOrTag::Latest),
-            count(BlockNumberOrTag::Pending),
+            self.count(BlockId::latest()),
+            self.count(BlockId::pending()),
             self.rpc.balance(self.address),
         );
         let need = flight.fees.max.saturating_mul(u128::from(flight.gas));
@@ -352,9 +313,10 @@ impl Sender {
     }
 
     /// Why a mined transaction failed: the call is run again on its block.
-    async fn failure(&self, order: &TxRequest, receipt: &TransactionReceipt) -> ChainError {
+    async fn failure(&self, order: &TxRequest, receipt: &Receipt) -> ChainError {
         let block = receipt.block_number.map_or(BlockNumberOrTag::Latest, BlockNumberOrTag::Number);
-        let replay = self.rpc.provider().call(self.request(order.to, &order.input)).block(block.into());
+        let replay =
+            self.rpc.provider().call(self.request(order.to, &order.input, order.value)).block(block.into());
         let why = match self.rpc.ask_raw(replay).await {
             Ok(Err(e)) => revert(&e),
             _ => None,
@@ -380,11 +342,4 @@ pub(super) fn revert(error: &TransportError) -> Option<(String, String)> {
         }
         None => payload.message.contains("revert").then(|| (UNKNOWN.into(), clip(&payload.message))),
     }
-}
-
-fn lacks_money(error: &TransportError) -> bool {
-    error.as_error_resp().is_some_and(|payload| {
-        let text = payload.message.to_lowercase();
-        text.contains("insufficient funds") || text.contains("gas required exceeds allowance")
-    })
 }

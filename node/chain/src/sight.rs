@@ -2,8 +2,6 @@
 
 use std::time::Duration;
 
-use alloy::providers::Provider as _;
-
 use super::{deployment::Deployment, error::ChainError, rpc::Head, rpc::Rpc};
 
 /// What an endpoint shows.
@@ -32,6 +30,6 @@ pub async fn look_at_endpoint(
         return Err(ChainError::WrongChain { expected, actual, url: rpc.label().to_owned() });
     }
     let head = rpc.head().await?;
-    let gas_price_wei = rpc.ask("eth_gasPrice", rpc.provider().get_gas_price()).await?;
+    let gas_price_wei = rpc.gas_price().await?;
     Ok(EndpointSight { label: rpc.label().to_owned(), head, gas_price_wei })
 }

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use alloy::{providers::Provider as _, sol_types::SolCall as _};
+use alloy::sol_types::SolCall as _;
 use alloy_primitives::B256;
 use sublet_contracts::Market;
 use sublet_market::MarketCall;
@@ -29,8 +29,7 @@ impl Chain {
     pub async fn report_of(&self, call: &'static str, hash: B256) -> Result<TxReport, ChainError> {
         let started = Instant::now();
         while started.elapsed() < LIMIT {
-            let asked = self.rpc().provider().get_transaction_receipt(hash);
-            match self.rpc().ask("eth_getTransactionReceipt", asked).await? {
+            match self.rpc().own_receipt(hash).await? {
                 Some(receipt) => return report(call, &receipt, self.deployment().market),
                 None => tokio::time::sleep(PAUSE).await,
             }

@@ -10,14 +10,8 @@ use sublet_contracts::{CloudToken, ISla, IValidators, Market, Sla, Sla2, SlaVote
 use sublet_market::sla::{Attestation, SignedAttestation, SlaTerms};
 
 use super::{
-    call::signature_bytes,
-    client::Chain,
-    deployment::Deployment,
-    epochs::EpochBlock,
-    error::ChainError,
-    history::{RANGE, wrong},
-    lease::LeaseView,
-    version::Version,
+    call::signature_bytes, client::Chain, deployment::Deployment, epochs::EpochBlock, error::ChainError,
+    history::wrong, lease::LeaseView, version::Version,
 };
 
 /// A transaction about validators and service levels.
@@ -424,21 +418,24 @@ impl Chain {
         Ok((status.isSeated, status.freeAt.saturating_to(), stake))
     }
 
-    /// What validators have to know of what has happened from block `first` on.
+    /// What validators have to know of what has happened from block `first` on, up to `last` at most.
     ///
     /// # Errors
     /// As [`Chain::arbiter_of`].
-    pub async fn trust_news(&self, first: u64) -> Result<TrustNews, ChainError> {
+    pub async fn trust_news(&self, first: u64, last: u64) -> Result<TrustNews, ChainError> {
         let mut news = TrustNews { next_block: first, ..TrustNews::default() };
-        let last = self.head().await?.number.min(first.saturating_add(RANGE - 1));
         if last < first {
             return Ok(news);
         }
-        let (market, slas) = (self.deployment().market, self.slas()?);
-        let opened = Filter::new().address(market).event_signature(Market::LeaseOpened::SIGNATURE_HASH);
-        let begun = Filter::new().address(slas).event_signature(Sla::Begun::SIGNATURE_HASH);
+        let (market, mut contracts) = (self.deployment().market, self.slas()?);
+        contracts.push(market);
+        let events = vec![Market::LeaseOpened::SIGNATURE_HASH, Sla::Begun::SIGNATURE_HASH];
+        let page = self
+            .rpc()
+            .next_logs(&Filter::new().address(contracts).event_signature(events), first, last)
+            .await?;
         let invalid = |error: alloy::sol_types::Error| wrong(error.to_string());
-        for log in self.between(&[opened, begun], first, last).await? {
+        for log in page.logs {
             if log.address() != market {
                 let event = Sla::Begun::decode_log(&log.inner).map_err(invalid)?;
                 news.begun.push((event.lease, event.from.saturating_to()));
@@ -447,7 +444,7 @@ impl Chain {
                 news.opened.push((event.id, event.buyerNode, event.providerNode));
             }
         }
-        news.next_block = last.saturating_add(1);
+        news.next_block = page.blocks.end().saturating_add(1);
         Ok(news)
     }
 

@@ -135,6 +135,9 @@ pub(crate) async fn verify(rpc: &Rpc, deployment: &Deployment) -> Result<(), Cha
             CheckResult::Differs => {
                 return Err(ChainError::Mismatch { what, expected, actual: seen, market: deployment.market });
             }
+            CheckResult::Unchecked if what == FIRST_BLOCK => {
+                tracing::debug!(reason = %seen, "cannot check {what}")
+            }
             CheckResult::Unchecked => tracing::warn!(
                 reason = %seen,
                 "this RPC cannot check {what}; trusting the deployment file: run `sublet chain verify` with \
@@ -169,15 +172,15 @@ async fn presence(rpc: &Rpc, deployment: &Deployment) -> Result<Vec<Check>, Chai
 /// Whether the Market came with the block that the file names: a node reads events from there on, and misses
 /// all before.
 async fn first_block(rpc: &Rpc, deployment: &Deployment) -> Result<Check, ChainError> {
-    let head = rpc.block_number().await?;
+    let head = rpc.height_from(0).await?;
     if deployment.block > head {
         return Ok(Check::new(FIRST_BLOCK, deployment.block, format!("not there: the newest is {head}")));
     }
     let before = rpc.provider().get_code_at(deployment.market).number(deployment.block.saturating_sub(1));
-    Ok(match rpc.ask_plainly("eth_getCode", before).await? {
+    Ok(match rpc.ask_optional("eth_getCode", before).await? {
         Ok(code) if code.is_empty() => Check::new(FIRST_BLOCK, deployment.block, deployment.block),
         Ok(_) => Check::new(FIRST_BLOCK, deployment.block, "an earlier one"),
-        Err(Refusal { reason, .. }) => Check::unchecked(
+        Err(reason) => Check::unchecked(
             FIRST_BLOCK,
             deployment.block,
             format!("the RPC keeps no state of then: {reason}"),
@@ -296,7 +299,10 @@ async fn made_here(
     let request = TransactionRequest::default().from(Address::repeat_byte(1)).to(address);
     let overridden = AccountOverride { code: Some(creation), ..AccountOverride::default() };
     let state: StateOverride = [(address, overridden)].into_iter().collect();
-    let code = rpc.ask_plainly("eth_call", rpc.provider().call(request).overrides(state)).await?;
+    let block = rpc.read_block().await?;
+    let code = rpc
+        .ask_plainly("eth_call", rpc.provider().call(request).block(block.into()).overrides(state))
+        .await?;
     Ok(code.map(keccak256))
 }
 

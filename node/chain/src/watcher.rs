@@ -11,22 +11,30 @@
 //! goes on from there. Before anything is reverted the RPC must show that it serves the deployment at all,
 //! and then say the same again: one that has gone astray to another chain is an RPC that fails. An RPC that
 //! fails is asked for ever, with growing pauses; where there are several, another takes its place.
+//!
+//! While the watcher keeps up, the first of those looks is a head of an earlier poll, and the check of the cursor is the last
+//! poll's second look. A new block then takes three requests, and a poll without one takes one.
+
+mod config;
+mod heads;
+mod tempo;
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, VecDeque},
     time::{Duration, Instant},
 };
 
-use alloy::{
-    providers::Provider as _,
-    rpc::types::{Filter, Log},
-};
+use alloy::rpc::types::{Filter, Log};
+use sublet_base::wall;
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 use tracing::{debug, info, warn};
 
 use sublet_market::LoggedEvent;
 
+pub use self::config::{Finality, WatchConfig};
+use self::heads::Heads;
+pub(crate) use self::tempo::Tempo;
 use super::{
     client::Chain,
     cursor::{BlockMark, Cursor},
@@ -39,6 +47,14 @@ use super::{
 
 /// Events that wait for a slow consumer; then the watcher waits too.
 const CHANNEL: usize = 64;
+/// Heads that are kept until they are confirmed.
+const KEPT_HEADS: usize = 256;
+/// How often a resting node compares its endpoints.
+const COMPARE_AT_REST: Duration = Duration::from_secs(900);
+/// A poll that takes longer has left new blocks unread.
+const LONG_ROUND: Duration = Duration::from_secs(5);
+/// Seconds before a node's creation from which it reads, in case the host's clock was set in between.
+const CLOCK_MARGIN: u64 = 600;
 
 /// What of the blocks that were read is on the chain.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -46,33 +62,6 @@ enum Common {
     All,
     /// Up to this one; nothing of what is remembered if there is none.
     UpTo(Option<BlockMark>),
-}
-
-/// How the chain is watched.
-#[derive(Debug, Clone)]
-pub struct WatchConfig {
-    /// How often the head is asked for.
-    pub poll: Duration,
-    /// How many blocks must lie on top of an event before it is handed on.
-    pub confirmations: u64,
-    /// The most blocks that one question spans; RPCs refuse larger ranges.
-    pub max_range: u64,
-    /// The longest pause between two tries while the RPC fails.
-    pub max_backoff: Duration,
-    /// How often it is looked whether another endpoint serves better, while the one in use does not fail.
-    pub compare_every: Duration,
-}
-
-impl Default for WatchConfig {
-    fn default() -> Self {
-        Self {
-            poll: Duration::from_secs(1),
-            confirmations: 2,
-            max_range: 2_000,
-            max_backoff: Duration::from_secs(15),
-            compare_every: Duration::from_secs(20),
-        }
-    }
 }
 
 /// What the watcher tells.
@@ -88,12 +77,19 @@ pub enum ChainEvent {
         /// The time of the last block that was read, Unix seconds.
         timestamp: u64,
     },
-    /// A new newest block. Batches that its height confirms have come before.
+    /// A new newest block. Batches that its height confirms have come before; at rest, those of the last head.
     Head(Head),
     /// Events of blocks above `to_block` that were handed on may never have happened; what happened instead follows.
     Reorg {
         /// The last block that still stands.
         to_block: u64,
+    },
+    /// The endpoint has pruned the logs of unread blocks. Their events are not handed on: read the state instead.
+    Gap {
+        /// The first block that is skipped.
+        from: u64,
+        /// The last one.
+        to: u64,
     },
     /// The RPC began to fail, or answers again.
     Health {
@@ -104,8 +100,8 @@ pub enum ChainEvent {
     },
 }
 
-/// Starts to watch from `start`, the stored cursor of an earlier run, or else from the deployment. Ends when `stop` is
-/// cancelled or the receiver is dropped.
+/// Starts to watch from `start`, the stored cursor of an earlier run, or else from the node's creation or the deployment.
+/// Ends when `stop` is cancelled or the receiver is dropped.
 #[must_use]
 pub fn watch(
     chain: Chain,
@@ -114,9 +110,12 @@ pub fn watch(
     stop: CancellationToken,
 ) -> mpsc::Receiver<ChainEvent> {
     let (events, receiver) = mpsc::channel(CHANNEL);
+    let skips_to = config.created_at.filter(|_| start.is_none());
     let cursor = start.unwrap_or_else(|| Cursor::starting_at(chain.deployment().block));
     let watcher = Watcher {
-        range: config.max_range.max(1),
+        skips_to,
+        ahead: VecDeque::new(),
+        heads: Heads::new(config.ws_url.clone()),
         second: SecondLook::starting_at(cursor.next()),
         read_until: 0,
         told: None,
@@ -131,7 +130,7 @@ pub fn watch(
         tokio::select! {
             biased;
             () = stop.cancelled() => {}
-            () = watcher.run() => {}
+            _ = watcher.run() => {}
         }
     });
     receiver
@@ -156,8 +155,12 @@ struct Watcher {
     config: WatchConfig,
     /// Everything below its next block was handed on.
     cursor: Cursor,
-    /// How many blocks the next question spans: halved when the RPC refuses, doubled again when it does not.
-    range: u64,
+    /// The creation time of a new node, until the cursor is moved there.
+    skips_to: Option<u64>,
+    /// Heads that were seen before the cursor's block was last found on the chain, the oldest first. One that is still on the
+    /// chain descends from that block.
+    ahead: VecDeque<Head>,
+    heads: Heads,
     /// What no other endpoint was asked about yet.
     second: SecondLook,
     /// The time of the last block that was read, Unix seconds.
@@ -171,43 +174,66 @@ struct Watcher {
 }
 
 impl Watcher {
-    async fn run(mut self) {
-        let mut pause = self.config.poll;
+    /// Ends when the consumer is gone.
+    async fn run(mut self) -> Result<(), Halt> {
+        let mut backoff = self.config.poll;
         loop {
-            if self.compared.elapsed() >= self.config.compare_every {
-                self.elect().await;
-                if self.tell_left_out().await.is_err() {
-                    return;
-                }
+            let is_idle = self.is_idle();
+            let polled = Box::pin(self.round(is_idle)).await;
+            if !is_idle || polled.is_err() {
+                self.chain.tempo().polled();
             }
-            match self.round().await {
-                Ok(()) => {
-                    pause = self.config.poll;
-                    if !self.healthy {
-                        self.healthy = true;
-                        if self.tell(ChainEvent::Health { ok: true, error: None }).await.is_err() {
-                            return;
-                        }
-                    }
-                }
-                Err(Halt::Deaf) => return,
+            let is_news = match polled {
+                Ok(is_news) => is_news,
+                Err(Halt::Deaf) => return Err(Halt::Deaf),
                 Err(Halt::Failed(error)) => {
                     debug!(%error, "the chain does not answer");
-                    if self.healthy {
-                        self.healthy = false;
-                        let health = ChainEvent::Health { ok: false, error: Some(error.to_string()) };
-                        if self.tell(health).await.is_err() {
-                            return;
-                        }
-                    }
-                    pause = (pause * 2).min(self.config.max_backoff).max(self.config.poll);
+                    self.tell_health(Some(error.to_string())).await?;
+                    backoff = (backoff * 2).min(self.config.max_backoff).max(self.config.poll);
                     if self.elect().await {
-                        pause = self.config.poll;
+                        backoff = self.config.poll;
                     }
+                    tokio::time::sleep(backoff).await;
+                    continue;
                 }
+            };
+            backoff = self.config.poll;
+            self.tell_health(None).await?;
+            Box::pin(self.compare(is_idle)).await?;
+            // Only after a new block: a chain or an endpoint that stands still must be noticed.
+            if is_idle && is_news {
+                self.heads.close();
+                self.chain.tempo().rest(self.config.idle_poll).await;
+            } else {
+                self.heads.next(self.config.poll, self.told.map_or(0, |head| head.number)).await;
             }
-            tokio::time::sleep(pause).await;
         }
+    }
+
+    fn is_idle(&self) -> bool {
+        self.config.idle_poll > self.config.poll && !self.chain.tempo().is_wanted()
+    }
+
+    async fn tell_health(&mut self, error: Option<String>) -> Result<(), Halt> {
+        let ok = error.is_none();
+        if std::mem::replace(&mut self.healthy, ok) == ok {
+            return Ok(());
+        }
+        self.tell(ChainEvent::Health { ok, error }).await
+    }
+
+    /// Holds the endpoint in use against the others, when that is due.
+    async fn compare(&mut self, is_idle: bool) -> Result<(), Halt> {
+        if is_idle {
+            // No event of these blocks is about an open trade of this node.
+            self.second = SecondLook::starting_at(self.cursor.next());
+        }
+        let is_calm = is_idle && self.chain.silence() < self.config.compare_every;
+        if self.compared.elapsed() < if is_calm { COMPARE_AT_REST } else { self.config.compare_every } {
+            return Ok(());
+        }
+        self.elect().await;
+        self.tell_left_out().await
     }
 
     /// Looks which endpoint serves best. Says whether another one is asked from now on.
@@ -238,14 +264,34 @@ impl Watcher {
         self.events.send(event).await.map_err(|_| Halt::Deaf)
     }
 
-    /// One look at the head, and everything that it confirms.
-    async fn round(&mut self) -> Result<(), Halt> {
-        let head = self.chain.credible_head().await?;
-        let (head, reorganised) = self.check_cursor(head).await?;
-        let last = head.number.saturating_sub(self.config.confirmations);
-        while self.cursor.next() <= last {
-            self.read_up_to(last).await?;
+    /// One look at the head, and everything that it confirms. Says whether the head is new.
+    async fn round(&mut self, is_idle: bool) -> Result<bool, Halt> {
+        let started = Instant::now();
+        let (mut head, mut reorganised) = (self.chain.credible_head().await?, false);
+        self.skip_to_creation(head).await?;
+        let mut last = head.number.saturating_sub(self.config.confirmations);
+        // At rest the depth is enough, unless it takes longer than the rest.
+        if !(is_idle && self.told.is_some_and(|told| told.number <= last)) {
+            last = self.confirmed(head).await?;
         }
+        let is_read = self.told == Some(head) && self.cursor.next() > last;
+        self.note_backlog(last);
+        if !is_read && !self.read_to_known_head(last, is_idle).await? {
+            (head, reorganised) = self.check_cursor(head).await?;
+            if reorganised {
+                last = self.confirmed(head).await?;
+            }
+            while self.cursor.next() <= last {
+                self.read_up_to(last, head).await?;
+                self.note_backlog(last);
+            }
+        }
+        if started.elapsed() < LONG_ROUND || is_idle {
+            self.chain.tempo().note_backlog(0);
+        }
+        self.ahead.retain(|known| (self.cursor.next()..head.number).contains(&known.number));
+        self.ahead.truncate(KEPT_HEADS);
+        self.ahead.push_back(head);
         // A head below the known one, without a reorg, is an RPC node that lags behind its peers; unless it is later:
         // then the known one was none, and whoever told it is not asked any more.
         let news = self.told.is_none_or(|told| {
@@ -259,7 +305,58 @@ impl Watcher {
             self.told = Some(head);
             self.tell(ChainEvent::Head(head)).await?;
         }
+        Ok(news)
+    }
+
+    fn note_backlog(&self, last: u64) {
+        if let Some(beyond) = last.checked_sub(self.cursor.next()) {
+            self.chain.tempo().note_backlog(beyond.saturating_add(1));
+        }
+    }
+
+    /// The height of the newest confirmed block.
+    async fn confirmed(&self, head: Head) -> Result<u64, ChainError> {
+        let tagged = self.config.finality.block(self.chain.rpc()).await?.map_or(0, |block| block.number);
+        Ok(head.number.saturating_sub(self.config.confirmations).max(tagged.min(head.number)))
+    }
+
+    async fn skip_to_creation(&mut self, head: Head) -> Result<(), ChainError> {
+        let Some(created) = self.skips_to else { return Ok(()) };
+        // The chain's clock may be behind the host's.
+        let by_age = head.timestamp.saturating_sub(wall::unix_seconds().saturating_sub(created));
+        let since = created.min(by_age).saturating_sub(CLOCK_MARGIN);
+        // A pruned header is that of an old block.
+        let deployed = self.chain.block_timestamp(self.cursor.next()).await.ok().flatten();
+        if deployed.is_none_or(|at| at < since)
+            && let Some(first) = self.chain.first_block_since(since).await?
+        {
+            let first = first.header.number.saturating_sub(self.config.confirmations).max(self.cursor.next());
+            (self.cursor, self.second) = (Cursor::starting_at(first), SecondLook::starting_at(first));
+        }
+        self.skips_to = None;
         Ok(())
+    }
+
+    /// Reads up to `last`, or at rest nearly so, if that block was a head before and is still on the chain. Says whether it was.
+    async fn read_to_known_head(&mut self, last: u64, is_idle: bool) -> Result<bool, Halt> {
+        let reach = self.cursor.next()..=last.min(self.batch_end());
+        let end = self.ahead.iter().rev().find(|known| reach.contains(&known.number)).copied();
+        let Some(end) = end.filter(|end| end.number == last || (is_idle && self.told == Some(*end))) else {
+            return Ok(false);
+        };
+        match self.read_batch(end).await {
+            Err(Halt::Failed(ChainError::Moved { .. } | ChainError::LogsPruned { .. })) => {
+                self.ahead.clear();
+                Ok(false)
+            }
+            read => read.map(|()| true),
+        }
+    }
+
+    /// The last block that the next batch may have.
+    fn batch_end(&self) -> u64 {
+        let blocks = self.config.max_range.clamp(1, self.chain.rpc().log_step());
+        self.cursor.next().saturating_add(blocks - 1)
     }
 
     /// Looks whether the block under the cursor is still on the chain; if not, rewinds to one that is. Gives
@@ -308,6 +405,7 @@ impl Watcher {
     async fn rewind(&mut self, stands: Option<BlockMark>) -> Result<(), Halt> {
         let start = self.chain.deployment().block;
         self.cursor.rewind(stands, start);
+        self.ahead.clear();
         self.second.rewind(self.cursor.next());
         let to_block = self.cursor.next().saturating_sub(1);
         if stands.is_some() {
@@ -323,18 +421,33 @@ impl Watcher {
     }
 
     /// Reads and hands on the next range of blocks, up to `last` at most.
-    async fn read_up_to(&mut self, last: u64) -> Result<(), Halt> {
-        let from = self.cursor.next();
-        let to = last.min(from.saturating_add(self.range - 1));
-        let end = self.block(to).await?;
-        if let Some(mark) = self.cursor.newest() {
+    async fn read_up_to(&mut self, last: u64, head: Head) -> Result<(), Halt> {
+        let (from, to) = (self.cursor.next(), last.min(self.batch_end()));
+        let end = if to == head.number { head } else { self.block(to).await? };
+        if let Some(mark) = self.cursor.newest().filter(|_| end != head) {
             // The range must continue what was read; the next round finds out where it parts.
             let under = self.block(mark.number).await?;
             if under.hash != mark.hash {
                 return Err(ChainError::Moved { block: mark.number }.into());
             }
         }
-        let logs = self.logs(from, to).await?;
+        match self.read_batch(end).await {
+            Err(Halt::Failed(ChainError::LogsPruned { block, .. })) => {
+                let oldest = self.chain.rpc().oldest_logs(&self.filter(), block, last).await?;
+                if oldest <= from {
+                    return Err(ChainError::Moved { block }.into());
+                }
+                self.cursor = Cursor::starting_at(oldest);
+                self.tell(ChainEvent::Gap { from, to: oldest - 1 }).await
+            }
+            read => read,
+        }
+    }
+
+    /// Reads and hands on the blocks up to `end`, which descends from the cursor's block.
+    async fn read_batch(&mut self, end: Head) -> Result<(), Halt> {
+        let to = end.number;
+        let logs = self.chain.rpc().logs(&self.filter(), self.cursor.next(), to).await?;
         if self.block(to).await?.hash != end.hash {
             return Err(ChainError::Moved { block: to }.into());
         }
@@ -349,25 +462,15 @@ impl Watcher {
         if self.chain.has_fallbacks() {
             self.second.note(&logs, self.cursor.next());
         }
-        self.range = self.range.saturating_mul(2).min(self.config.max_range.max(1));
         self.tell(ChainEvent::Batch { events, cursor: self.cursor.clone(), timestamp: end.timestamp }).await
     }
 
     async fn block(&self, number: u64) -> Result<Head, ChainError> {
-        self.chain.rpc().block(number).await?.ok_or(ChainError::Moved { block: number })
+        self.chain.rpc().known_block(number).await
     }
 
-    async fn logs(&mut self, from: u64, to: u64) -> Result<Vec<Log>, ChainError> {
-        let filter = Filter::new().address(self.chain.deployment().market).from_block(from).to_block(to);
-        let rpc = self.chain.rpc();
-        let answer = rpc.ask("eth_getLogs", rpc.provider().get_logs(&filter)).await;
-        if matches!(answer, Err(ChainError::Rpc { .. })) && self.range > 1 {
-            // Most likely more blocks or logs than this RPC gives at once.
-            self.range = (self.range / 2).max(1);
-        }
-        let mut logs = answer?;
-        logs.sort_by_key(|log| (log.block_number, log.log_index));
-        Ok(logs)
+    fn filter(&self) -> Filter {
+        Filter::new().address(self.chain.deployment().market)
     }
 
     async fn decode(&self, logs: &[Log]) -> Result<Vec<LoggedEvent>, ChainError> {

@@ -85,7 +85,8 @@ impl Chain {
             std::iter::once(Word { head: ours, view }).chain(others.into_iter().flatten()).collect();
         let (index, confirmed) = match judge(&words, |head| rpc.is_current(head, &ours)) {
             Verdict::Agreed(index) => (index, true),
-            Verdict::Alone => (0, rpc.agreement.age() > PATIENCE),
+            // A resting node compares its endpoints rarely.
+            Verdict::Alone => (0, rpc.agreement.age().min(self.tempo().awake_for()) > PATIENCE),
             Verdict::Disputed => {
                 return Err(ChainError::LeaseDisputed { url: rpc.label().to_owned(), lease: id });
             }

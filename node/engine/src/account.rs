@@ -82,12 +82,12 @@ impl Account {
         self.chain.beacon_secret(&self.wallet, stake).await
     }
 
-    /// Whether the key has anything to pay gas with.
+    /// Whether the key has anything to pay gas with, or needs nothing.
     ///
     /// # Errors
     /// The chain does not answer.
     pub(super) async fn has_gas(&self) -> Result<bool, ChainError> {
-        Ok(self.chain.balances(self.key()).await?.eth > 0)
+        Ok(self.chain.gas_balance().await? > 0 || self.chain.is_gas_free().await?)
     }
 
     /// Fails when the wallet has no native currency: without gas a promise could not be kept.

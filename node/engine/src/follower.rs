@@ -21,7 +21,7 @@ use sublet_store::{ChainLease, LeaseEnd, Promise, Purchase};
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
-use super::{Core, EngineError, twin};
+use super::{Core, EngineError, gap, twin};
 
 /// How often the open leases are read whatever the events say.
 const LOOK_AGAIN: Duration = Duration::from_secs(60);
@@ -77,6 +77,11 @@ pub async fn run(core: Arc<Core>, mut events: mpsc::Receiver<ChainEvent>, stop: 
         }
         core.wake.all();
     }
+}
+
+/// The newest confirmed block whose events are in the store.
+pub(crate) fn applied_block(core: &Core) -> Result<u64, EngineError> {
+    Ok(core.store.meta::<Cursor>(CURSOR_KEY)?.map_or(0, |cursor| cursor.next().saturating_sub(1)))
 }
 
 /// Only a node that starts offline reads it: a disk that is full holds up nothing else.
@@ -140,6 +145,7 @@ async fn apply(core: &Core, event: &ChainEvent) -> Result<(), EngineError> {
             refresh_open_leases(core).await?;
             core.counters.reorg();
         }
+        ChainEvent::Gap { from, to } => gap::bridge(core, *from, *to).await?,
         ChainEvent::Health { ok, error } => {
             core.counters.chain_health(*ok);
             if !ok {

@@ -19,6 +19,8 @@ pub const PORTS_CHANGED: &str = "ports_changed";
 pub const LEASE_ADOPTED: &str = "lease_adopted";
 /// A lease that this node served cost some of its bond.
 pub const BOND_LOST: &str = "bond_lost";
+/// The endpoint had pruned the logs of blocks that this node had not read.
+pub const EVENTS_MISSED: &str = "events_missed";
 
 impl Core {
     /// Records an incident of a lease, once.

@@ -32,6 +32,7 @@ pub mod dispatch;
 mod ending;
 mod errands;
 pub mod follower;
+mod gap;
 pub mod incidents;
 pub mod issuers;
 pub mod jobs;

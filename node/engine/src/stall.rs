@@ -20,7 +20,7 @@ impl Core {
     /// What to tell those who wait for the chain, if it has made no block for long.
     #[must_use]
     pub fn stall(&self) -> Option<String> {
-        stalled(self.chain.newest().age())
+        stalled(self.chain.silence())
     }
 
     /// Whether a transaction, or a trade that is on chain or about to be, needs further blocks.

@@ -21,8 +21,8 @@ use crate::{
 /// A chain that has shown no new block for so long is down, seconds.
 const CHAIN_DOWN_AFTER: u64 = 120;
 /// Kinds that come and go by themselves, or that the owner has caused: they are shown, and raise no alert.
-pub(crate) const QUIET: [&str; 5] =
-    ["deployment_changing", "draining", "lease_trouble", "machine_remade", "machine_stopped"];
+pub(crate) const QUIET: [&str; 6] =
+    ["deployment_changing", "draining", "history_cut", "lease_trouble", "machine_remade", "machine_stopped"];
 
 /// A condition that ends with its cause.
 pub(crate) fn condition(
@@ -42,11 +42,7 @@ pub(crate) fn of_incident(Incident { kind, subject, at, what, remedy }: Incident
 /// All conditions of a running node, the most urgent first.
 pub(crate) fn of_node(state: &ApiState) -> Result<Vec<Condition>, EngineError> {
     let mut all = of_records(&state.records())?;
-    if let Some(stall) =
-        state.core.stall().filter(|_| state.core.chain.newest().age().as_secs() >= CHAIN_DOWN_AFTER)
-    {
-        all.push(condition(Severity::Problem, ("chain_down", ""), stall, "sublet doctor"));
-    }
+    all.extend(of_chain(state));
     all.extend(state.core.unfit_host().map(|what| {
         let remedy = "have the document corrected, or correct this host and restart its node";
         condition(Severity::Problem, ("host_unfit", ""), what, remedy)
@@ -95,6 +91,28 @@ pub(crate) fn of_node(state: &ApiState) -> Result<Vec<Condition>, EngineError> {
     }
     all.sort_by_key(|one| std::cmp::Reverse(one.severity));
     Ok(all)
+}
+
+fn of_chain(state: &ApiState) -> impl Iterator<Item = Condition> {
+    let chain = &state.core.chain;
+    let down = state.core.stall().filter(|_| chain.silence().as_secs() >= CHAIN_DOWN_AFTER);
+    let down = down.map(|stall| condition(Severity::Problem, ("chain_down", ""), stall, "sublet doctor"));
+    let behind = chain.blocks_behind().map(|blocks| {
+        let effect = if state.provider.is_some() { "declines bids" } else { "sees its leases late" };
+        let what =
+            format!("the node is {blocks} block(s) behind the chain, and {effect} until it has read them");
+        condition(Severity::Warning, ("catching_up", ""), what, "wait, or check the endpoint: sublet doctor")
+    });
+    let cut = chain.cut_history().map(|since| {
+        let what = format!("a list of grants, members or proposals reaches back to block {since} only");
+        condition(
+            Severity::Note,
+            ("history_cut", ""),
+            what,
+            "ask again, or check the endpoint: sublet doctor",
+        )
+    });
+    [down, behind, cut].into_iter().flatten()
 }
 
 /// The conditions that the store shows, also without a running node.

@@ -164,6 +164,15 @@ pub struct ChainConfig {
     /// How many blocks must lie on top of an event before the node acts on it.
     #[serde(default = "default_confirmations")]
     pub confirmations: u64,
+    /// Which blocks count as confirmed sooner, on the chain's word.
+    #[serde(default)]
+    pub finality: sublet_chain::Finality,
+    /// How often the head is asked for while nothing is pending; see [`Config::idle_poll`].
+    #[serde(default = "default_idle_poll", with = "human")]
+    pub idle_poll: Duration,
+    /// A WebSocket endpoint that announces new blocks.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ws_url: Option<String>,
     /// The most to pay per gas, in gwei (10^9 wei).
     #[serde(default = "default_max_fee_gwei")]
     pub max_fee_gwei: u64,
@@ -368,6 +377,18 @@ impl Config {
         Ok(config)
     }
 
+    /// The time between two polls while nothing is pending; zero for a node that never rests.
+    #[must_use]
+    pub fn idle_poll(&self) -> Duration {
+        let is_on_duty = self.validator.is_some() || self.orchestrator.is_some();
+        // Only a chain of one's own is polled so fast, and the clock of a development chain jumps.
+        if is_on_duty || self.chain.poll < default_poll() {
+            return Duration::ZERO;
+        }
+        // A provider must catch up within a buyer's request.
+        if self.provider.is_some() { self.chain.idle_poll / 3 } else { self.chain.idle_poll }
+    }
+
     /// Parses and checks `text`, which came from `path`.
     pub fn parse(path: &Path, text: &str) -> Result<Self, ConfigError> {
         Self::parse_with(path, text, &[])
@@ -432,6 +453,10 @@ fn default_poll() -> Duration {
 }
 
 /// Two blocks: deep enough for proof-of-stake chains without a reorg, raise it where money is at stake.
+fn default_idle_poll() -> Duration {
+    Duration::from_secs(60)
+}
+
 fn default_confirmations() -> u64 {
     2
 }

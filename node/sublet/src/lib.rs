@@ -15,6 +15,7 @@ mod conditions;
 pub mod config;
 pub mod devnet;
 pub mod doctor;
+mod faucet;
 pub mod http;
 pub mod identity;
 pub mod ingress;

@@ -7,7 +7,7 @@ use alloy_primitives::B256;
 use sublet_adapter::{Adapter, AdapterError, Owner};
 use sublet_base::home::{Home, HomeError};
 use sublet_chain as chain;
-use sublet_chain::{Chain, ChainError, ChainOptions, Cursor, Deployment, Journal, SendOptions, WatchConfig};
+use sublet_chain::{Chain, ChainError, ChainOptions, Cursor, Deployment, SendOptions, WatchConfig};
 use sublet_engine::{
     Core, EngineError, anchors,
     buyer::Buyer,
@@ -149,7 +149,7 @@ pub async fn run(
     };
     let (core, inbound) = connect(home, &config, chain, wallet, store, metrics.counters(), &inner).await?;
     let engines = Engines::new(&core, home, &config, adapter, &inner);
-    let mut tasks = engines.spawn(&core, &config, inbound, &inner)?;
+    let mut tasks = engines.spawn(&core, home, &config, inbound, &inner)?;
     if let Some((section, workers)) = config.orchestrator.as_ref().zip(workers) {
         let settings = orchestrating(section, &config);
         let engine = Orchestrator::new(Arc::clone(&core), workers, settings, home.clone(), inner.clone());
@@ -257,14 +257,15 @@ fn visitors(config: &Config, metrics: &Metrics) -> (Visitors, Visitors) {
     (of("api"), of("metrics"))
 }
 
-/// The chain as the configuration names it; what is sent to it is in `journal` first.
+/// The chain as the configuration names it. `options` supplies what the configuration does not, such as the journal.
 ///
 /// # Errors
 /// What keeps the deployment file from being read, and [`Chain::connect_with`].
 pub async fn connect_chain(
+    home: &Home,
     config: &Config,
     wallet: WalletSigner,
-    journal: Arc<dyn Journal>,
+    options: ChainOptions,
 ) -> Result<Chain, ChainError> {
     let deployment = Deployment::read(&config.chain.deployment)?;
     let send = SendOptions {
@@ -273,8 +274,8 @@ pub async fn connect_chain(
         ..SendOptions::default()
     };
     let native_price = config.chain.native_price;
-    let options = ChainOptions { send, journal, native_price, ..ChainOptions::default() };
-    Chain::connect_with(&config.chain.rpc_urls(), deployment, wallet, options).await
+    let options = ChainOptions { send, native_price, cache: Some(home.cache()), ..options };
+    Box::pin(Chain::connect_with(&config.chain.rpc_urls(), deployment, wallet, options)).await
 }
 
 /// Store, chain and peers.
@@ -360,12 +361,13 @@ impl Engines {
     fn spawn(
         &self,
         core: &Arc<Core>,
+        home: &Home,
         config: &Config,
         inbound: mpsc::Receiver<Inbound>,
         stop: &CancellationToken,
     ) -> Result<JoinSet<()>, NodeError> {
         let cursor: Option<Cursor> = core.store.meta(follower::CURSOR_KEY)?;
-        let events = chain::watch(core.chain.clone(), cursor, watch_config(config), stop.clone());
+        let events = chain::watch(core.chain.clone(), cursor, watch_config(home, config), stop.clone());
         let mut tasks = JoinSet::new();
         tasks.spawn(follower::run(Arc::clone(core), events, stop.clone()));
         let (buyer, provider) = (Arc::clone(&self.buyer), self.provider.clone());
@@ -440,10 +442,14 @@ fn p2p_config(
     })
 }
 
-fn watch_config(config: &Config) -> WatchConfig {
+fn watch_config(home: &Home, config: &Config) -> WatchConfig {
     WatchConfig {
         poll: config.chain.poll,
         confirmations: config.chain.confirmations,
+        finality: config.chain.finality,
+        idle_poll: config.idle_poll(),
+        ws_url: config.chain.ws_url.clone(),
+        created_at: home.created_at(),
         ..WatchConfig::default()
     }
 }

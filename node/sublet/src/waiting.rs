@@ -6,7 +6,7 @@ use std::{future::pending, sync::Arc, time::Duration};
 
 use sublet_adapter::Adapter;
 use sublet_base::home::Home;
-use sublet_chain::{Chain, ChainError};
+use sublet_chain::{Chain, ChainError, ChainOptions};
 use sublet_engine::provider::OfflineGuard;
 use sublet_keys::WalletSigner;
 use sublet_store::Store;
@@ -81,7 +81,8 @@ impl Dark<'_> {
     }
 
     async fn connect(&self) -> Result<Chain, ChainError> {
-        connect_chain(self.config, self.wallet.clone(), Arc::new(self.store.clone())).await
+        let options = ChainOptions { journal: Arc::new(self.store.clone()), ..ChainOptions::default() };
+        connect_chain(self.home, self.config, self.wallet.clone(), options).await
     }
 
     async fn until_answered(&self, problem: &watch::Sender<String>) -> Result<Chain, ChainError> {

@@ -209,7 +209,7 @@ pub(super) async fn replay(net: &Devnet, id: B256) -> anyhow::Result<Vec<LoggedE
                 }
             }
             ChainEvent::Reorg { to_block } => events.retain(|e: &LoggedEvent| e.block <= to_block),
-            ChainEvent::Head(_) | ChainEvent::Health { .. } => {}
+            ChainEvent::Head(_) | ChainEvent::Gap { .. } | ChainEvent::Health { .. } => {}
         }
     }
     Ok(events)

@@ -233,7 +233,7 @@ impl Calibration {
             other_bytes: digests + gossip + market.connections * self.connection,
             first_bytes: market.book() * (market.envelope + ID_BYTES),
             first_core: market.book() * self.check,
-            rpc: 2.0 + 4.0 / market.block + market.bids_per_second(),
+            rpc: 1.0 + 2.0 / market.block + market.bids_per_second(),
             first_rpc: market.peers * market.providers * market.share(),
         }
     }
@@ -266,7 +266,7 @@ pub struct Needs {
     pub first_bytes: f64,
     /// Seconds of one core for it.
     pub first_core: f64,
-    /// Requests a second to the RPC.
+    /// Requests a second to the RPC, while a trade is open.
     pub rpc: f64,
     /// Requests to the RPC at the start: every provider's account.
     pub first_rpc: f64,

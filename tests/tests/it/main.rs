@@ -10,6 +10,7 @@ mod bad_input;
 mod bills;
 mod books;
 mod borders;
+mod chains;
 mod chaos;
 mod claims;
 #[cfg(feature = "cloud")]

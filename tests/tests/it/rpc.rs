@@ -77,6 +77,7 @@ async fn until_told(events: &mut mpsc::Receiver<ChainEvent>, wanted: u128) -> Ve
                 _ => None,
             })),
             ChainEvent::Reorg { to_block } => panic!("there was no reorganisation down to {to_block}"),
+            ChainEvent::Gap { .. } => panic!("no logs are pruned"),
             ChainEvent::Head(_) | ChainEvent::Health { .. } => {}
         }
     }

@@ -1,7 +1,5 @@
 //! A market in a token of six decimals and without permits: deposited, spent on a machine, withdrawn.
 
-use std::{fs, os::unix::fs::PermissionsExt as _};
-
 use alloy::{providers::Provider as _, rpc::types::TransactionReceipt};
 use alloy_primitives::{Address, B256, hex};
 use serde_json::{Value, json};
@@ -16,7 +14,10 @@ use sublet_tests::{
     images,
 };
 
-use crate::support::{SOON, ask, devnet, told, until_offers};
+use crate::{
+    chains::key_file,
+    support::{SOON, ask, devnet, told, until_offers},
+};
 
 /// `DividedToken` of contracts/test/market/Tokens.sol, as `forge build` makes it. Its symbol is DIV.
 const CODE: &str = include_str!("../../fixtures/divided-token.hex");
@@ -40,11 +41,8 @@ async fn create_token(net: &Devnet, holder: Address) -> Address {
 async fn change_token(net: &mut Devnet) {
     let deployer = net.wallet().await.unwrap();
     let token = create_token(net, deployer.address()).await.to_string();
-    let key = net.dir().join("deployer.key");
-    fs::write(&key, hex::encode(deployer.to_bytes())).unwrap();
-    fs::set_permissions(&key, fs::Permissions::from_mode(0o600)).unwrap();
     let file = net.dir().join("deployment.json");
-    let (key, out) = (key.display().to_string(), file.display().to_string());
+    let (key, out) = (key_file(net.dir(), &deployer), file.display().to_string());
     let args =
         ["chain", "deploy", "--rpc-url", net.anvil.url(), "--key", &key, "--token", &token, "--out", &out];
     let params = ["--force", "--hold", "60s", "--notice", "5s"];
@@ -89,5 +87,23 @@ async fn a_token_of_six_decimals_is_deposited_spent_and_withdrawn() {
     assert_eq!(wallet["wallet"], (40 * BASE_UNITS_PER_CTK).to_string(), "{wallet}");
     let shown = ask(&buyer, &["wallet", "balance"]).await.stdout;
     assert!(shown.contains("40 DIV") && !shown.contains("CTK"), "{shown}");
+    net.down().await.unwrap();
+}
+
+#[tokio::test]
+async fn a_new_network_is_paid_in_the_token_that_its_founder_names() {
+    let (dir, net) = devnet().await;
+    let token = create_token(&net, net.bank.address()).await;
+    let (binary, home) = (sublet_tests::sublet_binary().unwrap(), dir.path().join("founder"));
+    let file = dir.path().join("network.json").display().to_string();
+    let create = async |token: Address| {
+        let market = ["network", "create", "--name", "test", "--rpc-url", net.anvil.url(), "--out", &file];
+        let more = ["--bootstrap", "/ip4/127.0.0.1/tcp/1", "--token", &token.to_string()];
+        succeed(&binary, &home, &[&market[..], &more].concat()).await
+    };
+    let said = create(token).await.unwrap();
+    assert!(said.contains(" in DIV"), "{said}");
+    let refused = create(net.deployment.token).await.unwrap_err().to_string();
+    assert!(refused.contains("is paid in DIV"), "{refused}");
     net.down().await.unwrap();
 }

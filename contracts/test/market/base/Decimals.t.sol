@@ -6,6 +6,15 @@ import { IMarket } from "../../../src/market/interfaces/IMarket.sol";
 import { MarketFixture } from "../MarketFixture.sol";
 import { DividedToken } from "../Tokens.sol";
 
+/// @dev As with USDC, its holders cannot burn.
+contract UnburnableToken is DividedToken(6) {
+    error NotAMinter();
+
+    function burn(uint256) public pure override {
+        revert NotAMinter();
+    }
+}
+
 /// @dev Tokens of other decimals: the books are kept in 10^-18 of a token, whatever its smallest coin is.
 contract DecimalsTest is MarketFixture {
     uint8[3] private kinds = [6, 8, 18];
@@ -72,6 +81,29 @@ contract DecimalsTest is MarketFixture {
         market.flushBurn();
         assertEq(supply - token.totalSupply(), 2, "coins");
         assertEq(feesInBucket(), 0.5e12, "the rest");
+    }
+
+    function test_fees_that_cannot_be_burned_stay_in_the_market_and_hold_up_nobody() public {
+        token = CloudToken(address(new UnburnableToken()));
+        market = deploy(token, defaultParams(), SALT);
+        fund(buyer, 1000e6);
+        fund(provider, 1000e6);
+        Trade memory t = goodTrade();
+        (t.accept.rate, t.bid.maxRate, t.bid.minBond) = (1e14, 1e14, 0);
+        resign(t);
+        bytes32 id = settle(t);
+        VM.prank(provider);
+        market.activate(id);
+        VM.warp(START + DURATION + HOLD);
+        market.finish(id);
+        VM.expectRevert(abi.encodeWithSelector(UnburnableToken.NotAMinter.selector));
+        market.flushBurn();
+        (uint256 refund, uint256 pay) = (freeOf(buyer), freeOf(provider));
+        VM.prank(buyer);
+        market.withdraw(refund);
+        VM.prank(provider);
+        market.withdraw(pay);
+        assertEq(token.balanceOf(address(market)), DURATION, "a fee of one coin a second");
     }
 
     function test_a_token_that_is_divided_more_finely_is_refused() public {

@@ -1,11 +1,11 @@
 //! Pending transactions that come before the next one: those of an earlier call, or of a process before this
 //! one, that are not mined.
 
-use alloy::{providers::Provider as _, rpc::types::TransactionReceipt};
+use alloy::providers::Provider as _;
 use tracing::warn;
 
 use super::{Flight, Sender, TxRequest};
-use crate::error::ChainError;
+use crate::{error::ChainError, receipt::Receipt};
 
 /// What a transaction is called in messages that another call or process has sent.
 const EARLIER: &str = "an earlier transaction";
@@ -17,18 +17,14 @@ impl Sender {
     ///
     /// Gives the receipt of one that is this very call. After another one of the same function whoever asks has to look
     /// again: it may have been the same wish.
-    pub(super) async fn clear_the_way(
-        &self,
-        order: &TxRequest,
-    ) -> Result<Option<TransactionReceipt>, ChainError> {
+    pub(super) async fn clear_the_way(&self, order: &TxRequest) -> Result<Option<Receipt>, ChainError> {
         let mut open = self.journal.flights().map_err(ChainError::Journal)?;
         open.retain(|flight| (flight.chain_id, flight.from) == (self.chain_id, self.address));
         if open.is_empty() {
             return Ok(None);
         }
         open.sort_by_key(|flight| flight.nonce);
-        let counted = self.rpc.provider().get_transaction_count(self.address);
-        let mut mined = self.rpc.ask("eth_getTransactionCount", counted).await?;
+        let mut mined = self.count(self.rpc.read_block().await?.into()).await?;
         for mut flight in open {
             if flight.nonce < mined || !self.is_known(&flight).await? {
                 self.forget(&flight);
@@ -49,7 +45,10 @@ impl Sender {
                 };
                 mined = flight.nonce + 1;
                 match landed {
-                    Some(receipt) if (flight.to, &flight.input) == (order.to, &order.input) => {
+                    Some(receipt)
+                        if (flight.to, &flight.input, flight.value)
+                            == (order.to, &order.input, order.value) =>
+                    {
                         return Ok(Some(receipt));
                     }
                     Some(receipt) if flight.call == order.call => {

@@ -35,6 +35,9 @@ pub struct Flight {
     pub to: TxKind,
     /// Call data or creation code.
     pub input: Bytes,
+    /// The native currency that it carries, in wei.
+    #[serde(with = "sublet_market::text_number", default)]
+    pub value: u128,
     /// The most gas that it may use.
     pub gas: u64,
     /// What it is worth at most, in wei per gas.

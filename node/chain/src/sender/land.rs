@@ -3,11 +3,11 @@
 
 use std::time::{Duration, Instant};
 
-use alloy::{providers::Provider as _, rpc::types::TransactionReceipt};
+use alloy::eips::BlockId;
 use tracing::warn;
 
 use super::{Broadcast, Fees, Flight, Sender};
-use crate::error::ChainError;
+use crate::{error::ChainError, receipt::Receipt};
 
 /// A replacement must pay at least 10 % more (geth and its kin); 12.5 % leaves room for rounding.
 const BUMP_NUMERATOR: u128 = 9;
@@ -22,11 +22,7 @@ const LOST_AFTER: Duration = Duration::from_secs(3);
 
 impl Sender {
     /// Waits for the receipt of any version of the transaction; broadcasts again what is stuck or lost.
-    pub(super) async fn land(
-        &self,
-        call: &'static str,
-        flight: &mut Flight,
-    ) -> Result<TransactionReceipt, ChainError> {
+    pub(super) async fn land(&self, call: &'static str, flight: &mut Flight) -> Result<Receipt, ChainError> {
         let started = Instant::now();
         let (mut sent, mut sought) = (started, started);
         let mut taken: Option<Instant> = None;
@@ -36,7 +32,9 @@ impl Sender {
             if let Ok(Some(receipt)) = looked {
                 return Ok(receipt);
             }
-            let mined = self.mined_nonces().await;
+            // Most receipts come sooner. An RPC that does not answer is no evidence.
+            let mined =
+                if started.elapsed() < LOST_AFTER { None } else { self.count(BlockId::latest()).await.ok() };
             taken = match mined {
                 Some(mined) if mined > flight.nonce => taken.or_else(|| Some(Instant::now())),
                 // Another endpoint is asked by now, or a block was taken back.
@@ -76,21 +74,13 @@ impl Sender {
     }
 
     /// The receipt of any version of the transaction.
-    async fn receipt(&self, flight: &Flight) -> Result<Option<TransactionReceipt>, ChainError> {
+    async fn receipt(&self, flight: &Flight) -> Result<Option<Receipt>, ChainError> {
         for hash in flight.hashes.iter().rev() {
-            let asked = self.rpc.provider().get_transaction_receipt(*hash);
-            if let Some(receipt) = self.rpc.ask("eth_getTransactionReceipt", asked).await? {
+            if let Some(receipt) = self.rpc.own_receipt(*hash).await? {
                 return Ok(Some(receipt));
             }
         }
         Ok(None)
-    }
-
-    /// How many transactions of ours are mined. An RPC that does not answer is no evidence.
-    async fn mined_nonces(&self) -> Option<u64> {
-        let asked =
-            self.rpc.ask("eth_getTransactionCount", self.rpc.provider().get_transaction_count(self.address));
-        asked.await.ok()
     }
 
     /// Broadcasts the same bytes again where the endpoint has none of them: a reorganisation or a full pool has dropped them.

@@ -250,6 +250,7 @@ async fn a_transaction_that_was_written_down_and_never_sent_is_forgotten() {
         call: "transfer".into(),
         to: TxKind::Call(world.deployment.token),
         input: Bytes::new(),
+        value: 0,
         gas: 100_000,
         worth: u128::MAX,
         fees: Fees { max: 1, priority: 1 },

@@ -42,6 +42,7 @@ impl Watched {
                 self.cursor = Some(cursor);
             }
             ChainEvent::Head(_) => {}
+            ChainEvent::Gap { .. } => panic!("anvil prunes no logs"),
             ChainEvent::Reorg { to_block } => {
                 self.reorgs.push(to_block);
                 self.events.retain(|e| e.block <= to_block);

@@ -10,21 +10,22 @@ use std::{
 };
 
 use alloy_primitives::{Address, B256};
-use sublet_base::phase::BuyerPhase;
-use sublet_chain::{Call, Cursor, Grant, GrantLog, TxReport};
+use sublet_chain::{Call, Grant, GrantLog, TxReport};
 use sublet_market::{
     Decline, DeclineCode, GrantedAction, TradeResponse, Voucher, clean_lines, clean_text, given,
 };
-use sublet_store::{AuditEvent, AuditNote, Purchase};
+use sublet_store::{AuditEvent, AuditNote, ChainLease, Purchase};
 use tokio_util::sync::CancellationToken;
 
 use super::Buyer;
-use crate::{EngineError, follower::CURSOR_KEY, vouchers::NoRole};
+use crate::{EngineError, follower::applied_block, vouchers::NoRole};
 
 /// How often the chain is read for the audit log.
 const READ_EVERY: Duration = Duration::from_secs(5);
 /// Leases that one question names.
 const LEASES: usize = 100;
+/// Blocks after which the position in the chain is stored, also without news.
+const NOTED_EVERY: u64 = 1_000;
 /// Refusals that are noted in an hour: strangers shall not fill the disk.
 const MOST_REFUSALS: u64 = 60;
 const HOUR: u64 = 3_600;
@@ -260,18 +261,26 @@ impl Buyer {
         let store = &self.core.store;
         let noted = if read.is_none() { store.audit_read_until()? } else { None };
         let read = read.or(noted).unwrap_or(self.core.chain.deployment().block);
-        let sure = store.meta::<Cursor>(CURSOR_KEY)?.map_or(0, |cursor| cursor.next().saturating_sub(1));
+        let mut sure = applied_block(&self.core)?;
         if sure <= read {
             return Ok(read);
         }
-        let runs = |purchase: &Purchase| matches!(purchase.phase, BuyerPhase::Settled | BuyerPhase::Leased);
-        let leases: Vec<B256> = store.all::<Purchase>()?.into_iter().filter(runs).map(|one| one.id).collect();
-        let mut notes = Vec::new();
-        for leases in leases.chunks(LEASES) {
-            let logs = self.core.chain.grant_logs(leases.to_vec(), read.saturating_add(1), sure).await?;
-            notes.extend(logs.into_iter().map(note));
+        let (mut leases, mut first) = (Vec::new(), sure);
+        for purchase in store.all::<Purchase>()? {
+            if let Some(lease) = store.get::<ChainLease>(purchase.id.as_slice())? {
+                leases.push(lease.id);
+                first = first.min(lease.opening().map_or(0, |opened| opened.block));
+            }
         }
-        if !notes.is_empty() {
+        let mut logs = Vec::new();
+        for leases in leases.chunks(LEASES) {
+            let (found, until) =
+                self.core.chain.grant_logs(leases.to_vec(), first.max(read + 1), sure).await?;
+            logs.extend(found);
+            sure = until;
+        }
+        let notes: Vec<_> = logs.into_iter().filter(|log| log.block <= sure).map(note).collect();
+        if !notes.is_empty() || read / NOTED_EVERY < sure / NOTED_EVERY {
             store.add_to_audit(notes, Some(sure))?;
         }
         Ok(sure)

@@ -215,6 +215,9 @@ impl Buyer {
             let lease = self.core.store.get::<ChainLease>(purchase.id.as_slice())?;
             open.push((purchase, lease));
         }
+        if !open.is_empty() {
+            self.core.chain.follow_closely();
+        }
         self.warn_of_ends(&open);
         self.warn_of_machines();
         self.probe_the_silent();

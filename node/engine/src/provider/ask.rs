@@ -21,6 +21,8 @@ use crate::reservations::{LockedTrades, Reservations};
 /// Gas that a provider's side of a lease may take: settle, activate, a claim, the end, and some to spare. Who has accepted
 /// and cannot pay it loses the bond.
 const GAS_OF_A_LEASE: u64 = 320_000;
+/// The call data of those transactions, for which a rollup charges apart.
+const BYTES_OF_A_LEASE: usize = 1_600;
 
 /// A request that passed every check which needs no money and no capacity.
 pub(super) struct Request {
@@ -51,6 +53,10 @@ impl Provider {
         let request = self.check_request(node, bid, spec, offer, manifest)?;
         self.check_stranger(node, &request).await?;
         self.check_presented(request.bid.order.buyer).await?;
+        // A lease that is seen too late does not start, and costs the bond.
+        if !self.core.chain.keeps_up().await {
+            return Err(decline(DeclineCode::Busy, "the provider is catching up with the chain"));
+        }
         if is_sublet(&request.offer.signed.order.traits) {
             return Box::pin(self.sublet(request, mandate)).await;
         }
@@ -193,12 +199,12 @@ impl Provider {
     async fn check_chain(&self, request: &Request) -> Result<(Maker, Maker), Decline> {
         let bid = &request.bid.order;
         let core = &self.core;
-        let (buyer, ours, lease, balances, price) = tokio::try_join!(
+        let (buyer, ours, lease, have, price) = tokio::try_join!(
             core.refresh_maker(bid.buyer),
             core.refresh_maker(core.account.maker()),
             core.chain.lease(request.id),
-            core.chain.balances(core.account.key()),
-            core.chain.price_of(GAS_OF_A_LEASE),
+            core.chain.gas_balance(),
+            core.chain.price_of(GAS_OF_A_LEASE, BYTES_OF_A_LEASE),
         )
         .map_err(|e| busy(&e))?;
         if lease.state != LeaseState::None {
@@ -206,8 +212,7 @@ impl Provider {
         }
         let open = core.store.all::<Promise>().map_err(|e| busy(&e))?.len() as u128;
         let need = price.saturating_mul(open + 1);
-        if balances.eth < need {
-            let have = balances.eth;
+        if have < need {
             tracing::warn!(
                 have,
                 need,

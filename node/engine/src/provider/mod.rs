@@ -292,7 +292,10 @@ impl Provider {
         if whole {
             self.note_unexplained(&machines)?;
         }
-        let offline = self.core.chain.newest().age() > self.config.max_offline;
+        if !open.is_empty() || !machines.is_empty() {
+            self.core.chain.follow_closely();
+        }
+        let offline = self.core.chain.silence() > self.config.max_offline;
         for promise in open.iter().filter(|promise| !unknown.contains(&promise.id)) {
             let lease = self.core.store.get::<ChainLease>(promise.id.as_slice())?;
             let step = decide(&Facts {

@@ -16,7 +16,7 @@ use crate::{Core, moves::inquire};
 const ANSWER_LIMIT: Duration = Duration::from_secs(4);
 
 /// The nodes of a lease's parties.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone, Copy, serde::Serialize, serde::Deserialize)]
 pub(super) struct Parties {
     pub(super) buyer: B256,
     pub(super) provider: B256,

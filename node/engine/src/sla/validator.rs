@@ -12,6 +12,7 @@ use std::{
 };
 
 use alloy_primitives::{Address, B256};
+use serde::{Deserialize, Serialize};
 use sublet_market::{
     LeaseState,
     sla::{Attestation, SlaTerms},
@@ -28,6 +29,7 @@ use super::{
 use crate::{
     Core, EngineError,
     buyer::Buyer,
+    follower::applied_block,
     jobs::{JobEnd, Jobs},
 };
 
@@ -35,6 +37,8 @@ use crate::{
 const PASS: Duration = Duration::from_secs(2);
 /// Passes between two looks at the stake: a minute.
 const STAKE_PASSES: u32 = 30;
+/// Blocks after which the position in the chain is stored.
+const STORED_EVERY: u64 = 1_000;
 /// Leases that one question names.
 const AT_ONCE: usize = 100;
 /// Leases that are watched at most; more are another validator's.
@@ -82,13 +86,24 @@ impl Watched {
 }
 
 /// What a pass remembers for the next.
-#[derive(Default)]
+#[derive(Default, Serialize, Deserialize)]
 struct Memory {
     next_block: u64,
     /// The nodes of the parties of leases.
     opened: HashMap<B256, Parties>,
     begun: Vec<(B256, u64)>,
+    #[serde(skip)]
     watched: HashMap<B256, Watched>,
+}
+
+impl Memory {
+    /// What the next process starts with: it reads the watched leases again, as if they had just begun.
+    fn to_store(&self) -> Self {
+        let (mut opened, mut begun) = (self.opened.clone(), self.begun.clone());
+        opened.extend(self.watched.iter().map(|(lease, watched)| (*lease, watched.nodes)));
+        begun.extend(self.watched.iter().map(|(lease, watched)| (*lease, watched.from)));
+        Self { next_block: self.next_block, opened, begun, watched: HashMap::new() }
+    }
 }
 
 impl Validator {
@@ -103,7 +118,14 @@ impl Validator {
     pub async fn run(self: Arc<Self>, stop: CancellationToken) {
         let Some(began) = self.core.attests_after() else { return stop.cancelled().await };
         self.core.sla.earnings.is_validator.store(true, Ordering::Relaxed);
-        let mut memory = Memory { next_block: self.core.chain.deployment().block, ..Memory::default() };
+        let stored = self.core.store.meta(&self.memory_key()).unwrap_or_else(|error| {
+            tracing::warn!(%error, "cannot read the validator's position in the chain: reading all of it");
+            None
+        });
+        let mut memory = stored.unwrap_or_else(|| Memory {
+            next_block: self.core.chain.deployment().block,
+            ..Memory::default()
+        });
         let looking = async {
             loop {
                 if let Err(error) = self.pass(&mut memory, began).await {
@@ -119,6 +141,11 @@ impl Validator {
             () = self.keep_stakes() => {}
             () = looking => {}
         }
+    }
+
+    /// A market that was extended has logs in further contracts, also in blocks that were read.
+    fn memory_key(&self) -> String {
+        format!("validator_memory_{}", self.core.chain.deployment().versions().len())
     }
 
     async fn keep_stakes(&self) {
@@ -144,7 +171,8 @@ impl Validator {
     }
 
     async fn pass(self: &Arc<Self>, memory: &mut Memory, began: u64) -> Result<(), EngineError> {
-        let news = self.core.chain.trust_news(memory.next_block).await?;
+        let news = self.core.chain.trust_news(memory.next_block, applied_block(&self.core)?).await?;
+        let is_due = memory.next_block / STORED_EVERY < news.next_block / STORED_EVERY;
         memory.next_block = news.next_block;
         if memory.opened.len() > MOST_OPENED {
             memory.opened.clear();
@@ -155,6 +183,9 @@ impl Validator {
         memory.begun.extend(news.begun);
         self.watch_new(memory).await?;
         self.leave_ended(memory).await?;
+        if is_due {
+            self.core.store.put_meta(&self.memory_key(), &memory.to_store())?;
+        }
         let (now, key) = (self.core.now(), self.core.account.key());
         for (lease, watched) in &mut memory.watched {
             let terms = watched.terms;

@@ -34,6 +34,8 @@ pub(crate) const NATIVE: &str = "ETH";
 
 /// Receipts that are asked for at a time.
 const MOST_ASKED: usize = 8;
+/// Leases that one request reads.
+const LEASES_AT_ONCE: usize = 100;
 
 /// The bill of a month. `payers` are the keys whose transactions this account pays for, the account's own first.
 ///
@@ -49,8 +51,9 @@ pub(crate) async fn make(
     let may_have_run = |lease: &&LeaseInfo| {
         lease.ended.is_none() || lease.events.iter().any(|logged| logged.timestamp >= from)
     };
-    let started: Vec<B256> = leases.iter().filter(may_have_run).map(|lease| lease.id).collect();
-    let penalties = chain.penalties(&started, from..until).await?;
+    let judged = with_arbiter(leases, chain).await?;
+    let (started, first) = ids_and_first_block(judged.iter().copied().filter(may_have_run));
+    let penalties = chain.penalties(&started, first, from..until).await?;
     let (mut lines, compensations) = lines(leases, &penalties, month);
     let transactions: BTreeSet<B256> = lines.iter().map(|line| line.tx).collect();
     let costs = stream::iter(transactions)
@@ -69,7 +72,7 @@ pub(crate) async fn make(
     let symbol = chain.deployment().symbol.clone();
     let validators = match payers.first() {
         Some(account) if chain.deployment().attesting().is_ok() => {
-            validators(leases, month, chain, *account).await?
+            validators(&judged, month, chain, *account).await?
         }
         _ => None,
     };
@@ -77,20 +80,39 @@ pub(crate) async fn make(
     Ok(FullBill::new(bill, |extras| (extras.validators, extras.compensations) = (validators, compensations)))
 }
 
+/// Only these leases have payments outside their own events, which must be found in the chain's logs.
+async fn with_arbiter<'a>(leases: &'a [LeaseInfo], chain: &Chain) -> Result<Vec<&'a LeaseInfo>, ChainError> {
+    let mut judged = Vec::new();
+    for part in leases.chunks(LEASES_AT_ONCE) {
+        let seen = chain.judged_leases(part.iter().map(|lease| lease.id).collect()).await?;
+        judged.extend(
+            part.iter().zip(seen).filter(|(_, (_, arbiter))| !arbiter.is_zero()).map(|(lease, _)| lease),
+        );
+    }
+    Ok(judged)
+}
+
+fn ids_and_first_block<'a>(leases: impl Iterator<Item = &'a LeaseInfo> + Clone) -> (Vec<B256>, u64) {
+    let first = leases.clone().map(|lease| lease.events.first().map_or(0, |logged| logged.block)).min();
+    (leases.map(|lease| lease.id).collect(), first.unwrap_or_default())
+}
+
 async fn validators(
-    leases: &[LeaseInfo],
+    leases: &[&LeaseInfo],
     month: Month,
     chain: &Chain,
     account: Address,
 ) -> Result<Option<ValidatorsBill>, ChainError> {
-    let bought: Vec<B256> =
-        leases.iter().filter(|lease| lease.role == Role::Buyer).map(|lease| lease.id).collect();
+    let (bought, first) =
+        ids_and_first_block(leases.iter().copied().filter(|lease| lease.role == Role::Buyer));
     if bought.is_empty() {
         return Ok(None);
     }
     let (from, until) = month.bounds();
-    let (flows, funds) =
-        (chain.deposit_flows(account, &bought, from..until).await?, chain.all_funds_of(account).await?);
+    let (flows, funds) = (
+        chain.deposit_flows(account, &bought, first, from..until).await?,
+        chain.all_funds_of(account).await?,
+    );
     let bill = ValidatorsBill {
         deposited: Amount(flows.deposited),
         paid: Amount(flows.paid),

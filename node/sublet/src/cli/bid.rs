@@ -74,7 +74,7 @@ pub(super) struct Post {
     #[arg(long, default_value = "1", value_parser = values::units)]
     #[arg(value_name = "N", help_heading = "Machine")]
     units: u32,
-    /// Top rate: the most to pay for all units, for example "0.0025 CTK/s" or "9 CTK/h".
+    /// Top rate: the most to pay for all units, for example 0.0025/s or 9/h.
     #[arg(long, value_parser = values::rate, value_name = "PRICE", help_heading = "Price and funds")]
     max_rate: u64,
     /// Length of the lease, from 5m to 366d; paid in advance into escrow, what is not used comes back.
@@ -89,7 +89,7 @@ pub(super) struct Post {
     /// back out of its bond.
     #[arg(long, value_name = "PERCENT", help_heading = "Machine")]
     uptime: Option<SlaTerms>,
-    /// Least bond that the provider must lock: an amount, "0.5 CTK", or a duration of the top rate, at most 1d; 10m if it is
+    /// Least bond that the provider must lock: an amount, 0.5, or a duration of the top rate, at most 1d; 10m if it is
     /// not given.
     #[arg(long, value_parser = values::min_bond, value_name = "AMOUNT|DURATION", help_heading = "Price and funds")]
     min_bond: Option<values::MinBond>,
@@ -125,7 +125,7 @@ pub(super) struct Post {
     require: RequireArgs,
     #[command(flatten)]
     start: StartArgs,
-    /// Budget for automatic top-ups, for example "5 CTK": whenever the funds run low, pay for the same time
+    /// Budget for automatic top-ups, for example 5: whenever the funds run low, pay for the same time
     /// again.
     #[arg(long, default_value = "0", value_parser = values::amount)]
     #[arg(value_name = "AMOUNT", help_heading = "Price and funds")]

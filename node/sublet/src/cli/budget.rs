@@ -10,7 +10,7 @@ use super::{Context, values};
 pub(super) enum BudgetCommand {
     /// Set the most that leases may cost on one day (UTC): a bid or a top-up beyond it is refused, and what runs goes on.
     Set {
-        /// For example 20/day, or "20 CTK/day".
+        /// For example 20/day.
         #[arg(value_parser = per_day, value_name = "AMOUNT/day")]
         budget: u128,
     },

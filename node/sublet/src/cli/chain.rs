@@ -1,12 +1,16 @@
 //! `sublet chain`
 
-use std::path::{Path, PathBuf};
+use std::{
+    path::{Path, PathBuf},
+    time::Duration,
+};
 
 use alloy_primitives::{Address, B256};
 use clap::{Args, Subcommand};
 use serde_json::json;
 use sublet_chain::{
-    ChainOptions, Check, CheckResult, DeployOptions, Deployment, check_deployment, deploy, extend,
+    ChainOptions, Check, CheckResult, DeployOptions, Deployment, PRESETS, Preset, TxReport, check_deployment,
+    deploy, extend,
 };
 use sublet_keys::{WalletSigner, read_wallet_key};
 use sublet_market::lease::Params;
@@ -28,6 +32,8 @@ pub(super) enum Chain {
     Extend(Extend),
     /// Verify that the contracts of a deployment file are those that this binary knows.
     Verify(Verify),
+    /// List the `[chain]` settings that suit well-known chains.
+    Presets,
 }
 
 /// What to check.
@@ -105,6 +111,7 @@ impl Chain {
             Self::Deploy(args) => args.run(context).await,
             Self::Extend(args) => args.run(context).await,
             Self::Verify(args) => args.run(context).await,
+            Self::Presets => context.output.print(&PRESETS, |all| presets(all)),
         }
     }
 }
@@ -199,11 +206,47 @@ impl Deploy {
         note(format_args!("deploying to {}…", args.rpc_url));
         let options =
             DeployOptions { params, salt: args.salt, token: args.token, ..DeployOptions::default() };
-        let (deployment, reports) = deploy(&args.rpc_url, signer, options).await?;
-        deployment.write(&args.out)?;
+        let (deployment, reports) = deploy_into(&args.out, &args.rpc_url, signer, options).await?;
         let data = json!({ "deployment": deployment, "transactions": reports, "file": args.out });
         context.output.print(&data, |_| text(&deployment, &args.out.display().to_string()))
     }
+}
+
+/// Deploys a market and writes its file. Until then, a file beside it records the contracts that are paid for.
+pub(super) async fn deploy_into(
+    out: &Path,
+    rpc_url: &str,
+    signer: WalletSigner,
+    options: DeployOptions,
+) -> anyhow::Result<(Deployment, Vec<TxReport>)> {
+    let progress = out.with_added_extension("progress");
+    if progress.exists() {
+        note(format_args!("resuming from {}", progress.display()));
+    }
+    let options = DeployOptions { progress: Some(progress.clone()), ..options };
+    let (deployment, reports) = Box::pin(deploy(rpc_url, signer, options)).await.inspect_err(|_| {
+        if progress.exists() {
+            note(format_args!("the same command resumes from {}", progress.display()));
+        }
+    })?;
+    deployment.write(out)?;
+    std::fs::remove_file(&progress)?;
+    Ok((deployment, reports))
+}
+
+fn presets(presets: &[Preset]) -> String {
+    let rows = presets.iter().map(|preset| {
+        vec![
+            preset.name.to_owned(),
+            preset.chain_id.map_or_else(|| "any".to_owned(), |id| id.to_string()),
+            format!("{:?}", Duration::from_millis(preset.block_ms)),
+            format!("{}s", preset.poll_seconds),
+            preset.confirmations.to_string(),
+            preset.finality.as_str().to_owned(),
+            preset.note.to_owned(),
+        ]
+    });
+    table(&["preset", "chain", "block", "poll", "confirmations", "finality", "note"], rows)
 }
 
 fn text(deployment: &Deployment, file: &str) -> String {

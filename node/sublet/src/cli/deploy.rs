@@ -91,7 +91,7 @@ pub(super) struct Source {
     /// Value of an input of the file; may be given several times.
     #[arg(long = "input", value_parser = input, value_name = "NAME=VALUE")]
     inputs: Vec<(String, String)>,
-    /// The most for each machine that has no `max_price` in the file, as in "9 CTK/h".
+    /// The most for each machine that has no `max_price` in the file, as in 9/h.
     #[arg(long, value_parser = values::rate, value_name = "PRICE")]
     max_price: Option<u64>,
 }

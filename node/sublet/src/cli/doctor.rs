@@ -7,7 +7,7 @@ use sublet_adapter::AdapterError;
 use sublet_adapter_hypervisor::{has_booted, try_boot};
 use sublet_api::{client::ApiClient, reach::ReachReport, types::Status};
 use sublet_base::wall;
-use sublet_chain::{ChainError, Deployment, EndpointSight, look_at_endpoint};
+use sublet_chain::{ChainError, Deployment, EndpointSight, look_at_endpoint, probe_endpoint};
 
 use super::{
     Context, Refused,
@@ -68,6 +68,11 @@ async fn network_and_money(context: &Context, config: &Config) -> anyhow::Result
     let looks = endpoints(config).await?;
     let best = looks.iter().flatten().max_by_key(|sight| sight.head.number).cloned();
     let mut found = vec![doctor::chain(&looks)];
+    let deployment = context.deployment()?;
+    for (url, _) in config.chain.rpc_urls().into_iter().zip(&looks).filter(|(_, look)| look.is_ok()) {
+        let probe = Box::pin(probe_endpoint(url, &deployment, ANSWER_WITHIN)).await;
+        found.push(doctor::endpoint(&probe, &config.chain, deployment.chain_id));
+    }
     let node = context.running().await.ok();
     if let Some(best) = &best {
         found.push(doctor::clock(best.head.timestamp, wall::unix_seconds()));

@@ -9,7 +9,7 @@ use sublet_api::{
     types::{BidInfo, GrantInfo, LeaseInfo},
 };
 use sublet_base::wall;
-use sublet_chain::{Chain, ChainOptions, Deployment, LeaseHistory};
+use sublet_chain::{Chain, ChainOptions, Deployment, LeaseHistory, look_at_endpoint};
 use sublet_engine::account::Account;
 use sublet_market::MarketEvent;
 use sublet_store::{ChainLease, ClosedStore, LeaseEnd, Store, StoreError};
@@ -49,6 +49,11 @@ impl Context {
     }
 }
 
+/// A command has no log: its warnings go to its user.
+fn chain_options() -> ChainOptions {
+    ChainOptions { warn: |cut| note(format_args!("warning: {cut}")), ..ChainOptions::default() }
+}
+
 fn is_down(error: &ClientError) -> bool {
     matches!(error, ClientError::NotRunning { .. } | ClientError::Stranger { .. })
 }
@@ -61,7 +66,13 @@ impl Door {
         let config = Config::load(&context.home)?;
         let wallet = passphrase.unlock(context, &config.wallet).await?;
         let journal = Arc::new(ClosedStore::new(context.home.store()));
-        let chain = connect_chain(&config, wallet.clone(), journal).await?;
+        let chain = connect_chain(
+            &context.home,
+            &config,
+            wallet.clone(),
+            ChainOptions { journal, ..chain_options() },
+        )
+        .await?;
         let maker = config.wallet.maker.unwrap_or(chain.address());
         let account = Account::new(chain.clone(), maker, wallet, None);
         Ok(Self::Chain(Box::new(Straight { chain, account })))
@@ -81,10 +92,22 @@ impl Context {
     /// The chain, for questions only: nobody's key is needed, and no passphrase.
     pub(super) async fn reader(&self) -> anyhow::Result<(Config, Chain)> {
         let config = Config::load(&self.home)?;
-        let deployment = Deployment::read(&config.chain.deployment)?;
-        let (urls, options) = (config.chain.rpc_urls(), ChainOptions::default());
-        let chain = Chain::connect_with(&urls, deployment, sublet_keys::throwaway()?, options).await?;
+        let chain =
+            connect_chain(&self.home, &config, sublet_keys::throwaway()?.into(), chain_options()).await?;
         Ok((config, chain))
+    }
+
+    /// Whether the home's chain is known to charge nothing for gas.
+    pub(super) async fn is_gas_free(&self) -> bool {
+        let (Ok(config), Ok(deployment)) = (Config::load(&self.home), self.deployment()) else {
+            return false;
+        };
+        for url in config.chain.rpc_urls() {
+            if let Ok(sight) = look_at_endpoint(url, &deployment, chain_options().request_timeout).await {
+                return sight.gas_price_wei == 0;
+            }
+        }
+        false
     }
 
     /// The home's deployment file.

@@ -38,7 +38,7 @@ const EXAMPLES: &[(&[&str], &[Example])] = &[
         &["rent"],
         &[
             ("sublet rent --name web1 --memory 1G --for 2h", "the cheapest that fits"),
-            ("sublet rent --image debian-12 --port 80 --for 30d --max-rate \"9 CTK/month\"", "a web server"),
+            ("sublet rent --image debian-12 --port 80 --for 30d --max-rate 9/month", "a web server"),
             ("sublet rent --trait region=eu-north-1 --yes", "without a question, for scripts"),
         ],
     ),
@@ -123,24 +123,18 @@ const EXAMPLES: &[(&[&str], &[Example])] = &[
     (
         &["offer"],
         &[
-            ("sublet offer post --memory 2G --units 4 --price \"9 CTK/h\"", "sell four machines"),
+            ("sublet offer post --memory 2G --units 4 --price 9/h", "sell four machines"),
             ("sublet offer list --image debian-12 --sort points --limit 10", "what others sell"),
         ],
     ),
     (
         &["offer", "list"],
-        &[(
-            "sublet offer list --trait region=eu-north-1 --min-points 100 --max-price \"5 CTK/h\"",
-            "good and near",
-        )],
+        &[("sublet offer list --trait region=eu-north-1 --min-points 100 --max-price 5/h", "good and near")],
     ),
     (
         &["bid"],
         &[
-            (
-                "sublet bid post --memory 1G --max-rate \"5 CTK/h\" --for 1d",
-                "wait for a machine at this price",
-            ),
+            ("sublet bid post --memory 1G --max-rate 5/h --for 1d", "wait for a machine at this price"),
             ("sublet bid explain 9ead", "why nothing fits"),
         ],
     ),
@@ -148,10 +142,7 @@ const EXAMPLES: &[(&[&str], &[Example])] = &[
         &["deploy"],
         &[
             ("sublet deploy plan shop.yaml", "what it would change and cost"),
-            (
-                "sublet deploy apply shop.yaml --input \"top_price=9 CTK/h\" --watch",
-                "make it so, and keep it so",
-            ),
+            ("sublet deploy apply shop.yaml --input replicas=3 --watch", "make it so, and keep it so"),
             ("sublet deploy show shop", "machines, money, what has happened"),
         ],
     ),

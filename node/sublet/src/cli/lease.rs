@@ -90,7 +90,7 @@ pub(super) enum Lease {
         #[arg(long = "for", default_value = "1h", value_parser = values::lease_duration)]
         #[arg(value_name = "DURATION")]
         duration: u32,
-        /// Top rate, for example "9 CTK/h"; by default that of the first lease's bid.
+        /// Top rate, for example 9/h; by default that of the first lease's bid.
         #[arg(long, value_parser = values::rate, value_name = "PRICE")]
         max_rate: Option<u64>,
         /// Wait until the machine accepts logins.

@@ -25,7 +25,7 @@ pub(super) struct Migrate {
     /// rented with. May be repeated.
     #[arg(long = "trait", value_name = "KEY=VALUE", value_parser = values::one_trait)]
     traits: Vec<String>,
-    /// Top rate there, for example "9 CTK/h"; by default that of the machine's bid.
+    /// Top rate there, for example 9/h; by default that of the machine's bid.
     #[arg(long, value_parser = values::rate, value_name = "PRICE")]
     max_rate: Option<u64>,
     /// Only while it runs: it stands still for a moment, and is the same one there. By default so where both hosts are of one kind.

@@ -62,6 +62,7 @@ mod peer;
 mod ports;
 mod power;
 mod provider;
+mod public_faucet;
 mod reach;
 mod rent;
 mod ssh_config;

@@ -18,9 +18,10 @@ impl Native {
         Self(match deployment.map(|deployment| deployment.chain_id) {
             // Ethereum, its test networks, the largest chains above it, and development chains.
             Some(1 | 10 | 324 | 8453 | 31337 | 42161 | 59144 | 560_048 | 11_155_111) => "ETH",
+            Some(84_532 | 421_614 | 11_155_420) => "ETH",
             Some(56) => "BNB",
-            Some(100) => "xDAI",
-            Some(137) => "POL",
+            Some(100 | 10_200) => "xDAI",
+            Some(137 | 80_002) => "POL",
             Some(43114) => "AVAX",
             _ => "of the chain's currency",
         })

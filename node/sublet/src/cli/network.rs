@@ -5,23 +5,24 @@ use std::{
     time::Duration,
 };
 
+use alloy_primitives::Address;
 use anyhow::{Context as _, bail};
 use clap::{Args, Subcommand};
 use libp2p::PeerId;
 use serde::Serialize;
 use sublet_api::types::Status;
 use sublet_base::text_file;
-use sublet_chain::{
-    ChainError, ChainOptions, Check, DeployOptions, Deployment, check_deployment, deploy, gas_money,
-};
+use sublet_chain::{ChainError, ChainOptions, Check, DeployOptions, Deployment, check_deployment, gas_money};
 use sublet_keys::{Stored, passphrase::Passphrase};
 
 use super::{
     Context, Refused, Shown,
     background::{self, NodeArgs},
+    chain::deploy_into,
     faucet::GAS_MONEY_WEI,
     join::{WalletArgs, free_listen, make_home, passphrase_of},
     output::{facts, note},
+    public_faucet::PublicFaucet,
     values,
 };
 use crate::{
@@ -41,6 +42,8 @@ pub(super) enum NetworkCommand {
     /// Write the market of this home into a file that `sublet up --network` takes, signed with the node's identity. Without a
     /// home it makes a new market first: wallet, contracts, first peer.
     Create(Box<Create>),
+    /// Serve a web page that gives newcomers tokens and gas from this home's wallet, within limits.
+    Faucet(PublicFaucet),
     /// Check a network file's signature, and show what is in it.
     Show(Source),
     /// Check a network file against the chain too: each endpoint must serve its contracts, with the code that this binary
@@ -69,6 +72,9 @@ pub(super) struct Create {
     /// Address on which the first peer listens, where this makes a new market.
     #[arg(long, value_name = "MULTIADDR", value_parser = values::listen_address)]
     listen: Vec<String>,
+    /// Token of a new market: an ERC-20 of at most 18 decimals, such as USDC; a new CloudToken by default.
+    #[arg(long, value_name = "ADDRESS")]
+    token: Option<Address>,
     /// Web page on which newcomers get tokens and gas money.
     #[arg(long, value_name = "URL")]
     faucet: Option<String>,
@@ -99,6 +105,7 @@ impl NetworkCommand {
     pub(super) async fn run(self, context: &Context) -> anyhow::Result<()> {
         match self {
             Self::Create(command) => command.run(context).await,
+            Self::Faucet(command) => command.run(context).await,
             Self::Show(source) => {
                 let file = load(&source.from, source.publisher).await?;
                 context.output.print(&file, describe)
@@ -141,6 +148,12 @@ impl Create {
         };
         let deployment = Deployment::read(&config.chain.deployment)?;
         deployment.require_current()?;
+        if self.token.is_some_and(|token| token != deployment.token) {
+            let (symbol, token) = (&deployment.symbol, deployment.token);
+            bail!(
+                "this home's market is paid in {symbol} ({token}): leave out --token, or make a new market with another --home"
+            );
+        }
         let (name, rpc_urls) = (self.name, self.rpc_url);
         let network = Network {
             name,
@@ -173,7 +186,7 @@ impl Create {
         Ok(typed)
     }
 
-    /// Deploys token and Market from the home's wallet, which then holds the token's whole supply.
+    /// Deploys the contracts from the home's wallet, which then holds the whole supply of a new token.
     async fn found(
         &self,
         context: &Context,
@@ -191,11 +204,13 @@ impl Create {
             Err(error) => return Err(error.into()),
         }
         note(format_args!("deploying the contracts to {url}…"));
-        let deployed = deploy(url, signer, DeployOptions::default()).await;
+        let options = DeployOptions { token: self.token, ..DeployOptions::default() };
+        let deployed = deploy_into(&config.chain.deployment, url, signer, options).await;
         let (deployment, _) = deployed.context("no market yet; the same command goes on from here")?;
-        deployment.write(&config.chain.deployment)?;
         deployment.unit().adopt();
-        note(format_args!("the wallet {address} holds all {} that there are", deployment.symbol));
+        if self.token.is_none() {
+            note(format_args!("the wallet {address} holds all {} that there are", deployment.symbol));
+        }
         Ok(())
     }
 }

@@ -26,7 +26,7 @@ pub(super) enum Offer {
         /// The offer's series or its first digits, as `sublet offer list` shows it.
         #[arg(value_parser = values::series)]
         series: String,
-        /// Price of one unit, for example "9 CTK/h".
+        /// Price of one unit, for example 9/h.
         #[arg(long, value_parser = values::rate, value_name = "PRICE", required_unless_present = "units")]
         price: Option<u64>,
         /// Number of units for sale.
@@ -58,7 +58,7 @@ pub(super) struct Post {
     #[arg(long, default_value = "1", value_parser = values::units)]
     #[arg(value_name = "N", help_heading = "Machine")]
     units: u32,
-    /// Price of one unit, for example "0.0025 CTK/s" or "9 CTK/h".
+    /// Price of one unit, for example 0.0025/s or 9/h.
     #[arg(long, value_parser = values::rate, value_name = "PRICE", help_heading = "Price and funds")]
     price: u64,
     /// Bond that you lock for a lease, as time at its rate, at most 1d.

@@ -44,7 +44,7 @@ pub(super) struct Which {
     /// Only those with so many virtual CPUs at least.
     #[arg(long, value_name = "N")]
     vcpus: Option<u32>,
-    /// Only those that cost no more, for example "9 CTK/h".
+    /// Only those that cost no more, for example 9/h.
     #[arg(long, value_parser = values::rate, value_name = "PRICE")]
     max_price: Option<u64>,
     /// Only those of providers with so many reputation points.

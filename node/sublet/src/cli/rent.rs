@@ -50,7 +50,7 @@ pub(super) struct Rent {
     #[arg(long = "for", default_value = "1h", value_parser = values::lease_duration)]
     #[arg(value_name = "DURATION", help_heading = "Time")]
     duration: u32,
-    /// Top rate: the most to pay, for example "9 CTK/h"; by default the price of the third cheapest
+    /// Top rate: the most to pay, for example 9/h; by default the price of the third cheapest
     /// provider that fits, and never more than three times the median.
     #[arg(long, value_parser = values::rate, value_name = "PRICE", help_heading = "Price and funds")]
     max_rate: Option<u64>,
@@ -127,7 +127,7 @@ impl Rent {
         let (missing, BidCheckExtras { validators_deposit, warnings, .. }) =
             (check.base.missing.0, check.extras);
         if missing > 0 {
-            can_deposit(&client.get("/v1/wallet").await?, missing)?;
+            can_deposit(context, &client.get("/v1/wallet").await?, missing).await?;
         }
         note(self.describe(&wish.unit, &estimate, deployment.params.notice, missing));
         if validators_deposit.0 > 0 {
@@ -251,7 +251,7 @@ async fn deposit(client: &ApiClient, amount: Amount) -> anyhow::Result<()> {
 }
 
 /// Whether the wallet has so much, and what sends it.
-fn can_deposit(wallet: &Wallet, missing: u128) -> Result<(), Refused> {
+async fn can_deposit(context: &Context, wallet: &Wallet, missing: u128) -> Result<(), Refused> {
     if missing > wallet.wallet.0 {
         return Err(Refused(format!(
             "this needs {} in the Market; {} is free there and {} in the wallet {}: get {} more (on a devnet, `sublet \
@@ -264,7 +264,7 @@ fn can_deposit(wallet: &Wallet, missing: u128) -> Result<(), Refused> {
         )));
     }
     // A deposit is a transaction of the wallet; what follows, the provider can send.
-    if wallet.gas_wei.0 == 0 {
+    if wallet.gas_wei.0 == 0 && !context.is_gas_free().await {
         return Err(Refused(format!(
             "the wallet {} has no gas money: send some of the chain's native currency to it (on a devnet, `sublet \
              faucet`)",

@@ -165,6 +165,7 @@ pub(super) async fn look(context: &Context) -> anyhow::Result<Standing> {
     });
     let wallet = wallet.ok();
     needs.extend(wallet.iter().flat_map(|wallet| of_wallet(wallet, running)));
+    excuse_free_gas(context, &mut needs).await;
     let mut offers = 0;
     if let (Some(client), Some(node)) = (&client, &node) {
         needs.extend(of_node(node));
@@ -179,6 +180,12 @@ pub(super) async fn look(context: &Context) -> anyhow::Result<Standing> {
     let well = needs.iter().all(|need| need.severity == Severity::Note);
     let (rents, sells) = (side(&leases, Role::Buyer), side(&leases, Role::Provider));
     Ok(Standing { well, node, wallet, rents, sells, offers, needs })
+}
+
+async fn excuse_free_gas(context: &Context, needs: &mut Vec<Condition>) {
+    if needs.iter().any(|need| need.kind == "gas_low") && context.is_gas_free().await {
+        needs.retain(|need| need.kind != "gas_low");
+    }
 }
 
 fn problem(kind: &str, what: impl Into<String>, remedy: impl Into<String>) -> Condition {

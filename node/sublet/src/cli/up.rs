@@ -118,7 +118,8 @@ impl Up {
                 Err(error) => return Err(error),
             }
         }
-        if wallet.gas_wei.0 == 0 || wallet.wallet.0.saturating_add(wallet.free.0) == 0 {
+        let lacks_gas = wallet.gas_wei.0 == 0 && !context.is_gas_free().await;
+        if lacks_gas || wallet.wallet.0.saturating_add(wallet.free.0) == 0 {
             return Err(Refused(how_to_pay_in(context, &wallet)).into());
         }
         let amount = missing(&wallet).min(wallet.wallet.0);

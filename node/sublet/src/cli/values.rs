@@ -18,9 +18,13 @@ use sublet_market::{
 
 /// An amount: `2.5 CTK`, or `2.5` for short.
 pub(super) fn amount(text: &str) -> Result<u128, String> {
-    let bare = text.trim().bytes().all(|b| b.is_ascii_digit() || b == b'.');
-    let text = if bare { format!("{} {}", text.trim(), Token::adopted()) } else { text.to_owned() };
+    let text = if is_bare(text) { format!("{} {}", text.trim(), Token::adopted()) } else { text.to_owned() };
     parse_amount(&text).map_err(|e| e.to_string())
+}
+
+/// Whether an amount leaves out the token's symbol.
+fn is_bare(text: &str) -> bool {
+    text.trim().bytes().all(|b| b.is_ascii_digit() || b == b'.')
 }
 
 /// An amount that is more than nothing.
@@ -31,9 +35,11 @@ pub(super) fn some_amount(text: &str) -> Result<u128, String> {
     }
 }
 
-/// A price: `0.0025 CTK/s`, `9 CTK/h`.
+/// A price: `0.0025 CTK/s`, `9 CTK/h`, or `9/h` for short.
 pub(super) fn rate(text: &str) -> Result<u64, String> {
-    parse_rate(text).map_err(|e| e.to_string())
+    let bare = text.split_once('/').filter(|(amount, _)| is_bare(amount));
+    let named = bare.map(|(amount, time)| format!("{} {}/{time}", amount.trim(), Token::adopted()));
+    parse_rate(named.as_deref().unwrap_or(text)).map_err(|e| e.to_string())
 }
 
 /// How long a lease may be: the contract's bounds.

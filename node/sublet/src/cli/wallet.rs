@@ -49,7 +49,7 @@ pub(super) enum Wallet {
     History(History),
     /// Move tokens from the wallet into the Market, where bids and bonds are paid from (needs no running node).
     Deposit {
-        /// Amount of tokens, for example `10` or `2.5 CTK`.
+        /// Amount of tokens, for example `10` or `2.5`.
         #[arg(value_parser = values::some_amount, value_name = "AMOUNT")]
         amount: u128,
         #[command(flatten)]
@@ -57,7 +57,7 @@ pub(super) enum Wallet {
     },
     /// Move free tokens from the Market back to the wallet (needs no running node).
     Withdraw {
-        /// Amount of tokens, for example `10` or `2.5 CTK`.
+        /// Amount of tokens, for example `10` or `2.5`.
         #[arg(value_parser = values::some_amount, value_name = "AMOUNT", required_unless_present = "all")]
         amount: Option<u128>,
         /// All that is free.
@@ -74,7 +74,7 @@ pub(super) enum Wallet {
         /// Who gets them.
         #[arg(value_name = "ADDRESS")]
         to: Address,
-        /// Amount of tokens, for example `10` or `2.5 CTK`.
+        /// Amount of tokens, for example `10` or `2.5`.
         #[arg(value_parser = values::some_amount, value_name = "AMOUNT")]
         amount: u128,
         /// Skip the confirmation.

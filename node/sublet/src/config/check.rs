@@ -94,6 +94,10 @@ impl ChainConfig {
             return wrong("chain.fallback_rpc_urls", problem);
         }
         time("chain.poll", self.poll, Duration::from_millis(50), HOUR, SECOND)?;
+        time("chain.idle_poll", self.idle_poll, Duration::ZERO, 90 * SECOND, 60 * SECOND)?;
+        if self.ws_url.as_ref().is_some_and(|url| !url.starts_with("ws://") && !url.starts_with("wss://")) {
+            return wrong("chain.ws_url", "must be a WebSocket URL, for example \"wss://rpc.example.org\"");
+        }
         number("chain.confirmations", self.confirmations, 0, 10_000, 2)?;
         number("chain.max_tip_gwei", self.max_tip_gwei, 0, 1_000_000_000, 50)?;
         number("chain.max_fee_gwei", self.max_fee_gwei, 1, 1_000_000_000, 500)

@@ -3,6 +3,7 @@
 //! Facts are gathered by `cli/doctor.rs`, from the running node, the chain and this host; what they mean is judged
 //! here and in [`host`], by pure functions.
 
+mod endpoint;
 pub mod host;
 mod money;
 
@@ -16,6 +17,7 @@ use sublet_api::{
 };
 use sublet_chain::{ChainError, EndpointSight};
 
+pub use self::endpoint::endpoint;
 pub use self::money::{funds, gas};
 
 /// Blocks are made by clocks that differ by some seconds.

@@ -13,9 +13,12 @@ const FEW_TRADES: u128 = 10;
 #[must_use]
 pub fn gas(wallet: &Wallet, price_wei: u128) -> Finding {
     const PART: &str = "gas money";
+    if price_wei == 0 {
+        return Finding::ok(PART, "gas is free on this chain");
+    }
     let have = wallet.gas_wei.0;
     let key = wallet.operator.as_ref().map_or(wallet.address, |operator| operator.key);
-    let trades = have / price_wei.saturating_mul(TRADE_GAS).max(1);
+    let trades = have / price_wei.saturating_mul(TRADE_GAS);
     let remedy = format!("send some of the chain's native currency to {key}");
     match trades {
         0 => Finding::of(PART, Verdict::Failed, format!("{have} wei do not pay for one trade"), remedy),
@@ -70,7 +73,7 @@ mod tests {
         let few = at_price(3);
         assert!(few.verdict == Verdict::Warning && few.detail.contains("3 more"), "{few:?}");
         assert_eq!(at_price(10).verdict, Verdict::Ok);
-        assert_eq!(gas(&wallet(100, 0), 0).verdict, Verdict::Ok, "a chain without fees");
+        assert_eq!(gas(&wallet(0, 0), 0).verdict, Verdict::Ok, "a chain without fees");
     }
 
     #[test]

@@ -326,7 +326,7 @@ pub(super) fn info(records: &Records<'_>, lease: ChainLease) -> Result<LeaseInfo
         metered_seconds: meter.seconds,
         metered: Amount(u128::from(view.rate) * u128::from(meter.seconds)),
         bond: Amount(u128::from(view.rate) * u128::from(view.bond_seconds)),
-        ended: ended(&lease.events),
+        ended: ended(&lease.events).or_else(|| ended_unseen(&lease)),
         provider_phase: promise.as_ref().map(|p| p.phase),
         instance: promise.as_ref().and_then(|p| p.instance.clone()),
         // The file of a lease keeps it; the machine is gone.
@@ -385,6 +385,22 @@ impl Meter {
         let until = lease.end.as_ref().map_or(now, |end| end.at).min(u64::from(lease.view.funded_until));
         Self { started_at, seconds: until.saturating_sub(started_at) }
     }
+}
+
+/// An end whose event the endpoint had pruned. What it moved is unknown, so it shows no payment and no loss.
+fn ended_unseen(lease: &ChainLease) -> Option<LeaseEnded> {
+    let (end, none) = (lease.end.as_ref()?, Amount(0));
+    let bond_to_provider = Amount(u128::from(lease.view.rate) * u128::from(lease.view.bond_seconds));
+    Some(LeaseEnded {
+        reason: end.reason,
+        at: end.at,
+        paid: none,
+        fee: none,
+        burned: none,
+        refunded: none,
+        bond_to_provider,
+        penalty: none,
+    })
 }
 
 /// The sums over a lease that has ended.

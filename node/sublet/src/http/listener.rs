@@ -47,6 +47,10 @@ const LAST_WORDS: Duration = Duration::from_secs(1);
 /// Without descriptors, accepting fails at once, again and again.
 const ACCEPT_PAUSE: Duration = Duration::from_secs(1);
 
+/// The address that a request came from, among its extensions.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct ClientAddress(pub(crate) IpAddr);
+
 /// Serves `app` to `visitors` until `stop`, and then ends what was begun. The port stays taken, for whoever is next.
 pub async fn serve(listener: Arc<TcpListener>, app: Router, visitors: Visitors, stop: CancellationToken) {
     serve_over(listener, None, app, visitors, stop).await;
@@ -136,6 +140,7 @@ where
     let connection = super::legacy::Connection::default();
     let service = service_fn(|mut request: Request<Incoming>| {
         request.extensions_mut().insert(connection.clone());
+        request.extensions_mut().insert(ClientAddress(guest.source));
         guest.is_asking.store(true, Ordering::Relaxed);
         let answer = app.call(request);
         let guest = Arc::clone(&guest);

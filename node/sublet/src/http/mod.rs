@@ -44,9 +44,9 @@ use std::{net::SocketAddr, sync::Arc};
 
 use axum::{
     Extension, Json, Router,
-    extract::State,
+    extract::{Request, State},
     http::{HeaderValue, StatusCode, header},
-    middleware::{self, map_response},
+    middleware::{self, Next, map_response},
     response::{IntoResponse, Response},
     routing::{delete, get, post},
 };
@@ -131,11 +131,18 @@ pub fn serve(
     let home = state.home.clone();
     let feed = Feed::new()?;
     let watcher = events::watch(state.clone(), Arc::clone(&feed), stop.clone());
-    let routes = router(state).merge(events::routes(feed, stop.clone()));
+    let awake = middleware::from_fn_with_state(state.clone(), wake_watcher);
+    let routes = router(state).layer(awake).merge(events::routes(feed, stop.clone()));
     let (address, server) = serve_routes(doors, &home, routes, open, visitors, stop)?;
     Ok((address, async {
         tokio::join!(server, watcher);
     }))
+}
+
+/// An idle node polls the chain rarely, and its user is to see the present.
+async fn wake_watcher(State(state): State<ApiState>, request: Request, next: Next) -> Response {
+    state.core.chain.wake().await;
+    next.run(request).await
 }
 
 /// The same with routes of the caller's choice, which are for those who show the home's token.

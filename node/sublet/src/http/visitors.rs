@@ -20,7 +20,8 @@ use crate::metrics::requests::RequestCounters;
 /// The names of a listener, and what came to it.
 #[derive(Clone)]
 pub struct Visitors {
-    hosts: Arc<[String]>,
+    /// `None` for a listener that answers to any name.
+    hosts: Option<Arc<[String]>>,
     counters: RequestCounters,
 }
 
@@ -28,13 +29,18 @@ impl Visitors {
     /// For a listener that is known as `localhost` and by `hosts`.
     #[must_use]
     pub fn new(hosts: &[String], counters: RequestCounters) -> Self {
-        Self { hosts: hosts.into(), counters }
+        Self { hosts: Some(hosts.into()), counters }
+    }
+
+    /// For a listener that has nothing to hide from other sites.
+    pub(crate) fn public(counters: RequestCounters) -> Self {
+        Self { hosts: None, counters }
     }
 
     /// The same for a listener that others know by one more name.
     #[must_use]
     pub(super) fn known_as(&self, name: &str) -> Self {
-        let hosts = self.hosts.iter().cloned().chain([name.to_owned()]).collect();
+        let hosts = self.hosts.as_ref().map(|hosts| hosts.iter().cloned().chain([name.to_owned()]).collect());
         Self { hosts, counters: self.counters.clone() }
     }
 
@@ -51,10 +57,11 @@ impl Visitors {
     }
 
     fn are_meant(&self, host: &str) -> bool {
+        let Some(hosts) = &self.hosts else { return true };
         let Ok(authority) = host.parse::<Authority>() else { return false };
         let name = authority.host().trim_start_matches('[').trim_end_matches(']');
         let is = |own: &str| own.eq_ignore_ascii_case(name);
-        name.parse::<IpAddr>().is_ok() || is("localhost") || self.hosts.iter().any(|own| is(own))
+        name.parse::<IpAddr>().is_ok() || is("localhost") || hosts.iter().any(|own| is(own))
     }
 }
 

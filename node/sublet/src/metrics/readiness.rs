@@ -43,7 +43,7 @@ pub async fn look(core: &Core, offline_after: Duration) -> Readiness {
         Err(_) => Err(format!("the network task does not answer within {} s", P2P_LIMIT.as_secs())),
     };
     let store = core.store.check_writable().map_err(|error| error.to_string());
-    judge(core.chain.newest().age(), offline_after, network, store)
+    judge(core.chain.silence(), offline_after, network, store)
 }
 
 fn judge(

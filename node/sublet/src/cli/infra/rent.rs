@@ -23,7 +23,7 @@ pub(super) struct Rent {
     /// Who runs the machines. On the market, nothing goes on chain but leases.
     #[arg(long, value_enum, default_value_t = By::Hosts)]
     by: By,
-    /// The most for each machine, as in "0.1 CTK/h".
+    /// The most for each machine, as in 0.1/h.
     #[arg(long, value_parser = values::rate, value_name = "PRICE")]
     max_price: Option<u64>,
     /// How long is paid for in advance.

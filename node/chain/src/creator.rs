@@ -1,0 +1,140 @@
+//! Creates contracts, and records each in a progress file, so that a deployment that is cut short goes on where it stopped.
+
+use std::{collections::BTreeMap, io::ErrorKind, path::PathBuf};
+
+use alloy_primitives::{Address, B256, Bytes, TxKind, keccak256};
+use serde::{Deserialize, Serialize};
+use sublet_base::home::write_atomic;
+
+use super::{
+    call::TxReport,
+    client::report,
+    error::ChainError,
+    rpc::Rpc,
+    sender::{Sender, TxRequest},
+    verify::{CheckResult, same_code},
+};
+
+/// Gas for a creation beside its code: the transaction and the constructor's storage.
+const GAS_A_CONTRACT: u64 = 200_000;
+/// Gas for a byte of creation code: 200 to store it and 16 to send it.
+const GAS_A_BYTE: u64 = 216;
+
+/// A contract on the chain.
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+pub(crate) struct Created {
+    pub(crate) address: Address,
+    pub(crate) block: u64,
+}
+
+#[derive(Debug, Default, Serialize, Deserialize)]
+struct Progress {
+    salt: Option<B256>,
+    /// By the hash of the chain id, the deployer and the creation code with its arguments.
+    created: BTreeMap<B256, Created>,
+}
+
+/// Sends the creations of one command.
+pub(crate) struct Creator {
+    rpc: Rpc,
+    sender: Sender,
+    chain_id: u64,
+    file: Option<PathBuf>,
+    progress: Progress,
+    /// The sizes of the creation codes that are still to come, the next one first.
+    planned: Vec<usize>,
+    reports: Vec<TxReport>,
+}
+
+impl Creator {
+    pub(crate) fn new(rpc: Rpc, sender: Sender, chain_id: u64, planned: Vec<usize>) -> Self {
+        Self {
+            rpc,
+            sender,
+            chain_id,
+            file: None,
+            progress: Progress::default(),
+            planned,
+            reports: Vec::new(),
+        }
+    }
+
+    /// Reuses the contracts that `file` records, and records new ones there.
+    pub(crate) fn resume(&mut self, file: PathBuf) -> Result<(), ChainError> {
+        let wrong = |reason: String| ChainError::Progress { path: file.clone(), reason };
+        self.progress = match std::fs::read(&file) {
+            Ok(bytes) => serde_json::from_slice(&bytes).map_err(|error| wrong(error.to_string()))?,
+            Err(error) if error.kind() == ErrorKind::NotFound => Progress::default(),
+            Err(error) => return Err(wrong(error.to_string())),
+        };
+        self.file = Some(file);
+        Ok(())
+    }
+
+    /// The random salt of the earlier run, or else `fresh`.
+    pub(crate) fn salt(&mut self, fresh: B256) -> B256 {
+        *self.progress.salt.get_or_insert(fresh)
+    }
+
+    /// The next of the planned contracts. Nothing is sent unless the balance covers all that are left.
+    pub(crate) async fn create(&mut self, call: &'static str, code: Bytes) -> Result<Created, ChainError> {
+        let key = keccak256([&self.chain_id.to_be_bytes(), self.sender.address().as_slice(), &code].concat());
+        let created = match self.progress.created.get(&key).copied() {
+            Some(earlier) if self.is_there(call, earlier.address, &code).await? => earlier,
+            _ => Box::pin(self.send(call, code)).await?,
+        };
+        self.planned.drain(..self.planned.len().min(1));
+        self.progress.created.insert(key, created);
+        self.save()?;
+        Ok(created)
+    }
+
+    /// The transactions of this run.
+    pub(crate) fn into_reports(self) -> Vec<TxReport> {
+        self.reports
+    }
+
+    async fn is_there(&self, call: &'static str, address: Address, code: &Bytes) -> Result<bool, ChainError> {
+        Ok(self.rpc.has_code(address).await?
+            && same_code(&self.rpc, call, address, code.clone()).await?.verdict != CheckResult::Differs)
+    }
+
+    async fn send(&mut self, call: &'static str, input: Bytes) -> Result<Created, ChainError> {
+        if self.reports.is_empty() {
+            self.check_total().await?;
+            // A folder that takes no file shows before any gas is spent.
+            self.save()?;
+        }
+        let receipt = self
+            .sender
+            .send(&TxRequest { call, to: TxKind::Create, input, value: 0, at_stake: None })
+            .await?;
+        let address = receipt.contract_address.ok_or_else(|| ChainError::Decode {
+            what: "the receipt of a deployment",
+            reason: "it names no contract".into(),
+        })?;
+        let report = report(call, &receipt, address)?;
+        let block = report.block;
+        self.reports.push(report);
+        Ok(Created { address, block })
+    }
+
+    async fn check_total(&self) -> Result<(), ChainError> {
+        let (address, bytes) = (self.sender.address(), self.planned.iter().sum::<usize>());
+        let gas = self.planned.len() as u64 * GAS_A_CONTRACT + bytes as u64 * GAS_A_BYTE;
+        // The sender offers a quarter more than a transaction takes.
+        let (need, have) =
+            tokio::try_join!(self.sender.price(gas + gas / 4, bytes), self.rpc.balance(address))?;
+        if have < need {
+            return Err(ChainError::GasMoney { call: "deploying the contracts", address, have, need });
+        }
+        Ok(())
+    }
+
+    fn save(&self) -> Result<(), ChainError> {
+        let Some(file) = &self.file else { return Ok(()) };
+        let wrong = |reason: String| ChainError::Progress { path: file.clone(), reason };
+        let text = serde_json::to_string_pretty(&self.progress).map_err(|error| wrong(error.to_string()))?;
+        write_atomic(file, &text, 0o644).map_err(|error| wrong(error.to_string()))
+    }
+}

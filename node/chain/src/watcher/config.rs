@@ -1,0 +1,86 @@
+//! The watcher's settings.
+
+use std::time::Duration;
+
+use alloy::{eips::BlockNumberOrTag, providers::Provider as _};
+use serde::{Deserialize, Serialize};
+
+use crate::{
+    error::ChainError,
+    rpc::{Head, Rpc},
+};
+
+/// Which blocks count as confirmed on the chain's word, before `confirmations` others lie on top of them.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Finality {
+    /// None: only the depth counts.
+    #[default]
+    Depth,
+    /// Those up to the tag `safe`.
+    Safe,
+    /// Those up to the tag `finalized`.
+    Finalized,
+}
+
+impl Finality {
+    /// Its name in `node.toml`.
+    #[must_use]
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            Self::Depth => "depth",
+            Self::Safe => "safe",
+            Self::Finalized => "finalized",
+        }
+    }
+
+    /// The block that has this tag, if the endpoint knows the tag.
+    pub(crate) async fn block(self, rpc: &Rpc) -> Result<Option<Head>, ChainError> {
+        let tag = match self {
+            Self::Depth => return Ok(None),
+            Self::Safe => BlockNumberOrTag::Safe,
+            Self::Finalized => BlockNumberOrTag::Finalized,
+        };
+        let found = rpc.ask_optional("eth_getBlockByNumber", rpc.provider().get_block_by_number(tag)).await?;
+        Ok(found.ok().flatten().map(|block| Head::from(&block.header)))
+    }
+}
+
+/// How the chain is watched.
+#[derive(Debug, Clone)]
+pub struct WatchConfig {
+    /// How often the head is asked for.
+    pub poll: Duration,
+    /// How many blocks must lie on top of an event before it is handed on.
+    pub confirmations: u64,
+    /// Which blocks are handed on sooner.
+    pub finality: Finality,
+    /// How often the head is asked for while nobody calls [`crate::Chain::follow_closely`]; no effect unless it is above `poll`.
+    pub idle_poll: Duration,
+    /// A WebSocket endpoint that announces new blocks, so that polls without one are saved.
+    pub ws_url: Option<String>,
+    /// When the node's key was made, Unix seconds of the wall clock. No older event is about it.
+    pub created_at: Option<u64>,
+    /// The most blocks in one batch.
+    pub max_range: u64,
+    /// The longest pause between two tries while the RPC fails.
+    pub max_backoff: Duration,
+    /// How often it is looked whether another endpoint serves better, while the one in use does not fail.
+    pub compare_every: Duration,
+}
+
+impl Default for WatchConfig {
+    fn default() -> Self {
+        Self {
+            poll: Duration::from_secs(1),
+            confirmations: 2,
+            finality: Finality::Depth,
+            idle_poll: Duration::ZERO,
+            ws_url: None,
+            created_at: None,
+            max_range: 2_000,
+            max_backoff: Duration::from_secs(15),
+            compare_every: Duration::from_secs(20),
+        }
+    }
+}
