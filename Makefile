@@ -36,6 +36,12 @@ debian-test: tools build ## Build a whole Debian 12, boot it as tenants get it, 
 # With --examples cargo chooses the features that tests get: without, much would be compiled a second time for them.
 WORKSPACE := --workspace --bins --examples
 
+.PHONY: claim-target
+claim-target:
+	@scripts/claim-target
+
+build lint docs package bench scale fuzz fuzz-corpus: claim-target
+
 .PHONY: build
 build: ## Build the binary and the harness
 	cargo build --locked $(WORKSPACE)
@@ -53,6 +59,15 @@ experiments: tools guest build ## The three reference experiments (ADAPTER=aws: 
 compose-test: build ## Trades between containers: one on QEMU, one on EC2 (installs docker if there is none)
 	@scripts/docker-up && $(BIN)/suite compose
 
+.PHONY: public-market-test
+public-market-test: compose-test ## The compose file of a public test market, on a development chain: a newcomer joins
+	@scripts/public-market-test
+
+.PHONY: chains-test
+chains-test: tools guest build ## A market's first day behind each profile of real RPC endpoints: reports/chains.json
+	@rm -rf reports/chains; trap 'scripts/report-rows chains' EXIT; \
+	  $(NEXTEST) --ignore-default-filter --test-threads 9 -E 'test(/^chains::profiles::each::/)'
+
 .PHONY: interop-test
 interop-test: tools guest build ## js-libp2p, viem, eth-account and did-jwt-vc: a peer, a buyer and a reader of credentials that are not ours
 	@scripts/npm-install tests/interop "js-libp2p, viem and did-jwt-vc, for a foreign peer"
@@ -62,6 +77,8 @@ interop-test: tools guest build ## js-libp2p, viem, eth-account and did-jwt-vc: 
 .PHONY: cluster-test
 cluster-test: tools guest build ## Machines of an Incus or LXD server, and of a cluster of three: reports/cluster.json, and the experiments; needs root
 	@scripts/incus-up >/dev/null && scripts/incus-cluster-up >/dev/null && rm -rf reports/cluster
+	@scripts/incus-remote-up >/dev/null
+	@INCUS_TEST_SERVER=remote $(NEXTEST) --ignore-default-filter -E 'binary_id(sublet-adapter-incus::it) - test(/^(cluster|remote)::/)'
 	@$(NEXTEST) --ignore-default-filter -E 'binary_id(sublet-adapter-incus::it)'
 	@scripts/report-rows cluster && $(BIN)/experiments --adapter incus
 
@@ -110,7 +127,7 @@ attack-test: tools guest build ## What strangers, partners, endpoints and tenant
 .PHONY: machine-test
 machine-test: tools guest build ## What a tenant gets of a machine, seen from inside real ones: reports/machine.json
 	@rm -rf reports/machine
-	@$(NEXTEST) --ignore-default-filter -E 'test(/^(machines|own_image)::/) - test(/^machines::packages::/) | binary_id(sublet-adapter-hypervisor::it) & test(/^(images|uefi)::/)'
+	@$(NEXTEST) --ignore-default-filter -E 'test(/^(machines|own_image)::/) - test(/^machines::packages::/) | binary_id(sublet-adapter-hypervisor::it) & test(/^(grub|images|uefi)::/)'
 	@scripts/report-rows machine && scripts/report-tests machine
 
 .PHONY: soak
@@ -153,9 +170,9 @@ examples-test: tools guest build ## The examples of the README and the manual, a
 	@$(NEXTEST) --ignore-default-filter -E 'binary_id(sublet-tests::it) & test(/^examples::/)'
 
 .PHONY: long-test
-long-test: tools guest build ## The end-to-end tests that make test leaves out, but for those of Debian and Incus (ONLY=moves:: chooses by name)
+long-test: tools guest build ## The end-to-end tests that make test leaves out, but for those of Debian, Incus and RPC profiles (ONLY=moves:: chooses by name)
 	@$(NEXTEST) --ignore-default-filter $(ONLY) \
-	  -E 'all() - default() - binary_id(sublet-adapter-incus::it) - test(/^(debian|machines::packages)::/)'
+	  -E 'all() - default() - binary_id(sublet-adapter-incus::it) - test(/^(debian|machines::packages|chains::profiles::each)::/)'
 
 .PHONY: install-test
 install-test: tools ## cargo install --git of the last commit, then a machine on sublet devnet, outside the checkout
