@@ -50,6 +50,8 @@ impl Market {
         let mut net = Devnet::start_on(chain, options).await.unwrap();
 
         let (deployer, proxy) = (net.wallet().await.unwrap(), endpoint(&net.anvil, quirks).await);
+        // A node that lags must know of the deployer's funds too.
+        net.anvil.mine(2).await.unwrap();
         let (key, out) = (key_file(dir.path(), &deployer), dir.path().join("deployment.json"));
         let args =
             ["chain", "deploy", "--rpc-url", proxy.url(), "--key", &key, "--out", out.to_str().unwrap()];
