@@ -25,10 +25,7 @@ pub(crate) async fn bridge(core: &Core, from: u64, to: u64) -> Result<(), Engine
         read_state(core, *id, until).await?;
     }
     core.refresh_maker(core.account.maker()).await?;
-    // A store that reads from the market's first block may have lost its leases.
-    if ids.is_empty() && from > core.chain.deployment().block {
-        return Ok(());
-    }
+    // Also without open trades: the store may be new, or from an old backup.
     let what = format!(
         "the RPC has pruned the logs of blocks {from} to {to}: bills lack their payments, and a lease from then that this \
          node has no record of is not found"
@@ -48,29 +45,26 @@ pub(crate) async fn bridge(core: &Core, from: u64, to: u64) -> Result<(), Engine
 async fn read_state(core: &Core, id: B256, until: u64) -> Result<(), EngineError> {
     let seen = core.chain.undisputed_lease(id).await?;
     let (view, us) = (seen.view, core.account.maker());
-    let mut lease = match core.store.get::<ChainLease>(id.as_slice())? {
-        Some(known) => known,
-        None if matches!(view.state, LeaseState::Opened | LeaseState::Active)
-            && [view.buyer, view.provider].contains(&us) =>
-        {
-            ChainLease {
-                id,
-                view: view.clone(),
-                changed_at: Some(seen.height),
-                events: Vec::new(),
-                end: None,
-            }
-        }
-        None => return Ok(()),
-    };
     // An ended lease is funded until its end, which a notice may have put off. A later end has its event.
     let at = u64::from(view.funded_until);
     let is_in_gap = |reason: &EndReason| {
         *reason == EndReason::Aborted || at <= until.saturating_add(core.chain.params().notice.into())
     };
-    if view.state == LeaseState::Ended && lease.end.is_none() {
-        lease.end = view.reason.filter(is_in_gap).map(|reason| LeaseEnd { reason, at: at.min(until) });
+    let known = core.store.update(id.as_slice(), |lease: &mut ChainLease| {
+        if view.state == LeaseState::Ended && lease.end.is_none() {
+            lease.end = view.reason.filter(is_in_gap).map(|reason| LeaseEnd { reason, at: at.min(until) });
+        }
+        lease.saw(view.clone(), seen.height, 0);
+    })?;
+    let is_open = matches!(view.state, LeaseState::Opened | LeaseState::Active);
+    if known.is_none() && is_open && [view.buyer, view.provider].contains(&us) {
+        core.store.put(&ChainLease {
+            id,
+            view,
+            changed_at: Some(seen.height),
+            events: Vec::new(),
+            end: None,
+        })?;
     }
-    lease.saw(view, seen.height, 0);
-    Ok(core.store.put(&lease)?)
+    Ok(())
 }
