@@ -121,6 +121,8 @@ struct Shared {
     frozen: AtomicU64,
     /// Counts the requests: the source of what looks like chance.
     requests: AtomicU64,
+    /// The same, but a batch counts once.
+    posts: AtomicU64,
     /// How many of them read a contract.
     reads: AtomicU64,
     /// How many were refused for their rate or their range of blocks.
@@ -138,6 +140,7 @@ impl RpcProxy {
             fault: Mutex::new(Fault::None),
             frozen: AtomicU64::new(0),
             requests: AtomicU64::new(0),
+            posts: AtomicU64::new(0),
             reads: AtomicU64::new(0),
             refusals: AtomicU64::new(0),
             recent: Mutex::default(),
@@ -166,7 +169,13 @@ impl RpcProxy {
         &self.url
     }
 
-    /// How many requests have come.
+    /// How many HTTP requests have come.
+    #[must_use]
+    pub fn posts(&self) -> u64 {
+        self.shared.posts.load(Ordering::Relaxed)
+    }
+
+    /// How many JSON-RPC requests have come, alone or in batches.
     #[must_use]
     pub fn requests(&self) -> u64 {
         self.shared.requests.load(Ordering::Relaxed)
@@ -220,8 +229,30 @@ impl Shared {
 }
 
 async fn answer(State(shared): State<Arc<Shared>>, body: Bytes) -> Response {
+    shared.posts.fetch_add(1, Ordering::Relaxed);
+    let batch = match serde_json::from_slice(&body).unwrap_or_default() {
+        Value::Array(batch) => batch,
+        request => return answer_one(shared, request).await,
+    };
+    if matches!(shared.fault(), Fault::Quirks(quirks) if quirks.contains(&Quirk::NoBatches)) {
+        return refuse_as(&Value::Null, -32_600, "this plan takes no batches");
+    }
+    let mut answers = Vec::new();
+    // JSON-RPC allows any order.
+    for request in batch.into_iter().rev() {
+        let response = answer_one(Arc::clone(&shared), request).await;
+        if !response.status().is_success() {
+            return response;
+        }
+        let body = axum::body::to_bytes(response.into_body(), usize::MAX).await.unwrap_or_default();
+        let Ok(said) = serde_json::from_slice(&body) else { return cut() };
+        answers.push(said);
+    }
+    reply(&Value::Array(answers))
+}
+
+async fn answer_one(shared: Arc<Shared>, request: Value) -> Response {
     shared.requests.fetch_add(1, Ordering::Relaxed);
-    let request: Value = serde_json::from_slice(&body).unwrap_or_default();
     shared.reads.fetch_add(u64::from(request["method"] == "eth_call"), Ordering::Relaxed);
     match shared.fault() {
         Fault::None => forward(&shared, &shared.upstream, &request).await,

@@ -1,4 +1,5 @@
 //! The only caller of `eth_getLogs`. It finds the widest range that an endpoint serves by bisection, and remembers it.
+//! Behind a narrow limit it asks for several ranges in one JSON-RPC batch.
 
 use std::{
     ops::RangeInclusive,
@@ -8,8 +9,11 @@ use std::{
 
 use alloy::{
     providers::Provider as _,
-    rpc::types::{Filter, Log},
-    transports::{RpcError, TransportError},
+    rpc::{
+        client::BatchRequest,
+        types::{Filter, Log},
+    },
+    transports::{RpcError, TransportError, TransportResult},
 };
 
 use super::{error::ChainError, rpc::Rpc, transport::mentions};
@@ -20,6 +24,10 @@ const MAX_SPAN: u64 = 100_000;
 const SLOW_SPAN: u64 = 2_000;
 /// Requests that a caller with a cursor makes before it moves the cursor.
 const PAGES_A_STEP: u64 = 20;
+/// Ranges in one batch: free plans often take no more.
+const BATCH: u64 = 10;
+/// How long ranges are asked for one by one after a batch has failed.
+const UNBATCHED_FOR: Duration = Duration::from_secs(600);
 /// A limit is tried again after this time: it may have been one on results, in a busy range.
 const REMEMBERED_FOR: Duration = Duration::from_secs(3_600);
 /// Blocks that are skipped beyond the pruned ones, because pruning goes on during the search.
@@ -34,6 +42,7 @@ const TOO_WIDE: [&str; 7] = ["range", "limit", "exceed", "too many", "too large"
 pub(crate) struct SpanLimit {
     served: u64,
     refused: Option<(u64, Instant)>,
+    batch_failed: Option<Instant>,
 }
 
 impl SpanLimit {
@@ -44,6 +53,12 @@ impl SpanLimit {
             Some((refused, _)) if self.served == 0 => (refused / 4).max(1),
             Some((refused, _)) => self.served.midpoint(refused),
         }
+    }
+
+    /// The blocks that one batch spans, once the limit is known exactly and if it is narrow.
+    fn batch_span(&self) -> Option<u64> {
+        let is_allowed = self.batch_failed.is_none_or(|at| at.elapsed() >= UNBATCHED_FOR);
+        (is_allowed && self.span() == self.served).then(|| (self.served * BATCH).min(SLOW_SPAN))
     }
 
     fn note_served(&mut self, span: u64) {
@@ -63,6 +78,16 @@ impl SpanLimit {
 pub(crate) enum Start {
     Oldest,
     Newest,
+}
+
+impl Start {
+    /// So many blocks from this end of `first..=last`.
+    fn take(self, span: u64, first: u64, last: u64) -> (u64, u64) {
+        match self {
+            Self::Oldest => (first, first + (span - 1)),
+            Self::Newest => (last - (span - 1), last),
+        }
+    }
 }
 
 /// All logs of some blocks, the oldest first.
@@ -109,12 +134,19 @@ impl Rpc {
     ) -> Result<Page, ChainError> {
         // Remembered only once a request succeeds: an endpoint that refuses everything has no limit on ranges.
         let (mut limit, mut at_most) = (*self.span_limit(), last.saturating_sub(first).saturating_add(1));
+        if let Some(span) =
+            limit.batch_span().map(|span| span.min(at_most)).filter(|span| *span > limit.served)
+        {
+            let (from, to) = start.take(span, first, last);
+            if let Ok(Ok(logs)) = self.ask_raw(self.log_batch(filter, from..=to, limit.served)).await {
+                return Ok(Page { blocks: from..=to, logs });
+            }
+            // The single request below finds out whether more is wrong than the batch.
+            limit.batch_failed = Some(Instant::now());
+        }
         loop {
             let span = limit.span().min(at_most);
-            let (from, to) = match start {
-                Start::Oldest => (first, first + (span - 1)),
-                Start::Newest => (last - (span - 1), last),
-            };
+            let (from, to) = start.take(span, first, last);
             let ranged = filter.clone().from_block(from).to_block(to);
             let (cause, error) = match self.ask_raw(self.provider().get_logs(&ranged)).await {
                 Ok(Ok(mut logs)) => {
@@ -136,6 +168,28 @@ impl Rpc {
                 _ => return Err(error),
             }
         }
+    }
+
+    /// Asks for `blocks` in ranges of `span`, all in one HTTP request. Fails unless every range is answered.
+    async fn log_batch(
+        &self,
+        filter: &Filter,
+        blocks: RangeInclusive<u64>,
+        span: u64,
+    ) -> TransportResult<Vec<Log>> {
+        let (mut batch, last) = (BatchRequest::new(self.provider().client()), *blocks.end());
+        let mut answers = Vec::new();
+        for from in blocks.step_by(usize::try_from(span).unwrap_or(usize::MAX)) {
+            let ranged = filter.clone().from_block(from).to_block(last.min(from.saturating_add(span - 1)));
+            answers.push(batch.add_call::<_, Vec<Log>>("eth_getLogs", &(ranged,))?);
+        }
+        batch.send().await?;
+        let mut logs = Vec::new();
+        for answer in answers {
+            logs.extend(answer.await?);
+        }
+        logs.sort_by_key(position);
+        Ok(logs)
     }
 
     /// All logs of `first..=last`, the oldest first.

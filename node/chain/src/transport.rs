@@ -77,6 +77,8 @@ impl Link {
             };
             let pause = match outcome {
                 Outcome::Answered => None,
+                // A batch may exceed the rate limit by itself. Its caller falls back to single requests.
+                Outcome::Limited if matches!(request, RequestPacket::Batch(_)) => None,
                 Outcome::Lost => losses.next(),
                 Outcome::Lagging => lags.next(),
                 Outcome::Limited => limits.next(),

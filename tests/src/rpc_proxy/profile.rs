@@ -43,6 +43,8 @@ pub enum Quirk {
     PerSecond(usize),
     /// Every request gets status 429 with a `Retry-After` of so many seconds.
     RetryAfter(u64),
+    /// JSON-RPC batches are refused.
+    NoBatches,
     /// There is no `eth_feeHistory`.
     NoFeeHistory,
     /// A lower tip than so many wei is refused.

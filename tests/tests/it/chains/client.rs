@@ -120,6 +120,26 @@ async fn a_cap_on_log_ranges_is_learned_once_for_all_readers() {
 }
 
 #[tokio::test]
+async fn narrow_ranges_are_batched_where_the_endpoint_allows_it_and_no_log_is_lost() {
+    use Quirk::{LogRange, NoBatches, PerSecond};
+    let cases: [(&[Quirk], bool); 3] =
+        [(&[LogRange(3)], true), (&[LogRange(3), NoBatches], false), (&[LogRange(3), PerSecond(9)], false)];
+    for (quirks, is_batched) in cases {
+        let world = World::new(&[]).await;
+        let chain = world.connect().await;
+        // An event in each block, so also at each border of a range.
+        for _ in 0..60 {
+            chain.execute(Call::BumpEpoch).await.unwrap();
+        }
+        let head = world.mine(2).await;
+        world.proxy.set(Fault::Quirks(quirks)).await.unwrap();
+        assert_eq!(until_head(&mut watched(&chain, WatchConfig::default()), head).await, (head - 2, 60));
+        let saved = world.proxy.requests().saturating_sub(world.proxy.posts());
+        assert_eq!(saved > 10, is_batched, "{quirks:?}: {saved}");
+    }
+}
+
+#[tokio::test]
 async fn a_history_outlives_the_endpoints_logs_in_the_cache_and_says_where_it_ends_without() {
     let mut world = World::new(&[Quirk::LogsKept(200)]).await;
     let first = world.connect().await.execute(GIFT).await.unwrap();

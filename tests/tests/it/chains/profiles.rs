@@ -91,11 +91,13 @@ impl Market {
         until_offers(&buyer, 1).await;
         until_at_rest(&sellers).await;
 
+        let turn = turn_to_boot().await;
         let started = Instant::now();
         let rented = told(&buyer, &["rent", "--memory", "256MiB", "--for", "10m", "--yes"]).await;
         let (id, seconds) = (rented["id"].as_str().unwrap(), started.elapsed().as_secs());
         let login = ask(&buyer, &["ssh", id, "--", "uname"]).await;
         assert_eq!(login.stdout.trim(), "Linux", "{login:?}");
+        drop(turn);
         until_active(&buyer, id).await;
         told(&buyer, &["close", id]).await;
         tokio::join!(self.check_books(&buyer, id, BUYER_FUNDS), self.check_books(&seller, id, SELLER_FUNDS));
@@ -123,6 +125,12 @@ impl Market {
     }
 }
 
+/// The profiles wait side by side, in processes of their own. Nine emulated guests at once would not boot in time.
+async fn turn_to_boot() -> std::fs::File {
+    let file = std::fs::File::create(concat!(env!("CARGO_TARGET_TMPDIR"), "/profiles.lock")).unwrap();
+    tokio::task::spawn_blocking(|| file.lock().map(|()| file)).await.unwrap().unwrap()
+}
+
 /// Waits for a pause that is longer than a busy node makes.
 async fn until_at_rest(proxy: &RpcProxy) {
     let (started, mut seen) = (Instant::now(), 0);
@@ -133,38 +141,41 @@ async fn until_at_rest(proxy: &RpcProxy) {
     }
 }
 
-async fn requests_a_day(proxy: &RpcProxy) -> u64 {
+/// HTTP requests, and the calls in them.
+async fn requests_a_day(proxy: &RpcProxy) -> [u64; 2] {
     until_at_rest(proxy).await;
     // Finding the cap on log ranges is not repeated all day.
-    let served = || proxy.requests() - proxy.refusals();
+    let served = || [proxy.posts(), proxy.requests()].map(|count| count - proxy.refusals());
     let before = served();
     tokio::time::sleep(MEASURED).await;
-    (served() - before) * DAY / MEASURED.as_secs() + RARE
+    [0, 1].map(|kind| (served()[kind] - before[kind]) * DAY / MEASURED.as_secs() + RARE)
 }
 
-async fn first_day(name: &str, buyers_bound: u64) -> String {
+async fn first_day(name: &str, buyers_calls: u64) -> String {
     let mut market = Market::aged(name, Duration::from_secs(2)).await;
     let ([buyers, sellers], seconds) = Box::pin(market.trade()).await;
     let (buyer, seller) = tokio::join!(requests_a_day(&buyers), requests_a_day(&sellers));
-    let got = format!("rented in {seconds} s; idle requests a day: buyer {buyer}, provider {seller}");
-    assert!((RARE + 1..=buyers_bound).contains(&buyer) && (RARE + 1..=20_000).contains(&seller), "{got}");
+    let got =
+        format!("rented in {seconds} s; idle [requests, calls] a day: buyer {buyer:?}, provider {seller:?}");
+    assert!((RARE + 1..=5_000).contains(&buyer[0]) && buyer[1] <= buyers_calls, "{got}");
+    assert!((RARE + 1..=20_000).contains(&seller[1]), "{got}");
     market.net.down().await.unwrap();
     got
 }
 
-async fn report(name: &str, buyers_bound: u64) {
-    let got = std::panic::AssertUnwindSafe(Box::pin(first_day(name, buyers_bound))).catch_unwind().await.ok();
+async fn report(name: &str, buyers_calls: u64) {
+    let got = std::panic::AssertUnwindSafe(Box::pin(first_day(name, buyers_calls))).catch_unwind().await.ok();
     let verdict = if got.is_some() { "pass" } else { "FAILED" };
     record("chains", name, &json!({ "name": name, "verdict": verdict, "got": got })).unwrap();
     assert_eq!(verdict, "pass");
 }
 
 macro_rules! each {
-    ($($name:ident: $buyers_bound:literal,)*) => {
+    ($($name:ident: $buyers_calls:literal,)*) => {
         mod each {
             $(#[tokio::test]
             async fn $name() {
-                super::report(stringify!($name), $buyers_bound).await;
+                super::report(stringify!($name), $buyers_calls).await;
             })*
         }
     };
@@ -174,7 +185,7 @@ each! {
     archive: 5_000,
     reth: 5_000,
     besu: 5_000,
-    // The logs of a day alone take 4,320 requests.
+    // The logs of a day alone take 4,320 calls.
     narrow_logs: 9_000,
     expired_logs: 5_000,
     load_balanced: 5_000,
