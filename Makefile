@@ -28,10 +28,15 @@ guest: tools ## Build the small image that tests and demo use, from Debian packa
 	@guest/build.sh $(SUBLET_IMAGES)/tiny
 
 .PHONY: debian-test
-debian-test: tools build ## Build a whole Debian 12, boot it as tenants get it, install packages: some minutes under emulation
-	@guest/debian-12/build.sh $(SUBLET_IMAGES)/debian-12
+debian-test: tools build ## Build Debian 12 and 13, boot them as tenants get them, install packages: some minutes under emulation
+	@guest/debian-12/build.sh $(SUBLET_IMAGES)/debian-12 && guest/debian-13/build.sh $(SUBLET_IMAGES)/debian-13
 	@$(NEXTEST) --ignore-default-filter --test-threads 1 --success-output final \
 	  -E 'test(/^debian::/) | test(/^machines::packages::/)'
+
+.PHONY: qemu-10-test
+qemu-10-test: tools guest build ## The tests of the QEMU adapter on QEMU 10, from Debian's backports; needs root
+	@runner=$$($(RUNNER)) && scripts/with-qemu-10 $$runner nextest run --locked --workspace --profile report \
+	  --ignore-default-filter -E 'package(sublet-adapter-hypervisor) - test(/^debian::/)'
 
 # With --examples cargo chooses the features that tests get: without, much would be compiled a second time for them.
 WORKSPACE := --workspace --bins --examples
@@ -80,6 +85,7 @@ cluster-test: tools guest build ## Machines of an Incus or LXD server, and of a 
 	@scripts/incus-remote-up >/dev/null
 	@INCUS_TEST_SERVER=remote $(NEXTEST) --ignore-default-filter -E 'binary_id(sublet-adapter-incus::it) - test(/^(cluster|remote)::/)'
 	@$(NEXTEST) --ignore-default-filter -E 'binary_id(sublet-adapter-incus::it)'
+	@$(NEXTEST) --ignore-default-filter -E 'test(/^examples::guides::incus_/)'
 	@scripts/report-rows cluster && $(BIN)/experiments --adapter incus
 
 .PHONY: console
@@ -163,16 +169,16 @@ test-all: ## The same, then every other suite; needs root
 .PHONY: stress-test
 stress-test: tools guest build ## Each end-to-end test 20 times beside two busy loops, to find races; many hours (TIMES=3; ONLY=moves:: chooses by name)
 	@runner=$$($(RUNNER)) && scripts/under-load $(or $(TIMES),20) $$runner nextest run --locked --workspace --profile report \
-	  --ignore-default-filter $(ONLY) -E 'binary_id(sublet-tests::it) - test(/^machines::packages::/)'
+	  --ignore-default-filter $(ONLY) -E 'binary_id(sublet-tests::it) - test(/^machines::packages::|guides::incus_/)'
 
 .PHONY: examples-test
 examples-test: tools guest build ## The examples of the README and the manual, as typed, on sublet devnet
-	@$(NEXTEST) --ignore-default-filter -E 'binary_id(sublet-tests::it) & test(/^examples::/)'
+	@$(NEXTEST) --ignore-default-filter -E 'binary_id(sublet-tests::it) & test(/^examples::/) - test(/guides::incus_/)'
 
 .PHONY: long-test
 long-test: tools guest build ## The end-to-end tests that make test leaves out, but for those of Debian, Incus and RPC profiles (ONLY=moves:: chooses by name)
 	@$(NEXTEST) --ignore-default-filter $(ONLY) \
-	  -E 'all() - default() - binary_id(sublet-adapter-incus::it) - test(/^(debian|machines::packages|chains::profiles::each)::/)'
+	  -E 'all() - default() - binary_id(sublet-adapter-incus::it) - test(/^(debian|machines::packages|chains::profiles::each)::|guides::incus_/)'
 
 .PHONY: install-test
 install-test: tools ## cargo install --git of the last commit, then a machine on sublet devnet, outside the checkout

@@ -70,16 +70,17 @@ begin() {
 
 # The uncompressed kernel boots faster under software emulation (PVH entry); where it cannot be taken out, the packed one does.
 unpack_kernel() {
-  local packed=$1 offset
-  offset=$(grep -abom1 -P '\x02\x21\x4c\x18' "$packed" | head -n 1 | cut -d: -f1 || true)
-  if [ -n "$offset" ]; then
-    # lz4 complains about what follows the kernel; the header of the result tells whether it worked.
-    tail -c "+$((offset + 1))" "$packed" | lz4 -dc >"$work/vmlinux" 2>/dev/null || true
+  local packed=$1 offset format
+  for format in 'lz4 \x02\x21\x4c\x18' 'zstd \x28\xb5\x2f\xfd'; do
+    offset=$(grep -abom1 -P "${format#* }" "$packed" | head -n 1 | cut -d: -f1 || true)
+    [ -n "$offset" ] || continue
+    # Both complain about what follows the kernel; the header of the result tells whether it worked.
+    tail -c "+$((offset + 1))" "$packed" | "${format% *}" -dc >"$work/vmlinux" 2>/dev/null || true
     if [ "$(head -c 4 "$work/vmlinux" | od -An -tx1 | tr -d ' ')" = 7f454c46 ]; then
       mv "$work/vmlinux" "$work/out/kernel"
       return
     fi
-  fi
+  done
   cp "$packed" "$work/out/kernel"
 }
 

@@ -3,7 +3,7 @@
 #
 #   guest/debian-12/build-as-user.sh HOME
 #
-# HOME is an empty folder. The user is `nobody`, with subordinate ids that exist only in this script's mount namespace.
+# HOME is an empty folder.
 set -euo pipefail
 home=$(realpath "${1:?usage: guest/debian-12/build-as-user.sh HOME}")
 [[ -z $(ls -A "$home") ]] || { echo "$0: $home is not empty; name a new folder" >&2; exit 2; }
@@ -11,10 +11,7 @@ cp -r "$(dirname "$0")/.." "$home/guest"
 mkdir "$home/tmp"
 chown -R nobody: "$home"
 chmod 700 "$home"
+as_nobody=$(realpath "$(dirname "$0")/../../scripts/as-nobody")
 cd "$home"
-install -m 644 <(echo nobody:100000:65536) ids
 umask 077
-HOME=$home TMPDIR=$home/tmp USER=nobody LOGNAME=nobody exec unshare --mount sh -ec '
-  mount --bind ids /etc/subuid
-  mount --bind ids /etc/subgid
-  exec setpriv --reuid nobody --regid nogroup --clear-groups guest/debian-12/build.sh debian-12'
+HOME=$home TMPDIR=$home/tmp exec "$as_nobody" guest/debian-12/build.sh debian-12

@@ -5,7 +5,7 @@
 #
 # OUTDIR becomes an image directory (docs/images.md); IMAGES_DIR/debian-12 by name. It is its own cache: nothing is done
 # when it is complete and the files of this folder have not changed. To take in newer packages, remove it and build again.
-# The same packages make the same bytes: all times are SOURCE_DATE_EPOCH, by default the day of Debian 12's release.
+# The same packages make the same bytes: all times are SOURCE_DATE_EPOCH, by default the day of the Debian release.
 # An ordinary user needs a range in /etc/subuid, as adduser gives one. --install fetches missing tools (as root).
 set -euo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
@@ -20,6 +20,13 @@ ROOT_SIZE=1900M
 # tool:package that has it
 TOOLS="mmdebstrap:mmdebstrap newuidmap:uidmap qemu-img:qemu-utils mkfs.ext4:e2fsprogs debugfs:e2fsprogs lz4:lz4
        sha256sum:coreutils flock:util-linux unshare:util-linux tar:tar grep:grep"
+# guest/debian-13/build.sh sets the version.
+VERSION=${SUBLET_DEBIAN_VERSION:-12}
+case $VERSION in
+  12) SUITE=bookworm RELEASED=1686355200 ;;
+  13) SUITE=trixie RELEASED=1754697600 PACKAGES=$PACKAGES,login TOOLS="$TOOLS zstd:zstd" ;;
+  *) fail "there is no recipe for Debian $VERSION: unset SUBLET_DEBIAN_VERSION" ;;
+esac
 umask 022
 MIRROR=${SUBLET_DEBIAN_MIRROR:-http://deb.debian.org}
 
@@ -47,9 +54,9 @@ install_packages() {
     --aptopt='Acquire::Languages "none"' \
     --dpkgopt=force-unsafe-io --dpkgopt='path-exclude=/usr/share/man/*' --dpkgopt='path-exclude=/usr/share/locale/*' \
     --dpkgopt='path-exclude=/usr/share/doc/*' --dpkgopt='path-include=/usr/share/doc/*/copyright' \
-    --customize-hook='sh -c "$CUSTOMIZE" customize.sh "$1"' --format=tar bookworm - \
-    "deb $MIRROR/debian bookworm main" "deb $MIRROR/debian bookworm-updates main" \
-    "deb $MIRROR/debian-security bookworm-security main" >"$work/root.tar"
+    --customize-hook='sh -c "$CUSTOMIZE" customize.sh "$1"' --format=tar $SUITE - \
+    "deb $MIRROR/debian $SUITE main" "deb $MIRROR/debian $SUITE-updates main" \
+    "deb $MIRROR/debian-security $SUITE-security main" >"$work/root.tar"
 }
 
 # From the tar of all files: the file system, the kernel and its initrd, the list of packages.
@@ -85,15 +92,15 @@ main() {
   read_arguments "$@"
   check_tools
   check_subuids
-  export SOURCE_DATE_EPOCH=${SOURCE_DATE_EPOCH:-1686355200}
-  begin "$here/debian-12/build.sh" "$here/debian-12/customize.sh"
+  export SOURCE_DATE_EPOCH=${SOURCE_DATE_EPOCH:-$RELEASED}
+  begin "$here/debian-12/build.sh" "$here/debian-12/customize.sh" <(echo "$VERSION")
   trap 'as_root rm -rf "$work"' EXIT
   echo "building $out: this takes a minute or two" >&2
   install_packages
   make_disk
   unpack_kernel "$work/vmlinuz"
   finish <<TOML
-name = "debian-12"
+name = "debian-$VERSION"
 version = "$(sed -n 's/^base-files //p' "$work/packages.txt")"
 format = "qcow2"
 boot = "kernel"
@@ -102,8 +109,8 @@ user = "root"
 min_memory_mib = 256
 min_disk_gib = 2
 cloud_init = true
-ready_line = "Debian GNU/Linux 12"
-source = "$MIRROR/debian bookworm, packages.txt"
+ready_line = "Debian GNU/Linux $VERSION"
+source = "$MIRROR/debian $SUITE, packages.txt"
 license = "DFSG-free, /usr/share/doc/*/copyright in the image"
 TOML
   echo "$out is built: $(du -ch "$out"/* | tail -n 1 | cut -f1)" >&2

@@ -1,5 +1,5 @@
 #!/bin/sh
-# Makes a machine's root of the packages of debian-12: customize.sh ROOT, run as root by mmdebstrap.
+# Makes a machine's root of the packages of debian-12 or debian-13: customize.sh ROOT, run as root by mmdebstrap.
 set -e
 root=$1
 write() { mkdir -p "$(dirname "$root$1")" && cat >"$root$1"; }
@@ -70,6 +70,10 @@ write /etc/ssh/sshd_config.d/10-sublet.conf <<F
 HostKey /etc/ssh/ssh_host_ed25519_key
 PasswordAuthentication no
 F
+# OpenSSH 9.8 and later block an address that connects without a login. Tenants, the node's checks and validators all share one.
+if [ "$(cut -d. -f1 "$root/etc/debian_version")" -ge 13 ]; then
+  echo 'PerSourcePenalties no' >>"$root/etc/ssh/sshd_config.d/10-sublet.conf"
+fi
 write /etc/systemd/journald.conf.d/size.conf <<F
 [Journal]
 SystemMaxUse=32M
@@ -85,7 +89,7 @@ chroot "$root" systemctl --quiet mask e2scrub_reap.service apt-daily.timer apt-d
 # cloud-init is Python: compiled files that are not compared with their sources load faster, and are the same each time.
 find "$root/usr/lib/python3" "$root"/usr/lib/python3.* -name __pycache__ -prune -exec rm -rf {} +
 chroot "$root" env PYTHONHASHSEED=0 python3 -m compileall -q --invalidation-mode unchecked-hash /usr/lib/python3 \
-  /usr/lib/python3.11 >/dev/null || true
+  "/usr/lib/$(readlink "$root/usr/bin/python3")" >/dev/null || true
 
 mkdir -p "$root/usr/share/sublet"
 chroot "$root" dpkg-query -W -f '${Package} ${Version}\n' >"$root/usr/share/sublet/packages.txt"

@@ -16,7 +16,7 @@ use ring::digest::{Context, SHA256};
 pub(crate) use self::import::DRAFT;
 pub(crate) use self::untrusted::inspect;
 pub use self::{
-    build::{BUILT, build, import_container},
+    build::{BUILDABLE, BUILT, build, import_container},
     import::{Import, import},
     untrusted::MOST_DISK_GIB,
 };
@@ -68,7 +68,7 @@ pub enum ImageError {
     #[error("refused: {0}")]
     Refused(String),
     /// Only some images are built from packages.
-    #[error("no recipe builds {0:?}: {list} can be built, others imported with `sublet image import`", list = BUILT.join(" and "))]
+    #[error("no recipe builds {0:?}: {list} can be built, others imported with `sublet image import`", list = BUILDABLE.join(", "))]
     NoRecipe(String),
     /// A program failed or cannot be started.
     #[error("{0}")]

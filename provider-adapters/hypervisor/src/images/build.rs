@@ -11,10 +11,12 @@ use super::{ImageError, check_name};
 use crate::image::DESCRIPTION;
 
 /// The images that have a recipe.
+pub const BUILDABLE: &[&str] = &["debian-12", "debian-13", "tiny"];
+/// Two of [`BUILDABLE`]. The length is part of this constant's type, so it cannot grow.
 pub const BUILT: [&str; 2] = ["debian-12", "tiny"];
 
 /// All files of the recipes, by their place under `guest/`.
-const RECIPES: [(&str, &str); 10] = [
+const RECIPES: [(&str, &str); 11] = [
     ("lib.sh", include_str!("../../../../guest/lib.sh")),
     ("build.sh", include_str!("../../../../guest/build.sh")),
     ("container.sh", include_str!("../../../../guest/container.sh")),
@@ -25,6 +27,7 @@ const RECIPES: [(&str, &str); 10] = [
     ("prove", include_str!("../../../../guest/prove")),
     ("debian-12/build.sh", include_str!("../../../../guest/debian-12/build.sh")),
     ("debian-12/customize.sh", include_str!("../../../../guest/debian-12/customize.sh")),
+    ("debian-13/build.sh", include_str!("../../../../guest/debian-13/build.sh")),
 ];
 
 /// Environment variables that tell a recipe how to reach its package mirror or container registry.
@@ -49,6 +52,7 @@ pub fn build(images_dir: &Path, name: &str) -> Result<(), ImageError> {
     check_name(name)?;
     let script = match name {
         "debian-12" => "debian-12/build.sh",
+        "debian-13" => "debian-13/build.sh",
         "tiny" => "build.sh",
         _ => return Err(ImageError::NoRecipe(name.to_owned())),
     };

@@ -1,5 +1,5 @@
-//! The image that most tenants take: a whole Debian, set up by cloud-init. One test, since one boot takes most of a minute
-//! under software emulation.
+//! The image that most tenants take: a whole Debian, set up by cloud-init. One test for each version, since a boot takes most of
+//! a minute under software emulation.
 
 use std::{
     io::{self, Write as _},
@@ -11,8 +11,6 @@ use sublet_market::{Access, Manifest, Resources, manifest::MachineFile};
 
 use crate::bench::HypervisorBench;
 
-const IMAGE: &str = "debian-12";
-
 /// What a tenant wants done first; and what a machine that is told to start anew would do twice.
 const USER_DATA: &str =
     "#!/bin/sh\necho \"started as $(hostname) $API_KEY $(cat /etc/app/my.conf)\" >>/root/started\n";
@@ -23,7 +21,7 @@ const VALUE: &str = "it's 50% of \"#1\" \\ $HOME";
 async fn boot(adapter: &dyn Adapter, order: &LeaseOrder) -> Access {
     let begun = Instant::now();
     let access = adapter.provision(order).await.unwrap().access.unwrap();
-    let _ = writeln!(io::stderr(), "{IMAGE} greets after {} s", begun.elapsed().as_secs());
+    let _ = writeln!(io::stderr(), "{} greets after {} s", order.manifest.image, begun.elapsed().as_secs());
     access
 }
 
@@ -42,9 +40,18 @@ async fn runs_cloud_init_only_with_work_for_it(
 }
 
 #[tokio::test]
-async fn a_debian_is_its_tenants_own_and_stays_so() {
+async fn debian_12_is_its_tenants_own_and_stays_so() {
+    is_its_tenants_own("debian-12").await;
+}
+
+#[tokio::test]
+async fn debian_13_is_its_tenants_own_and_stays_so() {
+    is_its_tenants_own("debian-13").await;
+}
+
+async fn is_its_tenants_own(name: &str) {
     let mut bench = HypervisorBench::new();
-    let image = bench.config.images_dir.join(IMAGE);
+    let image = bench.config.images_dir.join(name);
     assert!(
         image.join("image.toml").is_file(),
         "there is no image at {0}: `make debian-test` builds it",
@@ -57,7 +64,7 @@ async fn a_debian_is_its_tenants_own_and_stays_so() {
     let adapter = bench.open();
     let order = bench.order("debian").await;
     let manifest = Manifest {
-        image: IMAGE.to_owned(),
+        image: name.to_owned(),
         hostname: Some("web1".to_owned()),
         user_data: Some(USER_DATA.to_owned()),
         env: [("API_KEY".to_owned(), VALUE.to_owned()), ("PLAIN".to_owned(), "a b".to_owned())].into(),

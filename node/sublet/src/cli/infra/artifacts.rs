@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use reqwest::{Client, header::RANGE};
-use sublet_adapter_hypervisor::images::BUILT;
+use sublet_adapter_hypervisor::images::BUILDABLE;
 use sublet_infra::{Specification, specification::Artifact};
 use sublet_market::manifest::image_id;
 
@@ -25,12 +25,12 @@ async fn doubt(client: &Client, Artifact { name, uri, .. }: &Artifact) -> Option
         let answer = client.get(uri).header(RANGE, "bytes=0-0").send().await;
         let error = answer.and_then(reqwest::Response::error_for_status).err()?;
         format!("cannot be loaded from here ({})", error.without_url())
-    } else if uri.starts_with("ipfs://") || BUILT.contains(&image_id(uri)) {
+    } else if uri.starts_with("ipfs://") || BUILDABLE.contains(&image_id(uri)) {
         return None;
     } else {
         format!(
             "is neither {}: only hosts that have imported an image of that name can run it",
-            BUILT.join(" nor ")
+            BUILDABLE.join(" nor ")
         )
     };
     Some(format!("the image {uri:?} of {name} {why}"))
