@@ -129,6 +129,8 @@ async fn join(
     funds: u128,
     provider: Option<ProviderSetup>,
 ) -> anyhow::Result<NodeProcess> {
+    // An earlier release does not know the key that turns it off.
+    net.trial_boot = true;
     net.programs.insert(name.to_owned(), program.to_owned());
     let node = net.add_node(name, funds, provider).await?;
     tell(&node, &["wallet", "deposit", "20"]).await?;

@@ -36,6 +36,7 @@ mod gap;
 pub mod incidents;
 pub mod issuers;
 pub mod jobs;
+mod local_ssh;
 pub mod market_view;
 mod meters;
 mod moves;

@@ -8,7 +8,7 @@ use sublet_engine::{
     EngineError,
     buyer::{Shortfall, fund::ending_in},
     deployments::{MachineState, Status},
-    provider::MARKET_V1,
+    provider::{MARKET_V1, Provider, TRIAL_BOOT, TRIAL_BOOT_FAILED},
 };
 use sublet_market::{LeaseState, REMADE};
 use sublet_store::{ChainLease, Incident, Promise, Purchase, StoreError};
@@ -21,8 +21,15 @@ use crate::{
 /// A chain that has shown no new block for so long is down, seconds.
 const CHAIN_DOWN_AFTER: u64 = 120;
 /// Kinds that come and go by themselves, or that the owner has caused: they are shown, and raise no alert.
-pub(crate) const QUIET: [&str; 6] =
-    ["deployment_changing", "draining", "history_cut", "lease_trouble", "machine_remade", "machine_stopped"];
+pub(crate) const QUIET: [&str; 7] = [
+    "deployment_changing",
+    "draining",
+    "history_cut",
+    "lease_trouble",
+    "machine_remade",
+    "machine_stopped",
+    TRIAL_BOOT,
+];
 
 /// A condition that ends with its cause.
 pub(crate) fn condition(
@@ -78,19 +85,51 @@ pub(crate) fn of_node(state: &ApiState) -> Result<Vec<Condition>, EngineError> {
     }
     all.extend(state.deployments.all()?.iter().filter_map(of_deployment));
     all.extend(state.buyer.shortfalls()?.into_iter().map(of_shortfall));
-    for (series, reason) in state.provider.iter().flat_map(|provider| provider.refusals()) {
-        let (series, remedy) = (
-            format!("{series:016x}"),
-            match reason {
-                MARKET_V1 => "sell on a current Market: docs/updates.md",
-                _ => "sublet wallet deposit 10, or a smaller --bond",
-            },
-        );
-        let what = format!("buyers do not see the offer {series}: {reason}");
-        all.push(condition(Severity::Problem, ("offer_silent", series), what, remedy));
-    }
+    all.extend(state.provider.iter().flat_map(|provider| of_offers(provider)));
     all.sort_by_key(|one| std::cmp::Reverse(one.severity));
     Ok(all)
+}
+
+fn of_offers(provider: &Provider) -> Vec<Condition> {
+    const RETRY: &str = "correct the image or node.toml; a restart of the node tries again at once";
+    let (refusals, mut faults, mut all) = (provider.refusals(), provider.image_faults(), Vec::new());
+    for (series, reason) in refusals {
+        let (severity, kind, why, remedy) = match reason {
+            TRIAL_BOOT => (Severity::Note, reason, "its images are being tried".to_owned(), "wait"),
+            TRIAL_BOOT_FAILED => {
+                (Severity::Problem, reason, faults.remove(&series).unwrap_or_default(), RETRY)
+            }
+            MARKET_V1 => (
+                Severity::Problem,
+                "offer_silent",
+                reason.to_owned(),
+                "sell on a current Market: docs/updates.md",
+            ),
+            _ => (
+                Severity::Problem,
+                "offer_silent",
+                reason.to_owned(),
+                "sublet wallet deposit 10, or a smaller --bond",
+            ),
+        };
+        let series = format!("{series:016x}");
+        all.push(condition(
+            severity,
+            (kind, &series),
+            format!("buyers do not see the offer {series}: {why}"),
+            remedy,
+        ));
+    }
+    all.extend(faults.into_iter().map(|(series, why)| {
+        let series = format!("{series:016x}");
+        condition(
+            Severity::Warning,
+            ("image_withheld", &series),
+            format!("the offer {series} leaves out an image: {why}"),
+            RETRY,
+        )
+    }));
+    all
 }
 
 fn of_chain(state: &ApiState) -> impl Iterator<Item = Condition> {

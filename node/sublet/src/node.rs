@@ -351,7 +351,7 @@ impl Engines {
         let buyer = Buyer::new(Arc::clone(core), home.clone(), &config.buying(), stop.clone());
         let provider = config.provider.as_ref().zip(adapter).map(|(section, adapter)| {
             let (core, buyer) = (Arc::clone(core), Arc::clone(&buyer));
-            Provider::new(core, buyer, &adapter, config.selling(section), stop.clone())
+            Provider::new(core, buyer, &adapter, config.selling(section, home), stop.clone())
         });
         let (machines, numbers) = (Arc::clone(&buyer), alarms::alarms(config));
         let deployments = Deployments::new(Arc::clone(core), machines, home.clone(), numbers, stop.clone());

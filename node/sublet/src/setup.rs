@@ -6,7 +6,7 @@ use alloy_primitives::Address;
 use sublet_adapter::AdapterError;
 use sublet_adapter_hypervisor::Network;
 use sublet_base::home::{Home, HomeError, write_atomic};
-use sublet_chain::{ChainError, Deployment};
+use sublet_chain::{ChainError, Deployment, Finality, Preset};
 use sublet_keys::NewWallet;
 use sublet_market::Resources;
 
@@ -57,6 +57,10 @@ pub struct Setup {
     pub poll: String,
     /// Blocks on top of an event before the node acts on it.
     pub confirmations: u64,
+    /// Which blocks count as confirmed sooner.
+    pub finality: Finality,
+    /// Whether a provider tries its images before it sells them.
+    pub trial_boot: bool,
     /// The wallet.
     pub wallet: NewWallet,
     /// The file in which the node looks for the keystore's passphrase.
@@ -110,11 +114,24 @@ impl Default for Setup {
             bootstrap: Vec::new(),
             poll: "1s".into(),
             confirmations: 2,
+            finality: Finality::Depth,
+            trial_boot: true,
             wallet: NewWallet::default(),
             passphrase_file: None,
             maker: None,
             provider: None,
         }
+    }
+}
+
+impl Setup {
+    /// The defaults for a market, with its chain's preset if there is one.
+    #[must_use]
+    pub fn of_market(deployment: Option<Deployment>) -> Self {
+        let preset = deployment.as_ref().and_then(|deployment| Preset::of_chain(deployment.chain_id));
+        let defaults = Self { deployment, ..Self::default() };
+        let Some(Preset { poll_seconds, confirmations, finality, .. }) = preset else { return defaults };
+        Self { poll: format!("{poll_seconds}s"), confirmations, finality, ..defaults }
     }
 }
 
@@ -145,6 +162,12 @@ fn node_toml(setup: &Setup) -> Result<String, SetupError> {
         none if none.is_empty() => none,
         some => format!("# Further endpoints of the same chain, best first.\nfallback_rpc_urls = [{some}]\n"),
     };
+    let finality = match setup.finality {
+        Finality::Depth => String::new(),
+        tag => {
+            format!("# Blocks with this tag count as confirmed sooner.\nfinality = {}\n", quote(tag.as_str()))
+        }
+    };
     let mut text = format!(
         "# A Sublet node. Unknown keys are errors; every key and its default is explained in docs/configuration.md.\n\
          \n\
@@ -158,6 +181,7 @@ fn node_toml(setup: &Setup) -> Result<String, SetupError> {
          poll = {}\n\
          # Confirmations: blocks on top of an event before this node acts on it.\n\
          confirmations = {}\n\
+         {finality}\
          \n\
          [p2p]\n\
          # Addresses to listen on, where peers reach this node.\n\
@@ -173,7 +197,7 @@ fn node_toml(setup: &Setup) -> Result<String, SetupError> {
     );
     text.push_str(&wallet_toml(setup)?);
     if let Some(provider) = &setup.provider {
-        text.push_str(&provider_toml(provider)?);
+        text.push_str(&provider_toml(provider, setup.trial_boot)?);
     }
     Ok(text)
 }
@@ -196,7 +220,8 @@ fn wallet_toml(setup: &Setup) -> Result<String, SetupError> {
     Ok(if text.is_empty() { text } else { format!("\n[wallet]\n{text}") })
 }
 
-fn provider_toml(provider: &ProviderSetup) -> Result<String, SetupError> {
+fn provider_toml(provider: &ProviderSetup, trial_boot: bool) -> Result<String, SetupError> {
+    let untried = if trial_boot { "" } else { "# Images are sold untried.\ntrial_boot = false\n" };
     let backend = match &provider.backend {
         Backend::Hypervisor { images_dir, capacity, overcommit, accel, network } => {
             hypervisor_toml(images_dir, capacity, *overcommit, accel, *network)
@@ -210,6 +235,7 @@ fn provider_toml(provider: &ProviderSetup) -> Result<String, SetupError> {
          [provider]\n\
          # How often pay is claimed from a running lease.\n\
          claim_every = {}\n\
+         {untried}\
          \n\
          {backend}",
         quote(&provider.claim_every),
@@ -236,7 +262,7 @@ fn hypervisor_toml(
          images_dir = {}\n\
          # Disks, keys and consoles of the machines.\n\
          state_dir = \"machines\"\n\
-         # auto uses KVM only if a guest boots under it.\n\
+         # kvm, or tcg to sell emulated machines; auto falls back to those.\n\
          accel = {}\n\
          # Total capacity for leases.\n\
          capacity = {{ vcpus = {}, memory_mib = {}, disk_gib = {}, gpus = {}, disk_iops = {}, net_mbps = {} }}\n\

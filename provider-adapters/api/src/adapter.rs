@@ -31,6 +31,15 @@ pub trait Adapter: Send + Sync + 'static {
         self.traits()
     }
 
+    /// A text that changes whenever the offered image of this name may boot differently. The node then tries it again. Empty where
+    /// the configuration names an image that cannot change.
+    ///
+    /// # Errors
+    /// When there is no such image, or the backend cannot be asked.
+    async fn image_revision(&self, _image: &str) -> Result<String, AdapterError> {
+        Ok(String::new())
+    }
+
     /// Can this host run machines now?
     ///
     /// # Errors

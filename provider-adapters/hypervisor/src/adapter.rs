@@ -60,6 +60,7 @@ impl Hypervisor {
             room: Mutex::default(),
             accel: OnceCell::new(),
             live_kind: OnceCell::new(),
+            host_identity: OnceCell::new(),
             confines: OnceCell::new(),
             owner,
             claim: OnceCell::new(),
@@ -120,6 +121,12 @@ impl Adapter for Hypervisor {
         let mut traits = self.traits();
         traits.retain(|one| !one.strip_prefix("image=").is_some_and(is_too_large));
         traits
+    }
+
+    async fn image_revision(&self, image: &str) -> Result<String, AdapterError> {
+        let Shared { config, host_identity, accel, .. } = &*self.shared;
+        let host = host_identity.get_or_try_init(|| accel::host_identity(config)).await?;
+        Ok(format!("{host}, {:?}\n{}", accel.get(), image::revision(&config.images_dir, image)?))
     }
 
     async fn check(&self) -> Result<(), AdapterError> {

@@ -13,6 +13,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::fs;
 use std::io;
+use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
@@ -231,6 +232,18 @@ pub(crate) fn load(images_dir: &Path, wanted: &str) -> Result<Image, AdapterErro
         return Err(AdapterError::permanent(problem, "pin that one, or leave the digest out"));
     }
     Ok(image)
+}
+
+/// The sizes and times of an image's files. Its digest would miss a file that was edited by hand.
+pub(crate) fn revision(images_dir: &Path, name: &str) -> Result<String, AdapterError> {
+    let dir = images_dir.join(name);
+    if !dir.join(DESCRIPTION).is_file() {
+        let problem = format!("it is not in {}", images_dir.display());
+        return Err(AdapterError::permanent(problem, "add it again, or replace the offer with a new one"));
+    }
+    let found =
+        FILES.iter().chain([&DESCRIPTION]).filter_map(|file| dir.join(path_of(&dir, file)).metadata().ok());
+    Ok(found.map(|file| format!("{} {}.{}\n", file.len(), file.mtime(), file.mtime_nsec())).collect())
 }
 
 /// Gives a machine's folder all files of its image that it does not have yet.

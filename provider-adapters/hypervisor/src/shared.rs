@@ -38,6 +38,8 @@ pub(crate) struct Shared {
     pub(crate) accel: OnceCell<Accel>,
     /// The value of the trait `live`, once the host was checked.
     pub(crate) live_kind: OnceCell<String>,
+    /// The versions of the kernel and of QEMU.
+    pub(crate) host_identity: OnceCell<String>,
     /// Whether machines get namespaces of their own here.
     pub(crate) confines: OnceCell<bool>,
     /// What snapshots that are on their way take of the disk.

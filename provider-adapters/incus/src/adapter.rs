@@ -273,6 +273,10 @@ impl Adapter for Incus {
         traits
     }
 
+    async fn image_revision(&self, image: &str) -> Result<String, AdapterError> {
+        crate::images::fingerprint(&self.client, &self.config, image).await
+    }
+
     async fn check(&self) -> Result<(), AdapterError> {
         let is_cluster = self.kind_of_server().await?.is_cluster;
         let pool = &self.config.storage_pool;

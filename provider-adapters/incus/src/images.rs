@@ -54,16 +54,9 @@ impl Images {
     ) -> Result<Self, AdapterError> {
         let mut found = Vec::new();
         for (name, settings) in &config.images {
-            let alias = &settings.alias;
-            let missing = || {
-                AdapterError::configuration(
-                    format!("image {name:?}: project {:?} has none with the alias {alias:?}", config.project),
-                    "publish one with cloud-init and an ssh server, as docs/provider-incus.md shows",
-                )
-            };
-            let Alias { target } =
-                client.get(&format!("/1.0/images/aliases/{alias}")).await?.ok_or_else(missing)?;
-            let image: Image = client.get(&format!("/1.0/images/{target}")).await?.ok_or_else(missing)?;
+            let target = fingerprint(client, config, name).await?;
+            let image: Option<Image> = client.get(&format!("/1.0/images/{target}")).await?;
+            let image = image.ok_or_else(|| missing(config, name, &settings.alias))?;
             found.push((name, settings, image));
         }
         let (is_vm, because) = match config.isolation {
@@ -95,6 +88,27 @@ impl Images {
         }
         Ok(Self { is_vm, requirements })
     }
+}
+
+/// The server's image that an offered name stands for now. An alias can be moved at any time.
+pub(crate) async fn fingerprint(
+    client: &Client,
+    config: &IncusConfig,
+    name: &str,
+) -> Result<String, AdapterError> {
+    let Some(alias) = config.images.get(name).map(|settings| &settings.alias) else {
+        let problem = format!("[provider.incus.images] has no {name:?}");
+        return Err(AdapterError::permanent(problem, "add it again, or replace the offer with a new one"));
+    };
+    let found: Option<Alias> = client.get(&format!("/1.0/images/aliases/{alias}")).await?;
+    found.map(|alias| alias.target).ok_or_else(|| missing(config, name, alias))
+}
+
+fn missing(config: &IncusConfig, name: &str, alias: &str) -> AdapterError {
+    AdapterError::configuration(
+        format!("image {name:?}: project {:?} has none with the alias {alias:?}", config.project),
+        "publish one with cloud-init and an ssh server, as docs/provider-incus.md shows",
+    )
 }
 
 impl Image {

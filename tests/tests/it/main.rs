@@ -61,6 +61,7 @@ mod surface;
 mod sync;
 mod tokens;
 mod top_up;
+mod trial_boot;
 mod trials;
 mod up;
 mod usage;

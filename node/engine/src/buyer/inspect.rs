@@ -32,7 +32,7 @@ const LEAST_DISK: u64 = 95;
 
 /// What was found.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Finding {
+pub(crate) enum Finding {
     /// All that is paid for is there.
     Right,
     /// There is less than what is paid for, and what.
@@ -55,7 +55,7 @@ enum NoAnswer {
 
 /// Looks at the machine of `lease`, which is to have `paid`. Its provider says that it is at `named`; `place` leads there,
 /// and is an address, as a name could lead elsewhere a moment later.
-pub(super) async fn inspect(
+pub(crate) async fn inspect(
     home: &Home,
     lease: B256,
     named: &Access,

@@ -11,7 +11,6 @@
 use std::{
     collections::HashMap,
     io,
-    net::Ipv4Addr,
     sync::{Arc, Mutex, PoisonError},
     time::{Duration, Instant},
 };
@@ -21,19 +20,15 @@ use sublet_adapter::Adapter;
 use sublet_base::{home::Home, ssh};
 use sublet_chain::Version;
 use sublet_infra::specification::{Probe, Work};
-use sublet_market::limits::SSH_PORT;
 use tokio::{
-    io::{
-        AsyncBufReadExt as _, AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, BufReader,
-        copy_bidirectional,
-    },
-    net::TcpListener,
+    io::{AsyncBufReadExt as _, AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, BufReader},
     time::{sleep, timeout},
 };
 
 use crate::{
     Core, EngineError,
     buyer::{inspect, trial},
+    local_ssh,
 };
 
 /// What a command says that has ended well.
@@ -147,19 +142,8 @@ impl Inside {
     async fn run(&self, machine: B256, script: &str) -> Result<String, String> {
         let found = self.adapter.describe(machine).await.map_err(|error| error.to_string())?;
         let access = found.and_then(|found| found.access).ok_or("nobody can log in to it yet")?;
-        let listener =
-            TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.map_err(|error| error.to_string())?;
-        let place = listener.local_addr().map_err(|error| error.to_string())?;
-        let lead = async {
-            let (mut visitor, _) = listener.accept().await?;
-            let mut server = self.adapter.connect(machine, SSH_PORT).await.map_err(io::Error::other)?;
-            copy_bidirectional(&mut visitor, &mut server).await
-        };
-        tokio::select! {
-            said = inspect::run(&self.home, machine, &access, place, script) => said,
-            // ssh sees that as well, and says what it makes of it.
-            Err(error) = lead => Err(error.to_string()),
-        }
+        let login = |place| inspect::run(&self.home, machine, &access, place, script);
+        local_ssh::with_address(&*self.adapter, machine, login).await.map_err(|error| error.to_string())?
     }
 
     /// Answers a validator: its question is the number of one of the `tests`, and a slot.

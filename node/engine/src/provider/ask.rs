@@ -276,6 +276,9 @@ impl Provider {
                 &describe_shortage(&free, &need, left, request.spec.units),
             ));
         }
+        if self.trial_boots.as_ref().is_some_and(|boots| boots.withholds(series, &request.manifest.image)) {
+            return Err(decline(DeclineCode::Manifest, "this image has not passed its trial boot here"));
+        }
         let wanted = Part { units: request.spec.units, resources: need };
         let rest = Part { units: left, resources: free };
         let percent = self.config.unknown_buyers_percent.into();

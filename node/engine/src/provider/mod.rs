@@ -38,6 +38,7 @@ mod steps;
 mod stop_times;
 mod timed;
 mod trial;
+mod trial_boot;
 mod tunnel;
 mod usage;
 mod wares;
@@ -59,6 +60,7 @@ use sublet_store::{ChainLease, OfferTemplate, Promise};
 use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 pub use trial::{PORT as TRIAL_PORT, trial_of};
+pub use trial_boot::{TRIAL_BOOT, TRIAL_BOOT_FAILED, TrialBootSettings};
 
 use self::{
     decide::{Facts, Step, decide},
@@ -76,6 +78,7 @@ use self::{
     stop_times::StopTimes,
     timed::Timed,
     trial::Trials,
+    trial_boot::TrialBoots,
     tunnel::Tunnels,
 };
 use super::{
@@ -140,6 +143,8 @@ pub struct Provider {
     drain: Drain,
     /// Units that somebody tries before they are let.
     trials: Trials,
+    /// Which images work, unless they are sold untried.
+    trial_boots: Option<TrialBoots>,
     /// What buyers have proved of themselves a moment ago.
     presented: presented::Presented,
     /// Machines of partners that this node lets.
@@ -171,6 +176,8 @@ pub struct ProviderSettings {
     pub settle_for_unknown: bool,
     /// Whether units prove what they have to validators, and to those who could pay for one.
     pub trials: bool,
+    /// How images are tried before they are sold, if they are.
+    pub trial_boot: Option<TrialBootSettings>,
     /// How far below its price an offer is quoted to beat the best other one in the book, in percent.
     pub discount_percent: u8,
     /// How long machines run on while no new block of the chain is seen.
@@ -198,7 +205,10 @@ impl Provider {
         let overflow = Overflow::new(&core, Arc::clone(&buyer), adapter, config.overflow.clone());
         let adapter = Timed::over(overflow.backend());
         let disks = Disks::new(Arc::clone(&adapter), core.store.clone(), config.keep_disk_for);
+        // Nothing is sold on a version 1 Market.
+        let trial_boot = config.trial_boot.clone().filter(|_| !core.chain.deployment().is_market_v1());
         Arc::new(Self {
+            trial_boots: trial_boot.map(|settings| TrialBoots::new(&core, &adapter, settings)),
             core,
             buyer,
             adapter,
@@ -237,6 +247,7 @@ impl Provider {
             self.keep_passing(first_sweep, &stop),
             self.keep_announcing(&stop),
             self.keep_wares(&stop),
+            self.keep_trial_boots(&stop),
             self.keep_tunnels(&stop),
             self.keep_granted(&stop),
             self.keep_ingress(&stop),
@@ -358,7 +369,7 @@ impl Provider {
         Ok(self.core.store.get::<Promise>(lease.as_slice())?.is_some())
     }
 
-    /// Takes a new template in, with the adapter's traits beside its own; it is announced within a moment.
+    /// Takes a new template in, with the adapter's traits beside its own; it is announced after its trial boots.
     ///
     /// # Errors
     /// Terms that make no sense, or that this node cannot keep.
@@ -376,7 +387,7 @@ impl Provider {
         let template = OfferTemplate { series, terms, seq: 0, cancelled: false, live_until: 0, ware: false };
         self.check_template(&template).await?;
         self.core.store.put(&template)?;
-        self.core.wake.provider.notify_one();
+        self.note_offers_changed();
         Ok(template)
     }
 

@@ -23,6 +23,7 @@ use sublet_store::{OfferTemplate, Row as _, is_sublet};
 use super::{
     Provider,
     commitments::{self, Commitments},
+    trial_boot::TrialBoots,
 };
 use crate::{
     EngineError,
@@ -202,7 +203,7 @@ impl Provider {
         }
         let half = self.config.offer_lifetime.as_secs() / 2;
         let old = self.core.now().saturating_add(half) >= offer.valid_until;
-        let is_repriced = offer.terms() != OfferTerms { units: offer.units, ..template.terms.clone() };
+        let is_repriced = offer.terms() != self.terms_of(template, offer.units);
         offer.units != units || old || is_repriced
     }
 
@@ -249,7 +250,7 @@ impl Provider {
         wanted.terms.check()?;
         self.check_template(&wanted).await?;
         let changed = self.core.store.update::<OfferTemplate>(&key, change)?;
-        self.core.wake.provider.notify_one();
+        self.note_offers_changed();
         changed.ok_or_else(|| no_such_offer(series))
     }
 
@@ -261,14 +262,28 @@ impl Provider {
         let key = series.to_be_bytes();
         let cancelled =
             self.core.store.update::<OfferTemplate>(&key, |template| template.cancelled = true)?;
-        self.core.wake.provider.notify_one();
+        self.note_offers_changed();
         cancelled.map(|_| ()).ok_or_else(|| no_such_offer(series))
+    }
+
+    pub(super) fn note_offers_changed(&self) {
+        self.core.wake.provider.notify_one();
+        if let Some(boots) = &self.trial_boots {
+            boots.wake.notify_one();
+        }
+    }
+
+    fn terms_of(&self, template: &OfferTemplate, units: u32) -> OfferTerms {
+        let mut terms = OfferTerms { units, ..template.terms.clone() };
+        if let Some(boots) = &self.trial_boots {
+            terms.traits = boots.offered(template.series, &terms.traits);
+        }
+        terms
     }
 
     /// The offer that a template makes.
     pub(super) fn offer_of(&self, template: &OfferTemplate, units: u32, valid_until: u64) -> Offer {
-        let terms = OfferTerms { units, ..template.terms.clone() };
-        terms.offer(OfferVersion {
+        self.terms_of(template, units).offer(OfferVersion {
             provider: self.core.account.maker(),
             node: self.core.node,
             series: template.series,
@@ -277,13 +292,14 @@ impl Provider {
         })
     }
 
-    /// Why our own book does not count our offers, by series: the stable names of [`sublet_market::Ignored`].
+    /// Why buyers do not see our offers, by series: the stable names of [`sublet_market::Ignored`], or this module's reasons.
     pub fn refusals(&self) -> HashMap<u64, &'static str> {
         let mut refusals = self.offers.refused.lock().unwrap_or_else(PoisonError::into_inner).clone();
         let newest = self.offers.all_newest().into_iter();
         // A balance that has just fallen is known before the next pass.
         refusals
             .extend(newest.filter(|(_, live)| self.is_unfunded(live)).map(|(series, _)| (series, UNFUNDED)));
+        refusals.extend(self.trial_boots.iter().flat_map(TrialBoots::refusals));
         refusals
     }
 
@@ -342,9 +358,9 @@ impl Provider {
         Ok(left.min(free.units_of(&template.terms.unit)))
     }
 
-    /// Units of a series that no promise holds; none on a host that is to be empty.
+    /// Units of a series that no promise holds; none on a host that is to be empty, or before the trial boots.
     pub(super) fn units_left(&self, series: u64, commitments: &Commitments) -> Result<u32, EngineError> {
-        if self.is_draining()? {
+        if self.is_draining()? || self.trial_boots.as_ref().is_some_and(|boots| !boots.sells(series)) {
             return Ok(0);
         }
         let template = self.core.store.get::<OfferTemplate>(&series.to_be_bytes())?;

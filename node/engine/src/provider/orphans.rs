@@ -53,7 +53,7 @@ impl Provider {
         let mut leases = HashSet::new();
         for lease in machines.keys() {
             let known = self.core.store.get::<ChainLease>(lease.as_slice())?;
-            let is_tried = self.trials.explain(lease);
+            let is_tried = self.trials.explain(lease) || self.is_trial_boot(lease);
             if !is_tried
                 && !self.is_promised(*lease)?
                 && known.is_none_or(|lease| lease.view.state == LeaseState::None)

@@ -86,8 +86,8 @@ impl Provider {
     /// Counts what machines take that no promise holds capacity for.
     pub(super) fn note_unexplained(&self, machines: &HashMap<B256, Instance>) -> Result<(), EngineError> {
         let commitments = Commitments::read(&self.core.store)?;
-        let totals =
-            machines.values().filter(|machine| !commitments.explains(machine.lease)).map(|m| m.total);
+        let is_counted = |id: B256| commitments.explains(id) || self.is_trial_boot(&id);
+        let totals = machines.values().filter(|machine| !is_counted(machine.lease)).map(|m| m.total);
         let taken = totals.fold(Resources::default(), |sum, total| sum.checked_add(&total).unwrap_or(sum));
         *self.unexplained.lock().unwrap_or_else(PoisonError::into_inner) = taken;
         Ok(())
@@ -95,7 +95,8 @@ impl Provider {
 
     /// What machines take that no promise explains.
     pub(super) fn unexplained(&self) -> Resources {
-        *self.unexplained.lock().unwrap_or_else(PoisonError::into_inner)
+        let found = *self.unexplained.lock().unwrap_or_else(PoisonError::into_inner);
+        self.trial_boots.as_ref().and_then(|boots| found.checked_add(&boots.taken())).unwrap_or(found)
     }
 
     /// The next step of each lease of ours that no promise explains.

@@ -52,6 +52,10 @@ impl Adapter for Timed {
         self.0.traits_for(largest)
     }
 
+    async fn image_revision(&self, image: &str) -> Result<String, AdapterError> {
+        within(LOOK_LIMIT, "describe an image", self.0.image_revision(image)).await
+    }
+
     async fn check(&self) -> Result<(), AdapterError> {
         within(CHANGE_LIMIT, "check the host", self.0.check()).await
     }

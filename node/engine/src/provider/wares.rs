@@ -91,6 +91,7 @@ impl Provider {
             // Nothing to sell yet.
             return Ok(());
         }
+        self.note_offers_changed();
         tracing::info!(ware = ware.name, units, price_per_second = price, "offered by the backend's prices");
         Ok(())
     }

@@ -4,7 +4,7 @@ use std::{path::Path, path::PathBuf, time::Duration};
 
 use clap::Args;
 use sublet_adapter::AdapterError;
-use sublet_adapter_hypervisor::{has_booted, try_boot};
+use sublet_adapter_hypervisor::try_boot;
 use sublet_api::{client::ApiClient, reach::ReachReport, types::Status};
 use sublet_base::wall;
 use sublet_chain::{ChainError, Deployment, EndpointSight, look_at_endpoint, probe_endpoint};
@@ -45,22 +45,12 @@ impl Doctor {
     }
 }
 
-/// What a provider is told before it offers something; an error if no machine boots here.
-pub(super) async fn before_offer(context: &Context) -> anyhow::Result<()> {
+/// What a provider is told before it offers something.
+pub(super) fn before_offer(context: &Context) -> anyhow::Result<()> {
     let config = Config::load(&context.home)?;
     let found = of_host(context, &config).into_iter().filter(|finding| finding.verdict != Verdict::Ok);
     found.for_each(|finding| note(format_args!("note: {}", sentence(&finding))));
-    let Some(hypervisor) = config.provider.as_ref().and_then(|provider| provider.hypervisor.as_ref()) else {
-        return Ok(());
-    };
-    if has_booted(hypervisor).await {
-        return Ok(());
-    }
-    note("the first offer from this host: booting a machine to see whether that works…");
-    match try_boot(hypervisor).await {
-        Ok(_) => Ok(()),
-        Err(error) => Err(Refused(format!("nothing was offered, as a lease would fail: {error}")).into()),
-    }
+    Ok(())
 }
 
 async fn network_and_money(context: &Context, config: &Config) -> anyhow::Result<Vec<Finding>> {

@@ -2,12 +2,14 @@
 
 #[cfg(feature = "aws")]
 mod aws;
+mod typed;
 
 use std::path::{Path, PathBuf};
 
 use clap::Args;
 use serde_json::json;
 use sublet_adapter_hypervisor::{Network, namespaces_fault};
+use sublet_chain::Finality;
 use sublet_market::Resources;
 
 use super::{
@@ -21,14 +23,17 @@ use crate::setup::{Backend, ProviderSetup, Setup};
 /// Create a home: configuration, wallet, node key.
 #[derive(Debug, Args)]
 pub(super) struct Init {
+    // First: clap removes the values of the other fields as it reads them.
+    #[command(flatten)]
+    typed: typed::Typed,
     #[command(flatten)]
     market: MarketArgs,
     #[command(flatten)]
     wallet: WalletArgs,
-    /// Confirmations: blocks on top of an event before the node acts on it.
+    /// Confirmations: blocks on top of an event before the node acts on it; a well-known chain has a preset.
     #[arg(long, default_value_t = 2, value_name = "BLOCKS", help_heading = "Chain")]
     confirmations: u64,
-    /// How often to ask for the newest block.
+    /// How often to ask for the newest block; a well-known chain has a preset.
     #[arg(long, default_value = "1s", value_name = "DURATION", help_heading = "Chain")]
     poll: humantime::Duration,
     /// Sell machines: by default those of this host, run by QEMU.
@@ -115,8 +120,10 @@ impl Init {
         let provider = backend.map(|backend| ProviderSetup { claim_every: "1h".into(), backend });
         let (maker, wallet) = (self.wallet.maker, self.wallet.wallet().await?);
         let setup = Setup {
-            poll: self.poll.to_string(),
-            confirmations: self.confirmations,
+            poll: if self.typed.poll { self.poll.to_string() } else { market.poll.clone() },
+            confirmations: if self.typed.confirmations { self.confirmations } else { market.confirmations },
+            // A tag would undercut the depth that was asked for.
+            finality: if self.typed.confirmations { Finality::Depth } else { market.finality },
             wallet,
             passphrase_file: self.wallet.passphrase.passphrase_file,
             maker,

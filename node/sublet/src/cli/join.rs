@@ -70,10 +70,9 @@ impl MarketArgs {
         let Some(source) = &self.network else {
             return Ok(Setup {
                 rpc_url: self.rpc_url.clone().unwrap_or(defaults.rpc_url),
-                deployment: self.deployment.as_deref().map(Deployment::read).transpose()?,
                 bootstrap: self.bootstrap.clone(),
                 listen,
-                ..Setup::default()
+                ..Setup::of_market(self.deployment.as_deref().map(Deployment::read).transpose()?)
             });
         };
         let file = network::load(source, self.publisher).await?;
@@ -90,11 +89,10 @@ impl MarketArgs {
         Ok(Setup {
             rpc_url: rpc_urls.next().unwrap_or(defaults.rpc_url),
             fallback_rpc_urls: rpc_urls.collect(),
-            deployment: Some(network.deployment),
             bootstrap: self.bootstrap.iter().cloned().chain(network.bootstrap).collect(),
             network: Some(file),
             listen,
-            ..Setup::default()
+            ..Setup::of_market(Some(network.deployment))
         })
     }
 }

@@ -72,6 +72,7 @@ mod terminal;
 mod token;
 mod top;
 mod top_up;
+mod trial_boot;
 mod udp;
 mod unlock;
 mod up;

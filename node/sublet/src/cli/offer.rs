@@ -94,7 +94,7 @@ impl Offer {
     pub(super) async fn run(self, context: &Context) -> anyhow::Result<()> {
         match self {
             Self::Post(post) => {
-                super::doctor::before_offer(context).await?;
+                super::doctor::before_offer(context)?;
                 let client = context.client()?;
                 let terms = OfferTerms {
                     unit: post.unit.resources(),
@@ -109,6 +109,7 @@ impl Offer {
                 };
                 let body = PostOffer { terms };
                 let offer: OfferInfo = client.post("/v1/offers", &body).await?;
+                super::trial_boot::wait(&client, &offer.series).await?;
                 context.output.print(&offer, |offer| {
                     format!(
                         "offered {} × ({}) at {}: {} a month with all units leased; series {}",

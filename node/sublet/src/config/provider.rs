@@ -46,6 +46,9 @@ pub struct ProviderConfig {
     /// time at most.
     #[serde(default = "default_trials")]
     pub trials: bool,
+    /// Whether each image is booted and logged in to once before it is sold.
+    #[serde(default = "default_trials")]
+    pub trial_boot: bool,
     /// Whether bids in the book are answered with a quote, unasked.
     #[serde(default = "default_answer_bids")]
     pub answer_bids: bool,

@@ -1,13 +1,18 @@
 //! What of the configuration the engines are told.
 
-use sublet_engine::{buyer::BuyerSettings, provider::ProviderSettings};
+use alloy_primitives::keccak256;
+use sublet_base::home::Home;
+use sublet_engine::{
+    buyer::BuyerSettings,
+    provider::{ProviderSettings, TrialBootSettings},
+};
 
 use super::{Config, OverflowConfig, ProviderConfig, ingress::IngressConfig};
 
 impl Config {
     /// What the provider engine of a node with this section is to do.
     #[must_use]
-    pub fn selling(&self, section: &ProviderConfig) -> ProviderSettings {
+    pub fn selling(&self, section: &ProviderConfig, home: &Home) -> ProviderSettings {
         ProviderSettings {
             floor: self.market.floor,
             offer_lifetime: self.market.offer_lifetime,
@@ -20,6 +25,7 @@ impl Config {
             unknown_buyers_percent: section.unknown_buyers_percent,
             settle_for_unknown: section.settle_for_unknown,
             trials: section.trials,
+            trial_boot: section.trial_boot.then(|| trial_boot(section, home)),
             discount_percent: section.discount_percent,
             max_offline: section.max_offline,
             keep_disk_for: section.keep_disk_for,
@@ -40,4 +46,14 @@ impl Config {
             disclose: self.buyer.disclose.clone(),
         }
     }
+}
+
+fn trial_boot(section: &ProviderConfig, home: &Home) -> TrialBootSettings {
+    #[cfg(feature = "aws")]
+    let (aws, logs_in) =
+        (&section.aws, section.aws.as_ref().is_none_or(|aws| aws.ready == sublet_adapter_aws::Ready::Ssh));
+    #[cfg(not(feature = "aws"))]
+    let (aws, logs_in) = (None::<()>, true);
+    let configuration = keccak256(format!("{:?}", (&section.hypervisor, &section.incus, aws)));
+    TrialBootSettings { configuration, logs_in, home: home.clone() }
 }

@@ -108,6 +108,8 @@ pub struct Devnet {
     pub rpc_url: String,
     /// Programs that start single nodes, by the nodes' names, in place of the binary: in networks of their own.
     pub programs: HashMap<String, PathBuf>,
+    /// Whether new providers try their images. Off at first, because emulated boots would delay the start.
+    pub trial_boot: bool,
     binary: PathBuf,
     // After the chain: whatever the order of the drops, nodes are ended by this one.
     remains: Remains,
@@ -147,6 +149,7 @@ impl Devnet {
             bank,
             rpc_url,
             programs: HashMap::new(),
+            trial_boot: false,
             binary,
             remains,
         })
@@ -179,6 +182,7 @@ impl Devnet {
                 bootstrap,
                 poll: "250ms".into(),
                 confirmations: CONFIRMATIONS,
+                trial_boot: self.trial_boot,
                 provider,
                 wallet,
                 maker,

@@ -4,6 +4,7 @@ mod client;
 mod deploying;
 mod faucet;
 mod outages;
+mod presets;
 mod profiles;
 
 use std::{fs, os::unix::fs::PermissionsExt as _, path::Path};

@@ -128,6 +128,10 @@ impl Adapter for Partners {
         self.own().traits_for(largest)
     }
 
+    async fn image_revision(&self, image: &str) -> Result<String, AdapterError> {
+        self.own().image_revision(image).await
+    }
+
     async fn check(&self) -> Result<(), AdapterError> {
         self.own().check().await
     }

@@ -1,0 +1,276 @@
+//! Trial boots: an image is sold only after one machine has started from it and admitted a login, as a lease's would.
+//!
+//! A pass is stored under a key made of the backend's configuration, the image's revision and the offer's region. A change of any
+//! of them therefore causes a new trial, and a restart does not. Failures are kept in memory only.
+
+mod machine;
+mod verdicts;
+
+use std::{
+    collections::HashMap,
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    time::{Duration, Instant},
+};
+
+use alloy_primitives::{B256, keccak256};
+use sublet_adapter::{Adapter, LeaseOrder};
+use sublet_base::home::Home;
+use sublet_market::{Resources, Traits, manifest::image_id, shard::regions_of};
+use sublet_store::{OfferTemplate, is_sublet};
+use tokio::sync::Notify;
+use tokio_util::sync::CancellationToken;
+
+pub use self::verdicts::{TRIAL_BOOT, TRIAL_BOOT_FAILED};
+use self::{
+    machine::{TrialMachine, is_trial},
+    verdicts::{Failure, Verdict, Verdicts},
+};
+use super::{
+    DRAIN_LIMIT, Provider,
+    commitments::{self, Commitments},
+};
+use crate::{Core, EngineError};
+
+/// How often the images are checked for changes.
+const INTERVAL: Duration = Duration::from_secs(10);
+
+/// How a provider tries its images.
+#[derive(Debug, Clone)]
+pub struct TrialBootSettings {
+    /// A hash of the backend's configuration.
+    pub configuration: B256,
+    /// False where the operator has said that the node cannot reach its machines.
+    pub logs_in: bool,
+    /// Has the ssh key.
+    pub home: Home,
+}
+
+pub(super) struct TrialBoots {
+    core: Arc<Core>,
+    adapter: Arc<dyn Adapter>,
+    settings: TrialBootSettings,
+    state: Mutex<State>,
+    /// An offer is new or has changed.
+    pub(super) wake: Notify,
+}
+
+#[derive(Default)]
+struct State {
+    by_series: HashMap<u64, Verdicts>,
+    /// Trial machines that may exist, with their sizes.
+    machines: HashMap<B256, Resources>,
+    /// Whether those of an earlier process were looked for.
+    has_listed: bool,
+}
+
+/// A trial that is due.
+struct Trial {
+    series: u64,
+    key: B256,
+    order: LeaseOrder,
+    size: Resources,
+}
+
+impl TrialBoots {
+    pub(super) fn new(core: &Arc<Core>, adapter: &Arc<dyn Adapter>, settings: TrialBootSettings) -> Self {
+        let (core, adapter) = (Arc::clone(core), Arc::clone(adapter));
+        Self { core, adapter, settings, state: Mutex::default(), wake: Notify::new() }
+    }
+
+    pub(super) fn sells(&self, series: u64) -> bool {
+        self.state().by_series.get(&series).is_some_and(Verdicts::sells)
+    }
+
+    pub(super) fn withholds(&self, series: u64, image: &str) -> bool {
+        self.state().by_series.get(&series).is_some_and(|verdicts| verdicts.withholds(image_id(image)))
+    }
+
+    /// An offer's traits without the images that have not passed.
+    pub(super) fn offered(&self, series: u64, traits: &Traits) -> Traits {
+        let stays = |one: &&str| !one.strip_prefix("image=").is_some_and(|name| self.withholds(series, name));
+        Traits::new(traits.iter().filter(stays).map(str::to_owned)).unwrap_or_else(|_| traits.clone())
+    }
+
+    /// The offers that are held back, with the reasons.
+    pub(super) fn refusals(&self) -> Vec<(u64, &'static str)> {
+        // A store that cannot be read stops the node elsewhere.
+        let (templates, state) = (self.templates().unwrap_or_default(), self.state());
+        let refusal = |series| state.by_series.get(&series).map_or(Some(TRIAL_BOOT), Verdicts::refusal);
+        templates.iter().filter_map(|one| Some((one.series, refusal(one.series)?))).collect()
+    }
+
+    /// What trial machines take of the capacity.
+    pub(super) fn taken(&self) -> Resources {
+        self.state()
+            .machines
+            .values()
+            .fold(Resources::default(), |sum, one| sum.checked_add(one).unwrap_or(sum))
+    }
+
+    fn templates(&self) -> Result<Vec<OfferTemplate>, EngineError> {
+        let mut templates = self.core.store.all::<OfferTemplate>()?;
+        templates.retain(|template| !template.cancelled);
+        Ok(templates)
+    }
+
+    /// Renews the verdicts of all offers, and gives the first trial that is due and fits into `free`.
+    async fn judge(&self, free: &Resources) -> Result<Option<Trial>, EngineError> {
+        let (mut by_series, mut first) = (HashMap::new(), None);
+        for template in self.templates()? {
+            let (traits, mut verdicts) = (&template.terms.traits, Verdicts::default());
+            // A partner tries its own images.
+            for image in
+                traits.iter().filter_map(|one| one.strip_prefix("image=")).filter(|_| !is_sublet(traits))
+            {
+                let (verdict, due) = match self.judge_image(&template, image, free).await {
+                    Ok(judged) => judged,
+                    Err(error @ EngineError::Store(_)) => return Err(error),
+                    Err(error) => (Verdict::Refused(error.to_string()), None),
+                };
+                verdicts.0.insert(image.to_owned(), verdict);
+                first = first.or(due);
+            }
+            by_series.insert(template.series, verdicts);
+        }
+        self.state().by_series = by_series;
+        Ok(first)
+    }
+
+    async fn judge_image(
+        &self,
+        template: &OfferTemplate,
+        image: &str,
+        free: &Resources,
+    ) -> Result<(Verdict, Option<Trial>), EngineError> {
+        let (series, terms) = (template.series, &template.terms);
+        let revision = self.adapter.image_revision(image).await?;
+        let regions = regions_of(&terms.traits).collect::<Vec<_>>().join(",");
+        let key = keccak256(format!("{}\n{regions}\n{image}\n{revision}", self.settings.configuration));
+        if self.core.store.meta::<u64>(&stored_as(key))?.is_some() {
+            return Ok((Verdict::Passed, None));
+        }
+        let failure = self.failure(series, image, key);
+        let mut due = None;
+        if terms.units > 0 && free.covers(&terms.unit) && failure.as_ref().is_none_or(Failure::is_due) {
+            let order = self.machine().order(self.core.account.maker(), terms, image).await?;
+            let size = order.unit.checked_mul(order.units).filter(|size| free.covers(size));
+            due = size.map(|size| Trial { series, key, order, size });
+        }
+        // A retry does not hold back the offer's other images.
+        let untried = if due.is_some() { Verdict::Pending } else { Verdict::NoRoom };
+        Ok((failure.map_or(untried, Verdict::Failed), due))
+    }
+
+    fn failure(&self, series: u64, image: &str, key: B256) -> Option<Failure> {
+        self.state().by_series.get(&series)?.failure(image).filter(|failure| failure.key == key).cloned()
+    }
+
+    async fn attempt(&self, Trial { series, key, order, size }: Trial) -> Result<(), EngineError> {
+        let (image, started, machine) = (&order.manifest.image, Instant::now(), self.machine());
+        tracing::info!(image, machine = %order.lease, "starting a trial boot");
+        let outcome = match machine.boot(&order).await {
+            Ok(access) if self.settings.logs_in => machine.log_in(order.lease, &access, &size).await,
+            booted => booted.map(drop),
+        };
+        let stored = outcome.and_then(|()| {
+            self.core.store.put_meta(&stored_as(key), &self.core.now()).map_err(|error| error.to_string())
+        });
+        match stored {
+            Ok(()) => {
+                tracing::info!(image, seconds = started.elapsed().as_secs(), "the trial boot has passed")
+            }
+            Err(why) => {
+                tracing::warn!(image, why, "the trial boot has failed: this image is not offered");
+                let failure = Failure::after(self.failure(series, image, key).as_ref(), key, why);
+                self.state()
+                    .by_series
+                    .entry(series)
+                    .or_default()
+                    .0
+                    .insert(image.clone(), Verdict::Failed(failure));
+            }
+        }
+        self.remove_machines().await
+    }
+
+    async fn remove_machines(&self) -> Result<(), EngineError> {
+        if !self.state().has_listed {
+            let left = self.adapter.list().await?.into_iter().filter(|machine| is_trial(&machine.lease));
+            let mut state = self.state();
+            state.machines.extend(left.map(|machine| (machine.lease, machine.total)));
+            state.has_listed = true;
+        }
+        let ids: Vec<B256> = self.state().machines.keys().copied().collect();
+        for id in ids {
+            self.machine().remove(id).await?;
+            self.state().machines.remove(&id);
+        }
+        Ok(())
+    }
+
+    fn machine(&self) -> TrialMachine<'_> {
+        TrialMachine { adapter: &*self.adapter, home: &self.settings.home }
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+fn stored_as(key: B256) -> String {
+    format!("trial_boot_{key}")
+}
+
+impl Provider {
+    /// Why images are left out of offers, by series.
+    pub fn image_faults(&self) -> HashMap<u64, String> {
+        let Some(boots) = &self.trial_boots else { return HashMap::new() };
+        let state = boots.state();
+        let faults = state.by_series.iter().map(|(series, verdicts)| (*series, verdicts.faults().join("; ")));
+        faults.filter(|(_, faults)| !faults.is_empty()).collect()
+    }
+
+    /// Whether the trial boots count and remove this machine.
+    pub(super) fn is_trial_boot(&self, machine: &B256) -> bool {
+        self.trial_boots.is_some() && is_trial(machine)
+    }
+
+    pub(super) async fn keep_trial_boots(&self, stop: &CancellationToken) {
+        let Some(boots) = &self.trial_boots else { return };
+        let passes = async {
+            loop {
+                if let Err(error) = Box::pin(self.run_due_trials(boots)).await {
+                    tracing::warn!(%error, "cannot tend the trial boots; trying again");
+                }
+                let _ = tokio::time::timeout(INTERVAL, boots.wake.notified()).await;
+            }
+        };
+        stop.run_until_cancelled(passes).await;
+        if !matches!(tokio::time::timeout(DRAIN_LIMIT, boots.remove_machines()).await, Ok(Ok(()))) {
+            tracing::warn!("a trial machine may be left: the node removes it at its next start");
+        }
+    }
+
+    async fn run_due_trials(&self, boots: &TrialBoots) -> Result<(), EngineError> {
+        boots.remove_machines().await?;
+        while let Some(trial) = boots.judge(&self.room_for_trials().await?).await? {
+            // In turn with the asks, which reserve the same capacity.
+            let turn = self.core.turns.next().await;
+            if !self.room_for_trials().await?.covers(&trial.size) {
+                continue;
+            }
+            boots.state().machines.insert(trial.order.lease, trial.size);
+            drop(turn);
+            boots.attempt(trial).await?;
+        }
+        Ok(())
+    }
+
+    async fn room_for_trials(&self) -> Result<Resources, EngineError> {
+        if self.is_draining()? {
+            return Ok(Resources::default());
+        }
+        let capacity = self.adapter.capacity().await?;
+        Ok(commitments::free(capacity, &Commitments::read(&self.core.store)?, &self.unexplained()))
+    }
+}

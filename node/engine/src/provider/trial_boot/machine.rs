@@ -1,0 +1,100 @@
+//! The trial machine: ordered like a lease's, and checked as a buyer checks it.
+
+use std::time::{Duration, Instant};
+
+use alloy_primitives::{Address, B256};
+use sublet_adapter::{Adapter, AdapterError, LeaseOrder};
+use sublet_base::{home::Home, ssh};
+use sublet_market::{Access, Manifest, OfferTerms, Resources, Spec};
+
+use crate::{
+    EngineError,
+    buyer::inspect::{Finding, inspect},
+    local_ssh, random,
+};
+
+/// Ends the id of every trial machine, so that the next process finds one that a crash has left. No bid's digest can be made to
+/// end so.
+const MARK: &[u8; 16] = b"sublet trialboot";
+/// A trial machine stops by itself after this time, if its backend can do that.
+const LIFETIME: Duration = Duration::from_secs(600);
+/// An ssh server may greet before cloud-init has installed the keys.
+const LOGIN_WITHIN: Duration = Duration::from_secs(60);
+
+pub(super) fn is_trial(machine: &B256) -> bool {
+    machine.ends_with(MARK)
+}
+
+pub(super) struct TrialMachine<'a> {
+    pub(super) adapter: &'a dyn Adapter,
+    pub(super) home: &'a Home,
+}
+
+impl TrialMachine<'_> {
+    /// An order for few units of the offer, but enough for the image.
+    pub(super) async fn order(
+        &self,
+        provider: Address,
+        terms: &OfferTerms,
+        image: &str,
+    ) -> Result<LeaseOrder, EngineError> {
+        let path = self.home.ssh_public_key();
+        let key = std::fs::read_to_string(&path).map_err(|error| {
+            let problem = format!("cannot read {}: {error}", path.display());
+            AdapterError::configuration(problem, "restore it with `ssh-keygen -y -f ssh.key`")
+        })?;
+        let manifest = Manifest {
+            image: image.to_owned(),
+            ssh_authorized_keys: vec![key.trim().to_owned()],
+            ..Manifest::default()
+        };
+        let hash = manifest.hash().map_err(|error| EngineError::Invalid(error.to_string()))?;
+        let mut spec = Spec { unit: terms.unit, units: 1, traits: terms.traits.clone(), manifest: hash };
+        while let Err(error) = self.adapter.validate(&spec, &manifest).await {
+            if error.is_retryable() || spec.units >= terms.units {
+                return Err(error.into());
+            }
+            spec.units = spec.units.saturating_mul(2).min(terms.units);
+        }
+        let Spec { unit, units, traits, .. } = spec;
+        let lease = B256::from_slice(&[random::<16>()?, *MARK].concat());
+        Ok(LeaseOrder { lease, unit, units, manifest, cost: 0, provider, traits })
+    }
+
+    /// Starts the machine, and says where it is reached.
+    pub(super) async fn boot(&self, order: &LeaseOrder) -> Result<Access, String> {
+        let machine = self.adapter.provision(order).await.map_err(|error| error.to_string())?;
+        self.adapter.stop_after(order.lease, LIFETIME).await.map_err(|error| error.to_string())?;
+        machine.access.ok_or_else(|| "the machine has no address".to_owned())
+    }
+
+    /// Checks the host key, the login and the size.
+    pub(super) async fn log_in(&self, id: B256, access: &Access, size: &Resources) -> Result<(), String> {
+        let started = Instant::now();
+        loop {
+            let login = |place| inspect(self.home, id, access, place, size);
+            let why = match local_ssh::with_address(self.adapter, id, login).await {
+                Ok(Finding::Right) => return Ok(()),
+                Ok(Finding::Unknown(why)) => {
+                    tracing::warn!(
+                        why,
+                        "the trial machine's ssh server answers, but this host cannot log in"
+                    );
+                    return Ok(());
+                }
+                Ok(Finding::Short(why) | Finding::Another(why)) => return Err(why),
+                Ok(Finding::Refused(why)) => format!("the login as {} failed: {why}", access.user),
+                Err(error) => error.to_string(),
+            };
+            if started.elapsed() >= LOGIN_WITHIN {
+                return Err(why);
+            }
+            tokio::time::sleep(Duration::from_secs(5)).await;
+        }
+    }
+
+    pub(super) async fn remove(&self, id: B256) -> Result<(), AdapterError> {
+        ssh::forget(self.home, id);
+        self.adapter.deprovision(id).await
+    }
+}

@@ -1,0 +1,126 @@
+//! What the trial boots allow each offer to sell.
+
+use std::{
+    collections::BTreeMap,
+    time::{Duration, Instant},
+};
+
+use alloy_primitives::B256;
+
+/// The reason for an offer that waits for a trial boot.
+pub const TRIAL_BOOT: &str = "trial_boot";
+/// The reason for an offer none of whose images has passed its trial boot.
+pub const TRIAL_BOOT_FAILED: &str = "trial_boot_failed";
+
+/// The pause after a failure doubles from the first to the longest: a cloud bills each attempt.
+const FIRST_PAUSE: Duration = Duration::from_secs(300);
+const LONGEST_PAUSE: Duration = Duration::from_secs(6 * 3_600);
+
+/// Of one image of one offer.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) enum Verdict {
+    Passed,
+    /// Its trial is due or running.
+    Pending,
+    /// Its trial waits until capacity is free.
+    NoRoom,
+    /// The backend refuses it without a boot.
+    Refused(String),
+    Failed(Failure),
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct Failure {
+    /// The image revision and configuration that failed.
+    pub(super) key: B256,
+    why: String,
+    at: Instant,
+    pause: Duration,
+}
+
+impl Failure {
+    pub(super) fn after(earlier: Option<&Self>, key: B256, why: String) -> Self {
+        let pause = earlier.map_or(FIRST_PAUSE, |earlier| (earlier.pause * 2).min(LONGEST_PAUSE));
+        Self { key, why, at: Instant::now(), pause }
+    }
+
+    pub(super) fn is_due(&self) -> bool {
+        self.at.elapsed() >= self.pause
+    }
+}
+
+/// Of one offer, by image name.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Verdicts(pub(super) BTreeMap<String, Verdict>);
+
+impl Verdicts {
+    /// An offer waits for all of its trials, so that buyers do not see its images appear one by one.
+    pub(super) fn sells(&self) -> bool {
+        self.0.is_empty() || (self.has(&Verdict::Passed) && !self.has(&Verdict::Pending))
+    }
+
+    pub(super) fn withholds(&self, image: &str) -> bool {
+        self.0.get(image).is_some_and(|verdict| *verdict != Verdict::Passed)
+    }
+
+    /// Why buyers do not see the offer. A full host needs no explanation.
+    pub(super) fn refusal(&self) -> Option<&'static str> {
+        if self.has(&Verdict::Pending) {
+            return Some(TRIAL_BOOT);
+        }
+        (!self.sells() && !self.has(&Verdict::NoRoom)).then_some(TRIAL_BOOT_FAILED)
+    }
+
+    pub(super) fn failure(&self, image: &str) -> Option<&Failure> {
+        match self.0.get(image)? {
+            Verdict::Failed(failure) => Some(failure),
+            _ => None,
+        }
+    }
+
+    /// A sentence for each image that does not work.
+    pub(super) fn faults(&self) -> Vec<String> {
+        let fault = |(image, verdict): (&String, &Verdict)| match verdict {
+            Verdict::Refused(why) => Some(format!("the image {image} cannot be used: {why}")),
+            Verdict::Failed(Failure { why, .. }) => {
+                Some(format!("the image {image} failed its trial boot: {why}"))
+            }
+            _ => None,
+        };
+        self.0.iter().filter_map(fault).collect()
+    }
+
+    fn has(&self, verdict: &Verdict) -> bool {
+        self.0.values().any(|one| one == verdict)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_offer_sells_its_working_images_once_no_trial_is_pending() {
+        use Verdict::{NoRoom, Passed, Pending};
+        let failed = || Verdict::Failed(Failure::after(None, B256::ZERO, "no ssh".into()));
+        for (first, second, sells, refusal) in [
+            (Passed, Pending, false, Some(TRIAL_BOOT)),
+            (Passed, failed(), true, None),
+            (Passed, NoRoom, true, None),
+            (failed(), NoRoom, false, None),
+            (failed(), Verdict::Refused("gone".into()), false, Some(TRIAL_BOOT_FAILED)),
+        ] {
+            let verdicts = Verdicts([("a".into(), first), ("b".into(), second)].into());
+            assert_eq!((verdicts.sells(), verdicts.refusal()), (sells, refusal), "{verdicts:?}");
+            assert!(verdicts.withholds("b") && !verdicts.withholds("a buyer's own"));
+        }
+    }
+
+    #[test]
+    fn failures_are_retried_ever_more_rarely() {
+        let again = |earlier: Option<&Failure>| Some(Failure::after(earlier, B256::ZERO, String::new()));
+        let failures = std::iter::successors(again(None), |earlier| again(Some(earlier)));
+        let minutes: Vec<u64> = failures.take(9).map(|failure| failure.pause.as_secs() / 60).collect();
+        assert_eq!(minutes, [5, 10, 20, 40, 80, 160, 320, 360, 360]);
+    }
+}
