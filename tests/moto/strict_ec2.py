@@ -45,7 +45,7 @@ from moto.core import DEFAULT_ACCOUNT_ID  # noqa: E402
 from moto.ec2 import ec2_backends  # noqa: E402
 from moto.ec2.exceptions import EC2ClientError  # noqa: E402
 from moto.ec2.models import instances as models  # noqa: E402
-from moto.ec2.models import amis, security_groups  # noqa: E402
+from moto.ec2.models import amis, elastic_network_interfaces, security_groups  # noqa: E402
 from moto.ec2.responses import instances as responses  # noqa: E402
 from moto.moto_server.werkzeug_app import DomainDispatcherApplication, create_backend_app  # noqa: E402
 from werkzeug.serving import WSGIRequestHandler, make_server  # noqa: E402
@@ -219,6 +219,9 @@ def terminate(self):
 models.Instance.start, models.Instance.stop, models.Instance.terminate = start, stop, terminate
 
 machines = itertools.count(1)
+# moto invents addresses in a range of AWS, and nodes would dial them.
+elastic_network_interfaces.random_public_ip = lambda: "127.254.%d.%d" % divmod(next(invented), 256)
+invented = itertools.count(1)
 
 
 def address_of(instance):

@@ -49,7 +49,7 @@ pub struct MotoOptions {
     /// The most reservations in one answer of `DescribeInstances`.
     pub page: u32,
     /// The public address of every running machine, so that a listener of the test can play its ssh server; with
-    /// `127.0.0.0/8` each has one of its own. moto's invented addresses when not given.
+    /// `127.0.0.0/8` each has one of its own. Otherwise a new loopback address at each start.
     pub address: Option<String>,
 }
 

@@ -2,6 +2,7 @@
 //!
 //! [`markdown`] describes what is extracted from a page and the comments by which a page prepares or skips a command.
 
+mod guides;
 mod markdown;
 mod session;
 mod terminal;
@@ -10,14 +11,17 @@ use self::session::Session;
 
 /// Runs every example of a page on a devnet of its own, and leaves that running for further checks.
 fn run_page(page: &str) -> Session {
-    let steps = markdown::read(page).unwrap();
     let mut session = Session::start();
-    for step in &steps {
+    run_in(&mut session, page);
+    session
+}
+
+fn run_in(session: &mut Session, page: &str) {
+    for step in &markdown::read(page).unwrap() {
         if let Err(error) = session.run(&step.action) {
             panic!("{page}:{}: {error:#}\n\n{}", step.line, session.logs());
         }
     }
-    session
 }
 
 #[test]
@@ -34,11 +38,6 @@ mod pages {
     #[test]
     fn buyer_runs_as_typed() {
         run_page("docs/buyer.md").finish();
-    }
-
-    #[test]
-    fn provider_runs_as_typed() {
-        run_page("docs/provider.md").finish();
     }
 
     #[test]

@@ -17,7 +17,7 @@ use aws_sdk_ec2::{
     types::{InstanceAttributeName, InstanceStateName},
 };
 use base64::{Engine as _, engine::general_purpose::STANDARD};
-use serde_json::Value;
+use serde_json::{Value, json};
 use sublet_tests::{command::until, images};
 use tokio::{
     net::TcpListener,
@@ -29,9 +29,9 @@ use tokio::{
 use crate::support::SOON;
 
 /// Where their ssh servers are.
-pub(super) const SSH_PORT: u16 = 2_222;
+pub(crate) const SSH_PORT: u16 = 2_222;
 /// What every instance gets one of.
-pub(super) const ADDRESSES: &str = "127.0.0.0/8";
+pub(crate) const ADDRESSES: &str = "127.0.0.0/8";
 
 /// Runs a program, the second argument on, in the folder of the first one.
 const INSIDE: &str = r#"
@@ -41,7 +41,7 @@ for one in null urandom; do : >"$0/dev/$one"; mount --bind "/dev/$one" "$0/dev/$
 exec chroot "$0" "$@""#;
 
 /// Boots instances until it is dropped.
-pub(super) struct Booting(AbortHandle);
+pub(crate) struct Booting(AbortHandle);
 
 impl Drop for Booting {
     fn drop(&mut self) {
@@ -50,7 +50,7 @@ impl Drop for Booting {
 }
 
 /// Boots what starts from now on; `dir` has the machines' folders.
-pub(super) fn boot(client: Client, dir: PathBuf) -> Booting {
+pub(crate) fn boot(client: Client, dir: PathBuf) -> Booting {
     let task = tokio::spawn(async move {
         let (mut known, mut machines) = (BTreeSet::new(), JoinSet::new());
         loop {
@@ -80,7 +80,10 @@ async fn serve(client: Client, root: PathBuf, id: String, address: IpAddr) {
     let told = told.await.unwrap();
     let text = STANDARD.decode(told.user_data().and_then(|data| data.value()).unwrap()).unwrap();
     let text = String::from_utf8(text).unwrap();
-    let parts: Value = serde_json::from_str(text.strip_prefix("#cloud-config-archive\n").unwrap()).unwrap();
+    let parts: Value = match text.strip_prefix("#cloud-config-archive\n") {
+        Some(archive) => serde_json::from_str(archive).unwrap(),
+        None => json!([{ "content": "" }, { "content": text }]),
+    };
     let config = parts[1]["content"].as_str().unwrap().strip_prefix("#cloud-config\n").unwrap();
     install(&root, &serde_json::from_str(config).unwrap(), parts[0]["content"].as_str().unwrap()).await;
     let first = inside(&root, &["/bin/sh", "/first-start"]).status().await.unwrap();

@@ -2,7 +2,7 @@
 //! cloud's faults, and what the market costs in time beside bare calls of AWS.
 
 mod account;
-mod boot;
+pub(crate) mod boot;
 mod faults;
 mod guide;
 mod overhead;
@@ -98,6 +98,18 @@ fn settings(moto: &Moto, credentials: PathBuf) -> AwsConfig {
     }
 }
 
+pub(crate) async fn client_of(moto: &Moto, credentials: PathBuf) -> Client {
+    let access = Access {
+        region: REGION.into(),
+        endpoint_url: Some(moto.endpoint().into()),
+        profile: None,
+        credentials_file: Some(credentials),
+    };
+    let limit = Duration::from_secs(30);
+    let limits = Limits { connect: limit, attempt: limit, operation: limit, attempts: 1, max_backoff: limit };
+    Client::new(&sdk_config(&access, &limits).await)
+}
+
 impl Cloud {
     async fn open(block_time: Duration, change: impl FnOnce(&mut AwsConfig)) -> Self {
         Self::open_on(MotoOptions::default(), block_time, change).await
@@ -133,16 +145,7 @@ impl Cloud {
 
     /// The account's own client, as a provider without a market would use it.
     async fn client(&self) -> Client {
-        let access = Access {
-            region: REGION.into(),
-            endpoint_url: Some(self.moto.endpoint().into()),
-            profile: None,
-            credentials_file: Some(self.credentials.clone()),
-        };
-        let limit = Duration::from_secs(30);
-        let limits =
-            Limits { connect: limit, attempt: limit, operation: limit, attempts: 1, max_backoff: limit };
-        Client::new(&sdk_config(&access, &limits).await)
+        client_of(&self.moto, self.credentials.clone()).await
     }
 
     /// Waits for an offer at this price in the buyer's book, base units a second.

@@ -9,6 +9,7 @@ use std::{
     ffi::OsString,
     fs,
     io::BufRead as _,
+    os::unix::fs::PermissionsExt as _,
     path::PathBuf,
     process::{Child, Command, Output, Stdio},
     time::{Duration, Instant},
@@ -46,6 +47,8 @@ pub(super) struct Session {
     placeholders: BTreeMap<String, String>,
     /// The output of the last command of the page.
     previous: String,
+    /// Whether commands in the page's own homes run as `nobody`.
+    drops_root: bool,
 }
 
 impl Session {
@@ -65,6 +68,7 @@ impl Session {
             own_homes: BTreeSet::new(),
             placeholders: BTreeMap::new(),
             previous: String::new(),
+            drops_root: false,
         };
         let line = std::io::BufReader::new(session.devnet.stdout.take().unwrap()).lines().next();
         session.facts = serde_json::from_str(&line.expect("the devnet did not start").unwrap()).unwrap();
@@ -80,6 +84,46 @@ impl Session {
         session
     }
 
+    /// The page's own homes belong to an ordinary user, also if the tests run as root. `given` commands keep the tests' rights.
+    pub(super) fn of_ordinary_user() -> Self {
+        let mut session = Self::start();
+        session.drops_root = nix::unistd::geteuid().is_root();
+        // The build may be in a folder that the user cannot enter.
+        let program = session.root.path().join("bin/sublet");
+        fs::remove_file(&program).and_then(|()| fs::copy(sublet_binary().unwrap(), &program)).unwrap();
+        for (dir, mode) in [(session.root.path().to_owned(), 0o755), (session.work(), 0o700)] {
+            fs::set_permissions(dir, fs::Permissions::from_mode(mode)).unwrap();
+        }
+        session
+    }
+
+    /// From now on, this word of the page stands for `value`.
+    pub(super) fn define(&mut self, word: &str, value: &str) {
+        self.placeholders.insert(word.into(), value.into());
+    }
+
+    pub(super) fn home_of(&self, name: &str) -> PathBuf {
+        if self.is_nobodys(name) { self.work() } else { self.dir() }.join(name)
+    }
+
+    fn is_nobodys(&self, home: &str) -> bool {
+        self.drops_root && self.own_homes.contains(home)
+    }
+
+    /// The program that starts the shell for a home.
+    fn launcher(&self, home: &str) -> PathBuf {
+        if self.is_nobodys(home) { repository().join("scripts/as-nobody") } else { "env".into() }
+    }
+
+    /// Gives the user the files that the test has prepared in its folder.
+    fn hand_over(&self) -> anyhow::Result<()> {
+        let mut find = Command::new("find");
+        find.arg(self.work()).args(["-ignore_readdir_race", "-maxdepth", "3", "-user", "root"]);
+        find.args(["-exec", "chown", "-h", "nobody:", "{}", "+"]);
+        ensure!(!self.drops_root || find.status()?.success(), "cannot give the files to the user");
+        Ok(())
+    }
+
     /// A text field of the devnet's JSON.
     pub(super) fn fact(&self, name: &str) -> &str {
         self.facts[name].as_str().unwrap()
@@ -90,14 +134,16 @@ impl Session {
         self.root.path().join("net")
     }
 
-    fn work(&self) -> PathBuf {
+    pub(super) fn work(&self) -> PathBuf {
         self.root.path().join("work")
     }
 
     pub(super) fn run(&mut self, action: &Action) -> anyhow::Result<()> {
         match action {
             Action::Type { home, command } => {
-                self.previous = self.type_in(home.as_ref().unwrap_or(&self.home), command)?;
+                let home = home.as_ref().unwrap_or(&self.home);
+                self.hand_over()?;
+                self.previous = self.type_in(self.launcher(home), home, command)?;
             }
             Action::Skip { command, reason } => println!("not run: {command}\n  because: {reason}"),
             Action::Save { file, text } => fs::write(self.work().join(file), text)?,
@@ -107,7 +153,7 @@ impl Session {
                 }
                 self.home.clone_from(name);
             }
-            Action::Given(command) => drop(self.type_in(&self.home, command)?),
+            Action::Given(command) => drop(self.type_in("env".into(), &self.home, command)?),
             Action::Until(command) => self.wait_until(command)?,
             Action::Let { word, command } => {
                 let output = self.capture(&self.home, command)?;
@@ -120,10 +166,10 @@ impl Session {
         Ok(())
     }
 
-    fn type_in(&self, home: &str, command: &str) -> anyhow::Result<String> {
+    fn type_in(&self, launcher: PathBuf, home: &str, command: &str) -> anyhow::Result<String> {
         let (command, begun) = (self.fill_in(command)?, Instant::now());
-        let mut shell = CommandBuilder::new("bash");
-        shell.args(["-o", "pipefail", "-c", &command]);
+        let mut shell = CommandBuilder::new(launcher);
+        shell.args(["bash", "-o", "pipefail", "-c", &command]);
         shell.cwd(self.work());
         shell.env_clear();
         for (name, value) in self.environment(home) {
@@ -136,8 +182,8 @@ impl Session {
 
     /// Runs a command without a terminal.
     fn capture(&self, home: &str, command: &str) -> anyhow::Result<Output> {
-        let mut shell = Command::new("bash");
-        shell.args(["-c", &self.fill_in(command)?]).current_dir(self.work());
+        let mut shell = Command::new(self.launcher(home));
+        shell.args(["bash", "-c", &self.fill_in(command)?]).current_dir(self.work());
         shell.env_clear().envs(self.environment(home)).output().context("cannot start bash")
     }
 
@@ -169,7 +215,7 @@ impl Session {
             ("PATH", path),
             ("HOME", self.work().into()),
             ("TERM", "xterm".into()),
-            ("SUBLET_HOME", self.dir().join(home).into()),
+            ("SUBLET_HOME", self.home_of(home).into()),
             ("SUBLET_IMAGES", images().unwrap().into()),
             // CI runs as root.
             ("SUBLET_ALLOW_ROOT", "1".into()),
@@ -184,7 +230,7 @@ impl Session {
 
     /// The end of every node's log.
     pub(super) fn logs(&self) -> String {
-        let homes = fs::read_dir(self.dir()).into_iter().flatten().flatten();
+        let homes = [self.dir(), self.work()].into_iter().flat_map(fs::read_dir).flatten().flatten();
         let tails = homes.filter_map(|home| {
             let log = fs::read_to_string(home.path().join("node.log")).ok()?;
             let lines: Vec<&str> = log.lines().collect();
@@ -201,10 +247,11 @@ impl Session {
     }
 
     fn stop(&mut self) -> anyhow::Result<std::process::ExitStatus> {
-        for home in std::mem::take(&mut self.own_homes) {
+        for home in &self.own_homes {
             // The devnet is stopped in any case; `finish` finds a node that is left.
-            let _ = self.capture(&home, "sublet node stop");
+            let _ = self.capture(home, "sublet node stop");
         }
+        self.own_homes.clear();
         if self.devnet.try_wait()?.is_none() {
             kill(Pid::from_raw(self.devnet.id().cast_signed()), Signal::SIGINT)?;
         }
