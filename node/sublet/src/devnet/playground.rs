@@ -199,6 +199,7 @@ fn spawn(net: &mut Devnet, member: &Member, bootstrap: Vec<String>) -> anyhow::R
         confirmations: CONFIRMATIONS,
         provider: member.provider.clone(),
         wallet: NewWallet::Key { key: Some(member.key.clone()), passphrase: None },
+        trial_boot: net.trial_boot,
         ..Setup::default()
     };
     init(&home, &setup)?;
