@@ -73,6 +73,8 @@ F
 # OpenSSH 9.8 and later block an address that connects without a login. Tenants, the node's checks and validators all share one.
 if [ "$(cut -d. -f1 "$root/etc/debian_version")" -ge 13 ]; then
   echo 'PerSourcePenalties no' >>"$root/etc/ssh/sshd_config.d/10-sublet.conf"
+  # It fails at each boot of a machine without vsock.
+  ln -s /dev/null "$root/etc/systemd/system-generators/systemd-ssh-generator"
 fi
 write /etc/systemd/journald.conf.d/size.conf <<F
 [Journal]

@@ -10,24 +10,38 @@ use crate::cloud::{
     client_of,
 };
 
-/// The provider has tried so many images, and sold nothing before.
-fn follow(mut session: Session, page: &str, images: usize) {
+/// Each guide's offer has one image, which is tried before anything is sold.
+fn follow(mut session: Session, page: &str) {
     run_in(&mut session, page);
     let log = fs::read_to_string(session.home_of("provider").join("node.log")).unwrap();
     let (before, _) = log.split_once("accepted a bid").unwrap();
-    assert_eq!(before.matches("the trial boot has passed").count(), images, "{log}");
+    assert_eq!(before.matches("the trial boot has passed").count(), 1, "{log}");
     session.run(&Action::Type { home: Some("provider".into()), command: "test $UID != 0".into() }).unwrap();
     session.finish();
 }
 
 #[test]
 fn qemu_guide_leads_to_a_lease() {
-    follow(Session::of_ordinary_user(), "docs/provider.md", 1);
+    follow(Session::of_ordinary_user(), "docs/provider.md");
 }
 
 #[test]
 fn incus_guide_leads_to_a_lease() {
-    follow(Session::of_ordinary_user(), "docs/provider-incus.md", 1);
+    follow(Session::of_ordinary_user(), "docs/provider-incus.md");
+}
+
+/// The guide's first step: a dedicated VPC with a route to an internet gateway.
+async fn new_subnet(ec2: &aws_sdk_ec2::Client) -> String {
+    let vpc = ec2.create_vpc().cidr_block("10.9.0.0/16").send().await.unwrap().vpc.unwrap().vpc_id.unwrap();
+    let gateway = ec2.create_internet_gateway().send().await.unwrap().internet_gateway.unwrap();
+    let gateway = gateway.internet_gateway_id.unwrap();
+    ec2.attach_internet_gateway().internet_gateway_id(&gateway).vpc_id(&vpc).send().await.unwrap();
+    let tables = ec2.describe_route_tables().send().await.unwrap().route_tables.unwrap();
+    let table = tables.into_iter().find(|table| table.vpc_id() == Some(&vpc)).unwrap().route_table_id;
+    let route = ec2.create_route().set_route_table_id(table).destination_cidr_block("0.0.0.0/0");
+    route.gateway_id(gateway).send().await.unwrap();
+    let subnet = ec2.create_subnet().vpc_id(vpc).cidr_block("10.9.1.0/24").send().await.unwrap();
+    subnet.subnet.unwrap().subnet_id.unwrap()
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -39,8 +53,7 @@ async fn aws_guide_leads_to_a_lease() {
         .and_then(|()| fs::write(&credentials, moto.credentials()))
         .unwrap();
     let client = client_of(&moto, credentials.clone()).await;
-    let subnets = client.describe_subnets().send().await.unwrap();
-    session.define("subnet-0123456789abcdef0", subnets.subnets()[0].subnet_id().unwrap());
+    session.define("subnet-0123456789abcdef0", &new_subnet(&client).await);
     session.define("ami-0123456789abcdef0", IMAGE_ID);
     let role = |account| format!("arn:aws:iam::{account}:role/sublet-stop");
     session.define(&role("111122223333"), &role("123456789012"));
@@ -52,5 +65,5 @@ async fn aws_guide_leads_to_a_lease() {
     fs::write(session.work().join("stand-in.sed"), edits).unwrap();
     let instances = tempfile::tempdir().unwrap();
     let _booting = boot(client, instances.path().into());
-    follow(session, "docs/provider-aws.md", 1);
+    follow(session, "docs/provider-aws.md");
 }
