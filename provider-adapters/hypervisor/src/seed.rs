@@ -16,6 +16,7 @@ use alloy_primitives::B256;
 use fatfs::{FileSystem, FormatVolumeOptions, FsOptions, format_volume};
 use serde_json::json;
 use sublet_adapter::{AdapterError, LeaseOrder, support::HostKey};
+use sublet_market::Manifest;
 
 use crate::{setup, uplink};
 
@@ -43,7 +44,7 @@ pub(crate) fn seed(
     let user_data = order.manifest.user_data.as_deref().unwrap_or_default();
     let files = [
         ("meta-data", meta_data(machine, host_name, &order.manifest.ssh_authorized_keys)),
-        ("vendor-data", vendor_data(key, setup::for_cloud_init(&order.manifest))?),
+        ("vendor-data", vendor_data(key, &order.manifest)?),
         ("user-data", user_data.to_owned()),
         ("network-config", network_config()),
     ];
@@ -57,18 +58,18 @@ fn meta_data(machine: B256, host_name: &str, keys: &[String]) -> String {
 }
 
 /// JSON is YAML.
-fn vendor_data(key: &HostKey, setup: Option<String>) -> Result<String, AdapterError> {
+fn vendor_data(key: &HostKey, manifest: &Manifest) -> Result<String, AdapterError> {
     let config = json!({
         "disable_root": false,
         "ssh_deletekeys": true,
         "ssh_keys": { "ed25519_private": key.to_openssh()?, "ed25519_public": key.public_line()? },
     });
     let config = format!("#cloud-config\n{config}\n");
-    let Some(setup) = setup else { return Ok(config) };
-    let parts = json!([
-        { "type": "text/cloud-config", "content": config },
-        { "type": "text/cloud-boothook", "content": setup },
-    ]);
+    let Some(setup) = setup::for_cloud_init(manifest) else { return Ok(config) };
+    let mut parts = vec![("text/cloud-config", config), ("text/cloud-boothook", setup)];
+    parts.extend(setup::for_cloud_init_itself(&manifest.env).map(|code| ("text/part-handler", code)));
+    let parts: serde_json::Value =
+        parts.iter().map(|(kind, content)| json!({ "type": kind, "content": content })).collect();
     Ok(format!("#cloud-config-archive\n{parts}\n"))
 }
 
@@ -99,7 +100,7 @@ mod tests {
     use std::io::Read;
 
     use alloy_primitives::Address;
-    use sublet_market::{Manifest, Resources};
+    use sublet_market::Resources;
 
     use super::*;
 

@@ -60,6 +60,26 @@ pub(crate) fn for_cloud_init(manifest: &Manifest) -> Option<String> {
     })
 }
 
+/// For cloud-init 24.3 and later, as a part handler. All of its stages are one process, which starts before the boothook sets the
+/// variables, so user data would not inherit them. A part handler is the only code that runs inside that process.
+pub(crate) fn for_cloud_init_itself(all: &Environment) -> Option<String> {
+    let set = |(name, value): (&String, &String)| {
+        format!(
+            "    os.environb[b64decode('{}')] = b64decode('{}')\n",
+            STANDARD.encode(name),
+            STANDARD.encode(value)
+        )
+    };
+    (!all.is_empty()).then(|| {
+        format!(
+            "#part-handler\nimport os, sys\nfrom base64 import b64decode\n\
+             def list_types(): return []\ndef handle_part(*_): pass\n\
+             if '--all-stages' in sys.argv:\n{}",
+            all.iter().map(set).collect::<String>()
+        )
+    })
+}
+
 fn files(files: &Files) -> String {
     let mut script = PUT.to_owned();
     for (path, file) in files {
