@@ -15,7 +15,10 @@ const MAX_ROUNDS: usize = 4;
 
 /// All instances with their state. One that is being renamed may appear under both names.
 pub(crate) async fn instances(client: &Client) -> Result<Vec<Entry>, AdapterError> {
-    let mut entries: Vec<Entry> = client.get("/1.0/instances?recursion=2").await?.unwrap_or_default();
+    let listed: Vec<serde_json::Value> = client.get("/1.0/instances?recursion=2").await?.unwrap_or_default();
+    // One that is being deleted is listed with a null configuration. Whatever does not read is asked for by itself below.
+    let mut entries: Vec<Entry> =
+        listed.into_iter().filter_map(|one| serde_json::from_value(one).ok()).collect();
     for _ in 0..MAX_ROUNDS {
         let urls: Vec<String> = client.get("/1.0/instances").await?.unwrap_or_default();
         let mut is_complete = true;

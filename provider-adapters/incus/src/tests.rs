@@ -127,7 +127,7 @@ async fn a_machine_that_is_renamed_while_it_is_listed_is_not_missed() {
     for (renames, is_found) in [(0, true), (2, true), (usize::MAX, false)] {
         let mut names = std::iter::repeat_n("stale", renames);
         let (adapter, _dir) = scripted(move |path| match path {
-            "/1.0/instances?recursion=2" => Some(json!([])),
+            "/1.0/instances?recursion=2" => Some(json!([{ "name": "deleted", "config": null }])),
             "/1.0/instances" => {
                 Some(json!([format!("/1.0/instances/{}?project=p", names.next().unwrap_or("final"))]))
             }
