@@ -203,6 +203,11 @@ fn refused(refusal: TunnelRefusal) -> EngineError {
     }
 }
 
+/// Whether the other side sends something first, as an ssh server does. It stays unread.
+async fn speaks_within(stream: &TcpStream, limit: Duration) -> bool {
+    matches!(timeout(limit, stream.peek(&mut [0])).await, Ok(Ok(1)))
+}
+
 fn unavailable(why: &str) -> EngineError {
     EngineError::Unavailable(why.to_owned())
 }
@@ -230,13 +235,19 @@ impl Buyer {
         let purchase = self.core.store.find::<Purchase>(lease.as_slice())?;
         let access = purchase.and_then(|purchase| purchase.access).filter(|_| port == SSH_PORT);
         let has_own = access.as_ref().is_some_and(|access| access.port == SSH_PORT);
+        let mut silent = None;
         if has_own && let Some(stream) = self.connect_directly(lease, access.as_ref()).await {
-            return Ok(Box::new(stream));
+            if speaks_within(&stream, DIRECT_LIMIT).await {
+                return Ok(Box::new(stream));
+            }
+            // A transparent proxy accepts any address. But the machine may also just be slow.
+            silent = Some(stream);
         }
         match self.tunnels.open(lease, TunnelTarget::Port(port)).await {
             Ok(stream) => Ok(self.carried.meter(lease, stream)),
             // A refusal holds for every way.
-            Err(error) if has_own || !matches!(error, EngineError::Unavailable(_)) => Err(error),
+            Err(error) if !matches!(error, EngineError::Unavailable(_)) => Err(error),
+            Err(error) if has_own => Ok(Box::new(silent.ok_or(error)?)),
             Err(error) => match self.connect_directly(lease, access.as_ref()).await {
                 Some(stream) => Ok(Box::new(stream)),
                 None => Err(error),
@@ -297,5 +308,23 @@ impl Buyer {
         let reach = self.reach_of(record.provider_node()?).await;
         let place = self.place_of(access?, reach).await.ok()?;
         timeout(DIRECT_LIMIT, TcpStream::connect(place)).await.ok()?.ok()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_connection_that_is_only_accepted_is_no_machine() {
+        let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
+        let mut stream = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
+        let (mut server, _) = listener.accept().await.unwrap();
+        assert!(!speaks_within(&stream, PAUSE).await);
+        server.write_all(b"S").await.unwrap();
+        assert!(speaks_within(&stream, ANSWER_LIMIT).await);
+        assert_eq!(stream.read_u8().await.unwrap(), b'S');
+        drop(server);
+        assert!(!speaks_within(&stream, ANSWER_LIMIT).await);
     }
 }
