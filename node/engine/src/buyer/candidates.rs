@@ -2,7 +2,7 @@
 //! and of earlier answers to this bid.
 
 use alloy_primitives::{Address, B256};
-use sublet_market::{Best, BidTerms, DeclineCode, Offer, Order as _, Quote, Signed, Spec};
+use sublet_market::{Best, BidTerms, DeclineCode, Offer, Order as _, Quote, Rule, Signed, Spec};
 use sublet_store::{Decline, DeclineReason, Purchase, is_sublet};
 
 use super::{Buyer, auction::merge, credentials::may_meet, source};
@@ -210,6 +210,10 @@ fn may_be_asked(purchase: &Purchase, quote: &Quote, now: u64) -> bool {
                 | DeclineCode::ShuttingDown,
             )
             | DeclineReason::Unreachable => no.rate != quote.rate || is_rested,
+            // The provider's endpoint may not have the block yet that has changed this, such as that of a deposit.
+            DeclineReason::Said(DeclineCode::Rule(
+                Rule::BuyerFunded | Rule::ProviderFunded | Rule::Epoch | Rule::Points,
+            )) => no.offer != quote.digest || is_rested,
             // Other terms may fit.
             DeclineReason::Said(DeclineCode::Rule(_)) => no.offer != quote.digest,
         }
@@ -258,6 +262,22 @@ mod tests {
             assert_eq!(thrice.declines.len(), 1);
             assert!(!may_be_asked(&thrice, &quote(), 109), "{code}");
             assert!(may_be_asked(&thrice, &quote(), 110), "{code}");
+        }
+    }
+
+    #[test]
+    fn a_provider_that_has_not_seen_the_deposit_is_asked_again() {
+        for (rule, is_asked_again) in [(Rule::BuyerFunded, true), (Rule::Epoch, true), (Rule::Price, false)] {
+            let mut purchase = purchase(BuyerPhase::Seeking);
+            note_decline(
+                &mut purchase,
+                &quote(),
+                DeclineReason::Said(DeclineCode::Rule(rule)),
+                "no".into(),
+                100,
+            );
+            assert!(!may_be_asked(&purchase, &quote(), 101), "{rule}");
+            assert_eq!(may_be_asked(&purchase, &quote(), 102), is_asked_again, "{rule}");
         }
     }
 
