@@ -104,7 +104,8 @@ async fn a_machine_that_never_answers_is_ended_and_told_with_its_console() {
     let order = bench.order("mute").await;
     let error = adapter.provision(&order).await.unwrap_err();
     assert_eq!(error.kind(), ErrorKind::Retryable);
-    assert!(error.problem().contains("panic"), "the console's last lines are in it: {error}");
+    // How far the kernel has come depends on the host's load. Each of its lines starts with a time.
+    assert!(error.problem().contains(" | [ "), "the console's last lines are in it: {error}");
     assert_eq!(bench.processes(order.lease), Vec::<i32>::new());
     let seen = adapter.describe(order.lease).await.unwrap().unwrap();
     assert!(matches!(seen.state, InstanceState::Failed { .. }), "{:?}", seen.state);
