@@ -16,7 +16,7 @@ use crate::{
 pub struct HostReport {
     /// What works, and the faults that keep the node from starting.
     pub findings: Vec<Finding>,
-    /// Faults with which machines still run, but slower, without a network or less confined.
+    /// Faults with which machines still run, but slower, without a network, less confined or from fewer images.
     pub warnings: Vec<AdapterError>,
 }
 
@@ -34,7 +34,7 @@ pub async fn examine_host(config: &HypervisorConfig) -> HostReport {
             image::check(&config.images_dir),
         ),
     ];
-    let mut report = HostReport { findings, warnings: Vec::new() };
+    let mut report = HostReport { findings, warnings: image::faults(&config.images_dir) };
     // The test guest needs all of the above.
     if report.findings.iter().all(|finding| finding.fault.is_none()) {
         report.add_accelerator(config).await;

@@ -17,7 +17,7 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
-use sublet_adapter::AdapterError;
+use sublet_adapter::{AdapterError, ErrorKind};
 use sublet_base::text_file;
 use sublet_market::manifest::{check_image, split_image};
 
@@ -192,6 +192,14 @@ pub(crate) fn names(images_dir: &Path) -> Vec<String> {
         .collect();
     names.sort();
     names
+}
+
+/// Why images in the folder cannot be used.
+pub(crate) fn faults(images_dir: &Path) -> Vec<AdapterError> {
+    let entries = fs::read_dir(images_dir).into_iter().flatten().flatten();
+    let faults = entries.filter_map(|entry| load(images_dir, entry.file_name().to_str()?).err());
+    // Any other error is about something that is no image.
+    faults.filter(|fault| fault.kind() == ErrorKind::Configuration).collect()
 }
 
 /// At least one image, or the remedy.

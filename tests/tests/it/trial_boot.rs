@@ -91,6 +91,11 @@ async fn only_images_that_boot_are_sold_and_changes_are_tried_again() {
     });
     told.await.unwrap();
     until_offered(&node, &[]).await;
+    let list = ask(&node, &["offer", "list"]).await.stdout;
+    assert!(list.contains("SERIES") && list.contains("trial_boot_failed"), "{list}");
+    fs::write(images.join("broken/image.toml"), "name =").unwrap();
+    let check = ask(&node, &["--output", "json", "provider", "check"]).await.stdout;
+    assert!(check.contains("broken cannot be used"), "{check}");
     net.down().await.unwrap();
 }
 

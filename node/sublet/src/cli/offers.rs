@@ -143,7 +143,14 @@ pub(super) fn list(room: Room, offers: &[OfferInfo]) -> String {
             state,
         ]
     });
-    fitted(room, &COLUMNS, rows.collect())
+    // Beside a remark the unit gives way, and not the series that `offer cancel` needs.
+    let has_remarks = offers.iter().any(|offer| offer.digest.is_none());
+    let columns = COLUMNS.map(|column| match column {
+        ("series", _) if has_remarks => ("series", 0),
+        ("unit", _) if has_remarks => ("unit", 2),
+        other => other,
+    });
+    fitted(room, &columns, rows.collect())
 }
 
 /// What a provider earns at most by an offer, all units leased.

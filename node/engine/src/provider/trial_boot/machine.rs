@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use alloy_primitives::{Address, B256};
-use sublet_adapter::{Adapter, AdapterError, LeaseOrder};
+use sublet_adapter::{Adapter, AdapterError, ErrorKind, LeaseOrder};
 use sublet_base::{home::Home, ssh};
 use sublet_market::{Access, Manifest, OfferTerms, Resources, Spec};
 
@@ -63,7 +63,11 @@ impl TrialMachine<'_> {
 
     /// Starts the machine, and says where it is reached.
     pub(super) async fn boot(&self, order: &LeaseOrder) -> Result<Access, String> {
-        let machine = self.adapter.provision(order).await.map_err(|error| error.to_string())?;
+        // The remedy for a boot that fails names the machine's logs, which are about to be removed.
+        let explain = |error: AdapterError| {
+            if error.kind() == ErrorKind::Retryable { error.problem().to_owned() } else { error.to_string() }
+        };
+        let machine = self.adapter.provision(order).await.map_err(explain)?;
         self.adapter.stop_after(order.lease, LIFETIME).await.map_err(|error| error.to_string())?;
         machine.access.ok_or_else(|| "the machine has no address".to_owned())
     }
