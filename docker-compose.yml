@@ -98,6 +98,8 @@ services:
       STRICT_EC2_ACCESS_KEY: *access-key
       STRICT_EC2_SECRET_KEY: *secret-key
       STRICT_EC2_PAGE: "100"
+      # Where its machines are said to be. A buyer refuses the default, a loopback address, from another container.
+      STRICT_EC2_ADDRESS: moto
       # For the aws command line in this container.
       AWS_ACCESS_KEY_ID: *access-key
       AWS_SECRET_ACCESS_KEY: *secret-key
