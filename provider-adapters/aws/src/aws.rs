@@ -116,6 +116,17 @@ impl Adapter for Aws {
         traits
     }
 
+    /// A lease gets one region and one type. An offer that stated several would match bids that require another.
+    fn traits_for(&self, _largest: &Resources) -> Vec<String> {
+        let mut traits = self.traits();
+        for key in ["region=", "instance-type="] {
+            if traits.iter().filter(|one| one.starts_with(key)).count() > 1 {
+                traits.retain(|one| !one.starts_with(key));
+            }
+        }
+        traits
+    }
+
     async fn check(&self) -> Result<(), AdapterError> {
         try_join_all(self.regions.iter().map(Region::check)).await.map(drop)
     }
