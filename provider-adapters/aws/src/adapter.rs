@@ -146,7 +146,7 @@ impl Adapter for Region {
             return Ok(());
         }
         let _turn = self.locks.lock(lease).await;
-        let machines = self.ec2.of_lease(lease).await?;
+        let machines = self.once_shown(lease).await?;
         if machines.is_empty() { Ok(()) } else { self.ec2.stop_later(lease, &machines, left).await }
     }
 

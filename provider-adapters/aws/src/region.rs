@@ -133,6 +133,22 @@ impl Region {
         Ok((!is_gone).then_some(Begun { id, door: launch.door }))
     }
 
+    /// A lease's machines. Waits for one that was just ordered, which EC2 shows only after a while.
+    pub(crate) async fn once_shown(&self, lease: B256) -> Result<Vec<Machine>, AdapterError> {
+        let machines = self.ec2.of_lease(lease).await?;
+        let Some(id) = self.recent.get(lease).and_then(|launch| launch.id).filter(|_| machines.is_empty())
+        else {
+            return Ok(machines);
+        };
+        let (mut pauses, deadline) = (Pauses::default(), Instant::now() + self.config().boot_timeout);
+        loop {
+            if let Some(machine) = self.ec2.machine(lease, &id).await? {
+                return Ok(if machine.phase == Phase::Gone { Vec::new() } else { vec![machine] });
+            }
+            pauses.next(deadline).await.map_err(|()| self.too_slow(lease, &id, "not shown by EC2 yet"))?;
+        }
+    }
+
     /// Takes the room that an order needs beside these machines, and orders its own.
     async fn launch(&self, order: &LeaseOrder, machines: &[Machine]) -> Result<Begun, AdapterError> {
         let mut plan = self.plan(order)?;

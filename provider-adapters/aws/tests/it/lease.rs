@@ -249,6 +249,19 @@ async fn aws_stops_a_machine_whose_node_has_died_and_a_top_up_moves_that() {
     assert!(schedule(&bench, &order).await.unwrap_err().to_string().contains("ResourceNotFound"));
 }
 
+#[tokio::test]
+async fn a_machine_that_ec2_does_not_show_yet_gets_its_stop_time() {
+    let mut bench =
+        AwsBench::with(MotoOptions { hidden: Duration::from_secs(2), ..MotoOptions::default() }).await;
+    bench.config.stop_role_arn = Some(ROLE.into());
+    bench.config.security_group_ids.clear();
+    let (adapter, order) = (bench.open(), bench.order("early"));
+    adapter.prepare(&order).await.unwrap();
+    adapter.stop_after(order.lease, Duration::from_secs(300)).await.unwrap();
+    let input = json!({ "InstanceIds": [adapter.provision(&order).await.unwrap().id] });
+    assert_eq!(schedule(&bench, &order).await.unwrap()["Target"]["Input"], input.to_string());
+}
+
 const ROLE: &str = "arn:aws:iam::123456789012:role/sublet-stop";
 
 async fn schedule(bench: &AwsBench, order: &LeaseOrder) -> Result<Value, MotoError> {
