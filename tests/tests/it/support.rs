@@ -183,3 +183,10 @@ pub(crate) async fn metrics_page(home: &Path) -> String {
     let page = client.get(format!("http://{}/metrics", api_address(home))).send().await.unwrap();
     page.text().await.unwrap()
 }
+
+/// Waits until a buyer's node has itself logged in to a machine. `rent` may end before that.
+pub(crate) async fn until_inspected(buyer: &NodeProcess) {
+    let has_worked =
+        async || Ok(told(buyer, &["peer", "history"]).await.to_string().contains("\"worked\"").then_some(()));
+    until("the buyer's node does not log in", SOON, has_worked).await.unwrap();
+}

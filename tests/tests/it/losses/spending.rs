@@ -4,7 +4,7 @@ use sublet::devnet::market::BUYER_FUNDS;
 use sublet_tests::command::until;
 
 use super::{RATE, Stage, group, status, until_need};
-use crate::support::{SOON, ask, told, until_active, until_offers};
+use crate::support::{SOON, ask, told, until_active, until_inspected, until_offers};
 
 #[tokio::test]
 async fn a_generous_top_rate_rents_the_offer_that_was_quoted() {
@@ -65,6 +65,8 @@ async fn status_names_a_deposit_for_validators_that_is_missing_and_an_evacuation
     until_need(&stage.buyer, "uptime_unchecked").await;
 
     told(&stage.buyer, &["faucet", "--amount", "20"]).await;
+    // No notice is taken for a machine that seems to be down.
+    until_inspected(&stage.buyer).await;
     ask(&stage.provider, &["provider", "drain"]).await;
     assert_eq!(until_need(&stage.provider, "draining").await["remedy"], "sublet provider resume");
     let blocked = until_need(&stage.buyer, "evacuation_blocked").await;

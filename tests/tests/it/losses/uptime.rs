@@ -15,7 +15,9 @@ use super::{RATE, Stage};
 use crate::{
     failure::cut_power,
     moves::in_guest,
-    support::{SOON, devnet, forget_second_versions, reconfigured, told, until_ended, until_offers},
+    support::{
+        SOON, devnet, forget_second_versions, reconfigured, told, until_ended, until_inspected, until_offers,
+    },
 };
 
 impl Stage {
@@ -71,6 +73,8 @@ async fn outage(mut stage: Stage, version: Version, credited: u64) -> Value {
     let (bank, buyer) = (stage.net.bank.clone(), stage.buyer.address().unwrap());
     let is_watched = async || Ok((bank.funds_of(version, buyer).await?.amount > 0).then_some(()));
     until("nobody asks for validators", SOON, is_watched).await.unwrap();
+    // A machine that was never reached is rejected without a wait for its credit.
+    until_inspected(&stage.buyer).await;
 
     // Its buyer is away, so the provider shows the notice.
     told(&stage.buyer, &["stop", &lease]).await;
