@@ -50,7 +50,7 @@ async fn until_offered(node: &NodeProcess, images: &[&str]) {
     looked.await.unwrap();
 }
 
-fn passes(node: &NodeProcess) -> usize {
+pub(crate) fn passes(node: &NodeProcess) -> usize {
     fs::read_to_string(node.home().path().join("node.log")).unwrap().matches("trial boot has passed").count()
 }
 
@@ -123,5 +123,22 @@ async fn a_machine_that_a_crash_has_left_is_removed_and_a_wrong_user_fails_the_t
     fs::write(&description, right).unwrap();
     until_offered(&node, &["tiny"]).await;
     assert_eq!((passes(&node), machines(&node)), (1, 0));
+    net.down().await.unwrap();
+}
+
+#[tokio::test]
+async fn a_host_for_buyers_images_needs_one_of_its_own_that_fits_the_offer() {
+    let (dir, mut net) = devnet().await;
+    let images = dir.path().join("images");
+    write_image(&images, "large", true);
+    let description = images.join("large/image.toml");
+    let text = fs::read_to_string(&description).unwrap();
+    let least = text.lines().find(|line| line.starts_with("min_memory_mib")).unwrap();
+    fs::write(&description, text.replace(least, "min_memory_mib = 256")).unwrap();
+    provider(&mut net, &images).await;
+    let node =
+        reconfigured(&mut net, "provider", |text| text + "\n[provider.hypervisor.buyers_images]\n").await;
+    let refused = ask(&node, &POST).await;
+    assert!(refused.code == Some(4) && refused.stderr.contains("image build tiny"), "{refused:?}");
     net.down().await.unwrap();
 }

@@ -22,7 +22,7 @@ use sublet_store::{ChainLease, Promise};
 use super::{
     LONGEST_OFFLINE, Provider, Step,
     ask::{busy, not_yours, pending},
-    commitments::Commitments,
+    commitments::{self, Commitments},
     decide::Worth,
 };
 use crate::{EngineError, twin};
@@ -97,6 +97,12 @@ impl Provider {
     pub(super) fn unexplained(&self) -> Resources {
         let found = *self.unexplained.lock().unwrap_or_else(PoisonError::into_inner);
         self.trial_boots.as_ref().and_then(|boots| found.checked_add(&boots.taken())).unwrap_or(found)
+    }
+
+    /// The capacity that neither promises nor such machines take.
+    pub(super) async fn free_capacity(&self) -> Result<Resources, EngineError> {
+        let capacity = self.adapter.capacity().await?;
+        Ok(commitments::free(capacity, &Commitments::read(&self.core.store)?, &self.unexplained()))
     }
 
     /// The next step of each lease of ours that no promise explains.

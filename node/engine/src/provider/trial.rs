@@ -23,10 +23,7 @@ use tokio::{
     time::{sleep, timeout},
 };
 
-use super::{
-    Provider,
-    commitments::{self, Commitments},
-};
+use super::Provider;
 use crate::{EngineError, random, streams::tell, vouchers::NoRole};
 
 /// The image that can answer, and its file that says that it is to.
@@ -138,9 +135,7 @@ impl Provider {
         let live = self.offers.by_digest(&offer, self.core.now()).ok_or(TunnelRefusal::NotYours)?;
         let offer = &live.signed.order;
         self.may_try(node, voucher, offer).await?;
-        let capacity = self.adapter.capacity().await.map_err(|e| busy(&e))?;
-        let taken = Commitments::read(&self.core.store).map_err(|e| busy(&e))?;
-        if !commitments::free(capacity, &taken, &self.unexplained()).covers(&offer.unit) {
+        if !self.free_capacity().await.map_err(|e| busy(&e))?.covers(&offer.unit) {
             return Err(busy(&"all is let"));
         }
         let id = B256::from(random::<32>().map_err(|e| busy(&e))?);

@@ -1,13 +1,14 @@
 //! Trial boots: an image is sold only after one machine has started from it and admitted a login, as a lease's would.
 //!
-//! A pass is stored under a key made of the backend's configuration, the image's revision and the offer's region. A change of any
+//! A pass is stored under a key made of the backend's configuration, the image's revision and the machine's region. A change of any
 //! of them therefore causes a new trial, and a restart does not. Failures are kept in memory only.
 
 mod machine;
+mod regions;
 mod verdicts;
 
 use std::{
-    collections::HashMap,
+    collections::{HashMap, hash_map::Entry},
     sync::{Arc, Mutex, MutexGuard, PoisonError},
     time::{Duration, Instant},
 };
@@ -15,7 +16,11 @@ use std::{
 use alloy_primitives::{B256, keccak256};
 use sublet_adapter::{Adapter, LeaseOrder};
 use sublet_base::home::Home;
-use sublet_market::{Resources, Traits, manifest::image_id, shard::regions_of};
+use sublet_market::{
+    OfferTerms, Resources, Traits,
+    manifest::{ANY_IMAGE, image_id},
+    shard::regions_of,
+};
 use sublet_store::{OfferTemplate, is_sublet};
 use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
@@ -25,10 +30,7 @@ use self::{
     machine::{TrialMachine, is_trial},
     verdicts::{Failure, Verdict, Verdicts},
 };
-use super::{
-    DRAIN_LIMIT, Provider,
-    commitments::{self, Commitments},
-};
+use super::{DRAIN_LIMIT, Provider};
 use crate::{Core, EngineError};
 
 /// How often the images are checked for changes.
@@ -61,6 +63,16 @@ struct State {
     machines: HashMap<B256, Resources>,
     /// Whether those of an earlier process were looked for.
     has_listed: bool,
+    /// Why a trial machine is left. No other starts until it is gone.
+    stuck: Option<String>,
+}
+
+/// One image of one offer.
+#[derive(Clone, Copy)]
+struct Subject<'a> {
+    series: u64,
+    image: &'a str,
+    revision: &'a str,
 }
 
 /// A trial that is due.
@@ -115,57 +127,98 @@ impl TrialBoots {
 
     /// Renews the verdicts of all offers, and gives the first trial that is due and fits into `free`.
     async fn judge(&self, free: &Resources) -> Result<Option<Trial>, EngineError> {
-        let (mut by_series, mut first) = (HashMap::new(), None);
+        let (mut by_series, mut first, mut revisions) = (HashMap::new(), None, HashMap::new());
+        let backend = self.adapter.traits();
         for template in self.templates()? {
-            let (traits, mut verdicts) = (&template.terms.traits, Verdicts::default());
-            // A partner tries its own images.
-            for image in
-                traits.iter().filter_map(|one| one.strip_prefix("image=")).filter(|_| !is_sublet(traits))
-            {
-                let (verdict, due) = match self.judge_image(&template, image, free).await {
-                    Ok(judged) => judged,
-                    Err(error @ EngineError::Store(_)) => return Err(error),
-                    Err(error) => (Verdict::Refused(error.to_string()), None),
+            let (series, traits) = (template.series, &template.terms.traits);
+            let verdicts: &mut Verdicts = by_series.entry(series).or_default();
+            if is_sublet(traits) {
+                // A partner tries its own images.
+                continue;
+            }
+            let places = regions::split(&template.terms, &backend);
+            for image in traits.iter().filter_map(|one| one.strip_prefix("image=")) {
+                let revision = match revisions.entry(image.to_owned()) {
+                    Entry::Occupied(known) => known.into_mut(),
+                    Entry::Vacant(new) => new.insert(self.adapter.image_revision(image).await),
+                };
+                let (verdict, due) = match revision {
+                    Ok(revision) => {
+                        self.judge_image(Subject { series, image, revision }, &places, free).await?
+                    }
+                    Err(error) => (Verdict::without_revision(self.verdict(series, image), error), None),
                 };
                 verdicts.0.insert(image.to_owned(), verdict);
                 first = first.or(due);
             }
-            by_series.insert(template.series, verdicts);
+            if verdicts.0.is_empty() && traits.contains(ANY_IMAGE) {
+                verdicts.0.insert(ANY_IMAGE.to_owned(), Verdict::NothingToTry);
+            }
         }
         self.state().by_series = by_series;
         Ok(first)
     }
 
+    /// An image must pass in each region that takes it, as a lease may get any of them.
     async fn judge_image(
         &self,
-        template: &OfferTemplate,
-        image: &str,
+        subject: Subject<'_>,
+        places: &[OfferTerms],
         free: &Resources,
     ) -> Result<(Verdict, Option<Trial>), EngineError> {
-        let (series, terms) = (template.series, &template.terms);
-        let revision = self.adapter.image_revision(image).await?;
+        let mut all = Verdict::NoRoom;
+        for terms in places {
+            match self.judge_in_region(subject, terms, free).await? {
+                (Verdict::Refused(_), _) if all == Verdict::Passed => {}
+                (verdict @ (Verdict::Passed | Verdict::Refused(_)), _) => all = verdict,
+                open => return Ok(open),
+            }
+        }
+        Ok((all, None))
+    }
+
+    async fn judge_in_region(
+        &self,
+        Subject { series, image, revision }: Subject<'_>,
+        terms: &OfferTerms,
+        free: &Resources,
+    ) -> Result<(Verdict, Option<Trial>), EngineError> {
         let regions = regions_of(&terms.traits).collect::<Vec<_>>().join(",");
         let key = keccak256(format!("{}\n{regions}\n{image}\n{revision}", self.settings.configuration));
         if self.core.store.meta::<u64>(&stored_as(key))?.is_some() {
             return Ok((Verdict::Passed, None));
         }
         let failure = self.failure(series, image, key);
-        let mut due = None;
-        if terms.units > 0 && free.covers(&terms.unit) && failure.as_ref().is_none_or(Failure::is_due) {
-            let order = self.machine().order(self.core.account.maker(), terms, image).await?;
-            let size = order.unit.checked_mul(order.units).filter(|size| free.covers(size));
-            due = size.map(|size| Trial { series, key, order, size });
+        let stuck = self.state().stuck.clone();
+        if terms.units == 0 || !free.covers(&terms.unit) || !failure.as_ref().is_none_or(Failure::is_due) {
+            let waits = stuck.map_or(Verdict::NoRoom, Verdict::Postponed);
+            return Ok((failure.map_or(waits, Verdict::Failed), None));
         }
+        let (untried, due) =
+            match (self.machine().order(self.core.account.maker(), terms, image).await, stuck) {
+                (Err(EngineError::Adapter(error)), _) => (Verdict::of_error(&error), None),
+                (Err(error), _) => (Verdict::Refused(error.to_string()), None),
+                (Ok(_), Some(why)) => (Verdict::Postponed(why), None),
+                (Ok(order), None) => {
+                    match order.unit.checked_mul(order.units).filter(|size| free.covers(size)) {
+                        Some(size) => (Verdict::Pending, Some(Trial { series, key, order, size })),
+                        None => (Verdict::NoRoom, None),
+                    }
+                }
+            };
         // A retry does not hold back the offer's other images.
-        let untried = if due.is_some() { Verdict::Pending } else { Verdict::NoRoom };
         Ok((failure.map_or(untried, Verdict::Failed), due))
+    }
+
+    fn verdict(&self, series: u64, image: &str) -> Option<Verdict> {
+        self.state().by_series.get(&series)?.0.get(image).cloned()
     }
 
     fn failure(&self, series: u64, image: &str, key: B256) -> Option<Failure> {
         self.state().by_series.get(&series)?.failure(image).filter(|failure| failure.key == key).cloned()
     }
 
-    async fn attempt(&self, Trial { series, key, order, size }: Trial) -> Result<(), EngineError> {
+    async fn attempt(&self, Trial { series, key, order, size }: Trial) {
         let (image, started, machine) = (&order.manifest.image, Instant::now(), self.machine());
         tracing::info!(image, machine = %order.lease, "starting a trial boot");
         let outcome = match machine.boot(&order).await {
@@ -190,7 +243,16 @@ impl TrialBoots {
                     .insert(image.clone(), Verdict::Failed(failure));
             }
         }
-        self.remove_machines().await
+        self.tidy().await;
+    }
+
+    async fn tidy(&self) {
+        let stuck = self.remove_machines().await.err();
+        let stuck = stuck.map(|error| format!("an earlier trial machine may be left: {error}"));
+        if let Some(why) = &stuck {
+            tracing::warn!("{why}");
+        }
+        self.state().stuck = stuck;
     }
 
     async fn remove_machines(&self) -> Result<(), EngineError> {
@@ -252,7 +314,7 @@ impl Provider {
     }
 
     async fn run_due_trials(&self, boots: &TrialBoots) -> Result<(), EngineError> {
-        boots.remove_machines().await?;
+        boots.tidy().await;
         while let Some(trial) = boots.judge(&self.room_for_trials().await?).await? {
             // In turn with the asks, which reserve the same capacity.
             let turn = self.core.turns.next().await;
@@ -261,16 +323,12 @@ impl Provider {
             }
             boots.state().machines.insert(trial.order.lease, trial.size);
             drop(turn);
-            boots.attempt(trial).await?;
+            boots.attempt(trial).await;
         }
         Ok(())
     }
 
     async fn room_for_trials(&self) -> Result<Resources, EngineError> {
-        if self.is_draining()? {
-            return Ok(Resources::default());
-        }
-        let capacity = self.adapter.capacity().await?;
-        Ok(commitments::free(capacity, &Commitments::read(&self.core.store)?, &self.unexplained()))
+        if self.is_draining()? { Ok(Resources::default()) } else { self.free_capacity().await }
     }
 }

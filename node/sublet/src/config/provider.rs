@@ -47,7 +47,7 @@ pub struct ProviderConfig {
     #[serde(default = "default_trials")]
     pub trials: bool,
     /// Whether each image is booted and logged in to once before it is sold.
-    #[serde(default = "default_trials")]
+    #[serde(default = "default_trial_boot")]
     pub trial_boot: bool,
     /// Whether bids in the book are answered with a quote, unasked.
     #[serde(default = "default_answer_bids")]
@@ -132,6 +132,10 @@ fn default_unknown_buyers_percent() -> u8 {
 
 /// An accept that its buyer may settle or not is an option that costs nobody but the provider.
 fn default_settle_for_unknown() -> bool {
+    true
+}
+
+fn default_trial_boot() -> bool {
     true
 }
 

@@ -7,6 +7,7 @@ mod faults;
 mod guide;
 mod overhead;
 mod scaling;
+mod trial_boot;
 
 use std::{collections::BTreeMap, path::PathBuf, time::Duration};
 

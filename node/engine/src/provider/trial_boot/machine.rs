@@ -17,7 +17,7 @@ use crate::{
 /// end so.
 const MARK: &[u8; 16] = b"sublet trialboot";
 /// A trial machine stops by itself after this time, if its backend can do that.
-const LIFETIME: Duration = Duration::from_secs(600);
+const LIFETIME: Duration = Duration::from_secs(900);
 /// An ssh server may greet before cloud-init has installed the keys.
 const LOGIN_WITHIN: Duration = Duration::from_secs(60);
 
@@ -67,6 +67,10 @@ impl TrialMachine<'_> {
         let explain = |error: AdapterError| {
             if error.kind() == ErrorKind::Retryable { error.problem().to_owned() } else { error.to_string() }
         };
+        self.adapter.prepare(order).await.map_err(explain)?;
+        if let Err(error) = self.adapter.stop_after(order.lease, LIFETIME).await {
+            tracing::warn!(%error, "the trial machine would run on if this node died during its boot");
+        }
         let machine = self.adapter.provision(order).await.map_err(explain)?;
         self.adapter.stop_after(order.lease, LIFETIME).await.map_err(|error| error.to_string())?;
         machine.access.ok_or_else(|| "the machine has no address".to_owned())

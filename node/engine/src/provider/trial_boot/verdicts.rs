@@ -6,11 +6,15 @@ use std::{
 };
 
 use alloy_primitives::B256;
+use sublet_adapter::AdapterError;
 
 /// The reason for an offer that waits for a trial boot.
 pub const TRIAL_BOOT: &str = "trial_boot";
 /// The reason for an offer none of whose images has passed its trial boot.
 pub const TRIAL_BOOT_FAILED: &str = "trial_boot_failed";
+
+const NOTHING_TO_TRY: &str = "no image of this host fits the offer, so no trial machine can boot; add one with \
+                              `sublet image build tiny` and post the offer again, or set provider.trial_boot = false";
 
 /// The pause after a failure doubles from the first to the longest: a cloud bills each attempt.
 const FIRST_PAUSE: Duration = Duration::from_secs(300);
@@ -26,7 +30,28 @@ pub(super) enum Verdict {
     NoRoom,
     /// The backend refuses it without a boot.
     Refused(String),
+    /// Its trial waits until a fault of the backend has passed.
+    Postponed(String),
+    /// The offer takes only buyers' own images.
+    NothingToTry,
     Failed(Failure),
+}
+
+impl Verdict {
+    pub(super) fn of_error(error: &AdapterError) -> Self {
+        if error.is_retryable() {
+            Self::Postponed(error.to_string())
+        } else {
+            Self::Refused(error.to_string())
+        }
+    }
+
+    /// When the backend has not given the image's revision. An outage says nothing of the image, so a trial's result stands.
+    pub(super) fn without_revision(earlier: Option<Self>, error: &AdapterError) -> Self {
+        let stands =
+            |earlier: &Self| error.is_retryable() && matches!(earlier, Self::Passed | Self::Failed(_));
+        earlier.filter(stands).unwrap_or_else(|| Self::of_error(error))
+    }
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -68,7 +93,8 @@ impl Verdicts {
         if self.has(&Verdict::Pending) {
             return Some(TRIAL_BOOT);
         }
-        (!self.sells() && !self.has(&Verdict::NoRoom)).then_some(TRIAL_BOOT_FAILED)
+        let waits = self.0.values().any(|one| matches!(one, Verdict::NoRoom | Verdict::Postponed(_)));
+        (!self.sells() && !waits).then_some(TRIAL_BOOT_FAILED)
     }
 
     pub(super) fn failure(&self, image: &str) -> Option<&Failure> {
@@ -82,6 +108,8 @@ impl Verdicts {
     pub(super) fn faults(&self) -> Vec<String> {
         let fault = |(image, verdict): (&String, &Verdict)| match verdict {
             Verdict::Refused(why) => Some(format!("the image {image} cannot be used: {why}")),
+            Verdict::Postponed(why) => Some(format!("the image {image} cannot be tried yet: {why}")),
+            Verdict::NothingToTry => Some(NOTHING_TO_TRY.to_owned()),
             Verdict::Failed(Failure { why, .. }) => {
                 Some(format!("the image {image} failed its trial boot: {why}"))
             }
@@ -108,11 +136,25 @@ mod tests {
             (Passed, failed(), true, None),
             (Passed, NoRoom, true, None),
             (failed(), NoRoom, false, None),
+            (failed(), Verdict::Postponed("no answer".into()), false, None),
             (failed(), Verdict::Refused("gone".into()), false, Some(TRIAL_BOOT_FAILED)),
         ] {
             let verdicts = Verdicts([("a".into(), first), ("b".into(), second)].into());
             assert_eq!((verdicts.sells(), verdicts.refusal()), (sells, refusal), "{verdicts:?}");
             assert!(verdicts.withholds("b") && !verdicts.withholds("a buyer's own"));
+        }
+    }
+
+    #[test]
+    fn an_outage_of_the_backend_keeps_results_and_refuses_nothing() {
+        let (outage, gone) =
+            (AdapterError::retryable("no answer", "wait"), AdapterError::permanent("gone", "add it"));
+        for result in [Verdict::Passed, Verdict::Failed(Failure::after(None, B256::ZERO, "no ssh".into()))] {
+            assert_eq!(Verdict::without_revision(Some(result.clone()), &outage), result);
+            assert_eq!(Verdict::without_revision(Some(result), &gone), Verdict::Refused(gone.to_string()));
+        }
+        for untried in [None, Some(Verdict::Pending)] {
+            assert_eq!(Verdict::without_revision(untried, &outage), Verdict::Postponed(outage.to_string()));
         }
     }
 
