@@ -73,6 +73,8 @@ impl Market {
         if self.is_gas_free {
             self.net.anvil.set_balance(node.address().unwrap(), 0).await.unwrap();
         }
+        // A node that lags must know of the new account's funds too.
+        self.net.anvil.mine(2).await.unwrap();
         proxy.set(Fault::Quirks(self.quirks)).await.unwrap();
         let defaults = |text: String| {
             let is_tuned = |line: &&str| line.starts_with("poll =") || line.starts_with("confirmations =");
