@@ -181,9 +181,11 @@ impl Incus {
             } else if entry.is_stopped() {
                 self.start(&entry, order).await?;
             } else if entry.runs() {
-                timeout_at(deadline, self.greeting(&entry)).await.map_err(|_| late())??;
-                self.set(lease, &[(READY, entry.pid())]).await?;
-                continue;
+                let greets = timeout_at(deadline, self.greets_at_its_address(&entry));
+                if greets.await.map_err(|_| late())?? {
+                    self.set(lease, &[(READY, entry.pid())]).await?;
+                    continue;
+                }
             }
             if Instant::now() > deadline {
                 return Err(late());

@@ -24,6 +24,9 @@ struct DhcpLease {
     #[serde(default)]
     hwaddr: String,
     address: String,
+    /// The member of a cluster whose DHCP server has the row.
+    #[serde(default)]
+    location: String,
 }
 
 /// The addresses of a network, as one machine finds them.
@@ -33,6 +36,8 @@ struct Pool {
     taken: BTreeSet<Ipv4Addr>,
     /// What the server's DHCP has given to this machine.
     leased: Option<Ipv4Addr>,
+    /// What DHCP has given to it on its present host instead of its static address.
+    substitute: Option<Ipv4Addr>,
 }
 
 /// Whether the server refused because another instance has the address. Operations report no status code for it.
@@ -44,7 +49,7 @@ impl Incus {
     /// Gives a stopped machine a free address, other than the one that it has.
     pub(crate) async fn assign_address(&self, entry: &Entry) -> Result<(), AdapterError> {
         let _turn = self.addresses.lock().await;
-        let Pool { subnet, mut taken, leased } = self.pool(entry).await?;
+        let Pool { subnet, mut taken, leased, .. } = self.pool(entry).await?;
         taken.extend(entry.address());
         let [a, b, c, d, ..] = entry.lease().unwrap_or_default().0;
         for address in leased.into_iter().chain(subnet.candidates(u32::from_be_bytes([a, b, c, d]))) {
@@ -88,18 +93,39 @@ impl Incus {
         Ok(())
     }
 
+    /// Assigns a booting machine the address that DHCP has given it instead of its own, and returns whether that happened.
+    ///
+    /// The server sometimes keeps the DHCP lease of a deleted instance until it expires, and does not list it. The next
+    /// machine with that static address gets another one, from which all its packets are dropped.
+    pub(crate) async fn assign_substitute(&self, entry: &Entry) -> Result<bool, AdapterError> {
+        if entry.address().is_none() {
+            return Ok(false);
+        }
+        let _turn = self.addresses.lock().await;
+        let Pool { taken, substitute, .. } = self.pool(entry).await?;
+        let Some(address) = substitute.filter(|address| !taken.contains(address)) else { return Ok(false) };
+        match self.write_address(entry, address).await {
+            Err(failure) if is_conflict(&failure) => Ok(false),
+            written => Ok(written.map(|()| true)?),
+        }
+    }
+
     async fn pool(&self, entry: &Entry) -> Result<Pool, AdapterError> {
         // The configuration may name another network by now.
         let name = entry.nic_setting("network").unwrap_or(&self.config.network);
         let subnet = network::subnet(&self.client, name).await?;
         // The table lists static addresses too, of all members of a cluster.
         let table: Option<Vec<DhcpLease>> = self.client.get(&format!("/1.0/networks/{name}/leases")).await?;
+        let is_cluster = self.kind_of_server().await?.is_cluster;
         let mac = entry.config.get(&format!("volatile.{NIC}.hwaddr"));
-        let mut pool = Pool { subnet, taken: BTreeSet::new(), leased: None };
+        let mut pool = Pool { subnet, taken: BTreeSet::new(), leased: None, substitute: None };
         for row in table.unwrap_or_default() {
             let address = row.address.parse().ok().filter(|address| subnet.is_assignable(*address));
             if mac.is_some_and(|mac| mac.eq_ignore_ascii_case(&row.hwaddr)) {
                 pool.leased = pool.leased.or(address);
+                if address != entry.address() && (!is_cluster || row.location == entry.location) {
+                    pool.substitute = pool.substitute.or(address);
+                }
             } else {
                 pool.taken.extend(address);
             }

@@ -36,6 +36,9 @@ pub(crate) const VM: &str = "virtual-machine";
 #[derive(Debug, Clone, Deserialize)]
 pub(crate) struct Entry {
     pub(crate) name: String,
+    /// The member of a cluster that has it.
+    #[serde(default)]
+    pub(crate) location: String,
     #[serde(default, rename = "type")]
     kind: String,
     #[serde(default)]

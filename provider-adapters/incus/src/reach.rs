@@ -5,6 +5,7 @@
 
 use std::{
     net::{Ipv4Addr, SocketAddr},
+    pin::pin,
     time::Duration,
 };
 
@@ -33,6 +34,7 @@ const CONNECT: &str = "command -v nc >/dev/null && exec nc 127.0.0.1 $0; exec ba
 /// How long the server may take to open the way.
 const OPENS_WITHIN: Duration = Duration::from_secs(10);
 const PAUSE: Duration = Duration::from_millis(200);
+const CHECK_ADDRESS_EVERY: Duration = Duration::from_secs(3);
 
 impl Incus {
     /// The address at which the node reaches a machine without the server's help.
@@ -53,8 +55,23 @@ impl Incus {
         connect(entry.lease().unwrap_or_default(), port, (address, port)).await
     }
 
-    /// Returns once the machine's ssh server greets. Waits for ever: the caller has the clock.
-    pub(crate) async fn greeting(&self, entry: &Entry) -> Result<(), AdapterError> {
+    /// Waits until the machine's ssh server greets (`true`), or the machine is assigned another address (`false`). Waits for
+    /// ever: the caller has the clock.
+    pub(crate) async fn greets_at_its_address(&self, entry: &Entry) -> Result<bool, AdapterError> {
+        let mut greeting = pin!(self.greeting(entry));
+        loop {
+            let greeted = timeout(CHECK_ADDRESS_EVERY, &mut greeting).await;
+            // Also after a greeting: through the server it arrives even when the machine has no network.
+            if self.assign_substitute(entry).await? {
+                return Ok(false);
+            }
+            if let Ok(greeted) = greeted {
+                return greeted.map(|()| true);
+            }
+        }
+    }
+
+    async fn greeting(&self, entry: &Entry) -> Result<(), AdapterError> {
         if let Some(address) = self.direct_address(entry).await? {
             ssh_greeting(SocketAddr::new(address.into(), SSH_PORT)).await;
             return Ok(());

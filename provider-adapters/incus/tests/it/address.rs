@@ -84,3 +84,16 @@ async fn a_stopped_machine_whose_address_was_taken_gets_another() {
     assert_ne!(host(&after), host(&before));
     assert_eq!(tenant.told(&after, "id -u").await, "0");
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_machine_whose_address_has_a_stale_dhcp_lease_gets_another() {
+    let bench = IncusBench::new().await;
+    let (adapter, tenant) = (bench.open(), Tenant::new(&bench, "stale").await);
+    let before = adapter.provision(&tenant.order).await.unwrap();
+    bench.crash(tenant.order.lease).await;
+    // The server makes a new MAC address at the next start, and keeps the DHCP lease of the old one.
+    bench.lxc(&["config", "unset", &before.id, "volatile.eth0.hwaddr"]).await;
+    let after = adapter.resume(tenant.order.lease).await.unwrap();
+    assert_ne!(host(&after), host(&before));
+    assert_eq!(tenant.told(&after, "id -u").await, "0");
+}
