@@ -26,6 +26,10 @@ node_types:
       ssh_keys: { type: list, required: false, entry_schema: { type: string }, description: who may log in }
       traits: { type: list, required: false, entry_schema: { type: string }, description: "as in region=eu-north-1" }
       min_points: { type: integer, required: false, default: 0, description: reputation that a provider must have }
+      require: { type: list, required: false, entry_schema: { type: string }, description: claims of a provider's credentials }
+      issuers: { type: list, required: false, entry_schema: { type: string }, description: the DIDs whose credentials count }
+      min_uptime: { type: string, required: false, description: "a provider's attested uptime, as in 99.5%" }
+      no_sublet: { type: boolean, required: false, default: false, description: whether resold machines are refused }
       restart:
         type: string
         required: false

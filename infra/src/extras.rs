@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use crate::{Change, Template};
+use crate::{BidPolicy, Change, Template};
 
 /// The settings of a deployment that stand beside its [`Template`].
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -13,6 +13,9 @@ pub struct Extras {
     /// By group: how far ahead a machine is kept paid, so that it outlasts an absence of the buyer's node. Seconds.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub paid_ahead: BTreeMap<String, u32>,
+    /// By group: which providers its machines are rented from. Groups that accept all have no entry.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    providers: BTreeMap<String, BidPolicy>,
 }
 
 impl Extras {
@@ -20,6 +23,21 @@ impl Extras {
     #[must_use]
     pub fn paid_ahead_of(&self, group: &str) -> u32 {
         self.paid_ahead.get(group).copied().unwrap_or_default()
+    }
+
+    /// The [provider criteria](BidPolicy::provider_criteria) of a group.
+    #[must_use]
+    pub fn providers_of(&self, group: &str) -> BidPolicy {
+        self.providers.get(group).cloned().unwrap_or_default()
+    }
+
+    /// Gives a group the provider criteria of `policy`.
+    pub fn set_providers(&mut self, group: &str, policy: &BidPolicy) {
+        if policy.is_selective() {
+            self.providers.insert(group.to_owned(), policy.provider_criteria());
+        } else {
+            self.providers.remove(group);
+        }
     }
 }
 
@@ -30,7 +48,10 @@ impl Template {
         let mut changes = self.changes(before.map(|(template, _)| template));
         let Some((old, old_extras)) = before else { return changes };
         let same = self.groups.iter().filter(|(name, group)| old.groups.get(*name) == Some(group));
-        let differs = same.filter(|(name, _)| extras.paid_ahead_of(name) != old_extras.paid_ahead_of(name));
+        let differs = same.filter(|(name, _)| {
+            extras.paid_ahead_of(name) != old_extras.paid_ahead_of(name)
+                || extras.providers_of(name) != old_extras.providers_of(name)
+        });
         changes.extend(differs.map(|(name, _)| Change::Keep { group: name.clone() }));
         changes
     }

@@ -9,6 +9,7 @@
 #![cfg_attr(not(test), deny(clippy::arithmetic_side_effects))]
 
 pub mod allot;
+mod bid_policy;
 pub mod budget;
 mod changes;
 mod error;
@@ -25,6 +26,7 @@ mod write;
 mod yaml;
 
 pub use self::{
+    bid_policy::BidPolicy,
     changes::Change,
     error::DocumentError,
     extras::Extras,

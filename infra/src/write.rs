@@ -2,10 +2,13 @@
 
 use std::{collections::BTreeSet, fmt::Write as _};
 
-use sublet_market::amount::{format_amount, format_duration, format_gib, format_mib, format_rate};
+use sublet_market::{
+    amount::{format_amount, format_duration, format_gib, format_mib, format_rate},
+    sla::Percent,
+};
 
 use crate::{
-    Extras, Template, Text,
+    BidPolicy, Extras, Template, Text,
     model::{Group, Machine, Prefer, Restart},
     scaling::Scaling,
     text::Piece,
@@ -14,7 +17,7 @@ use crate::{
 /// What a document is made of.
 pub(crate) enum Out {
     Text(String),
-    /// A number, as it stands.
+    /// A number or a boolean, as it stands.
     Number(String),
     /// A call of a function, on one line.
     Call(String),
@@ -166,8 +169,7 @@ impl Template {
     /// The same with the settings that stand beside it.
     #[must_use]
     pub fn to_yaml_with(&self, extras: &Extras) -> String {
-        let groups =
-            self.groups.iter().map(|(name, group)| (name.clone(), node(group, extras.paid_ahead_of(name))));
+        let groups = self.groups.iter().map(|(name, group)| (name.clone(), node(name, group, extras)));
         let mut topology = vec![("node_templates", Out::Map(groups.collect()))];
         let policies = self.policies();
         if !policies.is_empty() {
@@ -257,7 +259,23 @@ fn scaling(rule: &Scaling) -> Vec<(&'static str, Out)> {
     properties
 }
 
-fn node(group: &Group, paid_ahead: u32) -> Out {
+fn provider_properties(policy: &BidPolicy) -> Vec<(&'static str, Out)> {
+    let mut properties = Vec::new();
+    if !policy.require.is_empty() {
+        properties.push(("require", texts(&policy.require.claims)));
+        properties.push(("issuers", texts(&policy.require.issuers)));
+    }
+    if policy.min_uptime_bps > 0 {
+        properties.push(("min_uptime", Out::Text(format!("{}%", Percent(policy.min_uptime_bps)))));
+    }
+    if policy.no_sublet {
+        properties.push(("no_sublet", number(true)));
+    }
+    properties
+}
+
+fn node(name: &str, group: &Group, extras: &Extras) -> Out {
+    let paid_ahead = extras.paid_ahead_of(name);
     let Group { machine, instances, .. } = group;
     let mut properties = vec![("max_price", Out::Text(format_rate(group.max_rate)))];
     properties.push(("lease", Out::Text(format_duration(group.lease_seconds.into()))));
@@ -267,6 +285,7 @@ fn node(group: &Group, paid_ahead: u32) -> Out {
     if group.min_points > 0 {
         properties.push(("min_points", number(group.min_points)));
     }
+    properties.extend(provider_properties(&extras.providers_of(name)));
     match group.restart {
         Restart::Always => {}
         Restart::OnFailure => properties.push(("restart", "on-failure".into())),

@@ -39,6 +39,7 @@ pub mod maintenance;
 pub mod manifest;
 pub mod message;
 pub mod migration;
+pub mod on_failure;
 pub mod orders;
 pub mod ports;
 pub mod resources;
@@ -74,7 +75,7 @@ pub use grant::{GrantedAction, Login, Roles, Voucher};
 pub use host::is_host;
 pub use lease::{EndReason, LeaseState};
 pub use machine::{Power, STOPPED, STOPPING, Snapshot, SnapshotAction, SnapshotHead};
-pub use manifest::{Manifest, ManifestError};
+pub use manifest::{MachineSpec, Manifest, ManifestError};
 pub use message::OrderMessage;
 pub use migration::{
     Form, Left, Migration, MoveAnswer, MoveOrder, MoveProgress, MoveRequest, Packed, Release, Traveller,
@@ -86,7 +87,9 @@ pub use rule::{Maker, MatchContext, Rule};
 pub use settle::{Locked, SettleRefusal, check_settle};
 pub use shard::Shard;
 pub use signature::{OrderKey, OrderSignature, SignatureError, Signed};
-pub use terms::{BidTerms, DEFAULT_ACTIVATE_WITHIN, DEFAULT_BOND_SECONDS, OfferTerms, OfferVersion};
+pub use terms::{
+    BidTerms, DEFAULT_ACTIVATE_WITHIN, DEFAULT_BOND_SECONDS, OfferTerms, OfferVersion, TradeTerms,
+};
 pub use ticket::{Pass, Ticket};
 pub use token::Token;
 pub use trade::{

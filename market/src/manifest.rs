@@ -3,6 +3,7 @@
 
 mod given;
 mod image;
+mod machine_spec;
 
 use alloy_primitives::B256;
 use serde::{Deserialize, Serialize};
@@ -10,6 +11,7 @@ use serde::{Deserialize, Serialize};
 pub use self::{
     given::{Environment, Files, MachineFile, check_environment, check_files},
     image::{ANY_IMAGE, check_image, image_id, image_trait, is_own, split_image},
+    machine_spec::MachineSpec,
 };
 use crate::limits::{
     MAX_FILE_PATH_BYTES, MAX_FILES, MAX_HOST_NAME_BYTES, MAX_IMAGE_NAME_BYTES, MAX_IMAGE_URL_BYTES,

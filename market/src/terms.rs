@@ -129,7 +129,8 @@ impl Offer {
     }
 }
 
-/// What a bid asks for, with what its machine is to be.
+/// What a bid asks for, with what its machine is to be. The node itself uses [`TradeTerms`] and
+/// [`MachineSpec`](crate::MachineSpec).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BidTerms {
     /// What one unit must have at least.
@@ -183,7 +184,36 @@ fn default_activate_within() -> u32 {
     DEFAULT_ACTIVATE_WITHIN
 }
 
-impl BidTerms {
+/// The public part of a bid: size, price and time. Offers are matched against it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TradeTerms {
+    /// What one unit must have at least.
+    pub unit: Resources,
+    /// How many units, in one machine.
+    pub units: u32,
+    /// `key=value` facts that the offer must have.
+    pub traits: Traits,
+    /// Top rate for all units, base units a second.
+    #[serde(with = "text_number")]
+    pub max_rate: u64,
+    /// Least bond that the provider must lock, base units; 10 minutes of the top rate if it is not given.
+    #[serde(default, with = "text_number::option", skip_serializing_if = "Option::is_none")]
+    pub min_bond: Option<u128>,
+    /// Reputation that the provider must have.
+    pub min_points: u64,
+    /// Seconds to pay in advance.
+    pub duration: u32,
+    /// Longest time that the provider may take to start the machine, seconds.
+    #[serde(default = "default_activate_within")]
+    pub max_activate_within: u32,
+    /// The only provider that may serve the bid; anyone if it is not given.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub provider: Option<Address>,
+    /// Seconds that the bid stands (at most 600).
+    pub valid_for: u32,
+}
+
+impl TradeTerms {
     /// The least bond of the bid, in base units.
     #[must_use]
     pub fn least_bond(&self) -> u128 {
@@ -202,6 +232,37 @@ impl BidTerms {
         given::LEASE.check(self.duration)?;
         given::ACTIVATION.check(self.max_activate_within)?;
         given::BID_LIFE.check(self.valid_for)
+    }
+}
+
+impl BidTerms {
+    /// See [`TradeTerms::least_bond`].
+    #[must_use]
+    pub fn least_bond(&self) -> u128 {
+        self.trade().least_bond()
+    }
+
+    /// See [`TradeTerms::check`].
+    ///
+    /// # Errors
+    /// The first value that is out of bounds.
+    pub fn check(&self) -> Result<(), OutOfBounds> {
+        self.trade().check()
+    }
+
+    fn trade(&self) -> TradeTerms {
+        TradeTerms {
+            unit: self.unit,
+            units: self.units,
+            traits: self.traits.clone(),
+            max_rate: self.max_rate,
+            min_bond: self.min_bond,
+            min_points: self.min_points,
+            duration: self.duration,
+            max_activate_within: self.max_activate_within,
+            provider: self.provider,
+            valid_for: self.valid_for,
+        }
     }
 }
 

@@ -9,6 +9,7 @@ use super::{
     fields::{Fields, named},
     machine::read_machine,
     names::plain_name,
+    providers,
     values::Values,
     waits_for,
 };
@@ -61,6 +62,7 @@ pub(super) fn read(
     let lease = properties.read("lease", |node| read_lease(&values, node));
     let paid_ahead = properties.read("paid_ahead", |node| read_lease(&values, node));
     extras.paid_ahead.extend(paid_ahead.map(|seconds| (plain_name(name), seconds)));
+    extras.set_providers(&plain_name(name), &providers::read(&values, &mut properties));
     let min_points = properties.read("min_points", |node| values.number(node));
     let restart = properties.read("restart", |node| values.parse(node, read_restart));
     let machine = read_machine(&values, &mut properties, unit, os.as_ref());

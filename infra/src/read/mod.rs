@@ -9,6 +9,7 @@ pub(crate) mod inputs;
 pub(crate) mod machine;
 pub(crate) mod names;
 mod policies;
+mod providers;
 pub(crate) mod values;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -75,7 +76,9 @@ impl Template {
     pub fn read(text: &str, name: Option<&str>, inputs: &Inputs) -> Result<Self, DocumentError> {
         let read = Reading::of(text, &ReadOptions::new(name, inputs)).map_err(first)?;
         if read.extras != Extras::default() {
-            return Err(DocumentError::whole("a Template cannot hold paid_ahead: use Reading::of"));
+            return Err(DocumentError::whole(
+                "a Template cannot hold paid_ahead or provider criteria: use Reading::of",
+            ));
         }
         Ok(read.template)
     }

@@ -152,6 +152,55 @@ fn paid_ahead_is_written_back_counts_as_a_change_and_is_never_dropped() {
     assert!(read(&text).is_err());
 }
 
+const AUDITOR: &str = "issuers: ['did:web:auditor.example']";
+
+#[test]
+fn provider_criteria_are_written_back_and_replace_no_machine() {
+    let text = with(&format!(", require: [tier=3], {AUDITOR}, min_uptime: 99.5%, no_sublet: true"), "");
+    let Reading { template, extras, .. } = Reading::of(&text, &ReadOptions::default()).unwrap();
+    let policy = extras.providers_of("web");
+    assert_eq!((policy.min_uptime_bps, policy.no_sublet), (9_950, true));
+    assert_eq!(policy.require.claims, ["tier=3".parse().unwrap()]);
+    assert_eq!(policy.require.issuers, ["did:web:auditor.example".parse().unwrap()]);
+    assert_eq!(Reading::of(&template.to_yaml_with(&extras), &ReadOptions::default()).unwrap().extras, extras);
+    let changes = template.changes_with(&extras, Some((&template, &Extras::default())));
+    assert_eq!(changes, [Change::Keep { group: "web".into() }]);
+    assert!(read(&text).is_err(), "a Template alone would drop them");
+}
+
+#[test]
+fn a_wrong_provider_criterion_gets_one_error() {
+    for (properties, expected) in [
+        ("require: [tier=3]", "needs issuers"),
+        (AUDITOR, "no effect alone"),
+        (&format!("require: [tier], {AUDITOR}"), "NAME=VALUE"),
+        ("min_uptime: 101", "no percentage"),
+        ("no_sublet: maybe", "true or false"),
+    ] {
+        let errors = Reading::of(&with(&format!(", {properties}"), ""), &ReadOptions::default()).unwrap_err();
+        assert!(errors.len() == 1 && errors[0].to_string().contains(expected), "{properties}: {errors:?}");
+    }
+}
+
+#[test]
+fn more_claims_and_fewer_issuers_are_stricter() {
+    let policy = |properties: &str| {
+        let text = with(&format!(", {properties}"), "");
+        Reading::of(&text, &ReadOptions::default()).unwrap().extras.providers_of("web")
+    };
+    let one = format!("require: [a=1], {AUDITOR}");
+    for (strict, lax) in [
+        ("min_uptime: 99", "min_uptime: 98.99"),
+        ("no_sublet: true", "no_sublet: false"),
+        (&one, "require: []"),
+        (&format!("require: [b=2, a=1], {AUDITOR}"), &one),
+        (&one, "require: [a=1], issuers: ['did:web:auditor.example', 'did:web:other.example']"),
+    ] {
+        let (strict, lax) = (policy(strict), policy(lax));
+        assert!(strict.is_as_strict_as(&lax) && !lax.is_as_strict_as(&strict), "{strict:?} {lax:?}");
+    }
+}
+
 #[test]
 fn a_group_may_follow_an_alarm_of_cloudwatch() {
     const ALARM: &str = "cloudwatch://eu-north-1/web load";

@@ -4,6 +4,7 @@
 //! base units a second, also strings. Times are Unix seconds of chain time.
 
 mod access;
+mod bid_request;
 mod bill;
 mod book;
 mod conditions;
@@ -35,6 +36,7 @@ use sublet_market::{
 };
 
 pub use self::access::{ConsoleLink, LogIn, NewToken, Scope, Session, TokenInfo, TokenMade};
+pub use self::bid_request::BidRequest;
 pub use self::bill::{Bill, BillLine, BillTotal, BudgetInfo, SetBudget};
 pub use self::book::{BookDigest, BookSize, CancelledBid, CancelledOffer, Explained, FailedRule, PriceInfo};
 pub use self::conditions::{Acknowledge, Condition, Severity};

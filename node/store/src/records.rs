@@ -5,13 +5,13 @@ use alloy_primitives::{Address, B256};
 use serde::{Deserialize, Serialize};
 use sublet_base::{
     history::{Partner, Role},
-    phase::{BuyerPhase, OnFailure, ProviderPhase},
+    phase::{BuyerPhase, ProviderPhase},
 };
 use sublet_chain::LeaseView;
-use sublet_identity::Requirements;
+use sublet_infra::BidPolicy;
 use sublet_market::{
     Accept, Access, Bid, EndReason, LoggedEvent, Manifest, MarketEvent, Offer, OfferTerms, Power, Resources,
-    Signed, Spec, labels::Labels, stop::StopNotice, traits::DISK_KEPT,
+    Signed, Spec, stop::StopNotice, traits::DISK_KEPT,
 };
 
 use super::{
@@ -204,6 +204,9 @@ pub struct Purchase {
     pub spec: Spec,
     /// The private part.
     pub manifest: Manifest,
+    /// The options that stay on this node. They are stored beside the other fields.
+    #[serde(flatten)]
+    pub policy: BidPolicy,
     /// The offer that was taken.
     pub offer: Option<Signed<Offer>>,
     /// The provider's commitment.
@@ -225,9 +228,6 @@ pub struct Purchase {
     /// Chain time when that was seen in a block.
     #[serde(default)]
     pub settled_at: u64,
-    /// What to do when the machine is not there.
-    #[serde(default)]
-    pub on_failure: OnFailure,
     /// The machine has answered at least once.
     #[serde(default)]
     pub reached: bool,
@@ -266,10 +266,7 @@ pub struct Purchase {
     /// Offers that were asked and whose answer is not known: on disk before the question, as an accept may be waiting.
     #[serde(default)]
     pub asked: Vec<Signed<Offer>>,
-    /// What the engine may still spend on top-ups by itself, base units.
-    #[serde(with = "sublet_market::text_number", default)]
-    pub top_up_budget: u128,
-    /// All that a deployment has ever added to that, base units.
+    /// All that a deployment has ever added to the policy's top-up budget, base units.
     #[serde(with = "sublet_market::text_number", default)]
     pub top_up_granted: u128,
     /// Other nodes that may reach ports of the machine.
@@ -278,15 +275,6 @@ pub struct Purchase {
     /// The machine's place in a private network.
     #[serde(default)]
     pub net: Option<NetPlace>,
-    /// By what its owner sorts its costs.
-    #[serde(default)]
-    pub labels: Labels,
-    /// What credentials of the provider must say.
-    #[serde(default)]
-    pub require: Requirements,
-    /// What validators must have found of the provider's machines, in 1/10,000; 0 for nothing.
-    #[serde(default)]
-    pub min_uptime_bps: u16,
     /// When this node wanted the machine down: nothing is claimed for that.
     #[serde(default)]
     pub downtimes: Downtimes,
@@ -296,12 +284,6 @@ pub struct Purchase {
     /// Whether the machine that the manifest names is to come while it runs; without a word, if that works.
     #[serde(default)]
     pub live_move: Option<bool>,
-    /// Its provider may ask this node to move the machine, when it empties its host.
-    #[serde(default)]
-    pub allow_evacuation: bool,
-    /// Offers of machines that their provider leases from another one are not taken.
-    #[serde(default)]
-    pub no_sublet: bool,
     /// This node has sold the machine on: its own host is full.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub serves: Option<Sublease>,
@@ -339,6 +321,7 @@ impl Purchase {
             bid,
             spec,
             manifest,
+            policy: BidPolicy::default(),
             offer: None,
             accept: None,
             without_gas: false,
@@ -347,7 +330,6 @@ impl Purchase {
             settle_from: 0,
             settle_tx: None,
             settled_at: 0,
-            on_failure: OnFailure::default(),
             reached: false,
             claim_by: 0,
             remade: false,
@@ -363,18 +345,12 @@ impl Purchase {
             trouble: None,
             console: Vec::new(),
             asked: Vec::new(),
-            top_up_budget: 0,
             top_up_granted: 0,
             tickets: Vec::new(),
             net: None,
-            labels: Labels::new(),
-            require: Requirements::default(),
-            min_uptime_bps: 0,
             downtimes: Downtimes::default(),
             move_ordered: false,
             live_move: None,
-            allow_evacuation: false,
-            no_sublet: false,
             serves: None,
             host: None,
             paid_ahead: 0,

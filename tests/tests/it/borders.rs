@@ -10,8 +10,8 @@ use std::{
 /// Each floor may use the ones above it in this list, and of its own only what [`BESIDE`] names. What is alone on its
 /// floor is named alone.
 const FLOORS: [&[&str]; 9] = [
-    &["sublet-market"],
-    &["sublet-base", "sublet-contracts", "sublet-cloud-aws", "sublet-infra", "sublet-identity"],
+    &["sublet-market", "sublet-identity"],
+    &["sublet-base", "sublet-contracts", "sublet-cloud-aws", "sublet-infra"],
     &["sublet-adapter", "sublet-signer-kms"],
     &["sublet-adapter-hypervisor", "sublet-adapter-aws", "sublet-adapter-incus"],
     &["sublet-keys", "sublet-chain", "sublet-p2p", "sublet-store"],
@@ -29,8 +29,8 @@ const BESIDE: [(&str, &str); 3] =
 /// the binary and the tests knows a backend or the clouds' SDKs.
 const NARROW: [(&str, &[&str]); 6] = [
     ("sublet-identity", &[]),
-    ("sublet-infra", &["sublet-market"]),
-    ("sublet-api", &["sublet-base", "sublet-identity", "sublet-market"]),
+    ("sublet-infra", &["sublet-identity", "sublet-market"]),
+    ("sublet-api", &["sublet-base", "sublet-identity", "sublet-infra", "sublet-market"]),
     ("sublet-p2p", &["sublet-base", "sublet-market"]),
     ("sublet-base", &["sublet-market"]),
     ("sublet-adapter", &["sublet-market"]),

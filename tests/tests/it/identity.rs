@@ -1,5 +1,6 @@
 //! Credentials in trades: an auditor says something of providers, a buyer requires it, and whoever cannot show it gets nothing.
 
+mod deployments;
 mod web;
 
 use std::{fs, path::PathBuf};

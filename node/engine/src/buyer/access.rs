@@ -111,7 +111,7 @@ impl Buyer {
             return Ok(JobEnd::Done);
         }
         let well = trouble.is_none();
-        if well && !purchase.stopped && !purchase.reached && purchase.on_failure != OnFailure::Keep {
+        if well && !purchase.stopped && !purchase.reached && purchase.policy.on_failure != OnFailure::Keep {
             self.note_provider(lease.view.provider, node, Outcome::Worked, self.core.now());
         }
         self.note_look(&purchase, &lease, access.clone(), trouble)?;
@@ -181,7 +181,7 @@ impl Buyer {
 
     /// Where the machine is, if that is known, and what is wrong with it.
     async fn look(&self, purchase: &Purchase, node: B256, word: Word) -> (Option<Access>, Option<Trouble>) {
-        let looks = purchase.on_failure != OnFailure::Keep;
+        let looks = purchase.policy.on_failure != OnFailure::Keep;
         match word {
             Word::DoesNotRun(why) => (None, Some(Trouble::Gone(why))),
             Word::Runs(access) => {

@@ -72,13 +72,11 @@ impl Buyer {
             Spec { unit: Resources::default(), units: 1, traits: Traits::default(), manifest: B256::ZERO };
         let own_key = std::fs::read_to_string(self.home.ssh_public_key()).map(|key| key.trim().to_owned());
         let manifest = Manifest { ssh_authorized_keys: own_key.into_iter().collect(), ..Manifest::default() };
-        Ok(Purchase {
-            phase: BuyerPhase::Leased,
-            // Whether its owner has stopped it is unknown, so this node does not judge it.
-            on_failure: OnFailure::Keep,
-            adopted: true,
-            ..Purchase::new(lease.id, Signed { order, signature, operator: None }, spec, manifest)
-        })
+        let mut purchase =
+            Purchase::new(lease.id, Signed { order, signature, operator: None }, spec, manifest);
+        // Whether its owner has stopped it is unknown, so this node does not judge it.
+        purchase.policy.on_failure = OnFailure::Keep;
+        Ok(Purchase { phase: BuyerPhase::Leased, adopted: true, ..purchase })
     }
 
     /// Asks the machine of an adopted lease for its name. The next poll asks again if it does not answer.

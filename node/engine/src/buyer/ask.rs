@@ -20,7 +20,7 @@ pub(super) enum Answer {
 impl Buyer {
     /// Asks the provider of an offer to accept the bid.
     pub(super) async fn ask(&self, purchase: &Purchase, quote: &Quote) -> Result<Answer, EngineError> {
-        if let Some(no) = self.lacks(purchase, quote).await? {
+        if let Some(no) = self.lacks(&purchase.policy, quote).await? {
             return Ok(no);
         }
         let declined = |code, detail| Ok(Answer::Declined { code, detail });

@@ -5,8 +5,8 @@
 use std::collections::HashMap;
 
 use alloy_primitives::Address;
+use sublet_infra::BidPolicy;
 use sublet_market::sla::{Percent, Uptime};
-use sublet_store::Purchase;
 
 use super::Buyer;
 
@@ -35,8 +35,8 @@ impl Proved {
 }
 
 impl Buyer {
-    pub(super) fn attested(&self, purchase: &Purchase) -> Proved {
-        let least = Percent(purchase.min_uptime_bps);
+    pub(super) fn attested(&self, policy: &BidPolicy) -> Proved {
+        let least = Percent(policy.min_uptime_bps);
         let uptimes = if least == Percent(0) { HashMap::new() } else { self.uptimes() };
         Proved { least, uptimes }
     }

@@ -2,7 +2,7 @@
 
 use sublet_base::phase::BuyerPhase;
 use sublet_market::{
-    Bid, BidTerms, LeaseState, MarketEvent,
+    Bid, LeaseState, MarketEvent, TradeTerms,
     budget::{Budget, Spending},
 };
 use sublet_store::{ChainLease, Purchase};
@@ -60,7 +60,7 @@ impl Buyer {
     }
 
     /// Whether `count` bids on these terms fit the budget together.
-    pub(crate) fn check_budget_of_terms(&self, terms: &BidTerms, count: u32) -> Result<(), EngineError> {
+    pub(crate) fn check_budget_of_terms(&self, terms: &TradeTerms, count: u32) -> Result<(), EngineError> {
         let bid = self.imagined(terms)?.0;
         let deposit = validators_deposit(&terms.traits, bid.max_rate, None).saturating_mul(count.into());
         self.check_budget_of_bid(&Bid { max_rate: bid.max_rate.saturating_mul(count.into()), ..bid }, deposit)

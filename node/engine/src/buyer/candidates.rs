@@ -2,10 +2,16 @@
 //! and of earlier answers to this bid.
 
 use alloy_primitives::{Address, B256};
-use sublet_market::{Best, BidTerms, DeclineCode, Offer, Order as _, Quote, Rule, Signed, Spec};
-use sublet_store::{Decline, DeclineReason, Purchase, is_sublet};
+use sublet_infra::BidPolicy;
+use sublet_market::{Best, DeclineCode, Offer, Order as _, Quote, Rule, Signed, Spec, TradeTerms};
+use sublet_store::{Decline, DeclineReason, Purchase};
 
-use super::{Buyer, auction::merge, credentials::may_meet, source};
+use super::{
+    Buyer,
+    auction::merge,
+    credentials::{is_refused_resale, may_meet},
+    source,
+};
 use crate::EngineError;
 
 /// Offers of the book that are looked at. A funded maker may have sixteen, so that four dozen of them cannot hide the rest.
@@ -24,14 +30,14 @@ impl Buyer {
     /// The offer to ask next, as the `place`-th of a round that has asked `asked` already.
     pub(super) fn next_to_ask(&self, purchase: &Purchase, asked: &[Address], place: usize) -> Option<Quote> {
         let now = self.core.now();
-        let proved = self.attested(purchase);
+        let proved = self.attested(&purchase.policy);
         let open = |quote: &Quote| {
             let (provider, node) = (quote.offer.order.provider, quote.offer.order.node);
             purchase.only.is_none_or(|only| only == (provider, node))
                 && !purchase.avoid.contains(&provider)
                 && !asked.contains(&provider)
                 && suits(purchase, &quote.offer.order)
-                && may_meet(purchase, &quote.offer.order)
+                && may_meet(&purchase.policy, &quote.offer.order)
                 && proved.has(&provider)
                 && may_be_asked(purchase, quote, now)
         };
@@ -53,21 +59,35 @@ impl Buyer {
             && self.best_of_all(purchase, &is_open).is_none()
     }
 
-    /// The offers that a bid on these terms would find now, the best first.
-    pub(crate) fn quotes_for(&self, terms: &BidTerms) -> Result<Vec<Quote>, EngineError> {
+    /// The offers that a bid on these terms would find now, the best first. The credentials that they name are not verified.
+    pub(crate) fn quotes_for(
+        &self,
+        terms: &TradeTerms,
+        policy: &BidPolicy,
+    ) -> Result<Vec<Quote>, EngineError> {
         let (bid, spec) = self.imagined(terms)?;
-        Ok(self.core.market.book().search(&bid, &spec, self.core.now(), MOST_QUOTES).quotes)
+        let mut quotes = self.core.market.book().search(&bid, &spec, self.core.now(), MOST_QUOTES).quotes;
+        let proved = self.attested(policy);
+        quotes.retain(|quote| {
+            let offer = &quote.offer.order;
+            may_meet(policy, offer) && proved.has(&offer.provider) && !is_refused_resale(policy, offer)
+        });
+        Ok(quotes)
     }
 
     /// Why offers would not fit a bid on these terms.
-    pub(crate) fn explain_terms(&self, terms: &BidTerms) -> Result<sublet_market::Explanation, EngineError> {
+    pub(crate) fn explain_terms(
+        &self,
+        terms: &TradeTerms,
+        policy: &BidPolicy,
+    ) -> Result<sublet_market::Explanation, EngineError> {
         let (bid, spec) = self.imagined(terms)?;
-        Ok(self.core.market.book().explain(&bid, &spec, self.core.now()))
+        Ok(self.explain_bid((&bid, &spec), policy, &[], self.core.now()))
     }
 
     /// An unsigned bid on these terms.
-    pub(super) fn imagined(&self, terms: &BidTerms) -> Result<(sublet_market::Bid, Spec), EngineError> {
-        let BidTerms { unit, units, traits, .. } = terms.clone();
+    pub(super) fn imagined(&self, terms: &TradeTerms) -> Result<(sublet_market::Bid, Spec), EngineError> {
+        let TradeTerms { unit, units, traits, .. } = terms.clone();
         let spec = Spec { unit, units, traits, manifest: B256::ZERO };
         let epoch = self.core.market.book().maker(&self.core.account.maker()).map_or(0, |maker| maker.epoch);
         Ok((self.draft(terms, terms.least_bond(), None, &spec, epoch)?, spec))
@@ -118,7 +138,7 @@ impl Buyer {
 
 /// Whether an offer is of the kind that this node wants, beyond what its bid says.
 fn suits(purchase: &Purchase, offer: &Offer) -> bool {
-    !(purchase.no_sublet && is_sublet(&offer.traits))
+    !is_refused_resale(&purchase.policy, offer)
         && purchase.source.as_ref().is_none_or(|source| source::fits(source, offer))
         && purchase.serves.is_none_or(|serves| offer.max_duration >= serves.longest)
 }
@@ -235,7 +255,8 @@ mod tests {
         sublet.traits = Traits::new([SUBLET]).unwrap();
         let purchase = purchase(BuyerPhase::Seeking);
         assert!(suits(&purchase, &sublet), "who does not mind");
-        let refuses = Purchase { no_sublet: true, ..purchase };
+        let mut refuses = purchase;
+        refuses.policy.no_sublet = true;
         assert!(!suits(&refuses, &sublet) && suits(&refuses, &quote().offer.order));
         let serves = |longest| Some(Sublease { lease: B256::ZERO, longest, recorded: false });
         let lasting = |longest| Purchase { serves: serves(longest), ..refuses.clone() };

@@ -5,15 +5,19 @@
 
 use std::time::Duration;
 
+use futures::future::join_all;
 use sublet_identity::{Credential, Expected, Reference, Refusal, credential_id};
-use sublet_market::{DeclineCode, Explanation, Offer, Quote, Rule};
-use sublet_store::{DeclineReason, Purchase, is_sublet};
+use sublet_infra::BidPolicy;
+use sublet_market::{Bid, DeclineCode, Explanation, Offer, Quote, Rule, Spec};
+use sublet_store::{Decline, DeclineReason, Purchase, is_sublet};
 
 use super::{Buyer, ask::Answer, candidates::MOST_QUOTES};
 use crate::{EngineError, credentials::check_status};
 
 /// Credentials of one offer that are looked at: each is a question to its node.
 const MOST_LOOKED_AT: usize = 8;
+/// Offers whose credentials are verified before there is a bid.
+const MAX_VERIFIED: usize = 32;
 /// How long a provider's node may take to give one.
 const FETCH_LIMIT: Duration = Duration::from_secs(5);
 
@@ -23,16 +27,29 @@ const SECOND_HAND: &str = "its provider leases the machine from another one, and
 const LACKS: DeclineReason = DeclineReason::Said(DeclineCode::Rule(Rule::Credentials));
 
 /// Whether an offer can meet the requirements at all, by what it says of itself.
-pub(super) fn may_meet(purchase: &Purchase, offer: &Offer) -> bool {
-    purchase.require.is_empty() || Reference::among(offer.traits.iter()).next().is_some()
+pub(super) fn may_meet(policy: &BidPolicy, offer: &Offer) -> bool {
+    policy.require.is_empty() || Reference::among(offer.traits.iter()).next().is_some()
+}
+
+pub(super) fn is_refused_resale(policy: &BidPolicy, offer: &Offer) -> bool {
+    policy.no_sublet && is_sublet(&offer.traits)
 }
 
 impl Buyer {
     /// What the book says to a bid, with what is known of the providers' credentials.
     pub fn explain(&self, purchase: &Purchase, at: u64) -> Explanation {
-        let (bid, spec) = (&purchase.bid.order, &purchase.spec);
+        self.explain_bid((&purchase.bid.order, &purchase.spec), &purchase.policy, &purchase.declines, at)
+    }
+
+    pub(super) fn explain_bid(
+        &self,
+        (bid, spec): (&Bid, &Spec),
+        policy: &BidPolicy,
+        declines: &[Decline],
+        at: u64,
+    ) -> Explanation {
         let mut explanation = self.core.market.book().explain(bid, spec, at);
-        if purchase.min_uptime_bps == 0 && purchase.require.is_empty() && !purchase.no_sublet {
+        if !policy.is_selective() {
             return explanation;
         }
         let quotes = self.core.market.book().search(bid, spec, at, MOST_QUOTES).quotes;
@@ -42,23 +59,34 @@ impl Buyer {
             let count = failing.count() + usize::from(first.is_some());
             explanation.take_out(rule, count, first);
         };
-        let proved = self.attested(purchase);
+        let proved = self.attested(policy);
         take_out(Rule::Uptime, &|quote| proved.why_not(&quote.offer.order.provider));
-        take_out(Rule::Credentials, &|quote| why_not(purchase, quote));
+        take_out(Rule::Credentials, &|quote| why_not(policy, declines, quote));
         take_out(Rule::Traits, &|quote| {
-            let is_refused = purchase.no_sublet && is_sublet(&quote.offer.order.traits);
-            is_refused.then(|| SECOND_HAND.to_owned())
+            is_refused_resale(policy, &quote.offer.order).then(|| SECOND_HAND.to_owned())
         });
         explanation
+    }
+
+    /// Those of the best offers whose credentials are verified in time; all of them if none are required.
+    pub(crate) async fn verified(&self, policy: &BidPolicy, quotes: Vec<Quote>) -> Vec<Quote> {
+        if policy.require.is_empty() {
+            return quotes;
+        }
+        let checks = quotes.into_iter().take(MAX_VERIFIED).map(|quote| async move {
+            let lacks = tokio::time::timeout(FETCH_LIMIT, self.lacks(policy, &quote)).await;
+            matches!(lacks, Ok(Ok(None))).then_some(quote)
+        });
+        join_all(checks).await.into_iter().flatten().collect()
     }
 
     /// The no that this node gives to itself where an offer's credentials do not say what the bid requires.
     pub(super) async fn lacks(
         &self,
-        purchase: &Purchase,
+        policy: &BidPolicy,
         quote: &Quote,
     ) -> Result<Option<Answer>, EngineError> {
-        if purchase.require.is_empty() {
+        if policy.require.is_empty() {
             return Ok(None);
         }
         let (mut valid, mut refused) = (Vec::new(), Vec::new());
@@ -69,12 +97,12 @@ impl Buyer {
                 Ok(Err(error)) => return Ok(Some(silent(&error))),
                 Err(_) => return Ok(Some(silent(&"no answer in time"))),
             };
-            match self.judge(purchase, quote, &named, bytes).await? {
+            match self.judge(policy, quote, &named, bytes).await? {
                 Ok(credential) => valid.push(credential),
                 Err(why) => refused.push(format!("; {named}: {why}")),
             }
         }
-        let unmet = purchase.require.unmet(&valid);
+        let unmet = policy.require.unmet(&valid);
         Ok(unmet.map(|claim| {
             let detail =
                 format!("no valid credential of an issuer that counts says {claim}{}", refused.concat());
@@ -85,7 +113,7 @@ impl Buyer {
     /// The credential, or why it does not count.
     async fn judge(
         &self,
-        purchase: &Purchase,
+        policy: &BidPolicy,
         quote: &Quote,
         named: &Reference,
         bytes: Vec<u8>,
@@ -94,7 +122,7 @@ impl Buyer {
         let jwt = String::from_utf8(bytes).ok().filter(|jwt| credential_id(jwt) == named.hash);
         let Some(jwt) = jwt else { return Ok(Err("its provider does not show it".to_owned())) };
         let expected = Expected {
-            issuers: &purchase.require.issuers,
+            issuers: &policy.require.issuers,
             subject: Some(self.core.did_of(quote.offer.order.provider)),
             now: self.core.now(),
         };
@@ -118,13 +146,13 @@ fn silent(why: &dyn std::fmt::Display) -> Answer {
 }
 
 /// Why an offer that fits otherwise does not, as far as that is known.
-fn why_not(purchase: &Purchase, quote: &Quote) -> Option<String> {
-    if purchase.require.is_empty() {
+fn why_not(policy: &BidPolicy, declines: &[Decline], quote: &Quote) -> Option<String> {
+    if policy.require.is_empty() {
         return None;
     }
-    if !may_meet(purchase, &quote.offer.order) {
+    if !may_meet(policy, &quote.offer.order) {
         return Some("the offer names no credential".to_owned());
     }
-    let declined = purchase.declines.iter().find(|no| no.offer == quote.digest && no.code == LACKS);
+    let declined = declines.iter().find(|no| no.offer == quote.digest && no.code == LACKS);
     declined.map(|no| no.detail.clone())
 }

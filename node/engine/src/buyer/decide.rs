@@ -204,7 +204,7 @@ fn on_the_chain(facts: &Facts<'_>, lease: &LeaseView) -> Step {
         LeaseState::Active
             if facts.lost
                 && !awaits_credit
-                && facts.purchase.on_failure != OnFailure::Keep
+                && facts.purchase.policy.on_failure != OnFailure::Keep
                 && lease.is_paid(facts.now) =>
         {
             Step::Leave
@@ -414,7 +414,8 @@ mod tests {
     #[test]
     fn a_machine_that_is_lost_is_left_unless_its_owner_keeps_it() {
         let left = |on_failure, state| {
-            let purchase = Purchase { on_failure, ..purchase(BuyerPhase::Leased) };
+            let mut purchase = purchase(BuyerPhase::Leased);
+            purchase.policy.on_failure = on_failure;
             let (lease, now) = (view(state), SETTLE_BY);
             let lease = Some(&lease);
             decide(&Facts {

@@ -95,7 +95,7 @@ impl Buyer {
         // In one step: what may be spent is counted, whatever becomes of it.
         self.update(id, |purchase| {
             purchase.paid_ahead = ahead;
-            purchase.top_up_budget = purchase.top_up_budget.saturating_add(amount);
+            purchase.policy.top_up_budget = purchase.policy.top_up_budget.saturating_add(amount);
             purchase.top_up_granted = purchase.top_up_granted.saturating_add(amount);
         })?;
         self.core.wake.buyer.notify_one();
@@ -108,8 +108,8 @@ impl Buyer {
     /// The store cannot be written.
     pub(crate) fn revoke_grant(&self, id: B256) -> Result<(), EngineError> {
         self.update(id, |purchase| {
-            let unspent = purchase.top_up_budget.min(purchase.top_up_granted);
-            purchase.top_up_budget = purchase.top_up_budget.saturating_sub(unspent);
+            let unspent = purchase.policy.top_up_budget.min(purchase.top_up_granted);
+            purchase.policy.top_up_budget = purchase.policy.top_up_budget.saturating_sub(unspent);
             purchase.top_up_granted = purchase.top_up_granted.saturating_sub(unspent);
             // It says why that top-up was not sent.
             purchase.trouble = None;

@@ -88,7 +88,7 @@ impl Buyer {
             store.update::<DeployedMachine>(id.as_slice(), |one| one.asked_to_leave = true)?;
             return Ok(MoveAnswer::Noted);
         }
-        if !purchase.allow_evacuation || deployed.is_some() {
+        if !purchase.policy.allow_evacuation || deployed.is_some() {
             return no("its buyer has not allowed that it is moved");
         }
         if how == Evacuation::Replace {

@@ -62,7 +62,7 @@ pub(super) fn due_top_up(purchase: &Purchase, lease: &LeaseView, now: u64) -> u3
     if !is_due || !lease.is_paid(now) || left <= TOP_UP_MARGIN || purchase.phase != BuyerPhase::Leased {
         return 0;
     }
-    let affordable = purchase.top_up_budget.checked_div(u128::from(lease.rate)).unwrap_or(0);
+    let affordable = purchase.policy.top_up_budget.checked_div(u128::from(lease.rate)).unwrap_or(0);
     let affordable = u32::try_from(affordable).unwrap_or(u32::MAX);
     duration.min(affordable).min(lease.max_end.saturating_sub(lease.funded_until))
 }
@@ -167,8 +167,8 @@ impl Buyer {
         // A deployment may have revoked it since it was read.
         let mut is_allowed = false;
         self.update(id, |p| {
-            let left = p.top_up_budget.checked_sub(cost);
-            (is_allowed, p.top_up_budget) = (left.is_some(), left.unwrap_or(p.top_up_budget));
+            let left = p.policy.top_up_budget.checked_sub(cost);
+            (is_allowed, p.policy.top_up_budget) = (left.is_some(), left.unwrap_or(p.policy.top_up_budget));
         })?;
         if !is_allowed {
             return Ok(());
@@ -180,7 +180,7 @@ impl Buyer {
             }
             Err(error) if error.is_unclear() => return Err(error.into()),
             Err(error) => {
-                self.update(id, |p| p.top_up_budget = p.top_up_budget.saturating_add(cost))?;
+                self.update(id, |p| p.policy.top_up_budget = p.policy.top_up_budget.saturating_add(cost))?;
                 return Err(error.into());
             }
         }
@@ -238,7 +238,7 @@ mod tests {
         let mut bought = purchase(BuyerPhase::Leased);
         let duration = bought.bid.order.duration;
         assert_eq!(due_top_up(&bought, &lease, END - 30), 0, "nobody asked for it");
-        bought.top_up_budget = u128::from(lease.rate) * 100_000_000;
+        bought.policy.top_up_budget = u128::from(lease.rate) * 100_000_000;
         assert_eq!(due_top_up(&bought, &lease, END - 30), duration);
         assert_eq!(due_top_up(&bought, &lease, END - 5), 0, "too late");
         assert_eq!(due_top_up(&bought, &lease, 1_000_500), 0, "too early");
@@ -246,7 +246,7 @@ mod tests {
         assert_eq!(due_top_up(&bought, &near_the_end, END - 30), 7);
         let ahead = Purchase { paid_ahead: FUNDED_UNTIL, ..bought.clone() };
         assert_eq!(due_top_up(&ahead, &lease, 1_000_500), duration, "it is to be paid further ahead");
-        bought.top_up_budget = u128::from(lease.rate) * 9 + 1;
+        bought.policy.top_up_budget = u128::from(lease.rate) * 9 + 1;
         assert_eq!(due_top_up(&bought, &lease, END - 30), 9);
     }
 }

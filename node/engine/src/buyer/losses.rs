@@ -13,7 +13,8 @@ use crate::{
 /// The kind of incident that the end of a lease is, and its cause; `None` for an end that its owner ordered or expected.
 fn loss(purchase: &Purchase, reason: EndReason, is_deployed: bool) -> Option<(&'static str, String)> {
     let never_arrived = purchase.manifest.migrate_from.is_some() && !purchase.reached;
-    let was_to_be_renewed = is_deployed || purchase.top_up_budget >= u128::from(purchase.bid.order.max_rate);
+    let was_to_be_renewed =
+        is_deployed || purchase.policy.top_up_budget >= u128::from(purchase.bid.order.max_rate);
     let (kind, cause) = match (&purchase.failure, reason) {
         // The provider engine answers for what is resold.
         _ if purchase.serves.is_some() => return None,
@@ -65,7 +66,8 @@ mod tests {
         let rented = purchase(BuyerPhase::Leased);
         assert_eq!(kind(&rented, EndReason::Finished, false), None, "it was rented for that time");
         assert_eq!(kind(&rented, EndReason::Finished, true), Some(MACHINE_LOST));
-        let renewed = Purchase { top_up_budget: u128::MAX, ..rented.clone() };
+        let mut renewed = rented.clone();
+        renewed.policy.top_up_budget = u128::MAX;
         assert_eq!(kind(&renewed, EndReason::Finished, false), Some(MACHINE_LOST));
         assert_eq!(kind(&rented, EndReason::ProviderClosed, false), Some(MACHINE_DOWN));
         let closed = Purchase { ending: Some(Ending::Close), ..rented };

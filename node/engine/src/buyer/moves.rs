@@ -95,7 +95,7 @@ impl Buyer {
             exact_unit: same_as.as_ref().map(|offer| offer.unit),
             live_kind: same_as.and_then(|offer| offer.traits.value(LIVE).map(str::to_owned)),
             needs_ingress: to.keeps_ports,
-            ..self.source_of(id, &mut new.terms).await?
+            ..self.source_of(id, &mut new).await?
         };
         let deadline = tokio::time::Instant::now() + HEAR_OFFERS;
         while let Some(why) = self.why_no_destination(&new, &source)?.filter(|_| to.now) {
@@ -109,12 +109,12 @@ impl Buyer {
 
     /// Why no offer in the book can take a machine, if none can.
     fn why_no_destination(&self, new: &NewBid, source: &Source) -> Result<Option<&'static str>, EngineError> {
-        let mut quotes = self.quotes_for(&new.terms)?;
+        let mut quotes = self.quotes_for(&new.terms, &new.policy)?;
         quotes.retain(|quote| !new.avoid.contains(&quote.offer.order.provider));
         let none_fits = |source: &Source| !quotes.iter().any(|quote| fits(source, &quote.offer.order));
         Ok(if quotes.is_empty() {
             Some(
-                "no other provider has a free offer of its size, image, traits and price: see `sublet offer list`",
+                "no other provider has a free offer of its size, image, traits, price and criteria: see `sublet offer list`",
             )
         } else if none_fits(&Source { needs_ingress: false, ..source.clone() }) {
             Some(

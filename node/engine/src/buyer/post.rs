@@ -1,14 +1,11 @@
 //! A new bid: checked against the balance, signed, stored, gossiped.
 
 use alloy_primitives::{Address, B256};
-use sublet_base::{failpoint, login_keys, phase::OnFailure};
-use sublet_identity::Requirements;
+use sublet_base::{failpoint, login_keys};
+use sublet_infra::BidPolicy;
 use sublet_market::{
-    Bid, BidTerms, Explanation, Ignored, Manifest, Order as _, OrderMessage, Spec, Token,
-    amount::format_amount,
-    labels::{Labels, check_labels},
-    limits::MAX_PORTS,
-    sla::arbiter_of,
+    Bid, Explanation, Ignored, MachineSpec, Manifest, Order as _, OrderMessage, Spec, Token, TradeTerms,
+    amount::format_amount, labels::check_labels, limits::MAX_PORTS, sla::arbiter_of,
 };
 use sublet_store::{DeployedMachine, NetPlace, Purchase, Source, Sublease};
 
@@ -30,11 +27,11 @@ const WITHOUT_GAS: &str = "this node has no gas money: only providers that settl
 #[derive(Debug, Clone)]
 pub struct NewBid {
     /// What is wanted.
-    pub terms: BidTerms,
-    /// What may be spent on top-ups without asking again, base units.
-    pub top_up_budget: u128,
-    /// What to do when the machine is not there.
-    pub on_failure: OnFailure,
+    pub terms: TradeTerms,
+    /// What the machine runs.
+    pub machine: MachineSpec,
+    /// The options that stay on this node.
+    pub policy: BidPolicy,
     /// The failed bid that this one takes the place of.
     pub continues: Option<B256>,
     /// A lease of ours that is over, and whose disk the machine is to have: only its provider is asked.
@@ -45,30 +42,35 @@ pub struct NewBid {
     pub source: Option<Source>,
     /// Providers that are not asked.
     pub avoid: Vec<Address>,
-    /// What the machine is called.
-    pub name: Option<String>,
-    /// TCP ports of the machine that this node can reach, beside ssh's.
-    pub ports: Vec<u16>,
-    /// UDP ports of the machine that this node can reach.
-    pub udp_ports: Vec<u16>,
     /// The private network that the machine is to be in.
     pub net: Option<String>,
-    /// By what its owner sorts its costs: they stay here.
-    pub labels: Labels,
-    /// What credentials of the provider must say: it stays here too.
-    pub require: Requirements,
-    /// What validators must have found of the provider's machines, in 1/10,000; 0 for nothing. It stays here too.
-    pub min_uptime_bps: u16,
     /// How the machine of `migrate_from` comes: see [`Destination::live`](super::Destination::live).
     pub live_move: Option<bool>,
-    /// Whether its provider may ask for the machine to be moved.
-    pub allow_evacuation: bool,
-    /// Whether machines that their provider leases from another one are refused.
-    pub no_sublet: bool,
     /// The lease of this node that the machine is for, where it is sold on.
     pub serves: Option<Sublease>,
     /// The place in a deployment that the machine is for; its lease is put in here.
     pub deployed: Option<DeployedMachine>,
+}
+
+impl NewBid {
+    /// A bid for a machine with a new disk, unrelated to other leases.
+    #[must_use]
+    pub fn new(terms: TradeTerms, machine: MachineSpec, policy: BidPolicy) -> Self {
+        Self {
+            terms,
+            machine,
+            policy,
+            continues: None,
+            disk_of: None,
+            migrate_from: None,
+            source: None,
+            avoid: Vec::new(),
+            net: None,
+            live_move: None,
+            serves: None,
+            deployed: None,
+        }
+    }
 }
 
 /// What a bid needs beside its rent.
@@ -119,20 +121,20 @@ impl Buyer {
         let invalid = |e: &dyn std::fmt::Display| EngineError::Invalid(e.to_string());
         let terms = &new.terms;
         terms.check()?;
-        new.require.check().map_err(|e| invalid(&e))?;
+        new.policy.require.check().map_err(|e| invalid(&e))?;
         let only = new.disk_of.map(|old| self.keeper_of(old)).transpose()?;
         self.check_name(new)?;
-        check_labels(&new.labels).map_err(|e| invalid(&e))?;
+        check_labels(&new.policy.labels).map_err(|e| invalid(&e))?;
         let manifest = manifest_of(new)?;
         let hash = manifest.hash().map_err(|e| invalid(&e))?;
         let traits = self.core.want_service_levels(&terms.traits).await?;
         let spec = Spec { unit: terms.unit, units: terms.units, traits, manifest: hash };
-        let net = self.net_of(new.migrate_from, new.net.as_deref(), new.name.is_some())?;
+        let net = self.net_of(new.migrate_from, new.net.as_deref(), new.machine.name.is_some())?;
         let means = self.core.means().await?;
         let keeper = only.map(|(provider, _)| provider);
         let bid = self.draft(terms, terms.least_bond(), keeper, &spec, means.account.epoch)?;
         spec.check().map_err(|e| invalid(&e))?;
-        let is_renewed = new.top_up_budget > 0 || new.deployed.is_some();
+        let is_renewed = new.policy.top_up_budget > 0 || new.deployed.is_some();
         let deposit = validators_deposit(&spec.traits, bid.max_rate, (!is_renewed).then_some(bid.duration));
         self.check_budget_of_bid(&bid, deposit)?;
         Ok(Drafted { bid, spec, manifest, only, net, means, deposit })
@@ -148,20 +150,14 @@ impl Buyer {
         let id = bid.digest(&self.core.chain.domain());
         let bid = self.core.account.sign(bid).await?;
         let purchase = Purchase {
-            on_failure: new.on_failure,
+            policy: new.policy,
             continues: new.continues,
             only,
             avoid: new.avoid,
             without_gas,
             trouble: without_gas.then(|| WITHOUT_GAS.to_owned()),
-            top_up_budget: new.top_up_budget,
             net,
-            labels: new.labels,
-            require: new.require,
-            min_uptime_bps: new.min_uptime_bps,
             live_move: new.live_move,
-            allow_evacuation: new.allow_evacuation,
-            no_sublet: new.no_sublet,
             serves: new.serves,
             source: new.source,
             validators_deposit: Some(deposit),
@@ -207,7 +203,7 @@ impl Buyer {
     /// The bid that these terms make.
     pub(super) fn draft(
         &self,
-        terms: &BidTerms,
+        terms: &TradeTerms,
         min_bond: u128,
         only: Option<Address>,
         spec: &Spec,
@@ -238,7 +234,7 @@ impl Buyer {
     /// A name leads to one machine. That of a lease that is over is free.
     fn check_name(&self, new: &NewBid) -> Result<(), EngineError> {
         // What is sold on has the name that its tenant gives it.
-        let Some(name) = new.name.as_ref().filter(|_| new.serves.is_none()) else { return Ok(()) };
+        let Some(name) = new.machine.name.as_ref().filter(|_| new.serves.is_none()) else { return Ok(()) };
         let is_successor = new.deployed.is_some() || new.migrate_from.is_some();
         for other in self.called(name)? {
             let is_released =
@@ -338,27 +334,16 @@ impl Buyer {
 
 /// What the machine is to be. Keys that no machine would take are refused here, before there is anything to pay.
 fn manifest_of(new: &NewBid) -> Result<Manifest, EngineError> {
-    let mut udp_ports = new.udp_ports.clone();
+    let mut manifest = new.machine.clone().into_manifest(random::<32>()?.into());
+    (manifest.disk_of, manifest.migrate_from) = (new.disk_of, new.migrate_from);
+    let Manifest { ports, udp_ports, .. } = &mut manifest;
     // A deployment may grow, and the ports of a machine are fixed: it is ready for a network from the start.
-    let may_join = new.deployed.is_some() && new.ports.len().saturating_add(udp_ports.len()) < MAX_PORTS;
+    let may_join = new.deployed.is_some() && ports.len().saturating_add(udp_ports.len()) < MAX_PORTS;
     if (new.net.is_some() || may_join)
         && let Err(at) = udp_ports.binary_search(&nets::PORT)
     {
         udp_ports.insert(at, nets::PORT);
     }
-    let manifest = Manifest {
-        salt: random::<32>()?.into(),
-        image: new.terms.image.clone(),
-        ssh_authorized_keys: new.terms.ssh_authorized_keys.clone(),
-        disk_of: new.disk_of,
-        migrate_from: new.migrate_from,
-        hostname: new.name.clone(),
-        ports: new.ports.clone(),
-        udp_ports,
-        user_data: new.terms.user_data.clone(),
-        env: new.terms.env.clone(),
-        files: new.terms.files.clone(),
-    };
     let is_stored = new.deployed.is_some() || new.continues.or(new.disk_of).or(new.migrate_from).is_some();
     for (at, key) in (1..).zip(&manifest.ssh_authorized_keys) {
         match login_keys::check(key) {

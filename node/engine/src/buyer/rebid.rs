@@ -2,7 +2,7 @@
 
 use alloy_primitives::B256;
 use sublet_base::phase::OnFailure;
-use sublet_market::{BidTerms, EndReason};
+use sublet_market::{EndReason, MachineSpec, TradeTerms};
 use sublet_store::{ChainLease, Purchase};
 
 use super::{Buyer, NewBid};
@@ -19,7 +19,10 @@ impl Buyer {
     pub(super) async fn rebid(&self, id: B256) -> Result<(), EngineError> {
         let purchase = self.purchase_of(id)?;
         let Some(lease) = self.core.store.get::<ChainLease>(id.as_slice())? else { return Ok(()) };
-        if purchase.on_failure != OnFailure::Rebid || purchase.restore || !has_failed(&purchase, &lease) {
+        if purchase.policy.on_failure != OnFailure::Rebid
+            || purchase.restore
+            || !has_failed(&purchase, &lease)
+        {
             return Ok(());
         }
         // A machine that moves has two leases: what becomes of one of them leaves it in the other.
@@ -95,7 +98,7 @@ pub(super) fn again(purchase: &Purchase, lease: &ChainLease, duration: u32) -> N
 /// A bid on the terms of an earlier one, with a new disk.
 pub(super) fn like(purchase: &Purchase, duration: u32) -> NewBid {
     let bid = &purchase.bid.order;
-    let terms = BidTerms {
+    let terms = TradeTerms {
         unit: purchase.spec.unit,
         units: purchase.spec.units,
         traits: purchase.spec.traits.clone(),
@@ -107,34 +110,13 @@ pub(super) fn like(purchase: &Purchase, duration: u32) -> NewBid {
         // Its owner wants this one or none. A kept disk is another matter: the next machine has a new one.
         provider: (purchase.only.is_none() && !bid.provider.is_zero()).then_some(bid.provider),
         valid_for: VALID_FOR,
-        image: purchase.source.as_ref().map_or(&purchase.manifest.image, |source| &source.image).clone(),
-        ssh_authorized_keys: purchase.manifest.ssh_authorized_keys.clone(),
-        user_data: purchase.manifest.user_data.clone(),
-        env: purchase.manifest.env.clone(),
-        files: purchase.manifest.files.clone(),
     };
-    NewBid {
-        terms,
-        top_up_budget: purchase.top_up_budget,
-        on_failure: purchase.on_failure,
-        continues: None,
-        disk_of: None,
-        migrate_from: None,
-        source: None,
-        avoid: Vec::new(),
-        name: purchase.manifest.hostname.clone(),
-        ports: purchase.manifest.ports.clone(),
-        udp_ports: purchase.manifest.udp_ports.clone(),
-        net: purchase.net.as_ref().map(|place| place.net.clone()),
-        labels: purchase.labels.clone(),
-        require: purchase.require.clone(),
-        min_uptime_bps: purchase.min_uptime_bps,
-        live_move: None,
-        allow_evacuation: purchase.allow_evacuation,
-        no_sublet: purchase.no_sublet,
-        serves: None,
-        deployed: None,
+    let mut machine = MachineSpec::from(purchase.manifest.clone());
+    if let Some(source) = &purchase.source {
+        machine.image.clone_from(&source.image);
     }
+    let net = purchase.net.as_ref().map(|place| place.net.clone());
+    NewBid { net, ..NewBid::new(terms, machine, purchase.policy.clone()) }
 }
 
 #[cfg(test)]

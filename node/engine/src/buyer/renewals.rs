@@ -38,7 +38,7 @@ pub(super) fn cost(time: &Spending) -> u128 {
 fn next_top_up(purchase: &Purchase, lease: &ChainLease, is_deployed: bool, now: u64) -> Option<Spending> {
     let view = &lease.view;
     let allowed =
-        if is_deployed { u128::MAX } else { purchase.top_up_budget.checked_div(view.rate.into())? };
+        if is_deployed { u128::MAX } else { purchase.policy.top_up_budget.checked_div(view.rate.into())? };
     let most = purchase.bid.order.duration.min(view.max_end.saturating_sub(view.funded_until));
     let seconds = u64::try_from(allowed).unwrap_or(u64::MAX).min(most.into());
     let from = u64::from(view.funded_until);

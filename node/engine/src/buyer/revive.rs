@@ -26,14 +26,14 @@ impl Buyer {
         })?;
         require_terms(&old)?;
         let mut new = NewBid { disk_of: Some(id), ..like(&old, duration) };
-        if let Some(name) = &new.name
+        if let Some(name) = &new.machine.name
             && self.called(name)?.iter().any(|other| other.id != id && other.ending.is_none())
         {
             // A successor has the name by now.
-            new.name = Some(format!("{name:.59}-old"));
+            new.machine.name = Some(format!("{name:.59}-old"));
         }
         // It has been done on that disk.
-        new.terms.user_data = None;
+        new.machine.user_data = None;
         if let Some(max_rate) = max_rate {
             new.terms.max_rate = max_rate;
         }

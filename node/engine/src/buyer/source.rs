@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use alloy_primitives::B256;
 use sublet_market::{
-    BidTerms, Offer, PortAction, PublishedPort,
+    Offer, PortAction, PublishedPort,
     inquiry::{Inquiry, Reply},
     manifest::{check_image, image_id, split_image},
     traits::LIVE,
@@ -12,7 +12,7 @@ use sublet_market::{
 use sublet_store::{ChainLease, Ending, Purchase, Source};
 use tokio::time::timeout;
 
-use super::Buyer;
+use super::{Buyer, NewBid};
 use crate::{EngineError, incidents::PORTS_CHANGED, moves::inquire};
 
 /// How long the source's provider may take for each question before the bid.
@@ -43,14 +43,14 @@ fn to_publish(published: Vec<PublishedPort>, purchase: &Purchase) -> Vec<PortAct
 }
 
 impl Buyer {
-    /// Narrows `terms` to destinations that can run the machine of a lease, so that others decline before anything is settled.
+    /// Narrows a bid to destinations that can run the machine of a lease, so that others decline before anything is settled.
     /// A provider that does not answer leaves the image and the ports unknown.
-    pub(crate) async fn source_of(&self, id: B256, terms: &mut BidTerms) -> Result<Source, EngineError> {
+    pub(crate) async fn source_of(&self, id: B256, new: &mut NewBid) -> Result<Source, EngineError> {
         let (purchase, node) = self.running(id)?;
-        let image = terms.image.clone();
+        let image = new.machine.image.clone();
         // The machine has the unit that was sold, which may be larger than the one that was asked for.
         let sold_gib = purchase.offer.as_ref().map_or(0, |offer| offer.order.unit.disk_gib);
-        terms.unit.disk_gib = terms.unit.disk_gib.max(sold_gib);
+        new.terms.unit.disk_gib = new.terms.unit.disk_gib.max(sold_gib);
         let question = Inquiry::Image { lease: id };
         let (state, build, published) = tokio::join!(
             timeout(ANSWER_LIMIT, self.ask_state(&purchase, node)),
@@ -66,7 +66,7 @@ impl Buyer {
             && check_image(&pinned).is_ok()
             && image_id(&pinned) == image
         {
-            terms.image = pinned;
+            new.machine.image = pinned;
         }
         let publish = to_publish(published.ok().and_then(Result::ok).unwrap_or_default(), &purchase);
         Ok(Source { image, publish, ..Source::default() })

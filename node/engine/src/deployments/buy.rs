@@ -3,14 +3,12 @@
 use std::collections::HashMap;
 
 use alloy_primitives::{Address, B256};
-use sublet_base::phase::OnFailure;
-use sublet_identity::Requirements;
 use sublet_infra::{
-    Attribute, Group, Prefer, Template,
+    Attribute, BidPolicy, Group, Prefer, Template,
     budget::{Promised, Spending},
 };
 use sublet_market::{
-    BidTerms, DEFAULT_ACTIVATE_WITHIN, Traits,
+    DEFAULT_ACTIVATE_WITHIN, MachineSpec, TradeTerms, Traits,
     amount::format_hourly,
     limits::{MAX_ACTIVATE_WITHIN_SECONDS, MIN_DURATION_SECONDS, SSH_PORT},
     manifest::{Environment, image_trait},
@@ -76,10 +74,10 @@ impl Deployments {
             // Somebody's address is not known yet.
             return Ok(());
         };
-        let mut terms = self.terms(group)?;
-        (terms.user_data, terms.env) = (user_data, env);
+        let (mut terms, mut machine) = (terms_of(group)?, self.machine_of(group, &host)?);
+        (machine.user_data, machine.env) = (user_data, env);
         terms.max_rate = wish.top.unwrap_or(terms.max_rate).min(terms.max_rate);
-        let mut new = bid(template, group, wish, terms, self.core.now());
+        let mut new = bid(template, group, wish, (terms, machine), self.core.now());
         let disk = if wish.replaces.is_some() {
             Disk::New
         } else {
@@ -89,21 +87,24 @@ impl Deployments {
             Disk::Undecided => return Ok(()),
             Disk::Kept { lease, bond } => {
                 // User data has run on that disk.
-                (new.disk_of, new.terms.user_data, new.terms.valid_for) =
+                (new.disk_of, new.machine.user_data, new.terms.valid_for) =
                     (Some(lease), None, RESTORE_BID_LIFE);
                 // Only one provider has the disk, and it may be unable to lock more than it did.
                 new.terms.min_bond = Some(bond.min(new.terms.least_bond()));
                 "its kept disk"
             }
             Disk::New => {
+                // Criteria choose a provider, so a kept disk has none: the outage itself may have lowered its provider's uptime.
+                new.policy = deployment.extras.providers_of(wish.group);
                 // A move that only saves money never takes a smaller bond.
                 if wish.top.is_none() {
-                    new.terms.min_bond = self.bond_on_offer(&new.terms)?;
+                    new.terms.min_bond = self.bond_on_offer(&new.terms, &new.policy)?;
                 }
                 self.choose_place(deployment, known, (wish, group), &mut new).await?;
                 "a machine"
             }
         };
+        new.policy.labels.insert("deployment".to_owned(), template.name.clone());
         let spending = self.spending_without(deployment, known, None)?;
         let seconds = self
             .affordable(template, &spending, &new.terms)
@@ -145,14 +146,15 @@ impl Deployments {
         (wish, group): (&Wish<'_>, &Group),
         new: &mut NewBid,
     ) -> Result<(), EngineError> {
-        let (terms, moves) = (&mut new.terms, moving(&deployment.template, group, known, wish)?);
+        let moves = moving(&deployment.template, group, known, wish)?;
         if let Some(old) = moves {
             // The disk takes its time.
-            terms.max_activate_within = MAX_ACTIVATE_WITHIN_SECONDS;
+            new.terms.max_activate_within = MAX_ACTIVATE_WITHIN_SECONDS;
             new.migrate_from = Some(old.machine.lease);
-            new.source = Some(self.buyer.source_of(old.machine.lease, terms).await?);
+            new.source = Some(self.buyer.source_of(old.machine.lease, new).await?);
         }
-        let place = self.place(deployment, known, (wish.group, group), terms, moves).await?;
+        let place = self.place(deployment, known, (wish.group, group), new, moves).await?;
+        let terms = &mut new.terms;
         if let Some(more) = &place.more {
             terms.traits =
                 Traits::new(terms.traits.iter().chain([more.as_str()])).map_err(|error| invalid(&error))?;
@@ -162,31 +164,16 @@ impl Deployments {
         Ok(())
     }
 
-    /// The terms of a group's bids, without what depends on other machines.
-    pub(super) fn terms(&self, group: &Group) -> Result<BidTerms, EngineError> {
+    /// A machine of a group, without what depends on other machines.
+    fn machine_of(&self, group: &Group, host: &str) -> Result<MachineSpec, EngineError> {
         let machine = &group.machine;
         let own = std::fs::read_to_string(self.home.ssh_public_key())
             .map_err(|error| EngineError::Invalid(format!("cannot read the home's ssh key: {error}")))?;
         let keys = std::iter::once(own.trim().to_owned()).chain(machine.ssh_keys.iter().cloned());
-        let image = image_trait(&machine.image);
-        Ok(BidTerms {
-            unit: machine.unit,
-            units: 1,
-            traits: Traits::new(machine.traits.iter().chain([image.as_str()]))
-                .map_err(|error| invalid(&error))?,
-            max_rate: group.max_rate,
-            min_bond: None,
-            min_points: group.min_points,
-            duration: group.lease_seconds,
-            max_activate_within: DEFAULT_ACTIVATE_WITHIN,
-            provider: None,
-            valid_for: BID_LIFE,
-            image: machine.image.clone(),
-            ssh_authorized_keys: keys.collect(),
-            user_data: None,
-            env: Environment::new(),
-            files: Default::default(),
-        })
+        let mut spec = MachineSpec::new(machine.image.clone(), keys.collect());
+        spec.name = Some(host.to_owned());
+        (spec.ports, spec.udp_ports) = (machine.ports.clone(), machine.udp_ports.clone());
+        Ok(spec)
     }
 
     /// For how long a machine on these terms may be paid.
@@ -194,14 +181,14 @@ impl Deployments {
         &self,
         template: &Template,
         spending: &Spending,
-        terms: &BidTerms,
+        terms: &TradeTerms,
     ) -> Result<u64, sublet_infra::budget::OverBudget> {
         let new = self.promise_of(terms, terms.duration.into());
         template.budget.affordable(spending, &new, MIN_DURATION_SECONDS.into())
     }
 
     /// What a bid on these terms promises if it is paid for so many seconds.
-    pub(super) fn promise_of(&self, terms: &BidTerms, seconds: u64) -> Promised {
+    pub(super) fn promise_of(&self, terms: &TradeTerms, seconds: u64) -> Promised {
         let now = self.core.now();
         Promised {
             rate: terms.max_rate,
@@ -226,7 +213,7 @@ impl Deployments {
         deployment: &Deployment,
         known: &[Known],
         (name, group): (&str, &Group),
-        terms: &BidTerms,
+        new: &NewBid,
         moves: Option<&Known>,
     ) -> Result<Place, EngineError> {
         let taken = known.iter().filter(|one| one.purchase.ending.is_none()).filter_map(|one| {
@@ -243,8 +230,10 @@ impl Deployments {
         let failed = deployment.avoid.iter().filter(|(_, until)| *until > now).map(|(provider, _)| *provider);
         let failed: Vec<Address> = failed.collect();
         let excluded = self.no_takers(moves)?;
-        let mut quotes = self.buyer.quotes_for(terms)?;
+        let mut quotes = self.buyer.quotes_for(&new.terms, &new.policy)?;
         quotes.retain(|quote| !excluded.contains(&quote.offer.order.provider));
+        // A bid that is narrowed to a provider with a false credential would never be served.
+        let quotes = self.buyer.verified(&new.policy, quotes).await;
         let far =
             if group.prefer == Prefer::Nearest { self.distances(&quotes).await } else { HashMap::new() };
         let mut place = choose(group, &quotes, &taken, &failed, &far);
@@ -253,30 +242,38 @@ impl Deployments {
     }
 }
 
-/// The bid for a machine with a new disk, anywhere.
-fn bid(template: &Template, group: &Group, wish: &Wish<'_>, terms: BidTerms, now: u64) -> NewBid {
+/// The terms of a group's bids.
+pub(super) fn terms_of(group: &Group) -> Result<TradeTerms, EngineError> {
+    let machine = &group.machine;
+    let image = image_trait(&machine.image);
+    Ok(TradeTerms {
+        unit: machine.unit,
+        units: 1,
+        traits: Traits::new(machine.traits.iter().chain([image.as_str()]))
+            .map_err(|error| invalid(&error))?,
+        max_rate: group.max_rate,
+        min_bond: None,
+        min_points: group.min_points,
+        duration: group.lease_seconds,
+        max_activate_within: DEFAULT_ACTIVATE_WITHIN,
+        provider: None,
+        valid_for: BID_LIFE,
+    })
+}
+
+/// The bid for a machine with a new disk, anywhere. Top-ups, failures and evacuations are left to the deployment.
+fn bid(
+    template: &Template,
+    group: &Group,
+    wish: &Wish<'_>,
+    (terms, machine): (TradeTerms, MachineSpec),
+    now: u64,
+) -> NewBid {
     NewBid {
-        terms,
-        top_up_budget: 0,
-        on_failure: OnFailure::End,
         continues: wish.replaces,
-        disk_of: None,
-        avoid: Vec::new(),
-        name: Some(template.host_name(wish.group, wish.number)),
-        ports: group.machine.ports.clone(),
-        udp_ports: group.machine.udp_ports.clone(),
         net: has_net(template).then(|| template.name.clone()),
         deployed: Some(wish.machine(template, group, now)),
-        labels: [("deployment".to_owned(), template.name.clone())].into(),
-        require: Requirements::default(),
-        min_uptime_bps: 0,
-        migrate_from: None,
-        source: None,
-        live_move: None,
-        // The group's policy says that, as it is then.
-        allow_evacuation: false,
-        no_sublet: false,
-        serves: None,
+        ..NewBid::new(terms, machine, BidPolicy::default())
     }
 }
 

@@ -49,7 +49,8 @@ impl Deployments {
 
     /// Revokes the top-ups that are not sent yet and that the document no longer allows. What it does allow is granted anew.
     pub(super) fn revoke_top_ups(&self, deployment: &Deployment, known: &[Known]) -> Result<(), EngineError> {
-        for one in known.iter().filter(|one| one.purchase.top_up_budget.min(one.purchase.top_up_granted) > 0)
+        for one in
+            known.iter().filter(|one| one.purchase.policy.top_up_budget.min(one.purchase.top_up_granted) > 0)
         {
             let is_too_early = one.purchase.paid_ahead > deployment.extras.paid_ahead_of(&one.machine.group);
             if is_too_early || !self.fits_budget(deployment, known, one)? {

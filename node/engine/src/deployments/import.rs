@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use alloy_primitives::B256;
 use sublet_base::phase::BuyerPhase;
 use sublet_infra::{
-    Budget, Group, Instances, Prefer, Restart, Template, Text,
+    Budget, Extras, Group, Instances, Prefer, Restart, Template, Text,
     model::{MAX_NAME_BYTES, MOST_GROUPS, Machine},
 };
 use sublet_market::{Traits, manifest::image_trait};
@@ -22,7 +22,8 @@ impl Deployments {
     pub fn take_over(&self, name: &str, leases: &[B256]) -> Result<Deployment, EngineError> {
         let store = &self.core.store;
         let before = store.get::<Deployment>(name.as_bytes())?;
-        let mut template = before.map_or_else(|| empty(name), |before| before.template);
+        let (mut template, mut extras) = before
+            .map_or_else(|| (empty(name), Extras::default()), |before| (before.template, before.extras));
         let mut taken = Vec::new();
         for id in leases.iter().collect::<BTreeSet<_>>() {
             let purchase = store.get::<Purchase>(id.as_slice())?;
@@ -41,6 +42,7 @@ impl Deployments {
             }
             let group = group_name(&template, purchase.manifest.hostname.as_deref());
             template.groups.insert(group.clone(), self.group_of(&purchase)?);
+            extras.set_providers(&group, &purchase.policy);
             taken.push((group, purchase));
         }
         // What would not be read from a file is not taken from here either.
@@ -61,8 +63,7 @@ impl Deployments {
             })?;
         }
         // Last: until then nothing looks at the machines, and the same call can be made again.
-        let extras = self.core.store.get::<Deployment>(name.as_bytes())?.map(|before| before.extras);
-        self.apply(template, extras.unwrap_or_default())
+        self.apply(template, extras)
     }
 
     /// A group as the machine of a lease is.

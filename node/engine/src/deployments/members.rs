@@ -52,7 +52,7 @@ impl Deployments {
                 continue;
             }
             store.update::<Purchase>(purchase.id.as_slice(), |purchase| {
-                purchase.on_failure = OnFailure::End;
+                purchase.policy.on_failure = OnFailure::End;
                 purchase.bid.order.duration = group.lease_seconds;
                 purchase.manifest.ports.clone_from(&group.machine.ports);
                 purchase.manifest.udp_ports.clone_from(&group.machine.udp_ports);

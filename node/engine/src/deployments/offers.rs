@@ -7,11 +7,12 @@ use std::{
 
 use alloy_primitives::{Address, B256};
 use futures::{StreamExt as _, stream::FuturesUnordered};
-use sublet_market::{BidTerms, Quote, TradeRequest};
+use sublet_infra::BidPolicy;
+use sublet_market::{Quote, TradeRequest, TradeTerms};
 use sublet_store::Deployment;
 use tokio::time::timeout;
 
-use super::{Deployments, lock, sight::Known};
+use super::{Deployments, buy::terms_of, lock, sight::Known};
 use crate::EngineError;
 
 /// How often is looked for cheaper offers.
@@ -51,13 +52,13 @@ impl Deployments {
             let most = u128::from(accept.order.rate)
                 .saturating_mul(u128::from(100_u32.saturating_sub(percent)))
                 / 100;
-            let mut terms = self.terms(group)?;
+            let mut terms = terms_of(group)?;
             terms.max_rate = u64::try_from(most).unwrap_or(u64::MAX).max(1);
             let mut excluded = self.no_takers(group.migrates.then_some(one))?;
             excluded.extend(deployment.avoid.iter().map(|(provider, _)| *provider));
             if self
                 .buyer
-                .quotes_for(&terms)?
+                .quotes_for(&terms, &deployment.extras.providers_of(&one.machine.group))?
                 .iter()
                 .any(|quote| !excluded.contains(&quote.offer.order.provider))
             {
@@ -69,13 +70,17 @@ impl Deployments {
 
     /// The bond to require when `max_rate` is so generous that no offer can lock the default one: the default bond at the
     /// rate of the dearest offer that fits otherwise. While any offer can lock the default, cheap offers cannot lower it.
-    pub(super) fn bond_on_offer(&self, terms: &BidTerms) -> Result<Option<u128>, EngineError> {
-        if !self.buyer.quotes_for(terms)?.is_empty() {
+    pub(super) fn bond_on_offer(
+        &self,
+        terms: &TradeTerms,
+        policy: &BidPolicy,
+    ) -> Result<Option<u128>, EngineError> {
+        if !self.buyer.quotes_for(terms, policy)?.is_empty() {
             return Ok(None);
         }
-        let unbonded = self.buyer.quotes_for(&BidTerms { min_bond: Some(0), ..terms.clone() })?;
+        let unbonded = self.buyer.quotes_for(&TradeTerms { min_bond: Some(0), ..terms.clone() }, policy)?;
         let dearest = unbonded.iter().map(|quote| quote.rate).max();
-        Ok(dearest.map(|max_rate| BidTerms { max_rate, ..terms.clone() }.least_bond()))
+        Ok(dearest.map(|max_rate| TradeTerms { max_rate, ..terms.clone() }.least_bond()))
     }
 
     /// How long the nodes of the best offers take to answer.

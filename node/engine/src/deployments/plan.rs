@@ -3,15 +3,16 @@
 use std::collections::HashMap;
 
 use alloy_primitives::B256;
-use sublet_infra::{Change, Extras, Group, Template, budget::Spending};
+use sublet_infra::{BidPolicy, Change, Extras, Group, Template, budget::Spending};
 use sublet_market::{
-    BidTerms,
+    TradeTerms,
     amount::{format_amount, format_hourly},
 };
 use sublet_store::Deployment;
 
 use super::{
     Deployments,
+    buy::terms_of,
     decide::{Fate, State, applied, fate, has_net, wanted},
     members::can_join,
     sight::Known,
@@ -126,8 +127,9 @@ impl Deployments {
         let mut spending = self.spending_without(after, &known, None)?;
         for name in template.order() {
             let Some(group) = template.groups.get(name) else { continue };
-            let (machines, mut terms) = (wanted(after, name), self.terms(group)?);
-            terms.min_bond = self.bond_on_offer(&terms)?;
+            let (machines, mut terms) = (wanted(after, name), terms_of(group)?);
+            let policy = after.extras.providers_of(name);
+            terms.min_bond = self.bond_on_offer(&terms, &policy)?;
             let staying: Vec<&Known> = (known.iter().filter(|one| one.machine.group == name))
                 .filter(|one| {
                     let seen = self.seen(after, one, &HashMap::new());
@@ -139,10 +141,12 @@ impl Deployments {
                     .iter()
                     .filter_map(|one| Some(format!("{}: {}", one.purchase.called(), too_dear(one, group)?))),
             );
-            let quotes = self.buyer.quotes_for(&terms)?;
+            warnings.extend(staying.iter().filter_map(|one| unchecked(one, &policy)));
+            let quotes = self.buyer.quotes_for(&terms, &policy)?;
             let new = machines.saturating_sub(staying.len().try_into().unwrap_or(u32::MAX));
             if quotes.is_empty() && new > 0 {
-                warnings.push(format!("{name}: no offer fits now: {}", self.buyer.explain_terms(&terms)?));
+                let why = self.buyer.explain_terms(&terms, &policy)?;
+                warnings.push(format!("{name}: no offer fits now: {why}"));
             }
             warnings.extend(self.over_node_budget(template, &spending, (name, &terms), new));
             // Machines that stay need more time, which costs what a new one does.
@@ -181,12 +185,12 @@ impl Deployments {
         &self,
         template: &Template,
         spending: &Spending,
-        (group, terms): (&str, &BidTerms),
+        (group, terms): (&str, &TradeTerms),
         new: u32,
     ) -> Option<String> {
         let duration =
             self.affordable(template, spending, terms).ok().filter(|_| new > 0)?.try_into().ok()?;
-        let error = self.buyer.check_budget_of_terms(&BidTerms { duration, ..terms.clone() }, new).err()?;
+        let error = self.buyer.check_budget_of_terms(&TradeTerms { duration, ..terms.clone() }, new).err()?;
         Some(format!("{group}: this node's budget does not suffice for all machines: {error}"))
     }
 }
@@ -200,6 +204,17 @@ pub(super) fn too_dear(one: &Known, group: &Group) -> Option<String> {
         format_hourly(rate),
         one.purchase.called()
     ))
+}
+
+/// What to say of a machine that was rented under laxer provider criteria than its group has now.
+fn unchecked(one: &Known, policy: &BidPolicy) -> Option<String> {
+    let name = one.purchase.called();
+    (!one.purchase.policy.is_as_strict_as(policy)).then(|| {
+        format!(
+            "{name}: it stays with a provider that was not checked against the group's criteria; `sublet close {name}` \
+             replaces it with an empty machine"
+        )
+    })
 }
 
 /// The limits of a budget that a document takes away.

@@ -50,7 +50,8 @@ pub(super) fn promised(known: &Known, params: &Params, now: u64) -> Promised {
     let started = lease.as_ref().and_then(ChainLease::started_at);
     let latest = latest_start(bid.valid_until, bid.max_activate_within).max(now);
     // Its owner may have topped it up besides.
-    let open = funded_seconds(lease.as_ref()).saturating_add(seconds_for(purchase.top_up_budget, rate));
+    let open =
+        funded_seconds(lease.as_ref()).saturating_add(seconds_for(purchase.policy.top_up_budget, rate));
     Promised {
         rate,
         earliest: started.unwrap_or(now),
@@ -320,7 +321,7 @@ impl Deployments {
         let now = self.core.now();
         let left = view.and_then(|view| ending_in(view, purchase.bid.order.duration, now));
         let can_have_more = view.is_some_and(|view| view.max_end > view.funded_until)
-            && purchase.top_up_budget < u128::from(rate_of(purchase));
+            && purchase.policy.top_up_budget < u128::from(rate_of(purchase));
         // More was allowed than the chain shows: it is on its way, or a crash has lost it.
         let is_coming = granted_seconds(purchase) > funded_seconds(lease.as_ref());
         let started = lease.as_ref().and_then(ChainLease::started_at).unwrap_or(now);

@@ -24,10 +24,10 @@ use std::sync::Arc;
 
 use alloy_primitives::B256;
 use sublet_adapter::{Adapter, Connection, Ware};
+use sublet_infra::BidPolicy;
 use sublet_market::{
-    BidTerms, Offer, OfferTerms, Quote, Resources, Traits,
+    Offer, OfferTerms, Quote, Resources, TradeTerms, Traits,
     limits::{MAX_ACTIVATE_WITHIN_SECONDS, MIN_DURATION_SECONDS},
-    manifest::{Environment, Files},
 };
 use sublet_store::{OfferTemplate, Purchase, SUBLET, is_sublet};
 
@@ -203,7 +203,7 @@ impl Overflow {
         if max_rate == 0 {
             return Ok(None);
         }
-        let quotes = self.buyer.quotes_for(&BidTerms {
+        let terms = TradeTerms {
             unit: own.unit,
             units: 1,
             traits: settings.allow.clone(),
@@ -214,14 +214,16 @@ impl Overflow {
             max_activate_within: MAX_ACTIVATE_WITHIN_SECONDS.saturating_sub(HEAD_START),
             provider: None,
             valid_for: BID_LIFE,
-            image: String::new(),
-            ssh_authorized_keys: Vec::new(),
-            user_data: None,
-            env: Environment::default(),
-            files: Files::default(),
-        })?;
-        Ok(quotes.into_iter().find(|quote| !is_sublet(&quote.offer.order.traits)))
+        };
+        Ok(self.buyer.quotes_for(&terms, &first_hand())?.into_iter().next())
     }
+}
+
+/// The policy for machines that are bought for resale: none is resold twice.
+fn first_hand() -> BidPolicy {
+    let mut policy = BidPolicy::default();
+    policy.no_sublet = true;
+    policy
 }
 
 #[cfg(test)]

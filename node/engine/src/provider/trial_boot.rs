@@ -1,7 +1,7 @@
 //! Trial boots: an image is sold only after one machine has started from it and admitted a login, as a lease's would.
 //!
-//! A pass is stored under a key made of the backend's configuration, the image's revision and the machine's region. A change of any
-//! of them therefore causes a new trial, and a restart does not. Failures are kept in memory only.
+//! A pass is stored under a key made of the backend's configuration, the image's revision and the machine's region. A change
+//! of any of them therefore causes a new trial, and a restart does not. Failures are kept in memory only.
 
 mod machine;
 mod regions;

@@ -6,10 +6,10 @@ use alloy_primitives::{Address, B256};
 use anyhow::Context as _;
 use clap::{Args, Subcommand};
 use serde_json::json;
-use sublet_api::types::{Amount, BidInfo, DeclineInfo, OfferInfo, PostBid};
-use sublet_base::phase::{BuyerPhase, OnFailure};
+use sublet_api::types::{Amount, BidInfo, BidRequest, DeclineInfo, OfferInfo};
+use sublet_base::phase::BuyerPhase;
 use sublet_market::{
-    BidTerms, Traits,
+    TradeTerms, Traits,
     amount::{format_duration, format_hourly},
     manifest::{image_trait, split_image},
     sla::SlaTerms,
@@ -18,13 +18,12 @@ use sublet_market::{
 
 use super::{
     Context,
-    credential::RequireArgs,
     follow::{self, Wait},
     ids,
     output::{Column, Room, facts, fitted, price, short},
     parcel::Parcel,
     start::StartArgs,
-    values::{self, UnitArgs, describe, public_keys, time},
+    values::{self, UnitArgs, describe, time},
 };
 
 /// `0x` and eight digits: enough to name one lease among those of a home.
@@ -111,18 +110,6 @@ pub(super) struct Post {
     /// image and the size of its disk are taken from it.
     #[arg(long, value_name = "FILE", conflicts_with = "image", help_heading = "Machine")]
     from_snapshot: Option<PathBuf>,
-    /// OpenSSH public key file that may log in, besides the home's own key (see `sublet lease ssh`); may be given
-    /// several times.
-    #[arg(long, value_name = "FILE", help_heading = "Machine")]
-    ssh_key: Vec<PathBuf>,
-    /// Port of the machine that you can reach, beside ssh's: 80, or 53/udp; may be given several times.
-    #[arg(long = "port", value_parser = values::port, value_name = "PORT", help_heading = "Machine")]
-    ports: Vec<values::OpenPort>,
-    /// Uptime that validators must have found of the provider's machines in thirty days, in percent.
-    #[arg(long, default_value = "0", value_parser = values::percent, value_name = "PERCENT", help_heading = "Machine")]
-    min_uptime: u16,
-    #[command(flatten)]
-    require: RequireArgs,
     #[command(flatten)]
     start: StartArgs,
     /// Budget for automatic top-ups, for example 5: whenever the funds run low, pay for the same time
@@ -130,9 +117,6 @@ pub(super) struct Post {
     #[arg(long, default_value = "0", value_parser = values::amount)]
     #[arg(value_name = "AMOUNT", help_heading = "Price and funds")]
     auto_top_up: u128,
-    /// What to do if the machine is unreachable, or its provider gives the lease up.
-    #[arg(long, default_value = "end", value_parser = values::on_failure(), value_name = "ACTION", help_heading = "Behaviour")]
-    on_failure: OnFailure,
     /// Wait until the machine accepts logins.
     #[arg(long, help_heading = "Behaviour")]
     wait: bool,
@@ -182,13 +166,12 @@ pub(super) fn cancelled(id: B256, done: &serde_json::Value) -> String {
 
 async fn post(context: &Context, args: Post) -> anyhow::Result<()> {
     let client = context.client()?;
-    let keys = public_keys(&[&[context.home.ssh_public_key()], &args.ssh_key[..]].concat())?;
     let snapshot = args.from_snapshot.as_ref().map(|file| Parcel::open(context, file)).transpose()?;
     let mut unit = args.unit.resources();
     if let Some(snapshot) = &snapshot {
         unit.disk_gib = unit.disk_gib.max(snapshot.head.disk_gib.div_ceil(args.units.max(1)));
     }
-    let terms = BidTerms {
+    let terms = TradeTerms {
         unit,
         units: args.units,
         traits: values::with_uptime(args.traits, args.uptime)?,
@@ -199,41 +182,24 @@ async fn post(context: &Context, args: Post) -> anyhow::Result<()> {
         max_activate_within: args.max_activate_within,
         provider: args.provider,
         valid_for: args.valid_for,
-        image: match &snapshot {
-            Some(snapshot) => snapshot.head.image.clone(),
-            None => args.start.image()?,
-        },
-        ssh_authorized_keys: keys,
-        user_data: args.start.user_data()?,
-        env: args.start.env()?,
-        files: args.start.files()?,
     };
-    let labels = args.start.labels()?;
-    let (ports, udp_ports) = values::ports(&args.ports);
-    let body = PostBid {
-        terms,
-        top_up_budget: Amount(args.auto_top_up),
-        on_failure: args.on_failure,
-        name: args.start.name,
-        ports,
-        udp_ports,
-        net: args.start.net,
-        labels,
-        require: args.require.requirements(),
-        min_uptime_bps: args.min_uptime,
-        allow_evacuation: args.start.allow_evacuation,
-        no_sublet: args.start.no_sublet,
+    let image = match &snapshot {
+        Some(snapshot) => snapshot.head.image.clone(),
+        None => args.start.image()?,
     };
+    let mut body = args.start.bid(context, terms, image)?;
+    body.policy.top_up_budget = args.auto_top_up;
     let Some(snapshot) = snapshot else {
         let waits = Wait::WhileItStands.when(args.wait);
-        return follow::place(context, &client, "/v1/bids", &body, body.name.as_deref(), waits).await;
+        return follow::place(context, &client, "/v1/bids", &body, body.machine.name.as_deref(), waits).await;
     };
     post_with_snapshot(context, body, snapshot).await
 }
 
 /// Lets a bid go to providers with any build of its image, if one of them has an offer that fits.
-fn to_any_build(terms: &mut BidTerms, offers: &[OfferInfo]) -> anyhow::Result<()> {
-    let image = image_trait(&terms.image);
+fn to_any_build(bid: &mut BidRequest, offers: &[OfferInfo]) -> anyhow::Result<()> {
+    let BidRequest { terms, machine, .. } = bid;
+    let image = image_trait(&machine.image);
     let fits = |offer: &&OfferInfo| {
         let (sold, rate) = (&offer.terms, offer.terms.price_per_second.saturating_mul(terms.units.into()));
         terms.provider.is_none_or(|provider| provider == offer.provider)
@@ -244,24 +210,24 @@ fn to_any_build(terms: &mut BidTerms, offers: &[OfferInfo]) -> anyhow::Result<()
     };
     let fitting: Vec<&OfferInfo> = offers.iter().filter(fits).collect();
     if fitting.iter().any(|offer| offer.terms.traits.contains(TAKES_BUILDS)) {
-        terms.image = split_image(&terms.image).0.to_owned();
+        machine.image = split_image(&machine.image).0.to_owned();
         terms.traits = Traits::new(terms.traits.iter().chain([TAKES_BUILDS]))?;
     }
     Ok(())
 }
 
-async fn post_with_snapshot(context: &Context, mut body: PostBid, snapshot: Parcel) -> anyhow::Result<()> {
+async fn post_with_snapshot(context: &Context, mut body: BidRequest, snapshot: Parcel) -> anyhow::Result<()> {
     let client = context.client()?;
     if snapshot.has_image() {
         // A taken offer may be free again in a moment.
-        to_any_build(&mut body.terms, &client.get::<Vec<OfferInfo>>("/v1/offers?taken=true").await?)?;
+        to_any_build(&mut body, &client.get::<Vec<OfferInfo>>("/v1/offers?taken=true").await?)?;
     }
     let bid = follow::post(&client, "/v1/bids", &body, Wait::WhileThereIsHope).await?;
     let again = || {
         format!("the machine runs without the snapshot: `sublet snapshot upload {} FILE` tries again", bid.id)
     };
     snapshot.give(&client, bid.id).await.with_context(again)?;
-    context.output.print(&bid, |bid| running(context, bid, body.name.as_deref()))
+    context.output.print(&bid, |bid| running(context, bid, body.machine.name.as_deref()))
 }
 
 /// What to do with a machine that runs. A name is easier to type than an id.

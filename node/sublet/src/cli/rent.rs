@@ -3,36 +3,32 @@
 //! It reads the book, shows the highest cost, asks to confirm, deposits what is missing, posts the bid and
 //! follows it to the ssh command. Everything that it does can be done in single steps with `wallet` and `bid`.
 
-use std::{
-    path::PathBuf,
-    time::{Duration, Instant},
-};
+use std::time::{Duration, Instant};
 
 use alloy_primitives::Address;
 use clap::Args;
 use sublet_api::extras::{BidCheckExtras, FullBidCheck};
 use sublet_api::{
     client::ApiClient,
-    types::{Amount, MoveTokens, OfferInfo, PostBid, Status, Transaction, Wallet},
+    types::{Amount, BidRequest, MoveTokens, OfferInfo, Status, Transaction, Wallet},
 };
-use sublet_base::phase::OnFailure;
 use sublet_identity::Reference;
 use sublet_market::{
-    BidTerms, DEFAULT_ACTIVATE_WITHIN, Resources, Traits,
+    DEFAULT_ACTIVATE_WITHIN, Resources, TradeTerms, Traits,
     amount::{format_about, format_duration, format_hourly, format_monthly},
     manifest::image_trait,
     sla::{Percent, SlaTerms, Uptime},
 };
+use sublet_store::is_sublet;
 
 use super::{
     Context, Refused,
     ask::confirm,
-    credential::RequireArgs,
     fitting::{Estimate, Wish},
     follow::{self, Interrupted, Signals, Wait},
     output::{note, short},
     start::StartArgs,
-    values::{self, UnitArgs, describe, public_keys},
+    values::{self, UnitArgs, describe},
 };
 
 /// Seconds that the bid stands.
@@ -65,22 +61,8 @@ pub(super) struct Rent {
     /// The only account that may provide it.
     #[arg(long, value_name = "ADDRESS", help_heading = "Machine")]
     provider: Option<Address>,
-    /// OpenSSH public key file that may log in, besides the home's own key; may be given several times.
-    #[arg(long, value_name = "FILE", help_heading = "Machine")]
-    ssh_key: Vec<PathBuf>,
-    /// Port of the machine that you can reach, beside ssh's: 80, or 53/udp; may be given several times.
-    #[arg(long = "port", value_parser = values::port, value_name = "PORT", help_heading = "Machine")]
-    ports: Vec<values::OpenPort>,
-    /// Uptime that validators must have found of the provider's machines in thirty days, in percent.
-    #[arg(long, default_value = "0", value_parser = values::percent, value_name = "PERCENT", help_heading = "Machine")]
-    min_uptime: u16,
-    #[command(flatten)]
-    require: RequireArgs,
     #[command(flatten)]
     start: StartArgs,
-    /// What to do if the machine is unreachable, or its provider gives the lease up.
-    #[arg(long, default_value = "end", value_parser = values::on_failure(), value_name = "ACTION", help_heading = "Behaviour")]
-    on_failure: OnFailure,
     /// Skip the confirmation.
     #[arg(long, short, help_heading = "Behaviour")]
     yes: bool,
@@ -107,10 +89,12 @@ impl Rent {
                 );
             }
         }
-        if !self.require.requirements().is_empty() {
+        let policy = self.start.policy()?;
+        offers.retain(|offer| !(policy.no_sublet && is_sublet(&offer.terms.traits)));
+        if !policy.require.is_empty() {
             offers.retain(|offer| Reference::among(offer.terms.traits.iter()).next().is_some());
         }
-        offers.retain(|offer| Uptime::from(offer.uptime).proves(Percent(self.min_uptime)));
+        offers.retain(|offer| Uptime::from(offer.uptime).proves(Percent(policy.min_uptime_bps)));
         let estimate = wish.estimate(&offers, self.max_rate);
         let estimate = estimate.ok_or_else(|| Refused(wish.why_none(&offers, peers)))?;
         if estimate.top < estimate.cheapest {
@@ -142,7 +126,7 @@ impl Rent {
         if missing > 0 {
             deposit(&client, Amount(missing)).await?;
         }
-        follow::place(context, &client, "/v1/bids", &bid, self.start.name.as_deref(), Wait::WhileThereIsHope)
+        follow::place(context, &client, "/v1/bids", &bid, bid.machine.name.as_deref(), Wait::WhileThereIsHope)
             .await
     }
 
@@ -180,10 +164,9 @@ impl Rent {
         )
     }
 
-    fn bid(&self, context: &Context, wish: &Wish, estimate: &Estimate) -> anyhow::Result<PostBid> {
-        let keys = public_keys(&[&[context.home.ssh_public_key()], &self.ssh_key[..]].concat())?;
+    fn bid(&self, context: &Context, wish: &Wish, estimate: &Estimate) -> anyhow::Result<BidRequest> {
         let image = image_trait(&wish.image);
-        let terms = BidTerms {
+        let terms = TradeTerms {
             unit: wish.unit,
             units: 1,
             traits: Traits::new(wish.traits.iter().chain([image.as_str()]))?,
@@ -194,27 +177,8 @@ impl Rent {
             max_activate_within: DEFAULT_ACTIVATE_WITHIN,
             provider: self.provider,
             valid_for: BID_LIFE,
-            image: wish.image.clone(),
-            ssh_authorized_keys: keys,
-            user_data: self.start.user_data()?,
-            env: self.start.env()?,
-            files: self.start.files()?,
         };
-        let (ports, udp_ports) = values::ports(&self.ports);
-        Ok(PostBid {
-            terms,
-            top_up_budget: Amount(0),
-            on_failure: self.on_failure,
-            name: self.start.name.clone(),
-            ports,
-            udp_ports,
-            net: self.start.net.clone(),
-            labels: self.start.labels()?,
-            require: self.require.requirements(),
-            min_uptime_bps: self.min_uptime,
-            allow_evacuation: self.start.allow_evacuation,
-            no_sublet: self.start.no_sublet,
-        })
+        self.start.bid(context, terms, wish.image.clone())
     }
 }
 

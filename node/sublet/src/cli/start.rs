@@ -1,4 +1,4 @@
-//! What a machine calls itself, finds and does at its first start, as flags of `rent` and `bid post`.
+//! The flags that `rent` and `bid post` share: the machine's spec and the bid's policy.
 
 use std::{
     fs::File,
@@ -8,9 +8,11 @@ use std::{
 };
 
 use anyhow::{Context as _, ensure};
-use sublet_base::text_file;
-use sublet_infra::user_data;
+use sublet_api::types::BidRequest;
+use sublet_base::{phase::OnFailure, text_file};
+use sublet_infra::{BidPolicy, user_data};
 use sublet_market::{
+    MachineSpec, TradeTerms,
     labels::{Labels, check_labels},
     limits::{MAX_MANIFEST_CONTENT_BYTES, MAX_USER_DATA_BYTES},
     manifest::{
@@ -18,11 +20,22 @@ use sublet_market::{
     },
 };
 
-use super::{output::note, values};
+use super::{Context, credential::RequireArgs, output::note, values};
 
-/// The machine's name and first start.
+/// The private parts of a bid.
 #[derive(Debug, clap::Args)]
 pub(super) struct StartArgs {
+    /// OpenSSH public key file that may log in, besides the home's own key; may be given several times.
+    #[arg(long, value_name = "FILE", help_heading = "Machine")]
+    ssh_key: Vec<PathBuf>,
+    /// Port of the machine that you can reach, beside ssh's: 80, or 53/udp; may be given several times.
+    #[arg(long = "port", value_parser = values::port, value_name = "PORT", help_heading = "Machine")]
+    ports: Vec<values::OpenPort>,
+    /// Uptime that validators must have found of the provider's machines in thirty days, in percent.
+    #[arg(long, default_value = "0", value_parser = values::percent, value_name = "PERCENT", help_heading = "Machine")]
+    min_uptime: u16,
+    #[command(flatten)]
+    require: RequireArgs,
     /// Image to boot: one that offers name (`image=…`), or a disk of your own by its address, `https://…`, with
     /// --image-sha256.
     #[arg(long, default_value = "tiny", value_name = "NAME|URL", help_heading = "Machine")]
@@ -32,7 +45,7 @@ pub(super) struct StartArgs {
     image_sha256: Option<String>,
     /// What the machine is called, by itself and by `sublet lease ssh NAME`; by default a name made of the lease's id.
     #[arg(long, value_parser = host_name, value_name = "NAME", help_heading = "Machine")]
-    pub(super) name: Option<String>,
+    name: Option<String>,
     /// File of at most 16 KiB that the machine carries out at its first start: a script that begins with `#!`, or
     /// cloud-init's `#cloud-config`. Needs an image with cloud-init, such as debian-12.
     #[arg(long, value_name = "FILE", help_heading = "Machine")]
@@ -47,20 +60,53 @@ pub(super) struct StartArgs {
     files: Vec<String>,
     /// Private network that the machine is to be in, where others reach it by its name: see `sublet net create`.
     #[arg(long, requires = "name", value_name = "NAME", help_heading = "Machine")]
-    pub(super) net: Option<String>,
+    net: Option<String>,
     /// Label by which `sublet bill` sorts what it costs, for example team=ml; may be given several times.
     #[arg(long = "label", value_name = "KEY=VALUE", help_heading = "Price and funds")]
     labels: Vec<String>,
     /// Let the provider ask your node to take the machine to another one when it empties its host: for the rest of the time, at
     /// the same top rate. A spot machine that its cloud takes back is rented anew, with a new disk.
     #[arg(long, help_heading = "Behaviour")]
-    pub(super) allow_evacuation: bool,
+    allow_evacuation: bool,
     /// Refuse machines that their provider leases from another one because its own host is full: offers of such say sublet=yes.
     #[arg(long, help_heading = "Machine")]
-    pub(super) no_sublet: bool,
+    no_sublet: bool,
+    /// What to do if the machine is unreachable, or its provider gives the lease up.
+    #[arg(long, default_value = "end", value_parser = values::on_failure(), value_name = "ACTION", help_heading = "Behaviour")]
+    on_failure: OnFailure,
 }
 
 impl StartArgs {
+    /// The bid for a machine with `image`. Reads and checks the files that the flags name.
+    pub(super) fn bid(
+        &self,
+        context: &Context,
+        terms: TradeTerms,
+        image: String,
+    ) -> anyhow::Result<BidRequest> {
+        let keys = values::public_keys(&[&[context.home.ssh_public_key()], &self.ssh_key[..]].concat())?;
+        let mut machine = MachineSpec::new(image, keys);
+        machine.name.clone_from(&self.name);
+        machine.user_data = self.user_data()?;
+        machine.env = self.env()?;
+        machine.files = self.files()?;
+        (machine.ports, machine.udp_ports) = values::ports(&self.ports);
+        let mut bid = BidRequest::new(terms, machine, self.policy()?);
+        bid.net.clone_from(&self.net);
+        Ok(bid)
+    }
+
+    pub(super) fn policy(&self) -> anyhow::Result<BidPolicy> {
+        let mut policy = BidPolicy::default();
+        policy.require = self.require.requirements();
+        policy.min_uptime_bps = self.min_uptime;
+        policy.no_sublet = self.no_sublet;
+        policy.on_failure = self.on_failure;
+        policy.allow_evacuation = self.allow_evacuation;
+        policy.labels = self.labels()?;
+        Ok(policy)
+    }
+
     /// The image as a manifest names it.
     pub(super) fn image(&self) -> anyhow::Result<String> {
         let pin = self.image_sha256.as_ref().map(|sum| format!("@sha256:{sum}")).unwrap_or_default();
@@ -70,7 +116,7 @@ impl StartArgs {
     }
 
     /// The labels.
-    pub(super) fn labels(&self) -> anyhow::Result<Labels> {
+    fn labels(&self) -> anyhow::Result<Labels> {
         let mut all = Labels::new();
         for given in &self.labels {
             let (key, value) = given.split_once('=').unwrap_or((given, ""));
@@ -81,7 +127,7 @@ impl StartArgs {
     }
 
     /// The variables, each checked, so that the one at fault is named.
-    pub(super) fn env(&self) -> anyhow::Result<Environment> {
+    fn env(&self) -> anyhow::Result<Environment> {
         let mut all = Environment::new();
         for given in &self.env {
             let (name, value) = match given.split_once('=') {
@@ -102,7 +148,7 @@ impl StartArgs {
     }
 
     /// The files, read and checked in the same way.
-    pub(super) fn files(&self) -> anyhow::Result<Files> {
+    fn files(&self) -> anyhow::Result<Files> {
         let mut all = Files::new();
         for given in &self.files {
             let (local, remote, mode) = places(given)
@@ -123,7 +169,7 @@ impl StartArgs {
     }
 
     /// The content of the file, checked.
-    pub(super) fn user_data(&self) -> anyhow::Result<Option<String>> {
+    fn user_data(&self) -> anyhow::Result<Option<String>> {
         let Some(path) = &self.user_data else { return Ok(None) };
         let in_file = || format!("the user data in {}", path.display());
         let text = text_file::read(path, MAX_USER_DATA_BYTES)
@@ -166,18 +212,9 @@ mod tests {
     use super::*;
 
     fn args() -> StartArgs {
-        StartArgs {
-            labels: Vec::new(),
-            allow_evacuation: false,
-            no_sublet: false,
-            image: "debian-12".to_owned(),
-            image_sha256: None,
-            name: None,
-            user_data: None,
-            env: Vec::new(),
-            files: Vec::new(),
-            net: None,
-        }
+        let command = <StartArgs as clap::Args>::augment_args(clap::Command::new("rent"));
+        clap::FromArgMatches::from_arg_matches(&command.get_matches_from(["rent", "--image", "debian-12"]))
+            .unwrap()
     }
 
     #[test]

@@ -15,7 +15,7 @@ use sublet_store::{Decline, Purchase};
 
 use sublet_api::extras::{FullBid, FullBidCheck};
 use sublet_api::types::{
-    Amount, BidCheck, BidInfo, BidsWanted, CancelledBid, DeclineInfo, Explained, FailedRule, PostBid,
+    Amount, BidCheck, BidInfo, BidRequest, BidsWanted, CancelledBid, DeclineInfo, Explained, FailedRule,
 };
 
 use super::{ApiError, ApiState, legacy::BidBody, parts::part};
@@ -77,32 +77,12 @@ pub(super) async fn check(
     })))
 }
 
-fn new(mut body: PostBid) -> Result<NewBid, ApiError> {
+fn new(mut body: BidRequest) -> Result<NewBid, ApiError> {
     let checked =
-        body.terms.user_data.as_deref().filter(|text| !text.is_empty()).map(user_data::check).transpose();
-    body.terms.user_data = checked.map_err(|error| ApiError::invalid(&format!("the user data: {error}")))?;
-    Ok(NewBid {
-        terms: body.terms,
-        top_up_budget: body.top_up_budget.0,
-        on_failure: body.on_failure,
-        continues: None,
-        disk_of: None,
-        migrate_from: None,
-        source: None,
-        avoid: Vec::new(),
-        name: body.name,
-        ports: body.ports,
-        udp_ports: body.udp_ports,
-        net: body.net,
-        labels: body.labels,
-        require: body.require,
-        min_uptime_bps: body.min_uptime_bps,
-        live_move: None,
-        allow_evacuation: body.allow_evacuation,
-        no_sublet: body.no_sublet,
-        serves: None,
-        deployed: None,
-    })
+        body.machine.user_data.as_deref().filter(|text| !text.is_empty()).map(user_data::check).transpose();
+    body.machine.user_data =
+        checked.map_err(|error| ApiError::invalid(&format!("the user data: {error}")))?;
+    Ok(NewBid { net: body.net, ..NewBid::new(body.terms, body.machine, body.policy) })
 }
 
 pub(super) async fn cancel(
@@ -130,7 +110,7 @@ pub(super) fn info(purchase: Purchase, explanation: Option<&Explanation>) -> Bid
         declines: purchase.declines.into_iter().map(decline).collect(),
         access: purchase.access,
         settle_tx: purchase.settle_tx,
-        on_failure: purchase.on_failure,
+        on_failure: purchase.policy.on_failure,
         failure: purchase.failure,
         continues: purchase.continues,
         avoid: purchase.avoid,

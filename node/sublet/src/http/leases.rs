@@ -298,7 +298,7 @@ pub(super) fn info(records: &Records<'_>, lease: ChainLease) -> Result<LeaseInfo
         (Some(purchase), _) => purchase.stopped,
         (None, promise) => promise.as_ref().is_some_and(|promise| promise.power == Power::Stop),
     };
-    let labels = purchase.as_ref().map(|p| p.labels.clone()).unwrap_or_default();
+    let labels = purchase.as_ref().map(|p| p.policy.labels.clone()).unwrap_or_default();
     let offer = purchase.as_ref().and_then(|p| p.offer.as_ref()).or(promise.as_ref().map(|p| &p.offer));
     let region = offer.and_then(|offer| regions_of(&offer.order.traits).next()).map(ToOwned::to_owned);
     let manifest = purchase.as_ref().map(|p| p.manifest.clone());

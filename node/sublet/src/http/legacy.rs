@@ -8,21 +8,22 @@ use std::sync::{
 use axum::{
     Json,
     body::{Body, to_bytes},
-    extract::{FromRequest, Request},
+    extract::{FromRequest, Request, rejection::JsonRejection},
     http::header,
     middleware::Next,
     response::{IntoResponse as _, Response},
 };
 use serde_json::{Map, Value, json, value::RawValue};
-use sublet_api::{hello, types::PostBid};
-use sublet_market::{given, limits::MAX_BOND_SECONDS};
+use sublet_api::{hello, types::BidRequest};
+use sublet_infra::BidPolicy;
+use sublet_market::{MachineSpec, TradeTerms, given, limits::MAX_BOND_SECONDS};
 
 use super::{ApiError, MAX_DOCUMENT_BODY_BYTES, PROBLEM};
 
 const MIN_BOND_SECONDS: &str = "min_bond_seconds";
 
 /// The body of a bid, whose minimum bond may be given as `min_bond_seconds`.
-pub(super) struct BidBody(pub(super) PostBid);
+pub(super) struct BidBody(pub(super) BidRequest);
 
 impl<S: Send + Sync> FromRequest<S> for BidBody {
     type Rejection = Response;
@@ -34,8 +35,7 @@ impl<S: Send + Sync> FromRequest<S> for BidBody {
         let mut fields: Map<String, Value> = serde_json::from_str(text).unwrap_or_default();
         let seconds = fields.remove(MIN_BOND_SECONDS);
         let rest = seconds.as_ref().map(|_| Value::Object(fields).to_string());
-        let parsed = Json::<PostBid>::from_bytes(rest.as_deref().unwrap_or(text).as_bytes());
-        let mut bid = parsed.map_err(|e| e.into_response())?.0;
+        let mut bid = parse(rest.as_deref().unwrap_or(text).as_bytes()).map_err(|e| e.into_response())?;
         if let Some(seconds) = seconds.filter(|seconds| !seconds.is_null()) {
             let bond = min_bond(&bid, &seconds).map_err(|error| error.into_response())?;
             bid.terms.min_bond = Some(bond);
@@ -44,8 +44,18 @@ impl<S: Send + Sync> FromRequest<S> for BidBody {
     }
 }
 
+fn parse(text: &[u8]) -> Result<BidRequest, JsonRejection> {
+    Json::from_bytes(text).map(|bid| bid.0).map_err(|error| {
+        // An error in a flattened part names its field only when the part is read alone.
+        (Json::<TradeTerms>::from_bytes(text).err())
+            .or_else(|| Json::<MachineSpec>::from_bytes(text).err())
+            .or_else(|| Json::<BidPolicy>::from_bytes(text).err())
+            .unwrap_or(error)
+    })
+}
+
 /// Seconds of the top rate, in base units: at least as many seconds of whichever rate is accepted.
-fn min_bond(bid: &PostBid, seconds: &Value) -> Result<u128, ApiError> {
+fn min_bond(bid: &BidRequest, seconds: &Value) -> Result<u128, ApiError> {
     if bid.terms.min_bond.is_some() {
         return Err(ApiError::invalid("min_bond and min_bond_seconds are both given: leave one of them out"));
     }

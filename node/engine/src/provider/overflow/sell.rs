@@ -6,16 +6,14 @@
 use std::time::Duration;
 
 use alloy_primitives::B256;
-use sublet_base::phase::OnFailure;
 use sublet_chain::Call;
-use sublet_identity::Requirements;
 use sublet_market::{
-    Accept, BidTerms, Decline, DeclineCode, Resources, Signed, Traits, labels::Labels, manifest::image_trait,
+    Accept, Decline, DeclineCode, Resources, Signed, TradeTerms, Traits, manifest::image_trait,
 };
 use sublet_store::{Promise, Purchase, Sublease};
 use tokio::time::{Instant, sleep};
 
-use super::{BID_LIFE, HEAD_START, OverflowSettings, SPARE, is_of_the_machine};
+use super::{BID_LIFE, HEAD_START, OverflowSettings, SPARE, first_hand, is_of_the_machine};
 use crate::{
     EngineError,
     buyer::NewBid,
@@ -40,7 +38,7 @@ fn bid_for(request: &Request, accept: &Accept, settings: &OverflowSettings) -> R
     let facts = offer.traits.iter().filter(|fact| is_of_the_machine(fact) && !fact.starts_with("image"));
     let facts = facts.map(str::to_owned).chain([image_trait(&manifest.image)]);
     let traits = Traits::new(facts.chain(settings.allow.iter().map(str::to_owned)));
-    let terms = BidTerms {
+    let terms = TradeTerms {
         unit: offer.unit,
         units: request.spec.units,
         traits: traits.map_err(|error| decline(DeclineCode::Malformed, &error.to_string()))?,
@@ -52,35 +50,13 @@ fn bid_for(request: &Request, accept: &Accept, settings: &OverflowSettings) -> R
         max_activate_within: accept.activate_within.saturating_sub(HEAD_START),
         provider: None,
         valid_for: BID_LIFE,
-        image: manifest.image.clone(),
-        ssh_authorized_keys: manifest.ssh_authorized_keys.clone(),
-        user_data: manifest.user_data.clone(),
-        env: manifest.env.clone(),
-        files: manifest.files.clone(),
     };
     let longest = accept.max_duration.saturating_add(accept.activate_within).saturating_add(SPARE);
     Ok(NewBid {
-        terms,
-        top_up_budget: 0,
-        on_failure: OnFailure::End,
-        continues: None,
-        disk_of: None,
-        migrate_from: None,
-        source: None,
         // Nobody buys its own machine back.
         avoid: vec![request.bid.order.buyer],
-        name: manifest.hostname.clone(),
-        ports: manifest.ports.clone(),
-        udp_ports: manifest.udp_ports.clone(),
-        net: None,
-        labels: Labels::new(),
-        require: Requirements::default(),
-        min_uptime_bps: 0,
-        live_move: None,
-        allow_evacuation: false,
-        no_sublet: true,
         serves: Some(Sublease { lease: request.id, longest, recorded: false }),
-        deployed: None,
+        ..NewBid::new(terms, manifest.clone().into(), first_hand())
     })
 }
 

@@ -1,0 +1,56 @@
+//! The options of a bid that stay on the buyer's node.
+
+use serde::{Deserialize, Serialize};
+use sublet_identity::Requirements;
+use sublet_market::{labels::Labels, on_failure::OnFailure, text_number};
+
+/// Which providers a bid accepts, and how its lease is managed. No order carries it.
+///
+/// The field names are those of the local API and of the store.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct BidPolicy {
+    /// What the provider's credentials must say.
+    #[serde(skip_serializing_if = "Requirements::is_empty")]
+    pub require: Requirements,
+    /// The minimum attested uptime of the provider's machines, in 1/10,000; 0 for none.
+    pub min_uptime_bps: u16,
+    /// Whether resold machines are refused.
+    pub no_sublet: bool,
+    /// What to do when the machine is unreachable or the provider gives up.
+    pub on_failure: OnFailure,
+    /// Whether the provider may ask for a migration when it drains its host.
+    pub allow_evacuation: bool,
+    /// What the node may still spend on automatic top-ups, base units.
+    #[serde(with = "text_number")]
+    pub top_up_budget: u128,
+    /// What bills are sorted by.
+    #[serde(skip_serializing_if = "Labels::is_empty")]
+    pub labels: Labels,
+}
+
+impl BidPolicy {
+    /// Only the options that select providers; the others have their defaults.
+    #[must_use]
+    pub fn provider_criteria(&self) -> Self {
+        let Self { min_uptime_bps, no_sublet, .. } = *self;
+        Self { require: self.require.clone(), min_uptime_bps, no_sublet, ..Self::default() }
+    }
+
+    /// Whether every provider that this policy accepts is accepted by `other` too.
+    #[must_use]
+    pub fn is_as_strict_as(&self, other: &Self) -> bool {
+        let (own, theirs) = (&self.require, &other.require);
+        self.min_uptime_bps >= other.min_uptime_bps
+            && (self.no_sublet || !other.no_sublet)
+            && theirs.claims.iter().all(|claim| own.claims.contains(claim))
+            && (theirs.is_empty() || own.issuers.iter().all(|issuer| theirs.issuers.contains(issuer)))
+    }
+
+    /// Whether it refuses any provider.
+    #[must_use]
+    pub fn is_selective(&self) -> bool {
+        !Self::default().is_as_strict_as(self)
+    }
+}
