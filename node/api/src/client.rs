@@ -4,7 +4,7 @@
 use std::{fmt, net::SocketAddr, sync::Arc, time::Duration};
 
 use alloy_primitives::B256;
-use reqwest::{StatusCode, Upgraded};
+use reqwest::{Method, RequestBuilder, StatusCode, Upgraded};
 use serde::{Serialize, de::DeserializeOwned};
 use sublet_base::home::{Home, HomeError};
 use sublet_market::Ticket;
@@ -173,13 +173,29 @@ impl ApiClient {
         }
     }
 
+    /// Sends the request of a declared endpoint.
+    pub(crate) async fn call<T: DeserializeOwned>(
+        &self,
+        method: Method,
+        path: &str,
+        add_body: impl FnOnce(RequestBuilder) -> RequestBuilder,
+    ) -> Result<T, ClientError> {
+        let limit = if method == Method::POST { ACT_LIMIT } else { LOOK_LIMIT };
+        self.send(add_body(self.http.request(method, self.url(path))), limit).await
+    }
+
+    pub(crate) fn with_query<Q: Serialize>(&self, path: &str, query: &Q) -> Result<String, ClientError> {
+        let query = serde_urlencoded::to_string(query).map_err(|error| self.broken(error.to_string()))?;
+        Ok(if query.is_empty() { path.to_owned() } else { format!("{path}?{query}") })
+    }
+
     fn url(&self, path: &str) -> String {
         format!("http://{}{path}", self.address)
     }
 
     async fn send<T: DeserializeOwned>(
         &self,
-        request: reqwest::RequestBuilder,
+        request: RequestBuilder,
         limit: Duration,
     ) -> Result<T, ClientError> {
         self.hello().await?;
@@ -272,7 +288,10 @@ mod tests {
         let seen = Arc::clone(&told);
         let mut app = Router::new().fallback(move |request: Request| {
             seen.fetch_or(request.headers().contains_key(header::AUTHORIZATION), Ordering::SeqCst);
-            async { Json(7) }
+            let echo = format!("{} {}", request.method(), request.uri());
+            async {
+                if echo == "GET /v1/status" { Ok(Json(7)) } else { Err((StatusCode::BAD_REQUEST, echo)) }
+            }
         });
         if proves {
             let prover = Prover::new(&home.token().unwrap(), address);
@@ -301,6 +320,16 @@ mod tests {
         let client = ApiClient::connect(&home).unwrap();
         assert_eq!(client.get::<u8>("/v1/status").await.unwrap(), 7);
         assert!(told.load(Ordering::SeqCst));
+    }
+
+    #[tokio::test]
+    async fn names_and_queries_stay_text_in_the_address() {
+        let (_dir, home, _) = home_with_server(true).await;
+        let client = ApiClient::connect(&home).unwrap();
+        let asked = client.destroy_deployment("shop#2/../a?b").await.unwrap_err().to_string();
+        assert_eq!(asked, "DELETE /v1/deployments/shop%232%2F..%2Fa%3Fb");
+        let wanted = crate::types::LeasesWanted { after: Some("a&b".into()), ..Default::default() };
+        assert_eq!(client.leases(&wanted).await.unwrap_err().to_string(), "GET /v1/leases?after=a%26b");
     }
 
     #[tokio::test]

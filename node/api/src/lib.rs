@@ -1,9 +1,25 @@
 //! The local API of a node as programs beside it see it: its shapes ([`types`]), its client ([`client`]), and
 //! how the client makes sure whom it talks to ([`hello`]). The handlers are the node's own.
+//!
+//! Each of the [`endpoints`] is a typed method of the client:
+//!
+//! ```no_run
+//! use sublet_api::{client::ApiClient, types::LeasesWanted};
+//! use sublet_base::home::Home;
+//!
+//! # async fn example() -> Result<(), sublet_api::client::ClientError> {
+//! let client = ApiClient::connect(&Home::new("/var/lib/sublet"))?;
+//! for lease in client.leases(&LeasesWanted { open: Some(true), ..LeasesWanted::default() }).await? {
+//!     println!("{:?}", client.close_cost(lease.id).await?);
+//! }
+//! # Ok(())
+//! # }
+//! ```
 
 mod amount;
 pub mod client;
 pub mod deployments;
+pub mod endpoints;
 pub mod events;
 pub mod extras;
 pub mod hello;

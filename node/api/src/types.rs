@@ -12,6 +12,7 @@ mod credentials;
 mod end_cost;
 mod events;
 mod grants;
+mod health;
 mod legacy;
 mod lists;
 mod money;
@@ -49,6 +50,7 @@ pub use self::events::{Answers, ChainState, Event, FreeFunds, News, PeerCount};
 pub use self::grants::{
     GrantInfo, HoldingInfo, LoginInfo, NewCouncil, NewGrant, OrganisationInfo, SetMember,
 };
+pub use self::health::{Finding, Verdict};
 pub use self::lists::{BidsWanted, LeasesWanted, OffersWanted};
 pub use self::money::{
     BidCheck, InfraTransaction, MoveTokens, Operator, Points, SendTokens, Transaction, Wallet,

@@ -124,6 +124,15 @@ fn no_program_gets_the_secrets_of_a_nodes_environment() {
 }
 
 #[test]
+fn the_command_line_names_no_path_of_the_api() {
+    let all = sources(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../node/sublet/src/cli"));
+    assert!(!all.is_empty());
+    for path in all {
+        assert!(!fs::read_to_string(&path).unwrap().contains("\"/v1/"), "{path:?} must use the typed client");
+    }
+}
+
+#[test]
 fn the_command_line_is_known_to_the_binary_and_the_tests_alone() {
     for (name, used) in workspace() {
         let may = ["sublet", "sublet-tests", "sublet-fuzz"].contains(&name.as_str());

@@ -46,7 +46,7 @@ async fn lines(context: &Context) -> anyhow::Result<Vec<String>> {
     let client = context.client()?;
     let mut all = Vec::new();
     loop {
-        let more: Vec<String> = client.get(&format!("/v1/audit/{}", all.len())).await?;
+        let more: Vec<String> = client.audit_log(all.len() as u64).await?;
         if more.is_empty() {
             return Ok(all);
         }

@@ -6,7 +6,7 @@ use anyhow::Context as _;
 use clap::Subcommand;
 use serde_json::json;
 use sublet_adapter_aws::{Aws, AwsConfig, Dollars, Estimate, Leftover};
-use sublet_api::types::{LeaseInfo, Role};
+use sublet_api::types::{LeaseInfo, LeasesWanted, Role};
 use sublet_market::amount::format_hourly;
 
 use super::{
@@ -121,7 +121,7 @@ fn number(dollars: Dollars) -> f64 {
 
 async fn audit(context: &Context, account: &Aws, remove: bool, yes: bool) -> anyhow::Result<()> {
     // Only the node knows which leases there are: without it everything would look left.
-    let known: Vec<LeaseInfo> = context.client()?.get("/v1/leases").await?;
+    let known: Vec<LeaseInfo> = context.client()?.leases(&LeasesWanted::default()).await?;
     let ours = known.iter().filter(|lease| lease.role == Role::Provider);
     let (open, over): (Vec<_>, Vec<_>) = ours.partition(|lease| lease.ended.is_none());
     let ids = |leases: Vec<&LeaseInfo>| leases.iter().map(|lease| lease.id).collect::<BTreeSet<_>>();

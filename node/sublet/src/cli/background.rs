@@ -21,7 +21,7 @@ use nix::{
 };
 use serde::Serialize;
 use serde_json::json;
-use sublet_api::{client::ClientError, types::Status};
+use sublet_api::client::ClientError;
 use sublet_base::home::Home;
 use sublet_keys::passphrase::Passphrase;
 
@@ -154,7 +154,7 @@ async fn until_up(
     let (deadline, already) = (Instant::now() + START_LIMIT, started.is_none());
     loop {
         let asked = match context.client() {
-            Ok(client) => client.get::<Status>("/v1/status").await,
+            Ok(client) => client.status().await,
             Err(error) => Err(error),
         };
         let up = |waits, listen| Background { pid: pid.as_raw(), already, waits, listen };

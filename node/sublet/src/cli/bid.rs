@@ -6,7 +6,9 @@ use alloy_primitives::{Address, B256};
 use anyhow::Context as _;
 use clap::{Args, Subcommand};
 use serde_json::json;
-use sublet_api::types::{Amount, BidInfo, BidRequest, DeclineInfo, OfferInfo};
+use sublet_api::types::{
+    Amount, BidInfo, BidRequest, BidsWanted, CancelledBid, DeclineInfo, OfferInfo, OffersWanted,
+};
 use sublet_base::phase::BuyerPhase;
 use sublet_market::{
     TradeTerms, Traits,
@@ -127,25 +129,25 @@ impl Bid {
         match self {
             Self::Post(args) => post(context, *args).await,
             Self::List { standing, limit } => {
-                let mut bids: Vec<BidInfo> = context.client()?.get("/v1/bids").await?;
+                let mut bids: Vec<BidInfo> = context.client()?.bids(&BidsWanted::default()).await?;
                 bids.retain(|bid| !standing || bid.phase == BuyerPhase::Seeking);
                 bids.truncate(limit.unwrap_or(usize::MAX));
                 context.output.print(&bids, |bids| list(context.room(), bids))
             }
             Self::Show { bid } => {
                 let id = context.bid_id(&bid).await?;
-                let bid: BidInfo = context.client()?.get(&format!("/v1/bids/{id}")).await?;
+                let bid: BidInfo = context.client()?.bid(id).await?.base;
                 context.output.print(&bid, show)
             }
             Self::Explain { bid } => {
                 let id = context.bid_id(&bid).await?;
-                let bid: BidInfo = context.client()?.get(&format!("/v1/bids/{id}")).await?;
+                let bid: BidInfo = context.client()?.bid(id).await?.base;
                 let data = json!({ "explanation": bid.explanation, "declines": bid.declines });
                 context.output.print(&data, |_| explain(&bid, "\n"))
             }
             Self::Cancel { bid } => {
                 let id = context.bid_id(&bid).await?;
-                let done: serde_json::Value = context.client()?.delete(&format!("/v1/bids/{id}")).await?;
+                let done = context.client()?.cancel_bid(id).await?;
                 context.output.print(&done, |done| cancelled(id, done))
             }
         }
@@ -153,8 +155,8 @@ impl Bid {
 }
 
 /// What a bid that is cancelled may still come to, by the node's answer.
-pub(super) fn cancelled(id: B256, done: &serde_json::Value) -> String {
-    match done["may_be_settled_until"].as_u64() {
+pub(super) fn cancelled(id: B256, done: &CancelledBid) -> String {
+    match done.may_be_settled_until {
         None => format!("bid {id} is cancelled; nothing was paid"),
         Some(until) => format!(
             "bid {id} is cancelled; a provider was told to settle it and may do so until {}: its lease is then closed as \
@@ -191,7 +193,8 @@ async fn post(context: &Context, args: Post) -> anyhow::Result<()> {
     body.policy.top_up_budget = args.auto_top_up;
     let Some(snapshot) = snapshot else {
         let waits = Wait::WhileItStands.when(args.wait);
-        return follow::place(context, &client, "/v1/bids", &body, body.machine.name.as_deref(), waits).await;
+        return follow::place(context, &client, client.post_bid(&body), body.machine.name.as_deref(), waits)
+            .await;
     };
     post_with_snapshot(context, body, snapshot).await
 }
@@ -220,9 +223,12 @@ async fn post_with_snapshot(context: &Context, mut body: BidRequest, snapshot: P
     let client = context.client()?;
     if snapshot.has_image() {
         // A taken offer may be free again in a moment.
-        to_any_build(&mut body, &client.get::<Vec<OfferInfo>>("/v1/offers?taken=true").await?)?;
+        to_any_build(
+            &mut body,
+            &client.offers(&OffersWanted { taken: true, ..OffersWanted::default() }).await?,
+        )?;
     }
-    let bid = follow::post(&client, "/v1/bids", &body, Wait::WhileThereIsHope).await?;
+    let bid = follow::post(&client, client.post_bid(&body), Wait::WhileThereIsHope).await?;
     let again = || {
         format!("the machine runs without the snapshot: `sublet snapshot upload {} FILE` tries again", bid.id)
     };

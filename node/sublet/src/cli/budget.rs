@@ -32,11 +32,11 @@ fn per_day(text: &str) -> Result<u128, String> {
 impl BudgetCommand {
     pub(super) async fn run(self, context: &Context) -> anyhow::Result<()> {
         let client = context.client()?;
-        let set = async |per_day| client.post("/v1/budget", &SetBudget { per_day }).await;
+        let set = async |per_day| client.set_budget(&SetBudget { per_day }).await;
         let now: BudgetInfo = match self {
             Self::Set { budget } => set(Some(Amount(budget))).await?,
             Self::Clear => set(None).await?,
-            Self::Show => client.get("/v1/budget").await?,
+            Self::Show => client.budget().await?,
         };
         context.output.print(&now, |now| match now.per_day {
             Some(budget) => format!("{budget} a day; today's leases and bids cost up to {}", now.today),

@@ -32,7 +32,7 @@ pub(super) struct Console {
 
 impl Console {
     pub(super) async fn run(self, context: &Context) -> anyhow::Result<()> {
-        let link: ConsoleLink = context.client()?.post("/v1/console/links", &()).await?;
+        let link: ConsoleLink = context.client()?.create_console_link().await?;
         if self.remote && link.remote.is_none() {
             return Err(Refused(
                 "this node is reached on its own host only: add a section [api.tls] to node.toml (see docs/console.md), or \

@@ -167,7 +167,7 @@ struct Verified {
 impl IdCommand {
     pub(super) async fn run(self, context: &Context) -> anyhow::Result<()> {
         let Self::Show = self;
-        let identity: Identity = context.client()?.get("/v1/identity").await?;
+        let identity: Identity = context.client()?.identity().await?;
         context.output.print(&identity, |identity| {
             let document = |value: &Value| serde_json::to_string_pretty(value).unwrap_or_default();
             let Identity { account, node, vouchers } = identity;
@@ -190,7 +190,7 @@ impl CredentialCommand {
             Self::Verify(verify) => verify.run(context).await,
             Self::Add { file } => {
                 let body = AddCredential { jwt: read(&file)? };
-                let added: CredentialInfo = context.client()?.post("/v1/credentials/held", &body).await?;
+                let added: CredentialInfo = context.client()?.add_credential(&body).await?;
                 context.output.print(&added, |added| {
                     format!(
                         "{}\n\nlet buyers see it:  sublet offer post --trait {} …",
@@ -200,7 +200,7 @@ impl CredentialCommand {
                 })
             }
             Self::List => {
-                let all: Vec<CredentialInfo> = context.client()?.get("/v1/credentials").await?;
+                let all: Vec<CredentialInfo> = context.client()?.credentials().await?;
                 context.output.print(&all, |all| list(context.room(), all))
             }
             Self::Show { credential } => {
@@ -211,13 +211,13 @@ impl CredentialCommand {
                 let client = context.client()?;
                 let id = find(&client, &credential).await?.id;
                 let body = PresentCredential { audience, nonce, disclose };
-                let shown: Presented = client.post(&format!("/v1/credentials/{id}/present"), &body).await?;
+                let shown: Presented = client.present_credential(id, &body).await?;
                 context.output.print(&shown, |shown| shown.jwt.clone())
             }
             Self::Revoke { credential } => {
                 let client = context.client()?;
                 let id = find(&client, &credential).await?.id;
-                let done: Revoked = client.post(&format!("/v1/credentials/{id}/revoke"), &()).await?;
+                let done: Revoked = client.revoke_credential(id).await?;
                 context.output.print(&done, |done| match done.tx {
                     Some(tx) => format!("credential {id} is revoked by {tx}"),
                     None => format!("credential {id} was revoked already"),
@@ -245,7 +245,7 @@ impl Issue {
             valid_for: self.valid_for.into(),
             private: self.private,
         };
-        let issued: CredentialInfo = context.client()?.post("/v1/credentials", &body).await?;
+        let issued: CredentialInfo = context.client()?.issue_credential(&body).await?;
         note(format!(
             "issued {} about {}: give it to them, who run `sublet credential add FILE`",
             issued.id, issued.subject
@@ -313,7 +313,7 @@ fn read(file: &Path) -> anyhow::Result<String> {
 }
 
 async fn find(client: &ApiClient, text: &str) -> anyhow::Result<CredentialInfo> {
-    let all: Vec<CredentialInfo> = client.get("/v1/credentials").await?;
+    let all: Vec<CredentialInfo> = client.credentials().await?;
     let choices: Vec<_> = all.iter().map(|one| (hex::encode(one.id), None)).collect();
     let found = ids::pick(text, &choices)?.and_then(|found| all.into_iter().nth(found));
     found.ok_or_else(|| {

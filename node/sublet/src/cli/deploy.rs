@@ -129,17 +129,17 @@ impl Deploy {
     pub(super) async fn run(self, context: &Context) -> anyhow::Result<()> {
         match self {
             Self::Plan { source } => {
-                let plan: FullPlan = context.client()?.post("/v1/plans", &source.read()?).await?;
+                let plan: FullPlan = context.client()?.plan(&source.read()?).await?;
                 context.output.print(&plan, planned)
             }
             Self::Apply { source, yes, watch } => apply(context, &source.read()?, yes, watch).await,
             Self::Show { name: None, .. } => {
-                let all: Vec<FullDeployment> = context.client()?.get("/v1/deployments").await?;
+                let all: Vec<FullDeployment> = context.client()?.deployments().await?;
                 context.output.print(&all, |all| listed(all))
             }
             Self::Show { name: Some(name), watch, file } => {
                 let client = context.client()?;
-                let found: FullDeployment = client.get(&format!("/v1/deployments/{name}")).await?;
+                let found: FullDeployment = client.deployment(&name).await?;
                 if file {
                     return context.output.print(&found, |found| found.document.clone());
                 }
@@ -148,12 +148,11 @@ impl Deploy {
             }
             Self::Destroy { name, yes, watch } => {
                 let client = context.client()?;
-                let path = format!("/v1/deployments/{name}");
-                let found: FullDeployment = client.get(&path).await?;
+                let found: FullDeployment = client.deployment(&name).await?;
                 let machines: usize = found.groups.iter().map(|group| group.machines.len()).sum();
                 note(format!("ends {machines} machines of {name}, with all that is on their disks"));
                 confirm(yes)?;
-                let ending: FullDeployment = client.delete(&path).await?;
+                let ending: FullDeployment = client.destroy_deployment(&name).await?;
                 let ending = if watch { follow(&client, ending, |_| false).await? } else { ending };
                 context
                     .output
@@ -164,8 +163,8 @@ impl Deploy {
                 for lease in &leases {
                     ids.push(context.lease_id(lease).await?);
                 }
-                let path = format!("/v1/deployments/{name}/machines");
-                let taken: FullDeployment = context.client()?.post(&path, &TakeOver { leases: ids }).await?;
+                let taken: FullDeployment =
+                    context.client()?.import_machines(&name, &TakeOver { leases: ids }).await?;
                 context.output.print(&taken, |taken| taken.document.clone())
             }
             Self::Types => context.output.print(&sublet_infra::TYPES, |types| (*types).to_owned()),
@@ -181,12 +180,12 @@ pub(super) async fn apply(
     watch: bool,
 ) -> anyhow::Result<()> {
     let client = context.client()?;
-    let plan: FullPlan = client.post("/v1/plans", document).await?;
+    let plan: FullPlan = client.plan(document).await?;
     note(planned(&plan));
     if !plan.changes.is_empty() || !plan.extras.lost_disks.is_empty() {
         confirm(yes)?;
     }
-    let applied: FullDeployment = client.post("/v1/deployments", document).await?;
+    let applied: FullDeployment = client.apply_deployment(document).await?;
     let applied = if watch { follow(&client, applied, is_settled).await? } else { applied };
     context.output.print(&applied, |applied| {
         format!("{}\nfollow it:  sublet deploy show {} --watch", shown(applied), applied.name)
@@ -208,7 +207,7 @@ async fn follow(
             _ = tokio::signal::ctrl_c() => break,
             () = tokio::time::sleep(LOOK_EVERY) => {}
         }
-        let all: Vec<FullDeployment> = client.get("/v1/deployments").await?;
+        let all: Vec<FullDeployment> = client.deployments().await?;
         let Some(now) = all.into_iter().find(|one| one.name == last.name) else { break };
         let known = now
             .events

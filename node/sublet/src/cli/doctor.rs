@@ -96,8 +96,8 @@ async fn network_and_money(context: &Context, config: &Config) -> anyhow::Result
 }
 
 async fn of_node(client: &ApiClient, sells: bool) -> anyhow::Result<[Finding; 2]> {
-    let status: Status = client.get("/v1/status").await?;
-    let reach: ReachReport = client.get("/v1/reach").await?;
+    let status: Status = client.status().await?;
+    let reach: ReachReport = client.reach().await?;
     Ok([doctor::versions(Some(&status)), doctor::reach(&reach, sells)])
 }
 

@@ -6,7 +6,7 @@ use std::{collections::BTreeSet, sync::Arc};
 use alloy_primitives::{Address, B256, hex};
 use sublet_api::{
     client::{ApiClient, ClientError},
-    types::{BidInfo, GrantInfo, LeaseInfo},
+    types::{BidsWanted, GrantInfo, LeaseInfo, LeasesWanted},
 };
 use sublet_base::wall;
 use sublet_chain::{Chain, ChainOptions, Deployment, LeaseHistory, look_at_endpoint};
@@ -167,7 +167,7 @@ impl Leases {
     /// All leases, newest first.
     pub(super) async fn all(&self) -> anyhow::Result<Vec<LeaseInfo>> {
         match self {
-            Self::Node(client) => Ok(client.get("/v1/leases").await?),
+            Self::Node(client) => Ok(client.leases(&LeasesWanted::default()).await?),
             Self::Remembered(memory) => Ok(memory.records().all()?),
         }
     }
@@ -203,7 +203,7 @@ impl Leases {
     /// One lease.
     pub(super) async fn one(&self, id: B256) -> anyhow::Result<LeaseInfo> {
         match self {
-            Self::Node(client) => Ok(client.get(&format!("/v1/leases/{id}")).await?),
+            Self::Node(client) => Ok(client.lease(id).await?),
             Self::Remembered(memory) => {
                 memory.records().one(id)?.ok_or_else(|| anyhow::anyhow!(no_such_lease(id)))
             }
@@ -239,7 +239,7 @@ async fn from_chain(context: &Context) -> anyhow::Result<Memory> {
 /// The lease of another account that begins with these digits, and on which this one has a role.
 async fn granted(client: &ApiClient, text: &str) -> anyhow::Result<Option<B256>> {
     // A market may have no contract for grants.
-    let grants: Vec<GrantInfo> = client.get("/v1/grants").await.unwrap_or_default();
+    let grants: Vec<GrantInfo> = client.grants().await.unwrap_or_default();
     let leases: Vec<B256> =
         grants.iter().map(|grant| grant.lease).collect::<BTreeSet<_>>().into_iter().collect();
     let choices: Vec<ids::Choice<'_>> = leases.iter().map(|id| (hex::encode(id), None)).collect();
@@ -249,7 +249,7 @@ async fn granted(client: &ApiClient, text: &str) -> anyhow::Result<Option<B256>>
 /// The bid that begins with these digits.
 async fn bid_of(client: &ApiClient, text: &str) -> anyhow::Result<Option<B256>> {
     // A node that waits for its chain lists no bids.
-    let Ok(bids) = client.get::<Vec<BidInfo>>("/v1/bids").await else { return Ok(None) };
+    let Ok(bids) = client.bids(&BidsWanted::default()).await else { return Ok(None) };
     let found = ids::pick(text, &ids::of_bids(&bids))?;
     Ok(found.and_then(|found| bids.get(found)).map(|bid| bid.id))
 }

@@ -86,25 +86,23 @@ fn price_on_market_v1(id: B256, cost: &EndCost) -> String {
     )
 }
 
-fn path(id: B256, ending: Ending) -> String {
-    let how = match ending {
-        Ending::Close => "close",
-        Ending::Reject => "reject",
-    };
-    format!("/v1/leases/{id}/{how}")
-}
-
 impl Door {
     async fn cost(&self, id: B256, ending: Ending) -> anyhow::Result<EndCost> {
         match self {
-            Self::Node(client) => Ok(client.get(&path(id, ending)).await?),
+            Self::Node(client) => Ok(match ending {
+                Ending::Close => client.close_cost(id).await?,
+                Ending::Reject => client.reject_cost(id).await?,
+            }),
             Self::Chain(straight) => straight.cost(id, ending).await,
         }
     }
 
     async fn end(&self, id: B256, ending: Ending, cost: &EndCost) -> anyhow::Result<EndedLease> {
         match self {
-            Self::Node(client) => Ok(client.post(&path(id, ending), &()).await?),
+            Self::Node(client) => Ok(match ending {
+                Ending::Close => client.close(id).await?,
+                Ending::Reject => client.reject(id).await?,
+            }),
             Self::Chain(straight) => {
                 let call = match cost.call.as_str() {
                     "abort" => Call::Abort { id },

@@ -22,7 +22,7 @@ impl Events {
         let client = context.client()?;
         // Followed first, so that nothing gets lost between the two answers.
         let coming = if self.follow { Some(client.events().await?) } else { None };
-        let past: Vec<Event> = client.get("/v1/events/last").await?;
+        let past: Vec<Event> = client.last_events().await?;
         let Some(mut coming) = coming else {
             return context.output.print(&past, |past| past.iter().map(line).collect::<Vec<_>>().join("\n"));
         };

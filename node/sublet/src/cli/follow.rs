@@ -9,8 +9,6 @@ use std::{
 use alloy_primitives::B256;
 use anyhow::Context as _;
 use indicatif::{ProgressBar, ProgressStyle};
-use serde::Serialize;
-use serde_json::Value;
 use sublet_api::{
     client::{ApiClient, ClientError},
     extras::FullBid,
@@ -78,31 +76,29 @@ impl Signals {
 }
 
 /// Posts a bid and prints it, or waits for its machine and prints that, with the `name` that it got.
-pub(super) async fn place<B: Serialize + Sync>(
+pub(super) async fn place(
     context: &Context,
     client: &ApiClient,
-    path: &str,
-    body: &B,
+    request: impl Future<Output = Result<BidInfo, ClientError>>,
     name: Option<&str>,
     waits: Wait,
 ) -> anyhow::Result<()> {
-    let bid = post(client, path, body, waits).await?;
+    let bid = post(client, request, waits).await?;
     context
         .output
         .print(&bid, |bid| if waits == Wait::No { posted(bid) } else { running(context, bid, name) })
 }
 
 /// Posts a bid, and waits for its machine if that is wanted.
-pub(super) async fn post<B: Serialize + Sync>(
+pub(super) async fn post(
     client: &ApiClient,
-    path: &str,
-    body: &B,
+    request: impl Future<Output = Result<BidInfo, ClientError>>,
     waits: Wait,
 ) -> anyhow::Result<BidInfo> {
     // Before the bid is out: from then on an end without a word would be a lie.
     let mut signals = Signals::new()?;
     let bid: BidInfo = tokio::select! {
-        posted = client.post(path, body) => posted?,
+        posted = request => posted?,
         _ = signals.next() => {
             let unclear = "the bid may have been posted all the same: see `sublet bid list`";
             return Err(Interrupted(unclear.into()).into());
@@ -123,7 +119,6 @@ async fn wait(
     signals: &mut Signals,
 ) -> anyhow::Result<BidInfo> {
     let mut progress = Progress::new();
-    let path = format!("/v1/bids/{}", bid.id);
     let mut had_hope = Instant::now();
     loop {
         progress.show(&bid);
@@ -141,7 +136,7 @@ async fn wait(
         }
         let next = async {
             tokio::time::sleep(POLL).await;
-            client.get(&path).await
+            client.bid(bid.id).await
         };
         bid = tokio::select! {
             seen = next => seen.with_context(|| format!("the bid {} goes on, but cannot be followed", bid.id))?,
@@ -212,12 +207,12 @@ fn goes_on(bid: &BidInfo) -> String {
 
 /// Cancels a bid, or ends the lease that it has become meanwhile.
 async fn cancel(client: &ApiClient, id: B256) -> Result<String, ClientError> {
-    match client.delete::<Value>(&format!("/v1/bids/{id}")).await {
+    match client.cancel_bid(id).await {
         Ok(done) => return Ok(cancelled(id, &done)),
         Err(ClientError::Refused(no)) if no.code == "invalid" => {}
         Err(error) => return Err(error),
     }
-    let _: Value = client.post(&format!("/v1/leases/{id}/close"), &()).await?;
+    client.close(id).await?;
     Ok(format!(
         "a provider had accepted, so its lease is ended as soon as that can be: see `sublet lease show {id}`"
     ))

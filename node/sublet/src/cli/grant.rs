@@ -62,30 +62,28 @@ fn holding(text: &str) -> Result<HoldingInfo, String> {
 impl GrantCommand {
     pub(super) async fn run(self, context: &Context) -> anyhow::Result<()> {
         let client = context.client()?;
-        let path =
-            async |lease: &str| anyhow::Ok(format!("/v1/leases/{}/grants", context.lease_id(lease).await?));
         match self {
             Self::Add { lease, to: account, role: roles, duration: seconds, holding } => {
                 note("waiting for the chain…");
                 let body = NewGrant { account, roles, seconds, holding };
-                let all: Vec<GrantInfo> = client.post(&path(&lease).await?, &body).await?;
+                let all: Vec<GrantInfo> = client.add_grant(context.lease_id(&lease).await?, &body).await?;
                 context.output.print(&all, |all| {
                     let id = all.first().map(|one| one.lease.to_string()).unwrap_or_default();
                     format!("{account} has the roles {roles} on this lease; there, `sublet ssh {id}` logs in")
                 })
             }
             Self::List { lease: Some(lease) } => {
-                let all: Vec<GrantInfo> = client.get(&path(&lease).await?).await?;
+                let all: Vec<GrantInfo> = client.lease_grants(context.lease_id(&lease).await?).await?;
                 context.output.print(&all, |all| list(all, |one| one.account.to_string(), "account"))
             }
             Self::List { lease: None } => {
-                let all: Vec<GrantInfo> = client.get("/v1/grants").await?;
+                let all: Vec<GrantInfo> = client.grants().await?;
                 context.output.print(&all, |all| list(all, |one| one.lease.to_string(), "lease"))
             }
             Self::Revoke { lease, account } => {
                 note("waiting for the chain…");
-                let path = format!("{}/{account}", path(&lease).await?);
-                let left: Vec<GrantInfo> = client.delete(&path).await?;
+                let left: Vec<GrantInfo> =
+                    client.revoke_grant(context.lease_id(&lease).await?, account).await?;
                 context
                     .output
                     .print(&left, |_| format!("{account} has no roles of its own on this lease any more"))

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
 use serde_json::json;
-use sublet_api::{client::ClientError, types::StoreCopy};
+use sublet_api::client::ClientError;
 use sublet_keys::passphrase::{self, Passphrase, Sources};
 use sublet_store::Store;
 
@@ -110,7 +110,7 @@ impl Drop for TemporaryCopy {
 /// The store as it is now: by the node, if one runs, as nobody else can open the file then.
 async fn copy_store(context: &Context) -> anyhow::Result<Option<TemporaryCopy>> {
     let copied = match context.client() {
-        Ok(client) => client.post::<_, StoreCopy>("/v1/store/copy", &()).await,
+        Ok(client) => client.copy_store().await,
         Err(error) => Err(error),
     };
     match copied {

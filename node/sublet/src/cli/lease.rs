@@ -110,12 +110,12 @@ impl Lease {
             Self::List(which) => which.run(context).await,
             Self::Show { lease, usage: true } => {
                 let id = Leases::open(context).await?.find(&lease).await?.id;
-                let usage: Usage = context.client()?.get(&format!("/v1/leases/{id}/usage")).await?;
+                let usage: Usage = context.client()?.usage(id).await?;
                 context.output.print(&usage, used)
             }
             Self::Uptime { lease } => {
                 let id = context.lease_id(&lease).await?;
-                let found: LeaseUptime = context.client()?.get(&format!("/v1/leases/{id}/uptime")).await?;
+                let found: LeaseUptime = context.client()?.uptime(id).await?;
                 context.output.print(&found, uptime)
             }
             Self::Show { lease, usage: false } => {
@@ -129,8 +129,7 @@ impl Lease {
             Self::Connect { lease, port } => machine::connect(context, &lease, port).await,
             Self::Isolate { lease, undo } => {
                 let id = context.lease_id(&lease).await?;
-                let path = format!("/v1/leases/{id}/isolate");
-                let now: Isolation = context.client()?.post(&path, &Isolation { isolated: !undo }).await?;
+                let now: Isolation = context.client()?.isolate(id, &Isolation { isolated: !undo }).await?;
                 context.output.print(&now, |now| {
                     let network = if now.isolated { "no network any more" } else { "its network again" };
                     format!("the machine has {network}")
@@ -140,16 +139,8 @@ impl Lease {
             Self::Revive { lease, duration, max_rate, wait } => {
                 let id = context.lease_id(&lease).await?;
                 let body = Revive { duration, max_rate };
-                let path = format!("/v1/leases/{id}/revive");
-                follow::place(
-                    context,
-                    &context.client()?,
-                    &path,
-                    &body,
-                    None,
-                    follow::Wait::WhileThereIsHope.when(wait),
-                )
-                .await
+                let (client, waits) = (context.client()?, follow::Wait::WhileThereIsHope.when(wait));
+                follow::place(context, &client, client.revive(id, &body), None, waits).await
             }
             Self::TopUp(top_up) => top_up.run(context).await,
             Self::Reject(end) => end.run(context, Ending::Reject).await,

@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use alloy_primitives::B256;
-use sublet_api::types::{Console, LeaseInfo, Role};
+use sublet_api::types::{Console, Role};
 use sublet_chain::Deployment;
 use sublet_engine::{EngineError, buyer::fetch_console};
 use sublet_market::LeaseState;
@@ -36,7 +36,7 @@ pub(super) async fn print(context: &Context, lease: &str, follow: bool) -> anyho
     let client = context.client()?;
     loop {
         tokio::time::sleep(FOLLOW).await;
-        let now: Console = client.get(&format!("/v1/leases/{id}/console")).await?;
+        let now: Console = client.console_log(id).await?;
         let lines = new_lines(&shown.lines, &now.lines).to_vec();
         shown = now;
         if !lines.is_empty() {
@@ -46,11 +46,7 @@ pub(super) async fn print(context: &Context, lease: &str, follow: bool) -> anyho
                 Err(error) if error.kind() == std::io::ErrorKind::BrokenPipe => return Ok(()),
                 printed => printed?,
             }
-        } else if client
-            .get::<LeaseInfo>(&format!("/v1/leases/{id}"))
-            .await
-            .is_ok_and(|lease| lease.ended.is_some())
-        {
+        } else if client.lease(id).await.is_ok_and(|lease| lease.ended.is_some()) {
             note("the lease has ended");
             return Ok(());
         }
@@ -69,7 +65,7 @@ fn new_lines<'a>(before: &[String], now: &'a [String]) -> &'a [String] {
 async fn console(context: &Context, id: B256) -> anyhow::Result<Console> {
     let leases = Leases::open(context).await?;
     let memory = match &leases {
-        Leases::Node(client) => return Ok(client.get(&format!("/v1/leases/{id}/console")).await?),
+        Leases::Node(client) => return Ok(client.console_log(id).await?),
         Leases::Remembered(memory) => memory,
     };
     let lease = leases.one(id).await?;

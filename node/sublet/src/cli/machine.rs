@@ -85,8 +85,7 @@ pub(super) async fn ssh_command(context: &Context, lease: &str) -> anyhow::Resul
     let mut command = match lease.granted {
         None => ssh::command(&context.home, &ssh::known_hosts(lease.id), access(&lease)?)?,
         Some(_) => {
-            let login: LoginInfo =
-                context.client()?.post(&format!("/v1/leases/{}/login", lease.id), &()).await?;
+            let login: LoginInfo = context.client()?.machine_login(lease.id).await?;
             ssh::command_as_guest(&context.home, lease.id, &login.access, &login.certificate)?
         }
     };

@@ -2,7 +2,7 @@
 
 use alloy_primitives::Address;
 use clap::Args;
-use sublet_api::types::Migrate as Body;
+use sublet_api::{extras::MigrateOptions, types::Migrate as Body};
 use sublet_market::{PublishedPort, Traits};
 
 use super::{
@@ -49,14 +49,14 @@ impl Migrate {
         let live = (self.live || self.cold).then_some(self.live);
         let body = Body { provider: self.to, traits, max_rate: self.max_rate, live };
         let (client, waits) = (context.client()?, Wait::WhileThereIsHope.when(self.wait));
-        let path = format!("/v1/leases/{id}/migrate?without_ports={}", self.without_ports);
-        let bid = follow::post(&client, &path, &body, waits).await?;
+        let mut options = MigrateOptions::default();
+        options.without_ports = self.without_ports;
+        let bid = follow::post(&client, client.migrate(id, &options, &body), waits).await?;
         if !self.wait {
             return context.output.print(&bid, posted);
         }
         // A provider without ingress refuses the question.
-        let ports: Vec<PublishedPort> =
-            client.get(&format!("/v1/leases/{}/ports", bid.id)).await.unwrap_or_default();
+        let ports: Vec<PublishedPort> = client.ports(bid.id).await.unwrap_or_default();
         context.output.print(&bid, |bid| {
             let ports = ports.iter().map(|one| format!("port {} is now at {}", one.port, one.at));
             std::iter::once(running(context, bid, None)).chain(ports).collect::<Vec<_>>().join("\n")

@@ -3,7 +3,7 @@
 
 use alloy_primitives::Address;
 use sublet_api::extras::FullWallet;
-use sublet_api::types::{self, Amount, MoveTokens, OfferInfo, SendTokens, Transaction, Wallet};
+use sublet_api::types::{self, Amount, MoveTokens, OfferInfo, OffersWanted, SendTokens, Transaction, Wallet};
 use sublet_market::Token;
 
 use super::{
@@ -28,17 +28,17 @@ impl Door {
     async fn carry_out(&self, change: Move) -> anyhow::Result<Vec<Transaction>> {
         let done = match (self, change) {
             (Self::Node(client), Move::Deposit(amount)) => {
-                return Ok(client.post("/v1/wallet/deposit", &tokens(amount)).await?);
+                return Ok(client.deposit(&tokens(amount)).await?);
             }
             (Self::Node(client), Move::Withdraw(amount)) => {
-                return Ok(client.post("/v1/wallet/withdraw", &tokens(amount)).await?);
+                return Ok(client.withdraw(&tokens(amount)).await?);
             }
             (Self::Node(client), Move::Send { to, amount }) => {
                 let body = SendTokens { to, amount: Amount(amount) };
-                return Ok(client.post("/v1/wallet/send", &body).await?);
+                return Ok(client.send_tokens(&body).await?);
             }
             (Self::Node(client), Move::Operator(operator)) => {
-                return Ok(client.post("/v1/wallet/operators", &operator).await?);
+                return Ok(client.set_operator(&operator).await?);
             }
             (Self::Chain(straight), Move::Deposit(amount)) => straight.account.deposit(amount).await?,
             (Self::Chain(straight), Move::Withdraw(amount)) => straight.account.withdraw(amount).await?,
@@ -92,8 +92,8 @@ pub(super) async fn withdraw(
     };
     // Without a node nothing is on offer.
     if let Door::Node(client) = &door {
-        let wallet: Wallet = client.get("/v1/wallet").await?;
-        let offers: Vec<OfferInfo> = client.get("/v1/offers").await?;
+        let wallet: Wallet = client.wallet().await?.base;
+        let offers: Vec<OfferInfo> = client.offers(&OffersWanted::default()).await?;
         if let Some(silenced) = silenced(&wallet, &offers, amount) {
             note(silenced);
             confirm(yes)?;
@@ -159,7 +159,7 @@ pub(super) async fn holdings(context: &Context) -> anyhow::Result<Wallet> {
 
 async fn full_holdings(context: &Context) -> anyhow::Result<FullWallet> {
     if let Some(client) = context.node_if_running().await? {
-        return Ok(client.get("/v1/wallet").await?);
+        return Ok(client.wallet().await?);
     }
     let (config, chain) = context.reader().await?;
     let key = unlock::address(context).await?;
@@ -214,7 +214,7 @@ fn free(wallet: &types::Wallet) -> String {
 /// Prints whether a key may act for the wallet's account.
 pub(super) async fn operator(context: &Context, key: Address) -> anyhow::Result<()> {
     let operator: types::Operator = match context.node_if_running().await? {
-        Some(client) => client.get(&format!("/v1/wallet/operators/{key}")).await?,
+        Some(client) => client.operator(key).await?,
         None => {
             let approved = context.reader().await?.1.is_operator(context.maker().await?, key).await?;
             types::Operator { key, approved }

@@ -30,7 +30,7 @@ impl NetCommand {
         let client = context.client()?;
         match self {
             Self::Create { name } => {
-                let net: NetInfo = client.post("/v1/nets", &CreateNet { name }).await?;
+                let net: NetInfo = client.create_net(&CreateNet { name }).await?;
                 context.output.print(&net, |net| {
                     format!(
                         "the network {} has the addresses {}\nadd a machine:  sublet rent --net {} --name web1",
@@ -39,11 +39,11 @@ impl NetCommand {
                 })
             }
             Self::List => {
-                let nets: Vec<NetInfo> = client.get("/v1/nets").await?;
+                let nets: Vec<NetInfo> = client.nets().await?;
                 context.output.print(&nets, |nets| list(nets))
             }
             Self::Delete { name } => {
-                let done: serde_json::Value = client.delete(&format!("/v1/nets/{name}")).await?;
+                let done = client.delete_net(&name).await?;
                 context.output.print(&done, |_| format!("the network {name} is deleted"))
             }
         }

@@ -139,7 +139,7 @@ impl Create {
             }
         }
         let bootstrap = if self.bootstrap.is_empty() {
-            let status: Status = context.client()?.get("/v1/status").await.context(
+            let status: Status = context.client()?.status().await.context(
                 "without --bootstrap the running node is the first peer, and it does not answer: start it, or name a peer",
             )?;
             status.listen

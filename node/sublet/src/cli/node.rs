@@ -75,12 +75,12 @@ impl Node {
             Self::Stop => background::stop(context).await,
             Self::Logs { follow, lines } => background::logs(context, lines, follow).await,
             Self::Status => {
-                let status: Status = context.client()?.get("/v1/status").await?;
+                let status: Status = context.client()?.status().await?;
                 context.output.print(&status, text)
             }
             Self::Reach => super::reach::run(context).await,
             Self::BookDigest => {
-                let book: BookDigest = context.client()?.get("/v1/book/digest").await?;
+                let book: BookDigest = context.client()?.book_digest().await?;
                 context.output.print(&book, |book| {
                     format!("{} of {} offers and {} bids", book.digest, book.offers, book.bids)
                 })

@@ -3,7 +3,7 @@
 use clap::{Args, Subcommand};
 use sublet_api::{
     client::ApiClient,
-    types::{ChangeOffer, OfferInfo, PostOffer, TrialInfo},
+    types::{ChangeOffer, OfferInfo, OffersWanted, PostOffer, TrialInfo},
 };
 use sublet_market::{OfferTerms, amount::format_hourly, sla::SlaTerms};
 
@@ -108,7 +108,7 @@ impl Offer {
                     traits: values::with_uptime(post.traits, post.uptime)?,
                 };
                 let body = PostOffer { terms };
-                let offer: OfferInfo = client.post("/v1/offers", &body).await?;
+                let offer: OfferInfo = client.post_offer(&body).await?;
                 super::trial_boot::wait(&client, &offer.series).await?;
                 context.output.print(&offer, |offer| {
                     format!(
@@ -126,7 +126,7 @@ impl Offer {
                 let client = context.client()?;
                 let series = whole(&client, series, true).await?;
                 let body = ChangeOffer { price_per_second: price, units };
-                let offer: OfferInfo = client.post(&format!("/v1/offers/{series}"), &body).await?;
+                let offer: OfferInfo = client.change_offer(&series, &body).await?;
                 context.output.print(&offer, |offer| {
                     let (units, price) = (offer.terms.units, format_hourly(offer.terms.price_per_second));
                     format!("series {series} is {units} × ({}) at {price} now", describe(&offer.terms.unit))
@@ -136,7 +136,7 @@ impl Offer {
                 let client = context.client()?;
                 let series = whole(&client, series, false).await?;
                 eprintln!("a unit boots at its provider, and works for some seconds…");
-                let tried: TrialInfo = client.post(&format!("/v1/offers/{series}/try"), &()).await?;
+                let tried: TrialInfo = client.try_offer(&series).await?;
                 context.output.print(&tried, proof)?;
                 anyhow::ensure!(tried.proven, "the unit is not what is offered");
                 Ok(())
@@ -144,7 +144,7 @@ impl Offer {
             Self::Cancel { series } => {
                 let client = context.client()?;
                 let series = whole(&client, series, true).await?;
-                let done: serde_json::Value = client.delete(&format!("/v1/offers/{series}")).await?;
+                let done = client.cancel_offer(&series).await?;
                 context.output.print(&done, |_| format!("series {series} is withdrawn"))
             }
         }
@@ -165,7 +165,7 @@ fn proof(tried: &TrialInfo) -> String {
 
 /// The series of an offer that begins so, one of ours where only those are meant.
 async fn whole(client: &ApiClient, series: String, only_mine: bool) -> anyhow::Result<String> {
-    let mut offers: Vec<OfferInfo> = client.get("/v1/offers").await?;
+    let mut offers: Vec<OfferInfo> = client.offers(&OffersWanted::default()).await?;
     offers.retain(|offer| offer.mine || !only_mine);
     let choices: Vec<_> = offers.iter().map(|offer| (offer.series.clone(), None)).collect();
     let found = ids::pick(&series, &choices)?.and_then(|found| offers.get(found));

@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 
 use clap::{Args, ValueEnum};
-use sublet_api::types::OfferInfo;
+use sublet_api::types::{OfferInfo, OffersWanted};
 use sublet_market::{
     Traits,
     amount::{format_about, format_hourly, format_monthly},
@@ -64,7 +64,7 @@ pub(super) struct Which {
 
 impl Which {
     pub(super) async fn run(self, context: &Context) -> anyhow::Result<()> {
-        let all: Vec<OfferInfo> = context.client()?.get("/v1/offers").await?;
+        let all: Vec<OfferInfo> = context.client()?.offers(&OffersWanted::default()).await?;
         let had = all.len();
         let offers = self.of(all)?;
         context.output.print(&offers, |offers| match (offers.is_empty(), had) {

@@ -56,26 +56,25 @@ pub(super) enum Org {
 
 impl Org {
     pub(super) async fn run(self, context: &Context) -> anyhow::Result<()> {
-        const PATH: &str = "/v1/organisations";
         let client = context.client()?;
         let set = async |organisation: Address, account, member| {
             note("waiting for the chain…");
             let body = SetMember { account, member };
-            client.post::<_, OrganisationInfo>(&format!("{PATH}/{organisation}/members"), &body).await
+            client.set_member(organisation, &body).await
         };
         let shown: OrganisationInfo = match self {
             Self::Create { signers, needed } => {
                 note("waiting for the chain…");
                 let made: OrganisationInfo = if signers.is_empty() {
-                    client.post(PATH, &()).await?
+                    client.create_organisation().await?
                 } else {
                     let needed = needed.or(u8::try_from(signers.len()).ok()).unwrap_or(u8::MAX);
-                    client.post("/v1/councils", &NewCouncil { signers, needed }).await?
+                    client.create_multisig(&NewCouncil { signers, needed }).await?
                 };
                 return context.output.print(&made, |made| made.organisation.to_string());
             }
             Self::List => {
-                let all: Vec<OrganisationInfo> = client.get(PATH).await?;
+                let all: Vec<OrganisationInfo> = client.organisations().await?;
                 return context.output.print(&all, |all| {
                     let row = |one: &OrganisationInfo| {
                         vec![one.organisation.to_string(), one.members.len().to_string()]
@@ -83,12 +82,12 @@ impl Org {
                     table(&["organisation", "members"], all.iter().map(row))
                 });
             }
-            Self::Show { organisation } => client.get(&format!("{PATH}/{organisation}")).await?,
+            Self::Show { organisation } => client.organisation(organisation).await?,
             Self::Add { organisation, account } => set(organisation, account, true).await?,
             Self::Agree { organisation, account, undo } => {
                 note("waiting for the chain…");
                 let body = SetMember { account, member: !undo };
-                client.post(&format!("{PATH}/{organisation}/agreements"), &body).await?
+                client.agree_to_member(organisation, &body).await?
             }
             Self::Remove { organisation, account } => set(organisation, account, false).await?,
         };

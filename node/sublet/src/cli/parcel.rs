@@ -79,7 +79,7 @@ pub(super) async fn download(
     partial.persist_noclobber(&to).with_context(cannot)?;
     let data = json!({ "file": to, "bytes": bytes });
     // A grantee has no bid for the machine.
-    let bid: Option<BidInfo> = context.client()?.get(&format!("/v1/bids/{id}")).await.ok();
+    let bid: Option<BidInfo> = context.client()?.bid(id).await.ok().map(|bid| bid.base);
     context.output.print(&data, |_| {
         let size = bid.as_ref().filter(|bid| bid.unit.vcpus > 0).map(|BidInfo { unit, units, .. }| {
             format!(" --vcpus {} --memory {}MiB --units {units}", unit.vcpus, unit.memory_mib)
@@ -158,12 +158,11 @@ impl Parcel {
             }
         }
         transfer::finish_upload(&mut provider).await?;
-        let path = format!("/v1/leases/{id}");
-        let lease: LeaseInfo = client.get(&path).await?;
+        let lease: LeaseInfo = client.lease(id).await?;
         if !lease.stopped {
             note("the machine starts with this disk…");
             let order = PowerOrder { power: Power::Start };
-            let _: LeaseInfo = client.post(&format!("{path}/power"), &order).await?;
+            client.power(id, &order).await?;
         }
         Ok(())
     }

@@ -21,7 +21,7 @@ impl Peer {
     pub(super) async fn run(self, context: &Context) -> anyhow::Result<()> {
         match self {
             Self::History => {
-                let partners: Vec<PartnerInfo> = context.client()?.get("/v1/peers/history").await?;
+                let partners: Vec<PartnerInfo> = context.client()?.peer_history().await?;
                 context.output.print(&partners, |partners| list(partners))
             }
         }

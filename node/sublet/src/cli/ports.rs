@@ -76,11 +76,10 @@ impl Ports {
         | Self::Publish { lease, .. }
         | Self::Unpublish { lease, .. }) = &self;
         let id = Leases::Node(client.clone()).find(lease).await?.id;
-        let (tickets, ports) = (format!("/v1/leases/{id}/tickets"), format!("/v1/leases/{id}/ports"));
         match self {
             Self::Share { lease, port, to, duration: seconds } => {
                 let body = NewTicket { port, to, seconds };
-                let given: TicketInfo = client.post(&tickets, &body).await?;
+                let given: TicketInfo = client.create_ticket(id, &body).await?;
                 context.output.print(&given, |given| given.ticket.clone())?;
                 note(format_args!(
                     "the other node reaches the port with `sublet lease forward TICKET 8080:{port}`; withdraw the ticket with \
@@ -89,25 +88,23 @@ impl Ports {
                 ));
                 Ok(())
             }
-            Self::Shares { .. } => {
-                context.output.print(&client.get::<Vec<TicketInfo>>(&tickets).await?, |all| list(all))
-            }
+            Self::Shares { .. } => context.output.print(&client.tickets(id).await?, |all| list(all)),
             Self::Unshare { ticket, .. } => {
-                let left: Vec<TicketInfo> = client.delete(&format!("{tickets}/{ticket}")).await?;
+                let left: Vec<TicketInfo> = client.revoke_ticket(id, &ticket).await?;
                 context.output.print(&left, |_| "the ticket is void".to_owned())
             }
             Self::Publish { port: Some(port), http, .. } => {
-                let all: Vec<PublishedPort> = client.post(&ports, &PublishPort { port, http }).await?;
+                let all: Vec<PublishedPort> = client.publish_port(id, &PublishPort { port, http }).await?;
                 let is_new = |one: &&PublishedPort| one.port == port && one.at.contains("://") == http;
                 context
                     .output
                     .print(&all, |all| all.iter().find(is_new).map(|one| one.at.clone()).unwrap_or_default())
             }
             Self::Publish { port: None, .. } => {
-                context.output.print(&client.get::<Vec<PublishedPort>>(&ports).await?, |all| published(all))
+                context.output.print(&client.ports(id).await?, |all| published(all))
             }
             Self::Unpublish { port, .. } => {
-                let left: Vec<PublishedPort> = client.delete(&format!("{ports}/{port}")).await?;
+                let left: Vec<PublishedPort> = client.unpublish_port(id, port).await?;
                 context.output.print(&left, |_| format!("port {port} is not public any more"))
             }
         }

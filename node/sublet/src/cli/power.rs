@@ -54,7 +54,7 @@ impl Machine {
                 let id = context.lease_id(&lease).await?;
                 let name = name.unwrap_or_else(|| format!("at-{}", wall::unix_seconds()));
                 let body = NewSnapshot { name: name.clone() };
-                let all: Vec<Snapshot> = context.client()?.post(&path(id), &body).await?;
+                let all: Vec<Snapshot> = context.client()?.take_snapshot(id, &body).await?;
                 context.output.print(&all, |_| {
                     format!("took {name}; go back to it with `sublet snapshot restore {id} {name}`")
                 })
@@ -136,7 +136,7 @@ impl Snapshots {
         match self {
             Self::List { lease } => {
                 let id = context.lease_id(&lease).await?;
-                let all: Vec<Snapshot> = context.client()?.get(&path(id)).await?;
+                let all: Vec<Snapshot> = context.client()?.snapshots(id).await?;
                 context.output.print(&all, |all| list(id, all))
             }
             Self::Restore { lease, name, yes } => {
@@ -144,8 +144,7 @@ impl Snapshots {
                 note(format!("what the machine has written since {name} will be lost"));
                 confirm(yes)?;
                 note("setting the disk back…");
-                let path = format!("{}/{name}/restore", path(id));
-                let all: Vec<Snapshot> = context.client()?.post(&path, &()).await?;
+                let all: Vec<Snapshot> = context.client()?.restore_snapshot(id, &name).await?;
                 context.output.print(&all, |_| format!("the disk is as it was at {name}"))
             }
             Self::Download { lease, name, to, without_image } => {
@@ -159,21 +158,16 @@ impl Snapshots {
                 confirm(yes)?;
                 let client = context.client()?;
                 parcel.give(&client, id).await?;
-                let lease: LeaseInfo = client.get(&format!("/v1/leases/{id}")).await?;
+                let lease: LeaseInfo = client.lease(id).await?;
                 context.output.print(&lease, |_| format!("the machine has the disk of {}", file.display()))
             }
             Self::Delete { lease, name } => {
                 let id = context.lease_id(&lease).await?;
-                let path = format!("{}/{name}", path(id));
-                let all: Vec<Snapshot> = context.client()?.delete(&path).await?;
+                let all: Vec<Snapshot> = context.client()?.delete_snapshot(id, &name).await?;
                 context.output.print(&all, |_| format!("deleted {name}"))
             }
         }
     }
-}
-
-fn path(id: B256) -> String {
-    format!("/v1/leases/{id}/snapshots")
 }
 
 fn list(id: B256, all: &[Snapshot]) -> String {
@@ -192,7 +186,7 @@ pub(super) async fn switch(context: &Context, lease: &str, power: Power) -> anyh
         Power::Stop => "stopping the machine…",
         Power::Reboot => "rebooting the machine…",
     });
-    let lease: LeaseInfo = client.post(&format!("/v1/leases/{id}/power"), &PowerOrder { power }).await?;
+    let lease: LeaseInfo = client.power(id, &PowerOrder { power }).await?;
     context.output.print(&lease, |lease| match power {
         Power::Stop => format!(
             "the machine is stopped and its disk is kept. The lease goes on and costs {}: `sublet start {id}` starts the \

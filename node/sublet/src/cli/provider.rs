@@ -45,7 +45,7 @@ impl Provider {
             Self::Check => check(context).await,
             Self::Drain { wait } => drain(context, wait).await,
             Self::Resume => {
-                let drain: FullDrain = context.client()?.delete("/v1/provider/drain").await?;
+                let drain: FullDrain = context.client()?.stop_drain().await?;
                 context.output.print(&drain, |_| "this host sells again".to_owned())
             }
             #[cfg(feature = "aws")]
@@ -63,7 +63,7 @@ const NOTICE_WITHIN: Duration = Duration::from_secs(5);
 
 async fn drain(context: &Context, wait: bool) -> anyhow::Result<()> {
     let client = context.client()?;
-    let mut drain: FullDrain = client.post("/v1/provider/drain", &json!({})).await?;
+    let mut drain: FullDrain = client.start_drain().await?;
     let deadline = Instant::now() + NOTICE_WITHIN;
     let is_pending = |drain: &FullDrain| {
         let awaits_answer =
@@ -72,7 +72,7 @@ async fn drain(context: &Context, wait: bool) -> anyhow::Result<()> {
     };
     while is_pending(&drain) {
         tokio::time::sleep(POLL).await;
-        drain = client.get("/v1/provider/drain").await?;
+        drain = client.drain().await?;
     }
     context.output.print(&drain, |drain| left(context.room(), drain))?;
     match drain.machines.len() {

@@ -6,7 +6,7 @@ use super::{Context, Shown, output::facts};
 
 /// Shows whether others reach the running node; an error if they do not, as far as it knows.
 pub(super) async fn run(context: &Context) -> anyhow::Result<()> {
-    let report: ReachReport = context.client()?.get("/v1/reach").await?;
+    let report: ReachReport = context.client()?.reach().await?;
     context.output.print(&report, text)?;
     match report.reached {
         Reached::Direct | Reached::Relayed => Ok(()),

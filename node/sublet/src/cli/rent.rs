@@ -10,7 +10,7 @@ use clap::Args;
 use sublet_api::extras::{BidCheckExtras, FullBidCheck};
 use sublet_api::{
     client::ApiClient,
-    types::{Amount, BidRequest, MoveTokens, OfferInfo, Status, Transaction, Wallet},
+    types::{Amount, BidRequest, MoveTokens, OfferInfo, OffersWanted, Status, Wallet},
 };
 use sublet_identity::Reference;
 use sublet_market::{
@@ -107,11 +107,11 @@ impl Rent {
         }
         // Before any money is moved: a key file that cannot be read, a name that is taken and a budget are found out here.
         let bid = self.bid(context, &wish, &estimate)?;
-        let check: FullBidCheck = client.post("/v1/bids/check", &bid).await?;
+        let check: FullBidCheck = client.check_bid(&bid).await?;
         let (missing, BidCheckExtras { validators_deposit, warnings, .. }) =
             (check.base.missing.0, check.extras);
         if missing > 0 {
-            can_deposit(context, &client.get("/v1/wallet").await?, missing).await?;
+            can_deposit(context, &client.wallet().await?.base, missing).await?;
         }
         note(self.describe(&wish.unit, &estimate, deployment.params.notice, missing));
         if validators_deposit.0 > 0 {
@@ -126,8 +126,8 @@ impl Rent {
         if missing > 0 {
             deposit(&client, Amount(missing)).await?;
         }
-        follow::place(context, &client, "/v1/bids", &bid, bid.machine.name.as_deref(), Wait::WhileThereIsHope)
-            .await
+        let name = bid.machine.name.as_deref();
+        follow::place(context, &client, client.post_bid(&bid), name, Wait::WhileThereIsHope).await
     }
 
     /// All that somebody should know before saying yes.
@@ -187,9 +187,10 @@ async fn heard(client: &ApiClient) -> anyhow::Result<(Vec<OfferInfo>, usize)> {
     let deadline = Instant::now() + HEAR_OFFERS;
     let mut has_waited = false;
     loop {
-        let offers: Vec<OfferInfo> = client.get("/v1/offers?taken=true").await?;
+        let offers: Vec<OfferInfo> =
+            client.offers(&OffersWanted { taken: true, ..OffersWanted::default() }).await?;
         if offers.iter().any(|offer| !offer.mine) || Instant::now() > deadline {
-            let status: Status = client.get("/v1/status").await?;
+            let status: Status = client.status().await?;
             return Ok((offers, status.peers.len()));
         }
         if !has_waited {
@@ -206,7 +207,7 @@ async fn deposit(client: &ApiClient, amount: Amount) -> anyhow::Result<()> {
     let mut signals = Signals::new()?;
     let body = MoveTokens { amount };
     tokio::select! {
-        done = client.post::<_, Vec<Transaction>>("/v1/wallet/deposit", &body) => done.map(drop).map_err(Into::into),
+        done = client.deposit(&body) => done.map(drop).map_err(Into::into),
         _ = signals.next() => Err(Interrupted(format!(
             "{amount} may still go into the Market, and no bid was posted: see `sublet wallet balance`"
         ))

@@ -5,7 +5,9 @@ use serde::Serialize;
 use sublet_api::{
     client::{ApiClient, ClientError},
     reach::{ReachReport, Reached},
-    types::{Acknowledge, Amount, Condition, LeaseInfo, OfferInfo, Role, Severity, Status, Wallet},
+    types::{
+        Acknowledge, Amount, Condition, LeaseInfo, OfferInfo, OffersWanted, Role, Severity, Status, Wallet,
+    },
 };
 use sublet_base::wall;
 use sublet_market::amount::format_about;
@@ -65,7 +67,7 @@ async fn acknowledge(context: &Context, lease: Option<String>) -> anyhow::Result
         None => None,
     };
     let closed: Vec<Condition> = match Leases::open(context).await? {
-        Leases::Node(client) => client.post("/v1/conditions/acknowledge", &Acknowledge { subject }).await?,
+        Leases::Node(client) => client.acknowledge(&Acknowledge { subject }).await?,
         Leases::Remembered(memory) => {
             memory.store.acknowledge(subject.as_deref())?.into_iter().map(conditions::of_incident).collect()
         }
@@ -77,7 +79,7 @@ async fn acknowledge(context: &Context, lease: Option<String>) -> anyhow::Result
 /// The conditions of the node, or those that its store shows while none runs.
 async fn conditions_of(leases: &Leases) -> anyhow::Result<Vec<Condition>> {
     match leases {
-        Leases::Node(client) => match client.get("/v1/conditions").await {
+        Leases::Node(client) => match client.conditions().await {
             Err(ClientError::Refused(no)) if no.code == "not_found" || no.code == "chain" => {
                 Ok(vec![warning(
                     "node_outdated",
@@ -110,7 +112,7 @@ pub(super) async fn run(context: &Context, options: Options) -> anyhow::Result<(
 
 /// `None` while the node waits for its chain.
 async fn node_status(client: &ApiClient, needs: &mut Vec<Condition>) -> anyhow::Result<Option<Status>> {
-    match client.get("/v1/status").await {
+    match client.status().await {
         Err(ClientError::Refused(no)) if no.code == "chain" => {
             let remedy = "check chain.rpc_url in node.toml; leases and ssh work meanwhile";
             needs.push(problem("chain_down", no.error, remedy));
@@ -170,7 +172,7 @@ pub(super) async fn look(context: &Context) -> anyhow::Result<Standing> {
     if let (Some(client), Some(node)) = (&client, &node) {
         needs.extend(of_node(node));
         if node.provider {
-            let mine: Vec<OfferInfo> = client.get("/v1/offers").await?;
+            let mine: Vec<OfferInfo> = client.offers(&OffersWanted::default()).await?;
             let mine: Vec<OfferInfo> = mine.into_iter().filter(|offer| offer.mine).collect();
             offers = mine.len();
             needs.extend(of_selling(client, &mine).await?);
@@ -252,7 +254,7 @@ async fn of_selling(client: &ApiClient, mine: &[OfferInfo]) -> anyhow::Result<Ve
             "sublet offer post --price \"9 CTK/h\"",
         ));
     }
-    let reach: ReachReport = client.get("/v1/reach").await?;
+    let reach: ReachReport = client.reach().await?;
     if reach.reached == Reached::No {
         let remedy = reach.remedy.unwrap_or_else(|| "sublet node reach".into());
         needs.push(problem(

@@ -38,15 +38,15 @@ impl Token {
                     [Scope::Read, Scope::Trade, Scope::Wallet].into_iter().find(|one| one.as_str() == scope);
                 let new =
                     NewToken { name, scope: scope.unwrap_or(Scope::Read), expires_in: expires.as_secs() };
-                let made: TokenMade = client.post("/v1/tokens", &new).await?;
+                let made: TokenMade = client.create_token(&new).await?;
                 context.output.print(&made, |made| made.token.clone())
             }
             Self::List => {
-                let tokens: Vec<TokenInfo> = client.get("/v1/tokens").await?;
+                let tokens: Vec<TokenInfo> = client.tokens().await?;
                 context.output.print(&tokens, |tokens| list(tokens))
             }
             Self::Revoke { name } => {
-                let gone: TokenInfo = client.delete(&format!("/v1/tokens/{name}")).await?;
+                let gone: TokenInfo = client.revoke_token(&name).await?;
                 context.output.print(&gone, |gone| format!("the token {} is refused from now on", gone.name))
             }
         }

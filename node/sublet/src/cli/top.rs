@@ -4,12 +4,13 @@
 
 use std::{
     io::{self, IsTerminal as _, Write as _},
+    num::NonZeroU32,
     time::Duration,
 };
 
 use clap::Args;
 use serde::Serialize;
-use sublet_api::types::{Event, LeaseInfo, OfferInfo};
+use sublet_api::types::{Event, LeaseInfo, LeasesWanted, OfferInfo, OffersWanted};
 use tokio::signal::unix::{SignalKind, signal};
 
 use super::{
@@ -22,7 +23,7 @@ use super::{
 };
 
 /// Offers that are shown at most, the cheapest.
-const MOST_OFFERS: usize = 20;
+const MOST_OFFERS: u32 = 20;
 /// Lines for offers and for events at least, headings included, if the screen has any left.
 const LEAST_LINES: usize = 6;
 /// Another screen than the one that commands are typed on, without a cursor.
@@ -89,9 +90,11 @@ impl Sight {
     async fn take(context: &Context) -> anyhow::Result<Self> {
         let client = context.client()?;
         let status = status::look(context).await?;
-        let leases = client.get("/v1/leases?open=true").await?;
-        let offers = client.get(&format!("/v1/offers?limit={MOST_OFFERS}")).await?;
-        let events = client.get("/v1/events/last").await?;
+        let leases = client.leases(&LeasesWanted { open: Some(true), ..LeasesWanted::default() }).await?;
+        let offers = client
+            .offers(&OffersWanted { limit: NonZeroU32::new(MOST_OFFERS), ..OffersWanted::default() })
+            .await?;
+        let events = client.last_events().await?;
         Ok(Self { status, leases, offers, events })
     }
 

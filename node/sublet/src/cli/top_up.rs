@@ -37,8 +37,8 @@ impl TopUp {
         note("waiting for the chain…");
         let (done, funded_until) = match door {
             Door::Node(client) => {
-                let done = client.post(&format!("/v1/leases/{id}/top-up"), &Body { seconds }).await?;
-                let lease: LeaseInfo = client.get(&format!("/v1/leases/{id}")).await?;
+                let done = client.top_up(id, &Body { seconds }).await?;
+                let lease: LeaseInfo = client.lease(id).await?;
                 (done, lease.funded_until)
             }
             Door::Chain(straight) => straight.top_up(id, seconds).await?,

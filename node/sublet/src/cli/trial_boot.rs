@@ -19,14 +19,14 @@ const PATIENCE: Duration = Duration::from_secs(900);
 pub(super) async fn wait(client: &ApiClient, series: &str) -> anyhow::Result<()> {
     let (started, mut is_told) = (Instant::now(), false);
     while started.elapsed() < PATIENCE {
-        let conditions: Vec<Condition> = match client.get("/v1/conditions").await {
+        let conditions: Vec<Condition> = match client.conditions().await {
             // A running node of an earlier release has neither the route nor trial boots.
             Err(ClientError::Refused(no)) if no.code == "not_found" => return Ok(()),
             all => all?,
         };
         let find = |kind: &str| conditions.iter().find(|one| one.kind == kind && one.subject == series);
         if let Some(failed) = find("trial_boot_failed") {
-            let _: serde_json::Value = client.delete(&format!("/v1/offers/{series}")).await?;
+            client.cancel_offer(series).await?;
             return Err(
                 Refused(format!("nothing was offered, as a lease would fail: {}", failed.what)).into()
             );

@@ -7,7 +7,7 @@ use clap::Args;
 use serde_json::json;
 use sublet_api::{
     client::ApiClient,
-    types::{Amount, MoveTokens, Status, Transaction, Wallet},
+    types::{Amount, MoveTokens, Status, Wallet},
 };
 use sublet_chain::{ChainError, Deployment};
 
@@ -105,7 +105,7 @@ impl Up {
 
     /// Sees to it that there is gas money, and that the Market holds what was asked for, or as much of it as the wallet has.
     async fn fund(&self, context: &Context, client: &ApiClient) -> anyhow::Result<Wallet> {
-        let mut wallet: Wallet = client.get("/v1/wallet").await?;
+        let mut wallet: Wallet = client.wallet().await?.base;
         let missing = |wallet: &Wallet| self.deposit.saturating_sub(wallet.free.0);
         // Only the maker's own home moves its tokens.
         if wallet.operator.is_some() {
@@ -113,7 +113,7 @@ impl Up {
         }
         if wallet.gas_wei.0 == 0 || wallet.wallet.0 < missing(&wallet) {
             match faucet::fill(context, missing(&wallet).max(faucet::TOKENS)).await {
-                Ok(_) => wallet = client.get("/v1/wallet").await?,
+                Ok(_) => wallet = client.wallet().await?.base,
                 Err(error) if matches!(error.downcast_ref(), Some(ChainError::NotADevnet { .. })) => {}
                 Err(error) => return Err(error),
             }
@@ -126,8 +126,8 @@ impl Up {
         if amount > 0 {
             note(format!("moving {} into the Market…", Amount(amount)));
             let body = MoveTokens { amount: Amount(amount) };
-            let _: Vec<Transaction> = client.post("/v1/wallet/deposit", &body).await?;
-            wallet = client.get("/v1/wallet").await?;
+            client.deposit(&body).await?;
+            wallet = client.wallet().await?.base;
         }
         Ok(wallet)
     }
@@ -150,7 +150,7 @@ fn how_to_pay_in(context: &Context, wallet: &Wallet) -> String {
 async fn hear_offers(client: &ApiClient) -> anyhow::Result<Status> {
     let deadline = Instant::now() + HEAR_OFFERS;
     loop {
-        let status: Status = client.get("/v1/status").await?;
+        let status: Status = client.status().await?;
         if status.book.offers > 0 || Instant::now() > deadline {
             return Ok(status);
         }

@@ -120,7 +120,7 @@ impl UsageCommand {
                 })
             }
             Self::Anchor => {
-                let done: AnchorInfo = context.client()?.post("/v1/usage/anchor", &()).await?;
+                let done: AnchorInfo = context.client()?.anchor_usage().await?;
                 context.output.print(&done, |done| match (done.root, done.tx) {
                     (Some(root), Some(tx)) => {
                         format!("{} records are anchored under {root} by {tx}", done.records)
@@ -144,7 +144,7 @@ async fn records(context: &Context, lease: &str) -> anyhow::Result<UsageChain> {
     let leases = Leases::open(context).await?;
     let id = leases.find(lease).await?.id;
     match &leases {
-        Leases::Node(client) => Ok(client.get(&format!("/v1/leases/{id}/usage/records")).await?),
+        Leases::Node(client) => Ok(client.usage_records(id).await?),
         Leases::Remembered(memory) => {
             let domain = deployment(context)?.domain();
             usage::chain(&memory.store, domain, id)?.ok_or_else(|| anyhow::anyhow!(no_such_lease(id)))
@@ -156,9 +156,7 @@ async fn prove(context: &Context, lease: &str, number: u64) -> anyhow::Result<Us
     let leases = Leases::open(context).await?;
     let id = leases.find(lease).await?.id;
     match &leases {
-        Leases::Node(client) => {
-            Ok(client.get(&format!("/v1/leases/{id}/usage/records/{number}/proof")).await?)
-        }
+        Leases::Node(client) => Ok(client.usage_proof(id, number).await?),
         Leases::Remembered(memory) => Ok(anchors::prove(&memory.store, &deployment(context)?, id, number)?),
     }
 }

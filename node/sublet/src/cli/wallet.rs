@@ -176,7 +176,7 @@ impl Points {
             None => context.maker().await?,
         };
         let points: FullPoints = match context.node_if_running().await? {
-            Some(client) => client.get(&format!("/v1/points/{address}")).await?,
+            Some(client) => client.points(address).await?,
             None => crate::http::wallet::reputation(&context.reader().await?.1, address).await?,
         };
         context.output.print(&points, |points| {

@@ -6,7 +6,7 @@
 use std::path::{Path, PathBuf};
 
 use sublet_adapter_hypervisor::Network;
-use sublet_api::types::{Amount, MoveTokens, OfferInfo, PostOffer, Transaction};
+use sublet_api::types::{Amount, MoveTokens, PostOffer, Transaction};
 use sublet_market::{OfferTerms, Resources, Traits, amount::BASE_UNITS_PER_CTK};
 
 use super::{Devnet, DevnetError, NodeProcess, process::ProcessError};
@@ -89,7 +89,7 @@ pub(super) fn emulated_host(images_dir: PathBuf, capacity: Resources) -> Provide
 
 /// Posts an offer through a provider's node.
 pub(super) async fn post_offer(node: &NodeProcess, offer: &PostOffer) -> Result<(), ProcessError> {
-    let _: OfferInfo = node.client()?.post("/v1/offers", offer).await?;
+    node.client()?.post_offer(offer).await?;
     Ok(())
 }
 
@@ -113,7 +113,7 @@ pub fn offer_of(unit: Resources, price_per_second: u64, burn: bool) -> PostOffer
 pub async fn deposit(node: &NodeProcess, amount: u128) -> Result<Vec<Transaction>, DevnetError> {
     let body = MoveTokens { amount: Amount(amount) };
     let client = node.client().map_err(ProcessError::Api)?;
-    Ok(client.post("/v1/wallet/deposit", &body).await.map_err(ProcessError::Api)?)
+    Ok(client.deposit(&body).await.map_err(ProcessError::Api)?)
 }
 
 /// An images folder in which the demo's image has another name.

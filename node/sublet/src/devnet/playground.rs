@@ -9,7 +9,7 @@ use std::{fs, path::Path, time::Duration};
 use alloy::signers::local::PrivateKeySigner;
 use anyhow::Context as _;
 use futures::future::try_join_all;
-use sublet_api::types::{OfferInfo, PostOffer};
+use sublet_api::types::{OffersWanted, PostOffer};
 use sublet_base::{
     home::{Home, write_atomic},
     port::free_port,
@@ -216,7 +216,7 @@ fn node<'a>(net: &'a Devnet, name: &str) -> Result<&'a NodeProcess, DevnetError>
 async fn wait_for_offers(buyer: &NodeProcess) -> anyhow::Result<()> {
     let client = buyer.client()?;
     let arrived = async {
-        while client.get::<Vec<OfferInfo>>("/v1/offers").await?.len() < SELLERS.len() + HOSTS.len() {
+        while client.offers(&OffersWanted::default()).await?.len() < SELLERS.len() + HOSTS.len() {
             tokio::time::sleep(POLL).await;
         }
         anyhow::Ok(())

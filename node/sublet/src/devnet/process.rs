@@ -114,7 +114,7 @@ impl NodeProcess {
         let deadline = Instant::now() + START_LIMIT;
         loop {
             if let Ok(client) = self.client()
-                && client.get::<Status>("/v1/status").await.is_ok()
+                && client.status().await.is_ok()
             {
                 return Ok(());
             }
@@ -160,7 +160,7 @@ impl NodeProcess {
 
     /// How it is.
     pub async fn status(&self) -> Result<Status, ProcessError> {
-        Ok(self.client()?.get("/v1/status").await?)
+        Ok(self.client()?.status().await?)
     }
 
     /// The process id.

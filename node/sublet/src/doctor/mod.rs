@@ -9,8 +9,7 @@ mod money;
 
 use std::time::Duration;
 
-use schemars::JsonSchema;
-use serde::Serialize;
+pub use sublet_api::types::{Finding, Verdict};
 use sublet_api::{
     reach::{ReachReport, Reached},
     types::Status,
@@ -24,49 +23,6 @@ pub use self::money::{funds, gas};
 const CLOCK_TOLERANCE: u64 = 15;
 /// No chain in use takes so long for a block.
 const OLD_HEAD: u64 = 120;
-
-/// How serious a finding is.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, JsonSchema)]
-#[serde(rename_all = "snake_case")]
-pub enum Verdict {
-    /// It works.
-    Ok,
-    /// It works now, and something should be done.
-    Warning,
-    /// It keeps the node from its work.
-    Failed,
-    /// It could not be looked at.
-    Skipped,
-}
-
-/// What one look has found.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, JsonSchema)]
-pub struct Finding {
-    /// What was looked at.
-    pub part: &'static str,
-    /// How it is.
-    pub verdict: Verdict,
-    /// What was seen.
-    pub detail: String,
-    /// What to do, if anything.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub remedy: Option<String>,
-}
-
-impl Finding {
-    pub(crate) fn ok(part: &'static str, detail: impl Into<String>) -> Self {
-        Self { part, verdict: Verdict::Ok, detail: detail.into(), remedy: None }
-    }
-
-    pub(crate) fn of(
-        part: &'static str,
-        verdict: Verdict,
-        detail: impl Into<String>,
-        remedy: impl Into<String>,
-    ) -> Self {
-        Self { part, verdict, detail: detail.into(), remedy: Some(remedy.into()) }
-    }
-}
 
 /// Whether a peer's word for itself, `sublet/0.2.0`, names a newer release than this one.
 #[must_use]

@@ -2,28 +2,31 @@
 
 use alloy_primitives::{Address, B256};
 use axum::{
-    Json, Router,
+    Json,
     extract::{Path, State},
-    routing::{get, post},
 };
-use sublet_api::types::{
-    AddCredential, CredentialInfo, Identity, IssueCredential, NamedParty, PresentCredential, Presented,
-    Revoked,
+use sublet_api::{
+    endpoints as api,
+    types::{
+        AddCredential, CredentialInfo, Identity, IssueCredential, NamedParty, PresentCredential, Presented,
+        Revoked,
+    },
 };
 use sublet_engine::{EngineError, credentials::NewCredential};
 use sublet_identity::{Credential, Did, Reference, WebKeys, issuer_name};
 use sublet_store::HeldCredential;
 
-use super::{ApiError, ApiState};
+use super::{ApiError, ApiState, routes::Routes};
 
-pub(super) fn routes() -> Router<ApiState> {
-    Router::new()
-        .route("/v1/identity", get(identity))
-        .route("/v1/credentials", get(list).post(issue))
-        .route("/v1/credentials/held", post(add))
-        .route("/v1/credentials/{id}", get(show))
-        .route("/v1/credentials/{id}/present", post(present))
-        .route("/v1/credentials/{id}/revoke", post(revoke))
+pub(super) fn routes() -> Routes<ApiState> {
+    Routes::new()
+        .serve(api::identity(), identity)
+        .serve(api::credentials(), list)
+        .serve(api::issue_credential(), issue)
+        .serve(api::add_credential(), add)
+        .serve(api::credential(), show)
+        .serve(api::present_credential(), present)
+        .serve(api::revoke_credential(), revoke)
 }
 
 async fn identity(State(state): State<ApiState>) -> Result<Json<Identity>, ApiError> {

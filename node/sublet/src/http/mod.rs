@@ -17,6 +17,7 @@ mod drain;
 pub(crate) mod end_cost;
 mod events;
 mod grants;
+mod handlers;
 mod health;
 mod hello;
 pub(crate) mod leases;
@@ -32,6 +33,7 @@ mod peers;
 mod ports;
 mod reach;
 mod refusal;
+mod routes;
 mod store;
 mod terminal;
 mod tunnel;
@@ -48,7 +50,6 @@ use axum::{
     http::{HeaderValue, StatusCode, header},
     middleware::{self, Next, map_response},
     response::{IntoResponse, Response},
-    routing::{delete, get, post},
 };
 use sublet_api::types::{BookSize, ErrorBody, Problem, Status};
 use sublet_base::home::{Home, HomeError, write_atomic};
@@ -59,7 +60,7 @@ use tokio_util::sync::CancellationToken;
 
 pub(crate) use self::access::shows;
 pub use self::doors::Doors;
-use self::{access::Access, doors::OverTls, events::Feed, visitors::Visitors};
+use self::{access::Access, doors::OverTls, events::Feed, routes::Routes, visitors::Visitors};
 use crate::{doctor, tls::TlsError};
 
 /// The largest request body: a bid with 16 ssh keys is below 20 KiB.
@@ -132,7 +133,7 @@ pub fn serve(
     let feed = Feed::new()?;
     let watcher = events::watch(state.clone(), Arc::clone(&feed), stop.clone());
     let awake = middleware::from_fn_with_state(state.clone(), wake_watcher);
-    let routes = router(state).layer(awake).merge(events::routes(feed, stop.clone()));
+    let routes = handlers::all().with_state(state).layer(awake).merge(events::routes(feed, stop.clone()));
     let (address, server) = serve_routes(doors, &home, routes, open, visitors, stop)?;
     Ok((address, async {
         tokio::join!(server, watcher);
@@ -149,7 +150,7 @@ async fn wake_watcher(State(state): State<ApiState>, request: Request, next: Nex
 fn serve_routes(
     doors: Doors,
     home: &Home,
-    routes: Router,
+    routes: Routes,
     open: Router,
     visitors: Visitors,
     stop: CancellationToken,
@@ -177,111 +178,6 @@ async fn for_no_other_site(mut response: Response) -> Response {
     headers.insert(header::X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
     headers.entry(header::CACHE_CONTROL).or_insert(HeaderValue::from_static("no-store"));
     response
-}
-
-fn router(state: ApiState) -> Router {
-    Router::new()
-        .route("/v1/openapi.json", get(|| async { Json(openapi::document()) }))
-        .route("/v1/status", get(status))
-        .route("/v1/reach", get(reach::show))
-        .route("/v1/book/digest", get(book::digest))
-        .route("/v1/peers/history", get(peers::history))
-        .route("/v1/wallet", get(wallet::show))
-        .route("/v1/wallet/deposit", post(wallet::deposit))
-        .route("/v1/wallet/withdraw", post(wallet::withdraw))
-        .route("/v1/wallet/send", post(wallet::send))
-        .route("/v1/wallet/operators", post(wallet::set_operator))
-        .route("/v1/wallet/operators/{key}", get(wallet::operator))
-        .route("/v1/points/{address}", get(wallet::points))
-        .route("/v1/store/copy", post(store::copy))
-        .route("/v1/nets", get(nets::list).post(nets::create))
-        .route("/v1/nets/{name}", delete(nets::remove))
-        .route("/v1/prices", get(book::prices))
-        .merge(documents())
-        .merge(credentials::routes())
-        .merge(roles())
-        .merge(accounts())
-        .route("/v1/offers", get(offers::list).post(offers::create))
-        .route("/v1/offers/{series}", post(offers::change).delete(offers::cancel))
-        .route("/v1/offers/{series}/try", post(offers::try_one))
-        .route("/v1/provider", get(offers::selling))
-        .route("/v1/provider/drain", get(drain::show).post(drain::begin).delete(drain::end))
-        .route("/v1/health", get(health::show))
-        .route("/v1/conditions", get(conditions::list))
-        .route("/v1/conditions/acknowledge", post(conditions::acknowledge))
-        .route("/v1/bids", get(bids::list).post(bids::create))
-        .route("/v1/bids/check", post(bids::check))
-        .route("/v1/bids/{id}", get(bids::show).delete(bids::cancel))
-        .route("/v1/leases", get(leases::list))
-        .route("/v1/leases/{id}", get(leases::show))
-        .route("/v1/leases/{id}/console", get(leases::console))
-        .route("/v1/leases/{id}/power", post(machine::power))
-        .route("/v1/leases/{id}/snapshots", get(machine::snapshots).post(machine::take_snapshot))
-        .route("/v1/leases/{id}/snapshots/{name}", delete(machine::delete_snapshot))
-        .route("/v1/leases/{id}/snapshots/{name}/restore", post(machine::restore_snapshot))
-        .route("/v1/leases/{id}/connect/{port}", get(tunnel::connect))
-        .route("/v1/leases/{id}/terminal", get(terminal::open))
-        .route("/v1/leases/{id}/tickets", get(ports::tickets).post(ports::share))
-        .route("/v1/leases/{id}/tickets/{ticket}", delete(ports::unshare))
-        .route("/v1/leases/{id}/ports", get(ports::published).post(ports::publish))
-        .route("/v1/leases/{id}/ports/{port}", delete(ports::unpublish))
-        .route("/v1/tickets/{ticket}/connect", get(tunnel::connect_as_guest))
-        .route("/v1/leases/{id}/connect/console", get(tunnel::console))
-        .route("/v1/leases/{id}/connect/snapshots", get(tunnel::snapshots))
-        .route("/v1/leases/{id}/connect/udp/{port}", get(tunnel::connect_udp))
-        .route("/v1/leases/{id}/usage", get(leases::usage))
-        .route("/v1/leases/{id}/uptime", get(leases::uptime))
-        .route("/v1/leases/{id}/isolate", post(leases::isolate))
-        .route("/v1/leases/{id}/revive", post(leases::revive))
-        .route("/v1/leases/{id}/migrate", post(machine::migrate))
-        .route("/v1/leases/{id}/close", get(end_cost::close).post(leases::close))
-        .route("/v1/leases/{id}/reject", get(end_cost::reject).post(leases::reject))
-        .route("/v1/leases/{id}/top-up", post(leases::top_up))
-        .fallback(|| async { ApiError::not_found("no such path: see docs/api.md") })
-        .layer(axum::extract::DefaultBodyLimit::max(MAX_BODY_BYTES))
-        .with_state(state)
-}
-
-/// What machines have used, and what that has cost.
-fn accounts() -> Router<ApiState> {
-    Router::new()
-        .route("/v1/leases/{id}/usage/records", get(usage::records))
-        .route("/v1/leases/{id}/usage/records/{number}/proof", get(usage::proof))
-        .route("/v1/bills/{month}", get(bills::show))
-        .route("/v1/bills/{month}/csv", get(bills::csv))
-        .route("/v1/bills/{month}/focus", get(bills::focus))
-        .route("/v1/budget", get(bills::budget).post(bills::set_budget))
-        .route("/v1/usage/anchor", post(usage::anchor))
-}
-
-/// What takes whole documents.
-fn documents() -> Router<ApiState> {
-    Router::new()
-        .route("/v1/wallet/infra", post(wallet::infra))
-        .route("/v1/applications", get(applications::list))
-        .route("/v1/applications/{application}", get(applications::show))
-        .route("/v1/applications/{application}/votes", post(applications::vote))
-        .route("/v1/applications/{application}/proposals/{proposal}/execute", post(applications::execute))
-        .route("/v1/plans", post(deployments::plan))
-        .route("/v1/deployments", get(deployments::list).post(deployments::apply))
-        .route("/v1/deployments/{name}", get(deployments::show).delete(deployments::destroy))
-        .route("/v1/deployments/{name}/machines", post(deployments::take_over))
-        .layer(axum::extract::DefaultBodyLimit::max(MAX_DOCUMENT_BODY_BYTES))
-}
-
-/// What others may do on leases.
-fn roles() -> Router<ApiState> {
-    Router::new()
-        .route("/v1/leases/{id}/grants", get(grants::of_lease).post(grants::add))
-        .route("/v1/leases/{id}/grants/{address}", delete(grants::revoke))
-        .route("/v1/leases/{id}/login", post(grants::log_in))
-        .route("/v1/grants", get(grants::to_us))
-        .route("/v1/organisations", get(grants::organisations).post(grants::create_organisation))
-        .route("/v1/organisations/{address}", get(grants::show_organisation))
-        .route("/v1/organisations/{address}/members", post(grants::set_member))
-        .route("/v1/organisations/{address}/agreements", post(grants::agree))
-        .route("/v1/councils", post(grants::create_council))
-        .route("/v1/audit/{number}", get(grants::audit))
 }
 
 async fn status(State(state): State<ApiState>) -> Result<Json<Status>, ApiError> {

@@ -8,9 +8,11 @@ use axum::{
     Json, Router,
     extract::{Path, State},
     http::StatusCode,
-    routing::{get, post},
 };
-use sublet_api::types::{Condition, LeaseInfo, StoreCopy};
+use sublet_api::{
+    endpoints as api,
+    types::{Condition, LeaseInfo, StoreCopy},
+};
 use sublet_base::{home::Home, wall};
 use sublet_market::LeaseState;
 use sublet_store::Store;
@@ -20,6 +22,7 @@ use tokio_util::sync::CancellationToken;
 use super::{
     ApiError, Doors, ServeError,
     leases::{Records, no_such_lease},
+    routes::Routes,
     serve_routes, store,
     visitors::Visitors,
 };
@@ -46,11 +49,11 @@ pub fn serve(
     stop: CancellationToken,
 ) -> Result<(SocketAddr, impl Future<Output = ()>), ServeError> {
     let home = memory.home.clone();
-    let routes = Router::new()
-        .route("/v1/leases", get(list))
-        .route("/v1/leases/{id}", get(show))
-        .route("/v1/conditions", get(conditions))
-        .route("/v1/store/copy", post(copy))
+    let routes = Routes::new()
+        .serve(api::leases(), list)
+        .serve(api::lease(), show)
+        .serve(api::conditions(), conditions)
+        .serve(api::copy_store(), copy)
         .fallback(refuse)
         .with_state(memory);
     serve_routes(doors, &home, routes, open, visitors, stop)

@@ -214,7 +214,7 @@ async fn order(
                 data: order.data,
                 stake: Amount(order.stake),
             };
-            Ok(client.post("/v1/wallet/infra", &body).await?)
+            Ok(client.send_to_application(&body).await?)
         }
         Door::Chain(straight) => Ok(transactions(&straight.chain.carry_out(&order).await?)),
     }

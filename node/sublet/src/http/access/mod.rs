@@ -13,16 +13,19 @@ use std::{net::SocketAddr, sync::Arc};
 use alloy_primitives::{B256, keccak256};
 use axum::{
     Router,
-    extract::{Request, State},
+    extract::{MatchedPath, Request, State},
     http::{HeaderMap, Method, StatusCode, header},
     middleware::{self, Next},
     response::{IntoResponse as _, Response},
 };
-use sublet_api::types::Scope;
+use sublet_api::{
+    endpoints::{Description, Needs},
+    types::Scope,
+};
 use sublet_base::home::{Home, HomeError};
 
 use self::{sessions::Sessions, tokens::Tokens};
-use super::ApiError;
+use super::{ApiError, routes::Routes};
 
 /// Where the page of a session says its half of it.
 const PAGE_HEADER: &str = "x-sublet-page";
@@ -57,10 +60,11 @@ impl Access {
     }
 
     /// Closes `routes`, and what belongs to access itself, to those who may not ask it.
-    pub(super) fn guard(self: &Arc<Self>, routes: Router) -> Router {
-        let routes = routes.merge(sessions::guarded(self)).merge(tokens::routes(self));
-        let routes = routes.layer(middleware::from_fn_with_state(Arc::clone(self), authorize));
-        routes.merge(sessions::open(self))
+    pub(super) fn guard(self: &Arc<Self>, routes: Routes) -> Router {
+        let (routes, served) = routes.merge(sessions::guarded(self)).merge(tokens::routes(self)).into_parts();
+        let routes =
+            routes.layer(middleware::from_fn_with_state((Arc::clone(self), Arc::from(served)), authorize));
+        routes.merge(sessions::open(self).into_parts().0)
     }
 
     fn caller(&self, headers: &HeaderMap) -> Option<Caller> {
@@ -91,46 +95,30 @@ pub(crate) fn shows(headers: &HeaderMap, token: &str) -> bool {
     digest(bearer(headers).unwrap_or_default()) == digest(token)
 }
 
-/// The least scope that a request needs.
-pub(super) fn needed(method: &Method, path: &str) -> Scope {
-    let of_wallet = [
-        "/v1/wallet",
-        "/v1/store",
-        "/v1/tokens",
-        "/v1/console",
-        "/v1/budget",
-        "/v1/credentials",
-        "/v1/organisations",
-        "/v1/applications",
-        "/v1/councils",
-    ];
-    let into_machines =
-        path.contains("/connect/") || path.ends_with("/connect") || path.ends_with("/terminal");
-    let looks = (method == Method::GET || method == Method::HEAD) && !into_machines;
-    match of_wallet.iter().any(|area| path.starts_with(area)) {
-        // What others say of somebody may be private.
-        true if !looks || path.starts_with("/v1/tokens") || path.starts_with("/v1/credentials") => {
-            Scope::Wallet
-        }
-        _ if looks => Scope::Read,
-        _ => Scope::Trade,
+/// What a request needs, by the declaration of the route that it has matched.
+fn needs(served: &[Description], request: &Request) -> Needs {
+    let method = if request.method() == Method::HEAD { &Method::GET } else { request.method() };
+    let path = request.extensions().get::<MatchedPath>().map(MatchedPath::as_str);
+    match served.iter().find(|endpoint| Some(endpoint.path) == path && endpoint.method == method) {
+        Some(endpoint) => endpoint.needs,
+        // It ends in an error. Even so, a read token may not use up the room for idempotency keys.
+        None if method == Method::GET => Needs::Read,
+        None => Needs::Trade,
     }
 }
 
-/// Whether a request makes a way in that goes on when the one that asks is closed. Only the home's own token may: else whoever
-/// has stolen another would keep what it has made by it.
-fn makes_a_way_in(method: &Method, path: &str) -> bool {
-    method == Method::POST && ["/v1/tokens", "/v1/console/links"].contains(&path)
-}
-
-async fn authorize(State(access): State<Arc<Access>>, mut request: Request, next: Next) -> Response {
+async fn authorize(
+    State((access, served)): State<(Arc<Access>, Arc<[Description]>)>,
+    mut request: Request,
+    next: Next,
+) -> Response {
     let Some(caller) = access.caller(request.headers()) else {
         let text = "the bearer token is missing, wrong or expired: use the one in the file api.token of the node's home; \
                     in a browser, run `sublet console` and open its link";
         return ApiError::new(StatusCode::UNAUTHORIZED, "unauthorized", text).into_response();
     };
-    let needed = needed(request.method(), request.uri().path());
-    if caller.scope < needed {
+    let needs = needs(&served, &request);
+    if let Some(needed) = needs.scope().filter(|needed| caller.scope < *needed) {
         let text = format!(
             "this token may only {}, and this needs the scope {}: make one with `sublet token create --scope {1}`",
             caller.scope.as_str(),
@@ -138,7 +126,7 @@ async fn authorize(State(access): State<Arc<Access>>, mut request: Request, next
         );
         return ApiError::new(StatusCode::FORBIDDEN, "forbidden", &text).into_response();
     }
-    if caller.id != access.owner && makes_a_way_in(request.method(), request.uri().path()) {
+    if caller.id != access.owner && needs == Needs::HomeToken {
         let text = "only the home's own token makes tokens and links of the console: run `sublet token create` or `sublet console` \
                     on the node's host";
         return ApiError::new(StatusCode::FORBIDDEN, "forbidden", text).into_response();

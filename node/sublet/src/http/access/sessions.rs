@@ -7,17 +7,19 @@ use std::{
 
 use alloy_primitives::{B256, hex};
 use axum::{
-    Extension, Json, Router,
+    Extension, Json,
     extract::{DefaultBodyLimit, State},
     http::{HeaderMap, HeaderValue, StatusCode, header},
     response::{IntoResponse as _, Response},
-    routing::{delete, post},
 };
-use sublet_api::types::{ConsoleLink, LogIn, Session};
+use sublet_api::{
+    endpoints as api,
+    types::{ConsoleLink, LogIn, Session},
+};
 use sublet_base::{home, wall};
 
 use super::{Access, PAGE_HEADER, PAGE_PROTOCOL, digest};
-use crate::http::{ApiError, doors::OverTls};
+use crate::http::{ApiError, doors::OverTls, routes::Routes};
 
 /// A link is opened as soon as it is printed, or copied by hand.
 const LINK_SECONDS: u64 = 300;
@@ -143,17 +145,17 @@ fn page_key(headers: &HeaderMap) -> Option<&str> {
 }
 
 /// For those who are let in already.
-pub(super) fn guarded(access: &Arc<Access>) -> Router {
-    Router::new()
-        .route("/v1/console/links", post(make_link))
-        .route("/v1/console/session", delete(log_out))
+pub(super) fn guarded(access: &Arc<Access>) -> Routes {
+    Routes::new()
+        .serve(api::create_console_link(), make_link)
+        .serve(api::end_session(), log_out)
         .with_state(Arc::clone(access))
 }
 
 /// For whoever has a link.
-pub(super) fn open(access: &Arc<Access>) -> Router {
-    Router::new()
-        .route("/v1/console/session", post(log_in))
+pub(super) fn open(access: &Arc<Access>) -> Routes {
+    Routes::new()
+        .serve(api::open_session(), log_in)
         .layer(DefaultBodyLimit::max(MAX_KEY_BYTES))
         .with_state(Arc::clone(access))
 }

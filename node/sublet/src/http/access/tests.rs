@@ -1,11 +1,14 @@
-use axum::{Json, body::Body, http::request::Builder, routing::get};
-use sublet_api::types::{ConsoleLink, Session, TokenMade};
+use axum::{Json, body::Body, http::request::Builder};
+use sublet_api::{
+    endpoints as api,
+    types::{ConsoleLink, Session, TokenMade},
+};
 use sublet_base::home::{WalletFile, write_atomic};
 use tower::ServiceExt as _;
 
 use super::*;
 use crate::{
-    http::{refusal, visitors::Visitors},
+    http::{events, handlers, refusal, visitors::Visitors},
     metrics::requests::RequestCounters,
 };
 
@@ -13,6 +16,7 @@ use crate::{
 struct Node {
     _dir: tempfile::TempDir,
     app: Router,
+    access: Arc<Access>,
     token: String,
 }
 
@@ -36,13 +40,18 @@ impl Node {
         home.create(&WalletFile::Elsewhere).unwrap();
         write_atomic(&home.config(), "", 0o600).unwrap();
         let access = Access::new(&home, SocketAddr::from(([127, 0, 0, 1], 4000)), None).unwrap();
-        let echo = || async { Json("done") };
-        let routes = Router::new()
-            .route("/v1/leases", get(echo).post(echo))
-            .route("/v1/wallet/deposit", axum::routing::post(echo));
+        let echo = || async { Json("done").into_response() };
+        let routes = Routes::new()
+            .serve(api::leases(), echo)
+            .serve(api::post_bid(), echo)
+            .serve(api::deposit(), echo)
+            .serve(api::credential(), echo)
+            .serve(api::connect_tcp(), echo)
+            .serve(api::deployment(), echo)
+            .fallback(echo);
         let app = access.guard(routes).layer(middleware::from_fn(refusal::in_json));
         let app = Visitors::new(&[], RequestCounters::unregistered()).guard(app);
-        Self { _dir: dir, app, token: home.token().unwrap().to_string() }
+        Self { _dir: dir, app, access, token: home.token().unwrap().to_string() }
     }
 
     async fn ask(&self, request: Builder, body: &str) -> Answer {
@@ -52,7 +61,7 @@ impl Node {
         let response = self.app.clone().oneshot(request.unwrap()).await.unwrap();
         let (status, headers) = (response.status().as_u16(), response.headers().clone());
         let body = axum::body::to_bytes(response.into_body(), 65_536).await.unwrap();
-        Answer { status, headers, body: serde_json::from_slice(&body).unwrap() }
+        Answer { status, headers, body: serde_json::from_slice(&body).unwrap_or_default() }
     }
 
     fn owner(&self, method: &str, path: &str) -> Builder {
@@ -89,7 +98,7 @@ async fn a_link_opens_one_session_and_works_once() {
     let node = Node::new();
     let key = node.key().await;
     let (cookie, page_key) = node.log_in(&key).await.unwrap();
-    assert_eq!(node.ask(page("POST", "/v1/leases", &cookie, &page_key), "").await.status, 200);
+    assert_eq!(node.ask(page("POST", "/v1/bids", &cookie, &page_key), "").await.status, 200);
     let again = node.log_in(&key).await.unwrap_err();
     assert_eq!(again.status, 401);
     assert!(again.body["detail"].as_str().unwrap().contains("sublet console"), "{}", again.body);
@@ -104,7 +113,7 @@ async fn half_a_session_is_none() {
     let node = Node::new();
     let (cookie, page_key) = node.log_in(&node.key().await).await.unwrap();
     let (other, _) = node.log_in(&node.key().await).await.unwrap();
-    let forged = Request::builder().method("POST").uri("/v1/leases").header("cookie", &cookie);
+    let forged = Request::builder().method("POST").uri("/v1/bids").header("cookie", &cookie);
     assert_eq!(node.ask(forged, "").await.status, 401, "only the cookie");
     let without = Request::builder().uri("/v1/leases").header("x-sublet-page", &page_key);
     assert_eq!(node.ask(without, "").await.status, 401, "only the page's key");
@@ -131,7 +140,15 @@ async fn a_token_does_what_its_scope_allows_until_it_is_revoked() {
         Request::builder().method(method).uri(path).header("authorization", token)
     };
     assert_eq!(node.ask(with("GET", "/v1/leases"), "").await.status, 200);
-    for (method, path) in [("POST", "/v1/leases"), ("POST", "/v1/wallet/deposit"), ("GET", "/v1/tokens")] {
+    assert_eq!(node.ask(with("GET", "/v1/deployments/terminal"), "").await.status, 200, "only a name");
+    assert_eq!(node.ask(with("HEAD", "/v1/credentials/0x1"), "").await.status, 403);
+    for (method, path) in [
+        ("GET", "/v1/leases/0x1/connect/22"),
+        ("POST", "/v1/unknown"),
+        ("POST", "/v1/bids"),
+        ("POST", "/v1/wallet/deposit"),
+        ("GET", "/v1/tokens"),
+    ] {
         let refused = node.ask(with(method, path), "").await;
         assert_eq!((refused.status, refused.body["code"].as_str()), (403, Some("forbidden")), "{path}");
     }
@@ -157,20 +174,24 @@ async fn what_is_stolen_cannot_make_another_way_in() {
 }
 
 #[test]
-fn what_leads_into_machines_or_moves_tokens_needs_more_than_reading() {
-    for (method, path, scope) in [
-        (Method::GET, "/v1/wallet", Scope::Read),
-        (Method::POST, "/v1/wallet/deposit", Scope::Wallet),
-        (Method::POST, "/v1/bids", Scope::Trade),
-        (Method::GET, "/v1/leases/0x1/connect/22", Scope::Trade),
-        (Method::GET, "/v1/leases/0x1/terminal", Scope::Trade),
-        (Method::GET, "/v1/tickets/sublet-ticket/connect", Scope::Trade),
-        (Method::GET, "/v1/leases/0x1/close", Scope::Read),
-        (Method::POST, "/v1/store/copy", Scope::Wallet),
-        (Method::GET, "/v1/identity", Scope::Read),
-        (Method::GET, "/v1/credentials", Scope::Wallet),
-        (Method::POST, "/v1/console/links", Scope::Wallet),
-    ] {
-        assert_eq!(needed(&method, path), scope, "{method} {path}");
+fn what_leads_into_machines_or_changes_something_needs_more_than_reading() {
+    for endpoint in api::all().filter(|one| one.method != Method::GET || one.format == api::Format::Upgrade) {
+        assert_ne!(endpoint.needs, Needs::Read, "{endpoint:?}");
     }
+}
+
+#[test]
+fn every_declared_endpoint_is_served_and_only_the_login_is_unguarded() {
+    let names = |all: Vec<Description>| {
+        let mut names: Vec<_> = all.iter().map(|one| format!("{} {}", one.method, one.path)).collect();
+        names.sort();
+        names
+    };
+    let access = Node::new().access;
+    let events = events::routes(events::Feed::new().unwrap(), Default::default());
+    let others = events.merge(sessions::guarded(&access)).merge(tokens::routes(&access));
+    let (open, guarded) = api::all().partition(|endpoint| endpoint.needs == Needs::Nothing);
+    assert_eq!(names([handlers::all().into_parts().1, others.into_parts().1].concat()), names(guarded));
+    assert_eq!(names(sessions::open(&access).into_parts().1), ["POST /v1/console/session"]);
+    assert_eq!(names(open), ["POST /v1/console/session"]);
 }

@@ -7,20 +7,22 @@ use std::{
 
 use alloy_primitives::{B256, hex};
 use axum::{
-    Json, Router,
+    Json,
     extract::{Path, State},
     http::StatusCode,
-    routing::{delete, get},
 };
 use serde::{Deserialize, Serialize};
-use sublet_api::types::{NewToken, Scope, TokenInfo, TokenMade};
+use sublet_api::{
+    endpoints as api,
+    types::{NewToken, Scope, TokenInfo, TokenMade},
+};
 use sublet_base::{
     home::{self, HomeError, write_atomic},
     wall,
 };
 
 use super::{Access, digest};
-use crate::http::ApiError;
+use crate::http::{ApiError, routes::Routes};
 
 /// Tokens at a time: one for each program, with room.
 const MOST: usize = 100;
@@ -134,10 +136,11 @@ fn check(new: &NewToken) -> Result<(), ApiError> {
     Ok(())
 }
 
-pub(super) fn routes(access: &Arc<Access>) -> Router {
-    Router::new()
-        .route("/v1/tokens", get(list).post(create))
-        .route("/v1/tokens/{name}", delete(revoke))
+pub(super) fn routes(access: &Arc<Access>) -> Routes {
+    Routes::new()
+        .serve(api::tokens(), list)
+        .serve(api::create_token(), create)
+        .serve(api::revoke_token(), revoke)
         .with_state(Arc::clone(access))
 }
 

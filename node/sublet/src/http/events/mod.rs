@@ -9,21 +9,20 @@ mod sight;
 use std::{sync::Arc, time::Duration};
 
 use axum::{
-    Router,
     extract::{Query, State},
     http::{HeaderMap, header},
     response::{
         IntoResponse as _, Response,
         sse::{self, KeepAlive, Sse},
     },
-    routing::get,
 };
 use serde::Deserialize;
+use sublet_api::endpoints as api;
 use tokio_util::sync::CancellationToken;
 
 pub(super) use self::feed::Feed;
 use self::{feed::Told, sight::Sight};
-use super::ApiState;
+use super::{ApiState, routes::Routes};
 
 /// How often the records are looked at.
 const INTERVAL: Duration = Duration::from_millis(500);
@@ -60,10 +59,10 @@ struct Served {
     stop: CancellationToken,
 }
 
-pub(super) fn routes(feed: Arc<Feed>, stop: CancellationToken) -> Router {
-    Router::new()
-        .route("/v1/events", get(follow))
-        .route("/v1/events/last", get(last))
+pub(super) fn routes(feed: Arc<Feed>, stop: CancellationToken) -> Routes {
+    Routes::new()
+        .serve(api::follow_events(), follow)
+        .serve(api::last_events(), last)
         .with_state(Served { feed, stop })
 }
 

@@ -1,0 +1,41 @@
+//! The one declaration of each endpoint.
+//!
+//! The node's routes, its access check, the OpenAPI description and the manual's table come from these. An endpoint that
+//! answers in JSON also gets a method of the same name on [`ApiClient`](crate::client::ApiClient).
+
+mod access;
+mod declare;
+mod deployments;
+mod description;
+mod leases;
+mod machines;
+mod market;
+mod money;
+mod node;
+mod parameter;
+
+pub use self::{
+    access::*,
+    deployments::*,
+    description::{Description, Endpoint, Format, Needs, Shape},
+    leases::*,
+    machines::*,
+    market::*,
+    money::*,
+    node::*,
+};
+
+/// Every endpoint, in the order of the manual.
+pub fn all() -> impl Iterator<Item = Description> {
+    [
+        node::all(),
+        market::all(),
+        leases::all(),
+        machines::all(),
+        money::all(),
+        deployments::all(),
+        access::all(),
+    ]
+    .into_iter()
+    .flatten()
+}

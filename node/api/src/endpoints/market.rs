@@ -1,0 +1,104 @@
+//! Endpoints for offers and bids.
+
+use alloy_primitives::{Address, B256};
+
+use super::declare::endpoints;
+use crate::{
+    extras::{FullBid, FullBidCheck, FullDrain, FullPoints},
+    types::{
+        BidCheck, BidInfo, BidRequest, BidsWanted, CancelledBid, CancelledOffer, ChangeOffer, Drain,
+        OfferInfo, OffersWanted, Points, PostBid, PostOffer, PriceInfo, Selling, TrialInfo,
+    },
+};
+
+endpoints! {
+    /// The reputation of an account
+    /// - response: Points, with `uptime_credited` and `uptime_unpaid`
+    /// - command: `sublet points show`
+    points(address: Address): GET "/v1/points/{address}", needs Read => Json FullPoints as Points;
+
+    /// What machines were let for, by everybody, the oldest first
+    /// - response: `[{"at","unit","price_per_second"}]`, oldest first: the [price history](#prices)
+    /// - command: the web console
+    prices(): GET "/v1/prices", needs Read => Json Vec<PriceInfo>;
+
+    /// The offers in the book, the cheapest first, and the node's own
+    /// - request: `?taken=true`: includes sold-out and withdrawn offers, with 0 units
+    /// - response: list of Offer, cheapest first
+    /// - command: `sublet offer list`
+    offers(): GET "/v1/offers", needs Read, query OffersWanted => Json Vec<OfferInfo>;
+
+    /// Offer machines
+    /// - request: PostOffer
+    /// - response: Offer
+    /// - command: `sublet offer post`
+    post_offer(): POST "/v1/offers", needs Trade, body PostOffer => Json OfferInfo;
+
+    /// Change an offer's price, or how many units there are
+    /// - request: `{"price_per_second":"…","units":2}`, or either field alone
+    /// - response: Offer. Buyers who were quoted the old price can still get it for some minutes
+    /// - command: `sublet offer change`
+    change_offer(series: &str): POST "/v1/offers/{series}", needs Trade, body ChangeOffer => Json OfferInfo;
+
+    /// Have a provider boot a unit of an offer, which proves what it has
+    /// - response: `{"proven":true,"missing":null,"vcpus":1,"memory_mib":…,"disk_gib":…,"speed":…,"speed_here":…}`: the
+    ///   results of testing one unit. Takes half a minute
+    /// - command: `sublet offer try`
+    try_offer(series: &str): POST "/v1/offers/{series}/try", needs Trade => Json TrialInfo;
+
+    /// Withdraw an offer
+    /// - response: `{"series":"…","cancelled":true}`
+    /// - command: `sublet offer cancel`
+    cancel_offer(series: &str): DELETE "/v1/offers/{series}", needs Trade => Json CancelledOffer;
+
+    /// What this node lets, and how buyers were answered
+    /// - response: `{"capacity","held","asks":{"accepted":7,"price":2}}`: the node's capacity, and the count of each answer
+    ///   to buyers since startup
+    /// - command: the web console
+    selling(): GET "/v1/provider", needs Read => Json Selling;
+
+    /// Whether this host is to be empty, and which machines are left
+    /// - response: `{"draining":true,"machines":[{"lease":"0x…","paid_until":…,"leaves":false,"state":"it stays:
+    ///   …"}],"waits_until":{"0x…":…}}`: whether the host is draining, and which machines remain
+    /// - command: `sublet provider drain --wait`
+    drain(): GET "/v1/provider/drain", needs Read => Json FullDrain as Drain;
+
+    /// Sell nothing more, and ask buyers to take their machines elsewhere
+    /// - response: the same; the node stops selling and [asks buyers to migrate](provider.md#draining-the-host)
+    /// - command: `sublet provider drain`
+    start_drain(): POST "/v1/provider/drain", needs Trade => Json FullDrain as Drain;
+
+    /// Sell again
+    /// - response: the same; the node resumes selling
+    /// - command: `sublet provider resume`
+    stop_drain(): DELETE "/v1/provider/drain", needs Trade => Json FullDrain as Drain;
+
+    /// The node's bids
+    /// - response: list of Bid, `explanation` null
+    /// - command: `sublet bid list`
+    bids(): GET "/v1/bids", needs Read, query BidsWanted => Json Vec<BidInfo>;
+
+    /// Ask the market for a machine
+    /// - request: PostBid
+    /// - response: Bid
+    /// - command: `sublet bid post`
+    post_bid(): POST "/v1/bids", needs Trade, body BidRequest as PostBid => Json BidInfo;
+
+    /// Whether a bid would be taken, and what has to be deposited for it; nothing is posted
+    /// - request: PostBid
+    /// - response: `{"missing":"…","validators_deposit":"…","warnings":[]}`: the deposit needed to post the bid and the
+    ///   amount set aside for an uptime promise, or why the bid would be refused
+    /// - command: `sublet rent`, before it deposits
+    check_bid(): POST "/v1/bids/check", needs Trade, body BidRequest as PostBid => Json FullBidCheck as BidCheck;
+
+    /// A bid, who declined, and what the book says
+    /// - response: Bid
+    /// - command: `sublet bid show`; `bid explain` prints its `explanation` and `declines`
+    bid(id: B256): GET "/v1/bids/{id}", needs Read => Json FullBid as BidInfo;
+
+    /// Stop looking for a provider
+    /// - response: `{"id":"…","cancelled":true,"may_be_settled_until":null}`; the last field is a time if a provider holds a
+    ///   [mandate](protocols.md#mandates)
+    /// - command: `sublet bid cancel`
+    cancel_bid(id: B256): DELETE "/v1/bids/{id}", needs Trade => Json CancelledBid;
+}
