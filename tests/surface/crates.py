@@ -75,7 +75,7 @@ def parse(crate: str, module: str, text: str, types: set[str]) -> Surface:
         elif found := re.match(r"impl(?:<.*?>)? (\w+)", item):
             if found[1] in public:
                 surface |= {f"{crate} {found[1]}::{name}": value for name, value in values(item, "    ").items()}
-        elif found := re.match(r"pub use ([^;]+);", item):
+        elif found := re.match(r"pub use ([^;]+)", item):  # A list over several lines comes without its `};`.
             names = re.findall(r"(\w+|\*)\s*(?=[,}]|$)", found[1])
             surface |= {f"{prefix} use {name}": fact("re-export") for name in names}
         else:
