@@ -104,6 +104,10 @@ impl Deployments {
                 "a machine"
             }
         };
+        // Choosing a place takes seconds, in which another document may have been applied.
+        if !self.may_buy(deployment, &host)? {
+            return Ok(());
+        }
         new.policy.labels.insert("deployment".to_owned(), template.name.clone());
         let spending = self.spending_without(deployment, known, None)?;
         let seconds = self
@@ -120,7 +124,10 @@ impl Deployments {
     fn may_buy(&self, deployment: &Deployment, host: &str) -> Result<bool, EngineError> {
         let now = self.core.now();
         let newest = self.core.store.get::<Deployment>(deployment.template.name.as_bytes())?;
-        let is_outdated = newest.is_none_or(|newest| newest.losses != deployment.losses);
+        let is_outdated = newest.is_none_or(|newest| {
+            (&newest.losses, &newest.template, &newest.extras)
+                != (&deployment.losses, &deployment.template, &deployment.extras)
+        });
         // Blocks that are not read yet may show a lease for this place.
         let head = self.core.chain.newest().head.timestamp;
         if is_outdated || self.core.seen.caught_up_at().saturating_add(MOST_BEHIND) < head {

@@ -60,12 +60,10 @@ impl Deployments {
         Ok(())
     }
 
-    /// Cancels the standing bids that exceed the document's budget or price.
+    /// Cancels the standing bids that are outdated or exceed the document's budget.
     pub(super) fn cancel_bids(&self, deployment: &Deployment, known: &[Known]) -> Result<(), EngineError> {
         for one in known.iter().filter(|one| one.purchase.phase == BuyerPhase::Seeking) {
-            let group = deployment.template.groups.get(&one.machine.group);
-            let is_too_dear = group.is_some_and(|group| one.purchase.bid.order.max_rate > group.max_rate);
-            if is_too_dear || !self.fits_budget(deployment, known, one)? {
+            if is_outdated_bid(deployment, one) || !self.fits_budget(deployment, known, one)? {
                 self.release(deployment, known, one.machine.lease)?;
             }
         }
@@ -82,4 +80,15 @@ impl Deployments {
         let own = promised(one, self.core.chain.params(), self.core.now());
         Ok(deployment.template.budget.check(&others, &own).is_ok())
     }
+}
+
+/// Whether a bid still looks for a provider at a price or by criteria that its document no longer has.
+pub(super) fn is_outdated_bid(deployment: &Deployment, Known { machine, purchase, .. }: &Known) -> bool {
+    let Some(group) = deployment.template.groups.get(&machine.group) else { return false };
+    let bid = &purchase.bid.order;
+    let has_other_criteria = bid.min_points != group.min_points
+        || purchase.policy.provider_criteria() != deployment.extras.providers_of(&machine.group);
+    let chooses_provider = purchase.manifest.disk_of.is_none();
+    purchase.phase == BuyerPhase::Seeking
+        && (bid.max_rate > group.max_rate || (chooses_provider && has_other_criteria))
 }

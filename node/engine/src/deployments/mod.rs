@@ -166,6 +166,11 @@ impl Deployments {
         }
         // A top-up that was under way when the document changed may have failed since.
         self.revoke_top_ups(&deployment, &known)?;
+        // A bid that was under way then may have been posted since.
+        let mut outdated = known
+            .iter()
+            .filter(|one| one.purchase.ending.is_none() && fund::is_outdated_bid(&deployment, one));
+        let withdrawn = outdated.try_for_each(|one| self.release(&deployment, &known, one.machine.lease));
         let cheaper = self.cheaper(&deployment, &known)?;
         let seen: Vec<_> = known.iter().map(|one| self.seen(&deployment, one, &cheaper)).collect();
         let mut failed = Ok(());
@@ -177,7 +182,7 @@ impl Deployments {
         // What has just gone, or been scaled, has changed it.
         let Some(deployment) = self.core.store.get::<Deployment>(name.as_bytes())? else { return Ok(()) };
         let joined = self.join_net(&deployment, &known).await;
-        self.take_steps(&deployment, &seen).await.and(failed).and(joined)
+        self.take_steps(&deployment, &seen).await.and(failed).and(joined).and(withdrawn)
     }
 
     async fn take_steps(&self, deployment: &Deployment, seen: &[Seen]) -> Result<(), EngineError> {

@@ -3,6 +3,7 @@
 use std::collections::HashMap;
 
 use alloy_primitives::B256;
+use sublet_base::phase::BuyerPhase;
 use sublet_infra::{BidPolicy, Change, Extras, Group, Template, budget::Spending};
 use sublet_market::{
     TradeTerms,
@@ -14,6 +15,7 @@ use super::{
     Deployments,
     buy::terms_of,
     decide::{Fate, State, applied, fate, has_net, wanted},
+    fund::is_outdated_bid,
     members::can_join,
     sight::Known,
 };
@@ -123,7 +125,9 @@ impl Deployments {
     }
 
     fn costs(&self, after: &Deployment, warnings: &mut Vec<String>) -> Result<Vec<Planned>, EngineError> {
-        let (template, known, mut groups) = (&after.template, self.known(&after.template.name)?, Vec::new());
+        let (template, mut known, mut groups) =
+            (&after.template, self.known(&after.template.name)?, Vec::new());
+        known.retain(|one| !is_outdated_bid(after, one));
         let mut spending = self.spending_without(after, &known, None)?;
         for name in template.order() {
             let Some(group) = template.groups.get(name) else { continue };
@@ -144,7 +148,9 @@ impl Deployments {
             warnings.extend(staying.iter().filter_map(|one| unchecked(one, &policy)));
             let quotes = self.buyer.quotes_for(&terms, &policy)?;
             let new = machines.saturating_sub(staying.len().try_into().unwrap_or(u32::MAX));
-            if quotes.is_empty() && new > 0 {
+            let may_need_offer =
+                |one: &&Known| one.purchase.phase == BuyerPhase::Seeking || unchecked(one, &policy).is_some();
+            if quotes.is_empty() && (new > 0 || staying.iter().any(may_need_offer)) {
                 let why = self.buyer.explain_terms(&terms, &policy)?;
                 warnings.push(format!("{name}: no offer fits now: {why}"));
             }
@@ -162,18 +168,13 @@ impl Deployments {
                 }
             }
             let rates = || staying.iter().filter_map(|one| Some(one.purchase.accept.as_ref()?.order.rate));
+            let offered =
+                quotes.first().map(|quote| quote.rate).filter(|_| new > 0 || rates().next().is_none());
             groups.push(Planned {
                 group: name.to_owned(),
                 machines,
                 most_machines: if group.scaling.is_some() { group.instances.max } else { machines },
-                cheapest: rates()
-                    .chain(
-                        quotes
-                            .first()
-                            .map(|quote| quote.rate)
-                            .filter(|_| new > 0 || rates().next().is_none()),
-                    )
-                    .min(),
+                cheapest: rates().chain(offered).min(),
                 most: rates().fold(group.max_rate, u64::max),
             });
         }

@@ -46,6 +46,9 @@ impl<S: Send + Sync> FromRequest<S> for BidBody {
 
 fn parse(text: &[u8]) -> Result<BidRequest, JsonRejection> {
     Json::from_bytes(text).map(|bid| bid.0).map_err(|error| {
+        if !text.starts_with(b"{") {
+            return error;
+        }
         // An error in a flattened part names its field only when the part is read alone.
         (Json::<TradeTerms>::from_bytes(text).err())
             .or_else(|| Json::<MachineSpec>::from_bytes(text).err())

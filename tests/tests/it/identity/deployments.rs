@@ -46,18 +46,29 @@ async fn a_deployment_passes_over_a_revoked_certificate_and_an_import_keeps_its_
     until_offers(&buyer, 3).await;
     told(&buyer, &["credential", "revoke", text(&certificates[0]["id"])]).await;
 
-    let warnings = deploy(&buyer, &["plan"], "min_uptime: 99%").await["warnings"].to_string();
-    assert!(warnings.contains("no offer fits") && warnings.contains("nobody has attested"), "{warnings}");
+    deploy(&buyer, &["apply", "--yes"], "min_uptime: 98%").await;
+    let first = until("there is no bid", SOON, async || {
+        Ok(told(&buyer, &["bid", "list"]).await[0]["id"].as_str().map(str::to_owned))
+    });
+    let first = first.await.unwrap();
+    for uptime in ["min_uptime: 98%", "min_uptime: 99%"] {
+        let warnings = deploy(&buyer, &["plan"], uptime).await["warnings"].to_string();
+        assert!(warnings.contains("nobody has attested") && !warnings.contains("stays"), "{warnings}");
+    }
     let certified = format!("require: [certification=iso27001], issuers: [{}]", certificates[1]["issuer"]);
     deploy(&buyer, &["apply", "--yes"], &certified).await;
     let rate = until("no provider accepts", SOON, async || {
-        Ok(told(&buyer, &["bid", "list"]).await[0]["rate"].as_str().map(str::to_owned))
+        let bids = told(&buyer, &["bid", "list"]).await;
+        Ok(bids.as_array().unwrap().iter().find_map(|bid| bid["rate"].as_str().map(str::to_owned)))
     });
     assert_eq!(rate.await.unwrap(), (3 * PRICE).to_string());
+    assert_eq!(told(&buyer, &["bid", "show", &first]).await["phase"], "cancelled");
 
-    for (more, warns) in [("", false), (", no_sublet: true", true)] {
+    for (more, warns) in [("", false), (", min_uptime: 99%", true)] {
         let plan = deploy(&buyer, &["plan"], &format!("{certified}{more}")).await;
-        assert_eq!(plan["warnings"].to_string().contains("not checked"), warns, "{plan}");
+        for warning in ["not checked", "no offer fits"] {
+            assert_eq!(plan["warnings"].to_string().contains(warning), warns, "{plan}");
+        }
     }
 
     let rented = told(&buyer, &["rent", "--memory", "256MiB", "--for", "10m", "--no-sublet", "--yes"]).await;
