@@ -317,11 +317,16 @@ impl Anvil {
         }
     }
 
+    /// Whether a transaction waits for the next block.
+    pub async fn has_pending(&self) -> Result<bool, AnvilError> {
+        let pool = self.provider.raw_request("txpool_status".into(), ()).await;
+        let pool: serde_json::Value = pool.map_err(|e| refused("txpool_status", &e))?;
+        Ok(pool["pending"] != "0x0")
+    }
+
     async fn mine_pending(&self) -> Result<std::convert::Infallible, AnvilError> {
         loop {
-            let pool = self.provider.raw_request("txpool_status".into(), ()).await;
-            let pool: serde_json::Value = pool.map_err(|e| refused("txpool_status", &e))?;
-            if pool["pending"] != "0x0" {
+            if self.has_pending().await? {
                 self.mine(1).await?;
             }
             tokio::time::sleep(PENDING_POLL).await;

@@ -10,7 +10,7 @@ use sublet_store::{ChainLease, Promise};
 use tokio::time::{sleep, timeout};
 
 use super::{Provider, Step};
-use crate::{EngineError, moves::ask};
+use crate::{EngineError, follower, moves::ask};
 
 /// How long a command waits for a machine to be removed.
 const GONE_WITHIN: Duration = Duration::from_secs(60);
@@ -25,28 +25,41 @@ impl Provider {
     /// Gives a lease up that this node provides: the unused escrow goes to the buyer, and NOTICE seconds of the
     /// bond are burned (all of it if the activation is overdue). That it is to end is on disk before the transaction.
     pub async fn close(&self, id: B256) -> Result<TxReport, EngineError> {
-        let call = match self.core.chain.undisputed_lease(id).await?.view.state {
-            LeaseState::Opened => {
-                self.end_machine_first(id).await?;
-                Call::Abort { id }
+        let closed = match self.core.chain.undisputed_lease(id).await?.view.state {
+            LeaseState::Opened => self.abort(id).await,
+            LeaseState::Active => {
+                let note = |closing: bool| self.note_closing(id, closing);
+                self.closing.send(&self.core, Call::ProviderClose { id }, id, note).await
             }
-            LeaseState::Active => Call::ProviderClose { id },
             LeaseState::None | LeaseState::Ended => {
                 return Err(EngineError::NotFound(format!(
                     "the lease {id} is over, or never was: nothing to give up"
                 )));
             }
         };
-        let note = |closing: bool| self.note_closing(id, closing);
-        let closed = self.closing.send(&self.core, call, id, note).await;
         self.core.wake.provider.notify_one();
         closed
+    }
+
+    /// Gives up a lease that is not active yet. Its machine is removed first, so the lease stays marked as closing even if the
+    /// transaction fails, and the engine tries again.
+    async fn abort(&self, id: B256) -> Result<TxReport, EngineError> {
+        let _entry = self.closing.enter(id);
+        self.end_machine_first(id).await?;
+        let report = match self.core.account.execute(Call::Abort { id }).await {
+            // The activation was already on its way.
+            Err(error) if error.revert_name() == Some("WrongState") => {
+                self.core.account.execute(Call::ProviderClose { id }).await?
+            }
+            sent => sent?,
+        };
+        follower::refresh_lease(&self.core, id).await?;
+        Ok(report)
     }
 
     /// Lets the engine remove the machine of a lease that has not begun: it may have come from another provider, who starts it
     /// again as soon as the chain says that this lease is given up.
     async fn end_machine_first(&self, id: B256) -> Result<(), EngineError> {
-        let _entry = self.closing.enter(id);
         self.note_closing(id, true)?;
         let gone = async {
             loop {
