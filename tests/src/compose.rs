@@ -226,7 +226,7 @@ impl Drop for Group {
 
 #[cfg(test)]
 mod tests {
-    use sublet::config::Config;
+    use sublet_daemon::config::Config;
 
     #[test]
     fn every_configuration_of_the_network_is_one_that_a_node_reads() {

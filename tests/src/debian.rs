@@ -12,7 +12,7 @@ use libp2p::multiaddr::{Multiaddr, Protocol};
 use serde_json::Value;
 use sublet::{
     devnet::{Devnet, NodeProcess},
-    network::{Network, NetworkFile},
+    offline::network_file::{Network, NetworkFile},
 };
 use tokio::process::Command;
 

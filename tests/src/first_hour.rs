@@ -16,7 +16,7 @@ use sublet::{
         Devnet,
         market::{OVERCOMMIT, SELLER_FUNDS, deposit, offer_of},
     },
-    setup::{Backend, ProviderSetup},
+    offline::setup::{Backend, ProviderSetup},
 };
 use sublet_adapter_hypervisor::Network;
 use sublet_api::types::OfferInfo;

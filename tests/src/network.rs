@@ -3,8 +3,8 @@
 use std::process::ExitCode;
 
 use sublet::{
-    cli::one_line,
     devnet::{DEVNET_PARAMS, Devnet, DevnetOptions, stop_signal},
+    one_line,
 };
 
 use crate::{

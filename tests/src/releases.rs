@@ -11,7 +11,7 @@ use sublet::{
         DEVNET_PARAMS, Devnet, NodeProcess,
         market::{BUYER_FUNDS, OVERCOMMIT, SELLER_FUNDS},
     },
-    setup::{Backend, ProviderSetup},
+    offline::setup::{Backend, ProviderSetup},
 };
 use sublet_adapter_hypervisor::Network;
 use sublet_base::home::write_atomic;

@@ -24,7 +24,7 @@ use sublet::{
         Devnet, NodeProcess,
         market::{BUYER_FUNDS, OVERCOMMIT, SELLER_FUNDS, deposit, offer_of},
     },
-    setup::{Backend, ProviderSetup},
+    offline::setup::{Backend, ProviderSetup},
 };
 use sublet_adapter_hypervisor::Network;
 use sublet_api::types::{OfferInfo, Wallet};

@@ -19,12 +19,10 @@ use alloy::providers::Provider as _;
 use alloy_primitives::B256;
 use anyhow::Context as _;
 use serde::Serialize;
-use sublet::{
-    config::BuyerConfig,
-    devnet::{CONFIRMATIONS, Devnet, NodeProcess},
-};
+use sublet::devnet::{CONFIRMATIONS, Devnet, NodeProcess};
 use sublet_api::types::BidInfo;
 use sublet_base::phase::BuyerPhase;
+use sublet_daemon::config::BuyerConfig;
 use sublet_market::LeaseState;
 use tokio::{io::AsyncReadExt as _, process::Command};
 

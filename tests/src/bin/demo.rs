@@ -4,7 +4,10 @@ use std::{os::unix::process::CommandExt as _, path::PathBuf, process::ExitCode};
 
 use anyhow::Context as _;
 use clap::Parser;
-use sublet::{cli::how_to_play, devnet::DEVNET_PARAMS, devnet::Devnet, devnet::DevnetOptions};
+use sublet::{
+    devnet::{DEVNET_PARAMS, Devnet, DevnetOptions},
+    offline::how_to_play,
+};
 use sublet_api::types::ConsoleLink;
 use sublet_tests::{
     demo::{Facts, rent_debian, tell},

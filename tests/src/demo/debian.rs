@@ -9,7 +9,7 @@ use sublet::{
         Devnet, NodeProcess,
         market::{SELLER_FUNDS, deposit, offer_of},
     },
-    setup::{Backend, ProviderSetup},
+    offline::setup::{Backend, ProviderSetup},
 };
 use sublet_adapter_hypervisor::Network;
 use sublet_api::types::{BidInfo, OfferInfo, Transaction};

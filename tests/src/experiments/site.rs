@@ -7,7 +7,7 @@ use anyhow::{Context as _, ensure};
 use serde_json::Value;
 use sublet::{
     devnet::{NodeProcess, market::OVERCOMMIT},
-    setup::{Backend, ProviderSetup},
+    offline::setup::{Backend, ProviderSetup},
 };
 use sublet_adapter_aws::{AwsConfig, AwsImage, Ready};
 use sublet_adapter_hypervisor::Network;

@@ -14,7 +14,7 @@ use serde::Serialize;
 use serde_json::Value;
 use sublet::{
     devnet::{DEVNET_PARAMS, Devnet, DevnetOptions, NodeProcess},
-    setup::{Backend, ProviderSetup},
+    offline::setup::{Backend, ProviderSetup},
 };
 use sublet_adapter_aws::{AwsConfig, AwsImage, Ready};
 use sublet_chain::anvil::AnvilConfig;

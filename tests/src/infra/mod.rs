@@ -23,7 +23,7 @@ use serde::Serialize;
 use serde_json::Value;
 use sublet::{
     devnet::{Devnet, NodeProcess, market::OVERCOMMIT},
-    setup::{Backend, ProviderSetup},
+    offline::setup::{Backend, ProviderSetup},
 };
 use sublet_adapter_hypervisor::Network;
 use sublet_chain::Version;

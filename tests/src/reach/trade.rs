@@ -15,7 +15,7 @@ use sublet::{
         DEVNET_PARAMS, Devnet, DevnetOptions,
         market::{BUYER_FUNDS, OVERCOMMIT, SELLER_FUNDS},
     },
-    setup::{Backend, ProviderSetup, Setup, init},
+    offline::setup::{Backend, ProviderSetup, Setup, init},
 };
 use sublet_adapter_hypervisor::Network;
 use sublet_base::home::Home;

@@ -13,7 +13,7 @@ use sublet::{
         DEVNET_PARAMS, Devnet, NodeProcess,
         market::{BUYER_FUNDS, SELLER_FUNDS, SELLERS, deposit, offer_of},
     },
-    setup::ProviderSetup,
+    offline::setup::ProviderSetup,
 };
 use sublet_api::types::{BidInfo, LeaseInfo};
 use sublet_market::{LeaseState, MarketEvent};

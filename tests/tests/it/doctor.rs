@@ -1,7 +1,8 @@
 //! `sublet doctor`: what keeps a provider from selling is found, with what to do.
 
 use serde_json::Value;
-use sublet::{backend::accel_of_new_host, devnet::market::SELLER_FUNDS};
+use sublet::devnet::market::SELLER_FUNDS;
+use sublet_daemon::backend::accel_of_new_host;
 use sublet_tests::{command::run, sublet_binary};
 
 use crate::support::{ask, devnet, host};

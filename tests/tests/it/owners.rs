@@ -8,19 +8,16 @@ use std::{
 };
 
 use alloy_primitives::{Address, B256};
-use sublet::{
-    config::Config,
-    devnet::{
-        Devnet, NodeProcess,
-        market::{BUYER_FUNDS, deposit},
-    },
-    identity::owner,
+use sublet::devnet::{
+    Devnet, NodeProcess,
+    market::{BUYER_FUNDS, deposit},
 };
 use sublet_base::{
     home::{Home, read_key},
     wall,
 };
 use sublet_chain::{Call, Chain};
+use sublet_daemon::{config::Config, identity::owner};
 use sublet_market::{Accept, Bid, Offer, Order as _, OrderKey, samples};
 use sublet_tests::command::{sublet, until};
 

@@ -9,7 +9,7 @@ use sublet::{
         DEVNET_PARAMS, Devnet, DevnetOptions, NodeProcess,
         market::{BUYER_FUNDS, OVERCOMMIT},
     },
-    setup::{Backend, ProviderSetup},
+    offline::setup::{Backend, ProviderSetup},
 };
 use sublet_adapter_hypervisor::Network;
 use sublet_api::types::{LeaseInfo, OfferInfo, PostOffer};

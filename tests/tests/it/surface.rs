@@ -50,7 +50,9 @@ fn the_example_configurations_of_releases_are_accepted() {
     let examples: Vec<_> = releases.flat_map(|release| entries(release.join("configs"))).collect();
     assert!(!examples.is_empty());
     for path in examples {
-        if let Err(error) = sublet::config::Config::parse(&path, &std::fs::read_to_string(&path).unwrap()) {
+        if let Err(error) =
+            sublet_daemon::config::Config::parse(&path, &std::fs::read_to_string(&path).unwrap())
+        {
             panic!("{error}");
         }
     }

@@ -5,7 +5,7 @@ use std::{fs, path::Path};
 use serde_json::{Value, json};
 use sublet::{
     devnet::{Devnet, NodeProcess, market::SELLER_FUNDS},
-    setup::Backend,
+    offline::setup::Backend,
 };
 use sublet_tests::command::until;
 

@@ -1,8 +1,8 @@
 //! A new home on a well-known chain.
 
-use sublet::config::Config;
 use sublet_base::home::Home;
 use sublet_chain::Finality;
+use sublet_daemon::config::Config;
 use sublet_tests::{command::succeed, sublet_binary};
 
 use crate::support::instant_market;

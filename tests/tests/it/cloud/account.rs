@@ -5,7 +5,7 @@ use std::time::Duration;
 use serde_json::json;
 use sublet::{
     devnet::market::{SELLER_FUNDS, deposit},
-    setup::{Backend, ProviderSetup},
+    offline::setup::{Backend, ProviderSetup},
 };
 use sublet_tests::command::until;
 

@@ -3,8 +3,8 @@
 use std::{fs, path::Path, time::Duration};
 
 use serde_json::json;
-use sublet::config::Config;
 use sublet_adapter_aws::{AwsConfig, Ready};
+use sublet_daemon::config::Config;
 use sublet_moto::{IMAGE_ID, iam::evaluate};
 use sublet_tests::{
     command::{sublet, succeed},

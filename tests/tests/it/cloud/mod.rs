@@ -18,7 +18,7 @@ use sublet::{
         Devnet, NodeProcess,
         market::{BUYER_FUNDS, SELLER_FUNDS, deposit},
     },
-    setup::{Backend, ProviderSetup},
+    offline::setup::{Backend, ProviderSetup},
 };
 use sublet_adapter_aws::{AwsConfig, AwsImage, Ready, Selling};
 use sublet_api::types::BidInfo;

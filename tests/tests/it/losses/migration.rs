@@ -7,7 +7,7 @@ use sublet::{
         NodeProcess,
         market::{BUYER_FUNDS, SELLER_FUNDS, deposit, offer_of},
     },
-    setup::Backend,
+    offline::setup::Backend,
 };
 use sublet_base::port::free_port;
 use sublet_tests::command::until;

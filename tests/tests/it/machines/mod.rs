@@ -15,7 +15,7 @@ use nix::{
     sys::signal::{Signal, kill},
     unistd::Pid,
 };
-use sublet::setup::{Setup, init};
+use sublet::offline::setup::{Setup, init};
 use sublet_adapter::{Adapter as _, LeaseOrder, conformance::OWNER};
 use sublet_adapter_hypervisor::{AccelChoice, Hypervisor, HypervisorConfig};
 use sublet_base::{home::Home, ssh};

@@ -1,0 +1,129 @@
+//! `sublet audit`: who was given roles on this node's leases, who has used them, and who was refused.
+
+use std::{fs, io::Write as _, path::PathBuf};
+
+use alloy_primitives::B256;
+use anyhow::Context as _;
+use clap::Subcommand;
+use serde_json::json;
+use sublet_base::text_file;
+
+use crate::{
+    context::Context,
+    errors::Refused,
+    formats::{AuditEntry, AuditEvent, Grant, audit_digest, check_audit},
+    output::table,
+    values::{self, time},
+};
+
+/// Show, export, check.
+#[derive(Debug, Subcommand)]
+pub(crate) enum Audit {
+    /// Show the log, the oldest entry first.
+    Show {
+        /// Only entries about this lease: its id or first digits, or the machine's name.
+        #[arg(value_parser = values::id)]
+        lease: Option<String>,
+    },
+    /// Write the log into a new file, a line of JSON for each entry, or to stdout.
+    Export {
+        /// The file.
+        file: Option<PathBuf>,
+    },
+    /// Check that each entry follows from the one before: that of the running node, or of an exported file.
+    Verify {
+        /// The file.
+        file: Option<PathBuf>,
+        /// The digest of an entry that must be in it, as an earlier check has said: so that nobody has written the whole log
+        /// anew since.
+        #[arg(long, value_name = "DIGEST")]
+        has: Option<B256>,
+    },
+}
+
+/// All lines of the running node's log.
+async fn lines(context: &Context) -> anyhow::Result<Vec<String>> {
+    let client = context.client()?;
+    let mut all = Vec::new();
+    loop {
+        let more: Vec<String> = client.audit_log(all.len() as u64).await?;
+        if more.is_empty() {
+            return Ok(all);
+        }
+        all.extend(more);
+    }
+}
+
+impl Audit {
+    pub(crate) async fn run(self, context: &Context) -> anyhow::Result<()> {
+        match self {
+            Self::Show { lease } => {
+                let lines = lines(context).await?;
+                let mut entries = check_audit(lines.iter().map(String::as_str))?;
+                if let Some(lease) = lease {
+                    let id = context.lease_id(&lease).await?;
+                    entries.retain(|entry| entry.lease == id);
+                }
+                context.output.print(&entries, |entries| list(entries))
+            }
+            Self::Export { file } => {
+                let text: String = lines(context).await?.iter().map(|line| format!("{line}\n")).collect();
+                let Some(file) = file else {
+                    return Ok(std::io::stdout().write_all(text.as_bytes())?);
+                };
+                anyhow::ensure!(!file.exists(), "{} exists: choose another name", file.display());
+                fs::write(&file, &text).with_context(|| format!("cannot write {}", file.display()))?;
+                let written = json!({ "file": file, "entries": text.lines().count() });
+                context.output.print(&written, |_| format!("wrote {}", file.display()))
+            }
+            Self::Verify { file, has } => {
+                let lines = match file {
+                    Some(file) => {
+                        let text = text_file::read(&file, usize::MAX);
+                        let text = text.with_context(|| format!("cannot read {}", file.display()))?;
+                        text.lines().map(str::to_owned).collect()
+                    }
+                    None => lines(context).await?,
+                };
+                verify(context, &lines, has)
+            }
+        }
+    }
+}
+
+fn verify(context: &Context, lines: &[String], has: Option<B256>) -> anyhow::Result<()> {
+    let entries =
+        check_audit(lines.iter().map(String::as_str)).map_err(|fault| Refused(fault.to_string()))?;
+    let last = lines.last().map(|line| audit_digest(line)).unwrap_or_default();
+    if let Some(digest) = has.filter(|digest| !lines.iter().any(|line| audit_digest(line) == *digest)) {
+        let why =
+            format!("no entry of this log has the digest {digest}: it was cut, or written anew since then");
+        return Err(Refused(why).into());
+    }
+    context.output.print(&json!({ "entries": entries.len(), "last": last }), |_| {
+        format!(
+            "{} entries, each follows from the one before; the last one's digest is {last}",
+            entries.len()
+        )
+    })
+}
+
+fn list(entries: &[AuditEntry]) -> String {
+    if entries.is_empty() {
+        return "nothing yet: nobody was granted a role on a lease of this node".into();
+    }
+    let row = |entry: &AuditEntry| {
+        let what = match &entry.event {
+            AuditEvent::Granted { grant: Grant { roles, until, .. }, .. } => {
+                let until = if *until == 0 { String::new() } else { format!(" until {}", time(*until)) };
+                format!("was granted {roles}{until}")
+            }
+            AuditEvent::Revoked { .. } => "has lost its roles".to_owned(),
+            AuditEvent::Used { action, .. } => action.clone(),
+            AuditEvent::Refused { action, why, .. } => format!("refused: {action} ({why})"),
+        };
+        let lease = entry.lease.to_string().chars().take(10).collect();
+        vec![time(entry.at), lease, entry.account.to_string(), what]
+    };
+    table(&["time", "lease", "account", "what"], entries.iter().map(row))
+}

@@ -1,0 +1,46 @@
+//! `sublet budget`
+
+use clap::Subcommand;
+use sublet_api::types::{Amount, BudgetInfo, SetBudget};
+
+use crate::{context::Context, values};
+
+/// Set, show, remove.
+#[derive(Debug, Subcommand)]
+pub(crate) enum BudgetCommand {
+    /// Set the most that leases may cost on one day (UTC): a bid or a top-up beyond it is refused, and what runs goes on.
+    Set {
+        /// For example 20/day.
+        #[arg(value_parser = per_day, value_name = "AMOUNT/day")]
+        budget: u128,
+    },
+    /// Show the budget, and what today's leases cost.
+    Show,
+    /// Remove the budget.
+    Clear,
+}
+
+fn per_day(text: &str) -> Result<u128, String> {
+    let amount = text.strip_suffix("/day").or_else(|| text.strip_suffix("/d"));
+    let amount = amount.ok_or_else(|| format!("'{text}' is no daily budget: write it as 20/day"))?;
+    match values::amount(amount.trim())? {
+        0 => Err("a budget is more than nothing, such as 20/day; `sublet budget clear` removes it".into()),
+        amount => Ok(amount),
+    }
+}
+
+impl BudgetCommand {
+    pub(crate) async fn run(self, context: &Context) -> anyhow::Result<()> {
+        let client = context.client()?;
+        let set = async |per_day| client.set_budget(&SetBudget { per_day }).await;
+        let now: BudgetInfo = match self {
+            Self::Set { budget } => set(Some(Amount(budget))).await?,
+            Self::Clear => set(None).await?,
+            Self::Show => client.budget().await?,
+        };
+        context.output.print(&now, |now| match now.per_day {
+            Some(budget) => format!("{budget} a day; today's leases and bids cost up to {}", now.today),
+            None => format!("there is no budget; today's leases and bids cost up to {}", now.today),
+        })
+    }
+}

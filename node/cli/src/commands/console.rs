@@ -1,0 +1,72 @@
+//! `sublet console`: the node in a browser.
+
+use std::process::Stdio;
+
+use clap::Args;
+use sublet_api::types::ConsoleLink;
+use sublet_base::{child, home::write_atomic};
+
+use crate::{context::Context, errors::Refused, output::note};
+
+/// Where a program finds the desktop of who has started it.
+const SCREEN: [&str; 7] = [
+    "DISPLAY",
+    "WAYLAND_DISPLAY",
+    "XAUTHORITY",
+    "XDG_RUNTIME_DIR",
+    "XDG_CURRENT_DESKTOP",
+    "XDG_DATA_DIRS",
+    "DBUS_SESSION_BUS_ADDRESS",
+];
+
+/// Open the node's console in a browser: balances, machines, the market.
+#[derive(Debug, Args)]
+pub(crate) struct Console {
+    /// Print the link and open nothing. It works once, for five minutes.
+    #[arg(long)]
+    print_url: bool,
+    /// Print the link for a browser on another computer: for nodes with a section [api.tls].
+    #[arg(long)]
+    remote: bool,
+}
+
+impl Console {
+    pub(crate) async fn run(self, context: &Context) -> anyhow::Result<()> {
+        let link: ConsoleLink = context.client()?.create_console_link().await?;
+        if self.remote && link.remote.is_none() {
+            return Err(Refused(
+                "this node is reached on its own host only: add a section [api.tls] to node.toml (see docs/console.md), or \
+                 forward its port by ssh"
+                    .into(),
+            )
+            .into());
+        }
+        context.output.print(&link, |link| match &link.remote {
+            Some(remote) if self.remote => remote.clone(),
+            _ => link.url.clone(),
+        })?;
+        if !self.print_url && !self.remote {
+            match open(context, &link) {
+                Ok(true) => note("opening it in your browser; the link works once, for five minutes"),
+                Ok(false) => note("open it in a browser on this host; it works once, for five minutes"),
+                Err(error) => note(format_args!("cannot open a browser ({error}): open the link by hand")),
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Whether there is a browser to open it in. Other users see the arguments of programs, so the link is in a file.
+fn open(context: &Context, link: &ConsoleLink) -> anyhow::Result<bool> {
+    let has_screen = ["DISPLAY", "WAYLAND_DISPLAY"].iter().any(|name| std::env::var_os(name).is_some());
+    if !has_screen {
+        return Ok(false);
+    }
+    let file = std::path::absolute(context.home.path().join("console.html"))?;
+    let page = format!("<!doctype html><meta http-equiv=\"refresh\" content=\"0; url={}\">\n", link.url);
+    write_atomic(&file, &page, 0o600)?;
+    let mut browser = child::command("xdg-open");
+    browser.envs(SCREEN.iter().filter_map(|name| Some((name, std::env::var_os(name)?))));
+    browser.arg(file).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
+    Ok(browser.status()?.success())
+}

@@ -1,0 +1,168 @@
+//! `sublet lease cp`: files and folders to a machine and back, over ssh. The machine needs a shell and tar, which the
+//! smallest has; for more there are `scp`, `sftp` and `rsync` with `sublet ssh-config`.
+
+use std::{
+    fs::{self, File},
+    io::{self, BufRead as _, BufReader, Read, Write},
+    os::unix::fs::PermissionsExt as _,
+    path::{Path, PathBuf},
+    process::{Child, Command, Stdio},
+};
+
+use anyhow::{Context as _, bail, ensure};
+use sublet_base::ssh;
+
+use super::machine::{quoted, ssh_command};
+use crate::context::Context;
+
+/// What the machine says first: whether a file or a folder follows.
+const FILE: &str = "file";
+const FOLDER: &str = "folder";
+/// Longest first line of a machine, in bytes: it may say anything.
+const MAX_LINE_BYTES: u64 = 64;
+
+/// One end of a copy.
+enum Place<'a> {
+    Here(&'a Path),
+    There { lease: &'a str, path: &'a str },
+}
+
+/// `LEASE:PATH` is on a machine. A path of this host with a colon in its first part is written with `./`.
+fn place(text: &str) -> Place<'_> {
+    match text.split_once(':') {
+        Some((lease, path)) if !lease.is_empty() && !lease.contains('/') => Place::There { lease, path },
+        _ => Place::Here(Path::new(text)),
+    }
+}
+
+/// Copies a file or a folder.
+pub(crate) async fn copy(context: &Context, from: &str, to: &str) -> anyhow::Result<()> {
+    match (place(from), place(to)) {
+        (Place::Here(from), Place::There { lease, path }) => {
+            let command = ssh_command(context, lease).await?;
+            tokio::task::block_in_place(|| send(command, from, path))
+        }
+        (Place::There { lease, path }, Place::Here(to)) => {
+            let command = ssh_command(context, lease).await?;
+            tokio::task::block_in_place(|| fetch(command, path, to))
+        }
+        _ => bail!("one of the two has to be on a machine: write it as LEASE:PATH, for example web1:/root/"),
+    }
+}
+
+/// The last part of a path, by which a copy in a folder is called.
+fn name(path: &Path) -> anyhow::Result<String> {
+    let whole = path.canonicalize().with_context(|| path.display().to_string())?;
+    Ok(whole.file_name().unwrap_or_default().to_string_lossy().into_owned())
+}
+
+/// A shell's words for a path on the machine: nothing is its home folder.
+fn there(path: &str) -> String {
+    quoted(if path.is_empty() { "." } else { path })
+}
+
+fn send(mut command: Command, from: &Path, to: &str) -> anyhow::Result<()> {
+    let metadata = fs::metadata(from).with_context(|| from.display().to_string())?;
+    let into = format!("d={}; [ -d \"$d\" ] && d=\"$d\"/{}; ", there(to), quoted(&name(from)?));
+    let what = if metadata.is_dir() {
+        "mkdir -p \"$d\" && tar -xof - -C \"$d\"".to_owned()
+    } else {
+        format!("cat > \"$d\" && chmod {:o} \"$d\"", metadata.permissions().mode() & 0o777)
+    };
+    let mut child =
+        command.arg("-T").arg(into + &what).stdin(Stdio::piped()).spawn().context(ssh::MISSING)?;
+    let mut stdin = child.stdin.take().context("ssh has no input")?;
+    let sent = if metadata.is_dir() {
+        pack(from, &mut stdin)
+    } else {
+        File::open(from).and_then(|mut file| io::copy(&mut file, &mut stdin).map(drop))
+    };
+    drop(stdin);
+    // What ssh says is nearer to the cause than a broken pipe.
+    end(child)?;
+    sent.with_context(|| from.display().to_string())
+}
+
+fn pack(folder: &Path, into: &mut impl Write) -> io::Result<()> {
+    let mut archive = tar::Builder::new(into);
+    archive.follow_symlinks(false);
+    archive.append_dir_all(".", folder)?;
+    archive.finish()
+}
+
+fn fetch(mut command: Command, from: &str, to: &Path) -> anyhow::Result<()> {
+    let path = there(from);
+    let script = format!(
+        "s={path}; if [ -d \"$s\" ]; then echo {FOLDER} && exec tar -cf - -C \"$s\" .; fi; [ -r \"$s\" ] || exec cat \
+         \"$s\"; echo {FILE} && exec cat \"$s\""
+    );
+    let mut child = command.arg("-T").arg(script).stdout(Stdio::piped()).spawn().context(ssh::MISSING)?;
+    let mut said = BufReader::new(child.stdout.take().context("ssh has no output")?);
+    let mut kind = String::new();
+    (&mut said).take(MAX_LINE_BYTES).read_line(&mut kind)?;
+    let last = Path::new(from).file_name().map(PathBuf::from);
+    let to =
+        if to.is_dir() { last.map_or_else(|| to.to_owned(), |last| to.join(last)) } else { to.to_owned() };
+    let taken = match kind.trim_end() {
+        FILE => File::create(&to).and_then(|mut file| io::copy(&mut said, &mut file).map(drop)),
+        // Whatever the machine packs stays below the folder.
+        FOLDER => fs::create_dir_all(&to).and_then(|()| tar::Archive::new(&mut said).unpack(&to)),
+        _ => Ok(()),
+    };
+    let kept = taken.with_context(|| to.display().to_string());
+    // Or the machine would wait for a reader.
+    drop(said);
+    if kept.is_err() {
+        let _ = child.wait();
+        return kept;
+    }
+    end(child)?;
+    ensure!([FILE, FOLDER].contains(&kind.trim_end()), "the machine gives an invalid answer");
+    Ok(())
+}
+
+fn end(mut child: Child) -> anyhow::Result<()> {
+    let status = child.wait()?;
+    ensure!(status.success(), "nothing was copied, or not all: ssh ended with {status}");
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A shell of this host in place of ssh's: it runs what comes after `-T`.
+    fn shell() -> Command {
+        let mut command = Command::new("sh");
+        command.args(["-c", "shift; exec sh -c \"$1\"", "ssh"]);
+        command
+    }
+
+    #[test]
+    fn files_and_folders_go_there_and_back() {
+        let dir = tempfile::tempdir().unwrap();
+        let at = |name: &str| dir.path().join(name);
+        let text = |name: &str| at(name).display().to_string();
+        fs::create_dir_all(at("it's a folder/deep")).unwrap();
+        fs::write(at("it's a folder/deep/file"), "content").unwrap();
+        send(shell(), &at("it's a folder"), &text("there")).unwrap();
+        send(shell(), &at("it's a folder"), &text("there")).unwrap();
+        assert!(at("there/deep/file").is_file() && at("there/it's a folder/deep/file").is_file());
+        fetch(shell(), &text("there/deep"), &at("back")).unwrap();
+        assert_eq!(fs::read_to_string(at("back/file")).unwrap(), "content");
+        fetch(shell(), &text("there/deep/file"), dir.path()).unwrap();
+        send(shell(), &at("file"), &text("renamed")).unwrap();
+        assert_eq!(fs::read_to_string(at("renamed")).unwrap(), "content");
+        let missing = fetch(shell(), &text("nothing"), &at("x")).unwrap_err();
+        assert!(missing.to_string().contains("nothing was copied") && !at("x").exists(), "{missing}");
+    }
+
+    #[test]
+    fn a_colon_names_a_machine() {
+        assert!(matches!(place("web1:/root/x:y"), Place::There { lease: "web1", path: "/root/x:y" }));
+        assert!(matches!(place("web1:"), Place::There { path: "", .. }));
+        for here in ["file", "./a:b", "/tmp/a:b", ":x"] {
+            assert!(matches!(place(here), Place::Here(_)), "{here}");
+        }
+    }
+}

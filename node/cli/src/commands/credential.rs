@@ -1,0 +1,370 @@
+//! `sublet id` and `sublet credential`: who is who, and who says so.
+
+use std::{
+    collections::BTreeMap,
+    path::{Path, PathBuf},
+};
+
+use alloy_primitives::hex;
+use anyhow::Context as _;
+use clap::{Args, Subcommand};
+use serde::Serialize;
+use serde_json::{Map, Value};
+use sublet_api::{
+    client::ApiClient,
+    types::{
+        AddCredential, CredentialInfo, Identity, IssueCredential, PresentCredential, Presented, Revoked,
+    },
+};
+use sublet_base::{text_file, wall};
+use sublet_identity::{
+    Claim, Credential, Did, Expected, MAX_JWT_BYTES, Presentation, Refusal, Requirements, WebKeys,
+    issuer_name, web_issuers,
+};
+
+use crate::{
+    context::Context,
+    errors::Refused,
+    ids,
+    offline::credentials::{Revocations, web_keys},
+    output::{Column, Room, facts, fitted, note},
+    values::{self, time},
+};
+
+/// Who this node is.
+#[derive(Debug, Subcommand)]
+pub(crate) enum IdCommand {
+    /// Show the DID documents of the account and the node, and their word for each other.
+    Show,
+}
+
+/// What credentials of a provider must say.
+#[derive(Debug, Args)]
+#[command(group = clap::ArgGroup::new("claims").args(["require", "energy"]).multiple(true))]
+pub(crate) struct RequireArgs {
+    /// What a valid credential of the provider must say, for example certification=iso27001; may be given several times.
+    #[arg(long, value_name = "CLAIM=VALUE", requires = "issuer", help_heading = "Machine")]
+    require: Vec<Claim>,
+    /// What the provider's energy must be, for example renewable; short for --require energy=KIND.
+    #[arg(long, value_name = "KIND", requires = "issuer", help_heading = "Machine")]
+    energy: Option<String>,
+    /// Whose credentials count, as a DID; may be given several times.
+    #[arg(long, value_name = "DID", requires = "claims", help_heading = "Machine")]
+    issuer: Vec<Did>,
+}
+
+impl RequireArgs {
+    pub(crate) fn requirements(&self) -> Requirements {
+        let energy = self.energy.clone().map(|value| Claim { name: "energy".to_owned(), value });
+        Requirements {
+            claims: self.require.iter().cloned().chain(energy).collect(),
+            issuers: self.issuer.clone(),
+        }
+    }
+}
+
+/// Issue, keep, show, check, revoke.
+#[derive(Debug, Subcommand)]
+pub(crate) enum CredentialCommand {
+    /// Issue a credential in this wallet's name, and print it: whoever it is about can show it to others.
+    Issue(Issue),
+    /// Take in a credential that was issued to this account, so that offers can name it and it can be presented.
+    Add {
+        /// The file with it; `-` for standard input.
+        file: PathBuf,
+    },
+    /// List the credentials that this node has issued, and those of its account.
+    #[command(visible_alias = "ls")]
+    List,
+    /// Show what a credential says.
+    Show {
+        /// Its id, or the first digits.
+        #[arg(value_parser = values::id, value_name = "ID")]
+        credential: String,
+    },
+    /// Check a credential or a presentation, whoever has made it: who has signed it, its time, and whether it was revoked. Needs no
+    /// running node.
+    Verify(Verify),
+    /// Print a presentation of a credential of this account, for one audience and ten minutes.
+    Present {
+        /// Its id, or the first digits.
+        #[arg(value_parser = values::id, value_name = "ID")]
+        credential: String,
+        /// Who is to believe it: its DID, or any name that it knows itself by.
+        #[arg(long, value_name = "NAME")]
+        audience: String,
+        /// What the audience has sent for this occasion.
+        #[arg(long, value_name = "TEXT")]
+        nonce: String,
+        /// A hidden claim that the audience is to know, by its name; may be given several times.
+        #[arg(long, value_name = "CLAIM")]
+        disclose: Vec<String>,
+    },
+    /// Revoke a credential that this wallet has issued, for good: one small transaction.
+    Revoke {
+        /// Its id, or the first digits.
+        #[arg(value_parser = values::id, value_name = "ID")]
+        credential: String,
+    },
+}
+
+/// What to say of whom.
+#[derive(Debug, Args)]
+pub(crate) struct Issue {
+    /// Whom it is about: an account's address, or a DID.
+    #[arg(long, value_name = "ADDRESS|DID")]
+    to: String,
+    /// What it says, for example region=eu-north-1; given several times with one name, it says all of them.
+    #[arg(long = "claim", value_name = "NAME=VALUE", required = true)]
+    claims: Vec<Claim>,
+    /// What kind of credential it is.
+    #[arg(long, default_value = "ProviderCredential", value_name = "NAME")]
+    kind: String,
+    /// How long it is valid.
+    #[arg(long = "for", default_value = "365d", value_parser = values::duration, value_name = "DURATION")]
+    valid_for: u32,
+    /// Hide the claims: whoever it is about chooses which of them it tells to whom. For what is said of people.
+    #[arg(long)]
+    private: bool,
+}
+
+/// What to check, and what it must be.
+#[derive(Debug, Args)]
+pub(crate) struct Verify {
+    /// The file with it; `-` for standard input.
+    file: PathBuf,
+    /// Whose word counts, as a DID; anybody's if it is not given. May be given several times.
+    #[arg(long, value_name = "DID")]
+    issuer: Vec<Did>,
+    /// Whom it must be about.
+    #[arg(long, value_name = "DID")]
+    subject: Option<Did>,
+    /// For whom a presentation must have been made.
+    #[arg(long, value_name = "NAME", requires = "nonce")]
+    audience: Option<String>,
+    /// What was sent to whoever presents it.
+    #[arg(long, value_name = "TEXT", requires = "audience")]
+    nonce: Option<String>,
+    /// Do not ask the chain whether it was revoked.
+    #[arg(long)]
+    offline: bool,
+}
+
+/// What was found to hold.
+#[derive(Debug, Serialize)]
+struct Verified {
+    issuer: String,
+    subject: Did,
+    kind: String,
+    claims: Map<String, Value>,
+    valid_from: u64,
+    valid_until: Option<u64>,
+    /// Whether the chain was asked if it was revoked.
+    on_chain: bool,
+}
+
+impl IdCommand {
+    pub(crate) async fn run(self, context: &Context) -> anyhow::Result<()> {
+        let Self::Show = self;
+        let identity: Identity = context.client()?.identity().await?;
+        context.output.print(&identity, |identity| {
+            let document = |value: &Value| serde_json::to_string_pretty(value).unwrap_or_default();
+            let Identity { account, node, vouchers } = identity;
+            format!(
+                "account  {}\nnode     {}\n\n{}\n\n{}\n\nTheir word for each other, for `sublet credential verify`:\n\n{}",
+                account.did,
+                node.did,
+                document(&account.document),
+                document(&node.document),
+                vouchers.join("\n\n")
+            )
+        })
+    }
+}
+
+impl CredentialCommand {
+    pub(crate) async fn run(self, context: &Context) -> anyhow::Result<()> {
+        match self {
+            Self::Issue(issue) => issue.run(context).await,
+            Self::Verify(verify) => verify.run(context).await,
+            Self::Add { file } => {
+                let body = AddCredential { jwt: read(&file)? };
+                let added: CredentialInfo = context.client()?.add_credential(&body).await?;
+                context.output.print(&added, |added| {
+                    format!(
+                        "{}\n\nlet buyers see it:  sublet offer post --trait {} …",
+                        described(added),
+                        added.named
+                    )
+                })
+            }
+            Self::List => {
+                let all: Vec<CredentialInfo> = context.client()?.credentials().await?;
+                context.output.print(&all, |all| list(context.room(), all))
+            }
+            Self::Show { credential } => {
+                let found = find(&context.client()?, &credential).await?;
+                context.output.print(&found, described)
+            }
+            Self::Present { credential, audience, nonce, disclose } => {
+                let client = context.client()?;
+                let id = find(&client, &credential).await?.id;
+                let body = PresentCredential { audience, nonce, disclose };
+                let shown: Presented = client.present_credential(id, &body).await?;
+                context.output.print(&shown, |shown| shown.jwt.clone())
+            }
+            Self::Revoke { credential } => {
+                let client = context.client()?;
+                let id = find(&client, &credential).await?.id;
+                let done: Revoked = client.revoke_credential(id).await?;
+                context.output.print(&done, |done| match done.tx {
+                    Some(tx) => format!("credential {id} is revoked by {tx}"),
+                    None => format!("credential {id} was revoked already"),
+                })
+            }
+        }
+    }
+}
+
+impl Issue {
+    async fn run(self, context: &Context) -> anyhow::Result<()> {
+        let mut said: BTreeMap<String, Vec<Value>> = BTreeMap::new();
+        for Claim { name, value } in self.claims {
+            said.entry(name).or_default().push(value.into());
+        }
+        let one_or_all = |mut values: Vec<Value>| match values.len() {
+            1 => values.remove(0),
+            _ => Value::Array(values),
+        };
+        let claims = said.into_iter().map(|(name, values)| (name, one_or_all(values))).collect();
+        let body = IssueCredential {
+            subject: self.to,
+            kind: self.kind,
+            claims,
+            valid_for: self.valid_for.into(),
+            private: self.private,
+        };
+        let issued: CredentialInfo = context.client()?.issue_credential(&body).await?;
+        note(format!(
+            "issued {} about {}: give it to them, who run `sublet credential add FILE`",
+            issued.id, issued.subject
+        ));
+        context.output.print(&issued, |issued| issued.jwt.clone())
+    }
+}
+
+impl Verify {
+    async fn run(self, context: &Context) -> anyhow::Result<()> {
+        let jwt = read(&self.file)?;
+        let chain = if self.offline { None } else { Some(Revocations::connect(context).await?) };
+        let now = chain.as_ref().map_or_else(wall::unix_seconds, Revocations::now);
+        let expected = Expected { issuers: &self.issuer, subject: self.subject, now };
+        let mut verified = Vec::new();
+        let keys = web_keys(context, &jwt, &self.issuer).await?;
+        let refused = |refusal: Refusal| {
+            let text = format!("{refusal} ({})", refusal.code());
+            Refused(
+                web_issuers(&jwt)
+                    .iter()
+                    .fold(text, |text, name| text.replace(&name.did().to_string(), &name.to_string())),
+            )
+        };
+        for credential in self.credentials(&jwt, now, &keys).map_err(refused)? {
+            credential.check(&expected).map_err(refused)?;
+            if let Some(chain) = &chain {
+                chain.check(&credential).await?.map_err(refused)?;
+            }
+            let Credential { issuer, subject, kind, claims, valid_from, valid_until, .. } = credential;
+            let on_chain = chain.is_some();
+            let issuer = issuer_name(&jwt, issuer);
+            verified.push(Verified { issuer, subject, kind, claims, valid_from, valid_until, on_chain });
+        }
+        context.output.print(&verified, |verified| verified.iter().map(told).collect::<Vec<_>>().join("\n\n"))
+    }
+
+    /// That of the file, or those of a presentation.
+    fn credentials(&self, jwt: &str, now: u64, keys: &WebKeys) -> Result<Vec<Credential>, Refusal> {
+        if let (Some(audience), Some(nonce)) = (&self.audience, &self.nonce) {
+            let shown = Presentation::read_with(jwt, audience, nonce, now, keys)?;
+            return Ok(shown.credentials.into_iter().map(|(_, credential)| credential).collect());
+        }
+        if sublet_identity::is_presentation(jwt) {
+            let text = "it is a presentation: say --audience and --nonce, for whom it must have been made";
+            return Err(Refusal::Malformed(text.into()));
+        }
+        Ok(vec![Credential::read_with(jwt, keys)?])
+    }
+}
+
+/// The text of a file that somebody has sent, without the line's end.
+fn read(file: &Path) -> anyhow::Result<String> {
+    let text = text_file::read_or_stdin(file, MAX_JWT_BYTES + 64)
+        .with_context(|| format!("cannot read the credential in {}", file.display()))?;
+    Ok(text.trim().to_owned())
+}
+
+async fn find(client: &ApiClient, text: &str) -> anyhow::Result<CredentialInfo> {
+    let all: Vec<CredentialInfo> = client.credentials().await?;
+    let choices: Vec<_> = all.iter().map(|one| (hex::encode(one.id), None)).collect();
+    let found = ids::pick(text, &choices)?.and_then(|found| all.into_iter().nth(found));
+    found.ok_or_else(|| {
+        Refused(format!("this node has no credential {text}: see `sublet credential list`")).into()
+    })
+}
+
+fn said(claims: &Map<String, Value>) -> String {
+    let plain = |value: &Value| value.as_str().map_or_else(|| value.to_string(), ToOwned::to_owned);
+    let each = claims.iter().flat_map(|(name, value)| {
+        let values =
+            value.as_array().map_or_else(|| vec![plain(value)], |all| all.iter().map(plain).collect());
+        values.into_iter().map(move |value| format!("{name}={value}"))
+    });
+    each.collect::<Vec<_>>().join(" ")
+}
+
+fn until(valid_until: Option<u64>) -> String {
+    valid_until.map_or_else(|| "for good".to_owned(), time)
+}
+
+fn told(verified: &Verified) -> String {
+    let mut rows = vec![
+        ("issuer", verified.issuer.clone()),
+        ("subject", verified.subject.to_string()),
+        ("says", said(&verified.claims)),
+        ("valid until", until(verified.valid_until)),
+    ];
+    if !verified.on_chain {
+        rows.push(("not checked", "whether it was revoked".to_owned()));
+    }
+    format!("the {} is valid\n{}", verified.kind, facts(&rows))
+}
+
+fn described(one: &CredentialInfo) -> String {
+    let mut rows = vec![
+        ("id", one.id.to_string()),
+        ("kind", one.kind.clone()),
+        ("issuer", one.issuer.clone()),
+        ("subject", one.subject.clone()),
+        ("says", said(&one.claims)),
+        ("valid until", until(one.valid_until)),
+        ("in offers", one.named.clone()),
+    ];
+    if one.revoked {
+        rows.push(("revoked", "yes".to_owned()));
+    }
+    facts(&rows)
+}
+
+const COLUMNS: [Column; 5] = [("id", 0), ("says", 0), ("valid until", 1), ("issuer", 2), ("subject", 3)];
+
+fn list(room: Room, all: &[CredentialInfo]) -> String {
+    if all.is_empty() {
+        return "no credentials: issue one with `sublet credential issue`, or add one with `sublet credential add`".into();
+    }
+    let ids = ids::listed(all.iter().map(|one| one.id), room.is_wide());
+    let rows = all.iter().zip(ids).map(|(one, id)| {
+        let until = if one.revoked { "revoked".to_owned() } else { until(one.valid_until) };
+        vec![id, said(&one.claims), until, one.issuer.clone(), one.subject.clone()]
+    });
+    fitted(room, &COLUMNS, rows.collect())
+}

@@ -1,0 +1,354 @@
+//! `sublet deploy …`: machines that a file describes, and the node keeps so.
+
+use std::{collections::BTreeMap, path::PathBuf, time::Duration};
+
+use anyhow::Context as _;
+use clap::{Args, Subcommand};
+use sublet_api::{
+    client::ApiClient,
+    deployments::{DeployedMachineInfo, DeployedMachineState, DeploymentState, Document, TakeOver},
+    extras::{FullDeployment, FullPlan},
+};
+use sublet_base::{text_file, wall};
+use sublet_infra::{MAX_DOCUMENT_BYTES, ReadOptions, Reading};
+use sublet_market::amount::{format_about, format_duration, format_hourly};
+
+use crate::{
+    ask::confirm,
+    context::Context,
+    findings,
+    output::{facts, note, short, table},
+    values::{self, time},
+};
+
+/// How often is looked at a deployment that somebody watches.
+const LOOK_EVERY: Duration = Duration::from_millis(500);
+/// Events that are shown.
+const SHOWN_EVENTS: usize = 8;
+
+/// `sublet deploy …`
+#[derive(Debug, Subcommand)]
+pub(crate) enum Deploy {
+    /// What a file would change and cost. Nothing is done.
+    Plan {
+        #[command(flatten)]
+        source: Source,
+    },
+    /// Make it so, and keep it so: machines are rented, replaced when they are lost, and paid for within the budget.
+    Apply {
+        #[command(flatten)]
+        source: Source,
+        /// Skip the confirmation.
+        #[arg(long, short)]
+        yes: bool,
+        /// Tell what happens until all machines are up.
+        #[arg(long)]
+        watch: bool,
+    },
+    /// Show all deployments, or one with its machines.
+    #[command(visible_alias = "ls")]
+    Show {
+        /// The deployment.
+        name: Option<String>,
+        /// Go on telling what happens, until Ctrl-C or the end of the deployment.
+        #[arg(long, requires = "name")]
+        watch: bool,
+        /// Print its file instead, with all inputs put in.
+        #[arg(long, requires = "name", conflicts_with = "watch")]
+        file: bool,
+    },
+    /// End all machines of a deployment, and forget it.
+    Destroy {
+        /// The deployment.
+        name: String,
+        /// Skip the confirmation.
+        #[arg(long, short)]
+        yes: bool,
+        /// Tell what happens until the last machine is gone.
+        #[arg(long)]
+        watch: bool,
+    },
+    /// Let a deployment take over machines that run already. Prints the file that describes them.
+    Import {
+        /// The deployment, a new one or one that is there.
+        name: String,
+        /// Leases by their names or first digits.
+        #[arg(required = true, value_parser = values::id, value_name = "LEASE")]
+        leases: Vec<String>,
+    },
+    /// Print the types of deployment files, for other tools that read TOSCA.
+    Types,
+}
+
+/// A file with what belongs to it.
+#[derive(Debug, Args)]
+pub(crate) struct Source {
+    /// What should run: TOSCA Simple Profile in YAML 1.0 to 1.3, or `-` for stdin.
+    file: PathBuf,
+    /// Name of the deployment, in place of the one in the file.
+    #[arg(long)]
+    name: Option<String>,
+    /// Value of an input of the file; may be given several times.
+    #[arg(long = "input", value_parser = input, value_name = "NAME=VALUE")]
+    inputs: Vec<(String, String)>,
+    /// The most for each machine that has no `max_price` in the file, as in 9/h.
+    #[arg(long, value_parser = values::rate, value_name = "PRICE")]
+    max_price: Option<u64>,
+}
+
+fn input(text: &str) -> Result<(String, String), String> {
+    let (name, value) = text.split_once('=').ok_or("write it as NAME=VALUE")?;
+    Ok((name.to_owned(), value.to_owned()))
+}
+
+impl Source {
+    /// The document, read here first: its errors name the file and the line.
+    fn read(self) -> anyhow::Result<Document> {
+        let Self { file, name, inputs, max_price } = self;
+        let document = text_file::read_or_stdin(&file, MAX_DOCUMENT_BYTES)
+            .with_context(|| format!("cannot read {}", file.display()))?;
+        let inputs: BTreeMap<String, String> = inputs.into_iter().collect();
+        let mut options = ReadOptions::new(name.as_deref(), &inputs);
+        options.file_stem = file.file_stem().map(|stem| stem.to_string_lossy().into_owned());
+        options.max_rate = max_price;
+        let read = Reading::of(&document, &options).map_err(|errors| findings::refusal(&file, &errors))?;
+        if max_price.is_none() {
+            // The plan has its warnings.
+            return Ok(Document { document, name: Some(read.template.name), inputs });
+        }
+        findings::warn(&file, &read.warnings);
+        Ok(Document {
+            document: read.template.to_yaml_with(&read.extras),
+            name: None,
+            inputs: BTreeMap::new(),
+        })
+    }
+}
+
+impl Deploy {
+    pub(crate) async fn run(self, context: &Context) -> anyhow::Result<()> {
+        match self {
+            Self::Plan { source } => {
+                let plan: FullPlan = context.client()?.plan(&source.read()?).await?;
+                context.output.print(&plan, planned)
+            }
+            Self::Apply { source, yes, watch } => apply(context, &source.read()?, yes, watch).await,
+            Self::Show { name: None, .. } => {
+                let all: Vec<FullDeployment> = context.client()?.deployments().await?;
+                context.output.print(&all, |all| listed(all))
+            }
+            Self::Show { name: Some(name), watch, file } => {
+                let client = context.client()?;
+                let found: FullDeployment = client.deployment(&name).await?;
+                if file {
+                    return context.output.print(&found, |found| found.document.clone());
+                }
+                let found = if watch { follow(&client, found, |_| false).await? } else { found };
+                context.output.print(&found, shown)
+            }
+            Self::Destroy { name, yes, watch } => {
+                let client = context.client()?;
+                let found: FullDeployment = client.deployment(&name).await?;
+                let machines: usize = found.groups.iter().map(|group| group.machines.len()).sum();
+                note(format!("ends {machines} machines of {name}, with all that is on their disks"));
+                confirm(yes)?;
+                let ending: FullDeployment = client.destroy_deployment(&name).await?;
+                let ending = if watch { follow(&client, ending, |_| false).await? } else { ending };
+                context
+                    .output
+                    .print(&ending, |_| format!("{name} is being destroyed; what was not used comes back"))
+            }
+            Self::Import { name, leases } => {
+                let mut ids = Vec::new();
+                for lease in &leases {
+                    ids.push(context.lease_id(lease).await?);
+                }
+                let taken: FullDeployment =
+                    context.client()?.import_machines(&name, &TakeOver { leases: ids }).await?;
+                context.output.print(&taken, |taken| taken.document.clone())
+            }
+            Self::Types => context.output.print(&sublet_infra::TYPES, |types| (*types).to_owned()),
+        }
+    }
+}
+
+/// Shows what a document would change and cost, and makes it so.
+pub(crate) async fn apply(
+    context: &Context,
+    document: &Document,
+    yes: bool,
+    watch: bool,
+) -> anyhow::Result<()> {
+    let client = context.client()?;
+    let plan: FullPlan = client.plan(document).await?;
+    note(planned(&plan));
+    if !plan.changes.is_empty() || !plan.extras.lost_disks.is_empty() {
+        confirm(yes)?;
+    }
+    let applied: FullDeployment = client.apply_deployment(document).await?;
+    let applied = if watch { follow(&client, applied, is_settled).await? } else { applied };
+    context.output.print(&applied, |applied| {
+        format!("{}\nfollow it:  sublet deploy show {} --watch", shown(applied), applied.name)
+    })
+}
+
+/// Tells what happens to a deployment until it is `done` or gone, or somebody presses Ctrl-C. Gives how it was last.
+async fn follow(
+    client: &ApiClient,
+    mut last: FullDeployment,
+    done: impl Fn(&FullDeployment) -> bool,
+) -> anyhow::Result<FullDeployment> {
+    let (mut told, mut trouble) = (last.events.last().cloned(), None);
+    if let Some(event) = &told {
+        note(format!("{}  {}", time(event.at), event.text));
+    }
+    while !done(&last) {
+        tokio::select! {
+            _ = tokio::signal::ctrl_c() => break,
+            () = tokio::time::sleep(LOOK_EVERY) => {}
+        }
+        let all: Vec<FullDeployment> = client.deployments().await?;
+        let Some(now) = all.into_iter().find(|one| one.name == last.name) else { break };
+        let known = now
+            .events
+            .iter()
+            .position(|event| Some(event) == told.as_ref())
+            .map_or(0, |at| at.saturating_add(1));
+        for event in now.events.iter().skip(known) {
+            note(format!("{}  {}", time(event.at), event.text));
+        }
+        if now.trouble != trouble {
+            now.trouble.iter().for_each(|trouble| note(format!("! {trouble}")));
+            trouble.clone_from(&now.trouble);
+        }
+        told = now.events.last().cloned();
+        last = now;
+    }
+    Ok(last)
+}
+
+fn is_settled(deployment: &FullDeployment) -> bool {
+    deployment.state == DeploymentState::Running
+}
+
+fn planned(plan: &FullPlan) -> String {
+    let lost = plan.extras.lost_disks.iter().map(|lost| {
+        let then = if lost.replaced { "is replaced by a machine with an empty disk" } else { "ends" };
+        format!("DELETES A DISK: {} {then}", lost.host_name)
+    });
+    let mut lines: Vec<String> = lost.collect();
+    lines.push(if plan.changes.is_empty() {
+        format!("{}: nothing changes", plan.name)
+    } else {
+        format!("{}:\n  {}", plan.name, plan.changes.join("\n  "))
+    });
+    lines.extend(
+        plan.extras.new_machines.iter().map(|(group, what)| format!("  each new machine of {group}: {what}")),
+    );
+    let grown = |group: &sublet_api::deployments::PlannedGroup| {
+        plan.extras.most_machines.get(&group.group).copied().unwrap_or(group.machines)
+    };
+    let rows = plan.groups.iter().map(|group| {
+        let machines = match grown(group) {
+            most if most > group.machines => format!("{}, up to {most}", group.machines),
+            _ => group.machines.to_string(),
+        };
+        let cheapest = group.cheapest.map_or_else(|| "no offer now".to_owned(), format_hourly);
+        vec![group.group.clone(), machines, cheapest, format_hourly(group.most)]
+    });
+    lines.push(table(&["group", "machines", "from, each", "at most"], rows));
+    let (mut now, mut most) = (0_u64, 0_u64);
+    for group in &plan.groups {
+        now = now.saturating_add(group.cheapest.unwrap_or(group.most).saturating_mul(group.machines.into()));
+        most = most.saturating_add(group.most.saturating_mul(grown(group).into()));
+    }
+    let day = |rate: u64| format_about(u128::from(rate).saturating_mul(86_400));
+    lines.push(format!("costs {} a day now, at most {}", day(now), day(most)));
+    let budgets = [("a day", plan.budget_per_day), ("in all", plan.budget_total)];
+    let budgets = budgets.iter().filter_map(|(what, budget)| Some(format!("{} {what}", (*budget)?)));
+    let budgets: Vec<String> = budgets.collect();
+    if !budgets.is_empty() {
+        lines.push(format!("budget: {}; never more", budgets.join(", ")));
+    }
+    lines.extend(plan.warnings.iter().map(|warning| format!("warning: {warning}")));
+    lines.join("\n")
+}
+
+fn state(deployment: &FullDeployment) -> &'static str {
+    match deployment.state {
+        DeploymentState::Running => "running",
+        DeploymentState::Changing => "changing",
+        DeploymentState::Ending => "ending",
+    }
+}
+
+fn listed(all: &[FullDeployment]) -> String {
+    if all.is_empty() {
+        return "no deployments: describe one in a file and run `sublet deploy apply FILE`".into();
+    }
+    let rows = all.iter().map(|one| {
+        let up = one.groups.iter().flat_map(|group| &group.machines).filter(|machine| is_up(machine)).count();
+        let wanted: u32 = one.groups.iter().map(|group| group.wanted).sum();
+        vec![one.name.clone(), state(one).to_owned(), format!("{up}/{wanted}"), one.spent.to_string()]
+    });
+    table(&["deployment", "state", "machines", "spent and promised"], rows)
+}
+
+fn is_up(machine: &DeployedMachineInfo) -> bool {
+    machine.state == DeployedMachineState::Up
+}
+
+fn machine_row(machine: &DeployedMachineInfo) -> Vec<String> {
+    let state = match machine.state {
+        DeployedMachineState::Looking => "looking for a provider",
+        DeployedMachineState::Starting => "starting",
+        DeployedMachineState::Up if machine.current => "up",
+        DeployedMachineState::Up => "up, to be replaced",
+        DeployedMachineState::Leaving => "leaving",
+    };
+    let provider = machine.provider.as_ref().map(short).unwrap_or_default();
+    vec![
+        machine.host_name.clone(),
+        state.to_owned(),
+        provider,
+        format_hourly(machine.rate),
+        short(&machine.lease),
+    ]
+}
+
+fn shown(deployment: &FullDeployment) -> String {
+    let limit = |budget: Option<sublet_api::types::Amount>| {
+        budget.map(|budget| format!(" of {budget}")).unwrap_or_default()
+    };
+    let mut rows = vec![
+        ("deployment", deployment.name.clone()),
+        ("state", state(deployment).to_owned()),
+        ("today", format!("{}{}", deployment.spent_today, limit(deployment.budget_per_day))),
+        ("in all", format!("{}{}", deployment.spent, limit(deployment.budget_total))),
+    ];
+    for group in &deployment.groups {
+        rows.push((
+            "group",
+            format!("{}: {} machines, from {} to {}", group.group, group.wanted, group.min, group.max),
+        ));
+    }
+    rows.extend(deployment.extras.paid_until.map(|until| {
+        let left = format_duration(until.saturating_sub(wall::unix_seconds()) / 60 * 60);
+        ("paid until", format!("{}: it runs for {left} without this node", time(until)))
+    }));
+    let all = deployment.groups.iter().flat_map(|group| &group.machines);
+    rows.extend(
+        all.filter_map(|one| Some(("note", format!("{}: {}", one.host_name, one.trouble.as_ref()?)))),
+    );
+    rows.extend(deployment.trouble.clone().map(|trouble| ("problem", trouble)));
+    let outputs = deployment.outputs.iter();
+    rows.extend(outputs.map(|(name, value)| {
+        ("output", format!("{name} = {}", value.as_deref().unwrap_or("not known yet")))
+    }));
+    let machines = deployment.groups.iter().flat_map(|group| &group.machines).map(machine_row);
+    let skipped = deployment.events.len().saturating_sub(SHOWN_EVENTS);
+    let events =
+        deployment.events.iter().skip(skipped).map(|event| format!("{}  {}", time(event.at), event.text));
+    let machines = table(&["machine", "state", "provider", "price", "lease"], machines);
+    format!("{}\n\n{machines}\n\n{}", facts(&rows), events.collect::<Vec<_>>().join("\n"))
+}

@@ -1,0 +1,129 @@
+//! `sublet lease close` and `reject`: says first what is forfeited, and works without a running node.
+
+use alloy_primitives::B256;
+use clap::Args;
+use sublet_api::types::{EndCost, EndedLease};
+
+use crate::{
+    ask::confirm,
+    context::Context,
+    formats::Ending,
+    offline::{native::Native, unlock::PassphraseArgs},
+    output::{note, short},
+    target::Target,
+    values,
+};
+
+/// Which lease ends, and who has agreed to what it costs.
+#[derive(Debug, Args)]
+pub(crate) struct End {
+    /// The lease's id or its first digits, or the machine's name.
+    #[arg(value_parser = values::id)]
+    lease: String,
+    /// Skip the confirmation of what is forfeited.
+    #[arg(long, short)]
+    yes: bool,
+    #[command(flatten)]
+    passphrase: PassphraseArgs,
+}
+
+impl End {
+    pub(crate) async fn run(self, context: &Context, ending: Ending) -> anyhow::Result<()> {
+        let id = context.lease_id(&self.lease).await?;
+        let target = Target::open(context, &self.passphrase).await?;
+        let cost = target.cost(id, ending).await?;
+        if cost.forfeits() {
+            let is_v1 = context.deployment().is_ok_and(|deployment| deployment.is_market_v1());
+            note(if is_v1 && cost.call != "reject" {
+                price_on_market_v1(id, &cost)
+            } else {
+                price(id, &cost)
+            });
+            confirm(self.yes)?;
+        }
+        note("waiting for the chain…");
+        let done = target.end(id, ending, &cost).await?;
+        let native = Native::of(context);
+        context.output.print(&done, |done| match done {
+            EndedLease::Sent(tx) => format!(
+                "{} in {} (fee {}); see who was paid what: sublet lease show {}",
+                tx.call,
+                short(&tx.tx),
+                native.format(tx.fee.0),
+                id
+            ),
+            EndedLease::Queued { .. } => format!(
+                "the machine has not started yet: the node ends the lease as soon as it can; see sublet lease show {id}"
+            ),
+        })
+    }
+}
+
+/// What somebody loses by it.
+fn price(id: B256, cost: &EndCost) -> String {
+    let EndCost { bond_lost, unpaid, burned, penalty, to_buyer, call } = cost;
+    if call == "reject" {
+        return format!(
+            "rejecting lease {id} burns {burned} of your money and {bond_lost} of the provider's bond, and costs you \
+             {penalty} besides; {to_buyer} comes back. If the machine works, `sublet lease close {id}` pays the provider \
+             instead"
+        );
+    }
+    let pay = if unpaid.0 > 0 { format!(" and {unpaid} of pay") } else { String::new() };
+    format!(
+        "giving up lease {id} costs you {bond_lost} of the bond{pay}, which are burned; the buyer gets {to_buyer} back"
+    )
+}
+
+/// What a provider loses on a version 1 Market.
+fn price_on_market_v1(id: B256, cost: &EndCost) -> String {
+    let EndCost { bond_lost, unpaid, .. } = cost;
+    format!(
+        "giving up lease {id} costs you the whole bond, {bond_lost}, and {unpaid} of pay: the buyer gets both"
+    )
+}
+
+impl Target {
+    async fn cost(&self, id: B256, ending: Ending) -> anyhow::Result<EndCost> {
+        match self {
+            Self::Node(client) => Ok(match ending {
+                Ending::Close => client.close_cost(id).await?,
+                Ending::Reject => client.reject_cost(id).await?,
+            }),
+            Self::Chain(sender) => sender.cost(id, ending).await,
+        }
+    }
+
+    async fn end(&self, id: B256, ending: Ending, cost: &EndCost) -> anyhow::Result<EndedLease> {
+        match self {
+            Self::Node(client) => Ok(match ending {
+                Ending::Close => client.close(id).await?,
+                Ending::Reject => client.reject(id).await?,
+            }),
+            Self::Chain(sender) => sender.end(id, cost).await,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use sublet_api::types::Amount;
+
+    use super::*;
+
+    #[test]
+    fn the_price_is_in_tokens() {
+        let ctk = |tenths: u128| Amount(tenths * 10_u128.pow(17));
+        let given_up =
+            EndCost { bond_lost: ctk(15), unpaid: ctk(3), to_buyer: ctk(20), ..EndCost::default() };
+        let said = price(B256::ZERO, &given_up);
+        assert!(said.contains("costs you 1.5 CTK of the bond and 0.3 CTK of pay"), "{said}");
+        let rejected =
+            EndCost { call: "reject".into(), burned: ctk(7), to_buyer: ctk(1), ..EndCost::default() };
+        let said = price(B256::ZERO, &rejected);
+        assert!(
+            said.contains("burns 0.7 CTK of your money") && said.contains("0.1 CTK comes back"),
+            "{said}"
+        );
+    }
+}

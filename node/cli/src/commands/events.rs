@@ -1,0 +1,83 @@
+//! `sublet events`
+
+use std::io::{self, ErrorKind};
+
+use anyhow::Context as _;
+use clap::Args;
+use sublet_api::types::{Answers, BidInfo, Event, FreeFunds, LeaseInfo, News};
+use sublet_base::phase::BuyerPhase;
+
+use super::bid::decline;
+use crate::{context::Context, output::short, values::time};
+
+/// Show what has happened on the running node: bids, declines, leases, money, peers.
+#[derive(Debug, Args)]
+pub(crate) struct Events {
+    /// Go on with what happens from now on, until Ctrl-C.
+    #[arg(long, short)]
+    follow: bool,
+}
+
+impl Events {
+    pub(crate) async fn run(self, context: &Context) -> anyhow::Result<()> {
+        let client = context.client()?;
+        // Followed first, so that nothing gets lost between the two answers.
+        let coming = if self.follow { Some(client.events().await?) } else { None };
+        let past: Vec<Event> = client.last_events().await?;
+        let Some(mut coming) = coming else {
+            return context.output.print(&past, |past| past.iter().map(line).collect::<Vec<_>>().join("\n"));
+        };
+        let told: io::Result<()> = async {
+            for event in &past {
+                context.output.write(event, line)?;
+            }
+            while let Some(event) = coming.next().await {
+                if past.iter().all(|shown| shown.id != event.id) {
+                    context.output.write(&event, line)?;
+                }
+            }
+            Ok(())
+        }
+        .await;
+        match told {
+            // The reader has seen enough.
+            Err(error) if error.kind() == ErrorKind::BrokenPipe => Ok(()),
+            told => told.context("cannot write to stdout"),
+        }
+    }
+}
+
+pub(crate) fn line(event: &Event) -> String {
+    format!("{}  {:5}  {}", time(event.at), event.news.kind(), text(&event.news))
+}
+
+fn text(news: &News) -> String {
+    match news {
+        News::Bid(bid) => of_bid(bid),
+        News::Lease(lease) => of_lease(lease),
+        News::Book(book) => format!("{} offers and {} bids", book.offers, book.bids),
+        News::Money(FreeFunds { free, reserved }) => {
+            format!("{free} free in the Market, {reserved} of it promised")
+        }
+        News::Asks(Answers(asks)) => {
+            let answers = asks.iter().map(|(answer, times)| format!("{answer} {times}")).collect::<Vec<_>>();
+            format!("answered since the start: {}", answers.join(", "))
+        }
+        News::Peers(peers) => format!("{} connected", peers.connected),
+        News::Chain(chain) => chain.trouble.clone().unwrap_or_else(|| "goes on".into()),
+        News::Reset => "some events are lost".into(),
+    }
+}
+
+fn of_bid(bid: &BidInfo) -> String {
+    let last = bid.declines.last().filter(|_| bid.phase == BuyerPhase::Seeking).map(decline);
+    let more = bid.trouble.clone().or(last).map(|more| format!(": {more}")).unwrap_or_default();
+    format!("{} is {}{more}", short(&bid.id), bid.phase.as_str())
+}
+
+fn of_lease(lease: &LeaseInfo) -> String {
+    let more = lease.trouble.clone().or_else(|| lease.warning.clone()).or_else(|| lease.ending.clone());
+    let reached = lease.access.as_ref().map(|_| "the machine answers".to_owned());
+    let more = more.or(reached).map(|more| format!(": {more}")).unwrap_or_default();
+    format!("{} is {}{more}", short(&lease.id), lease.state)
+}

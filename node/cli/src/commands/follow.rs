@@ -1,0 +1,296 @@
+//! Following a bid until its machine answers, and what Ctrl-C means on the way: the bid belongs to the node, so it goes
+//! on without this command. That is said, and on a terminal the bid can be cancelled.
+
+use std::{
+    io,
+    time::{Duration, Instant},
+};
+
+use alloy_primitives::B256;
+use anyhow::Context as _;
+use indicatif::{ProgressBar, ProgressStyle};
+use sublet_api::{
+    client::{ApiClient, ClientError},
+    extras::FullBid,
+    types::BidInfo,
+};
+use sublet_base::phase::BuyerPhase;
+use tokio::{
+    signal::unix::{Signal, SignalKind, signal},
+    sync::oneshot,
+};
+
+use super::bid::{cancelled, decline, explain, posted, running};
+use crate::{
+    ask,
+    context::Context,
+    errors::{Interrupted, Refused},
+    output::note,
+    values::time,
+};
+
+/// How often the bid is looked at.
+const POLL: Duration = Duration::from_millis(50);
+
+/// How long a bid must have been hopeless before it is cancelled: the book may lack an offer for a moment.
+const HOPELESS_FOR: Duration = Duration::from_secs(5);
+
+/// How long a command follows its bid.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Wait {
+    No,
+    /// Until there is a machine or the bid expires.
+    WhileItStands,
+    /// The same, but a bid that all who fit have declined for good is cancelled.
+    WhileThereIsHope,
+}
+
+impl Wait {
+    /// This way of waiting if `--wait` was given.
+    pub(crate) fn when(self, asked: bool) -> Self {
+        if asked { self } else { Self::No }
+    }
+}
+
+/// Ctrl-C and SIGTERM, which from now on do not end the program by themselves.
+pub(crate) struct Signals {
+    interrupt: Signal,
+    terminate: Signal,
+}
+
+impl Signals {
+    pub(crate) fn new() -> io::Result<Self> {
+        Ok(Self { interrupt: signal(SignalKind::interrupt())?, terminate: signal(SignalKind::terminate())? })
+    }
+
+    /// Waits for one; whether somebody pressed Ctrl-C, who may be asked.
+    pub(crate) async fn next(&mut self) -> bool {
+        tokio::select! {
+            _ = self.interrupt.recv() => true,
+            _ = self.terminate.recv() => false,
+        }
+    }
+}
+
+/// Posts a bid and prints it, or waits for its machine and prints that, with the `name` that it got.
+pub(crate) async fn place(
+    context: &Context,
+    client: &ApiClient,
+    request: impl Future<Output = Result<BidInfo, ClientError>>,
+    name: Option<&str>,
+    waits: Wait,
+) -> anyhow::Result<()> {
+    let bid = post(client, request, waits).await?;
+    context
+        .output
+        .print(&bid, |bid| if waits == Wait::No { posted(bid) } else { running(context, bid, name) })
+}
+
+/// Posts a bid, and waits for its machine if that is wanted.
+pub(crate) async fn post(
+    client: &ApiClient,
+    request: impl Future<Output = Result<BidInfo, ClientError>>,
+    waits: Wait,
+) -> anyhow::Result<BidInfo> {
+    // Before the bid is out: from then on an end without a word would be a lie.
+    let mut signals = Signals::new()?;
+    let bid: BidInfo = tokio::select! {
+        posted = request => posted?,
+        _ = signals.next() => {
+            let unclear = "the bid may have been posted all the same: see `sublet bid list`";
+            return Err(Interrupted(unclear.into()).into());
+        }
+    };
+    if waits == Wait::No {
+        return Ok(bid);
+    }
+    note(format_args!("bid {}, valid until {}", bid.id, time(bid.valid_until)));
+    wait(client, bid.into(), waits, &mut signals).await
+}
+
+/// Follows a bid until its machine answers, with a spinner and every decline on stderr.
+async fn wait(
+    client: &ApiClient,
+    mut bid: FullBid,
+    waits: Wait,
+    signals: &mut Signals,
+) -> anyhow::Result<BidInfo> {
+    let mut progress = Progress::new();
+    let mut had_hope = Instant::now();
+    loop {
+        progress.show(&bid);
+        if !bid.extras.hopeless || waits != Wait::WhileThereIsHope {
+            had_hope = Instant::now();
+        } else if had_hope.elapsed() >= HOPELESS_FOR {
+            progress.spinner.finish_and_clear();
+            let declines: Vec<String> = bid.declines.iter().map(decline).collect();
+            let cancelled = cancel(client, bid.id).await?;
+            return Err(Refused(format!("no machine: {}; {cancelled}", declines.join("; "))).into());
+        }
+        if let Some(end) = end(&bid) {
+            progress.spinner.finish_and_clear();
+            return end.map(|()| bid.base);
+        }
+        let next = async {
+            tokio::time::sleep(POLL).await;
+            client.bid(bid.id).await
+        };
+        bid = tokio::select! {
+            seen = next => seen.with_context(|| format!("the bid {} goes on, but cannot be followed", bid.id))?,
+            can_ask = signals.next() => {
+                progress.spinner.finish_and_clear();
+                return Err(interrupted(client, &bid, can_ask && ask::can_ask(), signals).await);
+            }
+        };
+    }
+}
+
+/// Whether there is nothing more to wait for.
+fn end(bid: &FullBid) -> Option<anyhow::Result<()>> {
+    let no = |text: String| Some(Err(Refused(text).into()));
+    match bid.phase {
+        BuyerPhase::Leased if bid.access.is_some() && bid.extras.waits_for.is_none() => Some(Ok(())),
+        BuyerPhase::Expired | BuyerPhase::Cancelled => {
+            no(format!("no machine: the bid is over. {}", explain(bid, "; ")))
+        }
+        BuyerPhase::Done => {
+            let why = bid.trouble.clone().unwrap_or_else(|| "see `sublet lease show`".into());
+            no(format!("the lease {} ended before the machine could be used: {why}", bid.id))
+        }
+        _ => None,
+    }
+}
+
+/// What is true of a bid that nobody follows any more; on a terminal it may be cancelled.
+async fn interrupted(
+    client: &ApiClient,
+    bid: &BidInfo,
+    can_ask: bool,
+    signals: &mut Signals,
+) -> anyhow::Error {
+    if can_ask {
+        note(goes_on(bid));
+        eprint!("cancel it? [y/N] ");
+        if is_yes(answer(signals).await) {
+            let cancelled = tokio::select! {
+                done = cancel(client, bid.id) => done,
+                // The node does it all the same, and may wait for the chain.
+                _ = signals.next() => Ok(format!("bid {} is being cancelled: see `sublet bid show`", bid.id)),
+            };
+            return match cancelled {
+                Ok(done) => Interrupted(done).into(),
+                Err(error) => anyhow::Error::new(error).context(goes_on(bid)),
+            };
+        }
+    }
+    Interrupted(goes_on(bid)).into()
+}
+
+/// Both the truth and the way out.
+fn goes_on(bid: &BidInfo) -> String {
+    let id = bid.id;
+    if bid.phase == BuyerPhase::Seeking {
+        return format!(
+            "bid {id} goes on in the background and buys a machine if a provider accepts until {}; stop it with \
+             `sublet bid cancel {id}`",
+            time(bid.valid_until)
+        );
+    }
+    format!(
+        "a provider has accepted bid {id}, and its machine is bought in the background; see `sublet lease show {id}`, \
+         end it with `sublet lease close {id}`"
+    )
+}
+
+/// Cancels a bid, or ends the lease that it has become meanwhile.
+async fn cancel(client: &ApiClient, id: B256) -> Result<String, ClientError> {
+    match client.cancel_bid(id).await {
+        Ok(done) => return Ok(cancelled(id, &done)),
+        Err(ClientError::Refused(no)) if no.code == "invalid" => {}
+        Err(error) => return Err(error),
+    }
+    client.close(id).await?;
+    Ok(format!(
+        "a provider had accepted, so its lease is ended as soon as that can be: see `sublet lease show {id}`"
+    ))
+}
+
+fn is_yes(answer: Option<String>) -> bool {
+    answer.is_some_and(|answer| matches!(answer.trim().to_ascii_lowercase().as_str(), "y" | "yes"))
+}
+
+/// A line from the terminal; none if another signal comes first.
+async fn answer(signals: &mut Signals) -> Option<String> {
+    let (tell, told) = oneshot::channel();
+    // A thread of its own: the runtime would wait for one of its threads until somebody types.
+    std::thread::spawn(move || {
+        let mut line = String::new();
+        if io::stdin().read_line(&mut line).is_ok() {
+            let _ = tell.send(line);
+        }
+    });
+    tokio::select! {
+        line = told => line.ok(),
+        _ = signals.next() => None,
+    }
+}
+
+/// What is shown of a bid while it is followed.
+struct Progress {
+    spinner: ProgressBar,
+    declines: usize,
+    stage: String,
+}
+
+impl Progress {
+    fn new() -> Self {
+        let spinner = ProgressBar::new_spinner();
+        if let Ok(style) = ProgressStyle::with_template("{spinner} {elapsed:>4} {msg}") {
+            spinner.set_style(style);
+        }
+        spinner.enable_steady_tick(Duration::from_millis(120));
+        Self { spinner, declines: 0, stage: String::new() }
+    }
+
+    fn show(&mut self, bid: &FullBid) {
+        for no in bid.declines.iter().skip(self.declines) {
+            self.spinner.suspend(|| note(decline(no)));
+        }
+        self.declines = bid.declines.len();
+        let now = waiting_for(bid);
+        if now == self.stage {
+            return;
+        }
+        self.spinner.set_message(now.clone());
+        // Without a terminal the spinner is silent: say each stage once.
+        if self.spinner.is_hidden() {
+            note(&now);
+        }
+        self.stage = now;
+    }
+}
+
+fn waiting_for(bid: &FullBid) -> String {
+    if let Some(what) = &bid.extras.waits_for {
+        return what.clone();
+    }
+    let stage = match bid.phase {
+        BuyerPhase::Seeking => {
+            return match &bid.explanation {
+                Some(e) if e.fit == 0 => {
+                    format!("no offer fits yet ({} in the book); waiting for one", e.offers)
+                }
+                _ => "asking providers".into(),
+            };
+        }
+        BuyerPhase::Accepted => "accepted; locking the escrow on chain",
+        BuyerPhase::Settled => "settled; waiting for confirmations",
+        BuyerPhase::Leased => "the provider is starting the machine",
+        BuyerPhase::Done | BuyerPhase::Expired | BuyerPhase::Cancelled => return "over".into(),
+    };
+    match &bid.trouble {
+        Some(trouble) if bid.phase == BuyerPhase::Leased => trouble.clone(),
+        Some(trouble) => format!("{stage}: {trouble}"),
+        None => stage.into(),
+    }
+}

@@ -1,0 +1,230 @@
+//! The list of leases: `sublet lease list`, and `sublet ps` for the machines that run.
+
+use std::cmp::Reverse;
+
+use clap::{Args, ValueEnum};
+use sublet_api::types::{LeaseInfo, Role};
+use sublet_base::wall;
+use sublet_market::{
+    LeaseState,
+    amount::{format_about, format_duration, format_hourly},
+};
+
+use crate::{
+    context::Context,
+    ids,
+    output::{Column, Room, fitted, short},
+    target::Leases,
+};
+
+/// Where a lease stands, for people.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+enum State {
+    /// Paid for, and the machine has not started yet.
+    Opened,
+    /// The machine runs.
+    Active,
+    /// The machine is stopped, and billed.
+    Stopped,
+    /// Over.
+    Ended,
+}
+
+/// Which side of a lease this home is.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+enum Side {
+    /// Leases that it pays for.
+    Buyer,
+    /// Leases whose machines it runs.
+    Provider,
+}
+
+#[derive(Debug, Clone, Copy, ValueEnum)]
+enum Order {
+    /// The newest first.
+    Newest,
+    /// The dearest by the hour first.
+    Price,
+    /// Those whose money ends next first.
+    End,
+}
+
+/// Which leases are listed, in which order.
+#[derive(Debug, Args)]
+pub(crate) struct Which {
+    /// Only those in this state; may be given several times.
+    #[arg(long, value_enum, value_name = "STATE")]
+    state: Vec<State>,
+    /// Only those of this side.
+    #[arg(long, value_enum, value_name = "SIDE")]
+    role: Option<Side>,
+    /// What comes first.
+    #[arg(long, value_enum, default_value_t = Order::Newest, value_name = "ORDER")]
+    sort: Order,
+    /// At most so many.
+    #[arg(long, value_name = "N")]
+    limit: Option<usize>,
+}
+
+/// `sublet ps`: what runs.
+#[derive(Debug, Args)]
+pub(crate) struct Ps {
+    /// Also leases that are over.
+    #[arg(long, short)]
+    all: bool,
+}
+
+fn state(lease: &LeaseInfo) -> Option<State> {
+    match lease.state {
+        _ if lease.ended.is_some() => Some(State::Ended),
+        LeaseState::Opened => Some(State::Opened),
+        LeaseState::Active if lease.stopped => Some(State::Stopped),
+        LeaseState::Active => Some(State::Active),
+        LeaseState::Ended => Some(State::Ended),
+        LeaseState::None => None,
+    }
+}
+
+impl Ps {
+    pub(crate) async fn run(self, context: &Context) -> anyhow::Result<()> {
+        let running = vec![State::Opened, State::Active, State::Stopped];
+        let state = if self.all { Vec::new() } else { running };
+        Which { state, role: None, sort: Order::Newest, limit: None }.run(context).await
+    }
+}
+
+impl Which {
+    pub(crate) async fn run(self, context: &Context) -> anyhow::Result<()> {
+        let all = Leases::open(context).await?.all().await?;
+        let had = all.len();
+        let leases = self.of(all);
+        context.output.print(&leases, |leases| match (leases.is_empty(), had) {
+            (true, 0) => format!("no leases yet: rent a machine with `{}`", context.command("rent --for 1h")),
+            (true, had) => format!("none of {had} leases: `{}` shows all", context.command("lease list")),
+            _ => list(context.room(), leases),
+        })
+    }
+
+    fn of(&self, mut leases: Vec<LeaseInfo>) -> Vec<LeaseInfo> {
+        let is_side = |lease: &LeaseInfo| match self.role {
+            None => true,
+            Some(Side::Buyer) => lease.role == Role::Buyer,
+            Some(Side::Provider) => lease.role == Role::Provider,
+        };
+        leases.retain(|lease| {
+            is_side(lease)
+                && (self.state.is_empty() || state(lease).is_some_and(|state| self.state.contains(&state)))
+        });
+        match self.sort {
+            // As they come.
+            Order::Newest => {}
+            Order::Price => leases.sort_by_key(|lease| Reverse(lease.rate)),
+            Order::End => leases.sort_by_key(|lease| (lease.ended.is_some(), lease.funded_until)),
+        }
+        leases.truncate(self.limit.unwrap_or(usize::MAX));
+        leases
+    }
+}
+
+const COLUMNS: [Column; 8] = [
+    ("id", 0),
+    ("name", 1),
+    ("state", 0),
+    ("price", 2),
+    ("paid for", 3),
+    ("cost", 4),
+    ("role", 5),
+    ("with", 6),
+];
+
+pub(crate) fn list(room: Room, leases: &[LeaseInfo]) -> String {
+    let now = wall::unix_seconds();
+    let ids = ids::listed(leases.iter().map(|lease| lease.id), room.is_wide());
+    let rows = leases.iter().zip(&ids).map(|(lease, id)| {
+        let (role, other) = match lease.role {
+            Role::Buyer => ("buyer", lease.provider),
+            Role::Provider => ("provider", lease.buyer),
+        };
+        let stopped = if lease.stopped { "stopped".to_owned() } else { lease.state.to_string() };
+        let left = lease.funded_until.saturating_sub(now);
+        vec![
+            id.clone(),
+            lease.name.clone().unwrap_or_default(),
+            lease.ended.as_ref().map_or(stopped, |end| end.reason.to_string()),
+            format_hourly(lease.rate),
+            if lease.ended.is_some() || left == 0 { String::new() } else { roughly(left) },
+            format_about(lease.metered.0),
+            role.into(),
+            if room.is_wide() { other.to_string() } else { short(&other) },
+        ]
+    });
+    let table = fitted(room, &COLUMNS, rows.collect());
+    let warnings = leases.iter().zip(&ids).filter_map(|(lease, id)| {
+        lease.warning.as_ref().map(|warning| format!("\nwarning, lease {id}: {warning}"))
+    });
+    std::iter::once(table).chain(warnings).collect()
+}
+
+/// `3d4h`, `59m`: two parts are enough.
+fn roughly(seconds: u64) -> String {
+    format_duration(match seconds {
+        0..60 => seconds,
+        60..86_400 => seconds / 60 * 60,
+        _ => seconds / 3_600 * 3_600,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use alloy_primitives::{Address, B256};
+    use serde_json::json;
+
+    use super::*;
+
+    fn lease(number: u8, role: &str, state: &str, rate: u64) -> LeaseInfo {
+        serde_json::from_value(json!({
+            "id": B256::repeat_byte(number), "name": format!("machine-{number}"), "role": role, "state": state,
+            "buyer": Address::ZERO, "provider": Address::ZERO, "rate": rate.to_string(), "started_at": 1,
+            "paid_until": 1, "funded_until": 1_000 - u64::from(number), "metered_seconds": 60, "metered": "1000000000000000000",
+            "bond": "0", "ended": null, "provider_phase": null, "instance": null, "access": null, "trouble": null,
+            "console": [], "events": []
+        }))
+        .unwrap()
+    }
+
+    #[test]
+    fn leases_are_filtered_sorted_and_cut() {
+        let all = vec![
+            lease(1, "buyer", "active", 5),
+            lease(2, "provider", "active", 9),
+            lease(3, "buyer", "opened", 7),
+        ];
+        let ask = |state: &[State], role, sort, limit| {
+            let listed = Which { state: state.to_vec(), role, sort, limit }.of(all.clone());
+            listed.iter().map(|lease| lease.id[0]).collect::<Vec<_>>()
+        };
+        assert_eq!(ask(&[], None, Order::Newest, None), [1, 2, 3]);
+        assert_eq!(ask(&[State::Active], None, Order::Price, None), [2, 1]);
+        assert_eq!(ask(&[], Some(Side::Buyer), Order::End, Some(1)), [3]);
+        assert!(ask(&[State::Ended], None, Order::Newest, None).is_empty());
+    }
+
+    #[test]
+    fn a_list_fits_the_terminal_and_keeps_what_matters() {
+        let leases = [lease(1, "buyer", "active", 2_500_000_000_000_000), lease(2, "provider", "active", 9)];
+        for columns in [60, 80, 200] {
+            let text = list(Room::of(columns), &leases);
+            assert!(text.lines().all(|line| line.chars().count() <= columns), "{text}");
+            assert!(
+                text.contains("01010101") && text.contains("active") && text.contains("9 CTK/h"),
+                "{text}"
+            );
+        }
+        let wide = list(Room::wide(), &leases);
+        assert!(wide.contains(&B256::repeat_byte(1).to_string()) && wide.contains("WITH"), "{wide}");
+        assert_eq!(
+            (roughly(93_700), roughly(3_700), roughly(59)),
+            ("1d2h".into(), "1h1m".into(), "59s".into())
+        );
+    }
+}

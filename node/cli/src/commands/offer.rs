@@ -1,0 +1,175 @@
+//! `sublet offer`
+
+use clap::{Args, Subcommand};
+use sublet_api::{
+    client::ApiClient,
+    types::{ChangeOffer, OfferInfo, OffersWanted, PostOffer, TrialInfo},
+};
+use sublet_market::{OfferTerms, amount::format_hourly, sla::SlaTerms};
+
+use super::offers::{Which, earns};
+use crate::{
+    context::Context,
+    ids,
+    values::{self, UnitArgs, describe},
+};
+
+/// Sell: post, list and cancel offers.
+#[derive(Debug, Subcommand)]
+pub(crate) enum Offer {
+    /// Post an offer of this node's capacity; it is renewed until it is cancelled.
+    Post(Post),
+    /// List the live offers that this node knows.
+    #[command(visible_alias = "ls")]
+    List(Which),
+    /// Change an offer's price, or how many units there are.
+    Change {
+        /// The offer's series or its first digits, as `sublet offer list` shows it.
+        #[arg(value_parser = values::series)]
+        series: String,
+        /// Price of one unit, for example 9/h.
+        #[arg(long, value_parser = values::rate, value_name = "PRICE", required_unless_present = "units")]
+        price: Option<u64>,
+        /// Number of units for sale.
+        #[arg(long, value_parser = values::units, value_name = "N")]
+        units: Option<u32>,
+    },
+    /// Have a provider boot a unit of its offer, which proves its processors, memory and disk. It costs nothing; your account needs
+    /// money for ten minutes of it in the Market.
+    Try {
+        /// The offer's series or its first digits, as `sublet offer list` shows it.
+        #[arg(value_parser = values::series)]
+        series: String,
+    },
+    /// Cancel an offer; leases that came of it go on.
+    #[command(visible_alias = "rm")]
+    Cancel {
+        /// The offer's series or its first digits, as `sublet offer list` shows it.
+        #[arg(value_parser = values::series)]
+        series: String,
+    },
+}
+
+/// What is offered.
+#[derive(Debug, Args)]
+pub(crate) struct Post {
+    #[command(flatten)]
+    unit: UnitArgs,
+    /// Number of units for sale.
+    #[arg(long, default_value = "1", value_parser = values::units)]
+    #[arg(value_name = "N", help_heading = "Machine")]
+    units: u32,
+    /// Price of one unit, for example 0.0025/s or 9/h.
+    #[arg(long, value_parser = values::rate, value_name = "PRICE", help_heading = "Price and funds")]
+    price: u64,
+    /// Bond that you lock for a lease, as time at its rate, at most 1d.
+    #[arg(long, default_value = "10m", value_parser = values::bond)]
+    #[arg(value_name = "DURATION", help_heading = "Price and funds")]
+    bond: u32,
+    /// Shortest lease, at least 5m.
+    #[arg(long, default_value = "5m", value_parser = values::lease_duration)]
+    #[arg(value_name = "DURATION", help_heading = "Time")]
+    min_duration: u32,
+    /// Longest lease, with all extensions, at most 366d.
+    #[arg(long, default_value = "30d", value_parser = values::lease_duration)]
+    #[arg(value_name = "DURATION", help_heading = "Time")]
+    max_duration: u32,
+    /// Longest time from settlement to the running machine, from 1m to 30m.
+    #[arg(long, default_value = "5m", value_parser = values::activate_within)]
+    #[arg(value_name = "DURATION", help_heading = "Time")]
+    activate_within: u32,
+    /// Burn the earnings instead of being paid.
+    #[arg(long, help_heading = "Price and funds")]
+    burn: bool,
+    /// Uptime that you promise, in percent of each day; what is missing is paid out of the bond. docs/trust.md has the long
+    /// form, as 99.5/1d/10m/48of71/5000ms.
+    #[arg(long, value_name = "PERCENT", help_heading = "Machine")]
+    uptime: Option<SlaTerms>,
+    /// A trait of the machines, besides those that the adapter adds; may be given several times.
+    #[arg(long = "trait", value_parser = values::one_trait)]
+    #[arg(value_name = "KEY=VALUE", help_heading = "Machine")]
+    traits: Vec<String>,
+}
+
+impl Offer {
+    pub(crate) async fn run(self, context: &Context) -> anyhow::Result<()> {
+        match self {
+            Self::Post(post) => {
+                crate::offline::doctor::before_offer(context)?;
+                let client = context.client()?;
+                let terms = OfferTerms {
+                    unit: post.unit.resources(),
+                    units: post.units,
+                    price_per_second: post.price,
+                    bond_seconds: post.bond,
+                    min_duration: post.min_duration,
+                    max_duration: post.max_duration,
+                    activate_within: post.activate_within,
+                    burn: post.burn,
+                    traits: values::with_uptime(post.traits, post.uptime)?,
+                };
+                let body = PostOffer { terms };
+                let offer: OfferInfo = client.post_offer(&body).await?;
+                super::trial_boot::wait(&client, &offer.series).await?;
+                context.output.print(&offer, |offer| {
+                    format!(
+                        "offered {} × ({}) at {}: {} a month with all units leased; series {}",
+                        offer.terms.units,
+                        describe(&offer.terms.unit),
+                        format_hourly(offer.terms.price_per_second),
+                        earns(offer),
+                        offer.series
+                    )
+                })
+            }
+            Self::List(which) => which.run(context).await,
+            Self::Change { series, price, units } => {
+                let client = context.client()?;
+                let series = whole(&client, series, true).await?;
+                let body = ChangeOffer { price_per_second: price, units };
+                let offer: OfferInfo = client.change_offer(&series, &body).await?;
+                context.output.print(&offer, |offer| {
+                    let (units, price) = (offer.terms.units, format_hourly(offer.terms.price_per_second));
+                    format!("series {series} is {units} × ({}) at {price} now", describe(&offer.terms.unit))
+                })
+            }
+            Self::Try { series } => {
+                let client = context.client()?;
+                let series = whole(&client, series, false).await?;
+                eprintln!("a unit boots at its provider, and works for some seconds…");
+                let tried: TrialInfo = client.try_offer(&series).await?;
+                context.output.print(&tried, proof)?;
+                anyhow::ensure!(tried.proven, "the unit is not what is offered");
+                Ok(())
+            }
+            Self::Cancel { series } => {
+                let client = context.client()?;
+                let series = whole(&client, series, true).await?;
+                let done = client.cancel_offer(&series).await?;
+                context.output.print(&done, |_| format!("series {series} is withdrawn"))
+            }
+        }
+    }
+}
+
+fn proof(tried: &TrialInfo) -> String {
+    let TrialInfo { vcpus, memory_mib, disk_gib, speed, speed_here, .. } = tried;
+    let found = match &tried.missing {
+        None => "all that is offered is there".to_owned(),
+        Some(missing) => format!("not what is offered: {missing}"),
+    };
+    format!(
+        "{found}\n{vcpus} vCPU, {memory_mib} MiB of memory filled at once, {disk_gib} GiB of disk; a processor works through {speed:.0} \
+         MiB a second (one of this host: {speed_here:.0})"
+    )
+}
+
+/// The series of an offer that begins so, one of ours where only those are meant.
+async fn whole(client: &ApiClient, series: String, only_mine: bool) -> anyhow::Result<String> {
+    let mut offers: Vec<OfferInfo> = client.offers(&OffersWanted::default()).await?;
+    offers.retain(|offer| offer.mine || !only_mine);
+    let choices: Vec<_> = offers.iter().map(|offer| (offer.series.clone(), None)).collect();
+    let found = ids::pick(&series, &choices)?.and_then(|found| offers.get(found));
+    // What this list does not show, the node may know all the same.
+    Ok(found.map_or(series, |offer| offer.series.clone()))
+}

@@ -1,0 +1,110 @@
+//! `sublet org`: organisations, whose roles their members have.
+
+use alloy_primitives::Address;
+use clap::Subcommand;
+use sublet_api::types::{NewCouncil, OrganisationInfo, SetMember};
+
+use crate::{
+    context::Context,
+    output::{facts, note, table},
+};
+
+/// Make, list, change.
+#[derive(Debug, Subcommand)]
+pub(crate) enum Org {
+    /// Make an organisation, and print its address: roles are granted to it as to an account.
+    Create {
+        /// Make a council: its members are those to whom its signers agree. Each signer's address; may be given several times.
+        #[arg(long = "signer", value_name = "ADDRESS")]
+        signers: Vec<Address>,
+        /// How many of them must agree; all of them if it is not given.
+        #[arg(long, value_name = "N", requires = "signers")]
+        needed: Option<u8>,
+    },
+    /// List the organisations that you have made.
+    List,
+    /// Show an organisation's owner and members.
+    Show {
+        /// Its address.
+        organisation: Address,
+    },
+    /// Take an account in: from then on it has the organisation's roles.
+    Add {
+        /// The organisation's address.
+        organisation: Address,
+        /// Who, as `sublet wallet address` prints it there.
+        account: Address,
+    },
+    /// Agree to a member of a council, as one of its signers. It is in as soon as enough of them agree.
+    Agree {
+        /// The council's address.
+        organisation: Address,
+        /// Who.
+        account: Address,
+        /// Do not agree any more.
+        #[arg(long)]
+        undo: bool,
+    },
+    /// Let a member go. Its connections by the organisation's roles end within a block. A member can leave by itself.
+    Remove {
+        /// The organisation's address.
+        organisation: Address,
+        /// Who.
+        account: Address,
+    },
+}
+
+impl Org {
+    pub(crate) async fn run(self, context: &Context) -> anyhow::Result<()> {
+        let client = context.client()?;
+        let set = async |organisation: Address, account, member| {
+            note("waiting for the chain…");
+            let body = SetMember { account, member };
+            client.set_member(organisation, &body).await
+        };
+        let shown: OrganisationInfo = match self {
+            Self::Create { signers, needed } => {
+                note("waiting for the chain…");
+                let made: OrganisationInfo = if signers.is_empty() {
+                    client.create_organisation().await?
+                } else {
+                    let needed = needed.or(u8::try_from(signers.len()).ok()).unwrap_or(u8::MAX);
+                    client.create_multisig(&NewCouncil { signers, needed }).await?
+                };
+                return context.output.print(&made, |made| made.organisation.to_string());
+            }
+            Self::List => {
+                let all: Vec<OrganisationInfo> = client.organisations().await?;
+                return context.output.print(&all, |all| {
+                    let row = |one: &OrganisationInfo| {
+                        vec![one.organisation.to_string(), one.members.len().to_string()]
+                    };
+                    table(&["organisation", "members"], all.iter().map(row))
+                });
+            }
+            Self::Show { organisation } => client.organisation(organisation).await?,
+            Self::Add { organisation, account } => set(organisation, account, true).await?,
+            Self::Agree { organisation, account, undo } => {
+                note("waiting for the chain…");
+                let body = SetMember { account, member: !undo };
+                client.agree_to_member(organisation, &body).await?
+            }
+            Self::Remove { organisation, account } => set(organisation, account, false).await?,
+        };
+        context.output.print(&shown, |shown| {
+            let list = |all: &[Address]| match all {
+                [] => "none".to_owned(),
+                all => all.iter().map(ToString::to_string).collect::<Vec<_>>().join(" "),
+            };
+            let decides = match shown.signers.as_slice() {
+                [] => ("owner", shown.owner.to_string()),
+                signers => ("signers", format!("{} of {}", shown.needed, list(signers))),
+            };
+            facts(&[
+                ("organisation", shown.organisation.to_string()),
+                decides,
+                ("members", list(&shown.members)),
+            ])
+        })
+    }
+}

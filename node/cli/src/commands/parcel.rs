@@ -1,0 +1,174 @@
+//! Snapshots as files: from one provider to the home, and from there to the machine of another.
+//!
+//! A file is sealed for the home's ssh.key, in the age format. So wherever it lies, only its owner can read it; the hosts
+//! that run the machine see the disk, as they do anyway.
+
+use std::{
+    fs::File,
+    io::{self, BufRead as _, BufReader, BufWriter, Read, Write as _},
+    path::{Path, PathBuf},
+};
+
+use alloy_primitives::B256;
+use anyhow::{Context as _, ensure};
+use serde_json::json;
+use sublet_api::{
+    client::ApiClient,
+    types::{BidInfo, LeaseInfo, PowerOrder},
+};
+use sublet_market::{
+    Power, SnapshotHead,
+    amount::format_rate,
+    machine::{BundleHead, MAX_HEAD_BYTES},
+    manifest::split_image,
+};
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+
+use crate::{
+    context::Context,
+    formats::{
+        sealed::{LoginKey, Opener, Sealer},
+        transfer::{self, TransferError},
+    },
+    output::note,
+};
+
+/// What is read and written at a time.
+const CHUNK_BYTES: usize = 64 * 1_024;
+
+fn key(context: &Context) -> anyhow::Result<LoginKey> {
+    Ok(LoginKey::from_seed(&*context.home.ssh_seed()?))
+}
+
+/// Writes a snapshot of a machine into a new file.
+pub(crate) async fn download(
+    context: &Context,
+    id: B256,
+    name: &str,
+    to: Option<PathBuf>,
+    with_image: bool,
+) -> anyhow::Result<()> {
+    let to = to.unwrap_or_else(|| format!("{name}.snapshot").into());
+    ensure!(to.symlink_metadata().is_err(), "{} exists already: name another file with --to", to.display());
+    let dir = to.parent().filter(|dir| !dir.as_os_str().is_empty()).unwrap_or(Path::new("."));
+    let cannot = || format!("cannot write {}", to.display());
+    // Only its owner can read it, and it has its name when it is whole.
+    let partial = tempfile::NamedTempFile::new_in(dir).with_context(cannot)?;
+    let mut sealer = Sealer::new(BufWriter::new(partial.as_file()), &key(context)?).with_context(cannot)?;
+    let mut provider = context.client()?.connect_to(id, "snapshots").await?;
+    note("the provider prepares the snapshot…");
+    let bytes = match transfer::download(&mut provider, name, with_image).await {
+        Err(TransferError::Io(_)) if with_image => {
+            note(
+                "the provider gives no image out: this file goes on only at providers who have the same build",
+            );
+            provider = context.client()?.connect_to(id, "snapshots").await?;
+            transfer::download(&mut provider, name, false).await?
+        }
+        bytes => bytes?,
+    };
+    note(format_args!("{} MiB are on their way…", bytes.div_ceil(1 << 20)));
+    let (mut chunk, mut left) = (vec![0; CHUNK_BYTES], bytes);
+    while left > 0 {
+        let most = usize::try_from(left).unwrap_or(usize::MAX).min(chunk.len());
+        let read = provider.read(&mut chunk[..most]).await?;
+        ensure!(
+            read > 0,
+            "the provider has ended the transfer: {left} of {bytes} bytes are missing; try again"
+        );
+        sealer.write_all(&chunk[..read]).with_context(cannot)?;
+        left -= u64::try_from(read)?;
+    }
+    drop(sealer.finish().with_context(cannot)?);
+    partial.as_file().sync_all().with_context(cannot)?;
+    partial.persist_noclobber(&to).with_context(cannot)?;
+    let data = json!({ "file": to, "bytes": bytes });
+    // A grantee has no bid for the machine.
+    let bid: Option<BidInfo> = context.client()?.bid(id).await.ok().map(|bid| bid.base);
+    context.output.print(&data, |_| {
+        let size = bid.as_ref().filter(|bid| bid.unit.vcpus > 0).map(|BidInfo { unit, units, .. }| {
+            format!(" --vcpus {} --memory {}MiB --units {units}", unit.vcpus, unit.memory_mib)
+        });
+        let rate = bid.as_ref().map_or_else(|| "PRICE".to_owned(), |bid| format_rate(bid.max_rate));
+        let file = format!("'{}'", to.display().to_string().replace('\'', r"'\''"));
+        let command =
+            format!("bid post --from-snapshot {file}{} --max-rate '{rate}'", size.unwrap_or_default());
+        format!("{} has the snapshot; go on with it elsewhere: {}", to.display(), context.command(&command))
+    })
+}
+
+/// A snapshot that was downloaded, opened.
+pub(crate) struct Parcel {
+    /// What it says of itself.
+    pub(crate) head: SnapshotHead,
+    /// How many bytes at its start are the image that it brings along.
+    image_bytes: u64,
+    bytes: u64,
+    content: Box<dyn Read + Send>,
+}
+
+impl Parcel {
+    pub(crate) fn open(context: &Context, path: &Path) -> anyhow::Result<Self> {
+        let cannot = || format!("cannot use {}", path.display());
+        let file = File::open(path).with_context(cannot)?;
+        let sealed = file.metadata().with_context(cannot)?.len();
+        let opened = Opener::new(BufReader::new(file), &key(context)?).with_context(cannot)?;
+        let bytes = opened.opened_length(sealed);
+        let (mut content, mut line) = (BufReader::new(opened), Vec::new());
+        content.by_ref().take(MAX_HEAD_BYTES).read_until(b'\n', &mut line).with_context(cannot)?;
+        let bundle = BundleHead::from_line(&line);
+        let line_bytes = u64::try_from(line.len())?;
+        let image_bytes = bundle.as_ref().map_or(0, |bundle| bundle.image_bytes.saturating_add(line_bytes));
+        let head =
+            bundle.map(|bundle| bundle.snapshot).or_else(|| SnapshotHead::from_line(&line)).with_context(
+                || format!("{} is no snapshot: `sublet snapshot download` writes them", path.display()),
+            )?;
+        Ok(Self { head, image_bytes, bytes, content: Box::new(Read::chain(io::Cursor::new(line), content)) })
+    }
+
+    /// Whether it can go on at a provider who has another build of its image.
+    pub(crate) fn has_image(&self) -> bool {
+        self.image_bytes > 0
+    }
+
+    /// Skips the image unless the machine stands on another build, and its provider says so.
+    async fn skip_needless_image(&mut self, client: &ApiClient, id: B256) -> anyhow::Result<()> {
+        let there = transfer::which_image(&mut client.connect_to(id, "snapshots").await?).await;
+        let (name, digest) = split_image(&self.head.image);
+        if there.is_ok_and(|there| split_image(&there).0 == name && split_image(&there).1 != digest) {
+            note("the provider has another build of the image: the snapshot's own is sent along");
+            return Ok(());
+        }
+        let skipped = io::copy(&mut self.content.by_ref().take(self.image_bytes), &mut io::sink());
+        self.bytes =
+            self.bytes.saturating_sub(skipped.context("the snapshot's file cannot be read to its end")?);
+        Ok(())
+    }
+
+    /// Gives a machine this disk, and returns once it runs with it, unless it is to stand still.
+    pub(crate) async fn give(mut self, client: &ApiClient, id: B256) -> anyhow::Result<()> {
+        if self.has_image() {
+            self.skip_needless_image(client, id).await?;
+        }
+        let mut provider = client.connect_to(id, "snapshots").await?;
+        transfer::begin_upload(&mut provider, self.bytes).await?;
+        note(format_args!("sending {} MiB…", self.bytes.div_ceil(1 << 20)));
+        let mut chunk = vec![0; CHUNK_BYTES];
+        loop {
+            let read =
+                self.content.read(&mut chunk).context("the snapshot's file cannot be read to its end")?;
+            // Who takes no more says why.
+            if read == 0 || provider.write_all(&chunk[..read]).await.is_err() {
+                break;
+            }
+        }
+        transfer::finish_upload(&mut provider).await?;
+        let lease: LeaseInfo = client.lease(id).await?;
+        if !lease.stopped {
+            note("the machine starts with this disk…");
+            let order = PowerOrder { power: Power::Start };
+            client.power(id, &order).await?;
+        }
+        Ok(())
+    }
+}

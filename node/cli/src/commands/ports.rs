@@ -1,0 +1,130 @@
+//! `sublet lease share|shares|unshare|publish|unpublish`: ports of a machine for others than its buyer.
+
+use alloy_primitives::B256;
+use clap::Subcommand;
+use sublet_api::types::{NewTicket, PublishPort, TicketInfo};
+use sublet_market::PublishedPort;
+
+use crate::{
+    context::Context,
+    output::{note, table},
+    target::Leases,
+    values::{self, time},
+};
+
+/// Ports of a machine for others.
+#[derive(Debug, Subcommand)]
+pub(crate) enum Ports {
+    /// Let another node reach a port of the machine: prints a ticket for it, which nobody else can use.
+    Share {
+        /// The lease's id or its first digits, or the machine's name.
+        #[arg(value_parser = values::id)]
+        lease: String,
+        /// A TCP port: 22, or one that was named by --port when the machine was rented.
+        #[arg(long, value_parser = clap::value_parser!(u16).range(1..))]
+        port: u16,
+        /// The other node: its key or peer id, as `sublet node status` shows them there.
+        #[arg(long, value_name = "NODE", value_parser = values::node)]
+        to: B256,
+        /// For how long, for example 8h; by default as long as the lease lasts.
+        #[arg(long = "for", value_name = "DURATION", value_parser = values::duration)]
+        duration: Option<u32>,
+    },
+    /// List the tickets to the machine that hold.
+    Shares {
+        /// The lease's id or its first digits, or the machine's name.
+        #[arg(value_parser = values::id)]
+        lease: String,
+    },
+    /// Withdraw a ticket. Connections by it end.
+    Unshare {
+        /// The lease's id or its first digits, or the machine's name.
+        #[arg(value_parser = values::id)]
+        lease: String,
+        /// The ticket's id, as `sublet lease shares` lists it.
+        ticket: String,
+    },
+    /// Let everybody reach a port of the machine, through a provider with the trait `ingress=tcp`: prints HOST:PORT.
+    /// Without a port, list those that are published.
+    Publish {
+        /// The lease's id or its first digits, or the machine's name.
+        #[arg(value_parser = values::id)]
+        lease: String,
+        /// A TCP port that was named by --port when the machine was rented.
+        #[arg(value_parser = clap::value_parser!(u16).range(1..))]
+        port: Option<u16>,
+        /// By a name and over HTTP instead, through a provider with the trait `ingress=http`: prints a URL.
+        #[arg(long, requires = "port")]
+        http: bool,
+    },
+    /// Let nobody reach a port of the machine any more by what was published of it.
+    Unpublish {
+        /// The lease's id or its first digits, or the machine's name.
+        #[arg(value_parser = values::id)]
+        lease: String,
+        /// The machine's port.
+        port: u16,
+    },
+}
+
+impl Ports {
+    pub(crate) async fn run(self, context: &Context) -> anyhow::Result<()> {
+        let client = context.client()?;
+        let (Self::Share { lease, .. }
+        | Self::Shares { lease }
+        | Self::Unshare { lease, .. }
+        | Self::Publish { lease, .. }
+        | Self::Unpublish { lease, .. }) = &self;
+        let id = Leases::Node(client.clone()).find(lease).await?.id;
+        match self {
+            Self::Share { lease, port, to, duration: seconds } => {
+                let body = NewTicket { port, to, seconds };
+                let given: TicketInfo = client.create_ticket(id, &body).await?;
+                context.output.print(&given, |given| given.ticket.clone())?;
+                note(format_args!(
+                    "the other node reaches the port with `sublet lease forward TICKET 8080:{port}`; withdraw the ticket with \
+                     `sublet lease unshare {lease} {}`",
+                    given.id
+                ));
+                Ok(())
+            }
+            Self::Shares { .. } => context.output.print(&client.tickets(id).await?, |all| list(all)),
+            Self::Unshare { ticket, .. } => {
+                let left: Vec<TicketInfo> = client.revoke_ticket(id, &ticket).await?;
+                context.output.print(&left, |_| "the ticket is void".to_owned())
+            }
+            Self::Publish { port: Some(port), http, .. } => {
+                let all: Vec<PublishedPort> = client.publish_port(id, &PublishPort { port, http }).await?;
+                let is_new = |one: &&PublishedPort| one.port == port && one.at.contains("://") == http;
+                context
+                    .output
+                    .print(&all, |all| all.iter().find(is_new).map(|one| one.at.clone()).unwrap_or_default())
+            }
+            Self::Publish { port: None, .. } => {
+                context.output.print(&client.ports(id).await?, |all| published(all))
+            }
+            Self::Unpublish { port, .. } => {
+                let left: Vec<PublishedPort> = client.unpublish_port(id, port).await?;
+                context.output.print(&left, |_| format!("port {port} is not public any more"))
+            }
+        }
+    }
+}
+
+fn list(all: &[TicketInfo]) -> String {
+    if all.is_empty() {
+        return "no tickets: make one with `sublet lease share LEASE --port 80 --to NODE`".into();
+    }
+    let row = |one: &TicketInfo| {
+        let until = one.until.map_or_else(|| "the lease's end".to_owned(), time);
+        vec![one.id.clone(), one.port.to_string(), one.to.to_string(), until]
+    };
+    table(&["id", "port", "to", "until"], all.iter().map(row))
+}
+
+fn published(all: &[PublishedPort]) -> String {
+    if all.is_empty() {
+        return "no port is published: publish one with `sublet lease publish LEASE 80`".into();
+    }
+    table(&["port", "reached at"], all.iter().map(|one| vec![one.port.to_string(), one.at.clone()]))
+}

@@ -1,0 +1,104 @@
+//! `sublet provider`: this host, seen by who wants to lease it out.
+
+use std::time::{Duration, Instant};
+
+use clap::Subcommand;
+use sublet_api::extras::FullDrain;
+
+use crate::{
+    context::Context,
+    errors::Shown,
+    offline::host,
+    output::{Column, Room, fitted, short},
+    values::time,
+};
+
+/// What a provider asks of its own host.
+#[derive(Debug, Subcommand)]
+pub(crate) enum Provider {
+    /// See whether this host can run machines as node.toml says: programs, images, KVM, isolation, GPUs. Needs no running node.
+    Check,
+    /// Empty this host, to restart or mend it: sell nothing more, and let the buyers' nodes take their machines to other providers,
+    /// where they have allowed that. The other buyers get a maintenance notice, and wait as long as the offer stated. Lists what is left; exit code 4 while that stays.
+    Drain {
+        /// Wait until all machines that can leave have left.
+        #[arg(long)]
+        wait: bool,
+    },
+    /// Sell again after `drain`.
+    Resume,
+    /// An AWS account whose instances are leased out: what it would sell, and what is left in it.
+    #[cfg(feature = "aws")]
+    #[command(subcommand)]
+    Aws(crate::offline::aws::AwsCommand),
+    /// An Incus or LXD server whose machines are leased out.
+    #[command(subcommand)]
+    Incus(crate::offline::incus::IncusCommand),
+}
+
+impl Provider {
+    pub(crate) async fn run(self, context: &Context) -> anyhow::Result<()> {
+        match self {
+            Self::Check => host::check(context).await,
+            Self::Drain { wait } => drain(context, wait).await,
+            Self::Resume => {
+                let drain: FullDrain = context.client()?.stop_drain().await?;
+                context.output.print(&drain, |_| "this host sells again".to_owned())
+            }
+            #[cfg(feature = "aws")]
+            Self::Aws(command) => Box::pin(command.run(context)).await,
+            Self::Incus(command) => command.run(context).await,
+        }
+    }
+}
+
+/// How often it is looked whether machines have left.
+const POLL: Duration = Duration::from_millis(500);
+
+/// How long the buyers' answers to the maintenance notice are waited for.
+const NOTICE_WITHIN: Duration = Duration::from_secs(5);
+
+async fn drain(context: &Context, wait: bool) -> anyhow::Result<()> {
+    let client = context.client()?;
+    let mut drain: FullDrain = client.start_drain().await?;
+    let deadline = Instant::now() + NOTICE_WITHIN;
+    let is_pending = |drain: &FullDrain| {
+        let awaits_answer =
+            |lease| !drain.extras.waits_until.contains_key(lease) && Instant::now() < deadline;
+        drain.machines.iter().any(|machine| machine.leaves && (wait || awaits_answer(&machine.lease)))
+    };
+    while is_pending(&drain) {
+        tokio::time::sleep(POLL).await;
+        drain = client.drain().await?;
+    }
+    context.output.print(&drain, |drain| left(context.room(), drain))?;
+    match drain.machines.len() {
+        0 => Ok(()),
+        left => Err(Shown(format!("machines that are still here: {left}")).into()),
+    }
+}
+
+const COLUMNS: [Column; 4] = [("lease", 0), ("paid until", 1), ("buyer waits until", 0), ("state", 2)];
+
+fn left(room: Room, drain: &FullDrain) -> String {
+    let machines = &drain.machines;
+    if machines.is_empty() {
+        return "this host sells nothing more, and no machine is left: it can be restarted. `sublet provider resume` sells again"
+            .to_owned();
+    }
+    let rows = machines.iter().map(|machine| {
+        let id = machine.lease.to_string();
+        let until = if machine.paid_until == 0 { String::new() } else { time(machine.paid_until) };
+        let waits = drain
+            .extras
+            .waits_until
+            .get(&machine.lease)
+            .map_or_else(|| "no notice".to_owned(), |until| time(*until));
+        vec![if room.is_wide() { id } else { short(&id) }, until, waits, machine.state.clone()]
+    });
+    format!(
+        "{}\n\nthis host sells nothing more. What stays starts again after a restart. A buyer without a notice rejects a \
+         machine that is down for two minutes; `sublet lease close` gives a lease up, with its bond",
+        fitted(room, &COLUMNS, rows.collect())
+    )
+}

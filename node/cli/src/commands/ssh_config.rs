@@ -1,0 +1,42 @@
+//! `sublet ssh-config`
+
+use clap::Args;
+use serde_json::json;
+use sublet_api::types::{LeaseInfo, Role};
+use sublet_base::{
+    home::Home,
+    ssh_config::{self, Machine},
+};
+
+use crate::{context::Context, target::Leases};
+
+/// Let ssh, scp, rsync and ansible know the machines that you rent.
+#[derive(Debug, Args)]
+pub(crate) struct SshConfig {}
+
+impl SshConfig {
+    // Taken whole, as all commands are.
+    #[allow(clippy::unused_self)]
+    pub(crate) async fn run(self, context: &Context) -> anyhow::Result<()> {
+        let leases = Leases::open(context).await?.all().await?;
+        let machines: Vec<Machine> = leases.into_iter().filter_map(machine).collect();
+        // ssh may be started anywhere.
+        let home = Home::new(std::path::absolute(context.home.path())?);
+        ssh_config::write(&home, &std::env::current_exe()?, &machines)?;
+        let file = home.ssh_config();
+        let hosts: Vec<String> = machines.iter().map(Machine::host).collect();
+        context.output.print(&json!({ "file": file, "hosts": hosts }), |_| {
+            let known = if hosts.is_empty() {
+                "no machine runs: run this again when you have rented one".to_owned()
+            } else {
+                hosts.iter().map(|host| format!("ssh {host}")).collect::<Vec<_>>().join("\n")
+            };
+            format!("once, at the top of ~/.ssh/config:\n  Include \"{}\"\n\n{known}", file.display())
+        })
+    }
+}
+
+fn machine(lease: LeaseInfo) -> Option<Machine> {
+    let access = lease.access.filter(|_| lease.role == Role::Buyer)?;
+    Some(Machine { lease: lease.id, name: lease.name, access })
+}

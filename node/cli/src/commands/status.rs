@@ -1,0 +1,391 @@
+//! `sublet status`: what is mine, whether all is well, and what needs somebody, each with what to do about it.
+
+use clap::Args;
+use serde::Serialize;
+use sublet_api::{
+    client::{ApiClient, ClientError},
+    reach::{ReachReport, Reached},
+    types::{
+        Acknowledge, Amount, Condition, LeaseInfo, OfferInfo, OffersWanted, Role, Severity, Status, Wallet,
+    },
+};
+use sublet_base::wall;
+use sublet_market::amount::format_about;
+
+use super::money;
+use crate::{
+    context::Context,
+    errors::Shown,
+    formats::condition,
+    offline::native::Native,
+    output::{facts, note, price},
+    target::Leases,
+    values::{self, time},
+};
+
+/// Below this, some more transactions can be paid, and not many: 0.001 of the chain's currency.
+const LITTLE_GAS_WEI: u128 = 1_000_000_000_000_000;
+/// A chain that has made no block for so long is no use for a trade.
+const STALE_SECONDS: u64 = 300;
+
+/// Money of the leases that this home knows.
+#[derive(Debug, Default, Serialize)]
+struct Side {
+    /// Machines that run or start.
+    machines: usize,
+    /// Base units a second, of all together.
+    #[serde(with = "sublet_market::text_number")]
+    rate: u64,
+    /// Spent or earned so far.
+    total: Amount,
+}
+
+/// All of it.
+#[derive(Debug, Serialize)]
+pub(crate) struct Standing {
+    /// Whether nothing but notes is in `needs`.
+    well: bool,
+    node: Option<Status>,
+    wallet: Option<Wallet>,
+    rents: Side,
+    sells: Side,
+    offers: usize,
+    needs: Vec<Condition>,
+}
+
+/// The options of `sublet status`.
+#[derive(Debug, Args)]
+pub(crate) struct Options {
+    /// First close the incidents of a lease, or all: what the node has ended or lost by itself is shown until then.
+    #[arg(long, value_name = "LEASE", num_args = 0..=1, value_parser = values::id)]
+    #[expect(clippy::option_option, reason = "clap's form of a flag whose value may be left out")]
+    acknowledge: Option<Option<String>>,
+}
+
+async fn acknowledge(context: &Context, lease: Option<String>) -> anyhow::Result<()> {
+    let subject = match lease {
+        Some(lease) => Some(context.lease_id(&lease).await?.to_string()),
+        None => None,
+    };
+    let closed: Vec<Condition> = match Leases::open(context).await? {
+        Leases::Node(client) => client.acknowledge(&Acknowledge { subject }).await?,
+        Leases::Stored(stored) => stored.acknowledge(subject.as_deref())?,
+    };
+    closed.iter().for_each(|one| note(format_args!("acknowledged: {}", one.what)));
+    Ok(())
+}
+
+/// The conditions of the node, or those that its store shows while none runs.
+async fn conditions_of(leases: &Leases) -> anyhow::Result<Vec<Condition>> {
+    match leases {
+        Leases::Node(client) => match client.conditions().await {
+            Err(ClientError::Refused(no)) if no.code == "not_found" || no.code == "chain" => {
+                Ok(vec![warning(
+                    "node_outdated",
+                    "the running node is an earlier release, and does not tell how its machines are",
+                    "sublet node stop, then sublet node start",
+                )])
+            }
+            all => Ok(all?),
+        },
+        Leases::Stored(stored) => stored.conditions(),
+    }
+}
+
+/// Shows how it stands; an error if something needs somebody.
+pub(crate) async fn run(context: &Context, options: Options) -> anyhow::Result<()> {
+    context.home.require()?;
+    if let Some(lease) = options.acknowledge {
+        acknowledge(context, lease).await?;
+    }
+    let standing = look(context).await?;
+    let native = Native::of(context);
+    context.output.print(&standing, |standing| text(standing, native))?;
+    let urgent = standing.needs.iter().filter(|need| need.severity > Severity::Note).count();
+    match urgent {
+        0 => Ok(()),
+        1 => Err(Shown("one thing needs you: see above".into()).into()),
+        urgent => Err(Shown(format!("{urgent} things need you: see above")).into()),
+    }
+}
+
+/// `None` while the node waits for its chain.
+async fn node_status(client: &ApiClient, needs: &mut Vec<Condition>) -> anyhow::Result<Option<Status>> {
+    match client.status().await {
+        Err(ClientError::Refused(no)) if no.code == "chain" => {
+            let remedy = "check chain.rpc_url in node.toml; leases and ssh work meanwhile";
+            needs.push(problem("chain_down", no.error, remedy));
+            Ok(None)
+        }
+        status => Ok(Some(status?)),
+    }
+}
+
+/// Looks at the node, the chain and what this home remembers.
+pub(crate) async fn look(context: &Context) -> anyhow::Result<Standing> {
+    let mut needs = Vec::new();
+    let client = context.node_if_running().await?;
+    let node = match &client {
+        Some(client) => node_status(client, &mut needs).await?,
+        None => None,
+    };
+    let leases = match Leases::open(context).await {
+        Ok(leases) => {
+            needs.extend(conditions_of(&leases).await?);
+            leases.all().await?
+        }
+        Err(_) if !context.home.store().exists() => Vec::new(),
+        Err(error) => return Err(error),
+    };
+    let running = leases.iter().filter(|lease| lease.ended.is_none()).count();
+    if client.is_none() {
+        let (what, severity) = match running {
+            0 => ("the node does not run".to_owned(), Severity::Warning),
+            running => {
+                (format!("the node does not run, and nobody minds {running} leases"), Severity::Problem)
+            }
+        };
+        needs.push(condition(severity, ("node_stopped", ""), what, context.command("node start")));
+    }
+    // Without the chain nobody knows what there is.
+    let wallet = if node.is_some() || client.is_none() {
+        money::holdings(context).await
+    } else {
+        Err(Shown(String::new()).into())
+    };
+    let wallet = wallet.inspect_err(|error| {
+        if client.is_none() {
+            note(format_args!("the wallet is not known: {error}"));
+        } else if needs.iter().all(|need| need.kind != "chain_down") {
+            needs.push(problem(
+                "chain_down",
+                format!("the balance cannot be read: {error}"),
+                "sublet doctor",
+            ));
+        }
+    });
+    let wallet = wallet.ok();
+    needs.extend(wallet.iter().flat_map(|wallet| of_wallet(wallet, running)));
+    excuse_free_gas(context, &mut needs).await;
+    let mut offers = 0;
+    if let (Some(client), Some(node)) = (&client, &node) {
+        needs.extend(of_node(node));
+        if node.provider {
+            let mine: Vec<OfferInfo> = client.offers(&OffersWanted::default()).await?;
+            let mine: Vec<OfferInfo> = mine.into_iter().filter(|offer| offer.mine).collect();
+            offers = mine.len();
+            needs.extend(of_selling(client, &mine).await?);
+        }
+    }
+    needs.sort_by_key(|need| std::cmp::Reverse(need.severity));
+    let well = needs.iter().all(|need| need.severity == Severity::Note);
+    let (rents, sells) = (side(&leases, Role::Buyer), side(&leases, Role::Provider));
+    Ok(Standing { well, node, wallet, rents, sells, offers, needs })
+}
+
+async fn excuse_free_gas(context: &Context, needs: &mut Vec<Condition>) {
+    if needs.iter().any(|need| need.kind == "gas_low") && context.is_gas_free().await {
+        needs.retain(|need| need.kind != "gas_low");
+    }
+}
+
+fn problem(kind: &str, what: impl Into<String>, remedy: impl Into<String>) -> Condition {
+    condition(Severity::Problem, (kind, ""), what, remedy)
+}
+
+fn warning(kind: &str, what: impl Into<String>, remedy: impl Into<String>) -> Condition {
+    condition(Severity::Warning, (kind, ""), what, remedy)
+}
+
+fn of_node(node: &Status) -> Vec<Condition> {
+    let mut needs = Vec::new();
+    if node.peers.is_empty() {
+        needs.push(warning(
+            "no_peers",
+            "no peer is connected: nothing is bought or sold",
+            "sublet node reach, or a newer network file of the market",
+        ));
+    }
+    let age = wall::unix_seconds().saturating_sub(node.watched_until);
+    if node.watched_until > 0 && age > STALE_SECONDS {
+        needs.push(warning(
+            "chain_behind",
+            format!("the chain's news are {} old", sublet_market::amount::format_duration(age)),
+            "check chain.rpc_url, and this host's clock",
+        ));
+    }
+    needs
+}
+
+fn of_wallet(wallet: &Wallet, running: usize) -> Vec<Condition> {
+    let mut needs = Vec::new();
+    let gas = wallet.gas_wei.0;
+    if gas < LITTLE_GAS_WEI {
+        let key = wallet.operator.as_ref().map_or(wallet.address, |operator| operator.key);
+        let what = if gas == 0 { "there is no gas money" } else { "the gas money is nearly used up" };
+        let remedy = format!("send some of the chain's currency to {key}");
+        needs.push(if gas == 0 && running > 0 {
+            problem("gas_low", what, remedy)
+        } else {
+            warning("gas_low", what, remedy)
+        });
+    }
+    if wallet.operator.as_ref().is_some_and(|operator| !operator.approved) {
+        needs.push(problem(
+            "operator_unapproved",
+            "the account has not approved this node's key: nothing is bought or sold",
+            "sublet wallet operator approve, in the account's own home",
+        ));
+    }
+    if wallet.free < wallet.floor && running == 0 {
+        let what = format!("{} is free in the Market: orders count from {} on", wallet.free, wallet.floor);
+        needs.push(condition(Severity::Note, ("below_floor", ""), what, "sublet wallet deposit 10"));
+    }
+    needs
+}
+
+async fn of_selling(client: &ApiClient, mine: &[OfferInfo]) -> anyhow::Result<Vec<Condition>> {
+    let mut needs = Vec::new();
+    if mine.is_empty() {
+        needs.push(warning(
+            "no_offer",
+            "this node sells, and has no offer",
+            "sublet offer post --price \"9 CTK/h\"",
+        ));
+    }
+    let reach: ReachReport = client.reach().await?;
+    if reach.reached == Reached::No {
+        let remedy = reach.remedy.unwrap_or_else(|| "sublet node reach".into());
+        needs.push(problem(
+            "unreachable",
+            "others do not reach this node, so nobody can rent from it",
+            remedy,
+        ));
+    }
+    Ok(needs)
+}
+
+/// What was paid, or earned, by all leases of one side.
+fn side(leases: &[LeaseInfo], role: Role) -> Side {
+    let mut side = Side::default();
+    for lease in leases.iter().filter(|lease| lease.role == role) {
+        let amount = match (&lease.ended, role) {
+            (None, _) => {
+                side.machines += 1;
+                side.rate = side.rate.saturating_add(lease.rate);
+                lease.metered.0
+            }
+            (Some(end), Role::Buyer) => {
+                end.paid.0 + end.fee.0 + end.penalty.0 + lease.forfeited(end.burned.0, end.bond_to_provider.0)
+            }
+            (Some(end), Role::Provider) => end.paid.0,
+        };
+        side.total = Amount(side.total.0.saturating_add(amount));
+    }
+    side
+}
+
+pub(crate) fn text(standing: &Standing, native: Native) -> String {
+    let mut rows = Vec::new();
+    let node = match &standing.node {
+        Some(node) => format!("runs, {} peers, {} offers known", node.peers.len(), node.book.offers),
+        None => "does not trade".into(),
+    };
+    rows.push(("node", node));
+    if let Some(wallet) = &standing.wallet {
+        let (free, kept, gas) =
+            (format_about(wallet.free.0), format_about(wallet.wallet.0), native.format(wallet.gas_wei.0));
+        rows.push(("money", format!("{free} free in the Market, {kept} in the wallet, {gas} for gas")));
+    }
+    let machines = |side: &Side| match side.machines {
+        0 => "nothing".to_owned(),
+        count => format!("{count} for {}", price(side.rate)),
+    };
+    let Standing { rents, sells, .. } = standing;
+    rows.push(("rented", format!("{}; {} spent so far", machines(rents), format_about(rents.total.0))));
+    if standing.node.as_ref().is_some_and(|node| node.provider) || sells.total.0 > 0 {
+        let total = format_about(sells.total.0);
+        rows.push((
+            "sold",
+            format!("{}; {total} earned so far; {} offers", machines(sells), standing.offers),
+        ));
+    }
+    let needs = standing.needs.iter().map(|need| {
+        let word = match need.severity {
+            Severity::Note => "note",
+            Severity::Warning => "warning",
+            Severity::Problem => "PROBLEM",
+        };
+        let at = need.incident_at.map(|at| format!(" at {}", time(at))).unwrap_or_default();
+        format!("\n{word}{at}: {}\n  {}", need.what, need.remedy)
+    });
+    let needs: String = needs.collect();
+    let verdict = if standing.well { "all is well" } else { "this needs you:" };
+    let has_incidents = standing.needs.iter().any(|need| need.incident_at.is_some());
+    let hint = if has_incidents {
+        "\n\nwhat has a time stays here until you run `sublet status --acknowledge`"
+    } else {
+        ""
+    };
+    format!("{}\n\n{verdict}{needs}{hint}", facts(&rows))
+}
+
+#[cfg(test)]
+mod tests {
+    use alloy_primitives::{Address, B256};
+    use serde_json::json;
+
+    use super::*;
+
+    const TOKEN: u128 = 10_u128.pow(18);
+
+    fn lease(role: &str, more: serde_json::Value) -> LeaseInfo {
+        let mut lease = json!({
+            "id": B256::repeat_byte(7), "name": "web1", "role": role, "state": "active", "buyer": Address::ZERO,
+            "provider": Address::ZERO, "rate": "10", "started_at": 1, "paid_until": 1, "funded_until": 9, "metered_seconds": 1,
+            "metered": "50", "bond": "0", "ended": null, "provider_phase": null, "instance": null, "access": null,
+            "trouble": null, "console": [], "events": []
+        });
+        lease.as_object_mut().unwrap().extend(more.as_object().unwrap().clone());
+        serde_json::from_value(lease).unwrap()
+    }
+
+    #[test]
+    fn what_was_spent_counts_what_was_burned_too() {
+        let ended = json!({ "ended": {
+            "reason": "rejected", "at": 1, "paid": "100", "fee": "1", "burned": "20", "refunded": "500",
+            "bond_to_provider": "0", "penalty": "5"
+        }});
+        let leases = [lease("buyer", ended.clone()), lease("buyer", json!({})), lease("provider", ended)];
+        let (rents, sells) = (side(&leases, Role::Buyer), side(&leases, Role::Provider));
+        assert_eq!((rents.machines, rents.rate, rents.total), (1, 10, Amount(176)));
+        assert_eq!((sells.machines, sells.rate, sells.total), (0, 0, Amount(100)));
+    }
+
+    #[test]
+    fn a_bond_that_was_burned_is_not_what_its_buyer_has_spent() {
+        let never_started = json!({ "bond": "600", "ended": {
+            "reason": "aborted", "at": 1, "paid": "0", "fee": "0", "burned": "600", "refunded": "4000",
+            "bond_to_provider": "0", "penalty": "0"
+        }});
+        assert_eq!(side(&[lease("buyer", never_started)], Role::Buyer).total, Amount(0));
+    }
+
+    #[test]
+    fn each_need_names_what_to_do() {
+        let wallet = |gas: u128, free: u128| Wallet {
+            address: Address::ZERO,
+            operator: None,
+            gas_wei: Amount(gas),
+            wallet: Amount(0),
+            free: Amount(free),
+            reserved: None,
+            floor: Amount(TOKEN),
+            points: 0,
+        };
+        assert_eq!(of_wallet(&wallet(TOKEN, TOKEN), 0), []);
+        assert_eq!(of_wallet(&wallet(0, TOKEN), 1)[0].severity, Severity::Problem);
+        assert_eq!(of_wallet(&wallet(1, TOKEN), 1)[0].severity, Severity::Warning);
+        assert_eq!(of_wallet(&wallet(TOKEN, 0), 0)[0].severity, Severity::Note);
+    }
+}

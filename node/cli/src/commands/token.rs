@@ -1,0 +1,64 @@
+//! `sublet token`
+
+use clap::Subcommand;
+use sublet_api::types::{NewToken, Scope, TokenInfo, TokenMade};
+
+use crate::{context::Context, output::table, values::time};
+
+/// Tokens of the local API for other programs: each with a scope and an end.
+#[derive(Debug, Subcommand)]
+pub(crate) enum Token {
+    /// Make a token and print it, this once.
+    Create {
+        /// What to call it: a-z, 0-9 and -.
+        #[arg(long, default_value = "token", value_name = "NAME")]
+        name: String,
+        /// read: look at everything. trade: buy, sell and use machines with what is in the Market. wallet: everything.
+        #[arg(long, value_parser = ["read", "trade", "wallet"], value_name = "SCOPE")]
+        scope: String,
+        /// How long it works, from 1m to 366d.
+        #[arg(long, default_value = "30d", value_parser = humantime::parse_duration, value_name = "DURATION")]
+        expires: std::time::Duration,
+    },
+    /// List the tokens.
+    List,
+    /// Revoke a token: from now on it is refused.
+    Revoke {
+        /// What it is called.
+        name: String,
+    },
+}
+
+impl Token {
+    pub(crate) async fn run(self, context: &Context) -> anyhow::Result<()> {
+        let client = context.client()?;
+        match self {
+            Self::Create { name, scope, expires } => {
+                let scope =
+                    [Scope::Read, Scope::Trade, Scope::Wallet].into_iter().find(|one| one.as_str() == scope);
+                let new =
+                    NewToken { name, scope: scope.unwrap_or(Scope::Read), expires_in: expires.as_secs() };
+                let made: TokenMade = client.create_token(&new).await?;
+                context.output.print(&made, |made| made.token.clone())
+            }
+            Self::List => {
+                let tokens: Vec<TokenInfo> = client.tokens().await?;
+                context.output.print(&tokens, |tokens| list(tokens))
+            }
+            Self::Revoke { name } => {
+                let gone: TokenInfo = client.revoke_token(&name).await?;
+                context.output.print(&gone, |gone| format!("the token {} is refused from now on", gone.name))
+            }
+        }
+    }
+}
+
+fn list(tokens: &[TokenInfo]) -> String {
+    if tokens.is_empty() {
+        return "no tokens beside the home's own: make one with `sublet token create --scope read`".into();
+    }
+    let row = |token: &TokenInfo| {
+        vec![token.name.clone(), token.scope.as_str().into(), time(token.created_at), time(token.expires_at)]
+    };
+    table(&["name", "scope", "made", "ends"], tokens.iter().map(row))
+}

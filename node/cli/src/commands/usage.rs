@@ -1,0 +1,279 @@
+//! `sublet usage`: what the machines of leases have used, as both sides have signed it.
+
+use std::{fs, path::PathBuf};
+
+use anyhow::Context as _;
+use clap::Subcommand;
+use serde::Serialize;
+use sublet_api::types::AnchorInfo;
+use sublet_base::text_file;
+use sublet_market::{
+    UsageEntry,
+    usage::{ChainSummary, UsageChain, UsageProof},
+};
+
+use super::lease::used;
+use crate::{
+    context::Context,
+    errors::Refused,
+    offline::UsageVerifier,
+    output::{Column, Room, facts, fitted},
+    target::Leases,
+    values::{self, time},
+};
+
+/// The largest file that is read: a year of records is below it.
+const MAX_FILE_BYTES: u64 = 256 << 20;
+
+/// Show, export, verify, prove.
+#[derive(Debug, Subcommand)]
+pub(crate) enum UsageCommand {
+    /// Show what a machine has used: a record each five minutes, and what the buyer's node says to it. Needs no running
+    /// node.
+    Show {
+        /// The lease's id or its first digits, or the machine's name.
+        #[arg(value_parser = values::id)]
+        lease: String,
+        /// At most so many records, the latest.
+        #[arg(long, value_name = "N", default_value_t = 24)]
+        limit: usize,
+    },
+    /// Write all records of a lease with their signatures to a file, for whoever wants to check them. Needs no running node.
+    Export {
+        /// The lease's id or its first digits, or the machine's name.
+        #[arg(value_parser = values::id)]
+        lease: String,
+        /// The new file.
+        file: PathBuf,
+    },
+    /// Check records or a proof: that nothing was changed or left out, and who has signed. Asks the chain whose lease it is.
+    Verify {
+        /// A file of `export` or `prove`; or a lease of this home.
+        what: String,
+        /// Check signatures and hashes alone, without the chain or a home.
+        #[arg(long)]
+        offline: bool,
+    },
+    /// Write the proof that a record was there when its root was anchored. Needs no running node.
+    Prove {
+        /// The lease's id or its first digits, or the machine's name.
+        #[arg(value_parser = values::id)]
+        lease: String,
+        /// The record's number; the last that is anchored counts for all before it.
+        #[arg(long, value_name = "N")]
+        record: u64,
+        /// The new file.
+        file: PathBuf,
+    },
+    /// Put the root of all records that are new since the last time on the chain: one small transaction.
+    Anchor,
+}
+
+/// What a check came to.
+#[derive(Debug, Serialize)]
+struct Verified {
+    #[serde(flatten)]
+    summary: ChainSummary,
+    /// When the root above the record was anchored, Unix seconds; of a proof that the chain was asked about.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    anchored_at: Option<u64>,
+    /// Whether the chain was asked whose lease it is, and whether the keys are approved.
+    on_chain: bool,
+}
+
+impl UsageCommand {
+    pub(crate) async fn run(self, context: &Context) -> anyhow::Result<()> {
+        match self {
+            Self::Show { lease, limit } => {
+                let mut chain = records(context, &lease).await?;
+                let summary = (!chain.records.is_empty()).then(|| chain.check()).transpose()?;
+                chain.records.drain(..chain.records.len().saturating_sub(limit));
+                context.output.print(&chain, |chain| show(context.room(), chain, summary.as_ref()))
+            }
+            Self::Export { lease, file } => {
+                let chain = records(context, &lease).await?;
+                let summary = chain.check()?;
+                write_new(&file, &chain)?;
+                context.output.print(&summary, |summary| {
+                    let file = file.display();
+                    format!(
+                        "{} records are in {file}; `sublet usage verify {file}` checks them",
+                        summary.records
+                    )
+                })
+            }
+            Self::Verify { what, offline } => {
+                let verified = verify(context, &what, offline).await?;
+                context.output.print(&verified, told)
+            }
+            Self::Prove { lease, record, file } => {
+                let proof = prove(context, &lease, record).await?;
+                write_new(&file, &proof)?;
+                context.output.print(&proof, |proof| {
+                    let file = file.display();
+                    format!(
+                        "the proof is in {file}; its root {} was anchored by {}\n`sublet usage verify {file}` checks it",
+                        proof.root, proof.tx
+                    )
+                })
+            }
+            Self::Anchor => {
+                let done: AnchorInfo = context.client()?.anchor_usage().await?;
+                context.output.print(&done, |done| match (done.root, done.tx) {
+                    (Some(root), Some(tx)) => {
+                        format!("{} records are anchored under {root} by {tx}", done.records)
+                    }
+                    _ => "there are no new records".to_owned(),
+                })
+            }
+        }
+    }
+}
+
+fn write_new(file: &PathBuf, content: &impl Serialize) -> anyhow::Result<()> {
+    let text = serde_json::to_string_pretty(content)? + "\n";
+    let written =
+        fs::File::create_new(file).and_then(|mut file| std::io::Write::write_all(&mut file, text.as_bytes()));
+    written.with_context(|| format!("cannot write the new file {}", file.display()))
+}
+
+/// All records of a lease that somebody means.
+async fn records(context: &Context, lease: &str) -> anyhow::Result<UsageChain> {
+    let leases = Leases::open(context).await?;
+    let id = leases.find(lease).await?.id;
+    match &leases {
+        Leases::Node(client) => Ok(client.usage_records(id).await?),
+        Leases::Stored(stored) => stored.usage_records(context, id),
+    }
+}
+
+async fn prove(context: &Context, lease: &str, number: u64) -> anyhow::Result<UsageProof> {
+    let leases = Leases::open(context).await?;
+    let id = leases.find(lease).await?.id;
+    match &leases {
+        Leases::Node(client) => Ok(client.usage_proof(id, number).await?),
+        Leases::Stored(stored) => stored.usage_proof(context, id, number),
+    }
+}
+
+/// What a file has that strangers may have written.
+enum Shown {
+    Records(UsageChain),
+    Proof(Box<UsageProof>),
+}
+
+fn read(file: &str) -> anyhow::Result<Option<Shown>> {
+    let Ok(about) = fs::metadata(file) else { return Ok(None) };
+    if about.len() > MAX_FILE_BYTES {
+        return Err(Refused(format!("{file} is larger than any file of `sublet usage export`")).into());
+    }
+    let text = text_file::read(file.as_ref(), usize::MAX)
+        .with_context(|| format!("cannot read {file}"))?
+        .into_bytes();
+    if let Ok(proof) = serde_json::from_slice::<UsageProof>(&text) {
+        return Ok(Some(Shown::Proof(Box::new(proof))));
+    }
+    let chain = serde_json::from_slice(&text).map_err(|error| {
+        let (line, column) = (error.line(), error.column());
+        Refused(format!(
+            "{file} has neither usage records nor a proof, as `sublet usage export` and `prove` write them: see line {line}, \
+             column {column}"
+        ))
+    })?;
+    Ok(Some(Shown::Records(chain)))
+}
+
+async fn verify(context: &Context, what: &str, offline: bool) -> anyhow::Result<Verified> {
+    let shown = match read(what)? {
+        Some(shown) => shown,
+        None => Shown::Records(records(context, &values::id(what).map_err(Refused)?).await?),
+    };
+    let refused = |error: &dyn std::fmt::Display| Refused(error.to_string());
+    let (summary, buyer, provider) = match &shown {
+        Shown::Records(chain) => (chain.check().map_err(|e| refused(&e))?, chain.buyer, chain.provider),
+        Shown::Proof(proof) => (proof.check().map_err(|e| refused(&e))?, proof.buyer, proof.provider),
+    };
+    if offline {
+        return Ok(Verified { summary, anchored_at: None, on_chain: false });
+    }
+    let domain = match &shown {
+        Shown::Records(records) => records.domain,
+        Shown::Proof(proof) => proof.domain,
+    };
+    let verifier = UsageVerifier::connect(context, domain).await?;
+    verifier.check_parties(summary.lease, (buyer, provider), &summary.operators).await?;
+    let anchored_at = match &shown {
+        Shown::Records(_) => None,
+        Shown::Proof(proof) => Some(verifier.anchored_at(proof).await?),
+    };
+    Ok(Verified { summary, anchored_at, on_chain: true })
+}
+
+fn told(verified: &Verified) -> String {
+    let ChainSummary { records, first, agreed, disputed, unanswered, operators, .. } = &verified.summary;
+    let mut rows = summed_up(&verified.summary);
+    if *first > 0 && verified.anchored_at.is_none() {
+        rows.push(("missing", format!("the {first} records before these")));
+    }
+    rows.extend(verified.anchored_at.map(|at| ("on the chain since", time(at))));
+    if !verified.on_chain {
+        let names = operators.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
+        let open =
+            if names.is_empty() { "whose lease it is".to_owned() } else { format!("for whom {names} signs") };
+        rows.push(("not checked", open));
+    }
+    let whole = "nothing was changed or left out";
+    format!(
+        "{whole}: {records} records, {agreed} agreed, {disputed} disputed, {unanswered} without an answer\n{}",
+        facts(&rows)
+    )
+}
+
+fn summed_up(summary: &ChainSummary) -> Vec<(&'static str, String)> {
+    vec![
+        ("lease", summary.lease.to_string()),
+        ("from", time(summary.from)),
+        ("until", time(summary.until)),
+        ("newest record", summary.head.to_string()),
+    ]
+}
+
+const COLUMNS: [Column; 8] = [
+    ("record", 0),
+    ("until", 0),
+    ("cpu s", 0),
+    ("memory MiB", 1),
+    ("disk MiB", 2),
+    ("network MiB", 3),
+    ("tunnel MiB", 4),
+    ("buyer", 0),
+];
+
+fn show(room: Room, chain: &UsageChain, summary: Option<&ChainSummary>) -> String {
+    let Some(summary) = summary else {
+        return "there are no usage records yet: the first comes five minutes after billing starts, or at the lease's end"
+            .to_owned();
+    };
+    let rows = chain.records.iter().map(row).collect();
+    format!("{}\n{}\n\n{}", facts(&summed_up(summary)), used(&summary.usage), fitted(room, &COLUMNS, rows))
+}
+
+fn row(entry: &UsageEntry) -> Vec<String> {
+    let record = &entry.signed.record;
+    let usage = &record.usage;
+    let mib = |bytes: u64| (bytes >> 20).to_string();
+    vec![
+        record.number.to_string(),
+        time(record.until),
+        format!("{}.{}", usage.cpu_ms / 1_000, usage.cpu_ms % 1_000 / 100),
+        mib(usage.memory_bytes),
+        mib(usage.disk_read_bytes.saturating_add(usage.disk_written_bytes)),
+        mib(usage.net_received_bytes.saturating_add(usage.net_sent_bytes)),
+        mib(record.tunnel_bytes),
+        match &entry.receipt {
+            None => "no answer yet".to_owned(),
+            Some(receipt) if receipt.agrees() => "agrees".to_owned(),
+            Some(receipt) => format!("disputes: {}", receipt.dispute),
+        },
+    ]
+}

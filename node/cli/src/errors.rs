@@ -1,0 +1,16 @@
+//! Errors that have an exit code of their own.
+
+/// A refusal that is nobody's failure: exit code 4.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+pub(crate) struct Refused(pub(crate) String);
+
+/// Something is not well, and the output has said what: as [`Refused`], without a second document for programs.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+pub(crate) struct Shown(pub(crate) String);
+
+/// A signal ended the command while something goes on without it. The text says what, and how to end that.
+#[derive(Debug, thiserror::Error)]
+#[error("interrupted: {0}")]
+pub(crate) struct Interrupted(pub(crate) String);

@@ -1,0 +1,230 @@
+//! What the help of each command begins with: lines to copy. A test parses every one.
+
+use clap::Command;
+
+/// A line to copy, and why.
+type Example = (&'static str, &'static str);
+
+/// Commands by their path, and what people do with them.
+const EXAMPLES: &[(&[&str], &[Example])] = &[
+    (
+        &[],
+        &[
+            ("sublet up --network https://example.org/network.json", "join a market, ready to rent"),
+            ("sublet rent --name web1 --for 2h", "a machine; says the price and asks first"),
+            ("sublet ssh web1", "log in"),
+            ("sublet close web1", "end it; what was not used comes back"),
+            ("sublet status", "what is mine, and what needs me"),
+        ],
+    ),
+    (
+        &["up"],
+        &[
+            ("sublet up --network network.json --publisher PEERID", "a new home on this market"),
+            ("sublet up --deposit 25", "again, with more money in the Market"),
+        ],
+    ),
+    (
+        &["init"],
+        &[
+            ("sublet init --network network.json", "to rent"),
+            (
+                "sublet init --network network.json --provider --capacity-memory 8G --capacity-disk 100G",
+                "to sell",
+            ),
+        ],
+    ),
+    (
+        &["rent"],
+        &[
+            ("sublet rent --name web1 --memory 1G --for 2h", "the cheapest that fits"),
+            ("sublet rent --image debian-12 --port 80 --for 30d --max-rate 9/month", "a web server"),
+            ("sublet rent --trait region=eu-north-1 --yes", "without a question, for scripts"),
+        ],
+    ),
+    (
+        &["ssh"],
+        &[("sublet ssh web1", "a shell"), ("sublet ssh 9ead -- uname -a", "by the id's first digits")],
+    ),
+    (
+        &["infra"],
+        &[
+            (
+                "sublet infra create examples/infrastructure/shards.yaml",
+                "contracts of its own, with the document on chain",
+            ),
+            ("sublet infra join shards --seats 5", "stake for seats; workers fall to them by lot"),
+            (
+                "sublet infra propose shards shards.yaml --why \"more visitors\"",
+                "let the hosts vote on a change",
+            ),
+        ],
+    ),
+    (
+        &["usage"],
+        &[
+            ("sublet usage show web1", "what it has used, and what both sides say to that"),
+            ("sublet usage export web1 web1.json", "for somebody who wants to check it"),
+            ("sublet usage verify web1.json", "who checks it"),
+        ],
+    ),
+    (
+        &["bill"],
+        &[
+            ("sublet bill --month 2026-11 --by label:team", "who has spent what"),
+            ("sublet bill --month 2026-11 --focus", "for FinOps tools, as FOCUS 1.2"),
+        ],
+    ),
+    (
+        &["credential"],
+        &[
+            (
+                "sublet credential issue --to 0x5aAeb6053F3E94C9b9A09f33669435E7Ef1BeAed --claim certification=iso27001",
+                "as an auditor",
+            ),
+            ("sublet credential add provider.jwt", "as who was audited"),
+            ("sublet credential verify provider.jwt", "as anybody"),
+        ],
+    ),
+    (&["budget"], &[("sublet budget set 20/day", "refuse what would cost more")]),
+    (&["exec"], &[("sublet exec web1 -- ls \"my file\"", "each word arrives as it is")]),
+    (&["cp"], &[("sublet cp site web1:/srv/", "there"), ("sublet cp web1:/var/log/syslog .", "and back")]),
+    (&["logs"], &[("sublet logs -f web1", "what the machine prints, as it comes")]),
+    (&["close"], &[("sublet close web1", "pay until now and for the notice; the rest comes back")]),
+    (
+        &["lease"],
+        &[
+            ("sublet lease list --state active --sort price", "what runs, the dearest first"),
+            ("sublet lease show web1", "money, time, events"),
+            ("sublet lease top-up web1 --for 1d", "more time"),
+            ("sublet lease forward web1 8080:80", "a port of the machine on this host"),
+        ],
+    ),
+    (
+        &["lease", "list"],
+        &[
+            ("sublet lease list --state ended --limit 20", "the last that are over"),
+            ("sublet lease list -o jsonl", "one JSON object a line"),
+        ],
+    ),
+    (
+        &["wallet"],
+        &[
+            ("sublet wallet balance", "what there is, and where"),
+            ("sublet wallet deposit 10", "into the Market, from where leases are paid"),
+            ("sublet wallet withdraw --all", "back into the wallet"),
+            ("sublet wallet history --csv", "every movement, for a spreadsheet"),
+        ],
+    ),
+    (
+        &["wallet", "send"],
+        &[("sublet wallet send 0x5aAeb6053F3E94C9b9A09f33669435E7Ef1BeAed 25", "to another wallet")],
+    ),
+    (
+        &["offer"],
+        &[
+            ("sublet offer post --memory 2G --units 4 --price 9/h", "sell four machines"),
+            ("sublet offer list --image debian-12 --sort points --limit 10", "what others sell"),
+        ],
+    ),
+    (
+        &["offer", "list"],
+        &[("sublet offer list --trait region=eu-north-1 --min-points 100 --max-price 5/h", "good and near")],
+    ),
+    (
+        &["bid"],
+        &[
+            ("sublet bid post --memory 1G --max-rate 5/h --for 1d", "wait for a machine at this price"),
+            ("sublet bid explain 9ead", "why nothing fits"),
+        ],
+    ),
+    (
+        &["deploy"],
+        &[
+            ("sublet deploy plan shop.yaml", "what it would change and cost"),
+            ("sublet deploy apply shop.yaml --input replicas=3 --watch", "make it so, and keep it so"),
+            ("sublet deploy show shop", "machines, money, what has happened"),
+        ],
+    ),
+    (
+        &["node"],
+        &[
+            ("sublet node start", "in the background"),
+            ("sublet node logs -f", "what it does"),
+            ("sublet node stop", "machines that are paid for go on"),
+        ],
+    ),
+    (
+        &["network"],
+        &[
+            (
+                "sublet network create --name testnet-1 --rpc-url https://rpc.example.org",
+                "a new market, or a file for this one",
+            ),
+            ("sublet network verify network.json", "is it what its publisher says?"),
+        ],
+    ),
+    (
+        &["home"],
+        &[
+            ("sublet home backup sublet.age", "keys, configuration, store"),
+            ("sublet home restore sublet.age", "on another host"),
+        ],
+    ),
+    (&["snapshot"], &[("sublet snapshot list web1", "of this machine's disk")]),
+    (&["image"], &[("sublet image build debian-12", "what most buyers ask for")]),
+];
+
+/// Puts the examples before the help of their commands.
+pub(crate) fn add(command: Command) -> Command {
+    EXAMPLES.iter().fold(command, |command, (path, lines)| before(command, path, &text(lines)))
+}
+
+fn before(command: Command, path: &[&str], text: &str) -> Command {
+    match path.split_first() {
+        None => command.before_help(text.to_owned()),
+        Some((name, rest)) => command.mut_subcommand(*name, |command| before(command, rest, text)),
+    }
+}
+
+fn text(lines: &[(&str, &str)]) -> String {
+    let lines: Vec<String> = lines.iter().map(|(line, why)| format!("  {line}\n      {why}")).collect();
+    format!("Examples:\n{}", lines.join("\n"))
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::{CommandFactory as _, error::ErrorKind};
+
+    use super::*;
+    use crate::program::Cli;
+
+    /// What a shell makes of a line that has quotation marks at most.
+    fn words(line: &str) -> Vec<String> {
+        let parts = line.split('"').enumerate();
+        let of = |(at, part): (usize, &str)| -> Vec<String> {
+            if at % 2 == 1 { vec![part.into()] } else { part.split_whitespace().map(Into::into).collect() }
+        };
+        parts.flat_map(of).collect()
+    }
+
+    #[test]
+    fn every_example_in_the_help_is_a_command() {
+        let peer = "12D3KooWDpJ7As7BWAwRMfu1VU2WCqNjvq387JEYKDBj4kx6nXTN";
+        for &(path, lines) in EXAMPLES {
+            for (line, _) in lines {
+                let words = words(&line.replace("PEERID", peer));
+                let parsed = add(Cli::command()).try_get_matches_from(&words);
+                assert!(parsed.is_ok(), "{line}: {}", parsed.unwrap_err());
+                assert!(
+                    path.iter().zip(&words[1..]).all(|(name, word)| name == word),
+                    "{line} is not of {path:?}"
+                );
+            }
+            let help = ["sublet"].iter().chain(path).chain(&["--help"]);
+            let error = add(Cli::command()).try_get_matches_from(help).unwrap_err();
+            assert_eq!(error.kind(), ErrorKind::DisplayHelp);
+            assert!(error.to_string().starts_with("Examples:"), "{error}");
+        }
+    }
+}

@@ -1,0 +1,13 @@
+//! Data formats and pure functions that the command line shares with the node. None of them opens a home or a connection.
+
+pub(crate) use sublet_chain::{Grant, bond_to_buyer};
+pub(crate) use sublet_daemon::{
+    conditions::condition,
+    text::{describe, time},
+};
+pub(crate) use sublet_engine::transfer;
+pub(crate) use sublet_keys::sealed;
+pub(crate) use sublet_p2p::node_key;
+pub(crate) use sublet_store::{
+    AuditEntry, AuditEvent, Ending, SCHEMA_VERSION, audit_digest, check_audit, is_sublet,
+};

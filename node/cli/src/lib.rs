@@ -1,0 +1,34 @@
+//! The `sublet` command line: parses arguments, calls the node through the typed client, and prints the result.
+//!
+//! ```
+//! let cli = sublet::parse(&["sublet", "lease", "list", "-o", "json"].map(Into::into))?;
+//! assert_eq!(cli.output, sublet::Output::Json);
+//! # Ok::<(), clap::Error>(())
+//! ```
+//!
+//! Only [`offline`] and [`devnet`], which runs a whole network on one machine, use the node's crates directly.
+//!
+//! Data goes to stdout, logs and progress to stderr. Exit codes: 0 done, 1 failed, 2 wrong usage, 3 no node is running, 4 refused
+//! (funds, gas, no fitting offer, a contract's refusal), 130 interrupted while something goes on in the background.
+
+mod ask;
+mod commands;
+mod context;
+pub mod devnet;
+mod errors;
+mod examples;
+mod findings;
+mod formats;
+mod ids;
+mod legacy;
+pub mod offline;
+mod output;
+mod program;
+mod target;
+mod terminal;
+mod values;
+
+pub use self::{
+    output::{Output, exit_code, one_line, wrong_usage},
+    program::{Cli, parse},
+};

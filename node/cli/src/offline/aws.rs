@@ -1,0 +1,152 @@
+//! `sublet provider aws`: an AWS account, seen by who leases its instances out.
+
+use std::collections::BTreeSet;
+
+use anyhow::Context as _;
+use clap::Subcommand;
+use serde_json::json;
+use sublet_adapter_aws::{Aws, AwsConfig, Dollars, Estimate, Leftover};
+use sublet_api::types::{LeaseInfo, LeasesWanted, Role};
+use sublet_daemon::{config::Config, identity};
+use sublet_market::amount::format_hourly;
+
+use crate::{
+    ask,
+    context::Context,
+    output::{note, table},
+    values::describe,
+};
+
+/// Hours of a month of 30 days.
+const HOURS_PER_MONTH: f64 = 720.0;
+
+/// What a provider asks of its AWS account.
+#[derive(Debug, Subcommand)]
+pub(crate) enum AwsCommand {
+    /// See what [provider.aws.selling] in node.toml would offer now, and earn. Needs no running node.
+    Plan,
+    /// Print the IAM policy that [provider.aws] in node.toml needs. Needs no credentials and no running node.
+    Policy,
+    /// List what is left in the account of leases that are over, and remove it.
+    Audit {
+        /// Remove it, after a question.
+        #[arg(long)]
+        remove: bool,
+        /// Do not ask.
+        #[arg(long, short, requires = "remove")]
+        yes: bool,
+    },
+}
+
+impl AwsCommand {
+    pub(crate) async fn run(self, context: &Context) -> anyhow::Result<()> {
+        let config = Config::load(&context.home)?;
+        let provider = config.provider.as_ref().context("node.toml has no [provider] section")?;
+        let settings = provider.aws.as_ref().context("node.toml has no [provider.aws] section")?;
+        let sells = settings.selling.is_some();
+        let account = || anyhow::Ok(Aws::new(settings.clone(), identity::owner(&context.home, &config)?)?);
+        match self {
+            Self::Plan if !sells => anyhow::bail!(
+                "node.toml has no [provider.aws.selling], so nothing is offered by itself: add it with price = \
+                 \"on-demand * 1.2\" and dollar = \"1 CTK\""
+            ),
+            Self::Plan => {
+                let estimates = account()?.estimates().await?;
+                context.output.print(&estimates, |estimates| plan(estimates))
+            }
+            Self::Policy => policy(context, settings),
+            Self::Audit { remove, yes } => audit(context, &account()?, remove, yes).await,
+        }
+    }
+}
+
+fn policy(context: &Context, settings: &AwsConfig) -> anyhow::Result<()> {
+    let policy = settings.iam_policy()?;
+    if !policy.fits_managed_policy() {
+        note("note: this is too long for one managed policy: divide its statements among several");
+    }
+    let text = serde_json::to_string_pretty(&policy)?;
+    context.output.print(&policy, |_| text)
+}
+
+/// A row for each kind of instance, and then its costs.
+fn plan(estimates: &[Estimate]) -> String {
+    let rows = estimates.iter().map(|Estimate { listing, total_cost, .. }| {
+        vec![
+            listing.region.clone(),
+            listing.instance_type.clone(),
+            if listing.spot { "spot" } else { "on-demand" }.to_owned(),
+            describe(&listing.unit),
+            listing.running.to_string(),
+            listing.left.to_string(),
+            total_cost.map_or_else(|| "?".to_owned(), |cost| format!("${:.4}/h", number(cost))),
+            format!("${:.4}/h", number(listing.price)),
+            format_hourly(listing.price_per_second),
+        ]
+    });
+    let headers =
+        ["region", "type", "capacity", "unit", "leased", "left", "AWS asks", "you ask", "in tokens"];
+    let months: Vec<String> = estimates.iter().map(month).collect();
+    format!("{}\n\n{}", table(&headers, rows), months.join("\n"))
+}
+
+/// What one machine earns and costs in a month.
+fn month(estimate: &Estimate) -> String {
+    let listing = &estimate.listing;
+    let monthly = |hourly: Dollars| format!("${:.2}", number(hourly) * HOURS_PER_MONTH);
+    let mut text = format!(
+        "a month of one {} in {} brings {}; AWS bills: instance {}, address {}, disk {}, egress {}",
+        listing.instance_type,
+        listing.region,
+        monthly(listing.price),
+        listing.cost.map_or_else(|| "?".to_owned(), monthly),
+        monthly(estimate.address_cost),
+        monthly(estimate.disk_cost),
+        estimate.egress_cost.map_or_else(|| "?".to_owned(), monthly),
+    );
+    match estimate.total_cost {
+        Some(cost) if cost > listing.price => text.push_str("\n  this loses money: raise the price"),
+        Some(_) => {}
+        None => text.push_str("\n  the instance's cost was not read: set dollars_a_day to see it"),
+    }
+    if estimate.egress_cost.is_none() {
+        text.push_str("\n  egress is neither limited nor paid for: add \"+ 2 GiB/day\" to the price");
+    }
+    text
+}
+
+/// For display only.
+fn number(dollars: Dollars) -> f64 {
+    dollars.to_string().parse().unwrap_or_default()
+}
+
+async fn audit(context: &Context, account: &Aws, remove: bool, yes: bool) -> anyhow::Result<()> {
+    // Only the node knows which leases there are: without it everything would look left.
+    let known: Vec<LeaseInfo> = context.client()?.leases(&LeasesWanted::default()).await?;
+    let ours = known.iter().filter(|lease| lease.role == Role::Provider);
+    let (open, over): (Vec<_>, Vec<_>) = ours.partition(|lease| lease.ended.is_none());
+    let ids = |leases: Vec<&LeaseInfo>| leases.iter().map(|lease| lease.id).collect::<BTreeSet<_>>();
+    // The node itself removes a kept disk when its time is over.
+    let left = account.leftovers(&ids(open), &ids(over)).await?;
+    if !remove || left.is_empty() {
+        return context.output.print(&json!({ "left": left }), |_| list(&left));
+    }
+    note(format_args!("{}", list(&left)));
+    ask::confirm(yes)?;
+    for thing in &left {
+        account.remove(thing).await?;
+    }
+    context.output.print(&json!({ "removed": left }), |_| format!("{} removed", left.len()))
+}
+
+fn list(left: &[Leftover]) -> String {
+    if left.is_empty() {
+        return "nothing is left in the account: all that was made for leases belongs to one that runs"
+            .to_owned();
+    }
+    let rows = left.iter().map(|thing| {
+        let lease = thing.lease.map_or_else(|| "unknown".to_owned(), |lease| lease.to_string());
+        vec![thing.region.clone(), thing.kind.as_str().to_owned(), thing.id.clone(), lease]
+    });
+    table(&["region", "what", "id", "lease"], rows)
+}

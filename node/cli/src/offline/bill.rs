@@ -1,0 +1,192 @@
+//! `sublet bill`: what leases have cost and brought in a month.
+
+use std::collections::BTreeMap;
+
+use clap::Args;
+use serde::Serialize;
+use sublet_api::{
+    extras::{FullBill, ValidatorsBill},
+    types::{BillTotal, Change},
+};
+use sublet_base::wall;
+use sublet_daemon::bill::{self, By, Currency, Month, NATIVE, labels};
+use sublet_market::{
+    amount::{about, plain},
+    bill::Charge,
+};
+
+use super::unlock;
+use crate::{
+    context::Context,
+    output::{Column, Room, facts, fitted, note, short},
+    target::Leases,
+    values::time,
+};
+
+/// Which month, in which form.
+#[derive(Debug, Args)]
+pub(crate) struct Bill {
+    /// The month, in UTC; by default this one.
+    #[arg(long, value_name = "YEAR-MONTH")]
+    month: Option<Month>,
+    /// Sum up by label, label:KEY, provider, region or deployment (the label of that name).
+    #[arg(long, value_parser = by, value_name = "WHAT")]
+    by: Option<By>,
+    /// Print comma-separated values, for spreadsheets.
+    #[arg(long, conflicts_with_all = ["by", "focus"])]
+    csv: bool,
+    /// Print comma-separated values as FOCUS 1.2, the open format for costs that FinOps tools read.
+    #[arg(long, conflicts_with = "by")]
+    focus: bool,
+    /// With --focus: the billing currency, such as USD. Without it, costs are in the token.
+    #[arg(long, value_name = "CODE", requires_all = ["focus", "rate"])]
+    currency: Option<String>,
+    /// The price of one token in that currency.
+    #[arg(long, value_name = "PRICE", requires = "currency")]
+    rate: Option<String>,
+    /// The price of one ETH, or whatever pays for gas, in that currency. Without it, gas is left out.
+    #[arg(long, value_name = "PRICE", requires = "currency")]
+    gas_rate: Option<String>,
+}
+
+fn by(text: &str) -> Result<By, String> {
+    match text {
+        "label" => Ok(By::Label(None)),
+        "provider" => Ok(By::Provider),
+        "region" => Ok(By::Region),
+        "deployment" => Ok(By::Label(Some("deployment".into()))),
+        _ => match text.strip_prefix("label:") {
+            Some(key) if !key.is_empty() => Ok(By::Label(Some(key.to_owned()))),
+            _ => Err(format!("'{text}' is none of label, label:KEY, provider, region and deployment")),
+        },
+    }
+}
+
+/// A bill that is summed up.
+#[derive(Debug, Serialize)]
+struct Grouped {
+    month: String,
+    groups: BTreeMap<String, BillTotal>,
+    total: BillTotal,
+}
+
+impl Bill {
+    pub(crate) async fn run(self, context: &Context) -> anyhow::Result<()> {
+        let currency =
+            Currency::read(self.currency.as_deref(), self.rate.as_deref(), self.gas_rate.as_deref());
+        let currency = currency.map_err(anyhow::Error::msg)?;
+        let (_, chain) = context.reader().await?;
+        let maker = context.maker().await?;
+        let leases = Leases::open(context).await?.all().await?;
+        let month = self.month.unwrap_or_else(|| Month::of(wall::unix_seconds()));
+        let payers = [maker, unlock::address(context).await?];
+        let bill = bill::make(&leases, month, &chain, &payers).await?;
+        if currency.is_some() && self.gas_rate.is_none() && bill.total.gas_wei.0 > 0 {
+            note(format!("{} of gas is left out: give its price with --gas-rate", gas(bill.total.gas_wei.0)));
+        }
+        if self.csv || self.focus {
+            let rows = if self.focus {
+                bill::focus(&bill, &leases, maker, currency.as_ref())
+            } else {
+                bill::rows(&bill)
+            };
+            return context.output.print(&rows, |rows| bill::separated(rows));
+        }
+        let Some(by) = self.by else {
+            return context.output.print(&bill, |bill| list(context.room(), bill));
+        };
+        let groups = bill::grouped(&leases, &bill, month, &by);
+        let grouped = Grouped { month: bill.base.month, groups, total: bill.base.total };
+        context.output.print(&grouped, |grouped| sums(context.room(), grouped))
+    }
+}
+
+const COLUMNS: [Column; 7] = [
+    ("time", 0),
+    ("what for", 0),
+    ("amount", 0),
+    ("machine", 2),
+    ("labels", 3),
+    ("gas", 1),
+    ("transaction", 4),
+];
+
+fn list(room: Room, bill: &FullBill) -> String {
+    if bill.lines.is_empty() && bill.extras.validators.is_none() {
+        return format!("no lease has moved anything in {}", bill.month);
+    }
+    let hex = |value: String| if room.is_wide() { value } else { short(&value) };
+    let rows = bill.lines.iter().map(|line| {
+        vec![
+            time(line.at),
+            line.charge.as_str().to_owned(),
+            line.amount.write(about),
+            line.name.clone().unwrap_or_else(|| hex(line.lease.to_string())),
+            labels(&line.labels),
+            gas(line.gas_wei.0),
+            hex(line.tx.to_string()),
+        ]
+    });
+    let mut sums = summed_up(&bill.total);
+    let received = bill.extras.compensations.iter().filter(|line| line.amount.0 > 0);
+    let received = received.map(|line| line.amount).reduce(Change::and);
+    sums.extend(received.map(|sum| ("of the refunds, compensation", sum.write(plain))));
+    sums.extend(bill.extras.validators.iter().flat_map(of_validators));
+    format!("{}\n\n{}", fitted(room, &COLUMNS, rows.collect()), facts(&sums))
+}
+
+fn of_validators(bill: &ValidatorsBill) -> Vec<(&'static str, String)> {
+    let back =
+        bill.returns_at.map_or_else(|| "a day after the last lease with an uptime promise".to_owned(), time);
+    let rows = [
+        ("set aside for validators", bill.deposited, String::new()),
+        ("paid to validators", bill.paid, String::new()),
+        ("back from that deposit", bill.returned, String::new()),
+        ("in that deposit now", bill.held, format!(", back {back}")),
+    ];
+    rows.into_iter()
+        .filter(|row| row.1.0 > 0)
+        .map(|(what, amount, more)| (what, plain(amount.0) + &more))
+        .collect()
+}
+
+fn gas(wei: u128) -> String {
+    if wei == 0 { String::new() } else { format!("{} {NATIVE}", plain(wei)) }
+}
+
+/// Nothing that is 0.
+fn summed_up(total: &BillTotal) -> Vec<(&'static str, String)> {
+    let mut rows: Vec<(&'static str, String)> =
+        total.charges.iter().map(|(charge, amount)| (charge.as_str(), amount.write(plain))).collect();
+    let others = [
+        ("balance changed by", total.balance.write(plain)),
+        ("of the pay, fees", if total.fees.0 == 0 { String::new() } else { plain(total.fees.0) }),
+        ("forfeited", if total.forfeited.0 == 0 { String::new() } else { plain(total.forfeited.0) }),
+        ("gas", gas(total.gas_wei.0)),
+    ];
+    rows.extend(others.into_iter().filter(|(_, value)| !value.is_empty()));
+    rows
+}
+
+const GROUPS: [Column; 7] =
+    [("", 0), ("paid", 1), ("refunded", 2), ("earned", 3), ("forfeited", 5), ("gas", 4), ("balance", 0)];
+
+fn sums(room: Room, grouped: &Grouped) -> String {
+    let row = |(key, total): (&str, &BillTotal)| {
+        let sum = |charges: &[Charge]| {
+            let of = charges.iter().filter_map(|charge| total.charges.get(charge));
+            of.fold(Change::default(), |sum, amount| sum.and(*amount)).write(about)
+        };
+        vec![
+            key.to_owned(),
+            sum(&[Charge::Advance, Charge::TopUp, Charge::Penalty]),
+            sum(&[Charge::Refund]),
+            sum(&[Charge::Earned]),
+            if total.forfeited.0 == 0 { String::new() } else { about(total.forfeited.0) },
+            gas(total.gas_wei.0),
+            total.balance.write(about),
+        ]
+    };
+    let groups = grouped.groups.iter().map(|(key, total)| (key.as_str(), total));
+    fitted(room, &GROUPS, groups.chain([("all", &grouped.total)]).map(row).collect())
+}

@@ -1,0 +1,262 @@
+//! `sublet chain`
+
+use std::{
+    path::{Path, PathBuf},
+    time::Duration,
+};
+
+use alloy_primitives::{Address, B256};
+use clap::{Args, Subcommand};
+use serde_json::json;
+use sublet_chain::{
+    ChainOptions, Check, CheckResult, DeployOptions, Deployment, PRESETS, Preset, TxReport, check_deployment,
+    deploy, extend,
+};
+use sublet_daemon::config::Config;
+use sublet_keys::{WalletSigner, read_wallet_key};
+use sublet_market::lease::Params;
+
+use super::unlock::PassphraseArgs;
+use crate::{
+    context::Context,
+    errors::Refused,
+    output::{facts, note, table},
+    values,
+};
+
+/// The contracts.
+#[derive(Debug, Subcommand)]
+pub(crate) enum Chain {
+    /// Deploy the Market, with a CloudToken or for a token that exists, and write the deployment file that nodes read.
+    Deploy(Deploy),
+    /// Deploy the contracts beside the Market that a deployment does not have yet, and add them to its file.
+    Extend(Extend),
+    /// Verify that the contracts of a deployment file are those that this binary knows.
+    Verify(Verify),
+    /// List the `[chain]` settings that suit well-known chains.
+    Presets,
+}
+
+/// What to check.
+#[derive(Debug, Args)]
+pub(crate) struct Verify {
+    /// JSON-RPC endpoint of the chain.
+    #[arg(long, default_value = "http://127.0.0.1:8545", value_name = "URL", help_heading = "Chain")]
+    rpc_url: String,
+    /// Deployment file to check.
+    #[arg(long, default_value = "deployment.json", value_name = "FILE", help_heading = "Chain")]
+    deployment: PathBuf,
+}
+
+/// What to extend.
+#[derive(Debug, Args)]
+pub(crate) struct Extend {
+    /// JSON-RPC endpoint of the chain.
+    #[arg(long, default_value = "http://127.0.0.1:8545", value_name = "URL", help_heading = "Chain")]
+    rpc_url: String,
+    /// Key that pays the gas (0600 file); by default the home's wallet.
+    #[arg(long, value_name = "FILE", help_heading = "Wallet")]
+    key: Option<PathBuf>,
+    #[command(flatten)]
+    passphrase: PassphraseArgs,
+    /// Deployment file to complete.
+    #[arg(long, default_value = "deployment.json", value_name = "FILE", help_heading = "Chain")]
+    deployment: PathBuf,
+}
+
+/// What to deploy where.
+#[derive(Debug, Args)]
+pub(crate) struct Deploy {
+    /// JSON-RPC endpoint of the chain.
+    #[arg(long, default_value = "http://127.0.0.1:8545", value_name = "URL", help_heading = "Chain")]
+    rpc_url: String,
+    /// Key that pays the gas and receives the token's whole supply (0600 file); by default the home's wallet.
+    #[arg(long, value_name = "FILE", help_heading = "Wallet")]
+    key: Option<PathBuf>,
+    #[command(flatten)]
+    passphrase: PassphraseArgs,
+    /// Token that leases are paid in: an ERC-20 of at most 18 decimals; a new CloudToken (CTK) by default.
+    #[arg(long, value_name = "ADDRESS", help_heading = "Chain")]
+    token: Option<Address>,
+    /// Where to write the deployment file.
+    #[arg(long, default_value = "deployment.json", value_name = "FILE", help_heading = "Output")]
+    out: PathBuf,
+    /// Replace an existing deployment file.
+    #[arg(long, help_heading = "Output")]
+    force: bool,
+    /// Part of each payment that is burned, in hundredths of a percent.
+    #[arg(long, default_value_t = 100, value_name = "BPS", help_heading = "Market parameters")]
+    fee_bps: u16,
+    /// How long accrued pay waits before it can be claimed.
+    #[arg(long, default_value = "10m", value_parser = values::duration)]
+    #[arg(value_name = "DURATION", help_heading = "Market parameters")]
+    hold: u32,
+    /// Time beyond now that a buyer pays for when it closes a lease.
+    #[arg(long, default_value = "1m", value_parser = values::duration)]
+    #[arg(value_name = "DURATION", help_heading = "Market parameters")]
+    notice: u32,
+    /// Half-life of points, in days.
+    #[arg(long, default_value_t = 90, value_name = "DAYS", help_heading = "Market parameters")]
+    half_life_days: u16,
+    /// What a reject costs its buyer besides, in hundredths of a percent of all that it burns.
+    #[arg(long, default_value_t = 2500, value_name = "BPS", help_heading = "Market parameters")]
+    reject_bps: u16,
+    /// Salt of the orders' EIP-712 domain, 64 hexadecimal digits; random by default.
+    #[arg(long, value_name = "HEX", help_heading = "Market parameters")]
+    salt: Option<B256>,
+}
+
+impl Chain {
+    pub(crate) async fn run(self, context: &Context) -> anyhow::Result<()> {
+        match self {
+            Self::Deploy(args) => args.run(context).await,
+            Self::Extend(args) => args.run(context).await,
+            Self::Verify(args) => args.run(context).await,
+            Self::Presets => context.output.print(&PRESETS, |all| presets(all)),
+        }
+    }
+}
+
+impl Verify {
+    async fn run(self, context: &Context) -> anyhow::Result<()> {
+        let deployment = Deployment::read(&self.deployment)?;
+        let timeout = ChainOptions::default().request_timeout;
+        let checks = check_deployment(&self.rpc_url, &deployment, timeout).await?;
+        let file = self.deployment.display();
+        context.output.print(&checks, |checks| {
+            let rows = checks.iter().map(|check| {
+                let verdict = match check.verdict {
+                    CheckResult::Ok => "ok",
+                    CheckResult::Differs => "DIFFERS",
+                    CheckResult::Unchecked => "NOT CHECKED",
+                };
+                vec![check.what.to_owned(), verdict.to_owned(), check.expected.clone(), check.seen.clone()]
+            });
+            table(&["what", "verdict", "expected", "on chain"], rows)
+        })?;
+        let wrong = checks.iter().filter(|check| check.verdict == CheckResult::Differs).count();
+        if wrong > 0 {
+            return Err(Refused(format!(
+                "{wrong} of {} checks failed: the contracts are not those of {file} and this binary; do not \
+                 trade on them: get the right file from whoever runs the market, or the release that matches \
+                 it",
+                checks.len()
+            ))
+            .into());
+        }
+        if !checks.iter().all(Check::holds) {
+            return Err(Refused(format!(
+                "cannot check through {} whether the code is that of this binary: use an RPC that runs \
+                 `eth_call` with overridden code, as geth, reth and anvil do",
+                self.rpc_url
+            ))
+            .into());
+        }
+        Ok(())
+    }
+}
+
+impl Extend {
+    async fn run(self, context: &Context) -> anyhow::Result<()> {
+        let mut deployment = Deployment::read(&self.deployment)?;
+        let signer = signer(context, self.key.as_deref(), self.passphrase).await?;
+        let extended = extend(&self.rpc_url, signer, ChainOptions::default(), &mut deployment).await;
+        // What is deployed is named, also when the next one has failed.
+        deployment.write(&self.deployment)?;
+        let reports = extended?;
+        let data = json!({ "deployment": deployment, "transactions": reports, "file": self.deployment });
+        context.output.print(&data, |_| {
+            let file = self.deployment.display();
+            if reports.is_empty() {
+                return format!("{file} names all contracts that this binary knows");
+            }
+            format!("{file} names {} more contracts: give it to every node", reports.len())
+        })
+    }
+}
+
+/// The key of a file, or the home's wallet.
+async fn signer(
+    context: &Context,
+    key: Option<&Path>,
+    passphrase: PassphraseArgs,
+) -> anyhow::Result<WalletSigner> {
+    match key {
+        Some(path) => Ok(read_wallet_key(path)?.into()),
+        None => Ok(passphrase.unlock(context, &Config::load(&context.home)?.wallet).await?),
+    }
+}
+
+impl Deploy {
+    async fn run(self, context: &Context) -> anyhow::Result<()> {
+        let args = self;
+        anyhow::ensure!(
+            args.force || !args.out.exists(),
+            "{} already exists: choose another file with --out, or replace it with --force",
+            args.out.display()
+        );
+        let params = Params {
+            fee_bps: args.fee_bps,
+            hold: args.hold,
+            notice: args.notice,
+            half_life_days: args.half_life_days,
+            reject_bps: args.reject_bps,
+        };
+        params.check()?;
+        let signer = signer(context, args.key.as_deref(), args.passphrase).await?;
+        note(format_args!("deploying to {}…", args.rpc_url));
+        let options =
+            DeployOptions { params, salt: args.salt, token: args.token, ..DeployOptions::default() };
+        let (deployment, reports) = deploy_into(&args.out, &args.rpc_url, signer, options).await?;
+        let data = json!({ "deployment": deployment, "transactions": reports, "file": args.out });
+        context.output.print(&data, |_| text(&deployment, &args.out.display().to_string()))
+    }
+}
+
+/// Deploys a market and writes its file. Until then, a file beside it records the contracts that are paid for.
+pub(crate) async fn deploy_into(
+    out: &Path,
+    rpc_url: &str,
+    signer: WalletSigner,
+    options: DeployOptions,
+) -> anyhow::Result<(Deployment, Vec<TxReport>)> {
+    let progress = out.with_added_extension("progress");
+    if progress.exists() {
+        note(format_args!("resuming from {}", progress.display()));
+    }
+    let options = DeployOptions { progress: Some(progress.clone()), ..options };
+    let (deployment, reports) = Box::pin(deploy(rpc_url, signer, options)).await.inspect_err(|_| {
+        if progress.exists() {
+            note(format_args!("the same command resumes from {}", progress.display()));
+        }
+    })?;
+    deployment.write(out)?;
+    std::fs::remove_file(&progress)?;
+    Ok((deployment, reports))
+}
+
+fn presets(presets: &[Preset]) -> String {
+    let rows = presets.iter().map(|preset| {
+        vec![
+            preset.name.to_owned(),
+            preset.chain_id.map_or_else(|| "any".to_owned(), |id| id.to_string()),
+            format!("{:?}", Duration::from_millis(preset.block_ms)),
+            format!("{}s", preset.poll_seconds),
+            preset.confirmations.to_string(),
+            preset.finality.as_str().to_owned(),
+            preset.note.to_owned(),
+        ]
+    });
+    table(&["preset", "chain", "block", "poll", "confirmations", "finality", "note"], rows)
+}
+
+fn text(deployment: &Deployment, file: &str) -> String {
+    let facts = facts(&[
+        ("chain", deployment.chain_id.to_string()),
+        ("token", format!("{} ({})", deployment.token, deployment.symbol)),
+        ("market", deployment.market.to_string()),
+        ("block", deployment.block.to_string()),
+        ("written to", file.to_owned()),
+    ]);
+    format!("{facts}\nnext: give the file to every node, `sublet init --deployment {file}`")
+}

@@ -1,0 +1,180 @@
+//! `sublet doctor`: gathers what there is to see, and shows what it means.
+
+use std::{
+    path::{Path, PathBuf},
+    time::Duration,
+};
+
+use clap::Args;
+use sublet_adapter::AdapterError;
+use sublet_adapter_hypervisor::try_boot;
+use sublet_api::{client::ApiClient, reach::ReachReport, types::Status};
+use sublet_base::wall;
+use sublet_chain::{ChainError, Deployment, EndpointSight, look_at_endpoint, probe_endpoint};
+use sublet_daemon::{
+    backend,
+    config::{Config, ProviderConfig},
+    doctor::{self, Finding, Verdict, host},
+    identity,
+};
+
+use crate::{
+    context::Context,
+    errors::Refused,
+    output::{note, one_line, table},
+};
+
+/// An endpoint that takes longer is no use for a trade.
+const ANSWER_WITHIN: Duration = Duration::from_secs(10);
+
+/// Look for what keeps this node from its work: clock, chain, money, ports, disk, machines (by a real boot). Exit code 4 if
+/// something does.
+#[derive(Debug, Args)]
+pub(crate) struct Doctor {}
+
+impl Doctor {
+    pub(crate) async fn run(self, context: &Context) -> anyhow::Result<()> {
+        let config = Config::load(&context.home)?;
+        let mut found = network_and_money(context, &config).await?;
+        found.extend(of_host(context, &config));
+        if let Some(provider) = &config.provider {
+            note("booting a machine to see whether that works…");
+            found.push(machines(context, &config, provider).await);
+        }
+        context.output.print(&found, |found| list(found))?;
+        match found.iter().filter(|finding| finding.verdict == Verdict::Failed).count() {
+            0 => Ok(()),
+            failed => Err(Refused(format!("{failed} of {} checks failed: see above", found.len())).into()),
+        }
+    }
+}
+
+/// What a provider is told before it offers something.
+pub(crate) fn before_offer(context: &Context) -> anyhow::Result<()> {
+    let config = Config::load(&context.home)?;
+    let found = of_host(context, &config).into_iter().filter(|finding| finding.verdict != Verdict::Ok);
+    found.for_each(|finding| note(format_args!("note: {}", sentence(&finding))));
+    Ok(())
+}
+
+async fn network_and_money(context: &Context, config: &Config) -> anyhow::Result<Vec<Finding>> {
+    let sells = config.provider.is_some();
+    let looks = endpoints(config).await?;
+    let best = looks.iter().flatten().max_by_key(|sight| sight.head.number).cloned();
+    let mut found = vec![doctor::chain(&looks)];
+    let deployment = context.deployment()?;
+    for (url, _) in config.chain.rpc_urls().into_iter().zip(&looks).filter(|(_, look)| look.is_ok()) {
+        let probe = Box::pin(probe_endpoint(url, &deployment, ANSWER_WITHIN)).await;
+        found.push(doctor::endpoint(&probe, &config.chain, deployment.chain_id));
+    }
+    let node = context.running().await.ok();
+    if let Some(best) = &best {
+        found.push(doctor::clock(best.head.timestamp, wall::unix_seconds()));
+        match crate::commands::money::holdings(context).await {
+            Ok(wallet) => {
+                found.push(doctor::gas(&wallet, best.gas_price_wei));
+                found.push(doctor::funds(&wallet, sells));
+            }
+            Err(error) => found.push(Finding::of(
+                "funds",
+                Verdict::Failed,
+                one_line(&error),
+                "see `sublet wallet balance`",
+            )),
+        }
+    }
+    match &node {
+        Some(client) => found.extend(of_node(client, sells).await?),
+        None => found.extend([
+            doctor::versions(None),
+            host::ports(&config.p2p.listen),
+            Finding::of(
+                "reachable",
+                Verdict::Skipped,
+                "peers tell a running node only",
+                "start the node, and ask again in a minute",
+            ),
+        ]),
+    }
+    Ok(found)
+}
+
+async fn of_node(client: &ApiClient, sells: bool) -> anyhow::Result<[Finding; 2]> {
+    let status: Status = client.status().await?;
+    let reach: ReachReport = client.reach().await?;
+    Ok([doctor::versions(Some(&status)), doctor::reach(&reach, sells)])
+}
+
+/// All endpoints at once: one that is silent keeps the others from nothing.
+async fn endpoints(config: &Config) -> anyhow::Result<Vec<Result<EndpointSight, ChainError>>> {
+    let deployment = Deployment::read(&config.chain.deployment)?;
+    let ask = |url: &str| {
+        let (url, deployment) = (url.to_owned(), deployment.clone());
+        tokio::spawn(async move { look_at_endpoint(&url, &deployment, ANSWER_WITHIN).await })
+    };
+    let asked: Vec<_> = config.chain.rpc_urls().into_iter().map(ask).collect();
+    let mut looks = Vec::new();
+    for look in asked {
+        looks.push(look.await?);
+    }
+    Ok(looks)
+}
+
+fn of_host(context: &Context, config: &Config) -> Vec<Finding> {
+    let machines = config.provider.as_ref().and_then(|provider| provider.hypervisor.as_ref());
+    let folders: Vec<PathBuf> = [context.home.path().to_path_buf()]
+        .into_iter()
+        .chain(machines.map(|hypervisor| hypervisor.state_dir.clone()))
+        .collect();
+    let mut found = vec![host::disk(&folders)];
+    // Whoever rents can sleep: the machines are elsewhere.
+    found.extend(machines.map(|_| host::sleep(Path::new("/"))));
+    found
+}
+
+async fn machines(context: &Context, config: &Config, provider: &ProviderConfig) -> Finding {
+    let failed = |error: &AdapterError| {
+        Finding::of("machines", Verdict::Failed, error.problem().to_owned(), error.remedy().to_owned())
+    };
+    if let Some(hypervisor) = &provider.hypervisor {
+        return match try_boot(hypervisor).await {
+            Ok(trial) => doctor::booted(&trial.image, &trial.accel, trial.took),
+            Err(error) => failed(&error),
+        };
+    }
+    // A cloud's machine costs money: its permissions are tried instead.
+    let owner = match identity::owner(&context.home, config) {
+        Ok(owner) => owner,
+        Err(error) => {
+            return Finding::of("machines", Verdict::Failed, error.to_string(), "correct node.toml");
+        }
+    };
+    let checked = match backend::open(provider, owner) {
+        Ok(adapter) => adapter.check().await,
+        Err(error) => Err(error),
+    };
+    match checked {
+        Ok(()) => Finding::ok("machines", "the cloud lets this node start machines"),
+        Err(error) => failed(&error),
+    }
+}
+
+fn sentence(finding: &Finding) -> String {
+    match &finding.remedy {
+        Some(remedy) => format!("{}: {}; {remedy}", finding.part, finding.detail),
+        None => format!("{}: {}", finding.part, finding.detail),
+    }
+}
+
+fn list(found: &[Finding]) -> String {
+    let word = |verdict| match verdict {
+        Verdict::Ok => "ok",
+        Verdict::Warning => "look",
+        Verdict::Failed => "FAILED",
+        Verdict::Skipped => "-",
+    };
+    let rows =
+        found.iter().map(|one| vec![one.part.to_owned(), word(one.verdict).to_owned(), one.detail.clone()]);
+    let remedies = found.iter().filter_map(|one| Some(format!("\n{}: {}", one.part, one.remedy.as_ref()?)));
+    std::iter::once(table(&["part", "", "seen"], rows)).chain(remedies).collect::<Vec<_>>().join("\n")
+}

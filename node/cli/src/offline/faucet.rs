@@ -1,0 +1,51 @@
+//! `sublet faucet`
+
+use alloy_primitives::B256;
+use clap::Args;
+use serde_json::json;
+use sublet_api::types::Amount;
+use sublet_chain::{Deployment, faucet};
+use sublet_daemon::config::Config;
+use sublet_market::amount::{BASE_UNITS_PER_CTK, plain};
+
+use super::unlock;
+use crate::{context::Context, output::short, values};
+
+/// Gas money that lasts for thousands of transactions: 10 of the chain's native currency.
+pub(crate) const GAS_MONEY_WEI: u128 = 10_000_000_000_000_000_000;
+/// What a newcomer gets.
+pub(crate) const TOKENS: u128 = 100 * BASE_UNITS_PER_CTK;
+
+/// Get free tokens and gas money for this home's wallet, on a development chain (anvil or Hardhat's node). Needs
+/// no running node.
+#[derive(Debug, Args)]
+pub(crate) struct Faucet {
+    /// Amount of tokens, for example 100.
+    #[arg(long, default_value = "100", value_parser = values::some_amount, value_name = "AMOUNT")]
+    amount: u128,
+}
+
+impl Faucet {
+    pub(crate) async fn run(self, context: &Context) -> anyhow::Result<()> {
+        let address = unlock::address(context).await?;
+        eprintln!("waiting for the chain…");
+        let tx = fill(context, self.amount).await?;
+        let data = json!({ "address": address, "ctk": Amount(self.amount), "tx": tx });
+        context.output.print(&data, |_| {
+            format!(
+                "{address} got {} and gas money, in {}\nnext: `sublet wallet deposit {}`",
+                Amount(self.amount),
+                short(&tx),
+                plain(self.amount)
+            )
+        })
+    }
+}
+
+/// Gives the home's wallet gas money and so many tokens, on a development chain.
+pub(crate) async fn fill(context: &Context, amount: u128) -> anyhow::Result<B256> {
+    let config = Config::load(&context.home)?;
+    let deployment = Deployment::read(&config.chain.deployment)?;
+    let address = unlock::address(context).await?;
+    Ok(faucet(&config.chain.rpc_url, &deployment, address, amount, GAS_MONEY_WEI).await?)
+}

@@ -1,0 +1,192 @@
+//! `sublet wallet history`: every movement of the wallet's tokens, with its transaction. The chain keeps what went into the
+//! wallet and out of it; what leases locked, paid and gave back is in the events of this home's leases.
+
+use std::fmt;
+
+use alloy_primitives::{Address, B256};
+use clap::Args;
+use serde::Serialize;
+use sublet_api::types::{Change, LeaseInfo, Role};
+use sublet_chain::Transfer;
+use sublet_market::{
+    LoggedEvent, MarketEvent,
+    amount::{about, plain},
+    bill::Charge,
+};
+
+use super::network_file::NetworkFile;
+use crate::{
+    context::Context,
+    output::{Column, Room, fitted, short},
+    target::Leases,
+    values::time,
+};
+
+/// Which movements, in which form.
+#[derive(Debug, Args)]
+pub(crate) struct History {
+    /// At most so many, the latest.
+    #[arg(long, value_name = "N")]
+    limit: Option<usize>,
+    /// Print comma-separated values, for spreadsheets.
+    #[arg(long)]
+    csv: bool,
+}
+
+/// One movement.
+#[derive(Debug, Clone, Serialize)]
+struct Movement {
+    /// Unix seconds of chain time.
+    at: u64,
+    what: What,
+    /// In the wallet.
+    wallet: Change,
+    /// Free in the Market.
+    market: Change,
+    lease: Option<B256>,
+    /// The other side.
+    with: Option<Address>,
+    tx: B256,
+    /// Where the transaction can be seen.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    url: Option<String>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "snake_case")]
+enum What {
+    Received,
+    Sent,
+    Deposit,
+    Withdrawal,
+    /// Paid in advance for a lease.
+    Escrow,
+    /// More time of a lease.
+    TopUp,
+    /// What a lease gave back.
+    Refund,
+    /// Locked for a lease.
+    Bond,
+    /// Pay for a machine.
+    Earned,
+}
+
+impl fmt::Display for What {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.pad(match self {
+            Self::Received => "received",
+            Self::Sent => "sent",
+            Self::Deposit => "deposit",
+            Self::Withdrawal => "withdrawal",
+            Self::Escrow => "paid in advance",
+            Self::TopUp => "top-up",
+            Self::Refund => "refund",
+            Self::Bond => "bond locked",
+            Self::Earned => "earned",
+        })
+    }
+}
+
+impl History {
+    pub(crate) async fn run(self, context: &Context) -> anyhow::Result<()> {
+        let (_, chain) = context.reader().await?;
+        let (maker, market) = (context.maker().await?, chain.deployment().market);
+        // A new home has no leases, and nothing that remembers any.
+        let leases = match Leases::open(context).await {
+            Ok(leases) => leases.all().await?,
+            Err(_) if !context.home.store().exists() => Vec::new(),
+            Err(error) => return Err(error),
+        };
+        let transfers = chain.transfers(maker).await?;
+        let mut all: Vec<Movement> = transfers.iter().map(|moved| of_wallet(moved, maker, market)).collect();
+        all.extend(leases.iter().flat_map(of_lease));
+        all.sort_by_key(|movement| movement.at);
+        all.reverse();
+        all.truncate(self.limit.unwrap_or(usize::MAX));
+        if let Some(explorer) = NetworkFile::joined(&context.home).and_then(|network| network.explorer) {
+            for movement in &mut all {
+                movement.url = Some(format!("{}/tx/{}", explorer.trim_end_matches('/'), movement.tx));
+            }
+        }
+        context.output.print(&all, |all| if self.csv { csv(all) } else { list(context.room(), all) })
+    }
+}
+
+fn of_wallet(moved: &Transfer, maker: Address, market: Address) -> Movement {
+    let (more, less) = (Change::more(moved.amount), Change::less(moved.amount));
+    let (what, wallet, in_market, with) = match (moved.from, moved.to) {
+        (from, to) if from == maker && to == market => (What::Deposit, less, more, None),
+        (from, _) if from == market => (What::Withdrawal, more, less, None),
+        (from, to) if from == maker => (What::Sent, less, Change::default(), Some(to)),
+        (from, _) => (What::Received, more, Change::default(), Some(from)),
+    };
+    Movement {
+        at: moved.timestamp,
+        what,
+        wallet,
+        market: in_market,
+        lease: None,
+        with,
+        tx: moved.tx,
+        url: None,
+    }
+}
+
+/// What a lease has moved in and out of this side's free balance.
+fn of_lease(lease: &LeaseInfo) -> Vec<Movement> {
+    let with = Some(if lease.role == Role::Buyer { lease.provider } else { lease.buyer });
+    let movement = |logged: &LoggedEvent| {
+        let (what, market) = moved(lease, &logged.event)?;
+        let (at, tx) = (logged.timestamp, logged.tx);
+        let lease = Some(lease.id);
+        Some(Movement { at, what, wallet: Change::default(), market, lease, with, tx, url: None })
+    };
+    lease.events.iter().filter_map(movement).filter(|movement| movement.market != Change::default()).collect()
+}
+
+/// What an event has changed in the free balance.
+fn moved(lease: &LeaseInfo, event: &MarketEvent) -> Option<(What, Change)> {
+    let lines = sublet_daemon::bill::movements_of(lease, event);
+    let what = match lines.first()?.0 {
+        Charge::Advance => What::Escrow,
+        Charge::TopUp => What::TopUp,
+        Charge::Refund | Charge::Penalty => What::Refund,
+        Charge::Bond => What::Bond,
+        Charge::Earned | Charge::BondReturned => What::Earned,
+    };
+    Some((what, Change(lines.iter().map(|(_, amount)| amount).sum())))
+}
+
+const COLUMNS: [Column; 7] =
+    [("time", 0), ("what", 0), ("wallet", 0), ("market", 0), ("lease", 3), ("with", 4), ("transaction", 2)];
+
+fn list(room: Room, all: &[Movement]) -> String {
+    if all.is_empty() {
+        return "no movements yet".into();
+    }
+    let hex = |value: String| if room.is_wide() { value } else { short(&value) };
+    let rows = all.iter().map(|movement| {
+        vec![
+            time(movement.at),
+            movement.what.to_string(),
+            movement.wallet.write(about),
+            movement.market.write(about),
+            movement.lease.map(|lease| hex(lease.to_string())).unwrap_or_default(),
+            movement.with.map(|with| hex(with.to_string())).unwrap_or_default(),
+            movement.url.clone().filter(|_| room.is_wide()).unwrap_or_else(|| hex(movement.tx.to_string())),
+        ]
+    });
+    fitted(room, &COLUMNS, rows.collect())
+}
+
+/// Nothing in it has a comma or a quotation mark.
+fn csv(all: &[Movement]) -> String {
+    let head = "time,what,wallet,market,lease,with,transaction".to_owned();
+    let rows = all.iter().map(|movement| {
+        let Movement { at, what, wallet, market, lease, with, tx, .. } = movement;
+        let lease = lease.map(|lease| lease.to_string()).unwrap_or_default();
+        let with = with.map(|with| with.to_string()).unwrap_or_default();
+        format!("{},{what},{},{},{lease},{with},{tx}", time(*at), wallet.write(plain), market.write(plain))
+    });
+    std::iter::once(head).chain(rows).collect::<Vec<_>>().join("\n")
+}

@@ -1,0 +1,258 @@
+//! `sublet image`: what the machines of this host boot. Works without a node; one that runs sees a new image at once.
+
+use std::{
+    fs::File,
+    io::Write as _,
+    path::{Path, PathBuf},
+    time::Duration,
+};
+
+use anyhow::{Context as _, bail, ensure};
+use clap::{Args, Subcommand};
+use indicatif::{ProgressBar, ProgressStyle};
+use serde_json::json;
+use sublet_adapter_hypervisor::{
+    Boot, Image,
+    images::{self, Import, MOST_DISK_GIB},
+};
+use sublet_daemon::config::Config;
+
+use crate::{
+    context::Context,
+    devnet::market::default_images,
+    output::{facts, note, table},
+    values,
+};
+
+/// A server that says nothing for so long will not go on.
+const SILENCE: Duration = Duration::from_secs(60);
+
+/// Images that this host's machines boot.
+#[derive(Debug, Args)]
+pub(crate) struct ImageCommand {
+    /// Folder of the images; by default that of the home's configuration (`provider.hypervisor.images_dir`), or else
+    /// `SUBLET_IMAGES` or ~/.cache/sublet/images.
+    #[arg(long, global = true, value_name = "DIR")]
+    dir: Option<PathBuf>,
+    #[command(subcommand)]
+    action: Action,
+}
+
+#[derive(Debug, Subcommand)]
+enum Action {
+    /// List the images.
+    List,
+    /// Build an image from Debian packages; takes a minute or two, and nothing when it is there.
+    Build {
+        /// `debian-12`, `debian-13`, or `tiny`, which is small and boots in two seconds.
+        #[arg(value_name = "NAME")]
+        name: String,
+    },
+    /// Import a disk that boots by itself and has cloud-init, as Debian, Ubuntu, Fedora and others publish them for clouds; or a
+    /// container image, whose program becomes the machine's service.
+    Import(ImportArgs),
+    /// Read an image's files and compare them with its digest.
+    Verify {
+        /// The image.
+        name: String,
+    },
+    /// Remove an image; machines that were made of it run on.
+    Remove {
+        /// The image.
+        name: String,
+    },
+}
+
+#[derive(Debug, Args)]
+struct ImportArgs {
+    /// A qcow2 or raw disk: a file, or its address (https://…). A container image: `oci:REF` as `docker run` takes it
+    /// (`oci:nginx:1.27`), `oci-layout:DIR[:TAG]`, `docker-archive:FILE` of `docker save`, or `oci-archive:FILE`.
+    #[arg(value_name = "SOURCE")]
+    source: String,
+    /// The file's SHA-256, as its maker publishes it; needed for an address.
+    #[arg(long, value_parser = values::sha256, value_name = "HEX")]
+    sha256: Option<String>,
+    /// The image's name; by default the file's.
+    #[arg(long, value_name = "NAME")]
+    name: Option<String>,
+    /// How it boots: `bios` or `uefi`; by default as its boot sector says.
+    #[arg(long, value_parser = ["bios", "uefi"], value_name = "HOW")]
+    boot: Option<String>,
+    /// Who the buyers' keys log in as.
+    #[arg(long, default_value = "root", value_name = "USER")]
+    user: String,
+}
+
+impl ImageCommand {
+    pub(crate) async fn run(self, context: &Context) -> anyhow::Result<()> {
+        let (dir, qemu_img) = places(self.dir, context)?;
+        match self.action {
+            Action::List => {
+                images::faults(&dir).iter().for_each(|fault| note(format!("warning: {fault}")));
+                context.output.print(&images::list(&dir), |images| list(images, &dir))
+            }
+            Action::Build { name } => {
+                images::build(&dir, &name)?;
+                context.output.print(&images::verify(&dir, &name)?, show)
+            }
+            Action::Import(args) => {
+                let image = import(&dir, qemu_img, args).await?;
+                context.output.print(&image, show)
+            }
+            Action::Verify { name } => context.output.print(&images::verify(&dir, &name)?, show),
+            Action::Remove { name } => {
+                images::remove(&dir, &name)?;
+                let done = json!({ "name": name, "removed": true });
+                context.output.print(&done, |_| format!("the image {name} is removed"))
+            }
+        }
+    }
+}
+
+/// The folder of the images, and `qemu-img`. A home is not needed, but one that is there has to be right.
+fn places(dir: Option<PathBuf>, context: &Context) -> anyhow::Result<(PathBuf, PathBuf)> {
+    let config = if context.home.config().exists() { Some(Config::load(&context.home)?) } else { None };
+    let hypervisor = config.and_then(|config| config.provider).and_then(|provider| provider.hypervisor);
+    let (configured, qemu_img) =
+        hypervisor.map_or((None, "qemu-img".into()), |host| (Some(host.images_dir), host.qemu_img_binary));
+    Ok((dir.or(configured).unwrap_or_else(default_images), qemu_img))
+}
+
+async fn import(dir: &Path, qemu_img: PathBuf, args: ImportArgs) -> anyhow::Result<Image> {
+    if let Some((source, reference)) = container(&args.source) {
+        ensure!(
+            args.sha256.is_none() && args.boot.is_none(),
+            "a container image is pinned by its own digest (oci:NAME@sha256:…), and boots by the host's kernel: leave \
+             --sha256 and --boot out"
+        );
+        let name = args.name.unwrap_or_else(|| name_of_container(reference));
+        images::import_container(dir, &source, &name)?;
+        return Ok(images::verify(dir, &name)?);
+    }
+    let file_name = args.source.rsplit('/').next().unwrap_or_default();
+    let name = args.name.unwrap_or_else(|| name_of(file_name));
+    let boot = args.boot.map(|how| if how == "uefi" { Boot::Uefi } else { Boot::Bios });
+    std::fs::create_dir_all(dir).with_context(|| format!("cannot make {}", dir.display()))?;
+    // Gone when this returns.
+    let mut download = tempfile::NamedTempFile::new_in(dir)?;
+    let is_address = args.source.starts_with("https://") || args.source.starts_with("http://");
+    let file = if is_address {
+        ensure!(
+            args.sha256.is_some(),
+            "what comes over the network needs --sha256: its maker publishes it beside the file"
+        );
+        fetch(&args.source, download.as_file_mut()).await?;
+        download.path().to_owned()
+    } else {
+        PathBuf::from(&args.source)
+    };
+    note("checking the disk and writing it anew; this may take a minute…");
+    let (sha256, user, source) = (args.sha256, args.user, args.source);
+    let import = Import { sha256, boot, user, source, qemu_img, ..Import::new(file, name) };
+    Ok(images::import(dir, &import).await?)
+}
+
+/// What `skopeo` calls a container image, and its name.
+fn container(source: &str) -> Option<(String, &str)> {
+    if let Some(file) = ["docker-archive:", "oci-archive:"].iter().find_map(|kind| source.strip_prefix(kind))
+    {
+        return Some((source.to_owned(), file.strip_suffix(".tar").unwrap_or(file)));
+    }
+    let layout = source.strip_prefix("oci-layout:").map(|dir| (format!("oci:{dir}"), dir));
+    layout.or_else(|| source.strip_prefix("oci:").map(|name| (format!("docker://{name}"), name)))
+}
+
+/// `registry.example.org/team/web:1.2` makes `web-1.2`.
+fn name_of_container(reference: &str) -> String {
+    let last = reference.rsplit('/').next().unwrap_or_default();
+    let name = last.split('@').next().unwrap_or_default();
+    name.to_ascii_lowercase().replace([':', '_'], "-")
+}
+
+/// `debian-12-genericcloud-amd64.qcow2` makes `debian-12-genericcloud-amd64`.
+fn name_of(file: &str) -> String {
+    let stem = [".qcow2", ".img", ".raw"].iter().find_map(|end| file.strip_suffix(end)).unwrap_or(file);
+    stem.to_ascii_lowercase().replace('_', "-")
+}
+
+/// Loads a file over HTTP, of at most the size that a disk may have.
+async fn fetch(address: &str, to: &mut File) -> anyhow::Result<()> {
+    let client = reqwest::Client::builder().read_timeout(SILENCE).connect_timeout(SILENCE).build()?;
+    let mut answer = client.get(address).send().await?.error_for_status()?;
+    let bar = ProgressBar::new(answer.content_length().unwrap_or(0));
+    if let Ok(style) = ProgressStyle::with_template("{bytes} of {total_bytes}, {bytes_per_sec}, {eta} left") {
+        bar.set_style(style);
+    }
+    let mut room = MOST_DISK_GIB << 30;
+    while let Some(part) = answer.chunk().await? {
+        let bytes = u64::try_from(part.len())?;
+        let Some(left) = room.checked_sub(bytes) else {
+            bail!("{address} has more than {MOST_DISK_GIB} GiB: no image is so large");
+        };
+        room = left;
+        to.write_all(&part)?;
+        bar.inc(bytes);
+    }
+    bar.finish_and_clear();
+    Ok(to.flush()?)
+}
+
+fn list(images: &[Image], dir: &Path) -> String {
+    if images.is_empty() {
+        return format!("no images in {}: build one with `sublet image build debian-12`", dir.display());
+    }
+    let rows = images.iter().map(|image| {
+        vec![
+            image.name.clone(),
+            image.version.clone(),
+            image.boot.to_string(),
+            image.user.clone(),
+            format!("{}MiB, {}GiB disk", image.min_memory_mib, image.min_disk_gib),
+            if image.cloud_init { "yes" } else { "no" }.to_owned(),
+            image.digest.clone(),
+        ]
+    });
+    table(&["name", "version", "boots by", "login", "at least", "user data", "digest"], rows)
+}
+
+fn show(image: &Image) -> String {
+    facts(&[
+        ("name", image.name.clone()),
+        ("version", image.version.clone()),
+        ("digest", image.digest.clone()),
+        ("source", image.source.clone()),
+        ("offered as", format!("image={}", image.name)),
+    ])
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_image_is_named_after_its_file() {
+        for (file, name) in [
+            ("debian-12-genericcloud-amd64.qcow2", "debian-12-genericcloud-amd64"),
+            ("noble-server-cloudimg-amd64.img", "noble-server-cloudimg-amd64"),
+            ("nocloud_alpine-3.20.1-x86_64.qcow2", "nocloud-alpine-3.20.1-x86-64"),
+        ] {
+            assert_eq!(name_of(file), name);
+        }
+        let sum = "0".repeat(64);
+        for (source, is, name) in [
+            ("oci:nginx:1.27".to_owned(), "docker://nginx:1.27".to_owned(), "nginx-1.27"),
+            (
+                format!("oci:example.org/web@sha256:{sum}"),
+                format!("docker://example.org/web@sha256:{sum}"),
+                "web",
+            ),
+            ("oci-layout:/tmp/My_App".to_owned(), "oci:/tmp/My_App".to_owned(), "my-app"),
+        ] {
+            let (source, reference) = container(&source).unwrap();
+            assert_eq!((source, name_of_container(reference).as_str()), (is, name));
+        }
+        assert_eq!(container("debian.qcow2"), None);
+        assert_eq!(values::sha256(&format!("sha256:{}", "a".repeat(64))), Ok("a".repeat(64)));
+        assert!(values::sha256("abc").unwrap_err().contains("64"));
+    }
+}

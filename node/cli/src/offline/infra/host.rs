@@ -1,0 +1,138 @@
+//! What hosts do, and what they are paid from.
+
+use alloy::sol_types::SolCall as _;
+use alloy_primitives::{Address, B256, U256};
+use clap::Args;
+use sublet_chain::{Application, InfraOrder, InfraPart, Version};
+use sublet_contracts::{Application as Contract, Treasury};
+use sublet_market::amount::format_amount;
+
+use super::{Target, find, order, said, send, values};
+use crate::{ask::despite, context::Context, errors::Refused, output::note};
+
+/// How many seats.
+#[derive(Debug, Args)]
+pub(crate) struct Join {
+    #[command(flatten)]
+    target: Target,
+    /// Each can be given one worker.
+    #[arg(long, default_value_t = 1, value_name = "N")]
+    seats: u16,
+    /// Who the host says it is: a decentralized identifier.
+    #[arg(long, default_value = "", value_name = "DID")]
+    did: String,
+    /// Hash of a credential or certificate that speaks for the host.
+    #[arg(long, value_name = "HASH")]
+    certificate: Option<B256>,
+    /// Stake at most so much for each seat, where the contract wants more than its document says.
+    #[arg(long, value_parser = values::amount, value_name = "AMOUNT")]
+    most_stake: Option<u128>,
+}
+
+/// What hosts are paid from.
+#[derive(Debug, Args)]
+pub(crate) struct Fund {
+    #[command(flatten)]
+    target: Target,
+    /// How much.
+    #[arg(value_parser = values::some_amount)]
+    amount: u128,
+    /// Do not ask.
+    #[arg(long, short)]
+    yes: bool,
+}
+
+const UNSAFE_POT: &str = "this application has the first Treasury contract, which is not safe for real money: validators, also former ones, can pay a whole pot to any \
+                          account, and the application's manager can take it. Give no more than you can lose";
+
+impl Join {
+    pub(super) async fn run(self, context: &Context) -> anyhow::Result<()> {
+        // Anybody can give an application any name: money goes to an address.
+        if self.target.application.parse::<Address>().is_err() {
+            let (_, application) = find(context, &self.target.application).await?;
+            return Err(Refused(format!(
+                "{} may be anybody's name for it: make sure that you mean {}, and give that address",
+                self.target.application, application.address
+            ))
+            .into());
+        }
+        let (chain, application) = find(context, &self.target.application).await?;
+        let settings = application.ask(Contract::settingsCall {}).await?;
+        let version = application.ask(Contract::versionCall {}).await?;
+        let document = application.specification(version).await?;
+        let told = document.map(|document| document.terms.seat_stake).unwrap_or_default();
+        let seat = chain.deployment().unit().base_units(settings.seatStake.to::<u128>());
+        if seat > self.most_stake.unwrap_or(told) {
+            return Err(Refused(format!(
+                "a seat takes {}, more than the {} of its document: allow it with --most-stake if that is right",
+                format_amount(seat),
+                format_amount(told)
+            ))
+            .into());
+        }
+        let stake = seat.saturating_mul(self.seats.into());
+        note(format_args!("staking {} for {} seats…", format_amount(stake), self.seats));
+        let call = Contract::joinCall {
+            seats: self.seats,
+            did: self.did,
+            certificate: self.certificate.unwrap_or_default(),
+        };
+        let (application_, part, data) =
+            (Some(application.address), InfraPart::Application, call.abi_encode().into());
+        let joining = InfraOrder { application: application_, part, data, stake };
+        let done = order(context, &self.target.passphrase, joining).await?;
+        let text = format!(
+            "staked; workers fall to the seats from the next epoch on: restart the node with this in node.toml\n[orchestrator]\napplication = \"{}\"",
+            application.address
+        );
+        said(context, &application, &done, &text)
+    }
+}
+
+impl Target {
+    /// Stake and pay wait for epochs, which the nodes of hosts begin. The last host that leaves has to do that itself.
+    pub(super) async fn begin_due_epoch(
+        &self,
+        context: &Context,
+        application: &Application,
+    ) -> anyhow::Result<()> {
+        let hosts = application.ask(Contract::hostsCall {}).await?;
+        let epoch = application.ask(Contract::epochCall {}).await?;
+        if epoch.number == 0 || hosts.iter().any(|host| host.present && host.freeAt == 0) {
+            return Ok(());
+        }
+        let (chain, part) = (context.reader().await?.1, InfraPart::Application);
+        let length = application.ask(Contract::settingsCall {}).await?.epochSeconds;
+        let is_over = chain.head().await?.timestamp >= epoch.startedAt.saturating_add(length.into());
+        if epoch.drawBlock == 0 && (epoch.stale || is_over) {
+            send(context, &self.passphrase, application, part, Contract::closeEpochCall {}).await?;
+        }
+        let epoch = application.ask(Contract::epochCall {}).await?;
+        if application.is_drawn(&epoch).await? {
+            let call = Contract::openEpochCall { header: application.header(epoch.drawBlock).await? };
+            if let Err(error) = send(context, &self.passphrase, application, part, call).await {
+                note(format_args!("the next epoch could not be begun: {error}"));
+            }
+        } else if epoch.drawBlock > 0 {
+            note(format_args!(
+                "the next epoch is being drawn, and no host is left to begin it: run this again in 20 minutes"
+            ));
+        }
+        Ok(())
+    }
+}
+
+impl Fund {
+    pub(super) async fn run(self, context: &Context) -> anyhow::Result<()> {
+        let (chain, application) = find(context, &self.target.application).await?;
+        if application.version == Version::First {
+            despite(&[UNSAFE_POT.to_owned()], self.yes)?;
+        }
+        let amount = U256::from(chain.deployment().unit().coins(self.amount));
+        let data = Treasury::fundCall { application: application.address, amount }.abi_encode().into();
+        let (application_, part) = (Some(application.address), InfraPart::Treasury);
+        let order_ = InfraOrder { application: application_, part, data, stake: self.amount };
+        let done = order(context, &self.target.passphrase, order_).await?;
+        said(context, &application, &done, &format!("its hosts are paid {} more", format_amount(self.amount)))
+    }
+}

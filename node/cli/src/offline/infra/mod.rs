@@ -1,0 +1,266 @@
+//! `sublet infra`: the infrastructure of an application, specified on chain, staked for and voted on.
+
+mod artifacts;
+mod change;
+mod host;
+mod manage;
+mod rent;
+mod security;
+mod show;
+
+use std::path::{Path, PathBuf};
+
+use alloy::sol_types::SolCall;
+use alloy_primitives::Address;
+use anyhow::Context as _;
+use clap::{Args, Subcommand, ValueEnum};
+use serde_json::json;
+use sublet_api::types::{Amount, InfraTransaction, Transaction};
+use sublet_base::text_file;
+use sublet_chain::{Application, Chain, InfraOrder, InfraPart};
+use sublet_contracts::{Application as Contract, Treasury};
+use sublet_infra::Specification;
+
+use super::unlock::PassphraseArgs;
+use crate::{context::Context, errors::Refused, target, values};
+
+/// Infrastructure on chain.
+#[derive(Debug, Subcommand)]
+pub(crate) enum InfraCommand {
+    /// Make an application of a specification: contracts of its own, with the document on chain.
+    Create(change::Create),
+    /// Make a document the next version, where this wallet or its committee may change it.
+    Import(change::Change),
+    /// Print the document as the chain has it; as JSON with `-o json`.
+    Export {
+        /// The application's address or name.
+        application: String,
+        /// An older version.
+        #[arg(long = "at", value_name = "VERSION")]
+        number: Option<u32>,
+    },
+    /// Show what a document would change, and who decides; nothing is done.
+    Plan {
+        /// The application's address or name.
+        application: String,
+        /// The document, in YAML or JSON.
+        file: PathBuf,
+    },
+    /// Put a document to the vote.
+    Propose(change::Change),
+    /// Vote on a proposal, with the stake that was there when it was made.
+    Vote(change::Vote),
+    /// Carry out a proposal that has won: the first time begins its delay, the second time makes it so.
+    Execute(change::Execute),
+    /// Show applications; or one, with its epoch, workers, hosts and proposals.
+    Status {
+        /// The application's address or name.
+        application: Option<String>,
+    },
+    /// Check that the chain's document, groups and allotment are what this node works out itself.
+    Verify {
+        /// The application's address or name.
+        application: String,
+    },
+    /// Stake for seats: workers fall to them by lot.
+    Join(host::Join),
+    /// Give up the seats; the stake comes back with `withdraw` after a while.
+    Leave(Target),
+    /// Take the stake back.
+    Withdraw(Target),
+    /// Decide who changes a module: governance, the committee, or an account.
+    Entrust(security::Entrust),
+    /// Add to what an application's hosts are paid from. It never comes back.
+    Fund(host::Fund),
+    /// Take what this wallet has earned as a host, up to the epoch before the last.
+    Collect(Target),
+    /// Keep a host out, and burn a part of its stake; for who manages security.
+    Expel(security::Expel),
+    /// Keep out an account, a DID, a certificate or a worker's address; for who manages security.
+    Block(security::Block),
+    /// Name the keys of the committee, and how many have to sign; for who manages security.
+    Committee(security::Committee),
+    /// End a proposal before it is carried out; for who manages security.
+    Veto(security::Veto),
+    /// Release the images of a document, and leave the rest as it is; for who manages artifacts.
+    Publish(change::Change),
+    /// Set stakes, epochs and pay as a document's policies say; for who manages core.
+    Configure(change::Change),
+}
+
+/// An application, and the wallet that acts.
+#[derive(Debug, Args)]
+pub(crate) struct Target {
+    /// The application's address or name.
+    application: String,
+    #[command(flatten)]
+    passphrase: PassphraseArgs,
+}
+
+/// What somebody may change.
+#[derive(Debug, Clone, Copy, ValueEnum)]
+enum Module {
+    /// Stakes, epochs, how many hosts.
+    Core,
+    /// The images.
+    Artifacts,
+    /// The specification.
+    Topology,
+    /// Who may change what, who is kept out, who validates.
+    Security,
+}
+
+impl InfraCommand {
+    pub(crate) async fn run(self, context: &Context) -> anyhow::Result<()> {
+        match self {
+            Self::Create(command) => command.run(context).await,
+            Self::Import(command) => command.import(context).await,
+            Self::Export { application, number } => show::export(context, &application, number).await,
+            Self::Plan { application, file } => change::plan(context, &application, &file).await,
+            Self::Propose(command) => command.propose(context).await,
+            Self::Vote(command) => command.run(context).await,
+            Self::Execute(command) => command.run(context).await,
+            Self::Status { application: None } => show::list(context).await,
+            Self::Status { application: Some(application) } => show::status(context, &application).await,
+            Self::Verify { application } => show::verify(context, &application).await,
+            Self::Join(command) => command.run(context).await,
+            Self::Leave(target) => target.call(context, Contract::resignCall {}).await,
+            Self::Withdraw(target) => target.withdraw(context).await,
+            Self::Entrust(command) => command.run(context).await,
+            Self::Fund(command) => command.run(context).await,
+            Self::Collect(target) => target.collect(context).await,
+            Self::Expel(command) => command.run(context).await,
+            Self::Block(command) => command.run(context).await,
+            Self::Committee(command) => command.run(context).await,
+            Self::Veto(command) => command.run(context).await,
+            Self::Publish(command) => command.publish(context).await,
+            Self::Configure(command) => command.configure(context).await,
+        }
+    }
+}
+
+impl Target {
+    async fn collect(&self, context: &Context) -> anyhow::Result<()> {
+        let (_, application) = find(context, &self.application).await?;
+        self.begin_due_epoch(context, &application).await?;
+        let call = Treasury::collectCall { application: application.address };
+        let done = send(context, &self.passphrase, &application, InfraPart::Treasury, call).await?;
+        said(context, &application, &done, "it is in the wallet")
+    }
+
+    async fn withdraw(&self, context: &Context) -> anyhow::Result<()> {
+        let (_, application) = find(context, &self.application).await?;
+        self.begin_due_epoch(context, &application).await?;
+        self.call(context, Contract::withdrawCall {}).await
+    }
+
+    /// One transaction to the application.
+    async fn call(&self, context: &Context, call: impl SolCall) -> anyhow::Result<()> {
+        let (_, application) = find(context, &self.application).await?;
+        let done = send(context, &self.passphrase, &application, InfraPart::Application, call).await?;
+        said(context, &application, &done, "done")
+    }
+}
+
+/// All applications of a name.
+async fn named(chain: &Chain, name: &str) -> anyhow::Result<Vec<Application>> {
+    let mut found = Vec::new();
+    for address in chain.applications().await? {
+        let application = chain.application(address).await?;
+        if application.ask(Contract::nameCall {}).await? == name {
+            found.push(application);
+        }
+    }
+    Ok(found)
+}
+
+/// The application that somebody means by its address or its name.
+async fn find(context: &Context, text: &str) -> anyhow::Result<(Chain, Application)> {
+    let (_, chain) = context.reader().await?;
+    if let Ok(address) = text.parse::<Address>() {
+        let application = chain.application(address).await?;
+        return Ok((chain, application));
+    }
+    let mut found = named(&chain, text).await?;
+    match (found.pop(), found.len()) {
+        (Some(application), 0) => Ok((chain, application)),
+        (Some(_), _) => Err(Refused(format!(
+            "several applications are called {text}: give the address, see `sublet infra status`"
+        ))
+        .into()),
+        (None, _) => {
+            Err(Refused(format!("no application is called {text}: see `sublet infra status`")).into())
+        }
+    }
+}
+
+/// By the running node, or straight to the chain.
+async fn order(
+    context: &Context,
+    passphrase: &PassphraseArgs,
+    order: InfraOrder,
+) -> anyhow::Result<Vec<Transaction>> {
+    match target::Target::open(context, passphrase).await? {
+        target::Target::Node(client) => {
+            let part = match order.part {
+                InfraPart::Factory => "factory",
+                InfraPart::Application => "application",
+                InfraPart::Governance => "governance",
+                InfraPart::Treasury => "treasury",
+            };
+            let body = InfraTransaction {
+                application: order.application,
+                part: part.to_owned(),
+                data: order.data,
+                stake: Amount(order.stake),
+            };
+            Ok(client.send_to_application(&body).await?)
+        }
+        target::Target::Chain(sender) => sender.carry_out(&order).await,
+    }
+}
+
+async fn send(
+    context: &Context,
+    passphrase: &PassphraseArgs,
+    application: &Application,
+    part: InfraPart,
+    call: impl SolCall,
+) -> anyhow::Result<Vec<Transaction>> {
+    let data = call.abi_encode().into();
+    order(context, passphrase, InfraOrder { application: Some(application.address), part, data, stake: 0 })
+        .await
+}
+
+/// What was done, with its transactions.
+fn said(
+    context: &Context,
+    application: &Application,
+    transactions: &[Transaction],
+    text: &str,
+) -> anyhow::Result<()> {
+    let data = json!({ "application": application.address, "transactions": transactions });
+    context.output.print(&data, |_| text.to_owned())
+}
+
+/// Reads and checks a document.
+fn read(file: &Path) -> anyhow::Result<Specification> {
+    let about = || format!("cannot read {}", file.display());
+    let text = text_file::read(file, sublet_infra::MAX_DOCUMENT_BYTES).with_context(about)?;
+    let (read, warnings) =
+        Specification::examine(&text).map_err(|errors| crate::findings::refusal(file, &errors))?;
+    crate::findings::warn(file, &warnings);
+    Ok(read)
+}
+
+/// A proposal by its id or the first digits of it.
+fn proposal_id(text: &str) -> Result<String, String> {
+    let digits = text.trim_start_matches("0x");
+    let is_id =
+        !digits.is_empty() && digits.len() <= 64 && digits.bytes().all(|byte| byte.is_ascii_hexdigit());
+    if is_id {
+        Ok(digits.to_ascii_lowercase())
+    } else {
+        Err(format!("'{text}' is no id: see `sublet infra status`"))
+    }
+}

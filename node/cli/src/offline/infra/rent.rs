@@ -1,0 +1,66 @@
+//! `sublet infra create --by market`: the same file, fulfilled by machines that are rented instead of hosts that are recruited.
+
+use clap::{Args, ValueEnum};
+use sublet_api::deployments::Document;
+use sublet_infra::{Budget, Specification, specification::RentTerms};
+
+use super::values;
+use crate::{commands::deploy, context::Context, errors::Refused};
+
+/// Who runs the machines.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+enum By {
+    /// Hosts that stake for seats, by contracts of the application's own.
+    Hosts,
+    /// Providers of the market, by leases that this node's deployment engine keeps.
+    Market,
+}
+
+/// What machines on the market may cost.
+#[derive(Debug, Args)]
+#[command(next_help_heading = "Rented machines")]
+pub(super) struct Rent {
+    /// Who runs the machines. On the market, nothing goes on chain but leases.
+    #[arg(long, value_enum, default_value_t = By::Hosts)]
+    by: By,
+    /// The most for each machine, as in 0.1/h.
+    #[arg(long, value_parser = values::rate, value_name = "PRICE")]
+    max_price: Option<u64>,
+    /// How long is paid for in advance.
+    #[arg(long, default_value = "1h", value_parser = values::lease_duration, value_name = "DURATION")]
+    lease: u32,
+    /// The most that all of them may cost on a day.
+    #[arg(long, value_parser = values::amount, value_name = "AMOUNT")]
+    budget: Option<u128>,
+    /// Where content of IPFS is had over HTTP, if images are there.
+    #[arg(long, value_name = "URL")]
+    ipfs_gateway: Option<String>,
+    /// Skip the confirmation.
+    #[arg(long, short)]
+    pub(super) yes: bool,
+}
+
+impl Rent {
+    pub(super) fn is_wanted(&self) -> bool {
+        self.by == By::Market
+    }
+
+    /// Hands the groups to the deployment engine of the running node.
+    pub(super) async fn run(self, context: &Context, specification: &Specification) -> anyhow::Result<()> {
+        let max_rate = self.max_price.ok_or_else(|| {
+            Refused(
+                "a machine on the market has a price: say the most, as in --max-price \"0.1 CTK/h\""
+                    .to_owned(),
+            )
+        })?;
+        let terms = RentTerms {
+            max_rate,
+            lease_seconds: self.lease,
+            budget: Budget { per_day: self.budget, total: None },
+            ipfs_gateway: self.ipfs_gateway.as_deref(),
+        };
+        let template = specification.deployment(&terms).map_err(Refused)?;
+        let document = Document { document: template.to_yaml(), name: None, inputs: Default::default() };
+        deploy::apply(context, &document, self.yes, false).await
+    }
+}

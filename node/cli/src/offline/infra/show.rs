@@ -1,0 +1,152 @@
+//! What the chain says of applications.
+
+use alloy::sol_types::SolCall as _;
+use serde_json::json;
+use sublet_api::infra::{ApplicationInfo, ApplicationStatus, HostInfo, WorkerInfo};
+use sublet_chain::{Application, Chain, Version};
+use sublet_contracts::Application as Contract;
+use sublet_daemon::applications;
+use sublet_infra::Specification;
+
+use super::{Module, find};
+use crate::{
+    context::Context,
+    errors::Refused,
+    output::{Output, facts, note, table},
+    values::time,
+};
+
+/// As the contract numbers them.
+pub(super) fn module(module: Module) -> u8 {
+    match module {
+        Module::Core => 0,
+        Module::Artifacts => 1,
+        Module::Topology => 2,
+        Module::Security => 3,
+    }
+}
+
+/// A version's document, which has to be there.
+async fn specified(application: &Application, version: u32) -> anyhow::Result<Specification> {
+    let found = application.specification(version).await?;
+    Ok(found.ok_or_else(|| {
+        Refused("the application has no specification yet: see `sublet infra import`".to_owned())
+    })?)
+}
+
+pub(super) async fn export(context: &Context, text: &str, version: Option<u32>) -> anyhow::Result<()> {
+    let (_, application) = find(context, text).await?;
+    let version = match version {
+        Some(version) => version,
+        None => application.ask(Contract::versionCall {}).await?,
+    };
+    let specification = specified(&application, version).await?;
+    match context.output {
+        Output::Text => context.output.print(&(), |_| specification.text.clone()),
+        _ => context.output.print(&specification.to_json(), |_| String::new()),
+    }
+}
+
+pub(super) async fn list(context: &Context) -> anyhow::Result<()> {
+    let (_, chain) = context.reader().await?;
+    let all = applications::all(&chain).await?;
+    context.output.print(&all, |all| {
+        let row = |one: &ApplicationInfo| {
+            let numbers = [one.version.to_string(), one.epoch.to_string()];
+            [one.name.clone(), one.application.to_string()].into_iter().chain(numbers).collect()
+        };
+        table(&["name", "application", "version", "epoch"], all.iter().map(row))
+    })
+}
+
+pub(super) async fn status(context: &Context, text: &str) -> anyhow::Result<()> {
+    let (chain, application) = find(context, text).await?;
+    let status = applications::status(&chain, &application).await?;
+    context.output.print(&status, told)?;
+    let epoch = application.ask(Contract::epochCall {}).await?;
+    if epoch.drawBlock > 0 && application.version == Version::Second {
+        let awaited = match application.is_drawn(&epoch).await? {
+            true => "a host's node to begin it",
+            false => "the validators' random number, 20 minutes at most",
+        };
+        note(format_args!("the next epoch waits for {awaited}"));
+    }
+    note_announced(&chain, &application).await
+}
+
+/// Says which settings wait, if any do.
+pub(super) async fn note_announced(chain: &Chain, application: &Application) -> anyhow::Result<()> {
+    if let Some((settings_, due_at)) = application.announced().await? {
+        let call = Contract::changeCall { settings_ }.abi_encode();
+        let what = applications::effect(application, &chain.deployment().unit(), &call).await?;
+        note(format_args!("announced for the first epoch after {}: {what}", time(due_at)));
+    }
+    Ok(())
+}
+
+fn told(status: &ApplicationStatus) -> String {
+    let up = status.workers.iter().filter(|worker| worker.alive).count();
+    let mut text = facts(&[
+        ("application", format!("{} ({})", status.application, status.name)),
+        ("specification", format!("version {}", status.version)),
+        ("epoch", format!("{} since {}", status.epoch, time(status.epoch_since))),
+        ("workers", format!("{up} up of {}", status.workers.len())),
+        ("hosts", status.hosts.len().to_string()),
+        ("pay", format!("{} for a worker and epoch, {} are left", status.pay, status.pot)),
+    ]);
+    let row = |worker: &WorkerInfo| {
+        let state = if worker.alive {
+            format!("up since {}", time(worker.alive_since))
+        } else {
+            "not reported".into()
+        };
+        vec![worker.name.clone(), worker.host.to_string(), state, worker.attested.clone()]
+    };
+    if !status.workers.is_empty() {
+        let heads = ["worker", "host", "state", "validators"];
+        text = format!("{text}\n\n{}", table(&heads, status.workers.iter().map(row)));
+    }
+    let earned = |host: &HostInfo| {
+        vec![
+            host.host.to_string(),
+            host.seats.to_string(),
+            host.due.to_string(),
+            host.pending.to_string(),
+            host.misses.to_string(),
+        ]
+    };
+    if !status.hosts.is_empty() {
+        let heads = ["host", "seats", "can collect", "may still lose", "misses"];
+        text = format!("{text}\n\n{}", table(&heads, status.hosts.iter().map(earned)));
+    }
+    for proposal in &status.proposals {
+        text = format!("{text}\n\nproposal {} is {}\n{}", proposal.id, proposal.state, proposal.description);
+    }
+    text
+}
+
+pub(super) async fn verify(context: &Context, text: &str) -> anyhow::Result<()> {
+    let (_, application) = find(context, text).await?;
+    let version = application.ask(Contract::versionCall {}).await?;
+    // Reading it compares document, hash and groups.
+    let specification = specified(&application, version).await?;
+    let (epoch, ours) = application.current().await?;
+    if ours != application.allotment_on_chain().await? {
+        return Err(Refused(format!(
+            "the contract deals the seats of epoch {} in another way than this binary: take the release that matches it",
+            epoch.number
+        ))
+        .into());
+    }
+    let data = json!({
+        "application": application.address, "version": version, "epoch": epoch.number, "workers": ours.len(),
+        "digest": alloy_primitives::keccak256(&specification.text),
+    });
+    context.output.print(&data, |_| {
+        format!(
+            "document, groups and the {} workers of epoch {} are as they should be",
+            ours.len(),
+            epoch.number
+        )
+    })
+}

@@ -1,0 +1,153 @@
+//! `sublet init`
+
+#[cfg(feature = "aws")]
+mod aws;
+mod typed;
+
+use std::path::{Path, PathBuf};
+
+use clap::Args;
+use serde_json::json;
+use sublet_adapter_hypervisor::{Network, namespaces_fault};
+use sublet_chain::Finality;
+use sublet_market::Resources;
+
+use super::{
+    join::{MarketArgs, WalletArgs, make_home},
+    setup::{Backend, ProviderSetup, Setup},
+};
+use crate::{
+    context::Context,
+    output::{facts, note},
+    values,
+};
+
+/// Create a home: configuration, wallet, node key.
+#[derive(Debug, Args)]
+pub(crate) struct Init {
+    // First: clap removes the values of the other fields as it reads them.
+    #[command(flatten)]
+    typed: typed::Typed,
+    #[command(flatten)]
+    market: MarketArgs,
+    #[command(flatten)]
+    wallet: WalletArgs,
+    /// Confirmations: blocks on top of an event before the node acts on it; a well-known chain has a preset.
+    #[arg(long, default_value_t = 2, value_name = "BLOCKS", help_heading = "Chain")]
+    confirmations: u64,
+    /// How often to ask for the newest block; a well-known chain has a preset.
+    #[arg(long, default_value = "1s", value_name = "DURATION", help_heading = "Chain")]
+    poll: humantime::Duration,
+    /// Sell machines: by default those of this host, run by QEMU.
+    #[arg(long, help_heading = "Provider")]
+    provider: bool,
+    /// Folder of the images, made by `sublet image`.
+    #[arg(
+        long,
+        default_value = "images",
+        value_name = "DIR",
+        requires = "provider",
+        help_heading = "Provider"
+    )]
+    images: PathBuf,
+    /// Acceleration: `kvm`, or `tcg` to sell emulated machines; `auto` is `kvm`, with a fallback only on a development chain.
+    #[arg(long, default_value = "auto", value_parser = ["auto", "kvm", "tcg"], requires = "provider")]
+    #[arg(value_name = "KIND", help_heading = "Provider")]
+    accel: String,
+    /// Virtual CPUs that all leases may use together.
+    #[arg(long, default_value_t = 2, requires = "provider", value_name = "N", help_heading = "Provider")]
+    capacity_vcpus: u32,
+    /// Memory that all leases may use together.
+    #[arg(long, default_value = "2GiB", value_parser = values::memory, requires = "provider")]
+    #[arg(value_name = "SIZE", help_heading = "Provider")]
+    capacity_memory: u32,
+    /// Disk that all leases may use together.
+    #[arg(long, default_value = "20GiB", value_parser = values::disk, requires = "provider")]
+    #[arg(value_name = "SIZE", help_heading = "Provider")]
+    capacity_disk: u32,
+    /// How many times over this host's cores, memory and disk may be leased; offers say it.
+    #[arg(long, default_value_t = 1, requires = "provider", value_name = "N", help_heading = "Provider")]
+    overcommit: u32,
+    #[cfg(feature = "aws")]
+    #[command(flatten)]
+    aws: aws::AwsArgs,
+}
+
+/// What machines are to reach: the internet, where this host can keep them from everything else.
+async fn network() -> Network {
+    let Some(why) = namespaces_fault(Path::new("/proc/self/exe")).await else { return Network::Internet };
+    note(format!(
+        "note: machines get no network, as this host cannot isolate them: {why}. Once it can, set network = \"internet\" in \
+         node.toml"
+    ));
+    Network::None
+}
+
+impl Init {
+    async fn backend(&self, chain_id: Option<u64>) -> anyhow::Result<Backend> {
+        #[cfg(feature = "aws")]
+        if let Some(settings) = self.aws.settings()? {
+            return Ok(Backend::Aws(Box::new(settings)));
+        }
+        Ok(Backend::Hypervisor {
+            images_dir: self.images.clone(),
+            capacity: Resources {
+                vcpus: self.capacity_vcpus,
+                memory_mib: self.capacity_memory,
+                disk_gib: self.capacity_disk,
+                ..Resources::default()
+            },
+            overcommit: self.overcommit,
+            accel: sublet_daemon::backend::accel_of_new_host(&self.accel, chain_id).to_owned(),
+            network: network().await,
+        })
+    }
+
+    pub(crate) async fn run(self, context: &Context) -> anyhow::Result<()> {
+        let market = self.market.setup().await?;
+        let has_deployment = market.deployment.is_some();
+        if let Some(deployment) = &market.deployment {
+            // Amounts among the flags are in the market's token.
+            deployment.unit().adopt();
+        }
+        let chain_id = market.deployment.as_ref().map(|deployment| deployment.chain_id);
+        let backend = if self.provider { Some(self.backend(chain_id).await?) } else { None };
+        let permit = match backend {
+            #[cfg(feature = "aws")]
+            Some(Backend::Aws(_)) => {
+                "give the node's IAM user what `sublet provider aws policy` prints, then "
+            }
+            _ => "",
+        };
+        let provider = backend.map(|backend| ProviderSetup { claim_every: "1h".into(), backend });
+        let (maker, wallet) = (self.wallet.maker, self.wallet.wallet().await?);
+        let setup = Setup {
+            poll: if self.typed.poll { self.poll.to_string() } else { market.poll.clone() },
+            confirmations: if self.typed.confirmations { self.confirmations } else { market.confirmations },
+            // A tag would undercut the depth that was asked for.
+            finality: if self.typed.confirmations { Finality::Depth } else { market.finality },
+            wallet,
+            passphrase_file: self.wallet.passphrase.passphrase_file,
+            maker,
+            provider,
+            ..market
+        };
+        let address = make_home(context, setup).await?;
+        let home = context.home.path().display().to_string();
+        let data = json!({ "home": home, "address": address });
+        context.output.print(&data, |_| {
+            let deployment = if has_deployment {
+                String::new()
+            } else {
+                format!("put the market's deployment file at {home}/deployment.json, then ")
+            };
+            let mut rows = vec![("home", home.clone()), ("address", address.to_string())];
+            let approve = maker.map(|maker| {
+                rows.push(("trades for", maker.to_string()));
+                format!("`sublet wallet operator approve {address}` in the home of {maker}, then ")
+            });
+            let approve = approve.unwrap_or_default();
+            format!("{}\nnext: {deployment}{approve}{permit}`sublet node start --home {home}`", facts(&rows))
+        })
+    }
+}

@@ -1,0 +1,46 @@
+//! Everything that the command line does without the node's API: it uses the home, the keys, the chain or a backend directly.
+//!
+//! That covers commands that set a node up, start or diagnose it, reports read from the chain, and the fallbacks that let users
+//! reach their money and leases while no node runs.
+
+#[cfg(feature = "aws")]
+pub(crate) mod aws;
+mod background;
+pub mod backup;
+pub(crate) mod bill;
+pub(crate) mod chain;
+pub(crate) mod console_log;
+pub(crate) mod credentials;
+pub(crate) mod devnet;
+pub(crate) mod doctor;
+pub(crate) mod error_code;
+pub(crate) mod faucet;
+pub(crate) mod history;
+pub(crate) mod home;
+pub(crate) mod host;
+pub(crate) mod image;
+pub(crate) mod incus;
+pub(crate) mod infra;
+pub(crate) mod init;
+mod join;
+pub(crate) mod keyfile;
+pub(crate) mod keystore;
+pub(crate) mod machines;
+pub(crate) mod native;
+pub(crate) mod network;
+pub mod network_file;
+pub(crate) mod node;
+pub(crate) mod notify;
+mod public_faucet;
+mod reader;
+mod sender;
+pub mod setup;
+mod stored_leases;
+pub(crate) mod unlock;
+pub(crate) mod up;
+mod usage_verifier;
+
+pub(crate) use sublet_adapter_hypervisor::{KEEPER_COMMAND, keep_machine};
+
+pub use self::{devnet::how_to_play, reader::adopt_token};
+pub(crate) use self::{sender::Sender, stored_leases::StoredLeases, usage_verifier::UsageVerifier};

@@ -1,0 +1,318 @@
+//! `sublet network`, and where `sublet init` and `up` take a network file from.
+
+use std::{
+    path::{Path, PathBuf},
+    time::Duration,
+};
+
+use alloy_primitives::Address;
+use anyhow::{Context as _, bail};
+use clap::{Args, Subcommand};
+use libp2p::PeerId;
+use serde::Serialize;
+use sublet_api::types::Status;
+use sublet_base::text_file;
+use sublet_chain::{ChainError, ChainOptions, Check, DeployOptions, Deployment, check_deployment, gas_money};
+use sublet_daemon::config::Config;
+use sublet_keys::{Stored, passphrase::Passphrase};
+
+use super::{
+    background::{self, NodeArgs},
+    chain::deploy_into,
+    faucet::GAS_MONEY_WEI,
+    join::{WalletArgs, free_listen, make_home, passphrase_of},
+    network_file::{self, Network, NetworkFile},
+    public_faucet::PublicFaucet,
+    setup::Setup,
+};
+use crate::{
+    context::Context,
+    errors::{Refused, Shown},
+    output::{facts, note},
+    values,
+};
+
+/// A server that has not sent so little by then will not.
+const FETCH_WITHIN: Duration = Duration::from_secs(20);
+/// Where a host keeps network files for all its users, by name.
+const SHARED: [&str; 2] = ["/etc/sublet/networks", "/usr/share/sublet/networks"];
+
+/// Network files: what others join this market with.
+#[derive(Debug, Subcommand)]
+pub(crate) enum NetworkCommand {
+    /// Write the market of this home into a file that `sublet up --network` takes, signed with the node's identity. Without a
+    /// home it makes a new market first: wallet, contracts, first peer.
+    Create(Box<Create>),
+    /// Serve a web page that gives newcomers tokens and gas from this home's wallet, within limits.
+    Faucet(PublicFaucet),
+    /// Check a network file's signature, and show what is in it.
+    Show(Source),
+    /// Check a network file against the chain too: each endpoint must serve its contracts, with the code that this binary
+    /// knows.
+    Verify(Source),
+    /// Write the network file by which this home has joined, to ask others in.
+    Export {
+        /// Where to write it.
+        #[arg(value_name = "FILE", default_value = "network.json")]
+        out: PathBuf,
+    },
+}
+
+/// What the file is to say beside what the home knows.
+#[derive(Debug, Args)]
+pub(crate) struct Create {
+    /// What people call the market, for example testnet-1.
+    #[arg(long, value_name = "NAME")]
+    name: String,
+    /// JSON-RPC endpoint that everybody may use; may be given several times, best first.
+    #[arg(long, value_name = "URL", required = true)]
+    rpc_url: Vec<String>,
+    /// Peer to meet first; may be given several times. Without one, the running node itself.
+    #[arg(long, value_name = "MULTIADDR", value_parser = values::peer_address)]
+    bootstrap: Vec<String>,
+    /// Address on which the first peer listens, where this makes a new market.
+    #[arg(long, value_name = "MULTIADDR", value_parser = values::listen_address)]
+    listen: Vec<String>,
+    /// Token of a new market: an ERC-20 of at most 18 decimals, such as USDC; a new CloudToken by default.
+    #[arg(long, value_name = "ADDRESS")]
+    token: Option<Address>,
+    /// Web page on which newcomers get tokens and gas money.
+    #[arg(long, value_name = "URL")]
+    faucet: Option<String>,
+    /// Web site that shows the chain's transactions, at /tx/HASH.
+    #[arg(long, value_name = "URL")]
+    explorer: Option<String>,
+    /// Where to write it.
+    #[arg(long, value_name = "FILE", default_value = "network.json")]
+    out: PathBuf,
+    #[command(flatten)]
+    wallet: WalletArgs,
+    #[command(flatten)]
+    node: NodeArgs,
+}
+
+/// Where a network file is, and whose it must be.
+#[derive(Debug, Args)]
+pub(crate) struct Source {
+    /// Path or HTTP(S) URL of the file, or the name of one that this host has.
+    #[arg(value_name = "FILE|URL|NAME")]
+    from: String,
+    /// Peer id of the publisher that is trusted.
+    #[arg(long, value_name = "PEERID")]
+    publisher: Option<PeerId>,
+}
+
+impl NetworkCommand {
+    pub(crate) async fn run(self, context: &Context) -> anyhow::Result<()> {
+        match self {
+            Self::Create(command) => command.run(context).await,
+            Self::Faucet(command) => command.run(context).await,
+            Self::Show(source) => {
+                let file = load(&source.from, source.publisher).await?;
+                context.output.print(&file, describe)
+            }
+            Self::Verify(source) => verify(context, &source).await,
+            Self::Export { out } => {
+                context.home.require()?;
+                let kept = NetworkFile::of_home(&context.home);
+                let text = read(&kept).map_err(|_| {
+                    Refused(
+                        "this home has not joined by a network file: `sublet network create` writes one of its own".into(),
+                    )
+                })?;
+                let file = NetworkFile::read(&text, None)?;
+                file.write(&out)?;
+                context.output.print(&file, |file| written(file, &out))
+            }
+        }
+    }
+}
+
+impl Create {
+    async fn run(self, context: &Context) -> anyhow::Result<()> {
+        let typed = if context.home.config().exists() { None } else { self.settle(context).await? };
+        let config = Config::load(&context.home)?;
+        if !config.chain.deployment.exists() {
+            self.found(context, &config, typed.clone()).await?;
+            if self.bootstrap.is_empty() {
+                note("starting the node, which is the first peer…");
+                background::start(context, &self.node, &self.wallet.passphrase, typed).await?;
+            }
+        }
+        let bootstrap = if self.bootstrap.is_empty() {
+            let status: Status = context.client()?.status().await.context(
+                "without --bootstrap the running node is the first peer, and it does not answer: start it, or name a peer",
+            )?;
+            status.listen
+        } else {
+            self.bootstrap
+        };
+        let deployment = Deployment::read(&config.chain.deployment)?;
+        deployment.require_current()?;
+        if self.token.is_some_and(|token| token != deployment.token) {
+            let (symbol, token) = (&deployment.symbol, deployment.token);
+            bail!(
+                "this home's market is paid in {symbol} ({token}): leave out --token, or make a new market with another --home"
+            );
+        }
+        let (name, rpc_urls) = (self.name, self.rpc_url);
+        let network = Network {
+            name,
+            rpc_urls,
+            bootstrap: bootstrap.into_iter().take(network_file::MAX_ENTRIES).collect(),
+            deployment,
+            faucet: self.faucet,
+            explorer: self.explorer,
+        };
+        let file = NetworkFile::sign(network, &context.home.node_identity()?)
+            .context("the network file is not written")?;
+        file.write(&self.out)?;
+        context.output.print(&file, |file| written(file, &self.out))
+    }
+
+    /// Makes the home of a market that does not exist yet, and returns the passphrase that was typed for it.
+    async fn settle(&self, context: &Context) -> anyhow::Result<Option<Passphrase>> {
+        let wallet = self.wallet.wallet().await?;
+        let typed = passphrase_of(&wallet);
+        let mut rpc_urls = self.rpc_url.iter().cloned();
+        let setup = Setup {
+            rpc_url: rpc_urls.next().unwrap_or_default(),
+            fallback_rpc_urls: rpc_urls.collect(),
+            listen: if self.listen.is_empty() { free_listen() } else { self.listen.clone() },
+            wallet,
+            passphrase_file: self.wallet.passphrase.passphrase_file.clone(),
+            ..Setup::default()
+        };
+        make_home(context, setup).await?;
+        Ok(typed)
+    }
+
+    /// Deploys the contracts from the home's wallet, which then holds the whole supply of a new token.
+    async fn found(
+        &self,
+        context: &Context,
+        config: &Config,
+        typed: Option<Passphrase>,
+    ) -> anyhow::Result<()> {
+        let signer = match typed {
+            None => self.wallet.passphrase.unlock(context, &config.wallet).await?,
+            typed => Stored::find(&context.home, &config.wallet)?.open(typed).await?,
+        };
+        let (url, address) = (&config.chain.rpc_url, signer.address());
+        match gas_money(url, address, GAS_MONEY_WEI).await {
+            // Elsewhere the wallet needs some, and the deployment says how much and where.
+            Ok(()) | Err(ChainError::NotADevnet { .. }) => {}
+            Err(error) => return Err(error.into()),
+        }
+        note(format_args!("deploying the contracts to {url}…"));
+        let options = DeployOptions { token: self.token, ..DeployOptions::default() };
+        let deployed = deploy_into(&config.chain.deployment, url, signer, options).await;
+        let (deployment, _) = deployed.context("no market yet; the same command goes on from here")?;
+        deployment.unit().adopt();
+        if self.token.is_none() {
+            note(format_args!("the wallet {address} holds all {} that there are", deployment.symbol));
+        }
+        Ok(())
+    }
+}
+
+fn written(file: &NetworkFile, out: &Path) -> String {
+    let path = out.display();
+    format!("{}\n\njoin it:  sublet up --network {path} --publisher {}", describe(file), file.publisher)
+}
+
+fn describe(file: &NetworkFile) -> String {
+    let network = &file.network;
+    let mut rows = vec![
+        ("network", network.name.clone()),
+        ("publisher", file.publisher.clone()),
+        ("chain", format!("{} at {}", network.deployment.chain_id, network.rpc_urls.join(", "))),
+        ("market", format!("{} in {}", network.deployment.market, network.deployment.symbol)),
+        ("peers", network.bootstrap.join(", ")),
+    ];
+    rows.extend(network.faucet.clone().map(|page| ("faucet", page)));
+    rows.extend(network.explorer.clone().map(|page| ("explorer", page)));
+    facts(&rows)
+}
+
+/// What one endpoint says of the market.
+#[derive(Debug, Serialize)]
+struct Endpoint {
+    rpc_url: String,
+    /// Why nothing could be compared.
+    error: Option<String>,
+    checks: Vec<Check>,
+}
+
+async fn verify(context: &Context, source: &Source) -> anyhow::Result<()> {
+    let file = load(&source.from, source.publisher).await?;
+    let timeout = ChainOptions::default().request_timeout;
+    let mut endpoints = Vec::new();
+    for rpc_url in &file.network.rpc_urls {
+        let rpc_url = rpc_url.clone();
+        endpoints.push(match check_deployment(&rpc_url, &file.network.deployment, timeout).await {
+            Ok(checks) => Endpoint { rpc_url, error: None, checks },
+            Err(error) => Endpoint { rpc_url, error: Some(error.to_string()), checks: Vec::new() },
+        });
+    }
+    let holds = |endpoint: &Endpoint| endpoint.error.is_none() && endpoint.checks.iter().all(Check::holds);
+    let bad = endpoints.iter().filter(|endpoint| !holds(endpoint)).count();
+    context.output.print(&endpoints, |endpoints| {
+        let line = |endpoint: &Endpoint| {
+            let found = match (&endpoint.error, endpoint.checks.iter().find(|check| !check.holds())) {
+                (Some(error), _) => error.clone(),
+                (None, None) => format!("{} checks hold", endpoint.checks.len()),
+                (None, Some(check)) => {
+                    format!("{} is {}, not {}", check.what, check.seen, check.expected)
+                }
+            };
+            format!("{}  {found}", endpoint.rpc_url)
+        };
+        let lines: Vec<String> = endpoints.iter().map(line).collect();
+        format!("signed by {}\n{}", file.publisher, lines.join("\n"))
+    })?;
+    if bad == 0 {
+        return Ok(());
+    }
+    let all = endpoints.len();
+    Err(Shown(format!("{bad} of {all} endpoints do not serve this market: ask its publisher for a new file"))
+        .into())
+}
+
+/// Reads a network file from a path, a URL or a name, and checks it.
+pub(crate) async fn load(from: &str, publisher: Option<PeerId>) -> anyhow::Result<NetworkFile> {
+    let text = if from.starts_with("http://") || from.starts_with("https://") {
+        fetch(from).await
+    } else {
+        read(&path_of(from)).map_err(Into::into)
+    };
+    let text = text.with_context(|| format!("cannot get the network file {from}"))?;
+    NetworkFile::read(&text, publisher).with_context(|| format!("the network file {from} is not used"))
+}
+
+/// A file of this path, or one that the host has under this name.
+fn path_of(from: &str) -> PathBuf {
+    let path = PathBuf::from(from);
+    if path.exists() || from.contains(['/', '.']) {
+        return path;
+    }
+    let named = SHARED.iter().map(|dir| Path::new(dir).join(format!("{from}.json")));
+    named.into_iter().find(|file| file.exists()).unwrap_or(path)
+}
+
+fn read(path: &Path) -> std::io::Result<String> {
+    text_file::read(path, network_file::MAX_BYTES)
+}
+
+async fn fetch(url: &str) -> anyhow::Result<String> {
+    let client = reqwest::Client::builder().timeout(FETCH_WITHIN).build()?;
+    let mut answer = client.get(url).send().await?.error_for_status()?;
+    let mut bytes = Vec::new();
+    while let Some(part) = answer.chunk().await? {
+        bytes.extend_from_slice(&part);
+        if bytes.len() > network_file::MAX_BYTES {
+            bail!("it has more than {} bytes", network_file::MAX_BYTES);
+        }
+    }
+    Ok(sublet_market::text_file::decode(&bytes)?)
+}

@@ -1,0 +1,22 @@
+//! `sublet notify`
+
+use serde_json::json;
+use sublet_daemon::{
+    config::Config,
+    notify::{Alert, Channels},
+};
+
+use crate::context::Context;
+
+/// Tells a test alert on every channel, so that nobody finds out in an emergency that none arrives.
+pub(crate) async fn test(context: &Context) -> anyhow::Result<()> {
+    let config = Config::load(&context.home)?;
+    let Some(section) = &config.notify else {
+        anyhow::bail!(
+            "node.toml has no [notify] section: add one with a command or a webhook, see docs/alerts.md"
+        );
+    };
+    let alert = Alert::new("test", "", "this is a test of `sublet notify`: nothing has happened");
+    Channels::open(section, &context.home)?.tell_all(&alert).await?;
+    context.output.print(&json!({ "sent": alert }), |_| "sent".to_owned())
+}

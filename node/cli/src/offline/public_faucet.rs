@@ -1,0 +1,90 @@
+//! `sublet network faucet`
+
+use std::{net::SocketAddr, sync::Arc};
+
+use alloy_primitives::utils::parse_ether;
+use anyhow::Context as _;
+use clap::{Args, value_parser};
+use serde_json::json;
+use sublet_chain::ChainOptions;
+use sublet_daemon::{
+    config::Config,
+    faucet::{Faucet, Limits},
+    http::{listener, visitors::Visitors},
+    metrics::Metrics,
+    node::connect_chain,
+};
+use sublet_store::Store;
+use tokio::net::TcpListener;
+use tokio_util::sync::CancellationToken;
+use tracing_subscriber::EnvFilter;
+
+use super::{network, unlock::PassphraseArgs};
+use crate::{context::Context, devnet::stop_signal, values};
+
+/// What the faucet gives, and where.
+#[derive(Debug, Args)]
+pub(crate) struct PublicFaucet {
+    /// Address to serve the page on.
+    #[arg(long, default_value = "127.0.0.1:8080", value_name = "IP:PORT")]
+    listen: SocketAddr,
+    /// Tokens in one gift.
+    #[arg(long, default_value = "100", value_parser = values::some_amount, value_name = "AMOUNT")]
+    amount: u128,
+    /// Native balance that a gift fills an account up to, in ether or the chain's own unit.
+    #[arg(long, default_value = "0.002", value_parser = native_amount, value_name = "AMOUNT")]
+    gas: u128,
+    /// Gifts in 24 hours, in total. An account gets one.
+    #[arg(long, default_value_t = 100, value_parser = value_parser!(u16).range(1..), value_name = "N")]
+    per_day: u16,
+    /// Gifts in 24 hours to one IP address.
+    #[arg(long, default_value_t = 3, value_parser = value_parser!(u16).range(1..), value_name = "N")]
+    per_client: u16,
+    /// Network file to serve at /network.json.
+    #[arg(long, value_name = "FILE")]
+    network: Option<String>,
+    #[command(flatten)]
+    passphrase: PassphraseArgs,
+}
+
+fn native_amount(text: &str) -> Result<u128, String> {
+    let wei = parse_ether(text).ok().filter(|_| !text.starts_with('-')).and_then(|wei| wei.try_into().ok());
+    wei.ok_or_else(|| "write a number, for example 0.002".to_owned())
+}
+
+impl PublicFaucet {
+    pub(crate) async fn run(self, context: &Context) -> anyhow::Result<()> {
+        let config = Config::load(&context.home)?;
+        let store =
+            Store::open(&context.home.store()).context("a faucet needs a home on which no node runs")?;
+        let network = match &self.network {
+            Some(file) => Some(serde_json::to_string_pretty(&network::load(file, None).await?)?),
+            None => None,
+        };
+        let wallet = self.passphrase.unlock(context, &config.wallet).await?;
+        sublet_daemon::log::start(EnvFilter::new("info"));
+        let options = ChainOptions { journal: Arc::new(store.clone()), ..ChainOptions::default() };
+        let chain = connect_chain(&context.home, &config, wallet, options).await?;
+        let socket = TcpListener::bind(self.listen).await;
+        let socket =
+            socket.with_context(|| format!("cannot listen on {}; choose another --listen", self.listen))?;
+        let (url, address, stopped) =
+            (format!("http://{}", socket.local_addr()?), chain.address(), stop_signal()?);
+        let data = json!({ "url": url, "address": address });
+        context.output.print(&data, |_| format!("the wallet {address} gives at {url}"))?;
+
+        let limits = Limits { per_client: self.per_client.into(), total: self.per_day.into() };
+        let tokens = chain.deployment().unit().payable(self.amount);
+        let faucet = Faucet { chain, store: store.into(), tokens, gas_wei: self.gas, limits };
+        let (visitors, stop) =
+            (Visitors::public(Metrics::new()?.requests_of("api")), CancellationToken::new());
+        tokio::join!(
+            listener::serve(Arc::new(socket), faucet.routes(network), visitors, stop.clone()),
+            async {
+                stopped.await;
+                stop.cancel();
+            }
+        );
+        Ok(())
+    }
+}

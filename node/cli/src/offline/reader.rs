@@ -1,0 +1,102 @@
+//! Reads the home's configuration and the chain. Nothing here needs a key or a passphrase.
+
+use std::{ffi::OsString, path::PathBuf};
+
+use alloy_primitives::Address;
+use sublet_api::{
+    extras::{FullPoints, FullWallet},
+    types::{Amount, Operator, Wallet},
+};
+use sublet_base::home::Home;
+use sublet_chain::{Chain, ChainOptions, Deployment, look_at_endpoint};
+use sublet_daemon::{config::Config, http::wallet::reputation, node::connect_chain};
+
+use super::unlock;
+use crate::{
+    context::{Context, default_home},
+    output::note,
+};
+
+/// Lets amounts among `arguments` be read in the token of the market that their home belongs to: to be called before
+/// they are parsed.
+pub fn adopt_token(arguments: &[OsString]) {
+    let after = arguments.windows(2).find(|pair| pair[0] == "--home").map(|pair| PathBuf::from(&pair[1]));
+    let within =
+        || arguments.iter().find_map(|flag| flag.to_str()?.strip_prefix("--home=").map(PathBuf::from));
+    let named = || std::env::var_os("SUBLET_HOME").map(PathBuf::from);
+    Config::adopt_token(&Home::new(after.or_else(within).or_else(named).unwrap_or_else(default_home)));
+}
+
+/// A command has no log: its warnings go to its user.
+pub(super) fn chain_options() -> ChainOptions {
+    ChainOptions { warn: |cut| note(format_args!("warning: {cut}")), ..ChainOptions::default() }
+}
+
+impl Context {
+    /// The chain, for questions only: nobody's key is needed, and no passphrase.
+    pub(super) async fn reader(&self) -> anyhow::Result<(Config, Chain)> {
+        let config = Config::load(&self.home)?;
+        let chain =
+            connect_chain(&self.home, &config, sublet_keys::throwaway()?.into(), chain_options()).await?;
+        Ok((config, chain))
+    }
+
+    /// Whether the home's chain is known to charge nothing for gas.
+    pub(crate) async fn is_gas_free(&self) -> bool {
+        let (Ok(config), Ok(deployment)) = (Config::load(&self.home), self.deployment()) else {
+            return false;
+        };
+        for url in config.chain.rpc_urls() {
+            if let Ok(sight) = look_at_endpoint(url, &deployment, chain_options().request_timeout).await {
+                return sight.gas_price_wei == 0;
+            }
+        }
+        false
+    }
+
+    /// The home's deployment file.
+    pub(crate) fn deployment(&self) -> anyhow::Result<Deployment> {
+        Ok(Deployment::read(&Config::load(&self.home)?.chain.deployment)?)
+    }
+
+    /// Who trades with this home: its own address, or that of the account whose operator it is.
+    pub(crate) async fn maker(&self) -> anyhow::Result<Address> {
+        match Config::load(&self.home)?.wallet.maker {
+            Some(maker) => Ok(maker),
+            None => unlock::address(self).await,
+        }
+    }
+
+    /// The wallet's balances. Only a running node knows how much is reserved.
+    pub(crate) async fn wallet_on_chain(&self) -> anyhow::Result<FullWallet> {
+        let (config, chain) = self.reader().await?;
+        let key = unlock::address(self).await?;
+        let maker = config.wallet.maker.unwrap_or(key);
+        let has = chain.balances(maker).await?;
+        let (gas, operator) = if key == maker {
+            (has.eth, None)
+        } else {
+            let approved = chain.is_operator(maker, key).await?;
+            (chain.balances(key).await?.eth, Some(Operator { key, approved }))
+        };
+        let wallet = Wallet {
+            address: maker,
+            operator,
+            gas_wei: Amount(gas),
+            wallet: Amount(has.wallet),
+            free: Amount(has.free),
+            reserved: None,
+            floor: Amount(config.market.floor),
+            points: has.points,
+        };
+        Ok(wallet.into())
+    }
+
+    pub(crate) async fn is_operator_on_chain(&self, key: Address) -> anyhow::Result<bool> {
+        Ok(self.reader().await?.1.is_operator(self.maker().await?, key).await?)
+    }
+
+    pub(crate) async fn points_on_chain(&self, address: Address) -> anyhow::Result<FullPoints> {
+        Ok(reputation(&self.reader().await?.1, address).await?)
+    }
+}

@@ -1,0 +1,101 @@
+//! Sends the wallet's transactions while no node runs.
+
+use std::sync::Arc;
+
+use alloy_primitives::{Address, B256};
+use sublet_api::types::{EndCost, EndedLease, Operator, Role, Transaction};
+use sublet_chain::{Call, Chain, ChainOptions, InfraOrder};
+use sublet_daemon::{
+    config::Config,
+    http::{
+        end_cost,
+        wallet::{transaction, transactions},
+    },
+    node::connect_chain,
+};
+use sublet_engine::{account::Account, buyer::fund::check_top_up};
+use sublet_store::{ClosedStore, Ending};
+
+use super::{reader::chain_options, unlock::PassphraseArgs};
+use crate::context::Context;
+
+/// The unlocked wallet and its chain. Transactions go into the journal of the home's store, as a node's do.
+pub(crate) struct Sender {
+    chain: Chain,
+    account: Account,
+}
+
+impl Sender {
+    pub(crate) async fn open(context: &Context, passphrase: &PassphraseArgs) -> anyhow::Result<Self> {
+        let config = Config::load(&context.home)?;
+        let wallet = passphrase.unlock(context, &config.wallet).await?;
+        let journal = Arc::new(ClosedStore::new(context.home.store()));
+        let chain = connect_chain(
+            &context.home,
+            &config,
+            wallet.clone(),
+            ChainOptions { journal, ..chain_options() },
+        )
+        .await?;
+        let maker = config.wallet.maker.unwrap_or(chain.address());
+        let account = Account::new(chain.clone(), maker, wallet, None);
+        Ok(Self { chain, account })
+    }
+
+    pub(crate) async fn deposit(&self, amount: u128) -> anyhow::Result<Vec<Transaction>> {
+        Ok(transactions(&self.account.deposit(amount).await?))
+    }
+
+    pub(crate) async fn withdraw(&self, amount: u128) -> anyhow::Result<Vec<Transaction>> {
+        Ok(transactions(&self.account.withdraw(amount).await?))
+    }
+
+    pub(crate) async fn send(&self, to: Address, amount: u128) -> anyhow::Result<Vec<Transaction>> {
+        Ok(transactions(&self.account.send(to, amount).await?))
+    }
+
+    pub(crate) async fn set_operator(&self, operator: &Operator) -> anyhow::Result<Vec<Transaction>> {
+        Ok(transactions(&self.account.set_operator(operator.key, operator.approved).await?))
+    }
+
+    pub(crate) async fn carry_out(&self, order: &InfraOrder) -> anyhow::Result<Vec<Transaction>> {
+        Ok(transactions(&self.chain.carry_out(order).await?))
+    }
+
+    /// The transaction, and until when the lease is paid for after it.
+    pub(crate) async fn top_up(&self, id: B256, secs: u32) -> anyhow::Result<(Transaction, u64)> {
+        let (chain, maker) = (&self.chain, self.account.maker());
+        let lease = chain.lease(id).await?;
+        anyhow::ensure!(
+            lease.buyer == maker,
+            "{maker} is not the buyer of the lease {id}: use the home that rented it"
+        );
+        let free = chain.maker(maker).await?.free;
+        check_top_up(id, &lease, secs, chain.now(), free, "")?;
+        let report = chain.execute(Call::TopUp { id, secs }).await?;
+        Ok((transaction(&report.call, &report), u64::from(lease.funded_until) + u64::from(secs)))
+    }
+
+    pub(crate) async fn cost(&self, id: B256, ending: Ending) -> anyhow::Result<EndCost> {
+        let view = self.chain.lease(id).await?;
+        let maker = self.account.maker();
+        anyhow::ensure!(
+            [view.buyer, view.provider].contains(&maker),
+            "{maker} is no party of the lease {id}: use the home of its buyer or provider"
+        );
+        let role = if view.buyer == maker { Role::Buyer } else { Role::Provider };
+        Ok(end_cost::cost(&view, role, ending, self.chain.now(), self.chain.params())?)
+    }
+
+    /// Makes the call whose cost the user has confirmed.
+    pub(crate) async fn end(&self, id: B256, cost: &EndCost) -> anyhow::Result<EndedLease> {
+        let call = match cost.call.as_str() {
+            "abort" => Call::Abort { id },
+            "reject" => Call::Reject { id },
+            "providerClose" => Call::ProviderClose { id },
+            _ => Call::Close { id },
+        };
+        let report = self.chain.execute(call).await?;
+        Ok(EndedLease::Sent(transaction(&report.call, &report)))
+    }
+}

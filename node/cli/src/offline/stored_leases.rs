@@ -1,0 +1,100 @@
+//! Reads a home's leases while no node runs.
+
+use alloy_primitives::{Address, B256};
+use sublet_api::types::{Condition, LeaseInfo};
+use sublet_base::wall;
+use sublet_chain::LeaseHistory;
+use sublet_daemon::{
+    conditions,
+    http::leases::{Records, no_such_lease},
+};
+use sublet_engine::{anchors, usage};
+use sublet_market::{
+    MarketEvent,
+    usage::{UsageChain, UsageProof},
+};
+use sublet_store::{ChainLease, LeaseEnd, Store, StoreError};
+use tempfile::TempDir;
+
+use crate::{context::Context, output::note};
+
+/// The store of a home on which no node runs.
+pub(crate) struct StoredLeases {
+    store: Store,
+    maker: Address,
+    /// The store's folder, if it was made for this command.
+    _temporary: Option<TempDir>,
+}
+
+impl StoredLeases {
+    /// `None` if the store is locked by a node that is starting, or that waits for the chain.
+    pub(crate) async fn open(context: &Context) -> anyhow::Result<Option<Self>> {
+        let store = match Store::open(&context.home.store()) {
+            Err(StoreError::Locked(_)) => return Ok(None),
+            opened => opened?,
+        };
+        let maker = context.maker().await?;
+        note("no node is running: this is what the last one has written down");
+        Ok(Some(Self { store, maker, _temporary: None }))
+    }
+
+    /// What the chain says of the leases of a home that has lost its store.
+    pub(crate) async fn from_chain(context: &Context) -> anyhow::Result<Self> {
+        let (_, chain) = context.reader().await?;
+        let maker = context.maker().await?;
+        let made = tempfile::tempdir()?;
+        let store = Store::open(&made.path().join("leases.redb"))?;
+        for LeaseHistory { id, mut view, events } in chain.leases_of(maker).await? {
+            let mut end = None;
+            for logged in &events {
+                match logged.event {
+                    MarketEvent::LeaseOpened { buyer, provider, rate, .. } => {
+                        (view.buyer, view.provider, view.rate) = (buyer, provider, rate);
+                    }
+                    MarketEvent::LeaseEnded { reason, ended_at, .. } => {
+                        end = Some(LeaseEnd { reason, at: u64::from(ended_at) });
+                    }
+                    _ => {}
+                }
+            }
+            store.put(&ChainLease { id, view, changed_at: None, events, end })?;
+        }
+        note("no node is running, and none has written anything down: this is what the chain says");
+        Ok(Self { store, maker, _temporary: Some(made) })
+    }
+
+    pub(crate) fn all(&self) -> anyhow::Result<Vec<LeaseInfo>> {
+        Ok(self.records().all()?)
+    }
+
+    pub(crate) fn one(&self, id: B256) -> anyhow::Result<LeaseInfo> {
+        self.records().one(id)?.ok_or_else(|| anyhow::anyhow!(no_such_lease(id)))
+    }
+
+    pub(crate) fn conditions(&self) -> anyhow::Result<Vec<Condition>> {
+        Ok(conditions::of_records(&self.records())?)
+    }
+
+    /// Closes the incidents of a subject, or all of them, and returns them.
+    pub(crate) fn acknowledge(&self, subject: Option<&str>) -> anyhow::Result<Vec<Condition>> {
+        Ok(self.store.acknowledge(subject)?.into_iter().map(conditions::of_incident).collect())
+    }
+
+    pub(crate) fn usage_records(&self, context: &Context, id: B256) -> anyhow::Result<UsageChain> {
+        usage::chain(&self.store, context.deployment()?.domain(), id)?
+            .ok_or_else(|| anyhow::anyhow!(no_such_lease(id)))
+    }
+
+    pub(crate) fn usage_proof(&self, context: &Context, id: B256, number: u64) -> anyhow::Result<UsageProof> {
+        Ok(anchors::prove(&self.store, &context.deployment()?, id, number)?)
+    }
+
+    pub(super) fn provider_node(&self, id: B256) -> anyhow::Result<Option<B256>> {
+        Ok(self.store.find::<ChainLease>(id.as_slice())?.and_then(|lease| lease.provider_node()))
+    }
+
+    /// Uses this host's clock, because chain time is unknown here.
+    fn records(&self) -> Records<'_> {
+        Records { store: &self.store, maker: self.maker, buyer: None, now: wall::unix_seconds() }
+    }
+}

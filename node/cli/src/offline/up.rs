@@ -1,0 +1,159 @@
+//! `sublet up`: from nothing to a buyer that can rent, in one step: a home on a market, its node in the background, money in
+//! the Market. What is done already is left as it is, so that the same line can be given again.
+
+use std::time::{Duration, Instant};
+
+use clap::Args;
+use serde_json::json;
+use sublet_api::{
+    client::ApiClient,
+    types::{Amount, MoveTokens, Status, Wallet},
+};
+use sublet_chain::{ChainError, Deployment};
+use sublet_daemon::config::Config;
+
+use super::{
+    background::{self, NodeArgs},
+    faucet,
+    join::{MarketArgs, WalletArgs, make_home, passphrase_of},
+    network_file::NetworkFile,
+    setup::Setup,
+};
+use crate::{context::Context, errors::Refused, output::note, values};
+
+/// Where others sell, the first comparison of books takes a second or two; where nobody does, nobody waits for long.
+const HEAR_OFFERS: Duration = Duration::from_secs(10);
+const POLL: Duration = Duration::from_millis(200);
+
+/// Join a market and be ready to rent: home, node in the background, money in the Market.
+#[derive(Debug, Args)]
+pub(crate) struct Up {
+    #[command(flatten)]
+    market: MarketArgs,
+    #[command(flatten)]
+    wallet: WalletArgs,
+    /// How much is to be free in the Market, from where leases are paid: what is missing is moved there from the wallet. It can
+    /// be withdrawn at any time.
+    #[arg(long, default_value = "10", value_parser = values::amount)]
+    #[arg(value_name = "AMOUNT", help_heading = "Price and funds")]
+    deposit: u128,
+    #[command(flatten)]
+    node: NodeArgs,
+}
+
+impl Up {
+    pub(crate) async fn run(self, context: &Context) -> anyhow::Result<()> {
+        let typed = if context.home.config().exists() {
+            self.require_same_market(context).await?;
+            None
+        } else {
+            if !self.market.names_one() {
+                return Err(Refused(format!(
+                    "{} is no home yet, and a new one needs a market: `sublet up --network FILE|URL`, with the network file of \
+                     its publisher; `sublet devnet` runs a market on this machine",
+                    context.home.path().display()
+                ))
+                .into());
+            }
+            let market = self.market.setup().await?;
+            let wallet = self.wallet.wallet().await?;
+            let typed = passphrase_of(&wallet);
+            let passphrase_file = self.wallet.passphrase.passphrase_file.clone();
+            let setup = Setup { wallet, passphrase_file, maker: self.wallet.maker, ..market };
+            make_home(context, setup).await?;
+            typed
+        };
+        note("starting the node…");
+        let node = background::start(context, &self.node, &self.wallet.passphrase, typed).await?;
+        if let Some(why) = &node.waits {
+            anyhow::bail!("{why}. `sublet up` goes on from here once it does");
+        }
+        let client = context.client()?;
+        // The node runs on for the leases that it has, and nothing is deposited.
+        context.deployment()?.require_current()?;
+        let wallet = self.fund(context, &client).await?;
+        let status = hear_offers(&client).await?;
+        let data = json!({
+            "home": context.home.path(), "address": wallet.address, "free": wallet.free, "wallet": wallet.wallet,
+            "peers": status.peers.len(), "offers": status.book.offers, "node": node,
+        });
+        context.output.print(&data, |_| {
+            format!(
+                "ready: {} free in the Market, {} peers and {} offers known\nrent a machine:  {}\nhow it stands:   {}",
+                wallet.free,
+                status.peers.len(),
+                status.book.offers,
+                context.command("rent --for 1h"),
+                context.command("status"),
+            )
+        })
+    }
+
+    /// A home stays on its market.
+    async fn require_same_market(&self, context: &Context) -> anyhow::Result<()> {
+        let config = Config::load(&context.home)?;
+        if !self.market.names_one() {
+            return Ok(());
+        }
+        let asked = self.market.setup().await?.deployment;
+        if asked == Some(Deployment::read(&config.chain.deployment)?) {
+            return Ok(());
+        }
+        let home = context.home.path().display();
+        Err(Refused(format!("{home} is on another market: choose a new directory with --home")).into())
+    }
+
+    /// Sees to it that there is gas money, and that the Market holds what was asked for, or as much of it as the wallet has.
+    async fn fund(&self, context: &Context, client: &ApiClient) -> anyhow::Result<Wallet> {
+        let mut wallet: Wallet = client.wallet().await?.base;
+        let missing = |wallet: &Wallet| self.deposit.saturating_sub(wallet.free.0);
+        // Only the maker's own home moves its tokens.
+        if wallet.operator.is_some() {
+            return Ok(wallet);
+        }
+        if wallet.gas_wei.0 == 0 || wallet.wallet.0 < missing(&wallet) {
+            match faucet::fill(context, missing(&wallet).max(faucet::TOKENS)).await {
+                Ok(_) => wallet = client.wallet().await?.base,
+                Err(error) if matches!(error.downcast_ref(), Some(ChainError::NotADevnet { .. })) => {}
+                Err(error) => return Err(error),
+            }
+        }
+        let lacks_gas = wallet.gas_wei.0 == 0 && !context.is_gas_free().await;
+        if lacks_gas || wallet.wallet.0.saturating_add(wallet.free.0) == 0 {
+            return Err(Refused(how_to_pay_in(context, &wallet)).into());
+        }
+        let amount = missing(&wallet).min(wallet.wallet.0);
+        if amount > 0 {
+            note(format!("moving {} into the Market…", Amount(amount)));
+            let body = MoveTokens { amount: Amount(amount) };
+            client.deposit(&body).await?;
+            wallet = client.wallet().await?.base;
+        }
+        Ok(wallet)
+    }
+}
+
+/// What a newcomer on a chain without a faucet of ours has to do.
+fn how_to_pay_in(context: &Context, wallet: &Wallet) -> String {
+    let symbol = sublet_market::Token::adopted();
+    let page = NetworkFile::joined(&context.home).and_then(|network| network.faucet);
+    let page = page.map(|page| format!(" ({page} gives some)")).unwrap_or_default();
+    format!(
+        "the node runs, and its wallet is empty: send {symbol} and some of the chain's native currency, for gas, to {}{page}, \
+         then run `{}`",
+        wallet.address,
+        context.command("up")
+    )
+}
+
+/// Waits a moment for what is on offer.
+async fn hear_offers(client: &ApiClient) -> anyhow::Result<Status> {
+    let deadline = Instant::now() + HEAR_OFFERS;
+    loop {
+        let status: Status = client.status().await?;
+        if status.book.offers > 0 || Instant::now() > deadline {
+            return Ok(status);
+        }
+        tokio::time::sleep(POLL).await;
+    }
+}

@@ -1,0 +1,141 @@
+//! Routing of commands that need no running node: to the node of the home, or, if none runs, straight to the chain and
+//! to what the home remembers.
+
+use std::collections::BTreeSet;
+
+use alloy_primitives::{B256, hex};
+use sublet_api::{
+    client::ApiClient,
+    types::{BidsWanted, GrantInfo, LeaseInfo, LeasesWanted},
+};
+
+use crate::{
+    context::{Context, is_down},
+    errors::Refused,
+    ids,
+    offline::{Sender, StoredLeases, unlock::PassphraseArgs},
+};
+
+/// Who is asked to move money or to end a lease.
+pub(crate) enum Target {
+    /// The running node.
+    Node(ApiClient),
+    /// No node runs: one account is moved by one sender.
+    Chain(Box<Sender>),
+}
+
+impl Target {
+    pub(crate) async fn open(context: &Context, passphrase: &PassphraseArgs) -> anyhow::Result<Self> {
+        if let Some(client) = context.node_if_running().await? {
+            return Ok(Self::Node(client));
+        }
+        Ok(Self::Chain(Box::new(Sender::open(context, passphrase).await?)))
+    }
+}
+
+/// Who knows the leases of a home.
+pub(crate) enum Leases {
+    /// The running node.
+    Node(ApiClient),
+    /// What the last node wrote down.
+    Stored(Box<StoredLeases>),
+}
+
+impl Leases {
+    pub(crate) async fn open(context: &Context) -> anyhow::Result<Self> {
+        let down = match context.running().await {
+            Ok(client) => return Ok(Self::Node(client)),
+            Err(error) if is_down(&error) && context.home.store().exists() => error,
+            Err(error) if is_down(&error) => {
+                // A home that was never on a chain has no leases there either.
+                return StoredLeases::from_chain(context)
+                    .await
+                    .map(|stored| Self::Stored(Box::new(stored)))
+                    .or(Err(error.into()));
+            }
+            Err(error) => return Err(error.into()),
+        };
+        Ok(Self::Stored(Box::new(StoredLeases::open(context).await?.ok_or(down)?)))
+    }
+
+    /// All leases, newest first.
+    pub(crate) async fn all(&self) -> anyhow::Result<Vec<LeaseInfo>> {
+        match self {
+            Self::Node(client) => Ok(client.leases(&LeasesWanted::default()).await?),
+            Self::Stored(stored) => stored.all(),
+        }
+    }
+
+    /// The lease that somebody means by an id, its first digits, or the name of a machine.
+    pub(crate) async fn find(&self, text: &str) -> anyhow::Result<LeaseInfo> {
+        if let Some(id) = ids::whole(text) {
+            return self.one(id).await;
+        }
+        let mut all = self.all().await?;
+        if let Some(found) = ids::pick(text, &ids::of_leases(&all))? {
+            return Ok(all.swap_remove(found));
+        }
+        if let Self::Node(client) = self {
+            // One that was settled a moment ago: the node says what it waits for.
+            if let Some(bid) = bid_of(client, text).await? {
+                return self.one(bid).await;
+            }
+            if let Some(granted) = granted(client, text).await? {
+                return self.one(granted).await;
+            }
+        }
+        // The newest of this account's ended leases that had the name.
+        if let Some(ended) = all.into_iter().find(|lease| ids::was_called(lease, text)) {
+            return Ok(ended);
+        }
+        Err(Refused(format!(
+            "no lease begins with '{text}', and no machine has this name: see `sublet lease list`"
+        ))
+        .into())
+    }
+
+    /// One lease.
+    pub(crate) async fn one(&self, id: B256) -> anyhow::Result<LeaseInfo> {
+        match self {
+            Self::Node(client) => Ok(client.lease(id).await?),
+            Self::Stored(stored) => stored.one(id),
+        }
+    }
+}
+
+/// The lease of another account that begins with these digits, and on which this one has a role.
+async fn granted(client: &ApiClient, text: &str) -> anyhow::Result<Option<B256>> {
+    // A market may have no contract for grants.
+    let grants: Vec<GrantInfo> = client.grants().await.unwrap_or_default();
+    let leases: Vec<B256> =
+        grants.iter().map(|grant| grant.lease).collect::<BTreeSet<_>>().into_iter().collect();
+    let choices: Vec<ids::Choice<'_>> = leases.iter().map(|id| (hex::encode(id), None)).collect();
+    Ok(ids::pick(text, &choices)?.and_then(|found| leases.get(found).copied()))
+}
+
+/// The bid that begins with these digits.
+async fn bid_of(client: &ApiClient, text: &str) -> anyhow::Result<Option<B256>> {
+    // A node that waits for its chain lists no bids.
+    let Ok(bids) = client.bids(&BidsWanted::default()).await else { return Ok(None) };
+    let found = ids::pick(text, &ids::of_bids(&bids))?;
+    Ok(found.and_then(|found| bids.get(found)).map(|bid| bid.id))
+}
+
+impl Context {
+    /// The id of the lease that somebody means. A whole one is taken as it is: the chain may know it, and this home not.
+    pub(crate) async fn lease_id(&self, text: &str) -> anyhow::Result<B256> {
+        match ids::whole(text) {
+            Some(id) => Ok(id),
+            None => Ok(Leases::open(self).await?.find(text).await?.id),
+        }
+    }
+
+    /// The id of the bid that somebody means.
+    pub(crate) async fn bid_id(&self, text: &str) -> anyhow::Result<B256> {
+        if let Some(id) = ids::whole(text) {
+            return Ok(id);
+        }
+        let found = bid_of(&self.client()?, text).await?;
+        Ok(found.ok_or_else(|| Refused(format!("no bid begins with '{text}': see `sublet bid list`")))?)
+    }
+}

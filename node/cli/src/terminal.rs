@@ -1,0 +1,100 @@
+//! This terminal, connected with something that takes bytes and gives some back.
+
+use std::{
+    io::{self, IsTerminal as _, Read as _},
+    process::Stdio,
+    thread,
+    time::Duration,
+};
+
+use sublet_base::child;
+use tokio::{
+    io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _},
+    sync::mpsc,
+    time::timeout,
+};
+
+/// What ends a session: Ctrl-], as with telnet and virsh.
+const END: u8 = 0x1d;
+/// Once there is nothing more to say, the other side is heard until it is silent for so long.
+const LAST_WORDS: Duration = Duration::from_secs(1);
+const BUFFER_BYTES: usize = 4096;
+
+/// Copies what is typed to `other`, and what that says to stdout, until either ends or Ctrl-] is typed.
+pub(crate) async fn connect(other: impl AsyncRead + AsyncWrite) -> io::Result<()> {
+    let _raw = Raw::enter();
+    let (mut from, mut to) = tokio::io::split(other);
+    let (mut keys, mut stdout) = (Some(typed()), tokio::io::stdout());
+    let mut heard = [0; BUFFER_BYTES];
+    loop {
+        let patience = if keys.is_some() { Duration::MAX } else { LAST_WORDS };
+        let next = async {
+            match &mut keys {
+                Some(keys) => keys.recv().await,
+                None => std::future::pending().await,
+            }
+        };
+        tokio::select! {
+            read = timeout(patience, from.read(&mut heard)) => match read {
+                Err(_) | Ok(Ok(0)) => return Ok(()),
+                Ok(read) => {
+                    stdout.write_all(&heard[..read?]).await?;
+                    stdout.flush().await?;
+                }
+            },
+            typed = next => match typed {
+                None => keys = None,
+                Some(typed) => {
+                    let end = typed.iter().position(|byte| *byte == END);
+                    to.write_all(&typed[..end.unwrap_or(typed.len())]).await?;
+                    to.flush().await?;
+                    if end.is_some() {
+                        return Ok(());
+                    }
+                }
+            },
+        }
+    }
+}
+
+/// What is typed, or comes in otherwise on stdin. Read by a thread of its own, which nobody waits for: a read from a terminal cannot be taken
+/// back.
+pub(crate) fn typed() -> mpsc::Receiver<Vec<u8>> {
+    let (sender, receiver) = mpsc::channel(16);
+    thread::spawn(move || {
+        let mut buffer = [0; BUFFER_BYTES];
+        while let Ok(count @ 1..) = io::stdin().read(&mut buffer) {
+            if sender.blocking_send(buffer[..count].to_vec()).is_err() {
+                return;
+            }
+        }
+    });
+    receiver
+}
+
+/// A terminal that passes each key on, until this is dropped.
+pub(crate) struct Raw(String);
+
+impl Raw {
+    /// `None` where stdin is no terminal, or there is no `stty`: then whole lines are sent.
+    pub(crate) fn enter() -> Option<Self> {
+        if !io::stdin().is_terminal() {
+            return None;
+        }
+        let before = stty(&["-g"])?;
+        stty(&["raw", "-echo"])?;
+        Some(Self(before.trim().to_owned()))
+    }
+}
+
+impl Drop for Raw {
+    fn drop(&mut self) {
+        stty(&[&self.0]);
+    }
+}
+
+fn stty(arguments: &[&str]) -> Option<String> {
+    let done =
+        child::command("stty").args(arguments).stdin(Stdio::inherit()).stderr(Stdio::null()).output().ok()?;
+    done.status.success().then(|| String::from_utf8_lossy(&done.stdout).into_owned())
+}

@@ -1,0 +1,292 @@
+//! Compares what is wanted with what is observed. `status`, alerts and the console all read the result.
+
+use std::collections::HashSet;
+
+use alloy_primitives::B256;
+use sublet_api::types::{Amount, Condition, Severity};
+use sublet_engine::{
+    EngineError,
+    buyer::{Shortfall, fund::ending_in},
+    deployments::{MachineState, Status},
+    provider::{MARKET_V1, Provider, TRIAL_BOOT, TRIAL_BOOT_FAILED},
+};
+use sublet_market::{LeaseState, REMADE};
+use sublet_store::{ChainLease, Incident, Promise, Purchase, StoreError};
+
+use crate::{
+    http::{ApiState, leases::Records},
+    text::time,
+};
+
+/// A chain that has shown no new block for so long is down, seconds.
+const CHAIN_DOWN_AFTER: u64 = 120;
+/// Kinds that come and go by themselves, or that the owner has caused: they are shown, and raise no alert.
+pub(crate) const QUIET: [&str; 7] = [
+    "deployment_changing",
+    "draining",
+    "history_cut",
+    "lease_trouble",
+    "machine_remade",
+    "machine_stopped",
+    TRIAL_BOOT,
+];
+
+/// A condition that ends with its cause.
+pub fn condition(
+    severity: Severity,
+    (kind, subject): (&str, impl ToString),
+    what: impl Into<String>,
+    remedy: impl Into<String>,
+) -> Condition {
+    let (kind, subject) = (kind.to_owned(), subject.to_string());
+    Condition { kind, subject, severity, what: what.into(), remedy: remedy.into(), incident_at: None }
+}
+
+/// An incident, as a condition that stays until it is acknowledged.
+pub fn of_incident(Incident { kind, subject, at, what, remedy }: Incident) -> Condition {
+    Condition { kind, subject, severity: Severity::Warning, what, remedy, incident_at: Some(at) }
+}
+
+/// All conditions of a running node, the most urgent first.
+pub(crate) fn of_node(state: &ApiState) -> Result<Vec<Condition>, EngineError> {
+    let mut all = of_records(&state.records())?;
+    all.extend(of_chain(state));
+    all.extend(state.core.unfit_host().map(|what| {
+        let remedy = "have the document corrected, or correct this host and restart its node";
+        condition(Severity::Problem, ("host_unfit", ""), what, remedy)
+    }));
+    all.extend(state.core.host_notice().map(|what| {
+        condition(
+            Severity::Warning,
+            ("host_notice", ""),
+            what,
+            "to leave before that: sublet infra leave APPLICATION",
+        )
+    }));
+    all.extend(state.core.validator_trouble().map(|what| {
+        condition(
+            Severity::Warning,
+            ("validator_trouble", ""),
+            what,
+            "see docs/trust.md, \"Being a validator\"",
+        )
+    }));
+    all.extend(state.core.deposit_trouble().map(|why| {
+        let what = format!("no uptime promise is checked: {why}");
+        condition(
+            Severity::Warning,
+            ("uptime_unchecked", ""),
+            what,
+            "add tokens or gas: sublet wallet balance",
+        )
+    }));
+    if state.provider.as_ref().map(|provider| provider.is_draining()).transpose()? == Some(true) {
+        let what = "this host is drained, and sells nothing";
+        all.push(condition(Severity::Note, ("draining", ""), what, "sublet provider resume"));
+    }
+    all.extend(state.deployments.all()?.iter().filter_map(of_deployment));
+    all.extend(state.buyer.shortfalls()?.into_iter().map(of_shortfall));
+    all.extend(state.provider.iter().flat_map(|provider| of_offers(provider)));
+    all.sort_by_key(|one| std::cmp::Reverse(one.severity));
+    Ok(all)
+}
+
+fn of_offers(provider: &Provider) -> Vec<Condition> {
+    const RETRY: &str = "correct the image or node.toml; a restart of the node tries again at once";
+    let (refusals, mut faults, mut all) = (provider.refusals(), provider.image_faults(), Vec::new());
+    for (series, reason) in refusals {
+        let (severity, kind, why, remedy) = match reason {
+            TRIAL_BOOT => (Severity::Note, reason, "its images are being tried".to_owned(), "wait"),
+            TRIAL_BOOT_FAILED => {
+                (Severity::Problem, reason, faults.remove(&series).unwrap_or_default(), RETRY)
+            }
+            MARKET_V1 => (
+                Severity::Problem,
+                "offer_silent",
+                reason.to_owned(),
+                "sell on a current Market: docs/updates.md",
+            ),
+            _ => (
+                Severity::Problem,
+                "offer_silent",
+                reason.to_owned(),
+                "sublet wallet deposit 10, or a smaller --bond",
+            ),
+        };
+        let series = format!("{series:016x}");
+        all.push(condition(
+            severity,
+            (kind, &series),
+            format!("buyers do not see the offer {series}: {why}"),
+            remedy,
+        ));
+    }
+    all.extend(faults.into_iter().map(|(series, why)| {
+        let series = format!("{series:016x}");
+        condition(
+            Severity::Warning,
+            ("image_withheld", &series),
+            format!("the offer {series} leaves out an image: {why}"),
+            RETRY,
+        )
+    }));
+    all
+}
+
+fn of_chain(state: &ApiState) -> impl Iterator<Item = Condition> {
+    let chain = &state.core.chain;
+    let down = state.core.stall().filter(|_| chain.silence().as_secs() >= CHAIN_DOWN_AFTER);
+    let down = down.map(|stall| condition(Severity::Problem, ("chain_down", ""), stall, "sublet doctor"));
+    let behind = chain.blocks_behind().map(|blocks| {
+        let effect = if state.provider.is_some() { "declines bids" } else { "sees its leases late" };
+        let what =
+            format!("the node is {blocks} block(s) behind the chain, and {effect} until it has read them");
+        condition(Severity::Warning, ("catching_up", ""), what, "wait, or check the endpoint: sublet doctor")
+    });
+    let cut = chain.cut_history().map(|since| {
+        let what = format!("a list of grants, members or proposals reaches back to block {since} only");
+        condition(
+            Severity::Note,
+            ("history_cut", ""),
+            what,
+            "ask again, or check the endpoint: sublet doctor",
+        )
+    });
+    [down, behind, cut].into_iter().flatten()
+}
+
+/// The conditions that the store shows, also without a running node.
+pub fn of_records(records: &Records<'_>) -> Result<Vec<Condition>, StoreError> {
+    let store = records.store;
+    let mut all: Vec<Condition> = store.all::<Incident>()?.into_iter().map(of_incident).collect();
+    for lease in store.all::<ChainLease>()?.iter().filter(|lease| lease.view.state == LeaseState::Active) {
+        let key = lease.id.as_slice();
+        if let Some(purchase) = store.get::<Purchase>(key)? {
+            all.extend(of_purchase(records, lease, &purchase));
+        }
+        // A buyer chooses its machine's name; its provider is told the id.
+        let id: String = lease.id.to_string().chars().take(10).collect();
+        if lease.end.is_some() {
+            let what =
+                format!("{id}: one RPC endpoint says that the lease has ended, and another that it has not");
+            let remedy = "take the wrong one out of chain.rpc_url or chain.fallback_rpc_urls in node.toml";
+            all.push(condition(Severity::Problem, ("endpoints_disagree", lease.id), what, remedy));
+        }
+        let trouble = store.get::<Promise>(key)?.and_then(|promise| promise.trouble);
+        all.extend(trouble.map(|text| lease_trouble(lease.id, &id, &text)));
+    }
+    all.extend(kept_disks(records)?);
+    Ok(all)
+}
+
+fn lease_trouble(id: B256, called: &str, text: &str) -> Condition {
+    let (what, remedy) = (format!("{called}: {text}"), format!("sublet lease show {called}"));
+    condition(Severity::Problem, ("lease_trouble", id), what, remedy)
+}
+
+/// Of an active lease.
+fn of_purchase(records: &Records<'_>, lease: &ChainLease, purchase: &Purchase) -> Vec<Condition> {
+    let (id, called, now) = (lease.id, purchase.called(), records.now);
+    let mut all = Vec::new();
+    let mut add = |severity, kind, what: &str, remedy: &str| {
+        all.push(condition(severity, (kind, id), format!("{called}: {what}"), format!("sublet {remedy}")));
+    };
+    let show = format!("lease show {called}");
+    let is_announced = purchase.maintenance.covers(now);
+    if purchase.ending.is_none() {
+        let down = records.buyer.and_then(|buyer| buyer.machine_warning(id));
+        if is_announced {
+            let until = time(purchase.maintenance.until);
+            let (severity, state) =
+                if down.is_some() { (Severity::Warning, "is") } else { (Severity::Note, "may be") };
+            add(
+                severity,
+                "maintenance",
+                &format!("it {state} down for its provider's maintenance, until {until}"),
+                &show,
+            );
+        } else if let Some(text) = down {
+            add(Severity::Warning, "machine_down", &text, &show);
+        }
+        if let Some(why) = records.buyer.and_then(|buyer| buyer.evacuation_trouble(id)) {
+            let what = format!("its provider wants it to go, and it cannot: {why}");
+            add(Severity::Warning, "evacuation_blocked", &what, &format!("lease migrate {called}"));
+        }
+        if let Some(left) = ending_in(&lease.view, purchase.bid.order.duration, now) {
+            let what = format!("the funds end in {left} s, and its machine with them");
+            add(Severity::Warning, "lease_ends_soon", &what, &format!("lease top-up {called} --for 10m"));
+        }
+        if purchase.stopped {
+            add(
+                Severity::Warning,
+                "machine_stopped",
+                "the machine is stopped, and billed",
+                &format!("start {called}"),
+            );
+        }
+        if purchase.remade {
+            add(Severity::Warning, "machine_remade", REMADE, &show);
+        }
+    }
+    all.extend(
+        purchase.trouble.as_ref().filter(|_| !is_announced).map(|text| lease_trouble(id, &called, text)),
+    );
+    all
+}
+
+/// Disks of ended leases that can still be rented again, and that no other lease has taken over.
+fn kept_disks(records: &Records<'_>) -> Result<Vec<Condition>, StoreError> {
+    let purchases = records.store.all_and_past::<Purchase>()?;
+    let successors = purchases.iter().filter(|next| next.reached || next.is_open());
+    let taken: HashSet<B256> =
+        successors.filter_map(|next| next.manifest.disk_of.or(next.manifest.migrate_from)).collect();
+    let mut all = Vec::new();
+    for purchase in
+        purchases.iter().filter(|one| one.reached && one.serves.is_none() && !taken.contains(&one.id))
+    {
+        let lease = records.store.find::<ChainLease>(purchase.id.as_slice())?;
+        let until =
+            lease.and_then(|lease| purchase.disk_kept_until(&lease)).filter(|until| *until > records.now);
+        all.extend(until.map(|until| {
+            let what = format!(
+                "{}: its lease has ended, and its disk is kept until {}",
+                purchase.called(),
+                time(until)
+            );
+            condition(
+                Severity::Note,
+                ("disk_kept", purchase.id),
+                what,
+                format!("sublet lease revive {}", purchase.id),
+            )
+        }));
+    }
+    Ok(all)
+}
+
+fn of_deployment(status: &Status) -> Option<Condition> {
+    let name = &status.deployment.template.name;
+    let show = format!("sublet deploy show {name}");
+    if let Some(trouble) = &status.trouble {
+        let what = format!("the deployment {name}: {trouble}");
+        return Some(condition(Severity::Problem, ("deployment_problem", name), what, show));
+    }
+    let up = status.machines.iter().filter(|one| one.is_current && one.state == MachineState::Up).count();
+    let wanted: u32 = status.wanted.values().sum();
+    let is_short = !status.deployment.ending && u32::try_from(up).is_ok_and(|up| up < wanted);
+    is_short.then(|| {
+        let what =
+            format!("the deployment {name} has {up} of its {wanted} machines up as its file describes them");
+        condition(Severity::Note, ("deployment_changing", name), what, show)
+    })
+}
+
+fn of_shortfall(Shortfall { lease, called, funded_until, missing }: Shortfall) -> Condition {
+    let what = format!(
+        "{called}: its funds end at {}, and {} are missing to renew them",
+        time(funded_until),
+        Amount(missing)
+    );
+    let amount = sublet_market::amount::plain(sublet_market::Token::adopted().payable(missing));
+    condition(Severity::Warning, ("funds_short", lease), what, format!("sublet wallet deposit {amount}"))
+}

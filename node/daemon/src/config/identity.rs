@@ -1,0 +1,30 @@
+//! `[identity]`
+
+use async_trait::async_trait;
+use serde::{Deserialize, Serialize};
+use sublet_adapter_hypervisor::{Subnet, fetch_document};
+use sublet_engine::issuers::{Documents, Issuers};
+use sublet_identity::MAX_DOCUMENT_BYTES;
+
+/// Where the documents of `did:web` issuers may be fetched from.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct IdentityConfig {
+    /// Private networks with issuers' servers. Without an entry, only public addresses are asked.
+    #[serde(default)]
+    pub allowed_networks: Vec<Subnet>,
+}
+
+impl IdentityConfig {
+    /// The resolver for the keys of `did:web` issuers.
+    pub fn issuers(&self) -> Issuers {
+        Issuers::new(Box::new(self.clone()))
+    }
+}
+
+#[async_trait]
+impl Documents for IdentityConfig {
+    async fn fetch(&self, url: &str) -> Result<Vec<u8>, String> {
+        fetch_document(url, &self.allowed_networks, MAX_DOCUMENT_BYTES).await
+    }
+}

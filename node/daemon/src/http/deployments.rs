@@ -1,0 +1,201 @@
+//! Deployments: machines that a document describes and this node keeps so.
+
+use std::collections::BTreeMap;
+
+use axum::{
+    Extension, Json,
+    extract::{Path, State},
+};
+use sublet_api::{
+    deployments::{
+        DeployedMachineInfo, DeployedMachineState, DeploymentEvent, DeploymentInfo, DeploymentState,
+        Document, GroupInfo, PlanInfo, PlannedGroup, TakeOver,
+    },
+    extras::{FullDeployment, FullPlan, LostDisk},
+    types::{Amount, Scope},
+};
+use sublet_engine::deployments::{MachineState, Plan, Planned, ShownMachine, Status};
+use sublet_infra::{Change, ReadOptions, Reading, Template};
+use sublet_store::Note;
+
+use super::{ApiError, ApiState, access::Caller};
+use crate::text::describe;
+
+pub(super) async fn list(
+    State(state): State<ApiState>,
+    Extension(caller): Extension<Caller>,
+) -> Result<Json<Vec<FullDeployment>>, ApiError> {
+    Ok(Json(state.deployments.all()?.into_iter().map(|status| shown_to(caller, info(status))).collect()))
+}
+
+pub(super) async fn show(
+    State(state): State<ApiState>,
+    Extension(caller): Extension<Caller>,
+    Path(name): Path<String>,
+) -> Result<Json<FullDeployment>, ApiError> {
+    Ok(Json(shown_to(caller, info(state.deployments.one(&name)?))))
+}
+
+/// A document has passwords in its environments and user data: who may only read does not see it.
+fn shown_to(caller: Caller, mut info: FullDeployment) -> FullDeployment {
+    match caller.scope {
+        Scope::Read => info.base.document.clear(),
+        Scope::Trade | Scope::Wallet => {}
+    }
+    info
+}
+
+pub(super) async fn plan(
+    State(state): State<ApiState>,
+    Json(body): Json<Document>,
+) -> Result<Json<FullPlan>, ApiError> {
+    let Reading { template, extras, warnings: doubts, .. } = read(body).await?;
+    let Plan { template, changes, lost_disks, groups, warnings } =
+        state.deployments.plan(template, extras)?;
+    let warnings = doubts.iter().map(ToString::to_string).chain(warnings).collect();
+    let new_machines = new_machines(&template, &changes);
+    let change = |change: &Change| match change {
+        Change::Keep { group } if lost_disks.iter().any(|lost| lost.group == *group) => {
+            format!("~ {group}: other numbers, prices or policies; not all its machines stay")
+        }
+        change => change.to_string(),
+    };
+    let changes = changes.iter().map(change).collect();
+    let lost_disks = lost_disks.into_iter().map(|lost| LostDisk {
+        host_name: lost.host_name,
+        lease: lost.lease,
+        replaced: lost.replaced,
+    });
+    let most_machines = groups.iter().map(|one| (one.group.clone(), one.most_machines)).collect();
+    let group = |group: Planned| {
+        let Planned { group, machines, cheapest, most, .. } = group;
+        PlannedGroup { group, machines, cheapest, most }
+    };
+    let plan = PlanInfo {
+        name: template.name,
+        changes,
+        groups: groups.into_iter().map(group).collect(),
+        warnings,
+        budget_per_day: template.budget.per_day.map(Amount),
+        budget_total: template.budget.total.map(Amount),
+    };
+    Ok(Json(FullPlan::new(plan, |extras| {
+        (extras.lost_disks, extras.new_machines, extras.most_machines) =
+            (lost_disks.collect(), new_machines, most_machines)
+    })))
+}
+
+pub(super) async fn apply(
+    State(state): State<ApiState>,
+    Json(body): Json<Document>,
+) -> Result<Json<FullDeployment>, ApiError> {
+    let Reading { template, extras, .. } = read(body).await?;
+    let name = state.deployments.apply(template, extras)?.template.name;
+    Ok(Json(info(state.deployments.one(&name)?)))
+}
+
+pub(super) async fn take_over(
+    State(state): State<ApiState>,
+    Path(name): Path<String>,
+    Json(body): Json<TakeOver>,
+) -> Result<Json<FullDeployment>, ApiError> {
+    state.deployments.take_over(&name, &body.leases)?;
+    Ok(Json(info(state.deployments.one(&name)?)))
+}
+
+pub(super) async fn destroy(
+    State(state): State<ApiState>,
+    Path(name): Path<String>,
+) -> Result<Json<FullDeployment>, ApiError> {
+    state.deployments.destroy(&name)?;
+    Ok(Json(info(state.deployments.one(&name)?)))
+}
+
+/// Off the threads that serve others: a document may take a part of a second.
+async fn read(body: Document) -> Result<Reading, ApiError> {
+    let options = ReadOptions::new(body.name.as_deref(), &body.inputs);
+    let read = tokio::task::spawn_blocking(move || Reading::of(&body.document, &options)).await;
+    let read = read.map_err(|error| ApiError::invalid(&format!("the document cannot be read: {error}")))?;
+    read.map_err(|errors| {
+        ApiError::invalid(&errors.iter().map(ToString::to_string).collect::<Vec<_>>().join(
+            "
+",
+        ))
+    })
+}
+
+/// What each machine is, of the groups that get new ones.
+fn new_machines(template: &Template, changes: &[Change]) -> BTreeMap<String, String> {
+    let described = |change: &Change| {
+        let (Change::Add { group, .. } | Change::Replace { group }) = change else { return None };
+        let machine = &template.groups.get(group)?.machine;
+        let user_data = machine.user_data.as_ref().map(ToString::to_string).map_or_else(
+            || "no user data".to_owned(),
+            |text| format!("user data of {} lines", text.lines().count()),
+        );
+        Some((group.clone(), format!("{}, image {}, {user_data}", describe(&machine.unit), machine.image)))
+    };
+    changes.iter().filter_map(described).collect()
+}
+
+fn info(status: Status) -> FullDeployment {
+    let Status { deployment, wanted, machines, spending, outputs, trouble, now } = status;
+    let template = &deployment.template;
+    let count = |group: &str| wanted.get(group).copied().unwrap_or_default();
+    let serves = |machine: &ShownMachine| machine.is_current && machine.state == MachineState::Up;
+    let is_whole = template.groups.keys().all(|group| {
+        let there = machines.iter().filter(|machine| machine.group == *group);
+        u32::try_from(there.clone().filter(|machine| serves(machine)).count()).ok() == Some(count(group))
+            && there.clone().all(serves)
+    });
+    let state = match (deployment.ending, is_whole) {
+        (true, _) => DeploymentState::Ending,
+        (false, true) => DeploymentState::Running,
+        (false, false) => DeploymentState::Changing,
+    };
+    let paid_until = machines
+        .iter()
+        .filter(|one| one.state != MachineState::Leaving)
+        .filter_map(|one| one.paid_until)
+        .min();
+    let mut of_group: BTreeMap<String, Vec<DeployedMachineInfo>> = BTreeMap::new();
+    for machine in machines {
+        of_group.entry(machine.group.clone()).or_default().push(machine_info(machine));
+    }
+    let bounds = |name: &str| {
+        template.groups.get(name).map_or((0, 0), |group| (group.instances.min, group.instances.max))
+    };
+    // Those that the document has no more are there until their machines are gone.
+    let names =
+        template.groups.keys().chain(of_group.keys()).cloned().collect::<std::collections::BTreeSet<_>>();
+    let group = |group: String| {
+        let (min, max) = bounds(&group);
+        let machines = of_group.get(&group).cloned().unwrap_or_default();
+        GroupInfo { wanted: count(&group), min, max, machines, group }
+    };
+    let info = DeploymentInfo {
+        name: template.name.clone(),
+        state,
+        groups: names.into_iter().map(group).collect(),
+        spent_today: Amount(spending.on_day_of(now)),
+        budget_per_day: template.budget.per_day.map(Amount),
+        spent: Amount(spending.total()),
+        budget_total: template.budget.total.map(Amount),
+        outputs,
+        trouble,
+        document: template.to_yaml_with(&deployment.extras),
+        events: deployment.notes.into_iter().map(|Note { at, text }| DeploymentEvent { at, text }).collect(),
+    };
+    FullDeployment::new(info, |extras| extras.paid_until = paid_until)
+}
+
+fn machine_info(machine: ShownMachine) -> DeployedMachineInfo {
+    let ShownMachine { host_name, lease, state, is_current, provider, rate, trouble, .. } = machine;
+    let state = match state {
+        MachineState::Looking => DeployedMachineState::Looking,
+        MachineState::Starting => DeployedMachineState::Starting,
+        MachineState::Up => DeployedMachineState::Up,
+        MachineState::Leaving => DeployedMachineState::Leaving,
+    };
+    DeployedMachineInfo { host_name, lease, state, current: is_current, provider, rate, trouble }
+}

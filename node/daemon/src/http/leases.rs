@@ -1,0 +1,441 @@
+//! Our leases, as buyer and as provider.
+
+use alloy_primitives::{Address, B256};
+use axum::{
+    Json,
+    extract::{Path, Query, State},
+    http::Uri,
+    response::Response,
+};
+use sublet_engine::{
+    buyer::{Buyer, Ended, fund::ending_in},
+    sla::FoundSlot,
+};
+use sublet_market::{
+    LeaseState, LoggedEvent, MarketEvent, Power, REMADE, Usage, given, shard::regions_of, sla::Uptime,
+};
+use sublet_store::{ChainLease, Ending, Promise, Purchase, Store, StoreError};
+
+use sublet_api::types::{
+    Amount, AttestedUptime, BidInfo, Console, EndedLease, Isolation, LeaseEnded, LeaseInfo, LeaseUptime,
+    LeasesWanted, Revive, Role, SlotInfo, TopUp, Transaction,
+};
+
+use super::{ApiError, ApiState, parts::part, wallet::transaction};
+
+/// What a node remembers of its leases.
+pub struct Records<'a> {
+    /// Where they are.
+    pub store: &'a Store,
+    /// Whose they are.
+    pub maker: Address,
+    /// Who looks after the machines, where a node runs.
+    pub buyer: Option<&'a Buyer>,
+    /// Chain time, Unix seconds.
+    pub now: u64,
+}
+
+impl Records<'_> {
+    /// All leases, newest first.
+    pub fn all(&self) -> Result<Vec<LeaseInfo>, StoreError> {
+        let leases = self.store.all_and_past::<ChainLease>()?.into_iter();
+        let mut infos = leases.map(|lease| info(self, lease)).collect::<Result<Vec<_>, _>>()?;
+        infos.sort_by_cached_key(place);
+        Ok(infos)
+    }
+
+    /// One lease.
+    pub fn one(&self, id: B256) -> Result<Option<LeaseInfo>, StoreError> {
+        self.store.find::<ChainLease>(id.as_slice())?.map(|lease| info(self, lease)).transpose()
+    }
+}
+
+impl ApiState {
+    pub(crate) fn records(&self) -> Records<'_> {
+        let core = &self.core;
+        Records {
+            store: &core.store,
+            maker: core.account.maker(),
+            buyer: Some(&*self.buyer),
+            now: core.now(),
+        }
+    }
+}
+
+pub(super) async fn list(
+    State(state): State<ApiState>,
+    uri: Uri,
+    Query(wanted): Query<LeasesWanted>,
+) -> Result<Response, ApiError> {
+    let mut all = state.records().all()?;
+    all.retain(|lease| {
+        wanted.role.is_none_or(|role| role == lease.role)
+            && wanted.open.is_none_or(|open| open == lease.ended.is_none())
+    });
+    tell_relayed(&state, &mut all).await?;
+    Ok(part(&uri, wanted.limit, wanted.after.as_deref(), all, place))
+}
+
+/// The newest lease first.
+fn place(lease: &LeaseInfo) -> String {
+    let block = lease.events.first().map_or(0, |event| event.block);
+    format!("{:016x}{}", u64::MAX - block, lease.id)
+}
+
+/// Notes to which machines the way leads over a relay now.
+async fn tell_relayed(state: &ApiState, leases: &mut [LeaseInfo]) -> Result<(), ApiError> {
+    let is_bought = |lease: &LeaseInfo| lease.role == Role::Buyer && lease.ended.is_none();
+    if !leases.iter().any(is_bought) {
+        return Ok(());
+    }
+    let peers = state.core.p2p.status().await.map_err(|error| ApiError::internal(&error))?.peers;
+    let relayed = |node: B256| peers.iter().any(|peer| peer.node == Some(node) && peer.is_relayed);
+    for lease in leases.iter_mut().filter(|lease| is_bought(lease)) {
+        lease.relayed = lease.events.iter().any(|logged| match logged.event {
+            MarketEvent::LeaseOpened { provider_node, .. } => relayed(provider_node),
+            _ => false,
+        });
+    }
+    Ok(())
+}
+
+pub(super) async fn show(
+    State(state): State<ApiState>,
+    Path(id): Path<B256>,
+) -> Result<Json<LeaseInfo>, ApiError> {
+    let mut lease = match state.records().one(id)? {
+        Some(lease) => lease,
+        None if state.buyer.is_taken(id).unwrap_or(false) => {
+            return Err(ApiError::not_found(&format!(
+                "the lease {id} is not deep enough in the chain yet: see `sublet bid show {id}`, and ask again in a moment"
+            )));
+        }
+        None => state.granted_lease(id).await?.ok_or_else(|| unknown(id))?,
+    };
+    if matches!(lease.state, LeaseState::Opened | LeaseState::Active) {
+        let moves = state.provider.as_ref().and_then(|provider| provider.move_progress(id));
+        lease.trouble = state.core.stall().or(moves.map(|progress| progress.to_string())).or(lease.trouble);
+    }
+    tell_relayed(&state, std::slice::from_mut(&mut lease)).await?;
+    Ok(Json(lease))
+}
+
+pub(super) async fn console(
+    State(state): State<ApiState>,
+    Path(id): Path<B256>,
+) -> Result<Json<Console>, ApiError> {
+    if state.is_anothers(id)? {
+        return state.console_of_another(id).await;
+    }
+    let lines = match role(&state, id)? {
+        Role::Buyer => state.buyer.console(id).await?,
+        Role::Provider => match state.core.store.find::<Promise>(id.as_slice())? {
+            Some(promise) => state.require_provider()?.console_of(&promise).await,
+            None => return Err(unknown(id)),
+        },
+    };
+    Ok(Json(Console { lines }))
+}
+
+pub(super) async fn usage(
+    State(state): State<ApiState>,
+    Path(id): Path<B256>,
+) -> Result<Json<Usage>, ApiError> {
+    match role(&state, id)? {
+        Role::Buyer => Ok(Json(state.buyer.counters_of(id).await?)),
+        Role::Provider => Ok(Json(state.require_provider()?.usage_of(id).await?)),
+    }
+}
+
+pub(super) async fn uptime(
+    State(state): State<ApiState>,
+    Path(id): Path<B256>,
+) -> Result<Json<LeaseUptime>, ApiError> {
+    let Some(found) = state.core.machine_uptime(id).await? else {
+        let uptime = AttestedUptime::default();
+        return Ok(Json(LeaseUptime { terms: None, counts_from: 0, uptime, credited: 0, slots: Vec::new() }));
+    };
+    let slots: Vec<SlotInfo> = found
+        .slots
+        .into_iter()
+        .map(|FoundSlot { at, up, latency_ms }| SlotInfo { at, up, latency_ms })
+        .collect();
+    let one = |slot: &SlotInfo| Uptime {
+        up: u32::from(slot.up == Some(true)),
+        slots: u32::from(slot.up.is_some()),
+    };
+    Ok(Json(LeaseUptime {
+        terms: Some(found.terms.to_string()),
+        counts_from: found.from,
+        uptime: slots.iter().map(one).fold(Uptime::default(), Uptime::plus).into(),
+        credited: u32::try_from(found.credited).unwrap_or(u32::MAX),
+        slots,
+    }))
+}
+
+pub(super) async fn isolate(
+    State(state): State<ApiState>,
+    Path(id): Path<B256>,
+    Json(body): Json<Isolation>,
+) -> Result<Json<Isolation>, ApiError> {
+    match role(&state, id)? {
+        Role::Buyer => Err(ApiError::invalid("only the provider of a lease can cut its machine off")),
+        Role::Provider => {
+            state.require_provider()?.isolate(id, body.isolated).await?;
+            Ok(Json(body))
+        }
+    }
+}
+
+pub(super) async fn revive(
+    State(state): State<ApiState>,
+    Path(id): Path<B256>,
+    Json(body): Json<Revive>,
+) -> Result<Json<BidInfo>, ApiError> {
+    match role(&state, id)? {
+        Role::Buyer => {
+            let (purchase, explanation) = state.buyer.revive(id, body.duration, body.max_rate).await?;
+            Ok(Json(super::bids::info(purchase, Some(&explanation))))
+        }
+        Role::Provider => Err(ApiError::invalid("only the buyer of a lease can revive it")),
+    }
+}
+
+pub(super) async fn close(
+    State(state): State<ApiState>,
+    Path(id): Path<B256>,
+) -> Result<Json<EndedLease>, ApiError> {
+    // A lease that was settled a moment ago is not in the store yet.
+    if state.buyer.is_taken(id)? {
+        return end(&state, id, Ending::Close).await;
+    }
+    match role(&state, id)? {
+        Role::Buyer => end(&state, id, Ending::Close).await,
+        Role::Provider => {
+            let report = state.require_provider()?.close(id).await?;
+            Ok(Json(EndedLease::Sent(transaction(&report.call, &report))))
+        }
+    }
+}
+
+/// Ends a lease as its buyer.
+async fn end(state: &ApiState, id: B256, ending: Ending) -> Result<Json<EndedLease>, ApiError> {
+    let call = match ending {
+        Ending::Close => "close",
+        Ending::Reject => "reject",
+    };
+    Ok(Json(match state.buyer.end(id, ending).await? {
+        Ended::Sent(report) => EndedLease::Sent(transaction(call, &report)),
+        Ended::Queued => EndedLease::Queued { queued: id },
+    }))
+}
+
+pub(super) async fn reject(
+    State(state): State<ApiState>,
+    Path(id): Path<B256>,
+) -> Result<Json<EndedLease>, ApiError> {
+    match role(&state, id)? {
+        Role::Buyer => end(&state, id, Ending::Reject).await,
+        Role::Provider => Err(ApiError::invalid(&format!(
+            "only the buyer can reject a lease; give it up with `sublet lease close {id}`"
+        ))),
+    }
+}
+
+pub(super) async fn top_up(
+    State(state): State<ApiState>,
+    Path(id): Path<B256>,
+    Json(body): Json<TopUp>,
+) -> Result<Json<Transaction>, ApiError> {
+    given::TOP_UP.check(body.seconds)?;
+    if state.is_anothers(id)? {
+        let (tx, call) = (state.buyer.top_up_another(id, body.seconds).await?, "topUp".to_owned());
+        return Ok(Json(Transaction { call, tx, gas: 0, fee: Amount(0), block: 0 }));
+    }
+    match role(&state, id)? {
+        Role::Buyer => Ok(Json(transaction("topUp", &state.buyer.top_up(id, body.seconds).await?))),
+        Role::Provider => Err(ApiError::invalid("only the buyer can top up a lease")),
+    }
+}
+
+fn role(state: &ApiState, id: B256) -> Result<Role, ApiError> {
+    let lease = state.core.store.find::<ChainLease>(id.as_slice())?.ok_or_else(|| unknown(id))?;
+    Ok(role_in(state.core.account.maker(), &lease))
+}
+
+fn role_in(maker: Address, lease: &ChainLease) -> Role {
+    if lease.view.buyer == maker { Role::Buyer } else { Role::Provider }
+}
+
+pub(super) fn unknown(id: B256) -> ApiError {
+    ApiError::not_found(&no_such_lease(id))
+}
+
+/// What is said of a lease that a home does not know.
+pub fn no_such_lease(id: B256) -> String {
+    format!("this node has no lease {id}: see `sublet lease list` and `sublet bid list`")
+}
+
+pub(super) fn info(records: &Records<'_>, lease: ChainLease) -> Result<LeaseInfo, StoreError> {
+    let &Records { store, maker, now, .. } = records;
+    let role = role_in(maker, &lease);
+    let key = lease.id.as_slice();
+    let purchase = if role == Role::Buyer { store.find::<Purchase>(key)? } else { None };
+    let promise = if role == Role::Provider { store.find::<Promise>(key)? } else { None };
+    let meter = Meter::read(&lease, now);
+    let view = &lease.view;
+    let ending = purchase.as_ref().and_then(|purchase| end_wanted(&lease, purchase));
+    let warning = purchase.as_ref().and_then(|purchase| warning(records, &lease, purchase));
+    let remade = purchase.as_ref().is_some_and(|p| p.remade);
+    let warning = warning.or_else(|| remade.then(|| REMADE.to_owned()));
+    let access = purchase.as_ref().and_then(|p| p.access.clone());
+    let access = access.or_else(|| promise.as_ref().and_then(|p| p.access.clone()));
+    let console = match (&purchase, &promise) {
+        (Some(purchase), _) => purchase.console.clone(),
+        (None, promise) => promise.as_ref().map(|p| p.console.clone()).unwrap_or_default(),
+    };
+    let stopped = match (&purchase, &promise) {
+        (Some(purchase), _) => purchase.stopped,
+        (None, promise) => promise.as_ref().is_some_and(|promise| promise.power == Power::Stop),
+    };
+    let labels = purchase.as_ref().map(|p| p.policy.labels.clone()).unwrap_or_default();
+    let offer = purchase.as_ref().and_then(|p| p.offer.as_ref()).or(promise.as_ref().map(|p| &p.offer));
+    let region = offer.and_then(|offer| regions_of(&offer.order.traits).next()).map(ToOwned::to_owned);
+    let manifest = purchase.as_ref().map(|p| p.manifest.clone());
+    let manifest = manifest.or_else(|| promise.as_ref().map(|p| p.manifest.clone()));
+    // What is bought for a tenant has the name that this one has chosen: its sold lease answers to that.
+    let is_named = purchase.as_ref().is_none_or(|p| p.serves.is_none());
+    let trouble =
+        purchase.and_then(|p| p.trouble).or_else(|| promise.as_ref().and_then(|p| p.trouble.clone()));
+    Ok(LeaseInfo {
+        id: lease.id,
+        name: manifest.as_ref().and_then(|manifest| manifest.hostname.clone()).filter(|_| is_named),
+        ports: manifest.as_ref().map(|manifest| manifest.ports.clone()).unwrap_or_default(),
+        udp_ports: manifest.map(|manifest| manifest.udp_ports).unwrap_or_default(),
+        labels,
+        region,
+        role,
+        granted: None,
+        state: view.state,
+        buyer: view.buyer,
+        provider: view.provider,
+        rate: view.rate,
+        started_at: meter.started_at,
+        paid_until: u64::from(view.paid_until),
+        funded_until: u64::from(view.funded_until),
+        metered_seconds: meter.seconds,
+        metered: Amount(u128::from(view.rate) * u128::from(meter.seconds)),
+        bond: Amount(u128::from(view.rate) * u128::from(view.bond_seconds)),
+        ended: ended(&lease.events).or_else(|| ended_unseen(&lease)),
+        provider_phase: promise.as_ref().map(|p| p.phase),
+        instance: promise.as_ref().and_then(|p| p.instance.clone()),
+        // The file of a lease keeps it; the machine is gone.
+        access: access.filter(|_| view.state != LeaseState::Ended && lease.end.is_none()),
+        relayed: false,
+        stopped: stopped && view.state == LeaseState::Active,
+        trouble,
+        warning,
+        ending,
+        console,
+        events: lease.events,
+    })
+}
+
+/// What a buyer should know of its lease now.
+fn warning(records: &Records<'_>, lease: &ChainLease, purchase: &Purchase) -> Option<String> {
+    if lease.view.state != LeaseState::Active || purchase.ending.is_some() {
+        return None;
+    }
+    let left = ending_in(&lease.view, purchase.bid.order.duration, records.now);
+    let funds = left
+        .map(|left| format!("the funds end in {left} s: run `sublet lease top-up {} --for 10m`", lease.id));
+    let machine = records.buyer.and_then(|buyer| buyer.machine_warning(lease.id));
+    let stopped = purchase.stopped.then(|| {
+        let id = lease.id;
+        format!(
+            "the machine is stopped, and billed: start it with `sublet lease start {id}`, or end the lease"
+        )
+    });
+    let warnings: Vec<String> = machine.into_iter().chain(stopped).chain(funds).collect();
+    (!warnings.is_empty()).then(|| warnings.join("; "))
+}
+
+/// What becomes of a lease that is to end and has not ended.
+fn end_wanted(lease: &ChainLease, purchase: &Purchase) -> Option<String> {
+    purchase.ending?;
+    match lease.view.state {
+        LeaseState::Active => Some("the transaction that ends it is on its way".to_owned()),
+        LeaseState::Opened => Some(
+            "it is closed as soon as the machine has started; if that does not happen in time, all money comes back"
+                .to_owned(),
+        ),
+        LeaseState::None | LeaseState::Ended => None,
+    }
+}
+
+/// Billed time of a lease: from activation to now, the end of the funds, or the end of the lease.
+struct Meter {
+    started_at: u64,
+    seconds: u64,
+}
+
+impl Meter {
+    fn read(lease: &ChainLease, now: u64) -> Self {
+        let Some(started_at) = lease.started_at() else { return Self { started_at: 0, seconds: 0 } };
+        let until = lease.end.as_ref().map_or(now, |end| end.at).min(u64::from(lease.view.funded_until));
+        Self { started_at, seconds: until.saturating_sub(started_at) }
+    }
+}
+
+/// An end whose event the endpoint had pruned. What it moved is unknown, so it shows no payment and no loss.
+fn ended_unseen(lease: &ChainLease) -> Option<LeaseEnded> {
+    let (end, none) = (lease.end.as_ref()?, Amount(0));
+    let bond_to_provider = Amount(u128::from(lease.view.rate) * u128::from(lease.view.bond_seconds));
+    Some(LeaseEnded {
+        reason: end.reason,
+        at: end.at,
+        paid: none,
+        fee: none,
+        burned: none,
+        refunded: none,
+        bond_to_provider,
+        penalty: none,
+    })
+}
+
+/// The sums over a lease that has ended.
+fn ended(events: &[LoggedEvent]) -> Option<LeaseEnded> {
+    let (mut paid, mut fees) = (0_u128, 0_u128);
+    for logged in events {
+        match &logged.event {
+            MarketEvent::LeaseClaimed { net, fee, .. } => {
+                paid = paid.saturating_add(*net);
+                fees = fees.saturating_add(*fee);
+            }
+            MarketEvent::LeaseEnded {
+                reason,
+                ended_at,
+                paid_to_provider,
+                fee,
+                burned,
+                refunded,
+                bond_to_provider,
+                penalty,
+                ..
+            } => {
+                return Some(LeaseEnded {
+                    reason: *reason,
+                    at: u64::from(*ended_at),
+                    paid: Amount(paid.saturating_add(*paid_to_provider)),
+                    fee: Amount(fees.saturating_add(*fee)),
+                    burned: Amount(*burned),
+                    refunded: Amount(*refunded),
+                    bond_to_provider: Amount(*bond_to_provider),
+                    penalty: Amount(*penalty),
+                });
+            }
+            _ => {}
+        }
+    }
+    None
+}

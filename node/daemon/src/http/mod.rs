@@ -1,0 +1,278 @@
+//! The local API: HTTP and JSON on loopback, for the command line and for programs beside the node.
+//!
+//! Other users of the machine can reach the port, and must not reach the wallet: `access` says who may ask what. The
+//! address is written to the home, so that no port has to be chosen. The console's files are served beside it.
+
+mod access;
+mod applications;
+mod assets;
+mod bids;
+mod bills;
+mod book;
+mod conditions;
+mod credentials;
+mod deployments;
+mod doors;
+mod drain;
+pub mod end_cost;
+mod events;
+mod grants;
+mod handlers;
+mod health;
+mod hello;
+pub mod leases;
+mod legacy;
+pub mod listener;
+mod machine;
+mod nets;
+mod offers;
+mod once;
+mod openapi;
+mod parts;
+mod peers;
+mod ports;
+mod reach;
+mod refusal;
+mod routes;
+mod store;
+mod terminal;
+mod tunnel;
+mod usage;
+pub mod visitors;
+pub mod waiting;
+pub mod wallet;
+
+use std::{net::SocketAddr, sync::Arc};
+
+use axum::{
+    Extension, Json, Router,
+    extract::{Request, State},
+    http::{HeaderValue, StatusCode, header},
+    middleware::{self, Next, map_response},
+    response::{IntoResponse, Response},
+};
+use sublet_api::types::{BookSize, ErrorBody, Problem, Status};
+use sublet_base::home::{Home, HomeError, write_atomic};
+use sublet_engine::{Core, EngineError, buyer::Buyer, deployments::Deployments, provider::Provider};
+use sublet_infra::MAX_DOCUMENT_BYTES;
+use tokio::net::TcpListener;
+use tokio_util::sync::CancellationToken;
+
+pub(crate) use self::access::shows;
+pub use self::doors::Doors;
+use self::{access::Access, doors::OverTls, events::Feed, routes::Routes, visitors::Visitors};
+use crate::{doctor, tls::TlsError};
+
+/// The largest request body: a bid with 16 ssh keys is below 20 KiB.
+const MAX_BODY_BYTES: usize = 64 * 1024;
+
+/// A document is a JSON text in its request, in which some characters take two bytes or more.
+const MAX_DOCUMENT_BODY_BYTES: usize = 4 * MAX_DOCUMENT_BYTES;
+
+/// The content type of errors.
+const PROBLEM: &str = "application/problem+json";
+
+/// What the handlers need.
+#[derive(Clone)]
+pub struct ApiState {
+    /// The shared parts of the node.
+    pub core: Arc<Core>,
+    /// The buyer engine.
+    pub buyer: Arc<Buyer>,
+    /// What keeps deployments.
+    pub deployments: Arc<Deployments>,
+    /// The provider engine, on nodes that sell.
+    pub provider: Option<Arc<Provider>>,
+    /// Where the node's files are.
+    pub home: Home,
+}
+
+/// What can keep the API from starting.
+#[derive(Debug, thiserror::Error)]
+pub enum ServeError {
+    /// The port is taken.
+    #[error(
+        "the local API cannot listen on {address}: {source}; set api.listen to a free port (0 takes any)"
+    )]
+    Bind {
+        /// Where.
+        address: SocketAddr,
+        /// What the system said.
+        source: std::io::Error,
+    },
+    /// The port for others is taken.
+    #[error("the API cannot be served on {address}: {source}; set api.tls.listen to a free port")]
+    BindTls {
+        /// Where.
+        address: SocketAddr,
+        /// What the system said.
+        source: std::io::Error,
+    },
+    /// The certificate or its key.
+    #[error("api.tls.certificate and .key cannot be used: {0}")]
+    Tls(#[from] TlsError),
+    /// The token or address file.
+    #[error(transparent)]
+    Home(#[from] HomeError),
+}
+
+/// Takes the port.
+async fn bind(listen: SocketAddr) -> Result<TcpListener, ServeError> {
+    TcpListener::bind(listen).await.map_err(|source| ServeError::Bind { address: listen, source })
+}
+
+/// Serves at `doors` until `stop`, and writes down where. What is `open` needs no token, and is served on loopback only.
+pub fn serve(
+    doors: Doors,
+    state: ApiState,
+    open: Router,
+    visitors: Visitors,
+    stop: CancellationToken,
+) -> Result<(SocketAddr, impl Future<Output = ()>), ServeError> {
+    let home = state.home.clone();
+    let feed = Feed::new()?;
+    let watcher = events::watch(state.clone(), Arc::clone(&feed), stop.clone());
+    let awake = middleware::from_fn_with_state(state.clone(), wake_watcher);
+    let routes = handlers::all().with_state(state).layer(awake).merge(events::routes(feed, stop.clone()));
+    let (address, server) = serve_routes(doors, &home, routes, open, visitors, stop)?;
+    Ok((address, async {
+        tokio::join!(server, watcher);
+    }))
+}
+
+/// An idle node polls the chain rarely, and its user is to see the present.
+async fn wake_watcher(State(state): State<ApiState>, request: Request, next: Next) -> Response {
+    state.core.chain.wake().await;
+    next.run(request).await
+}
+
+/// The same with routes of the caller's choice, which are for those who show the home's token.
+fn serve_routes(
+    doors: Doors,
+    home: &Home,
+    routes: Routes,
+    open: Router,
+    visitors: Visitors,
+    stop: CancellationToken,
+) -> Result<(SocketAddr, impl Future<Output = ()> + use<>), ServeError> {
+    let token: Arc<str> = home.token()?.as_str().into();
+    let address = doors.address()?;
+    write_atomic(&home.api_address(), &format!("{address}\n"), 0o600)?;
+    let hello = hello::routes(&token, address);
+    let routes = routes.layer(middleware::from_fn_with_state(Arc::<once::Done>::default(), once::by_key));
+    let guarded = Access::new(home, address, doors.url())?.guard(routes).merge(assets::routes());
+    let outside =
+        |app: Router| app.layer(middleware::from_fn(refusal::in_json)).layer(map_response(for_no_other_site));
+    let remote = outside(guarded.clone().layer(Extension(OverTls)));
+    let local = outside(guarded.merge(hello).merge(open)).layer(middleware::from_fn(legacy::adapt_errors));
+    Ok((address, doors.serve(local, remote, visitors, stop)))
+}
+
+/// Tells browsers that pages of other sites get nothing of an answer, not even whether there is a node here: an image of it does
+/// not load there, and a window that they open shares nothing with them. Answers are not kept on disk.
+async fn for_no_other_site(mut response: Response) -> Response {
+    let headers = response.headers_mut();
+    let same_origin = HeaderValue::from_static("same-origin");
+    headers.insert("cross-origin-resource-policy", same_origin.clone());
+    headers.insert("cross-origin-opener-policy", same_origin);
+    headers.insert(header::X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
+    headers.entry(header::CACHE_CONTROL).or_insert(HeaderValue::from_static("no-store"));
+    response
+}
+
+async fn status(State(state): State<ApiState>) -> Result<Json<Status>, ApiError> {
+    let core = &state.core;
+    let p2p = core.p2p.status().await.map_err(|e| ApiError::internal(&e))?;
+    let book = {
+        let book = core.market.book();
+        BookSize { offers: book.offer_count(), bids: book.bid_count() }
+    };
+    let deployment = core.chain.deployment();
+    Ok(Json(Status {
+        version: env!("CARGO_PKG_VERSION").into(),
+        address: core.account.maker(),
+        node: p2p.node,
+        peer_id: p2p.peer_id.to_string(),
+        listen: p2p.reached_at(),
+        peers: p2p.peers.iter().map(|peer| peer.peer_id.to_string()).collect(),
+        newer_peers: p2p.peers.iter().filter(|peer| doctor::is_newer(&peer.agent)).count(),
+        chain_id: deployment.chain_id,
+        chain_time: core.now(),
+        watched_until: core.seen.watched_until(),
+        market: deployment.market,
+        token: deployment.token,
+        symbol: deployment.symbol.clone(),
+        provider: state.provider.is_some(),
+        ssh_public_key: tokio::fs::read_to_string(state.home.ssh_public_key())
+            .await
+            .ok()
+            .map(|key| key.trim().into()),
+        book,
+        gossip: serde_json::to_value(p2p.counters).map_err(|e| ApiError::internal(&e))?,
+    }))
+}
+
+impl ApiState {
+    fn require_provider(&self) -> Result<&Arc<Provider>, ApiError> {
+        self.provider.as_ref().ok_or_else(|| {
+            ApiError::new(
+                StatusCode::CONFLICT,
+                "invalid",
+                "this node is not a provider: add a [provider] section to node.toml (see docs/provider.md) and \
+                 restart it",
+            )
+        })
+    }
+}
+
+/// An error on its way to the client.
+pub struct ApiError {
+    status: StatusCode,
+    body: ErrorBody,
+}
+
+impl ApiError {
+    fn new(status: StatusCode, code: &str, error: &str) -> Self {
+        Self { status, body: ErrorBody { error: error.to_owned(), code: code.to_owned() } }
+    }
+
+    fn internal(error: &dyn std::fmt::Display) -> Self {
+        Self::new(StatusCode::INTERNAL_SERVER_ERROR, "internal", &error.to_string())
+    }
+
+    fn invalid(error: &str) -> Self {
+        Self::new(StatusCode::BAD_REQUEST, "invalid", error)
+    }
+
+    fn not_found(error: &str) -> Self {
+        Self::new(StatusCode::NOT_FOUND, "not_found", error)
+    }
+}
+
+impl<E: Into<EngineError>> From<E> for ApiError {
+    fn from(error: E) -> Self {
+        let error = error.into();
+        let status = match error.code() {
+            "invalid" => StatusCode::BAD_REQUEST,
+            "funds" | "gas" => StatusCode::PAYMENT_REQUIRED,
+            "not_found" => StatusCode::NOT_FOUND,
+            "refused" => StatusCode::CONFLICT,
+            "chain" | "unavailable" => StatusCode::BAD_GATEWAY,
+            _ => StatusCode::INTERNAL_SERVER_ERROR,
+        };
+        Self::new(status, error.code(), &error.to_string())
+    }
+}
+
+impl IntoResponse for ApiError {
+    fn into_response(self) -> Response {
+        problem(self.status, self.body)
+    }
+}
+
+/// An error as RFC 9457 has it.
+fn problem(status: StatusCode, body: ErrorBody) -> Response {
+    let title = status.canonical_reason().unwrap_or_default().to_owned();
+    let problem = Problem { r#type: "about:blank".into(), title, status: status.as_u16(), body };
+    (status, [(header::CONTENT_TYPE, PROBLEM)], Json(problem)).into_response()
+}

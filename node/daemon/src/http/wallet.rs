@@ -1,0 +1,145 @@
+//! Money: balances, deposit, withdraw, operators, points.
+
+use alloy_primitives::Address;
+use axum::{
+    Json,
+    extract::{Path, State},
+};
+use sublet_chain::{Chain, ChainError, InfraOrder, InfraPart, TxReport};
+use sublet_engine::{EngineError, account::Account};
+
+use sublet_api::extras::{FullPoints, FullWallet};
+use sublet_api::types::{
+    Amount, InfraTransaction, MoveTokens, Operator, Points, SendTokens, Transaction, Wallet,
+};
+
+use super::{ApiError, ApiState};
+
+pub(super) async fn show(State(state): State<ApiState>) -> Result<Json<FullWallet>, ApiError> {
+    let wallet = wallet(&state.core.account, state.buyer.floor()).await?;
+    let (chain, reserved) = (&state.core.chain, Some(Amount(state.core.reserved()?)));
+    let has_validators = chain.deployment().attesting().is_ok();
+    let funds = if has_validators { Some(chain.all_funds_of(wallet.address).await?) } else { None };
+    let funds = funds.filter(|funds| funds.amount > 0);
+    Ok(Json(FullWallet::new(Wallet { reserved, ..wallet }, |extras| {
+        extras.for_validators = funds.map(|funds| Amount(funds.amount));
+        extras.for_validators_until = funds.map(|funds| funds.free_at).filter(|at| *at > 0);
+    })))
+}
+
+/// What the chain says of it.
+pub(crate) async fn wallet(account: &Account, floor: u128) -> Result<Wallet, EngineError> {
+    let holdings = account.holdings().await?;
+    let operator = account.operator().zip(holdings.approved);
+    Ok(Wallet {
+        address: account.maker(),
+        operator: operator.map(|(key, approved)| Operator { key, approved }),
+        gas_wei: Amount(holdings.gas),
+        wallet: Amount(holdings.maker.wallet),
+        free: Amount(holdings.maker.free),
+        reserved: None,
+        floor: Amount(floor),
+        points: holdings.maker.points,
+    })
+}
+
+pub(super) async fn deposit(
+    State(state): State<ApiState>,
+    Json(body): Json<MoveTokens>,
+) -> Result<Json<Vec<Transaction>>, ApiError> {
+    let done = state.core.account.deposit(body.amount.0).await?;
+    after_move(&state).await;
+    Ok(Json(transactions(&done)))
+}
+
+pub(super) async fn withdraw(
+    State(state): State<ApiState>,
+    Json(body): Json<MoveTokens>,
+) -> Result<Json<Vec<Transaction>>, ApiError> {
+    state.core.check_withdrawal(body.amount.0).await?;
+    let done = state.core.account.withdraw(body.amount.0).await?;
+    after_move(&state).await;
+    Ok(Json(transactions(&done)))
+}
+
+pub(super) async fn send(
+    State(state): State<ApiState>,
+    Json(body): Json<SendTokens>,
+) -> Result<Json<Vec<Transaction>>, ApiError> {
+    let done = state.core.account.send(body.to, body.amount.0).await?;
+    after_move(&state).await;
+    Ok(Json(transactions(&done)))
+}
+
+pub(super) async fn infra(
+    State(state): State<ApiState>,
+    Json(body): Json<InfraTransaction>,
+) -> Result<Json<Vec<Transaction>>, ApiError> {
+    let part = match body.part.as_str() {
+        "factory" => InfraPart::Factory,
+        "application" => InfraPart::Application,
+        "governance" => InfraPart::Governance,
+        "treasury" => InfraPart::Treasury,
+        other => {
+            let problem = format!(
+                "{other:?} is no part of an application; there are: factory, application, governance, treasury"
+            );
+            return Err(ApiError::invalid(&problem));
+        }
+    };
+    let order = InfraOrder { application: body.application, part, data: body.data, stake: body.stake.0 };
+    Ok(Json(transactions(&state.core.chain.carry_out(&order).await?)))
+}
+
+pub(super) async fn operator(
+    State(state): State<ApiState>,
+    Path(key): Path<Address>,
+) -> Result<Json<Operator>, ApiError> {
+    Ok(Json(Operator { key, approved: state.core.account.is_operator(key).await? }))
+}
+
+pub(super) async fn set_operator(
+    State(state): State<ApiState>,
+    Json(body): Json<Operator>,
+) -> Result<Json<Vec<Transaction>>, ApiError> {
+    Ok(Json(transactions(&state.core.account.set_operator(body.key, body.approved).await?)))
+}
+
+pub(super) async fn points(
+    State(state): State<ApiState>,
+    Path(address): Path<Address>,
+) -> Result<Json<FullPoints>, ApiError> {
+    Ok(Json(reputation(&state.core.chain, address).await?))
+}
+
+/// An account's points, and beside them what uptime promises have cost it.
+pub async fn reputation(chain: &Chain, address: Address) -> Result<FullPoints, ChainError> {
+    let (maker, record) = (chain.maker(address).await?, chain.record_of(address).await?);
+    Ok(FullPoints::new(Points { address, points: maker.points, free: Amount(maker.free) }, |extras| {
+        (extras.uptime_credited, extras.uptime_unpaid) = (Amount(record.credited), Amount(record.unpaid));
+    }))
+}
+
+/// A mined transaction as the API shows it.
+pub fn transaction(call: &str, report: &TxReport) -> Transaction {
+    Transaction {
+        call: call.to_owned(),
+        tx: report.hash,
+        gas: report.gas_used,
+        fee: Amount(report.fee_wei),
+        block: report.block,
+    }
+}
+
+/// By their names in the contract.
+pub fn transactions(reports: &[TxReport]) -> Vec<Transaction> {
+    reports.iter().map(|report| transaction(&report.call, report)).collect()
+}
+
+/// The transaction is mined whatever this read says; the watcher brings the same news a moment later.
+async fn after_move(state: &ApiState) {
+    if let Err(error) = state.core.refresh_maker(state.core.account.maker()).await {
+        tracing::debug!(%error, "cannot read the balance; the watcher reads it again");
+    }
+    state.core.wake.all();
+}

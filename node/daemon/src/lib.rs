@@ -1,0 +1,38 @@
+//! A running Sublet node: configuration, wiring, the local API, metrics, alerts and health checks.
+//!
+//! ```no_run
+//! use sublet_base::home::Home;
+//! use sublet_daemon::{config::Config, node};
+//! use tokio_util::sync::CancellationToken;
+//!
+//! # async fn example() -> Result<(), Box<dyn std::error::Error>> {
+//! let home = Home::new("/var/lib/sublet");
+//! let config = Config::load(&home)?;
+//! let wallet = sublet_keys::Stored::find(&home, &config.wallet)?.open(None).await?;
+//! node::run(&home, config, wallet, CancellationToken::new(), |started| println!("API at {}", started.api)).await?;
+//! # Ok(())
+//! # }
+//! ```
+
+mod alarms;
+pub mod applications;
+pub mod backend;
+pub mod bill;
+pub mod conditions;
+pub mod config;
+pub mod doctor;
+pub mod faucet;
+pub mod http;
+pub mod identity;
+pub mod ingress;
+pub mod integrity;
+pub mod log;
+pub mod metrics;
+pub mod node;
+pub mod notify;
+pub mod precautions;
+#[cfg(feature = "aws")]
+pub mod spot_host;
+pub mod text;
+mod tls;
+mod waiting;

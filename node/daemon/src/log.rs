@@ -1,0 +1,155 @@
+//! The node's log: what `--log` asks for, on stderr. Libraries warn of each message of a peer that they do not like, so
+//! that strangers could fill a disk; here each place in a library's code may write some warnings a minute, all are
+//! counted, and the log says how many it left out.
+
+use std::{
+    collections::HashMap,
+    io::{self, IsTerminal as _},
+    sync::{
+        Mutex, PoisonError,
+        atomic::{AtomicU64, Ordering},
+    },
+    time::{Duration, Instant},
+};
+
+use sublet_market::text::is_invisible;
+use tracing::{Event, Level, Metadata, Subscriber, callsite::Identifier};
+use tracing_subscriber::{
+    EnvFilter, Layer,
+    layer::{Context, SubscriberExt as _},
+    util::SubscriberInitExt as _,
+};
+
+/// Warnings that one place in a library's code may write in [`WINDOW`].
+const LINES: u64 = 10;
+/// After this time a place may write again.
+const WINDOW: Duration = Duration::from_secs(60);
+
+static WARNINGS: AtomicU64 = AtomicU64::new(0);
+static LEFT_OUT: AtomicU64 = AtomicU64::new(0);
+
+/// Warnings and errors of libraries since the start, written or not.
+pub(crate) fn library_warnings() -> u64 {
+    WARNINGS.load(Ordering::Relaxed)
+}
+
+/// Starts the log.
+pub fn start(filter: EnvFilter) {
+    let lines = tracing_subscriber::fmt::layer()
+        .with_writer(|| Writer)
+        .with_ansi(io::stderr().is_terminal())
+        // A line that cannot be written, on a full disk say, is lost; to complain of it on stderr would be a panic.
+        .log_internal_errors(false);
+    tracing_subscriber::registry().with(filter).with(LibraryLimit::default()).with(lines).init();
+}
+
+/// Where the log goes: stderr, without characters that turn or hide what others wrote. Colours are left.
+struct Writer;
+
+impl io::Write for Writer {
+    fn write(&mut self, line: &[u8]) -> io::Result<usize> {
+        let text = String::from_utf8_lossy(line);
+        io::stderr().write_all(text.replace(is_invisible, " ").as_bytes())?;
+        Ok(line.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        io::stderr().flush()
+    }
+}
+
+/// Says once a minute how many warnings were left out, if there were any. Never returns.
+pub async fn own_up() {
+    let mut said = 0;
+    loop {
+        tokio::time::sleep(WINDOW).await;
+        let left_out = LEFT_OUT.load(Ordering::Relaxed);
+        if left_out > said {
+            tracing::warn!(
+                count = left_out - said,
+                "warnings of libraries that repeat themselves were left out"
+            );
+        }
+        said = left_out;
+    }
+}
+
+/// Lets through what is ours, what is no warning, and some of the rest.
+#[derive(Default)]
+struct LibraryLimit {
+    /// As many as there are places in the code.
+    places: Mutex<HashMap<Identifier, Place>>,
+}
+
+struct Place {
+    since: Instant,
+    lines: u64,
+}
+
+impl LibraryLimit {
+    fn allows(&self, place: &Metadata<'_>, now: Instant) -> bool {
+        if *place.level() > Level::WARN || place.target().starts_with("sublet") {
+            return true;
+        }
+        WARNINGS.fetch_add(1, Ordering::Relaxed);
+        let mut places = self.places.lock().unwrap_or_else(PoisonError::into_inner);
+        let place = places.entry(place.callsite()).or_insert(Place { since: now, lines: 0 });
+        if now.duration_since(place.since) >= WINDOW {
+            *place = Place { since: now, lines: 0 };
+        }
+        place.lines += 1;
+        let allowed = place.lines <= LINES;
+        if !allowed {
+            LEFT_OUT.fetch_add(1, Ordering::Relaxed);
+        }
+        allowed
+    }
+}
+
+impl<S: Subscriber> Layer<S> for LibraryLimit {
+    fn event_enabled(&self, event: &Event<'_>, _: Context<'_, S>) -> bool {
+        self.allows(event.metadata(), Instant::now())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use super::*;
+
+    #[derive(Clone, Default)]
+    struct Lines(Arc<Mutex<Vec<u8>>>);
+
+    impl io::Write for Lines {
+        fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+            self.0.lock().unwrap().extend_from_slice(bytes);
+            Ok(bytes.len())
+        }
+
+        fn flush(&mut self) -> io::Result<()> {
+            Ok(())
+        }
+    }
+
+    #[test]
+    fn a_library_that_repeats_itself_is_cut_short_and_nobody_else() {
+        let written = Lines::default();
+        let writer = written.clone();
+        let lines = tracing_subscriber::fmt::layer().with_ansi(false).with_writer(move || writer.clone());
+        let log = tracing_subscriber::registry().with(LibraryLimit::default()).with(lines);
+        tracing::subscriber::with_default(log, || {
+            for _ in 0..1_000 {
+                tracing::warn!(target: "libp2p_gossipsub::protocol", "a stranger's message");
+                tracing::info!(target: "libp2p_swarm", "asked for");
+                tracing::warn!(target: "sublet_p2p", "ours");
+            }
+            tracing::warn!(target: "libp2p_gossipsub::protocol", "another place");
+        });
+        let text = String::from_utf8(written.0.lock().unwrap().clone()).unwrap();
+        let count = |what: &str| text.lines().filter(|line| line.ends_with(what)).count();
+        assert_eq!(count("a stranger's message"), 10);
+        assert_eq!((count("asked for"), count("ours"), count("another place")), (1_000, 1_000, 1));
+        assert!(library_warnings() >= 1_001);
+    }
+}
