@@ -30,14 +30,19 @@ FUNCTION = r"((?:const |async )*)fn (\w+)((?:[^{;]|; \w+])*)([{;])"
 
 
 def take(release: Release) -> Surface:
-    """All library crates that the release has."""
+    """All library crates that the release has. A blanket implementation counts for each type that meets its bound."""
     surface: Surface = {}
+    blankets: list[tuple[str, str, str]] = []
     for crate in LIBRARIES:
         root = release.source / crate / "src"
         files = {module_of(file.relative_to(root)): text for file, text in rust_files(root)}
         types = set(re.findall(r"(?m)^pub (?:struct|enum) (\w+)", "".join(files.values())))
         for module, text in files.items():
             surface |= parse(crate, "::".join(public_part(module, files)), text, types)
+            blankets += re.findall(r"(?m)^impl<(\w+): (\w+)> (\w+) for \1 ", text)
+    for _, bound, implied in blankets:
+        has, gets = f" impl {bound} for ", f" impl {implied} for "
+        surface |= {item.replace(has, gets): value for item, value in surface.items() if has in item}
     return surface
 
 

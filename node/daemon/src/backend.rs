@@ -3,13 +3,14 @@
 use std::sync::Arc;
 
 use alloy_primitives::keccak256;
-use sublet_adapter::{Adapter, AdapterError, Owner};
-#[cfg(feature = "aws")]
-use sublet_adapter_aws::Aws;
+use sublet_adapter::{AdapterError, Owner, backend::Backend};
 use sublet_adapter_hypervisor::Hypervisor;
 use sublet_adapter_incus::Incus;
 
 use crate::config::{Config, ProviderConfig};
+
+#[cfg(feature = "aws")]
+use sublet_adapter_aws::Aws;
 
 /// The chain of anvil and Hardhat, and so of `sublet devnet`, where nobody pays real money for a slow machine.
 const DEVELOPMENT_CHAIN_ID: u64 = 31_337;
@@ -25,7 +26,7 @@ pub fn accel_of_new_host(flag: &str, chain_id: Option<u64>) -> &str {
 ///
 /// # Errors
 /// Settings that make no sense, with the key and a valid example.
-pub fn open(config: &ProviderConfig, owner: Owner) -> Result<Arc<dyn Adapter>, AdapterError> {
+pub fn open(config: &ProviderConfig, owner: Owner) -> Result<Arc<dyn Backend>, AdapterError> {
     #[cfg(feature = "aws")]
     if let Some(aws) = &config.aws {
         return Ok(Arc::new(Aws::new(aws.clone(), owner)?));
@@ -47,7 +48,7 @@ pub fn open(config: &ProviderConfig, owner: Owner) -> Result<Arc<dyn Adapter>, A
 ///
 /// # Errors
 /// As [`open`].
-pub fn open_for_workers(config: &Config, owner: Owner) -> Result<Option<Arc<dyn Adapter>>, AdapterError> {
+pub fn open_for_workers(config: &Config, owner: Owner) -> Result<Option<Arc<dyn Backend>>, AdapterError> {
     let Some((section, provider)) = config.orchestrator.as_ref().zip(config.provider.as_ref()) else {
         return Ok(None);
     };

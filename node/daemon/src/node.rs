@@ -4,10 +4,11 @@
 use std::{net::SocketAddr, sync::Arc, time::Duration};
 
 use alloy_primitives::B256;
-use sublet_adapter::{Adapter, AdapterError, Owner};
+use sublet_adapter::{AdapterError, Owner, backend::Backend};
 use sublet_base::home::{Home, HomeError};
-use sublet_chain as chain;
-use sublet_chain::{Chain, ChainError, ChainOptions, Cursor, Deployment, SendOptions, WatchConfig};
+use sublet_chain::{
+    self as chain, Chain, ChainError, ChainOptions, Cursor, Deployment, SendOptions, WatchConfig,
+};
 use sublet_engine::{
     Core, EngineError, anchors,
     buyer::Buyer,
@@ -21,8 +22,7 @@ use sublet_engine::{
 };
 use sublet_keys::WalletSigner;
 use sublet_market::Book;
-use sublet_p2p as p2p;
-use sublet_p2p::{Inbound, P2p, P2pConfig, P2pError, SharedBook};
+use sublet_p2p::{self as p2p, Inbound, P2p, P2pConfig, P2pError, SharedBook};
 use sublet_store::{Store, StoreError};
 use tokio::{net::TcpListener, sync::mpsc, task::JoinSet};
 use tokio_util::sync::CancellationToken;
@@ -30,8 +30,7 @@ use tokio_util::sync::CancellationToken;
 use crate::{
     alarms, backend,
     config::{Config, ConfigError, OrchestratorConfig},
-    http as api,
-    http::{ApiState, Doors, ServeError, listener, visitors::Visitors, waiting::Memory},
+    http::{self as api, ApiState, Doors, ServeError, listener, visitors::Visitors, waiting::Memory},
     identity,
     ingress::{self, IngressError},
     integrity::{self, IntegrityError},
@@ -345,7 +344,7 @@ impl Engines {
         core: &Arc<Core>,
         home: &Home,
         config: &Config,
-        adapter: Option<Arc<dyn Adapter>>,
+        adapter: Option<Arc<dyn Backend>>,
         stop: &CancellationToken,
     ) -> Self {
         let buyer = Buyer::new(Arc::clone(core), home.clone(), &config.buying(), stop.clone());
@@ -406,7 +405,7 @@ async fn make_adapter(
     config: &Config,
     owner: Owner,
     store: &Store,
-) -> Result<Option<Arc<dyn Adapter>>, NodeError> {
+) -> Result<Option<Arc<dyn Backend>>, NodeError> {
     let Some(section) = &config.provider else { return Ok(None) };
     let adapter = backend::open(section, owner)?;
     let state_dir = section.hypervisor.as_ref().map(|hypervisor| hypervisor.state_dir.as_path());

@@ -4,7 +4,7 @@
 
 use std::{future::pending, sync::Arc, time::Duration};
 
-use sublet_adapter::Adapter;
+use sublet_adapter::backend::Backend;
 use sublet_base::home::Home;
 use sublet_chain::{Chain, ChainError, ChainOptions};
 use sublet_engine::provider::OfflineGuard;
@@ -34,7 +34,7 @@ pub(crate) struct Dark<'a> {
     /// What the node before it remembers.
     pub(crate) store: &'a Store,
     /// What runs its machines, if it sells.
-    pub(crate) adapter: Option<&'a Arc<dyn Adapter>>,
+    pub(crate) adapter: Option<&'a Arc<dyn Backend>>,
 }
 
 impl Dark<'_> {

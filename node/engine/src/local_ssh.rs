@@ -7,13 +7,13 @@ use std::{
 };
 
 use alloy_primitives::B256;
-use sublet_adapter::Adapter;
+use sublet_adapter::backend::Backend;
 use sublet_market::limits::SSH_PORT;
 use tokio::{io::copy_bidirectional, net::TcpListener, task::JoinSet};
 
 /// Runs `login` with a loopback address that leads to the machine's ssh server meanwhile.
 pub(crate) async fn with_address<F: Future>(
-    adapter: &dyn Adapter,
+    adapter: &dyn Backend,
     machine: B256,
     login: impl FnOnce(SocketAddr) -> F,
 ) -> io::Result<F::Output> {
@@ -24,7 +24,7 @@ pub(crate) async fn with_address<F: Future>(
     }
 }
 
-async fn forward(listener: &TcpListener, adapter: &dyn Adapter, machine: B256) -> io::Result<Infallible> {
+async fn forward(listener: &TcpListener, adapter: &dyn Backend, machine: B256) -> io::Result<Infallible> {
     let mut connections = JoinSet::new();
     loop {
         let (mut client, _) = listener.accept().await?;

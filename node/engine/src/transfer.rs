@@ -19,7 +19,7 @@
 use std::{io, sync::Arc};
 
 use alloy_primitives::B256;
-use sublet_adapter::{Adapter, AdapterError, Connection, Parcel};
+use sublet_adapter::{AdapterError, Connection, Parcel, backend::Backend};
 use sublet_market::machine::{BundleHead, check_name};
 use tokio::io::{
     AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, DuplexStream, copy, duplex, sink, split,
@@ -118,13 +118,13 @@ async fn read_text(provider: &mut (impl AsyncRead + Unpin)) -> io::Result<String
 
 /// A snapshot, behind the files of its image where that is wanted and the backend can give them.
 async fn export(
-    adapter: &dyn Adapter,
+    adapter: &dyn Backend,
     lease: B256,
     name: &str,
     with_image: bool,
 ) -> Result<Parcel, AdapterError> {
-    let disk = adapter.export(lease, name).await?;
-    let Some(mover) = adapter.mover().filter(|_| with_image) else { return Ok(disk) };
+    let disk = adapter.capabilities().snapshot_transfer()?.export(lease, name).await?;
+    let Some(mover) = adapter.capabilities().migration.filter(|_| with_image) else { return Ok(disk) };
     let snapshot = mover.stands_on(lease).await?;
     let files = mover.export_image(lease).await?;
     let line = BundleHead { image_bytes: files.bytes, snapshot }.to_line();
@@ -134,7 +134,7 @@ async fn export(
 }
 
 /// Where snapshots of a lease's machine are handed over and taken in, as long as the connection lasts.
-pub(crate) fn counter(adapter: &Arc<dyn Adapter>, lease: B256) -> Connection {
+pub(crate) fn counter(adapter: &Arc<dyn Backend>, lease: B256) -> Connection {
     let (ours, theirs) = duplex(BUFFER_BYTES);
     let adapter = Arc::clone(adapter);
     tokio::spawn(async move {
@@ -146,11 +146,11 @@ pub(crate) fn counter(adapter: &Arc<dyn Adapter>, lease: B256) -> Connection {
     Box::new(ours)
 }
 
-async fn serve(adapter: &dyn Adapter, lease: B256, buyer: DuplexStream) -> io::Result<()> {
+async fn serve(adapter: &dyn Backend, lease: B256, buyer: DuplexStream) -> io::Result<()> {
     let (mut from, mut to) = split(buyer);
     match from.read_u8().await? {
         WHICH_IMAGE => {
-            let Some(mover) = adapter.mover() else {
+            let Some(mover) = adapter.capabilities().migration else {
                 return tell(&mut to, Err("this backend takes no images in")).await;
             };
             let image = match mover.stands_on(lease).await {
@@ -179,7 +179,11 @@ async fn serve(adapter: &dyn Adapter, lease: B256, buyer: DuplexStream) -> io::R
         }
         UPLOAD => {
             let bytes = from.read_u64().await?;
-            if let Err(error) = adapter.has_room_for(lease, bytes).await {
+            let transfer = match adapter.capabilities().snapshot_transfer() {
+                Ok(transfer) => transfer,
+                Err(error) => return tell(&mut to, Err(error)).await,
+            };
+            if let Err(error) = transfer.has_room_for(lease, bytes).await {
                 return tell(&mut to, Err(error)).await;
             }
             tell::<io::Error>(&mut to, Ok(())).await?;
@@ -192,7 +196,7 @@ async fn serve(adapter: &dyn Adapter, lease: B256, buyer: DuplexStream) -> io::R
                 copy(&mut from, &mut sink()).await
             };
             let parcel = Parcel { bytes, content: Box::new(content) };
-            let (done, carried) = tokio::join!(adapter.import(lease, parcel), carried);
+            let (done, carried) = tokio::join!(transfer.import(lease, parcel), carried);
             carried?;
             tell(&mut to, done).await
         }

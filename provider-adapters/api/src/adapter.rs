@@ -1,4 +1,4 @@
-//! The trait itself.
+//! The flat interface to a backend.
 
 use std::time::Duration;
 
@@ -11,6 +11,9 @@ use crate::{
 };
 
 /// A backend that runs one machine (or machine group) per lease.
+///
+/// Every [`Backend`](crate::backend::Backend) implements it. Write new backends against that trait: here, a caller cannot tell a
+/// missing capability from a call that has succeeded.
 ///
 /// All methods may be called concurrently, for the same lease too. A dropped future leaves a state from which the next
 /// call goes on. Time is bounded in every method.
@@ -137,15 +140,7 @@ pub trait Adapter: Send + Sync + 'static {
     /// [`ErrorKind::Permanent`](crate::ErrorKind::Permanent) when there is no such machine or no way to the port; other
     /// kinds when nothing answers there now.
     async fn connect(&self, lease: B256, port: u16) -> Result<Connection, AdapterError> {
-        let access = self.describe(lease).await?.and_then(|instance| instance.access);
-        let Some(access) = access.filter(|_| port == SSH_PORT) else {
-            let problem = format!("port {port} of lease {lease} cannot be reached from here");
-            return Err(AdapterError::permanent(
-                problem,
-                "check the lease id; this backend forwards ssh only",
-            ));
-        };
-        connect(lease, port, (access.host.as_str(), access.port)).await
+        connect_ssh(self.describe(lease).await?, lease, port).await
     }
 
     /// Connects to a UDP port of the machine that its manifest opens; [`Datagrams`](crate::Datagrams) come and go over the
@@ -320,4 +315,18 @@ pub trait Adapter: Send + Sync + 'static {
 fn no_parcels(what: &str) -> AdapterError {
     let problem = format!("this backend neither hands over nor takes in {what}");
     AdapterError::permanent(problem, "copy what matters with `sublet lease cp`")
+}
+
+/// Reaches ssh where tenants do, and refuses other ports.
+pub(crate) async fn connect_ssh(
+    instance: Option<Instance>,
+    lease: B256,
+    port: u16,
+) -> Result<Connection, AdapterError> {
+    let access = instance.and_then(|instance| instance.access);
+    let Some(access) = access.filter(|_| port == SSH_PORT) else {
+        let problem = format!("port {port} of lease {lease} cannot be reached from here");
+        return Err(AdapterError::permanent(problem, "check the lease id; this backend forwards ssh only"));
+    };
+    connect(lease, port, (access.host.as_str(), access.port)).await
 }

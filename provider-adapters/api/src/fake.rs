@@ -1,19 +1,24 @@
-//! A backend in memory, for unit tests of everything that stands on [`Adapter`]. It keeps every rule of the
+//! A backend in memory, for unit tests of everything that stands on [`Backend`]. It keeps every rule of the
 //! [conformance suite](crate::conformance), but its machines are entries in a map.
 //!
 //! A [`FakeHost`] plays the computer and outlives the [`FakeAdapter`]s that are opened on it, as a real host
 //! outlives the node's process. Tests hold it to look behind the adapter, end a machine, or order the next
 //! call to fail.
 
-use std::collections::{BTreeMap, VecDeque};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::{
+    collections::{BTreeMap, VecDeque},
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+};
 
 use alloy_primitives::{B256, keccak256};
 use async_trait::async_trait;
 use sublet_market::{Access, Manifest, Resources, Spec};
 
 use crate::{
-    Adapter, AdapterError, Instance, InstanceState, KeptDisk, LeaseOrder, Owner, conformance::OWNER,
+    AdapterError, Connection, Instance, InstanceState, KeptDisk, LeaseOrder, Owner,
+    adapter::connect_ssh,
+    backend::{Backend, Capabilities, KeptDisks},
+    conformance::OWNER,
 };
 
 /// The image that a fake host has unless told otherwise.
@@ -92,7 +97,7 @@ impl FakeHost {
     }
 }
 
-/// An [`Adapter`] over a [`FakeHost`].
+/// A [`Backend`] over a [`FakeHost`].
 #[derive(Debug, Clone)]
 pub struct FakeAdapter {
     host: FakeHost,
@@ -219,16 +224,19 @@ fn fake_access(lease: B256, serial: u64) -> Access {
 }
 
 #[async_trait]
-impl Adapter for FakeAdapter {
+impl Backend for FakeAdapter {
     fn kind(&self) -> &'static str {
         "fake"
     }
 
-    fn traits(&self) -> Vec<String> {
-        let mut traits = vec!["adapter=fake".to_owned(), "arch=x86_64".to_owned()];
+    fn facts(&self, _largest: Option<&Resources>) -> Vec<String> {
+        let mut traits = vec!["arch=x86_64".to_owned()];
         traits.extend(self.host.lock().images.iter().map(|image| format!("image={image}")));
-        traits.sort();
         traits
+    }
+
+    fn capabilities(&self) -> Capabilities<'_> {
+        Capabilities { kept_disks: Some(self), ..Capabilities::default() }
     }
 
     async fn check(&self) -> Result<(), AdapterError> {
@@ -298,10 +306,13 @@ impl Adapter for FakeAdapter {
         Ok(())
     }
 
-    fn keeps_disks(&self) -> bool {
-        true
+    async fn connect(&self, lease: B256, port: u16) -> Result<Connection, AdapterError> {
+        connect_ssh(self.describe(lease).await?, lease, port).await
     }
+}
 
+#[async_trait]
+impl KeptDisks for FakeAdapter {
     async fn retire(&self, lease: B256) -> Result<(), AdapterError> {
         let mut host = self.host.lock();
         if host.machine(lease, self.owner).is_some()

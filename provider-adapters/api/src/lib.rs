@@ -1,11 +1,20 @@
 //! The interface between a provider's node and the backend that runs its machines.
 //!
-//! The node's engine is level-triggered: each pass compares what the chain and the clock ask for with what an
-//! [`Adapter`] says is there, and calls the adapter until both agree. So everything in the trait is
-//! idempotent by lease id, nothing depends on what a process remembers, and every error says by its
-//! [`ErrorKind`] whether another pass can help.
+//! ```
+//! use sublet_adapter::{FakeAdapter, backend::{Backend, offer_traits}};
 //!
-//! - [`Adapter`], [`LeaseOrder`], [`Instance`]: the interface, its inputs and outputs;
+//! let backend = FakeAdapter::new(Default::default());
+//! assert!(offer_traits(&backend, None).contains(&"adapter=fake".to_owned()));
+//! assert!(backend.capabilities().kept_disks.is_some());
+//! assert!(backend.capabilities().snapshots().is_err());
+//! ```
+//!
+//! The node's engine is level-triggered: each pass compares what the chain and the clock ask for with what the backend
+//! reports, and calls it until both agree. So every call is idempotent by lease id, nothing depends on what a process
+//! remembers, and every error says by its [`ErrorKind`] whether another pass can help.
+//!
+//! - [`backend`], [`LeaseOrder`], [`Instance`]: the interface, its inputs and outputs;
+//! - [`Adapter`]: the same interface as one flat trait;
 //! - [`Owner`]: whose machines an adapter sees, given to it when it is made;
 //! - [`Mover`], [`LiveMover`]: machines that leave for other hosts, where a backend can do that;
 //! - [`AdapterError`]: whose fault it is, and the remedy;
@@ -15,6 +24,7 @@
 //! - [`fake`]: a backend in memory, for tests of everything above the trait.
 
 mod adapter;
+mod compatibility;
 mod datagrams;
 mod error;
 mod live;
@@ -22,6 +32,7 @@ mod mover;
 mod owner;
 mod types;
 
+pub mod backend;
 pub mod conformance;
 pub mod fake;
 pub mod support;

@@ -1,17 +1,15 @@
-//! The adapter trait over a [`Region`].
+//! The backend's operations in one [`Region`].
 
-use std::io::ErrorKind;
-use std::time::Duration;
+use std::{io::ErrorKind, time::Duration};
 
 use alloy_primitives::B256;
-use async_trait::async_trait;
 use futures::{join, try_join};
-use sublet_adapter::{
-    Adapter, AdapterError, Connection, Instance, KeptDisk, LeaseOrder, support::console_tail,
-};
+use sublet_adapter::{AdapterError, Connection, Instance, LeaseOrder, support::console_tail};
 use sublet_market::{Manifest, Resources, Spec, Usage, limits::SSH_PORT};
-use tokio::net::TcpStream;
-use tokio::time::{Instant, timeout};
+use tokio::{
+    net::TcpStream,
+    time::{Instant, timeout},
+};
 
 use crate::{
     capacity,
@@ -23,20 +21,15 @@ use crate::{
 /// How long a machine may take to answer a connection.
 const CONNECT_WITHIN: Duration = Duration::from_secs(10);
 
-#[async_trait]
-impl Adapter for Region {
-    fn kind(&self) -> &'static str {
-        "aws"
-    }
-
-    fn traits(&self) -> Vec<String> {
+impl Region {
+    pub(crate) fn traits(&self) -> Vec<String> {
         let mut traits = self.config().facts();
         traits.extend(self.architecture.get().map(|architecture| format!("arch={architecture}")));
         traits.sort();
         traits
     }
 
-    async fn check(&self) -> Result<(), AdapterError> {
+    pub(crate) async fn check(&self) -> Result<(), AdapterError> {
         let architecture = self.ec2.check().await?;
         self.architecture.get_or_init(|| architecture);
         if self.config().stop_role_arn.is_none() {
@@ -49,17 +42,17 @@ impl Adapter for Region {
         self.all().await.map(drop)
     }
 
-    async fn capacity(&self) -> Result<Resources, AdapterError> {
+    pub(crate) async fn capacity(&self) -> Result<Resources, AdapterError> {
         Ok(capacity::capacity(self.config(), &self.others.hold()))
     }
 
-    async fn validate(&self, spec: &Spec, manifest: &Manifest) -> Result<(), AdapterError> {
+    pub(crate) async fn validate(&self, spec: &Spec, manifest: &Manifest) -> Result<(), AdapterError> {
         capacity::fit_spec(self.config(), spec, manifest)
     }
 
     /// Instances cost money from their first minute, which is lost if the settlement is undone; otherwise it is a minute that the
     /// tenant does not wait.
-    async fn prepare(&self, order: &LeaseOrder) -> Result<(), AdapterError> {
+    pub(crate) async fn prepare(&self, order: &LeaseOrder) -> Result<(), AdapterError> {
         // A group that others have made is open from the start, and a kept disk is not touched before it is paid for.
         if !self.ec2.has_own_groups() || order.manifest.disk_of.is_some() {
             return Ok(());
@@ -68,7 +61,7 @@ impl Adapter for Region {
         self.begin(order).await.map(drop)
     }
 
-    async fn provision(&self, order: &LeaseOrder) -> Result<Instance, AdapterError> {
+    pub(crate) async fn provision(&self, order: &LeaseOrder) -> Result<Instance, AdapterError> {
         let deadline = Instant::now() + self.config().boot_timeout;
         let _turn = self.locks.lock(order.lease).await;
         let Begun { id, door } = self.begin(order).await?;
@@ -83,7 +76,7 @@ impl Adapter for Region {
         Ok(instance)
     }
 
-    async fn resume(&self, lease: B256) -> Result<Instance, AdapterError> {
+    pub(crate) async fn resume(&self, lease: B256) -> Result<Instance, AdapterError> {
         let deadline = Instant::now() + self.config().boot_timeout;
         let _turn = self.locks.lock(lease).await;
         let Some(machine) = self.ec2.of_lease(lease).await?.into_iter().next() else {
@@ -96,18 +89,18 @@ impl Adapter for Region {
         self.bring_up(lease, &machine.id, deadline).await
     }
 
-    async fn describe(&self, lease: B256) -> Result<Option<Instance>, AdapterError> {
+    pub(crate) async fn describe(&self, lease: B256) -> Result<Option<Instance>, AdapterError> {
         let machines = self.ec2.of_lease(lease).await?;
         Ok(machines.first().map(|machine| machine.instance(self.config().ready)))
     }
 
-    async fn list(&self) -> Result<Vec<Instance>, AdapterError> {
+    pub(crate) async fn list(&self) -> Result<Vec<Instance>, AdapterError> {
         let machines = self.all().await?;
         let own = machines.iter().filter(|machine| machine.owner == Some(self.ec2.owner));
         Ok(own.map(|machine| machine.instance(self.config().ready)).collect())
     }
 
-    async fn logs(&self, lease: B256, lines: usize) -> Result<Vec<String>, AdapterError> {
+    pub(crate) async fn logs(&self, lease: B256, lines: usize) -> Result<Vec<String>, AdapterError> {
         let Some(machine) = self.ec2.of_lease(lease).await?.into_iter().next() else {
             let problem = format!("there is no machine for lease {lease}");
             return Err(AdapterError::permanent(problem, "check the lease id"));
@@ -115,12 +108,12 @@ impl Adapter for Region {
         Ok(console_tail(&self.ec2.console(&machine.id).await?, lines))
     }
 
-    async fn leaving(&self) -> Result<Vec<(B256, String)>, AdapterError> {
+    pub(crate) async fn leaving(&self) -> Result<Vec<(B256, String)>, AdapterError> {
         let (taken_back, exceeded) = join!(self.taken_back(), self.over_allowance());
         Ok([taken_back?, exceeded].concat())
     }
 
-    async fn connect(&self, lease: B256, port: u16) -> Result<Connection, AdapterError> {
+    pub(crate) async fn connect(&self, lease: B256, port: u16) -> Result<Connection, AdapterError> {
         let machine = self.ec2.of_lease(lease).await?.into_iter().next();
         let Some(access) = machine.and_then(|machine| machine.access()) else {
             let problem = format!("lease {lease} has no machine with an address");
@@ -137,11 +130,11 @@ impl Adapter for Region {
         }
     }
 
-    async fn usage(&self, lease: B256) -> Result<Usage, AdapterError> {
+    pub(crate) async fn usage(&self, lease: B256) -> Result<Usage, AdapterError> {
         self.counted(lease).await
     }
 
-    async fn stop_after(&self, lease: B256, left: Duration) -> Result<(), AdapterError> {
+    pub(crate) async fn stop_after(&self, lease: B256, left: Duration) -> Result<(), AdapterError> {
         if self.config().stop_role_arn.is_none() {
             return Ok(());
         }
@@ -150,7 +143,7 @@ impl Adapter for Region {
         if machines.is_empty() { Ok(()) } else { self.ec2.stop_later(lease, &machines, left).await }
     }
 
-    async fn stop(&self, lease: B256) -> Result<(), AdapterError> {
+    pub(crate) async fn stop(&self, lease: B256) -> Result<(), AdapterError> {
         let _turn = self.locks.lock(lease).await;
         let deadline = Instant::now() + self.config().stop_timeout;
         let mut pauses = Pauses::default();
@@ -175,20 +168,17 @@ impl Adapter for Region {
         }
     }
 
-    async fn deprovision(&self, lease: B256) -> Result<(), AdapterError> {
+    pub(crate) async fn deprovision(&self, lease: B256) -> Result<(), AdapterError> {
         let _turn = self.locks.lock(lease).await;
         self.remove_machine(lease).await?;
         self.forget_disk(lease).await
     }
 
-    fn keeps_disks(&self) -> bool {
+    pub(crate) fn keeps_disks(&self) -> bool {
         self.config().keep_disks
     }
 
-    async fn retire(&self, lease: B256) -> Result<(), AdapterError> {
-        if !self.keeps_disks() {
-            return self.deprovision(lease).await;
-        }
+    pub(crate) async fn retire(&self, lease: B256) -> Result<(), AdapterError> {
         // What is still in the machine's memory gets to its disk. A spot instance is taken as it is.
         let machine = self.ec2.of_lease(lease).await?.into_iter().next();
         if machine.is_some_and(|machine| !machine.spot) {
@@ -197,9 +187,5 @@ impl Adapter for Region {
         let _turn = self.locks.lock(lease).await;
         self.keep_disk(lease).await?;
         self.remove_machine(lease).await
-    }
-
-    async fn kept(&self) -> Result<Vec<KeptDisk>, AdapterError> {
-        self.kept_disks().await
     }
 }

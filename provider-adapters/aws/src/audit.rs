@@ -9,7 +9,7 @@ use alloy_primitives::B256;
 use aws_sdk_ec2::types::{Filter, Tag};
 use futures::future::try_join_all;
 use serde::Serialize;
-use sublet_adapter::{Adapter as _, AdapterError};
+use sublet_adapter::AdapterError;
 
 use crate::{aws::Aws, error::Failure, region::Region, tags};
 

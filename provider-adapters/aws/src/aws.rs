@@ -3,13 +3,15 @@
 //! A lease's machine is in one region, which its tags there tell; nothing is remembered here. A new one goes where the
 //! offer said, and otherwise to the first region that can have it.
 
-use std::sync::Arc;
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
 use alloy_primitives::B256;
 use async_trait::async_trait;
 use futures::future::try_join_all;
-use sublet_adapter::{Adapter, AdapterError, Connection, Instance, KeptDisk, LeaseOrder, Owner, Ware};
+use sublet_adapter::{
+    AdapterError, Connection, Instance, KeptDisk, LeaseOrder, Owner, Ware,
+    backend::{Backend, Capabilities, Catalog, Interruptions, KeptDisks, Meter, PreBoot, Watchdog},
+};
 use sublet_market::{Manifest, Resources, Spec, Traits, Usage};
 
 use crate::{
@@ -29,7 +31,7 @@ pub struct Aws {
 }
 
 impl Aws {
-    /// An adapter with these settings for the machines of `owner`. AWS is asked by [`Adapter::check`], not here.
+    /// An adapter with these settings for the machines of `owner`. AWS is asked by [`Backend::check`], not here.
     ///
     /// # Errors
     /// [`AdapterError::Configuration`] when the settings cannot be right.
@@ -101,30 +103,40 @@ fn no_region() -> AdapterError {
 }
 
 #[async_trait]
-impl Adapter for Aws {
+impl Backend for Aws {
     fn kind(&self) -> &'static str {
         "aws"
     }
 
-    fn traits(&self) -> Vec<String> {
+    fn facts(&self, largest: Option<&Resources>) -> Vec<String> {
         let mut traits: Vec<String> = self.regions.iter().flat_map(Region::traits).collect();
         // Such an offer may be served by any type, so it promises the lowest baseline.
         let baselines = self.regions.iter().filter_map(|region| region.ec2.baselines.get());
         traits.extend(baselines.flat_map(|types| types.values()).min().map(|lowest| lowest.to_trait()));
         traits.sort();
         traits.dedup();
-        traits
-    }
-
-    /// A lease gets one region and one type. An offer that stated several would match bids that require another.
-    fn traits_for(&self, _largest: &Resources) -> Vec<String> {
-        let mut traits = self.traits();
+        if largest.is_none() {
+            return traits;
+        }
+        // A lease gets one region and one type. An offer that stated several would match bids that require another.
         for key in ["region=", "instance-type="] {
             if traits.iter().filter(|one| one.starts_with(key)).count() > 1 {
                 traits.retain(|one| !one.starts_with(key));
             }
         }
         traits
+    }
+
+    fn capabilities(&self) -> Capabilities<'_> {
+        let mut can = Capabilities::default();
+        can.catalog = Some(self);
+        can.pre_boot = Some(self);
+        can.watchdog =
+            self.regions.iter().any(|region| region.config().stop_role_arn.is_some()).then_some(self);
+        can.interruptions = Some(self);
+        can.meter = Some(self);
+        can.kept_disks = self.regions.iter().all(Region::keeps_disks).then_some(self);
+        can
     }
 
     async fn check(&self) -> Result<(), AdapterError> {
@@ -139,14 +151,6 @@ impl Adapter for Aws {
         Ok(sum)
     }
 
-    async fn wares(&self) -> Result<Vec<Ware>, AdapterError> {
-        self.listings().await?.into_iter().map(Listing::ware).collect()
-    }
-
-    async fn leaving(&self) -> Result<Vec<(B256, String)>, AdapterError> {
-        Ok(try_join_all(self.regions.iter().map(Region::leaving)).await?.concat())
-    }
-
     async fn validate(&self, spec: &Spec, manifest: &Manifest) -> Result<(), AdapterError> {
         let mut refused = no_region();
         for region in self.promised(&spec.traits) {
@@ -158,12 +162,8 @@ impl Adapter for Aws {
         Err(refused)
     }
 
-    async fn prepare(&self, order: &LeaseOrder) -> Result<(), AdapterError> {
-        self.place(order).await?.prepare(order).await
-    }
-
     async fn provision(&self, order: &LeaseOrder) -> Result<Instance, AdapterError> {
-        self.place(order).await?.provision(order).await
+        Box::pin(self.place(order).await?.provision(order)).await
     }
 
     async fn resume(&self, lease: B256) -> Result<Instance, AdapterError> {
@@ -188,14 +188,6 @@ impl Adapter for Aws {
         self.home(lease).await?.connect(lease, port).await
     }
 
-    async fn usage(&self, lease: B256) -> Result<Usage, AdapterError> {
-        self.home(lease).await?.usage(lease).await
-    }
-
-    async fn stop_after(&self, lease: B256, left: Duration) -> Result<(), AdapterError> {
-        self.home(lease).await?.stop_after(lease, left).await
-    }
-
     async fn stop(&self, lease: B256) -> Result<(), AdapterError> {
         try_join_all(self.regions.iter().map(|region| region.stop(lease))).await.map(drop)
     }
@@ -203,17 +195,51 @@ impl Adapter for Aws {
     async fn deprovision(&self, lease: B256) -> Result<(), AdapterError> {
         try_join_all(self.regions.iter().map(|region| region.deprovision(lease))).await.map(drop)
     }
+}
 
-    fn keeps_disks(&self) -> bool {
-        self.regions.iter().all(Region::keeps_disks)
+#[async_trait]
+impl Catalog for Aws {
+    async fn wares(&self) -> Result<Vec<Ware>, AdapterError> {
+        self.listings().await?.into_iter().map(Listing::ware).collect()
     }
+}
 
+#[async_trait]
+impl PreBoot for Aws {
+    async fn prepare(&self, order: &LeaseOrder) -> Result<(), AdapterError> {
+        self.place(order).await?.prepare(order).await
+    }
+}
+
+#[async_trait]
+impl Watchdog for Aws {
+    async fn stop_after(&self, lease: B256, left: Duration) -> Result<(), AdapterError> {
+        self.home(lease).await?.stop_after(lease, left).await
+    }
+}
+
+#[async_trait]
+impl Interruptions for Aws {
+    async fn leaving(&self) -> Result<Vec<(B256, String)>, AdapterError> {
+        Ok(try_join_all(self.regions.iter().map(Region::leaving)).await?.concat())
+    }
+}
+
+#[async_trait]
+impl Meter for Aws {
+    async fn usage(&self, lease: B256) -> Result<Usage, AdapterError> {
+        self.home(lease).await?.usage(lease).await
+    }
+}
+
+#[async_trait]
+impl KeptDisks for Aws {
     async fn retire(&self, lease: B256) -> Result<(), AdapterError> {
         try_join_all(self.regions.iter().map(|region| region.retire(lease))).await.map(drop)
     }
 
     async fn kept(&self) -> Result<Vec<KeptDisk>, AdapterError> {
-        let mut disks = try_join_all(self.regions.iter().map(Region::kept)).await?.concat();
+        let mut disks = try_join_all(self.regions.iter().map(Region::kept_disks)).await?.concat();
         disks.sort();
         Ok(disks)
     }

@@ -3,21 +3,24 @@
 //! Calls that change something run as tasks of their own, so a caller who gives up does not leave half a step
 //! behind, and take turns by lease. Calls that look take no turn: they answer while a machine boots.
 
-use std::future::Future;
-use std::sync::{Arc, Once};
-use std::time::Duration;
+mod capabilities;
+
+use std::{
+    future::Future,
+    sync::{Arc, Once},
+};
 
 use alloy_primitives::B256;
 use async_trait::async_trait;
 use sublet_adapter::{
-    Adapter, AdapterError, Connection, Finding, Instance, InstanceState, KeptDisk, LeaseOrder, Mover, Owner,
-    Parcel, support::LeaseLocks,
+    AdapterError, Connection, Instance, InstanceState, LeaseOrder, Owner,
+    backend::{Backend, Capabilities},
+    support::LeaseLocks,
 };
 use sublet_base::failpoint;
 use sublet_market::{
-    Manifest, Resources, Snapshot, SnapshotAction, Spec, Usage,
+    Manifest, Resources, Spec,
     manifest::{ANY_IMAGE, is_own},
-    traits::{LIVE, TAKES_BUILDS},
 };
 use tokio::sync::{Mutex, OnceCell, Semaphore};
 
@@ -26,7 +29,6 @@ use crate::{
     arch::Arch,
     capacity,
     config::{Accel, HypervisorConfig},
-    examine::examine_host,
     gpu, host, image, keeper, limits, own,
     reach::Way,
     shared::{Shared, joined},
@@ -41,7 +43,7 @@ pub struct Hypervisor {
 }
 
 impl Hypervisor {
-    /// An adapter with these settings for the machines of `owner`. The host is looked at by [`Adapter::check`], not here.
+    /// An adapter with these settings for the machines of `owner`. The host is looked at by [`Backend::check`], not here.
     ///
     /// # Errors
     /// [`AdapterError::Configuration`] when the settings cannot be right.
@@ -89,52 +91,52 @@ impl Hypervisor {
 }
 
 #[async_trait]
-impl Adapter for Hypervisor {
+impl Backend for Hypervisor {
     fn kind(&self) -> &'static str {
         "hypervisor"
     }
 
-    fn traits(&self) -> Vec<String> {
-        let mut traits = vec!["adapter=hypervisor".to_owned(), format!("arch={}", Arch::here().as_str())];
+    fn facts(&self, largest: Option<&Resources>) -> Vec<String> {
+        let mut traits = vec![format!("arch={}", Arch::here().as_str())];
         traits.extend(gpu::traits(&self.shared.config.gpu));
         traits.push(format!("net={}", self.shared.config.network.offered()));
         traits.push(format!("overcommit={}", self.shared.config.overcommit));
-        traits.push(format!("snapshots={}", self.shared.config.snapshots));
-        traits.push(format!("snapshot_gib={}", self.shared.config.snapshot_gib));
         traits.extend(self.shared.accel.get().map(|accel| format!("accel={accel}")));
         traits
             .extend(image::names(&self.shared.config.images_dir).iter().map(|name| format!("image={name}")));
         traits.extend(self.shared.config.buyers_images.is_some().then(|| ANY_IMAGE.to_owned()));
-        traits.extend(self.shared.live_kind.get().map(|kind| format!("{LIVE}={kind}")));
-        traits.push(TAKES_BUILDS.to_owned());
-        traits.sort();
-        traits
-    }
-
-    fn traits_for(&self, largest: &Resources) -> Vec<String> {
+        let Some(largest) = largest else { return traits };
         let is_too_large = |name: &str| {
             let image = image::load(&self.shared.config.images_dir, name);
             image.is_ok_and(|image| {
                 image.min_memory_mib > largest.memory_mib || image.min_disk_gib > largest.disk_gib
             })
         };
-        let mut traits = self.traits();
         traits.retain(|one| !one.strip_prefix("image=").is_some_and(is_too_large));
         traits
     }
 
-    async fn image_revision(&self, image: &str) -> Result<String, AdapterError> {
-        let Shared { config, host_identity, accel, .. } = &*self.shared;
-        let host = host_identity.get_or_try_init(|| accel::host_identity(config)).await?;
-        Ok(format!("{host}, {:?}\n{}", accel.get(), image::revision(&config.images_dir, image)?))
+    fn capabilities(&self) -> Capabilities<'_> {
+        let mut can = Capabilities::default();
+        can.image_revisions = Some(self);
+        can.diagnostics = Some(self);
+        can.pre_boot = Some(self);
+        can.watchdog = Some(self);
+        can.migration = Some(self);
+        can.udp = Some(self);
+        can.console = Some(self);
+        can.isolation = Some(self);
+        can.meter = Some(self);
+        can.bulk_meter = Some(self);
+        can.snapshots = Some(self);
+        can.snapshot_transfer = Some(self);
+        can.kept_disks = Some(self);
+        can.free_space = Some(self);
+        can
     }
 
     async fn check(&self) -> Result<(), AdapterError> {
         self.to_the_end(|shared| async move { shared.check().await }).await
-    }
-
-    async fn examine(&self) -> Vec<Finding> {
-        examine_host(&self.shared.config).await.findings
     }
 
     async fn capacity(&self) -> Result<Resources, AdapterError> {
@@ -148,11 +150,6 @@ impl Adapter for Hypervisor {
         // The machine has what was loaded for it under its disk, and nobody else may have it.
         let disks = if is_own(&manifest.image) { 2 } else { 1 };
         capacity::check_space(&space, self.shared.config.overcommit, total.disk_gib.saturating_mul(disks))
-    }
-
-    async fn prepare(&self, order: &LeaseOrder) -> Result<(), AdapterError> {
-        let order = order.clone();
-        self.to_the_end(|shared| async move { shared.prepare(order).await }).await
     }
 
     async fn provision(&self, order: &LeaseOrder) -> Result<Instance, AdapterError> {
@@ -203,74 +200,12 @@ impl Adapter for Hypervisor {
         self.shared.connect(lease, Way::Tcp, port).await
     }
 
-    async fn connect_udp(&self, lease: B256, port: u16) -> Result<Connection, AdapterError> {
-        self.shared.connect(lease, Way::Udp, port).await
-    }
-
-    async fn usage(&self, lease: B256) -> Result<Usage, AdapterError> {
-        self.shared.usage(lease).await
-    }
-
-    async fn usages(&self) -> Result<Vec<(B256, Usage)>, AdapterError> {
-        self.shared.usages().await
-    }
-
-    async fn isolate(&self, lease: B256, isolated: bool) -> Result<(), AdapterError> {
-        self.to_the_end(move |shared| async move { shared.isolate(lease, isolated).await }).await
-    }
-
-    async fn stop_after(&self, lease: B256, left: Duration) -> Result<(), AdapterError> {
-        let note = move |state: &StateDir| keeper::stop_after(&state.lease_dir(lease), left);
-        self.shared.blocking("note when a machine is to stop", note).await
-    }
-
     async fn stop(&self, lease: B256) -> Result<(), AdapterError> {
         self.to_the_end(|shared| async move { shared.stop(lease).await }).await
     }
 
-    async fn console(&self, lease: B256) -> Result<Connection, AdapterError> {
-        self.shared.console(lease).await
-    }
-
-    async fn snapshots(&self, lease: B256, action: SnapshotAction) -> Result<Vec<Snapshot>, AdapterError> {
-        self.to_the_end(|shared| async move { shared.snapshots(lease, action).await }).await
-    }
-
-    async fn export(&self, lease: B256, name: &str) -> Result<Parcel, AdapterError> {
-        self.shared.export(lease, name).await
-    }
-
-    async fn has_room_for(&self, lease: B256, bytes: u64) -> Result<(), AdapterError> {
-        self.shared.has_room_for(lease, bytes).await
-    }
-
-    async fn import(&self, lease: B256, parcel: Parcel) -> Result<(), AdapterError> {
-        self.shared.import(lease, parcel).await
-    }
-
-    fn mover(&self) -> Option<&dyn Mover> {
-        Some(self)
-    }
-
     async fn deprovision(&self, lease: B256) -> Result<(), AdapterError> {
         self.to_the_end(|shared| async move { shared.deprovision(lease).await }).await
-    }
-
-    fn keeps_disks(&self) -> bool {
-        true
-    }
-
-    async fn retire(&self, lease: B256) -> Result<(), AdapterError> {
-        self.to_the_end(|shared| async move { shared.retire(lease).await }).await
-    }
-
-    async fn kept(&self) -> Result<Vec<KeptDisk>, AdapterError> {
-        self.shared.kept().await
-    }
-
-    async fn is_out_of_space(&self) -> Result<bool, AdapterError> {
-        let space = self.shared.space().await?;
-        Ok(space.is_some_and(|space| capacity::check_disk(Some(space.free)).is_err()))
     }
 }
 

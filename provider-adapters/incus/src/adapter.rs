@@ -3,6 +3,8 @@
 //! Calls that change a lease's machine take turns within this process; between processes, the instance's name does. Nothing
 //! needs to come to its end: whatever a dropped call has begun is found by its keys.
 
+mod capabilities;
+
 use std::{
     collections::BTreeMap,
     sync::{Mutex as Lock, PoisonError},
@@ -14,10 +16,11 @@ use async_trait::async_trait;
 use reqwest::{Method, StatusCode};
 use serde_json::{Value, json};
 use sublet_adapter::{
-    Adapter, AdapterError, Connection, Instance, KeptDisk, LeaseOrder, Owner,
+    AdapterError, Connection, Instance, LeaseOrder, Owner,
+    backend::{Backend, Capabilities},
     support::{LeaseLocks, check_room, console_tail},
 };
-use sublet_market::{Manifest, Resources, Snapshot, SnapshotAction, Spec, Usage};
+use sublet_market::{Manifest, Resources, Spec};
 use tokio::{
     sync::{Mutex, OnceCell},
     time::{Instant, sleep, timeout_at},
@@ -58,7 +61,7 @@ pub struct Incus {
 }
 
 impl Incus {
-    /// An adapter with these settings for the machines of `owner`. The server is asked by [`Adapter::check`], not here.
+    /// An adapter with these settings for the machines of `owner`. The server is asked by [`Backend::check`], not here.
     ///
     /// # Errors
     /// [`AdapterError::Configuration`] when the settings cannot be right.
@@ -71,7 +74,7 @@ impl Incus {
         Ok(Self { client, config, owner, locks, consoles, room, addresses, server, images, noted })
     }
 
-    /// Creates the network of the leases if it is missing, and applies its rules. [`Adapter::check`] does the same, but with a
+    /// Creates the network of the leases if it is missing, and applies its rules. [`Backend::check`] does the same, but with a
     /// restricted certificate it can only verify that this was done.
     ///
     /// # Errors
@@ -255,15 +258,14 @@ impl Incus {
 }
 
 #[async_trait]
-impl Adapter for Incus {
+impl Backend for Incus {
     fn kind(&self) -> &'static str {
         "incus"
     }
 
-    fn traits(&self) -> Vec<String> {
+    fn facts(&self, _largest: Option<&Resources>) -> Vec<String> {
         let net = if self.config.internet { "net=internet" } else { "net=none" };
-        let snapshots = format!("snapshots={}", self.config.snapshots);
-        let mut traits = vec!["adapter=incus".to_owned(), net.to_owned(), snapshots];
+        let mut traits = vec![net.to_owned()];
         if let Some((Kind { architecture, .. }, Images { is_vm, .. })) =
             self.server.get().zip(self.images.get())
         {
@@ -271,12 +273,18 @@ impl Adapter for Incus {
             traits.extend([isolation.to_owned(), format!("arch={architecture}")]);
         }
         traits.extend(self.config.images.keys().map(|name| format!("image={name}")));
-        traits.sort();
         traits
     }
 
-    async fn image_revision(&self, image: &str) -> Result<String, AdapterError> {
-        crate::images::fingerprint(&self.client, &self.config, image).await
+    fn capabilities(&self) -> Capabilities<'_> {
+        let mut can = Capabilities::default();
+        can.image_revisions = Some(self);
+        can.console = Some(self);
+        can.meter = Some(self);
+        can.bulk_meter = Some(self);
+        can.snapshots = Some(self);
+        can.kept_disks = Some(self);
+        can
     }
 
     async fn check(&self) -> Result<(), AdapterError> {
@@ -352,17 +360,6 @@ impl Adapter for Incus {
         self.reach(&self.known(lease).await?, port).await
     }
 
-    async fn usage(&self, lease: B256) -> Result<Usage, AdapterError> {
-        Ok(self.known(lease).await?.usage())
-    }
-
-    async fn usages(&self) -> Result<Vec<(B256, Usage)>, AdapterError> {
-        let mut entries = self.all().await?;
-        entries.retain(|entry| entry.owner() == Some(self.owner));
-        self.note_usage(&entries).await;
-        Ok(entries.iter().filter_map(|entry| Some((entry.lease()?, entry.usage()))).collect())
-    }
-
     async fn stop(&self, lease: B256) -> Result<(), AdapterError> {
         let _turn = self.locks.lock(lease).await;
         let Some(entry) = self.ours(lease).await? else { return Ok(()) };
@@ -382,25 +379,5 @@ impl Adapter for Incus {
             Err(failure) if failure.status == Some(StatusCode::NOT_FOUND) => Ok(()),
             done => Ok(done?),
         }
-    }
-
-    async fn console(&self, lease: B256) -> Result<Connection, AdapterError> {
-        self.open_console(lease).await
-    }
-
-    async fn snapshots(&self, lease: B256, action: SnapshotAction) -> Result<Vec<Snapshot>, AdapterError> {
-        self.change_snapshots(lease, action).await
-    }
-
-    fn keeps_disks(&self) -> bool {
-        true
-    }
-
-    async fn retire(&self, lease: B256) -> Result<(), AdapterError> {
-        self.keep_disk(lease).await
-    }
-
-    async fn kept(&self) -> Result<Vec<KeptDisk>, AdapterError> {
-        self.kept_disks().await
     }
 }

@@ -13,7 +13,7 @@ use nix::{
     sys::signal::{Signal, kill},
     unistd::Pid,
 };
-use sublet_adapter::{Adapter, AdapterError, Instance};
+use sublet_adapter::{AdapterError, Instance, backend::Backend};
 use sublet_api::{
     client::{ApiClient, ClientError},
     types::Status,
@@ -227,7 +227,7 @@ impl NodeProcess {
     }
 
     /// That of what it sells, and that of the workers of an application, as far as it has them.
-    fn adapters(&self) -> Vec<Arc<dyn Adapter>> {
+    fn adapters(&self) -> Vec<Arc<dyn Backend>> {
         let Ok(config) = Config::load(&self.home) else { return Vec::new() };
         let Ok(owner) = identity::owner(&self.home, &config) else { return Vec::new() };
         let sells = config.provider.as_ref().and_then(|provider| backend::open(provider, owner).ok());

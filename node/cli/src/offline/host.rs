@@ -3,7 +3,7 @@
 use alloy_primitives::B256;
 use anyhow::Context as _;
 use serde_json::json;
-use sublet_adapter::{Connection, Finding};
+use sublet_adapter::{Connection, Finding, backend::examine};
 use sublet_adapter_hypervisor::examine_host;
 use sublet_daemon::{backend, config::Config, identity};
 
@@ -19,7 +19,7 @@ pub(crate) async fn check(context: &Context) -> anyhow::Result<()> {
             let report = examine_host(hypervisor).await;
             (report.findings, report.warnings.iter().map(ToString::to_string).collect())
         }
-        None => (adapter.examine().await, Vec::new()),
+        None => (examine(adapter.as_ref()).await, Vec::new()),
     };
     let faults: Vec<&Finding> = findings.iter().filter(|finding| finding.fault.is_some()).collect();
     if faults.is_empty() {
@@ -46,5 +46,5 @@ pub(crate) async fn console(context: &Context, lease: B256) -> anyhow::Result<Co
     let config = Config::load(&context.home)?;
     let owner = identity::owner(&context.home, &config)?;
     let provider = config.provider.as_ref().context("node.toml has no [provider] section")?;
-    Ok(backend::open(provider, owner)?.console(lease).await?)
+    Ok(backend::open(provider, owner)?.capabilities().console()?.console(lease).await?)
 }

@@ -16,7 +16,7 @@ use std::{
 };
 
 use alloy_primitives::{B256, keccak256};
-use sublet_adapter::Adapter;
+use sublet_adapter::backend::Backend;
 use sublet_base::{home::Home, ssh};
 use sublet_chain::Version;
 use sublet_infra::specification::{Probe, Work};
@@ -79,7 +79,7 @@ impl Own {
 
 /// A host's way into its workers' machines.
 pub(crate) struct Inside {
-    adapter: Arc<dyn Adapter>,
+    adapter: Arc<dyn Backend>,
     home: Home,
     /// What each machine has answered. It answers one question at a time, or two works would fight for its memory.
     machines: Mutex<HashMap<B256, Arc<tokio::sync::Mutex<Answers>>>>,
@@ -103,11 +103,11 @@ impl Answer {
 }
 
 impl Inside {
-    pub(super) fn new(adapter: Arc<dyn Adapter>, home: Home) -> Self {
+    pub(super) fn new(adapter: Arc<dyn Backend>, home: Home) -> Self {
         Self { adapter, home, machines: Mutex::default() }
     }
 
-    pub(super) fn adapter(&self) -> &Arc<dyn Adapter> {
+    pub(super) fn adapter(&self) -> &Arc<dyn Backend> {
         &self.adapter
     }
 

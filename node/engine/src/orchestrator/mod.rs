@@ -29,15 +29,13 @@ use std::{
 };
 
 use alloy_primitives::{Address, B256};
-use sublet_adapter::{Adapter, Instance};
+use sublet_adapter::{Instance, backend::Backend};
 use sublet_base::home::Home;
 use sublet_chain::{Application, SlotFinding, Version, WorkerPlace};
 use sublet_contracts::{Application as Contract, IApplication};
 use sublet_market::Resources;
 use tokio_util::sync::CancellationToken;
 
-pub(crate) use self::known::{Visit, Workers};
-pub use self::watch::WorkerWatch;
 use self::{
     decide::{Sight, Step, Wanted, decide},
     inside::{Inside, Own},
@@ -47,6 +45,9 @@ use crate::{
     Core, EngineError,
     jobs::{JobEnd, Jobs},
 };
+
+pub(crate) use self::known::{Visit, Workers};
+pub use self::watch::WorkerWatch;
 
 /// How often everything is looked at without a new block: machines fail by themselves. An epoch lasts at least some of these.
 const PASS_INTERVAL: Duration = Duration::from_secs(1);
@@ -73,7 +74,7 @@ pub struct OrchestratorSettings {
 /// The engine of an application's workers.
 pub struct Orchestrator {
     core: Arc<Core>,
-    adapter: Arc<dyn Adapter>,
+    adapter: Arc<dyn Backend>,
     settings: OrchestratorSettings,
     home: Home,
     inside: Arc<Inside>,
@@ -105,7 +106,7 @@ impl Orchestrator {
     /// An engine; nothing happens before [`Orchestrator::run`].
     pub fn new(
         core: Arc<Core>,
-        adapter: Arc<dyn Adapter>,
+        adapter: Arc<dyn Backend>,
         settings: OrchestratorSettings,
         home: Home,
         stop: CancellationToken,

@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use alloy_primitives::keccak256;
-use sublet_adapter::ErrorKind;
+use sublet_adapter::{ErrorKind, backend::offer_traits};
 use sublet_base::failpoint;
 use sublet_chain::Application;
 use sublet_contracts::{Application as Contract, IApplication};
@@ -79,7 +79,7 @@ impl Orchestrator {
     }
 
     async fn provision(&self, seat: &Seat) -> Result<(), EngineError> {
-        let mut has = self.adapter.traits();
+        let mut has = offer_traits(self.adapter.as_ref(), None);
         has.extend(self.settings.traits.iter().map(ToOwned::to_owned));
         if let Some(lacks) = seat.order.traits.iter().find(|one| !has.iter().any(|own| own == one)) {
             return Err(EngineError::Invalid(format!(

@@ -286,7 +286,7 @@ impl Provider {
             let text = "what buyers without points or a lease here may hold is held: ask again in a moment";
             return Err(decline(DeclineCode::Capacity, text));
         }
-        if request.manifest.migrate_from.is_some() && self.adapter.mover().is_none() {
+        if request.manifest.migrate_from.is_some() && self.adapter.capabilities().migration.is_none() {
             return Err(decline(DeclineCode::Manifest, "machines of other providers cannot go on here"));
         }
         let parties = (request.bid.order.buyer, self.core.account.maker());

@@ -80,7 +80,8 @@ impl Provider {
 
     /// Sees to the leases whose machines the backend is about to take away, while they still run.
     pub(super) async fn give_up_leaving(&self) -> Result<(), EngineError> {
-        let leaving = self.adapter.leaving().await?.into_iter();
+        let Some(interruptions) = self.adapter.capabilities().interruptions else { return Ok(()) };
+        let leaving = interruptions.leaving().await?.into_iter();
         join_all(leaving.map(|(lease, why)| self.give_notice(lease, why))).await.into_iter().collect()
     }
 

@@ -7,7 +7,7 @@
 use std::{sync::Arc, time::Duration};
 
 use alloy_primitives::{Address, B256};
-use sublet_adapter::{Adapter, KeptDisk, LeaseOrder};
+use sublet_adapter::{KeptDisk, LeaseOrder, backend::Backend};
 use sublet_market::{Decline, DeclineCode, Manifest, Spec, manifest::image_id, traits::DISK_KEPT};
 use sublet_store::{ChainLease, Store};
 
@@ -20,14 +20,14 @@ use crate::EngineError;
 
 /// The disks that the adapter keeps.
 pub(super) struct Disks {
-    adapter: Arc<dyn Adapter>,
+    adapter: Arc<dyn Backend>,
     store: Store,
     /// How long after the end of its lease a disk is kept; 0 for not at all.
     keep_for: Duration,
 }
 
 impl Disks {
-    pub(super) fn new(adapter: Arc<dyn Adapter>, store: Store, keep_for: Duration) -> Self {
+    pub(super) fn new(adapter: Arc<dyn Backend>, store: Store, keep_for: Duration) -> Self {
         Self { adapter, store, keep_for }
     }
 
@@ -37,7 +37,7 @@ impl Disks {
     }
 
     fn are_kept(&self) -> bool {
-        self.adapter.keeps_disks() && !self.keep_for.is_zero()
+        self.adapter.capabilities().kept_disks.is_some() && !self.keep_for.is_zero()
     }
 
     /// Removes a machine; its disk stays if it has ever been paid for.
@@ -56,7 +56,7 @@ impl Disks {
         let had_tenant = lease.is_some_and(|lease| lease.started_at().is_some());
         let keeps = had_tenant && self.are_kept();
         if keeps {
-            self.adapter.retire(id).await?
+            self.adapter.capabilities().kept_disks()?.retire(id).await?
         } else {
             self.adapter.deprovision(id).await?
         }
@@ -65,10 +65,8 @@ impl Disks {
 
     /// The leases whose disks have been kept for long enough at `now`, in seconds of chain time.
     async fn overdue(&self, now: u64) -> Result<Vec<B256>, EngineError> {
-        if !self.adapter.keeps_disks() {
-            return Ok(Vec::new());
-        }
-        let kept = self.adapter.kept().await?;
+        let Some(kept_disks) = self.adapter.capabilities().kept_disks else { return Ok(Vec::new()) };
+        let kept = kept_disks.kept().await?;
         let commitments = Commitments::read(&self.store)?;
         let mut overdue = Vec::new();
         for KeptDisk { lease, .. } in kept {
@@ -87,10 +85,12 @@ impl Disks {
 
     /// The disk to remove where the host has no space left for anything new.
     async fn first_to_go(&self) -> Result<Option<B256>, EngineError> {
-        if !self.adapter.keeps_disks() || !self.adapter.is_out_of_space().await? {
+        let can = self.adapter.capabilities();
+        let Some((kept_disks, space)) = can.kept_disks.zip(can.free_space) else { return Ok(None) };
+        if !space.is_out_of_space().await? {
             return Ok(None);
         }
-        let free = self.unwanted(self.adapter.kept().await?, &Commitments::read(&self.store)?)?;
+        let free = self.unwanted(kept_disks.kept().await?, &Commitments::read(&self.store)?)?;
         Ok(free.into_iter().min().map(|(_, disk)| disk.lease))
     }
 
@@ -127,7 +127,10 @@ impl Disks {
         if self.are_kept() && self.adapter.describe(old).await.map_err(|e| busy(&e))?.is_some() {
             return Err(decline(DeclineCode::Busy, "the machine that has this disk is not removed yet"));
         }
-        let kept = self.adapter.kept().await.map_err(|e| busy(&e))?;
+        let kept = match self.adapter.capabilities().kept_disks {
+            Some(disks) => disks.kept().await.map_err(|e| busy(&e))?,
+            None => Vec::new(),
+        };
         let Some(disk) = kept.into_iter().find(|disk| disk.lease == old) else {
             return no("the disk that the manifest names is not kept here, or no longer");
         };
@@ -153,10 +156,8 @@ impl Disks {
         order: &LeaseOrder,
         unexplained_gib: u32,
     ) -> Result<(), EngineError> {
-        if !self.adapter.keeps_disks() {
-            return Ok(());
-        }
-        let kept = self.adapter.kept().await?;
+        let Some(kept_disks) = self.adapter.capabilities().kept_disks else { return Ok(()) };
+        let kept = kept_disks.kept().await?;
         if kept.is_empty() {
             return Ok(());
         }

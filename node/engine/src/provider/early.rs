@@ -108,14 +108,16 @@ impl Provider {
     /// Lets the machine of a young settlement boot.
     pub(super) async fn prepare(&self, id: B256) -> Result<(), EngineError> {
         let Some(activate_by) = self.young.note_tried(&id) else { return Ok(()) };
+        let Some(pre_boot) = self.adapter.capabilities().pre_boot else { return Ok(()) };
         self.core.store.check_writable()?;
         let Some(promise) = self.core.store.get::<Promise>(id.as_slice())? else { return Ok(()) };
         let order = order_of(promise);
         self.disks.make_room(&order, self.unexplained().disk_gib).await?;
-        self.adapter.prepare(&order).await?;
+        pre_boot.prepare(&order).await?;
+        let Some(watchdog) = self.adapter.capabilities().watchdog else { return Ok(()) };
         // Should this node die now and never come back, nobody pays for the machine.
         let left = Duration::from_secs(activate_by.saturating_sub(self.core.now()));
-        Ok(self.adapter.stop_after(id, left).await?)
+        Ok(watchdog.stop_after(id, left).await?)
     }
 }
 

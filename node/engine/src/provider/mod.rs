@@ -49,18 +49,11 @@ use std::{
 };
 
 use alloy_primitives::B256;
-pub use drain::Remaining;
-pub use ingress::IngressSettings;
-pub use offers::{LiveOffer, MARKET_V1};
-pub use offline_guard::OfflineGuard;
-pub use overflow::OverflowSettings;
-use sublet_adapter::Adapter;
+use sublet_adapter::backend::{Backend, offer_traits};
 use sublet_market::{OfferTerms, Order as _, Resources, Shard, amount::format_amount, shard::regions_of};
 use sublet_store::{ChainLease, OfferTemplate, Promise};
 use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
-pub use trial::{PORT as TRIAL_PORT, trial_of};
-pub use trial_boot::{TRIAL_BOOT, TRIAL_BOOT_FAILED, TrialBootSettings};
 
 use self::{
     decide::{Facts, Step, decide},
@@ -90,6 +83,14 @@ use super::{
     usage::Carried,
 };
 
+pub use drain::Remaining;
+pub use ingress::IngressSettings;
+pub use offers::{LiveOffer, MARKET_V1};
+pub use offline_guard::OfflineGuard;
+pub use overflow::OverflowSettings;
+pub use trial::{PORT as TRIAL_PORT, trial_of};
+pub use trial_boot::{TRIAL_BOOT, TRIAL_BOOT_FAILED, TrialBootSettings};
+
 /// How often machines that no promise explains are looked for.
 const ORPHAN_INTERVAL: Duration = Duration::from_secs(10);
 /// With the newest blocks older than this, in seconds, machines that nothing explains are left alone.
@@ -101,7 +102,7 @@ const DRAIN_LIMIT: Duration = Duration::from_secs(10);
 pub struct Provider {
     core: Arc<Core>,
     buyer: Arc<Buyer>,
-    adapter: Arc<dyn Adapter>,
+    adapter: Arc<dyn Backend>,
     config: ProviderSettings,
     /// Steps that wait for the chain, and those that only write something down.
     jobs: Arc<Jobs>,
@@ -197,7 +198,7 @@ impl Provider {
     pub fn new(
         core: Arc<Core>,
         buyer: Arc<Buyer>,
-        adapter: &Arc<dyn Adapter>,
+        adapter: &Arc<dyn Backend>,
         config: ProviderSettings,
         stop: CancellationToken,
     ) -> Arc<Self> {
@@ -379,7 +380,8 @@ impl Provider {
         self.check_credentials(&terms.traits)?;
         let own = terms.traits.iter().map(ToOwned::to_owned);
         let largest = terms.unit.checked_mul(terms.units).unwrap_or(terms.unit);
-        let traits = self.adapter.traits_for(&largest).into_iter().chain(self.disks.offered());
+        let traits =
+            offer_traits(self.adapter.as_ref(), Some(&largest)).into_iter().chain(self.disks.offered());
         let traits = traits.chain(self.ingress.offered()).chain(self.maintenance_offered()).chain(own);
         terms.traits = offers::within_limit(traits)?;
         terms.traits = self.core.offer_service_levels(&terms.traits).await?;

@@ -10,7 +10,7 @@ use std::{
 };
 
 use alloy_primitives::B256;
-use sublet_adapter::Adapter;
+use sublet_adapter::backend::Backend;
 use sublet_base::wall;
 use sublet_market::LeaseState;
 use sublet_store::{ChainLease, Store};
@@ -24,14 +24,14 @@ const LOOK_EVERY: Duration = Duration::from_secs(1);
 /// The watch.
 pub struct OfflineGuard {
     store: Store,
-    adapter: Arc<dyn Adapter>,
+    adapter: Arc<dyn Backend>,
     max_offline: Duration,
     since: Instant,
 }
 
 impl OfflineGuard {
     /// A watch over what `adapter` runs, by what `store` knows.
-    pub fn new(store: Store, adapter: Arc<dyn Adapter>, max_offline: Duration) -> Self {
+    pub fn new(store: Store, adapter: Arc<dyn Backend>, max_offline: Duration) -> Self {
         Self { store, adapter: Timed::over(adapter), max_offline, since: Instant::now() }
     }
 

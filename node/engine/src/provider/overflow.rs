@@ -23,7 +23,7 @@ mod tend;
 use std::sync::Arc;
 
 use alloy_primitives::B256;
-use sublet_adapter::{Adapter, Connection, Ware};
+use sublet_adapter::{Connection, Ware, backend::Backend};
 use sublet_infra::BidPolicy;
 use sublet_market::{
     Offer, OfferTerms, Quote, Resources, TradeTerms, Traits,
@@ -119,7 +119,7 @@ fn sold_on(own: &OfferTerms, partner: &Offer, settings: &OverflowSettings) -> Op
 pub(super) struct Overflow {
     core: Arc<Core>,
     buyer: Arc<Buyer>,
-    own: Arc<dyn Adapter>,
+    own: Arc<dyn Backend>,
     /// Nothing more is sublet without them; what is sublet goes on.
     settings: Option<OverflowSettings>,
     /// Bids for which a machine is being bought at this moment: one for each.
@@ -130,7 +130,7 @@ impl Overflow {
     pub(super) fn new(
         core: &Arc<Core>,
         buyer: Arc<Buyer>,
-        own: &Arc<dyn Adapter>,
+        own: &Arc<dyn Backend>,
         settings: Option<OverflowSettings>,
     ) -> Arc<Self> {
         Arc::new(Self {
@@ -143,7 +143,7 @@ impl Overflow {
     }
 
     /// This host's machines with those of partners.
-    pub(super) fn backend(self: &Arc<Self>) -> Arc<dyn Adapter> {
+    pub(super) fn backend(self: &Arc<Self>) -> Arc<dyn Backend> {
         Arc::new(Partners::new(Arc::clone(self)))
     }
 

@@ -95,14 +95,14 @@ impl Provider {
             Some(number) => store.usage_entry(id, number)?.map(|entry| entry.signed.record),
             None => None,
         };
-        let usage = match self.adapter.usage(id).await {
+        let usage = match self.usage_of(id).await {
             Ok(now) => log.counted(now),
             // It is gone already: what was known is true still.
             Err(error) if last => {
                 tracing::debug!(lease = %id, %error, "the last usage record repeats the one before");
                 before.map_or_else(Usage::default, |before| Usage { memory_bytes: 0, ..before.usage })
             }
-            Err(error) => return Err(error.into()),
+            Err(error) => return Err(error),
         };
         let from = before.map_or(started, |before| before.until);
         let carried = self.carried.take(id);

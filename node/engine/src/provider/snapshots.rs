@@ -16,7 +16,7 @@ impl Provider {
     ) -> Result<Vec<Snapshot>, Decline> {
         self.machine_of(node, lease)?;
         let restores = matches!(action, SnapshotAction::Restore(_));
-        let done = self.adapter.snapshots(lease, action).await;
+        let done = async { self.adapter.capabilities().snapshots()?.snapshots(lease, action).await }.await;
         if restores {
             self.core.wake.provider.notify_one();
         }

@@ -46,6 +46,9 @@ impl Provider {
         self: &Arc<Self>,
         machines: &HashMap<B256, Instance>,
     ) -> Result<(), EngineError> {
+        if self.adapter.capabilities().watchdog.is_none() {
+            return Ok(());
+        }
         self.stop_times.retain_running(machines);
         for id in machines.values().filter(|machine| machine.is_running()).map(|machine| machine.lease) {
             let lease = self.core.store.get::<ChainLease>(id.as_slice())?;
@@ -63,7 +66,8 @@ impl Provider {
 
     async fn tell_stop_time(&self, id: B256, until: u64) -> JobEnd {
         let left = Duration::from_secs(until.saturating_sub(self.core.now()));
-        match self.adapter.stop_after(id, left).await {
+        let set = async { self.adapter.capabilities().watchdog()?.stop_after(id, left).await };
+        match set.await {
             Ok(()) => {
                 self.stop_times.told().insert(id, until);
                 JobEnd::Done

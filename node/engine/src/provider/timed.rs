@@ -9,7 +9,11 @@ use std::{future::Future, sync::Arc, time::Duration};
 use alloy_primitives::B256;
 use async_trait::async_trait;
 use sublet_adapter::{
-    Adapter, AdapterError, Connection, Finding, Instance, KeptDisk, LeaseOrder, Mover, Parcel, Ware,
+    AdapterError, Connection, Instance, KeptDisk, LeaseOrder, Parcel, Ware,
+    backend::{
+        Backend, BulkMeter, Capabilities, Catalog, FreeSpace, ImageRevisions, Interruptions, Isolation,
+        KeptDisks, Meter, PreBoot, SerialConsole, SnapshotTransfer, Snapshots, Udp, Watchdog,
+    },
 };
 use sublet_market::{Manifest, Resources, Snapshot, SnapshotAction, Spec, Usage};
 
@@ -19,10 +23,10 @@ const LOOK_LIMIT: Duration = Duration::from_secs(20);
 const CHANGE_LIMIT: Duration = Duration::from_secs(900);
 
 /// An adapter whose calls end.
-pub(super) struct Timed(Arc<dyn Adapter>);
+pub(super) struct Timed(Arc<dyn Backend>);
 
 impl Timed {
-    pub(super) fn over(adapter: Arc<dyn Adapter>) -> Arc<dyn Adapter> {
+    pub(super) fn over(adapter: Arc<dyn Backend>) -> Arc<dyn Backend> {
         Arc::new(Self(adapter))
     }
 }
@@ -39,49 +43,45 @@ async fn within<T>(
 }
 
 #[async_trait]
-impl Adapter for Timed {
+impl Backend for Timed {
     fn kind(&self) -> &'static str {
         self.0.kind()
     }
 
-    fn traits(&self) -> Vec<String> {
-        self.0.traits()
+    fn facts(&self, largest: Option<&Resources>) -> Vec<String> {
+        self.0.facts(largest)
     }
 
-    fn traits_for(&self, largest: &Resources) -> Vec<String> {
-        self.0.traits_for(largest)
-    }
-
-    async fn image_revision(&self, image: &str) -> Result<String, AdapterError> {
-        within(LOOK_LIMIT, "describe an image", self.0.image_revision(image)).await
+    /// Migration has no limit here: its calls take as long as a disk does, and end with their migration.
+    fn capabilities(&self) -> Capabilities<'_> {
+        let mut can = self.0.capabilities();
+        can.catalog = can.catalog.and(Some(self));
+        can.image_revisions = can.image_revisions.and(Some(self));
+        can.pre_boot = can.pre_boot.and(Some(self));
+        can.watchdog = can.watchdog.and(Some(self));
+        can.interruptions = can.interruptions.and(Some(self));
+        can.udp = can.udp.and(Some(self));
+        can.console = can.console.and(Some(self));
+        can.isolation = can.isolation.and(Some(self));
+        can.meter = can.meter.and(Some(self));
+        can.bulk_meter = can.bulk_meter.and(Some(self));
+        can.snapshots = can.snapshots.and(Some(self));
+        can.snapshot_transfer = can.snapshot_transfer.and(Some(self));
+        can.kept_disks = can.kept_disks.and(Some(self));
+        can.free_space = can.free_space.and(Some(self));
+        can
     }
 
     async fn check(&self) -> Result<(), AdapterError> {
         within(CHANGE_LIMIT, "check the host", self.0.check()).await
     }
 
-    async fn examine(&self) -> Vec<Finding> {
-        self.0.examine().await
-    }
-
     async fn capacity(&self) -> Result<Resources, AdapterError> {
         within(LOOK_LIMIT, "tell its capacity", self.0.capacity()).await
     }
 
-    async fn wares(&self) -> Result<Vec<Ware>, AdapterError> {
-        within(CHANGE_LIMIT, "tell what it sells", self.0.wares()).await
-    }
-
-    async fn leaving(&self) -> Result<Vec<(B256, String)>, AdapterError> {
-        within(LOOK_LIMIT, "tell which machines it takes away", self.0.leaving()).await
-    }
-
     async fn validate(&self, spec: &Spec, manifest: &Manifest) -> Result<(), AdapterError> {
         within(LOOK_LIMIT, "judge an order", self.0.validate(spec, manifest)).await
-    }
-
-    async fn prepare(&self, order: &LeaseOrder) -> Result<(), AdapterError> {
-        within(CHANGE_LIMIT, "prepare the machine", self.0.prepare(order)).await
     }
 
     async fn provision(&self, order: &LeaseOrder) -> Result<Instance, AdapterError> {
@@ -104,20 +104,8 @@ impl Adapter for Timed {
         within(LOOK_LIMIT, "read a console", self.0.logs(lease, lines)).await
     }
 
-    async fn usage(&self, lease: B256) -> Result<Usage, AdapterError> {
-        within(LOOK_LIMIT, "read a machine's counters", self.0.usage(lease)).await
-    }
-
-    async fn usages(&self) -> Result<Vec<(B256, Usage)>, AdapterError> {
-        within(LOOK_LIMIT, "read all counters", self.0.usages()).await
-    }
-
-    async fn isolate(&self, lease: B256, isolated: bool) -> Result<(), AdapterError> {
-        within(LOOK_LIMIT, "change a machine's network", self.0.isolate(lease, isolated)).await
-    }
-
-    async fn stop_after(&self, lease: B256, left: Duration) -> Result<(), AdapterError> {
-        within(LOOK_LIMIT, "take the time at which a machine stops", self.0.stop_after(lease, left)).await
+    async fn connect(&self, lease: B256, port: u16) -> Result<Connection, AdapterError> {
+        within(LOOK_LIMIT, "connect to a machine", self.0.connect(lease, port)).await
     }
 
     async fn stop(&self, lease: B256) -> Result<(), AdapterError> {
@@ -128,58 +116,163 @@ impl Adapter for Timed {
         within(CHANGE_LIMIT, "reboot the machine", self.0.reboot(lease)).await
     }
 
-    async fn connect(&self, lease: B256, port: u16) -> Result<Connection, AdapterError> {
-        within(LOOK_LIMIT, "connect to a machine", self.0.connect(lease, port)).await
+    async fn deprovision(&self, lease: B256) -> Result<(), AdapterError> {
+        within(CHANGE_LIMIT, "remove the machine", self.0.deprovision(lease)).await
     }
+}
 
+#[async_trait]
+impl Catalog for Timed {
+    async fn wares(&self) -> Result<Vec<Ware>, AdapterError> {
+        within(CHANGE_LIMIT, "tell what it sells", self.0.capabilities().catalog()?.wares()).await
+    }
+}
+
+#[async_trait]
+impl ImageRevisions for Timed {
+    async fn image_revision(&self, image: &str) -> Result<String, AdapterError> {
+        within(
+            LOOK_LIMIT,
+            "describe an image",
+            self.0.capabilities().image_revisions()?.image_revision(image),
+        )
+        .await
+    }
+}
+
+#[async_trait]
+impl PreBoot for Timed {
+    async fn prepare(&self, order: &LeaseOrder) -> Result<(), AdapterError> {
+        within(CHANGE_LIMIT, "prepare the machine", self.0.capabilities().pre_boot()?.prepare(order)).await
+    }
+}
+
+#[async_trait]
+impl Watchdog for Timed {
+    async fn stop_after(&self, lease: B256, left: Duration) -> Result<(), AdapterError> {
+        within(
+            LOOK_LIMIT,
+            "take the time at which a machine stops",
+            self.0.capabilities().watchdog()?.stop_after(lease, left),
+        )
+        .await
+    }
+}
+
+#[async_trait]
+impl Interruptions for Timed {
+    async fn leaving(&self) -> Result<Vec<(B256, String)>, AdapterError> {
+        within(
+            LOOK_LIMIT,
+            "tell which machines it takes away",
+            self.0.capabilities().interruptions()?.leaving(),
+        )
+        .await
+    }
+}
+
+#[async_trait]
+impl Udp for Timed {
     async fn connect_udp(&self, lease: B256, port: u16) -> Result<Connection, AdapterError> {
-        within(LOOK_LIMIT, "connect to a machine", self.0.connect_udp(lease, port)).await
+        within(LOOK_LIMIT, "connect to a machine", self.0.capabilities().udp()?.connect_udp(lease, port))
+            .await
     }
+}
 
+#[async_trait]
+impl SerialConsole for Timed {
     async fn console(&self, lease: B256) -> Result<Connection, AdapterError> {
-        within(LOOK_LIMIT, "open a console", self.0.console(lease)).await
+        within(LOOK_LIMIT, "open a console", self.0.capabilities().console()?.console(lease)).await
+    }
+}
+
+#[async_trait]
+impl Isolation for Timed {
+    async fn isolate(&self, lease: B256, isolated: bool) -> Result<(), AdapterError> {
+        within(
+            LOOK_LIMIT,
+            "change a machine's network",
+            self.0.capabilities().isolation()?.isolate(lease, isolated),
+        )
+        .await
+    }
+}
+
+#[async_trait]
+impl Meter for Timed {
+    async fn usage(&self, lease: B256) -> Result<Usage, AdapterError> {
+        within(LOOK_LIMIT, "read a machine's counters", self.0.capabilities().meter()?.usage(lease)).await
+    }
+}
+
+#[async_trait]
+impl BulkMeter for Timed {
+    async fn usages(&self) -> Result<Vec<(B256, Usage)>, AdapterError> {
+        within(LOOK_LIMIT, "read all counters", self.0.capabilities().bulk_meter()?.usages()).await
+    }
+}
+
+#[async_trait]
+impl Snapshots for Timed {
+    fn max_snapshots(&self) -> Option<u32> {
+        self.0.capabilities().snapshots?.max_snapshots()
     }
 
     async fn snapshots(&self, lease: B256, action: SnapshotAction) -> Result<Vec<Snapshot>, AdapterError> {
-        within(LOOK_LIMIT, "tend a machine's snapshots", self.0.snapshots(lease, action)).await
+        within(
+            LOOK_LIMIT,
+            "tend a machine's snapshots",
+            self.0.capabilities().snapshots()?.snapshots(lease, action),
+        )
+        .await
+    }
+}
+
+#[async_trait]
+impl SnapshotTransfer for Timed {
+    fn snapshot_gib(&self) -> Option<u32> {
+        self.0.capabilities().snapshot_transfer?.snapshot_gib()
     }
 
     async fn export(&self, lease: B256, name: &str) -> Result<Parcel, AdapterError> {
-        within(CHANGE_LIMIT, "hand over a snapshot", self.0.export(lease, name)).await
+        within(
+            CHANGE_LIMIT,
+            "hand over a snapshot",
+            self.0.capabilities().snapshot_transfer()?.export(lease, name),
+        )
+        .await
     }
 
     async fn has_room_for(&self, lease: B256, bytes: u64) -> Result<(), AdapterError> {
-        within(LOOK_LIMIT, "look for room", self.0.has_room_for(lease, bytes)).await
+        within(
+            LOOK_LIMIT,
+            "look for room",
+            self.0.capabilities().snapshot_transfer()?.has_room_for(lease, bytes),
+        )
+        .await
     }
 
     async fn import(&self, lease: B256, parcel: Parcel) -> Result<(), AdapterError> {
         // Ends with its content, which ends with the stream that it comes by.
-        self.0.import(lease, parcel).await
+        self.0.capabilities().snapshot_transfer()?.import(lease, parcel).await
     }
+}
 
-    /// Its calls take as long as a disk does, and end with the move that they are for.
-    fn mover(&self) -> Option<&dyn Mover> {
-        self.0.mover()
-    }
-
-    async fn deprovision(&self, lease: B256) -> Result<(), AdapterError> {
-        within(CHANGE_LIMIT, "remove the machine", self.0.deprovision(lease)).await
-    }
-
-    fn keeps_disks(&self) -> bool {
-        self.0.keeps_disks()
-    }
-
+#[async_trait]
+impl KeptDisks for Timed {
     async fn retire(&self, lease: B256) -> Result<(), AdapterError> {
-        within(CHANGE_LIMIT, "remove the machine", self.0.retire(lease)).await
+        within(CHANGE_LIMIT, "remove the machine", self.0.capabilities().kept_disks()?.retire(lease)).await
     }
 
     async fn kept(&self) -> Result<Vec<KeptDisk>, AdapterError> {
-        within(LOOK_LIMIT, "list the disks that it keeps", self.0.kept()).await
+        within(LOOK_LIMIT, "list the disks that it keeps", self.0.capabilities().kept_disks()?.kept()).await
     }
+}
 
+#[async_trait]
+impl FreeSpace for Timed {
     async fn is_out_of_space(&self) -> Result<bool, AdapterError> {
-        within(LOOK_LIMIT, "look for space", self.0.is_out_of_space()).await
+        within(LOOK_LIMIT, "look for space", self.0.capabilities().free_space()?.is_out_of_space()).await
     }
 }
 

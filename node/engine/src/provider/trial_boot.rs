@@ -14,7 +14,10 @@ use std::{
 };
 
 use alloy_primitives::{B256, keccak256};
-use sublet_adapter::{Adapter, LeaseOrder};
+use sublet_adapter::{
+    LeaseOrder,
+    backend::{Backend, offer_traits},
+};
 use sublet_base::home::Home;
 use sublet_market::{
     OfferTerms, Resources, Traits,
@@ -25,13 +28,14 @@ use sublet_store::{OfferTemplate, is_sublet};
 use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 
-pub use self::verdicts::{TRIAL_BOOT, TRIAL_BOOT_FAILED};
 use self::{
     machine::{TrialMachine, is_trial},
     verdicts::{Failure, Verdict, Verdicts},
 };
 use super::{DRAIN_LIMIT, Provider};
 use crate::{Core, EngineError};
+
+pub use self::verdicts::{TRIAL_BOOT, TRIAL_BOOT_FAILED};
 
 /// How often the images are checked for changes.
 const INTERVAL: Duration = Duration::from_secs(10);
@@ -49,7 +53,7 @@ pub struct TrialBootSettings {
 
 pub(super) struct TrialBoots {
     core: Arc<Core>,
-    adapter: Arc<dyn Adapter>,
+    adapter: Arc<dyn Backend>,
     settings: TrialBootSettings,
     state: Mutex<State>,
     /// An offer is new or has changed.
@@ -84,7 +88,7 @@ struct Trial {
 }
 
 impl TrialBoots {
-    pub(super) fn new(core: &Arc<Core>, adapter: &Arc<dyn Adapter>, settings: TrialBootSettings) -> Self {
+    pub(super) fn new(core: &Arc<Core>, adapter: &Arc<dyn Backend>, settings: TrialBootSettings) -> Self {
         let (core, adapter) = (Arc::clone(core), Arc::clone(adapter));
         Self { core, adapter, settings, state: Mutex::default(), wake: Notify::new() }
     }
@@ -128,7 +132,7 @@ impl TrialBoots {
     /// Renews the verdicts of all offers, and gives the first trial that is due and fits into `free`.
     async fn judge(&self, free: &Resources) -> Result<Option<Trial>, EngineError> {
         let (mut by_series, mut first, mut revisions) = (HashMap::new(), None, HashMap::new());
-        let backend = self.adapter.traits();
+        let backend = offer_traits(self.adapter.as_ref(), None);
         for template in self.templates()? {
             let (series, traits) = (template.series, &template.terms.traits);
             let verdicts: &mut Verdicts = by_series.entry(series).or_default();
@@ -140,7 +144,11 @@ impl TrialBoots {
             for image in traits.iter().filter_map(|one| one.strip_prefix("image=")) {
                 let revision = match revisions.entry(image.to_owned()) {
                     Entry::Occupied(known) => known.into_mut(),
-                    Entry::Vacant(new) => new.insert(self.adapter.image_revision(image).await),
+                    Entry::Vacant(new) => new.insert(match self.adapter.capabilities().image_revisions {
+                        Some(images) => images.image_revision(image).await,
+                        // The configuration names an image that cannot change.
+                        None => Ok(String::new()),
+                    }),
                 };
                 let (verdict, due) = match revision {
                     Ok(revision) => {

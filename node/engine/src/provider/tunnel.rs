@@ -13,7 +13,7 @@ use std::{
 };
 
 use alloy_primitives::{Address, B256};
-use sublet_adapter::{Adapter, Connection};
+use sublet_adapter::{Connection, backend::Backend};
 use sublet_base::phase::ProviderPhase;
 use sublet_market::{
     LeaseState, Pass, TunnelRefusal, TunnelRequest, TunnelTarget, Voucher,
@@ -30,9 +30,10 @@ use tokio::{
 };
 use tokio_util::sync::CancellationToken;
 
-pub(super) use self::visitor::Visitor;
 use super::{Provider, stop_times::stops_at};
 use crate::{orchestrator::Visit, sla::key_exchange, streams::tell, transfer};
+
+pub(super) use self::visitor::Visitor;
 
 /// From the stream to the end of its request: one round trip.
 const WORD_LIMIT: Duration = Duration::from_secs(10);
@@ -185,7 +186,7 @@ impl Gate<'_> {
     async fn lead(
         &self,
         tunnels: &Arc<Tunnels>,
-        adapter: &Arc<dyn Adapter>,
+        adapter: &Arc<dyn Backend>,
         visitor: Visitor,
         request: &TunnelRequest,
     ) -> Result<(Connection, Place), TunnelRefusal> {
@@ -201,8 +202,14 @@ impl Gate<'_> {
         }
         let (connected, refusal) = match target {
             TunnelTarget::Port(port) => (adapter.connect(lease, port).await, TunnelRefusal::NoAnswer),
-            TunnelTarget::UdpPort(port) => (adapter.connect_udp(lease, port).await, TunnelRefusal::NoAnswer),
-            TunnelTarget::Console => (adapter.console(lease).await, TunnelRefusal::NoConsole),
+            TunnelTarget::UdpPort(port) => {
+                let connect = async { adapter.capabilities().udp()?.connect_udp(lease, port).await };
+                (connect.await, TunnelRefusal::NoAnswer)
+            }
+            TunnelTarget::Console => {
+                let attach = async { adapter.capabilities().console()?.console(lease).await };
+                (attach.await, TunnelRefusal::NoConsole)
+            }
             TunnelTarget::Probe => {
                 let machine = adapter.connect(lease, SSH_PORT).await;
                 (machine.map(key_exchange::door), TunnelRefusal::NoAnswer)

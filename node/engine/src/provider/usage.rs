@@ -12,12 +12,13 @@ impl Provider {
     /// # Errors
     /// When there is no machine for it any more, or the backend does not count.
     pub async fn usage_of(&self, lease: B256) -> Result<Usage, EngineError> {
-        Ok(self.adapter.usage(lease).await?)
+        Ok(self.adapter.capabilities().meter()?.usage(lease).await?)
     }
 
     /// Counts what all machines have used since the last look.
     pub(super) async fn count_usage(&self) {
-        match self.adapter.usages().await {
+        let Some(bulk_meter) = self.adapter.capabilities().bulk_meter else { return };
+        match bulk_meter.usages().await {
             Ok(readings) => self.core.counters.machines.note(readings.into_iter().collect()),
             Err(error) => {
                 tracing::debug!(%error, "cannot read what the machines use; the next look has it all")
@@ -33,6 +34,6 @@ impl Provider {
     pub async fn isolate(&self, lease: B256, isolated: bool) -> Result<(), EngineError> {
         self.update_if_there(lease, |promise| promise.ports.isolated = isolated)?;
         self.ingress.changed.notify_one();
-        Ok(self.adapter.isolate(lease, isolated).await?)
+        Ok(self.adapter.capabilities().isolation()?.isolate(lease, isolated).await?)
     }
 }

@@ -48,7 +48,7 @@ impl Provider {
             return Ok(());
         }
         let mut sold = BTreeSet::new();
-        for ware in self.adapter.wares().await? {
+        for ware in self.adapter.capabilities().catalog()?.wares().await? {
             let series = series_of(&ware.name);
             sold.insert(series);
             let name = ware.name.clone();

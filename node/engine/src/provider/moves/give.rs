@@ -6,25 +6,15 @@ use std::{io, time::Duration};
 
 use alloy_primitives::B256;
 use ring::digest::{SHA256, digest};
-use sublet_adapter::{InstanceState, Mover, Parcel};
+use sublet_adapter::{InstanceState, Parcel, backend::Migration};
 use sublet_base::{failpoint, phase::ProviderPhase};
-use sublet_market::{
-    EndReason, LeaseState, Left, MoveAnswer, MoveOrder, MoveProgress, Release,
-    migration::{MOVE_BLOCK_BYTES, charge},
-};
+use sublet_market::{EndReason, LeaseState, Left, MoveAnswer, MoveOrder, MoveProgress, Release, migration::{MOVE_BLOCK_BYTES, charge}};
 use sublet_p2p::TunnelStream;
 use sublet_store::{ChainLease, Departure, Promise};
-use tokio::{
-    io::{AsyncReadExt as _, AsyncWriteExt as _},
-    time::timeout,
-};
+use tokio::{io::{AsyncReadExt as _, AsyncWriteExt as _}, time::timeout};
 
+use crate::{EngineError, moves::{is_signed, write_message}, provider::{Provider, decide::Step}};
 use super::{GRACE, PATIENCE, never, not_now, start_unknown};
-use crate::{
-    EngineError,
-    moves::{is_signed, write_message},
-    provider::{Provider, decide::Step},
-};
 
 /// How long one block may take: a mebibyte at 20 KiB/s.
 const BLOCK_LIMIT: Duration = Duration::from_secs(50);
@@ -101,8 +91,11 @@ impl Provider {
         }
     }
 
-    pub(in crate::provider) fn mover(&self) -> Result<&dyn Mover, MoveAnswer> {
-        self.adapter.mover().ok_or_else(|| never("this provider's machines cannot leave for another one"))
+    pub(in crate::provider) fn mover(&self) -> Result<&dyn Migration, MoveAnswer> {
+        self.adapter
+            .capabilities()
+            .migration
+            .ok_or_else(|| never("this provider's machines cannot leave for another one"))
     }
 
     /// Begins to let a machine leave for the node that asks, or says how far that is.
@@ -212,7 +205,7 @@ impl Provider {
             departure.stopped_at = now;
             departure.performance = performance;
         })?;
-        let Some(mover) = self.adapter.mover() else { return Ok(()) };
+        let Some(mover) = self.adapter.capabilities().migration else { return Ok(()) };
         let packed = match mover.pack(id).await {
             Ok(packed) => packed,
             Err(error) => {
@@ -380,7 +373,7 @@ impl Provider {
         if departure.live && departure.release.is_none() {
             return self.stay(id).await;
         }
-        let Some(mover) = self.adapter.mover() else { return Ok(()) };
+        let Some(mover) = self.adapter.capabilities().migration else { return Ok(()) };
         mover.fence(id, false).await?;
         failpoint::reach(&["provider.take_back.free"]);
         tracing::warn!(lease = %id, "the machine has not begun at its other provider: it starts here again");

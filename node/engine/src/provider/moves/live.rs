@@ -247,7 +247,7 @@ impl Provider {
 
     /// Lets a machine go on here that was to leave while it runs, and was not let go. The caller has the turn.
     pub(super) async fn stay(&self, lease: B256) -> Result<(), EngineError> {
-        let Some(mover) = self.adapter.mover() else { return Ok(()) };
+        let Some(mover) = self.adapter.capabilities().migration else { return Ok(()) };
         mover.fence(lease, false).await?;
         if let Some(live) = mover.live() {
             live.stay(lease).await?;

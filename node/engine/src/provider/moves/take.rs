@@ -124,7 +124,7 @@ impl Provider {
         let (id, order) = (promise.id, arrival.order);
         let lacks =
             || AdapterError::permanent("this backend takes in no machines", "move it to another provider");
-        let mover = self.adapter.mover().ok_or_else(lacks)?;
+        let mover = self.adapter.capabilities().migration.ok_or_else(lacks)?;
         let wanted = order_of(promise);
         self.disks.make_room(&wanted, self.unexplained().disk_gib).await?;
         mover.expect(&wanted).await?;
@@ -249,7 +249,7 @@ impl Provider {
     pub(super) async fn stop_unless_begun(&self, id: B256) -> Result<(), EngineError> {
         let start_by = self.core.chain.lease(id).await?.activate_by;
         let left = Duration::from_secs(u64::from(start_by).saturating_sub(self.core.now()));
-        Ok(self.adapter.stop_after(id, left).await?)
+        Ok(self.adapter.capabilities().watchdog()?.stop_after(id, left).await?)
     }
 }
 

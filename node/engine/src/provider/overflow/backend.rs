@@ -6,8 +6,11 @@ use std::{sync::Arc, time::Duration};
 use alloy_primitives::B256;
 use async_trait::async_trait;
 use sublet_adapter::{
-    Adapter, AdapterError, Connection, Finding, Instance, InstanceState, KeptDisk, LeaseOrder, Mover, Parcel,
-    Ware,
+    AdapterError, Connection, Instance, InstanceState, KeptDisk, LeaseOrder, Ware,
+    backend::{
+        Backend, Capabilities, Catalog, Isolation, KeptDisks, Meter, PreBoot, SerialConsole, Snapshots, Udp,
+        Watchdog,
+    },
 };
 use sublet_market::{
     LeaseState, Manifest, Power, Resources, Snapshot, SnapshotAction, Spec, TunnelTarget, Usage,
@@ -49,7 +52,7 @@ impl Partners {
         Self { overflow }
     }
 
-    fn own(&self) -> &dyn Adapter {
+    fn own(&self) -> &dyn Backend {
         self.overflow.own.as_ref()
     }
 
@@ -115,52 +118,41 @@ impl Partners {
 }
 
 #[async_trait]
-impl Adapter for Partners {
+impl Backend for Partners {
     fn kind(&self) -> &'static str {
         self.own().kind()
     }
 
-    fn traits(&self) -> Vec<String> {
-        self.own().traits()
+    fn facts(&self, largest: Option<&Resources>) -> Vec<String> {
+        self.own().facts(largest)
     }
 
-    fn traits_for(&self, largest: &Resources) -> Vec<String> {
-        self.own().traits_for(largest)
-    }
-
-    async fn image_revision(&self, image: &str) -> Result<String, AdapterError> {
-        self.own().image_revision(image).await
+    /// A resold machine may have capabilities that this host lacks. For those, each call finds out.
+    fn capabilities(&self) -> Capabilities<'_> {
+        let mut can = self.own().capabilities();
+        can.catalog = Some(self);
+        can.pre_boot = can.pre_boot.and(Some(self));
+        can.watchdog = can.watchdog.and(Some(self));
+        can.udp = Some(self);
+        can.console = Some(self);
+        can.isolation = Some(self);
+        can.meter = Some(self);
+        can.snapshots = Some(self);
+        can.kept_disks = can.kept_disks.and(Some(self));
+        can
     }
 
     async fn check(&self) -> Result<(), AdapterError> {
         self.own().check().await
     }
 
-    async fn examine(&self) -> Vec<Finding> {
-        self.own().examine().await
-    }
-
     async fn capacity(&self) -> Result<Resources, AdapterError> {
         self.own().capacity().await
-    }
-
-    async fn wares(&self) -> Result<Vec<Ware>, AdapterError> {
-        let mut wares = self.own().wares().await?;
-        wares.extend(self.overflow.wares().await.map_err(passing)?);
-        Ok(wares)
-    }
-
-    async fn leaving(&self) -> Result<Vec<(B256, String)>, AdapterError> {
-        self.own().leaving().await
     }
 
     /// The partner judges what is sublet, when it is asked.
     async fn validate(&self, spec: &Spec, manifest: &Manifest) -> Result<(), AdapterError> {
         if is_sublet(&spec.traits) { Ok(()) } else { self.own().validate(spec, manifest).await }
-    }
-
-    async fn prepare(&self, order: &LeaseOrder) -> Result<(), AdapterError> {
-        if is_sublet(&order.traits) { Ok(()) } else { self.own().prepare(order).await }
     }
 
     async fn provision(&self, order: &LeaseOrder) -> Result<Instance, AdapterError> {
@@ -202,39 +194,11 @@ impl Adapter for Partners {
         Ok(all.split_off(all.len().saturating_sub(lines)))
     }
 
-    /// What the partner has last signed of it.
-    async fn usage(&self, lease: B256) -> Result<Usage, AdapterError> {
-        let Some(purchase) = self.bought(lease)? else { return self.own().usage(lease).await };
-        let store = &self.overflow.core.store;
-        let last = || -> Result<Option<Usage>, EngineError> {
-            let log = store.find::<UsageLog>(purchase.id.as_slice())?;
-            let Some(number) = log.and_then(|log| log.next.checked_sub(1)) else { return Ok(None) };
-            Ok(store.usage_entry(purchase.id, number)?.map(|entry| entry.signed.record.usage))
-        };
-        let none = || {
-            AdapterError::retryable(
-                "the partner has not counted yet what its machine uses",
-                "ask again later",
-            )
-        };
-        last().map_err(passing)?.ok_or_else(none)
-    }
-
-    async fn usages(&self) -> Result<Vec<(B256, Usage)>, AdapterError> {
-        self.own().usages().await
-    }
-
-    async fn isolate(&self, lease: B256, isolated: bool) -> Result<(), AdapterError> {
-        if self.bought(lease)?.is_none() {
-            return self.own().isolate(lease, isolated).await;
+    async fn connect(&self, lease: B256, port: u16) -> Result<Connection, AdapterError> {
+        match self.bought(lease)? {
+            Some(purchase) => self.overflow.buyer.connect(purchase.id, port).await.map_err(passing),
+            None => self.own().connect(lease, port).await,
         }
-        let problem = format!("the machine of lease {lease} is another provider's, who alone can cut it off");
-        Err(AdapterError::permanent(problem, "end the lease with `sublet lease close`"))
-    }
-
-    /// What is bought ends by itself when its funds do.
-    async fn stop_after(&self, lease: B256, left: Duration) -> Result<(), AdapterError> {
-        if self.bought(lease)?.is_some() { Ok(()) } else { self.own().stop_after(lease, left).await }
     }
 
     async fn stop(&self, lease: B256) -> Result<(), AdapterError> {
@@ -252,61 +216,125 @@ impl Adapter for Partners {
         self.until_running(lease).await
     }
 
-    async fn connect(&self, lease: B256, port: u16) -> Result<Connection, AdapterError> {
-        match self.bought(lease)? {
-            Some(purchase) => self.overflow.buyer.connect(purchase.id, port).await.map_err(passing),
-            None => self.own().connect(lease, port).await,
-        }
-    }
-
-    async fn connect_udp(&self, lease: B256, port: u16) -> Result<Connection, AdapterError> {
-        let Some(purchase) = self.bought(lease)? else { return self.own().connect_udp(lease, port).await };
-        self.overflow.buyer.open(purchase.id, TunnelTarget::UdpPort(port)).await.map_err(passing)
-    }
-
-    async fn console(&self, lease: B256) -> Result<Connection, AdapterError> {
-        let Some(purchase) = self.bought(lease)? else { return self.own().console(lease).await };
-        self.overflow.buyer.open(purchase.id, TunnelTarget::Console).await.map_err(passing)
-    }
-
-    async fn snapshots(&self, lease: B256, action: SnapshotAction) -> Result<Vec<Snapshot>, AdapterError> {
-        let Some(purchase) = self.bought(lease)? else { return self.own().snapshots(lease, action).await };
-        self.overflow.buyer.snapshots(purchase.id, action).await.map_err(passing)
-    }
-
-    async fn export(&self, lease: B256, name: &str) -> Result<Parcel, AdapterError> {
-        self.own().export(lease, name).await
-    }
-
-    async fn has_room_for(&self, lease: B256, bytes: u64) -> Result<(), AdapterError> {
-        self.own().has_room_for(lease, bytes).await
-    }
-
-    async fn import(&self, lease: B256, parcel: Parcel) -> Result<(), AdapterError> {
-        self.own().import(lease, parcel).await
-    }
-
-    fn mover(&self) -> Option<&dyn Mover> {
-        self.own().mover()
-    }
-
     async fn deprovision(&self, lease: B256) -> Result<(), AdapterError> {
         if self.release(lease)? { Ok(()) } else { self.own().deprovision(lease).await }
     }
+}
 
-    fn keeps_disks(&self) -> bool {
-        self.own().keeps_disks()
+#[async_trait]
+impl Catalog for Partners {
+    async fn wares(&self) -> Result<Vec<Ware>, AdapterError> {
+        let mut wares = match self.own().capabilities().catalog {
+            Some(catalog) => catalog.wares().await?,
+            None => Vec::new(),
+        };
+        wares.extend(self.overflow.wares().await.map_err(passing)?);
+        Ok(wares)
+    }
+}
+
+#[async_trait]
+impl PreBoot for Partners {
+    async fn prepare(&self, order: &LeaseOrder) -> Result<(), AdapterError> {
+        if is_sublet(&order.traits) {
+            Ok(())
+        } else {
+            self.own().capabilities().pre_boot()?.prepare(order).await
+        }
+    }
+}
+
+#[async_trait]
+impl Watchdog for Partners {
+    /// What is bought ends by itself when its funds do.
+    async fn stop_after(&self, lease: B256, left: Duration) -> Result<(), AdapterError> {
+        if self.bought(lease)?.is_some() {
+            Ok(())
+        } else {
+            self.own().capabilities().watchdog()?.stop_after(lease, left).await
+        }
+    }
+}
+
+#[async_trait]
+impl Udp for Partners {
+    async fn connect_udp(&self, lease: B256, port: u16) -> Result<Connection, AdapterError> {
+        let Some(purchase) = self.bought(lease)? else {
+            return self.own().capabilities().udp()?.connect_udp(lease, port).await;
+        };
+        self.overflow.buyer.open(purchase.id, TunnelTarget::UdpPort(port)).await.map_err(passing)
+    }
+}
+
+#[async_trait]
+impl SerialConsole for Partners {
+    async fn console(&self, lease: B256) -> Result<Connection, AdapterError> {
+        let Some(purchase) = self.bought(lease)? else {
+            return self.own().capabilities().console()?.console(lease).await;
+        };
+        self.overflow.buyer.open(purchase.id, TunnelTarget::Console).await.map_err(passing)
+    }
+}
+
+#[async_trait]
+impl Isolation for Partners {
+    async fn isolate(&self, lease: B256, isolated: bool) -> Result<(), AdapterError> {
+        if self.bought(lease)?.is_none() {
+            return self.own().capabilities().isolation()?.isolate(lease, isolated).await;
+        }
+        let problem = format!("the machine of lease {lease} is another provider's, who alone can cut it off");
+        Err(AdapterError::permanent(problem, "end the lease with `sublet lease close`"))
+    }
+}
+
+#[async_trait]
+impl Meter for Partners {
+    /// What the partner has last signed of it.
+    async fn usage(&self, lease: B256) -> Result<Usage, AdapterError> {
+        let Some(purchase) = self.bought(lease)? else {
+            return self.own().capabilities().meter()?.usage(lease).await;
+        };
+        let store = &self.overflow.core.store;
+        let last = || -> Result<Option<Usage>, EngineError> {
+            let log = store.find::<UsageLog>(purchase.id.as_slice())?;
+            let Some(number) = log.and_then(|log| log.next.checked_sub(1)) else { return Ok(None) };
+            Ok(store.usage_entry(purchase.id, number)?.map(|entry| entry.signed.record.usage))
+        };
+        let none = || {
+            AdapterError::retryable(
+                "the partner has not counted yet what its machine uses",
+                "ask again later",
+            )
+        };
+        last().map_err(passing)?.ok_or_else(none)
+    }
+}
+
+#[async_trait]
+impl Snapshots for Partners {
+    fn max_snapshots(&self) -> Option<u32> {
+        self.own().capabilities().snapshots?.max_snapshots()
     }
 
+    async fn snapshots(&self, lease: B256, action: SnapshotAction) -> Result<Vec<Snapshot>, AdapterError> {
+        let Some(purchase) = self.bought(lease)? else {
+            return self.own().capabilities().snapshots()?.snapshots(lease, action).await;
+        };
+        self.overflow.buyer.snapshots(purchase.id, action).await.map_err(passing)
+    }
+}
+
+#[async_trait]
+impl KeptDisks for Partners {
     async fn retire(&self, lease: B256) -> Result<(), AdapterError> {
-        if self.release(lease)? { Ok(()) } else { self.own().retire(lease).await }
+        if self.release(lease)? {
+            Ok(())
+        } else {
+            self.own().capabilities().kept_disks()?.retire(lease).await
+        }
     }
 
     async fn kept(&self) -> Result<Vec<KeptDisk>, AdapterError> {
-        self.own().kept().await
-    }
-
-    async fn is_out_of_space(&self) -> Result<bool, AdapterError> {
-        self.own().is_out_of_space().await
+        self.own().capabilities().kept_disks()?.kept().await
     }
 }

@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use alloy_primitives::{Address, B256};
-use sublet_adapter::{Adapter, AdapterError, ErrorKind, LeaseOrder};
+use sublet_adapter::{AdapterError, ErrorKind, LeaseOrder, backend::Backend};
 use sublet_base::{home::Home, ssh};
 use sublet_market::{Access, Manifest, OfferTerms, Resources, Spec};
 
@@ -26,7 +26,7 @@ pub(super) fn is_trial(machine: &B256) -> bool {
 }
 
 pub(super) struct TrialMachine<'a> {
-    pub(super) adapter: &'a dyn Adapter,
+    pub(super) adapter: &'a dyn Backend,
     pub(super) home: &'a Home,
 }
 
@@ -67,12 +67,19 @@ impl TrialMachine<'_> {
         let explain = |error: AdapterError| {
             if error.kind() == ErrorKind::Retryable { error.problem().to_owned() } else { error.to_string() }
         };
-        self.adapter.prepare(order).await.map_err(explain)?;
-        if let Err(error) = self.adapter.stop_after(order.lease, LIFETIME).await {
+        let can = self.adapter.capabilities();
+        if let Some(pre_boot) = can.pre_boot {
+            pre_boot.prepare(order).await.map_err(explain)?;
+        }
+        if let Some(watchdog) = can.watchdog
+            && let Err(error) = watchdog.stop_after(order.lease, LIFETIME).await
+        {
             tracing::warn!(%error, "the trial machine would run on if this node died during its boot");
         }
         let machine = self.adapter.provision(order).await.map_err(explain)?;
-        self.adapter.stop_after(order.lease, LIFETIME).await.map_err(|error| error.to_string())?;
+        if let Some(watchdog) = can.watchdog {
+            watchdog.stop_after(order.lease, LIFETIME).await.map_err(|error| error.to_string())?;
+        }
         machine.access.ok_or_else(|| "the machine has no address".to_owned())
     }
 

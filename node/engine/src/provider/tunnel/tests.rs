@@ -1,7 +1,10 @@
 //! Over random leases, ends and requests: who is connected is connected with what is his, and nobody else is.
 
 use proptest::prelude::*;
-use sublet_adapter::{AdapterError, Instance, LeaseOrder};
+use sublet_adapter::{
+    AdapterError, Instance, LeaseOrder,
+    backend::{Backend, Capabilities, Udp},
+};
 use sublet_market::{EndReason, Manifest, Resources, Spec};
 use sublet_store::LeaseEnd;
 use tokio::io::AsyncWriteExt as _;
@@ -13,21 +16,19 @@ use crate::samples::{ACTIVATE_BY, FUNDED_UNTIL, promise, view};
 struct Machines;
 
 #[async_trait::async_trait]
-impl Adapter for Machines {
-    async fn connect(&self, lease: B256, port: u16) -> Result<Connection, AdapterError> {
-        Ok(reached(lease, TunnelTarget::Port(port)).await)
-    }
-
-    async fn connect_udp(&self, lease: B256, port: u16) -> Result<Connection, AdapterError> {
-        Ok(reached(lease, TunnelTarget::UdpPort(port)).await)
-    }
-
+impl Backend for Machines {
     fn kind(&self) -> &'static str {
         "labels"
     }
 
-    fn traits(&self) -> Vec<String> {
+    fn facts(&self, _largest: Option<&Resources>) -> Vec<String> {
         Vec::new()
+    }
+
+    fn capabilities(&self) -> Capabilities<'_> {
+        let mut can = Capabilities::default();
+        can.udp = Some(self);
+        can
     }
 
     async fn check(&self) -> Result<(), AdapterError> {
@@ -62,12 +63,23 @@ impl Adapter for Machines {
         unreachable!()
     }
 
+    async fn connect(&self, lease: B256, port: u16) -> Result<Connection, AdapterError> {
+        Ok(reached(lease, TunnelTarget::Port(port)).await)
+    }
+
     async fn stop(&self, _: B256) -> Result<(), AdapterError> {
         unreachable!()
     }
 
     async fn deprovision(&self, _: B256) -> Result<(), AdapterError> {
         unreachable!()
+    }
+}
+
+#[async_trait::async_trait]
+impl Udp for Machines {
+    async fn connect_udp(&self, lease: B256, port: u16) -> Result<Connection, AdapterError> {
+        Ok(reached(lease, TunnelTarget::UdpPort(port)).await)
     }
 }
 
@@ -188,7 +200,7 @@ proptest! {
             lease.write(&store, id(at));
         }
         let maker = view(LeaseState::Active).provider;
-        let machines: Arc<dyn Adapter> = Arc::new(Machines);
+        let machines: Arc<dyn Backend> = Arc::new(Machines);
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
         let tunnels = Arc::new(Tunnels::default());
         for event in events {
