@@ -1,7 +1,5 @@
 //! Compares what is wanted with what is observed. `status`, alerts and the console all read the result.
 
-use std::collections::HashSet;
-
 use alloy_primitives::B256;
 use sublet_api::types::{Amount, Condition, Severity};
 use sublet_engine::{
@@ -236,30 +234,24 @@ fn of_purchase(records: &Records<'_>, lease: &ChainLease, purchase: &Purchase) -
 
 /// Disks of ended leases that can still be rented again, and that no other lease has taken over.
 fn kept_disks(records: &Records<'_>) -> Result<Vec<Condition>, StoreError> {
-    let purchases = records.store.all_and_past::<Purchase>()?;
-    let successors = purchases.iter().filter(|next| next.reached || next.is_open());
-    let taken: HashSet<B256> =
-        successors.filter_map(|next| next.manifest.disk_of.or(next.manifest.migrate_from)).collect();
     let mut all = Vec::new();
-    for purchase in
-        purchases.iter().filter(|one| one.reached && one.serves.is_none() && !taken.contains(&one.id))
-    {
-        let lease = records.store.find::<ChainLease>(purchase.id.as_slice())?;
-        let until =
-            lease.and_then(|lease| purchase.disk_kept_until(&lease)).filter(|until| *until > records.now);
-        all.extend(until.map(|until| {
+    for (purchase, until) in records.store.kept_disks(records.now)? {
+        let has_disk = |next: &Purchase| {
+            (next.reached || next.is_open())
+                && next.manifest.disk_of.or(next.manifest.migrate_from) == Some(purchase.id)
+        };
+        if purchase.reached
+            && purchase.serves.is_none()
+            && !records.store.successors(purchase.id)?.iter().any(has_disk)
+        {
             let what = format!(
                 "{}: its lease has ended, and its disk is kept until {}",
                 purchase.called(),
                 time(until)
             );
-            condition(
-                Severity::Note,
-                ("disk_kept", purchase.id),
-                what,
-                format!("sublet lease revive {}", purchase.id),
-            )
-        }));
+            let remedy = format!("sublet lease revive {}", purchase.id);
+            all.push(condition(Severity::Note, ("disk_kept", purchase.id), what, remedy));
+        }
     }
     Ok(all)
 }

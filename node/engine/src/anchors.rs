@@ -16,10 +16,12 @@ use super::{Core, EngineError};
 
 /// How often it is looked whether it is time.
 const LOOK_EVERY: Duration = Duration::from_secs(10);
-/// Where there is nothing new, all records were read to know that; the next comes in so long at the latest.
+/// The interval of usage records.
 const PAUSE_WITHOUT_RECORDS: Duration = Duration::from_secs(300);
 /// What keeps a transaction from being sent, a chain that is away or no gas money, is seldom over sooner.
 const PAUSE_AFTER_FAILURE: Duration = Duration::from_secs(600);
+/// Seconds by which this node's chain time may have lagged, or a reorganisation may have moved a lease's start.
+const CLOCK_MARGIN: u64 = 86_400;
 
 /// Anchors this node's usage records by itself, once in `every`, until `stop`.
 pub async fn run(core: Arc<Core>, every: Duration, stop: CancellationToken) {
@@ -39,7 +41,7 @@ pub async fn run(core: Arc<Core>, every: Duration, stop: CancellationToken) {
 impl Core {
     /// Gives `false` where it is time and there is nothing to anchor.
     async fn anchor_when_due(&self, every: Duration) -> Result<bool, EngineError> {
-        let last = self.store.all::<UsageAnchor>()?.iter().map(|anchor| anchor.at).max().unwrap_or(0);
+        let last = self.store.last_anchored_at()?.unwrap_or(0);
         let is_due = self.now() >= last.saturating_add(every.as_secs());
         Ok(!is_due || self.anchor_usage().await?.is_some())
     }
@@ -51,11 +53,13 @@ impl Core {
     /// The network has no Ledger, or the transaction fails.
     pub async fn anchor_usage(&self) -> Result<Option<UsageAnchor>, EngineError> {
         let _turn = self.anchoring.lock().await;
-        let pending = self.store.all::<UsageAnchor>()?.into_iter().find(|anchor| anchor.tx.is_none());
+        let logs = self.store.usage_logs_to_anchor()?;
+        let earlier = anchors_over(&self.store, &logs)?;
+        let pending = earlier.iter().find(|anchor| anchor.tx.is_none()).cloned();
         let mut anchor = match pending {
             // A transaction may have been sent for it: once more costs gas, and another root would leave records out.
             Some(anchor) => anchor,
-            None => match self.next_anchor()? {
+            None => match self.next_anchor(logs, earlier)? {
                 Some(anchor) => anchor,
                 None => return Ok(None),
             },
@@ -69,20 +73,36 @@ impl Core {
         Ok(Some(anchor))
     }
 
-    fn next_anchor(&self) -> Result<Option<UsageAnchor>, EngineError> {
+    /// All of the `earlier` anchors must be on chain.
+    fn next_anchor(
+        &self,
+        logs: Vec<UsageLog>,
+        earlier: Vec<UsageAnchor>,
+    ) -> Result<Option<UsageAnchor>, EngineError> {
         let mut done: HashMap<B256, u64> = HashMap::new();
-        for (lease, _, end) in self.store.all::<UsageAnchor>()?.into_iter().flat_map(|anchor| anchor.leases) {
+        for (lease, _, end) in earlier.into_iter().flat_map(|anchor| anchor.leases) {
             let known = done.entry(lease).or_default();
             *known = end.max(*known);
         }
-        let logs = self.store.all_and_past::<UsageLog>()?.into_iter();
-        let new = logs.map(|log| (log.lease, done.get(&log.lease).copied().unwrap_or(0), log.next));
-        let leases: Vec<_> = new.filter(|(_, first, end)| first < end).collect();
+        let first = |log: &UsageLog| done.get(&log.lease).copied().unwrap_or(0);
+        let (new, anchored): (Vec<_>, Vec<_>) = logs.into_iter().partition(|log| first(log) < log.next);
+        self.store.mark_anchored(&anchored)?;
+        let leases: Vec<_> = new.iter().map(|log| (log.lease, first(log), log.next)).collect();
         let digests = digests(&self.store, &self.chain.domain(), &leases)?;
         let (at, account) = (self.now(), self.account.key());
         let count = u64::try_from(digests.len()).unwrap_or(u64::MAX);
         Ok(merkle::root(&digests).map(|root| UsageAnchor { at, root, count, leases, account, tx: None }))
     }
+}
+
+/// The anchors that may cover records of these logs: none is older than their leases.
+fn anchors_over(store: &Store, logs: &[UsageLog]) -> Result<Vec<UsageAnchor>, StoreError> {
+    let mut oldest = u64::MAX;
+    for log in logs {
+        let lease = store.find::<ChainLease>(log.lease.as_slice())?;
+        oldest = oldest.min(lease.and_then(|lease| lease.started_at()).unwrap_or(0));
+    }
+    store.anchors_since(oldest.saturating_sub(CLOCK_MARGIN))
 }
 
 /// The digests of the records that an anchor is over.

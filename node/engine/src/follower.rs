@@ -136,10 +136,8 @@ async fn apply(core: &Core, event: &ChainEvent) -> Result<(), EngineError> {
             core.seen.set_watched_until(0);
             core.seen.set_caught_up_at(0);
             core.prices.take_back(*to_block);
-            for lease in core.store.all_and_past::<ChainLease>()? {
-                if lease.events.iter().any(|e| e.block > *to_block) {
-                    take_back(core, lease.id, *to_block)?;
-                }
+            for lease in core.store.leases_after_block(*to_block)? {
+                take_back(core, lease.id, *to_block)?;
             }
             // Of an open one more may be known than its events tell: what a transaction of ours has changed.
             refresh_open_leases(core).await?;

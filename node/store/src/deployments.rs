@@ -2,11 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use alloy_primitives::{Address, B256};
+use alloy_primitives::{Address, B256, keccak256};
 use serde::{Deserialize, Serialize};
 use sublet_infra::{Extras, Template, budget::Promised};
 
-use super::Row;
+use crate::{IndexKey, Row, Store, StoreError};
 
 /// What was told of a deployment is kept for so many lines.
 const MOST_NOTES: usize = 100;
@@ -143,5 +143,20 @@ impl Row for DeployedMachine {
     const PAST_TABLE: &'static str = "past_deployed_machines";
     fn key(&self) -> Vec<u8> {
         self.lease.to_vec()
+    }
+    fn index_keys(&self) -> Vec<IndexKey> {
+        vec![by_deployment(&self.deployment, self.bought_at)]
+    }
+}
+
+fn by_deployment(name: &str, bought_at: u64) -> IndexKey {
+    IndexKey::id(0, keccak256(name)).then(bought_at)
+}
+
+impl Store {
+    /// The archived machines of a deployment, without those of an earlier one of the same name.
+    pub fn past_machines(&self, deployment: &Deployment) -> Result<Vec<DeployedMachine>, StoreError> {
+        let name = &deployment.template.name;
+        self.lookup_past(by_deployment(name, deployment.created_at)..=by_deployment(name, u64::MAX))
     }
 }

@@ -9,18 +9,25 @@ use std::{
     fs::{File, Permissions},
     io,
     os::unix::fs::{OpenOptionsExt as _, PermissionsExt as _},
-    panic::{AssertUnwindSafe, catch_unwind},
+    panic::{AssertUnwindSafe, catch_unwind, resume_unwind},
     path::{Path, PathBuf},
-    sync::{Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard},
+    sync::{
+        Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard,
+        atomic::{AtomicBool, Ordering},
+    },
     time::{Duration, Instant},
 };
 
 use redb::{Database, DatabaseError, StorageError};
+use sublet_base::wall;
 
-use super::StoreError;
+use super::{StoreError, verified};
 
 /// Each try after a failed write costs a reopening, which reads the whole file.
 const PAUSE: Duration = Duration::from_secs(2);
+
+/// Ample for the open records. With `redb`'s default of 1 GiB, one read of a large archive would stay in memory.
+const CACHE_BYTES: usize = 64 << 20;
 
 const OWNER_ONLY: u32 = 0o600;
 
@@ -30,17 +37,39 @@ pub(super) struct StoreFile {
     database: RwLock<Option<Database>>,
     /// When writing last failed, and how.
     failed: Mutex<Option<(Instant, String)>>,
+    /// When the whole file was last checked, in Unix seconds.
+    checked_at: u64,
+    /// A read or write has failed or panicked, so the next start checks the whole file.
+    is_suspect: AtomicBool,
+}
+
+impl Drop for StoreFile {
+    fn drop(&mut self) {
+        // Closing writes to the file, so it comes first.
+        drop(self.database.write().unwrap_or_else(PoisonError::into_inner).take());
+        if !*self.is_suspect.get_mut() {
+            verified::note_closed(&self.path, self.checked_at);
+        }
+    }
 }
 
 impl StoreFile {
     /// Opens or creates the file, and looks whether it is whole.
     pub(super) fn open(path: &Path) -> Result<Self, StoreError> {
+        let now = wall::unix_seconds();
+        let checked_at = verified::checked_at(path, now);
         let mut database = open(path)?;
-        let whole = guarded(path, || database.check_integrity())?;
+        let whole = checked_at.is_some() || guarded(path, || database.check_integrity())?;
         if !whole {
             tracing::warn!(path = %path.display(), "the store was damaged and has been repaired: the newest changes may be lost");
         }
-        Ok(Self { path: path.to_owned(), database: RwLock::new(Some(database)), failed: Mutex::default() })
+        Ok(Self {
+            path: path.to_owned(),
+            database: RwLock::new(Some(database)),
+            failed: Mutex::default(),
+            checked_at: checked_at.unwrap_or(now),
+            is_suspect: AtomicBool::new(false),
+        })
     }
 
     /// Looks something up.
@@ -74,7 +103,10 @@ impl StoreFile {
         }
         let database = self.database();
         let done = match &*database {
-            Some(database) => work(database),
+            Some(database) => catch_unwind(AssertUnwindSafe(|| work(database))).unwrap_or_else(|panic| {
+                self.is_suspect.store(true, Ordering::Relaxed);
+                resume_unwind(panic)
+            }),
             // Another one's failure has closed it again in between.
             None => Err(StoreError::Failing(self.why())),
         };
@@ -84,6 +116,7 @@ impl StoreFile {
 
     /// Closes the file if nothing more can be done with it as it is open, and notes why.
     fn give_up(&self, error: StoreError) -> StoreError {
+        self.is_suspect.store(true, Ordering::Relaxed);
         let StoreError::Database(inner) = &error else { return error };
         match **inner {
             redb::Error::Io(_) => *self.failed() = Some((Instant::now(), error.to_string())),
@@ -135,7 +168,7 @@ fn open(path: &Path) -> Result<Database, StoreError> {
         if file.metadata()?.permissions().mode() & 0o077 != 0 {
             file.set_permissions(Permissions::from_mode(OWNER_ONLY))?;
         }
-        Database::builder().create_file(file)
+        Database::builder().set_cache_size(CACHE_BYTES).create_file(file)
     })
 }
 

@@ -13,7 +13,9 @@ mod downtimes;
 mod error;
 mod file;
 mod incidents;
+mod index;
 mod journal;
+mod lookups;
 mod maintenance;
 mod migrate;
 mod moves;
@@ -24,6 +26,7 @@ mod records;
 mod sublets;
 mod uptime;
 mod usage;
+mod verified;
 
 use std::{path::Path, sync::Arc};
 
@@ -39,6 +42,7 @@ pub use self::downtimes::Downtimes;
 pub use self::error::StoreError;
 use self::file::StoreFile;
 pub use self::incidents::Incident;
+pub use self::index::IndexKey;
 pub use self::journal::ClosedStore;
 pub use self::maintenance::Maintenance;
 pub use self::moves::{Arrival, Departure, Source};
@@ -56,6 +60,8 @@ const META: TableDefinition<'_, &str, &[u8]> = TableDefinition::new("meta");
 const VERSION_KEY: &str = "schema_version";
 /// Which release wrote the file last: what to ask for where an older one cannot read it.
 const WRITER_KEY: &str = "written_by";
+const INDEX_KEY: &str = "index_version";
+const INDEX_VERSION: u64 = 1;
 const MARKET_KEY: &str = "market_domain";
 /// This release.
 const WRITER: &str = concat!("sublet ", env!("CARGO_PKG_VERSION"));
@@ -68,6 +74,10 @@ pub trait Row: Serialize + DeserializeOwned {
     const PAST_TABLE: &'static str;
     /// The record's key, unique within the table.
     fn key(&self) -> Vec<u8>;
+    /// The values by which it is looked up. After a change, raise `INDEX_VERSION`, and list the kind in `rebuild_indexes`.
+    fn index_keys(&self) -> Vec<IndexKey> {
+        Vec::new()
+    }
 }
 
 /// The node's durable memory; clones share it.
@@ -96,10 +106,26 @@ impl Store {
                 store
             }
         };
-        if store.meta::<String>(WRITER_KEY)?.as_deref() != Some(WRITER) {
-            store.put_meta(WRITER_KEY, &WRITER)?;
+        if store.meta::<String>(WRITER_KEY)?.as_deref() != Some(WRITER)
+            || store.meta(INDEX_KEY)? != Some(INDEX_VERSION)
+        {
+            store.rebuild_indexes()?;
         }
         Ok(store)
+    }
+
+    /// Also marks the store as this release's, in the same transaction.
+    fn rebuild_indexes(&self) -> Result<(), StoreError> {
+        self.0.write(|database| {
+            let tx = database.begin_write()?;
+            index::rebuild::<Purchase>(&tx)?;
+            index::rebuild::<ChainLease>(&tx)?;
+            index::rebuild::<DeployedMachine>(&tx)?;
+            index::rebuild::<UsageLog>(&tx)?;
+            tx.open_table(META)?.insert(INDEX_KEY, encode("meta", &INDEX_VERSION)?.as_slice())?;
+            tx.open_table(META)?.insert(WRITER_KEY, encode("meta", &WRITER)?.as_slice())?;
+            Ok(tx.commit()?)
+        })
     }
 
     fn open_as_it_is(path: &Path) -> Result<Self, StoreError> {
@@ -161,7 +187,12 @@ impl Store {
                 let Some(found) = table.remove(key)?.map(|value| value.value().to_vec()) else {
                     return Ok(());
                 };
-                tx.open_table(definition(R::PAST_TABLE))?.insert(key, found.as_slice())?;
+                if let Some(replaced) =
+                    tx.open_table(definition(R::PAST_TABLE))?.insert(key, found.as_slice())?
+                {
+                    index::remove::<R>(&tx, key, replaced.value())?;
+                }
+                index::add::<R>(&tx, key, &found)?;
             }
             Ok(tx.commit()?)
         })
@@ -178,6 +209,7 @@ impl Store {
                     return Ok(false);
                 };
                 let mut record = decode::<R>(R::PAST_TABLE, &found)?;
+                index::remove::<R>(&tx, key, &found)?;
                 change(&mut record);
                 tx.open_table(definition(R::TABLE))?.insert(key, encode(R::TABLE, &record)?.as_slice())?;
             }
@@ -194,16 +226,12 @@ impl Store {
         }
     }
 
-    /// All records of a kind: the open ones first, then the past ones, each in the order of their keys.
+    /// All records of a kind: the open ones first, then the past ones, each in the order of their keys. This reads the
+    /// whole archive, so it is for requests of users. Passes use an index.
     pub fn all_and_past<R: Row>(&self) -> Result<Vec<R>, StoreError> {
         let mut records = self.all()?;
         records.extend(self.all_from(R::PAST_TABLE)?);
         Ok(records)
-    }
-
-    /// All past records of a kind, in the order of their keys.
-    pub fn all_past<R: Row>(&self) -> Result<Vec<R>, StoreError> {
-        self.all_from(R::PAST_TABLE)
     }
 
     /// All open records of a kind, in the order of their keys.
@@ -246,11 +274,7 @@ impl Store {
     fn get_from<R: Row>(&self, name: &'static str, key: &[u8]) -> Result<Option<R>, StoreError> {
         self.0.read(|database| {
             let tx = database.begin_read()?;
-            let table = match tx.open_table(definition(name)) {
-                Ok(table) => table,
-                Err(TableError::TableDoesNotExist(_)) => return Ok(None),
-                Err(e) => return Err(e.into()),
-            };
+            let Some(table) = index::existing(&tx, name)? else { return Ok(None) };
             table.get(key)?.map(|value| decode::<R>(name, value.value())).transpose()
         })
     }
@@ -258,11 +282,7 @@ impl Store {
     fn all_from<R: Row>(&self, name: &'static str) -> Result<Vec<R>, StoreError> {
         self.0.read(|database| {
             let tx = database.begin_read()?;
-            let table = match tx.open_table(definition(name)) {
-                Ok(table) => table,
-                Err(TableError::TableDoesNotExist(_)) => return Ok(Vec::new()),
-                Err(e) => return Err(e.into()),
-            };
+            let Some(table) = index::existing(&tx, name)? else { return Ok(Vec::new()) };
             let mut records = Vec::new();
             for row in table.iter()? {
                 records.push(decode(name, row?.1.value())?);
@@ -275,11 +295,7 @@ impl Store {
     fn starting_with<R: Row>(&self, prefix: &[u8]) -> Result<Vec<R>, StoreError> {
         self.0.read(|database| {
             let tx = database.begin_read()?;
-            let table = match tx.open_table(definition(R::TABLE)) {
-                Ok(table) => table,
-                Err(TableError::TableDoesNotExist(_)) => return Ok(Vec::new()),
-                Err(e) => return Err(e.into()),
-            };
+            let Some(table) = index::existing(&tx, R::TABLE)? else { return Ok(Vec::new()) };
             let mut records = Vec::new();
             for row in table.range::<&[u8]>(prefix..)? {
                 let (key, value) = row?;
@@ -296,11 +312,7 @@ impl Store {
     fn starting_at<R: Row>(&self, first: &[u8], most: usize) -> Result<Vec<R>, StoreError> {
         self.0.read(|database| {
             let tx = database.begin_read()?;
-            let table = match tx.open_table(definition(R::TABLE)) {
-                Ok(table) => table,
-                Err(TableError::TableDoesNotExist(_)) => return Ok(Vec::new()),
-                Err(e) => return Err(e.into()),
-            };
+            let Some(table) = index::existing(&tx, R::TABLE)? else { return Ok(Vec::new()) };
             let rows = table.range::<&[u8]>(first..)?.take(most);
             rows.map(|row| decode(R::TABLE, row?.1.value())).collect()
         })

@@ -380,14 +380,6 @@ impl Purchase {
     }
 }
 
-impl Row for Purchase {
-    const TABLE: &'static str = "purchases";
-    const PAST_TABLE: &'static str = "past_purchases";
-    fn key(&self) -> Vec<u8> {
-        self.id.to_vec()
-    }
-}
-
 /// How a lease ended, from its `LeaseEnded` event. Amounts in base units.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct LeaseEnd {
@@ -454,14 +446,6 @@ impl ChainLease {
             MarketEvent::LeaseOpened { buyer_node, provider_node, .. } => Some((buyer_node, provider_node)),
             _ => None,
         }
-    }
-}
-
-impl Row for ChainLease {
-    const TABLE: &'static str = "leases";
-    const PAST_TABLE: &'static str = "past_leases";
-    fn key(&self) -> Vec<u8> {
-        self.id.to_vec()
     }
 }
 

@@ -1,10 +1,11 @@
 //! Usage records: what the machines of this node's leases have used, signed by both sides.
 
 use alloy_primitives::{Address, B256};
+use redb::{ReadableDatabase as _, ReadableTable as _};
 use serde::{Deserialize, Serialize};
 use sublet_market::{Usage, UsageEntry, UsageRecord};
 
-use super::{Row, Store, StoreError};
+use super::{IndexKey, Row, Store, StoreError, index};
 
 /// How far the records of a lease have come. It is open until the last one is there and answered, and past then.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -63,11 +64,18 @@ impl UsageLog {
     }
 }
 
+const BY_LAST_RECORD: u8 = 0;
+/// A work queue: [`Store::mark_anchored`] removes entries. The value is the number of records.
+const TO_ANCHOR: u8 = 1;
+
 impl Row for UsageLog {
     const TABLE: &'static str = "usage_logs";
     const PAST_TABLE: &'static str = "past_usage_logs";
     fn key(&self) -> Vec<u8> {
         self.lease.to_vec()
+    }
+    fn index_keys(&self) -> Vec<IndexKey> {
+        vec![IndexKey::number(BY_LAST_RECORD, self.until), IndexKey::number(TO_ANCHOR, self.next)]
     }
 }
 
@@ -118,13 +126,51 @@ impl Store {
         self.starting_with(lease.as_slice())
     }
 
+    /// The logs that may have unanchored records: all open ones, and archived ones that are not marked as anchored.
+    pub fn usage_logs_to_anchor(&self) -> Result<Vec<UsageLog>, StoreError> {
+        self.lookup(IndexKey::at_least(TO_ANCHOR, 0))
+    }
+
+    /// Notes that all records of these logs are anchored. A log that has grown since it was read stays unmarked.
+    pub fn mark_anchored(&self, logs: &[UsageLog]) -> Result<(), StoreError> {
+        if logs.is_empty() {
+            return Ok(());
+        }
+        self.0.write(|database| {
+            let tx = database.begin_write()?;
+            for log in logs {
+                index::remove_entry::<UsageLog>(&tx, &log.key(), &IndexKey::number(TO_ANCHOR, log.next))?;
+            }
+            Ok(tx.commit()?)
+        })
+    }
+
+    /// The anchors made at `time` or later, in Unix seconds, oldest first.
+    pub fn anchors_since(&self, time: u64) -> Result<Vec<UsageAnchor>, StoreError> {
+        self.starting_at(&time.to_be_bytes(), usize::MAX)
+    }
+
+    /// When the newest anchor was made, in Unix seconds.
+    pub fn last_anchored_at(&self) -> Result<Option<u64>, StoreError> {
+        self.0.read(|database| {
+            let Some(table) = index::existing(&database.begin_read()?, UsageAnchor::TABLE)? else {
+                return Ok(None);
+            };
+            Ok(table.last()?.and_then(|(key, _)| key.value().first_chunk().copied().map(u64::from_be_bytes)))
+        })
+    }
+
+    pub(crate) fn usage_logs_before(&self, moment: u64) -> Result<Vec<UsageLog>, StoreError> {
+        let Some(last) = moment.checked_sub(1) else { return Ok(Vec::new()) };
+        self.lookup(IndexKey::number(BY_LAST_RECORD, 0)..=IndexKey::number(BY_LAST_RECORD, last))
+    }
+
     /// Removes the usage records of leases whose last one is from before `moment`, Unix seconds. Says of how many leases.
     ///
     /// # Errors
     /// The store cannot be written.
     pub fn forget_usage_before(&self, moment: u64) -> Result<usize, StoreError> {
-        let logs = self.all_and_past::<UsageLog>()?;
-        let old: Vec<B256> = logs.into_iter().filter(|log| log.until < moment).map(|log| log.lease).collect();
+        let old: Vec<B256> = self.usage_logs_before(moment)?.iter().map(|log| log.lease).collect();
         for lease in &old {
             let key = lease.as_slice();
             // The log last: what a crash has left is found again.

@@ -3,14 +3,38 @@
 //! Calls that change a lease's machine take turns within this process; between processes, EC2's tokens do. Nothing here
 //! needs to come to its end: whatever a dropped call has begun is found by tag or by token.
 
-use std::{net::{IpAddr, SocketAddr}, sync::{Arc, OnceLock, atomic::AtomicU64}};
+use std::{
+    net::{IpAddr, SocketAddr},
+    sync::{Arc, OnceLock, atomic::AtomicU64},
+};
 
 use alloy_primitives::B256;
-use sublet_adapter::{AdapterError, Instance, LeaseOrder, Owner, support::{LeaseLocks, ssh_greeting}};
+use sublet_adapter::{
+    AdapterError, Instance, LeaseOrder, Owner,
+    support::{LeaseLocks, ssh_greeting},
+};
 use sublet_market::manifest::image_id;
-use tokio::{sync::Mutex, time::{Duration, Instant, timeout}};
+use tokio::{
+    sync::Mutex,
+    time::{Duration, Instant, timeout},
+};
 
-use crate::{capacity, config::{AwsConfig, Ready}, ec2::Ec2, egress::Meter, error, hostkey::Secret, launch::Plan, machine::{Machine, Phase}, others::Others, pauses::Pauses, recent::Recent, selling::room::Spending, tags::{Labels, order_hash}, userdata};
+use crate::{
+    capacity,
+    config::{AwsConfig, Ready},
+    ec2::Ec2,
+    egress::Meter,
+    error,
+    hostkey::Secret,
+    launch::Plan,
+    machine::{Machine, Phase},
+    others::Others,
+    pauses::Pauses,
+    recent::Recent,
+    selling::room::Spending,
+    tags::{Labels, order_hash},
+    userdata,
+};
 
 /// While its ssh server is awaited, a machine is looked at so often.
 const GREETING_SLICE: Duration = Duration::from_secs(10);

@@ -74,10 +74,10 @@ impl Buyer {
         Spending { rate, from: self.core.now(), until: starts.saturating_add(seconds), seconds }
     }
 
-    /// What all leases that this node has bought cost, and all its bids may.
+    /// What this node's leases cost from yesterday on, and all its bids may.
     fn spendings(&self) -> Result<Vec<Spending>, EngineError> {
         let mut all = Vec::new();
-        for lease in self.core.store.all_and_past::<ChainLease>()? {
+        for lease in self.core.store.leases_since(self.core.now().saturating_sub(2 * DAY))? {
             if lease.view.buyer == self.core.account.maker() {
                 all.extend(of_lease(&lease, self.core.now()));
                 all.extend(lease.events.iter().filter_map(|logged| match logged.event {

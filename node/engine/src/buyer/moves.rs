@@ -131,7 +131,7 @@ impl Buyer {
 
     /// The providers that were to take a machine, and have given up or brought another one.
     pub(crate) fn have_not_taken(&self, id: B256) -> Result<Vec<Address>, EngineError> {
-        let all = self.core.store.all_and_past::<Purchase>()?.into_iter();
+        let all = self.core.store.successors(id)?.into_iter();
         let mut providers = Vec::new();
         for tried in all.filter(|purchase| purchase.manifest.migrate_from == Some(id)) {
             let lease = self.core.store.find::<ChainLease>(tried.id.as_slice())?;
@@ -150,7 +150,7 @@ impl Buyer {
 
     /// Whether a machine may be on its way to another provider, or back from where it could not begin.
     pub(super) fn is_moving(&self, id: B256) -> Result<bool, EngineError> {
-        let all = self.core.store.all_and_past::<Purchase>()?.into_iter();
+        let all = self.core.store.successors(id)?.into_iter();
         for next in all.filter(|purchase| purchase.manifest.migrate_from == Some(id)) {
             if matches!(next.phase, BuyerPhase::Settled | BuyerPhase::Leased) {
                 return Ok(true);

@@ -54,7 +54,7 @@ impl Buyer {
 
     /// Whether a bid was posted in the place of a lease.
     pub(super) fn is_replaced(&self, id: B256) -> Result<bool, EngineError> {
-        Ok(self.core.store.all_and_past::<Purchase>()?.iter().any(|purchase| purchase.continues == Some(id)))
+        Ok(self.core.store.successors(id)?.iter().any(|purchase| purchase.continues == Some(id)))
     }
 
     /// Whether the machine that a lease was for is in another one: the one that it was to come from, or to go on in.

@@ -48,7 +48,7 @@ impl Buyer {
             return Ok(());
         }
         // A crash may have come after the bid was stored.
-        let is_done = store.all_and_past::<Purchase>()?.iter().any(|one| one.manifest.disk_of == Some(id));
+        let is_done = store.successors(id)?.iter().any(|one| one.manifest.disk_of == Some(id));
         let Some(lease) = store.get::<ChainLease>(id.as_slice())?.filter(|_| !is_done) else { return Ok(()) };
         match self.revive(id, time_left(&purchase, &lease).max(MIN_DURATION_SECONDS), None).await {
             Ok(_) => Ok(()),

@@ -102,7 +102,7 @@ impl Buyer {
     /// The provider of a lease says that its machine has left. If the destination began and has failed since, the source never
     /// starts it again and has the only disk: its lease is closed, and the disk is rented again. Returns whether that is so.
     pub(super) fn recall(&self, id: B256) -> Result<bool, EngineError> {
-        let all = self.core.store.all_and_past::<Purchase>()?.into_iter();
+        let all = self.core.store.successors(id)?.into_iter();
         let attempts = all.filter(|next| next.manifest.migrate_from == Some(id));
         let Some(next) = attempts.max_by_key(|next| next.bid.order.valid_until) else { return Ok(false) };
         let Some(lease) = self.core.store.find::<ChainLease>(next.id.as_slice())? else { return Ok(false) };

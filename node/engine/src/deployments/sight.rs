@@ -274,9 +274,7 @@ impl Deployments {
             return Ok(known);
         }
         let mut spending = Spending::default();
-        let is_of_it =
-            |one: &DeployedMachine| one.deployment == *name && one.bought_at >= deployment.created_at;
-        for machine in self.core.store.all_past::<DeployedMachine>()?.iter().filter(|one| is_of_it(one)) {
+        for machine in self.core.store.past_machines(deployment)? {
             machine.cost.iter().for_each(|cost| spending.add(cost));
         }
         lock(&self.spending).insert(name.clone(), spending.clone());

@@ -8,13 +8,23 @@ use alloy_primitives::B256;
 use ring::digest::{SHA256, digest};
 use sublet_adapter::{InstanceState, Parcel, backend::Migration};
 use sublet_base::{failpoint, phase::ProviderPhase};
-use sublet_market::{EndReason, LeaseState, Left, MoveAnswer, MoveOrder, MoveProgress, Release, migration::{MOVE_BLOCK_BYTES, charge}};
+use sublet_market::{
+    EndReason, LeaseState, Left, MoveAnswer, MoveOrder, MoveProgress, Release,
+    migration::{MOVE_BLOCK_BYTES, charge},
+};
 use sublet_p2p::TunnelStream;
 use sublet_store::{ChainLease, Departure, Promise};
-use tokio::{io::{AsyncReadExt as _, AsyncWriteExt as _}, time::timeout};
+use tokio::{
+    io::{AsyncReadExt as _, AsyncWriteExt as _},
+    time::timeout,
+};
 
-use crate::{EngineError, moves::{is_signed, write_message}, provider::{Provider, decide::Step}};
 use super::{GRACE, PATIENCE, never, not_now, start_unknown};
+use crate::{
+    EngineError,
+    moves::{is_signed, write_message},
+    provider::{Provider, decide::Step},
+};
 
 /// How long one block may take: a mebibyte at 20 KiB/s.
 const BLOCK_LIMIT: Duration = Duration::from_secs(50);

@@ -1,0 +1,149 @@
+//! Secondary indexes over archived records, so that no pass reads a whole archive.
+//!
+//! Each kind of record has one index table. A key is an [`IndexKey`] followed by the record's key. The value is the length of the
+//! first part, as JSON like every value in the store. Indexes are derived data: releases without them ignore the tables, and they
+//! are rebuilt after any other release has opened the store.
+
+use std::ops::RangeInclusive;
+
+use alloy_primitives::B256;
+use redb::{
+    ReadOnlyTable, ReadTransaction, ReadableDatabase as _, ReadableTable as _, TableError, WriteTransaction,
+};
+
+use crate::{Row, Store, StoreError, decode, definition, encode};
+
+/// A value by which a record is found: the number of an index, then parts of fixed width in their sort order.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct IndexKey(Vec<u8>);
+
+impl IndexKey {
+    pub(crate) fn number(index: u8, number: u64) -> Self {
+        Self(vec![index]).then(number)
+    }
+
+    pub(crate) fn id(index: u8, id: B256) -> Self {
+        Self([&[index], id.as_slice()].concat())
+    }
+
+    pub(crate) fn then(mut self, number: u64) -> Self {
+        self.0.extend(number.to_be_bytes());
+        self
+    }
+
+    /// Every number of an index from `first` on.
+    pub(crate) fn at_least(index: u8, first: u64) -> RangeInclusive<Self> {
+        Self::number(index, first)..=Self::number(index, u64::MAX)
+    }
+
+    fn entry(&self, key: &[u8]) -> Vec<u8> {
+        [&self.0, key].concat()
+    }
+}
+
+type Table = ReadOnlyTable<&'static [u8], &'static [u8]>;
+
+fn table_of<R: Row>() -> String {
+    format!("{}_index", R::PAST_TABLE)
+}
+
+/// `None` until something has been written to the table.
+pub(crate) fn existing(tx: &ReadTransaction, name: &str) -> Result<Option<Table>, StoreError> {
+    match tx.open_table(definition(name)) {
+        Ok(table) => Ok(Some(table)),
+        Err(TableError::TableDoesNotExist(_)) => Ok(None),
+        Err(error) => Err(error.into()),
+    }
+}
+
+/// An unreadable record has no keys, and keeps neither the store from opening nor other records from being found.
+fn keys_of<R: Row>(record: &[u8]) -> Vec<IndexKey> {
+    let record = decode::<R>(R::PAST_TABLE, record);
+    record
+        .inspect_err(|error| tracing::warn!(%error, "an archived record cannot be indexed"))
+        .map(|record| record.index_keys())
+        .unwrap_or_default()
+}
+
+pub(crate) fn add<R: Row>(tx: &WriteTransaction, key: &[u8], record: &[u8]) -> Result<(), StoreError> {
+    for value in keys_of::<R>(record) {
+        let length = encode(R::PAST_TABLE, &value.0.len())?;
+        tx.open_table(definition(&table_of::<R>()))?
+            .insert(value.entry(key).as_slice(), length.as_slice())?;
+    }
+    Ok(())
+}
+
+pub(crate) fn remove<R: Row>(tx: &WriteTransaction, key: &[u8], record: &[u8]) -> Result<(), StoreError> {
+    keys_of::<R>(record).iter().try_for_each(|value| remove_entry::<R>(tx, key, value))
+}
+
+pub(crate) fn remove_entry<R: Row>(
+    tx: &WriteTransaction,
+    key: &[u8],
+    value: &IndexKey,
+) -> Result<(), StoreError> {
+    tx.open_table(definition(&table_of::<R>()))?.remove(value.entry(key).as_slice())?;
+    Ok(())
+}
+
+impl Store {
+    /// The open and archived records with an index key in `range`, as of one moment.
+    pub(crate) fn lookup<R: Row>(&self, range: RangeInclusive<IndexKey>) -> Result<Vec<R>, StoreError> {
+        self.0.read(|database| {
+            let tx = database.begin_read()?;
+            let mut records = Vec::new();
+            if let Some(open) = existing(&tx, R::TABLE)? {
+                for row in open.iter()? {
+                    let record: R = decode(R::TABLE, row?.1.value())?;
+                    if record.index_keys().iter().any(|value| range.contains(value)) {
+                        records.push(record);
+                    }
+                }
+            }
+            records.extend(archived(&tx, &range)?);
+            Ok(records)
+        })
+    }
+
+    /// The same for archived records alone.
+    pub(crate) fn lookup_past<R: Row>(&self, range: RangeInclusive<IndexKey>) -> Result<Vec<R>, StoreError> {
+        self.0.read(|database| archived(&database.begin_read()?, &range))
+    }
+
+    /// The largest number that an archived record has in an index.
+    pub(crate) fn largest_past<R: Row>(&self, index: u8) -> Result<Option<u64>, StoreError> {
+        self.0.read(|database| {
+            let Some(table) = existing(&database.begin_read()?, &table_of::<R>())? else { return Ok(None) };
+            let (first, end) = ([index], [index.saturating_add(1)]);
+            let last = table.range::<&[u8]>(first.as_slice()..end.as_slice())?.next_back().transpose()?;
+            Ok(last.and_then(|(entry, _)| Some(u64::from_be_bytes(*entry.value().get(1..)?.first_chunk()?))))
+        })
+    }
+}
+
+pub(crate) fn rebuild<R: Row>(tx: &WriteTransaction) -> Result<(), StoreError> {
+    tx.delete_table(definition(&table_of::<R>()))?;
+    for row in tx.open_table(definition(R::PAST_TABLE))?.iter()? {
+        let (key, record) = row?;
+        add::<R>(tx, key.value(), record.value())?;
+    }
+    Ok(())
+}
+
+fn archived<R: Row>(tx: &ReadTransaction, range: &RangeInclusive<IndexKey>) -> Result<Vec<R>, StoreError> {
+    let mut records = Vec::new();
+    let Some((index, past)) = existing(tx, &table_of::<R>())?.zip(existing(tx, R::PAST_TABLE)?) else {
+        return Ok(records);
+    };
+    for row in index.range::<&[u8]>(range.start().0.as_slice()..)? {
+        let (entry, length) = row?;
+        let parts = entry.value().split_at_checked(decode(R::PAST_TABLE, length.value())?);
+        let Some((_, key)) = parts.filter(|(value, _)| *value <= range.end().0.as_slice()) else { break };
+        records.extend(past.get(key)?.map(|record| decode::<R>(R::PAST_TABLE, record.value())).transpose()?);
+    }
+    Ok(records)
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,79 @@
+//! The tables of purchases and leases, and what the engines look up in them.
+
+use alloy_primitives::B256;
+use sublet_market::{LeaseState, traits::DISK_KEPT};
+
+use crate::{ChainLease, IndexKey, Purchase, Row, Store, StoreError};
+
+const BY_PREDECESSOR: u8 = 0;
+const BY_DISK_RETENTION: u8 = 1;
+
+impl Row for Purchase {
+    const TABLE: &'static str = "purchases";
+    const PAST_TABLE: &'static str = "past_purchases";
+    fn key(&self) -> Vec<u8> {
+        self.id.to_vec()
+    }
+    fn index_keys(&self) -> Vec<IndexKey> {
+        let predecessors = [self.continues, self.manifest.migrate_from, self.manifest.disk_of];
+        let keys = predecessors.into_iter().flatten().map(|id| IndexKey::id(BY_PREDECESSOR, id));
+        keys.chain(disk_retention(self).map(|seconds| IndexKey::number(BY_DISK_RETENTION, seconds))).collect()
+    }
+}
+
+fn disk_retention(purchase: &Purchase) -> Option<u64> {
+    purchase.offer.as_ref()?.order.traits.seconds(DISK_KEPT)
+}
+
+const BY_LAST_BLOCK: u8 = 0;
+const BY_LAST_TIME: u8 = 1;
+
+impl Row for ChainLease {
+    const TABLE: &'static str = "leases";
+    const PAST_TABLE: &'static str = "past_leases";
+    fn key(&self) -> Vec<u8> {
+        self.id.to_vec()
+    }
+    fn index_keys(&self) -> Vec<IndexKey> {
+        let block = self.events.iter().map(|logged| logged.block).max().unwrap_or(0);
+        // An endpoint may dispute the end.
+        let runs = matches!(self.view.state, LeaseState::Opened | LeaseState::Active);
+        let end = self.end.as_ref().filter(|_| !runs).map_or(u64::MAX, |end| end.at);
+        let time = self.events.iter().map(|logged| logged.timestamp).fold(end, u64::max);
+        vec![IndexKey::number(BY_LAST_BLOCK, block), IndexKey::number(BY_LAST_TIME, time)]
+    }
+}
+
+impl Store {
+    /// The purchases, open or past, that replace a lease, migrate its machine or take over its disk.
+    pub fn successors(&self, lease: B256) -> Result<Vec<Purchase>, StoreError> {
+        let key = IndexKey::id(BY_PREDECESSOR, lease);
+        self.lookup(key.clone()..=key)
+    }
+
+    /// The leases, open or past, with an event in a later block than this one.
+    pub fn leases_after_block(&self, block: u64) -> Result<Vec<ChainLease>, StoreError> {
+        self.lookup(IndexKey::at_least(BY_LAST_BLOCK, block.saturating_add(1)))
+    }
+
+    /// The leases that have not ended, or whose end or last event is at `time` or later, in Unix seconds.
+    pub fn leases_since(&self, time: u64) -> Result<Vec<ChainLease>, StoreError> {
+        self.lookup(IndexKey::at_least(BY_LAST_TIME, time))
+    }
+
+    /// The purchases whose providers have promised to keep the disk beyond `now`, each with that time, in Unix seconds.
+    pub fn kept_disks(&self, now: u64) -> Result<Vec<(Purchase, u64)>, StoreError> {
+        let open = self.all::<Purchase>()?.iter().filter_map(disk_retention).max();
+        let mut kept = Vec::new();
+        let Some(longest) = open.max(self.largest_past::<Purchase>(BY_DISK_RETENTION)?) else {
+            return Ok(kept);
+        };
+        for lease in self.leases_since(now.saturating_sub(longest))? {
+            let Some(purchase) = self.find::<Purchase>(lease.id.as_slice())? else { continue };
+            kept.extend(
+                purchase.disk_kept_until(&lease).filter(|until| *until > now).map(|until| (purchase, until)),
+            );
+        }
+        Ok(kept)
+    }
+}
