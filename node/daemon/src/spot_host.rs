@@ -5,6 +5,7 @@ use std::{sync::Arc, time::Duration};
 use serde::{Deserialize, Serialize};
 use sublet_cloud_aws::OwnInstance;
 use sublet_engine::provider::Provider;
+use sublet_runtime::Runner;
 use tokio_util::sync::CancellationToken;
 
 /// As often as AWS recommends.
@@ -29,12 +30,14 @@ impl SpotHostConfig {
 /// Looks for the notice, until `stop`.
 pub(crate) async fn watch(instance: OwnInstance, provider: Arc<Provider>, stop: CancellationToken) {
     let mut has_warned = false;
-    while let Some(looked) = stop.run_until_cancelled(drain_on_notice(&instance, &provider)).await {
+    let mut runner = Runner::every(ASK_EVERY, &stop);
+    while runner.next().await
+        && let Some(looked) = stop.run_until_cancelled(drain_on_notice(&instance, &provider)).await
+    {
         if let (Err(error), false) = (&looked, has_warned) {
             tracing::warn!(%error, "a spot notice would not empty this host; remove [provider.spot_host] if it is no instance of AWS");
         }
         has_warned = looked.is_err();
-        stop.run_until_cancelled(tokio::time::sleep(ASK_EVERY)).await;
     }
 }
 

@@ -9,6 +9,7 @@ use sublet_market::{
     Domain,
     usage::{UsageProof, merkle},
 };
+use sublet_runtime::Runner;
 use sublet_store::{ChainLease, Store, StoreError, UsageAnchor, UsageLog};
 use tokio_util::sync::CancellationToken;
 
@@ -26,7 +27,8 @@ const CLOCK_MARGIN: u64 = 86_400;
 /// Anchors this node's usage records by itself, once in `every`, until `stop`.
 pub async fn run(core: Arc<Core>, every: Duration, stop: CancellationToken) {
     let mut pause = LOOK_EVERY;
-    while stop.run_until_cancelled(tokio::time::sleep(pause)).await.is_some() {
+    let mut runner = Runner::on_demand(&stop).delayed();
+    while runner.next_or(tokio::time::sleep(pause)).await {
         pause = match core.anchor_when_due(every).await {
             Ok(true) => LOOK_EVERY,
             Ok(false) => PAUSE_WITHOUT_RECORDS,

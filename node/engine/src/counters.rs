@@ -9,8 +9,9 @@ use alloy_primitives::Address;
 use prometheus::{Counter, IntCounter, IntCounterVec, IntGauge, IntGaugeVec, Opts, Registry};
 use sublet_chain::{ChainError, LeaseView, TxReport};
 use sublet_market::{Decline, DeclineCode, EndReason, MarketEvent, amount::BASE_UNITS_PER_CTK};
+use sublet_runtime::JobEnd;
 
-use crate::{jobs::JobEnd, meters::MachineMeters, streams::TunnelCounters};
+use crate::{meters::MachineMeters, streams::TunnelCounters};
 
 /// The calls that a node sends by itself or on its operator's word, by their names in the contract.
 const CALLS: [&str; 12] = [

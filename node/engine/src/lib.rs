@@ -14,7 +14,7 @@
 //! calls. Outputs: transactions ([`account`]), machines (the adapter), signed orders. In between stand two
 //! reconcilers, [`provider`] and [`buyer`]. Each pass compares what the store, the chain and the adapter say,
 //! asks a pure function (`decide`) for the next step of each trade, and starts it as a job of its own
-//! ([`jobs`]). Events only wake a pass early: a pass that runs on time alone comes to the same end, and so
+//! ([`sublet_runtime::Jobs`]). Events only wake a pass early: a pass that runs on time alone comes to the same end, and so
 //! does one after a crash between any two steps.
 //!
 //! What is reserved of the balance is counted in one place (`reservations`); what happened is counted in [`counters`].
@@ -35,7 +35,6 @@ pub mod follower;
 mod gap;
 pub mod incidents;
 pub mod issuers;
-pub mod jobs;
 mod local_ssh;
 pub mod market_view;
 mod meters;

@@ -6,6 +6,7 @@
 use std::{iter, sync::Arc, time::Duration};
 
 use sublet_chain::Journal as _;
+use sublet_runtime::Runner;
 use sublet_store::{Promise, Purchase, StoreError};
 use tokio_util::sync::CancellationToken;
 
@@ -47,7 +48,8 @@ fn stalled(age: Duration) -> Option<String> {
 /// Warns once for each pause of the chain that something waits in, until `stop`.
 pub async fn watch(core: Arc<Core>, stop: CancellationToken) {
     let mut warned_at = None;
-    while stop.run_until_cancelled(tokio::time::sleep(INTERVAL)).await.is_some() {
+    let mut runner = Runner::every(INTERVAL, &stop).delayed();
+    while runner.next().await {
         let newest = core.chain.newest().head.hash;
         let Some(stall) = core.stall().filter(|_| warned_at != Some(newest)) else { continue };
         match core.waits_for_blocks() {

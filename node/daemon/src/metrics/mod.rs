@@ -75,8 +75,8 @@ impl Metrics {
 #[cfg(test)]
 mod tests {
     use prometheus::TextEncoder;
-    use sublet_engine::jobs::JobEnd;
     use sublet_market::{Decline, DeclineCode};
+    use sublet_runtime::JobEnd;
 
     use super::*;
 

@@ -9,11 +9,13 @@ mod memory;
 
 use serde::Serialize;
 use sublet_base::wall;
+use sublet_runtime::Runner;
 use tokio_util::sync::CancellationToken;
 
-pub use self::channels::{Channels, NotifyError};
 use self::{conditions::Watcher, memory::Memory};
 use crate::{config::Config, http::ApiState};
+
+pub use self::channels::{Channels, NotifyError};
 
 /// What is told.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
@@ -48,7 +50,8 @@ impl Alert {
 pub async fn run(state: ApiState, config: Config, channels: Channels, stop: CancellationToken) {
     let every = config.notify.unwrap_or_default().every;
     let mut watcher = Watcher::new(config.chain.rpc_url);
-    while stop.run_until_cancelled(tokio::time::sleep(every)).await.is_some() {
+    let mut runner = Runner::every(every, &stop).delayed();
+    while runner.next().await {
         let round = async {
             let now = wall::unix_seconds();
             let alerts = watcher.look(&state).await;

@@ -9,6 +9,7 @@ use sublet_market::{
     Access, AccessState, DeclineCode, LeaseState, MOVING, Manifest, REMADE, TradeRequest, TradeResponse,
     limits::SSH_PORT, manifest::is_own,
 };
+use sublet_runtime::JobEnd;
 use sublet_store::{ChainLease, Purchase};
 use tokio::{io::AsyncReadExt as _, net::TcpStream};
 
@@ -18,7 +19,7 @@ use super::{
     machines::{FIRST_PAUSE, Known, Trouble},
     power::trouble_of_stopped,
 };
-use crate::{EngineError, jobs::JobEnd};
+use crate::EngineError;
 
 /// How long a machine may take to greet.
 const GREETING_LIMIT: Duration = Duration::from_secs(5);

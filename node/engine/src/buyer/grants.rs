@@ -14,6 +14,7 @@ use sublet_chain::{Call, Grant, GrantLog, TxReport};
 use sublet_market::{
     Decline, DeclineCode, GrantedAction, TradeResponse, Voucher, clean_lines, clean_text, given,
 };
+use sublet_runtime::Runner;
 use sublet_store::{AuditEvent, AuditNote, ChainLease, Purchase};
 use tokio_util::sync::CancellationToken;
 
@@ -243,15 +244,11 @@ impl Buyer {
             return stop.cancelled().await;
         }
         let mut read = None;
-        while !stop.is_cancelled() {
+        let mut runner = Runner::every(READ_EVERY, stop);
+        while runner.next().await {
             match self.read_grants(read).await {
                 Ok(until) => read = Some(until),
                 Err(error) => tracing::debug!(%error, "cannot read grants for the audit log; trying again"),
-            }
-            tokio::select! {
-                biased;
-                () = stop.cancelled() => {}
-                () = tokio::time::sleep(READ_EVERY) => {}
             }
         }
     }

@@ -56,6 +56,7 @@ use alloy_primitives::B256;
 use sublet_base::{failpoint, home::Home, phase::BuyerPhase, ssh};
 use sublet_chain::{Call, ChainError};
 use sublet_market::{Accept, LeaseState, check_settle};
+use sublet_runtime::{JobEnd, Jobs, Runner};
 use sublet_store::{ChainLease, Decline, DeclineReason, Purchase};
 use tokio_util::sync::CancellationToken;
 
@@ -68,6 +69,8 @@ use self::{
     partners::Probes,
     tunnel::Tunnels,
 };
+use super::{Core, EngineError, PASS_INTERVAL, ending::UnderWay, follower, usage::Carried};
+
 pub use self::{
     console::fetch_console,
     end::Ended,
@@ -78,16 +81,6 @@ pub use self::{
     trial::{Tried, try_unit},
 };
 pub(crate) use self::{evacuate::Evacuation, nets::PORT as NET_PORT};
-use super::{
-    Core, EngineError, PASS_INTERVAL,
-    ending::UnderWay,
-    follower,
-    jobs::{JobEnd, Jobs},
-    usage::Carried,
-};
-
-/// Steps get this long to end at shutdown.
-const DRAIN_LIMIT: Duration = Duration::from_secs(10);
 
 /// How often the store's leases are searched for those without a purchase.
 const ADOPT_EVERY: Duration = Duration::from_secs(3);
@@ -187,7 +180,13 @@ impl Buyer {
         }
         self.forget_old_usage();
         let mut adopted_at = Instant::now();
-        loop {
+        let mut runner = Runner::every(PASS_INTERVAL, stop)
+            .woken_by(&self.core.wake.buyer)
+            .woken_by(self.jobs.finished())
+            .woken_by(self.looks.finished())
+            .draining(&self.jobs)
+            .draining(&self.looks);
+        while runner.next().await {
             if adopted_at.elapsed() >= ADOPT_EVERY {
                 adopted_at = Instant::now();
                 if let Err(error) = self.adopt_unknown_leases() {
@@ -197,16 +196,7 @@ impl Buyer {
             if let Err(error) = self.pass() {
                 tracing::warn!(%error, "a pass of the buyer engine failed; the next one tries again");
             }
-            tokio::select! {
-                biased;
-                () = stop.cancelled() => break,
-                () = self.core.wake.buyer.notified() => {}
-                () = self.jobs.finished() => {}
-                () = self.looks.finished() => {}
-                () = tokio::time::sleep(PASS_INTERVAL) => {}
-            }
         }
-        tokio::join!(self.jobs.drain(DRAIN_LIMIT), self.looks.drain(DRAIN_LIMIT));
     }
 
     fn pass(self: &Arc<Self>) -> Result<(), EngineError> {

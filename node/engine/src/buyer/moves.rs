@@ -13,10 +13,11 @@ use sublet_market::{
     limits::{MAX_ACTIVATE_WITHIN_SECONDS, MIN_DURATION_SECONDS},
     traits::LIVE,
 };
+use sublet_runtime::JobEnd;
 use sublet_store::{ChainLease, DeployedMachine, Purchase, Source};
 
 use super::{Buyer, NewBid, adopt::require_terms, arrival::COMPLETE_WITHIN, rebid::like, source::fits};
-use crate::{EngineError, jobs::JobEnd, moves::ask};
+use crate::{EngineError, moves::ask};
 
 /// For so many seconds after its new lease has ended, a machine may still be on its way back.
 const WAY_BACK: u64 = 300;

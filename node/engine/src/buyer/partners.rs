@@ -8,10 +8,11 @@ use std::{
 use alloy_primitives::{Address, B256};
 use sublet_base::history::{Outcome, Role};
 use sublet_market::{EndReason, MarketEvent, TradeRequest};
+use sublet_runtime::JobEnd;
 use sublet_store::{ChainLease, Purchase};
 
 use super::Buyer;
-use crate::{EngineError, jobs::JobEnd, pace::Pace};
+use crate::{EngineError, pace::Pace};
 
 /// How often one of the silent is asked whether it is back.
 const PROBE_EVERY: Duration = Duration::from_secs(20);

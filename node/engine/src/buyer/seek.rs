@@ -13,6 +13,7 @@ use alloy_primitives::{Address, B256};
 use futures::{StreamExt as _, future::BoxFuture, stream::FuturesUnordered};
 use sublet_base::{failpoint, history::Outcome, phase::BuyerPhase};
 use sublet_market::{Accept, Quote, Signed};
+use sublet_runtime::JobEnd;
 use sublet_store::{DeclineReason, Purchase};
 
 use super::{
@@ -22,7 +23,7 @@ use super::{
     decide::is_bid_over,
     mandates::settle_from,
 };
-use crate::{EngineError, jobs::JobEnd};
+use crate::EngineError;
 
 /// Providers asked in one round: enough to get past many that keep silent, few enough to end with the bid.
 const MOST_ASKED: usize = 24;

@@ -35,28 +35,23 @@ use std::{
 use alloy_primitives::{B256, keccak256};
 use sublet_base::{failpoint, home::Home};
 use sublet_infra::{Extras, Template, budget::Spending};
+use sublet_runtime::{JobEnd, Jobs, Runner};
 use sublet_store::{DeployedMachine, Deployment, Net};
 use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 
-pub use self::alarms::Alarms;
-pub use self::plan::{LostDisk, Plan, Planned};
-pub use self::show::{MachineState, ShownMachine, Status};
 use self::{
     decide::{Fate, Seen, State, Step, applied, decide, fate, has_net},
     sight::Known,
 };
-use crate::{
-    Core, EngineError, PASS_INTERVAL,
-    buyer::Buyer,
-    incidents::MACHINE_LOST,
-    jobs::{JobEnd, Jobs},
-};
+use crate::{Core, EngineError, PASS_INTERVAL, buyer::Buyer, incidents::MACHINE_LOST};
+
+pub use self::alarms::Alarms;
+pub use self::plan::{LostDisk, Plan, Planned};
+pub use self::show::{MachineState, ShownMachine, Status};
 
 /// Deployments of one node: each has a network of its own.
 const MOST_DEPLOYMENTS: usize = 16;
-/// Steps get this long to end at shutdown.
-const DRAIN_LIMIT: Duration = Duration::from_secs(10);
 /// The pause after what did not work: short, as its owner may have changed the file.
 const RETRY_AFTER: Duration = Duration::from_secs(2);
 
@@ -113,18 +108,12 @@ impl Deployments {
 
     /// Passes until `stop`.
     pub async fn run(self: Arc<Self>, stop: CancellationToken) {
-        loop {
+        let mut runner = Runner::every(PASS_INTERVAL, &stop).woken_by(&self.wake).draining(&self.jobs);
+        while runner.next().await {
             if let Err(error) = self.pass() {
                 tracing::warn!(%error, "a pass over the deployments failed; the next one tries again");
             }
-            tokio::select! {
-                biased;
-                () = stop.cancelled() => break,
-                () = self.wake.notified() => {}
-                () = tokio::time::sleep(PASS_INTERVAL) => {}
-            }
         }
-        self.jobs.drain(DRAIN_LIMIT).await;
     }
 
     fn pass(self: &Arc<Self>) -> Result<(), EngineError> {

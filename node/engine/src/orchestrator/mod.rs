@@ -34,6 +34,7 @@ use sublet_base::home::Home;
 use sublet_chain::{Application, SlotFinding, Version, WorkerPlace};
 use sublet_contracts::{Application as Contract, IApplication};
 use sublet_market::Resources;
+use sublet_runtime::{JobEnd, Jobs, Runner};
 use tokio_util::sync::CancellationToken;
 
 use self::{
@@ -41,10 +42,7 @@ use self::{
     inside::{Inside, Own},
     plan::Plan,
 };
-use crate::{
-    Core, EngineError,
-    jobs::{JobEnd, Jobs},
-};
+use crate::{Core, EngineError};
 
 pub(crate) use self::known::{Visit, Workers};
 pub use self::watch::WorkerWatch;
@@ -53,8 +51,6 @@ pub use self::watch::WorkerWatch;
 const PASS_INTERVAL: Duration = Duration::from_secs(1);
 /// After a new block it is looked at sooner: it may have dealt the seats, or changed what they run.
 const LEAST_INTERVAL: Duration = Duration::from_millis(100);
-/// Steps get this long to end at shutdown.
-const DRAIN_LIMIT: Duration = Duration::from_secs(10);
 /// The job of what committees have found; epochs and reports have zero.
 const ATTESTING: B256 = B256::repeat_byte(1);
 
@@ -125,18 +121,13 @@ impl Orchestrator {
 
     /// Passes until `stop`.
     pub async fn run(self: Arc<Self>, stop: CancellationToken) {
-        loop {
-            let head = self.core.chain.newest().head.number;
+        let mut runner = Runner::on_demand(&stop).woken_by(self.jobs.finished()).draining(&self.jobs);
+        let mut head = 0;
+        while runner.next_or(self.block_after(head)).await {
+            head = self.core.chain.newest().head.number;
             let passed = self.pass().await;
             self.tell(passed.err().map(|error| error.to_string()).unwrap_or_default());
-            tokio::select! {
-                biased;
-                () = stop.cancelled() => break,
-                () = self.jobs.finished() => {}
-                () = self.block_after(head) => {}
-            }
         }
-        self.jobs.drain(DRAIN_LIMIT).await;
     }
 
     /// Waits for a block after this one, but no longer than an interval.

@@ -17,6 +17,7 @@ use sublet_chain::{Application, Version, WorkerPlace};
 use sublet_contracts::{Application as Contract, IApplication::HostView};
 use sublet_infra::specification::Probe;
 use sublet_market::{TunnelTarget, sla::Attestation};
+use sublet_runtime::{JobEnd, Jobs, Runner};
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
@@ -28,7 +29,6 @@ use super::{
 use crate::{
     Core, EngineError,
     buyer::Buyer,
-    jobs::{JobEnd, Jobs},
     sla::{committee_of, epoch_of},
 };
 
@@ -121,8 +121,10 @@ impl WorkerWatch {
         }
         let Some(began) = self.core.attests_after() else { return stop.cancelled().await };
         let (mut all, mut next) = (BTreeMap::new(), 0);
-        for pass in 0_u32.. {
-            if pass.is_multiple_of(CHAIN_PASSES)
+        let mut runner = Runner::every(PASS, &stop);
+        let mut passes = (0..CHAIN_PASSES).cycle();
+        while runner.next().await {
+            if passes.next() == Some(0)
                 && let Err(error) = self.look_at_chain(&mut all, &mut next).await
             {
                 tracing::warn!(%error, "cannot tell which workers to look at; trying again");
@@ -131,11 +133,6 @@ impl WorkerWatch {
                 if let Err(error) = self.pass(watched, began).await {
                     tracing::debug!(%error, "cannot tell whose turn it is to look at workers");
                 }
-            }
-            tokio::select! {
-                biased;
-                () = stop.cancelled() => break,
-                () = tokio::time::sleep(PASS) => {}
             }
         }
     }

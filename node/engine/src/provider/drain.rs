@@ -12,15 +12,12 @@ use std::{
 use alloy_primitives::B256;
 use sublet_base::phase::ProviderPhase;
 use sublet_market::{LeaseState, MoveAnswer, MoveRequest};
+use sublet_runtime::{JobEnd, Jobs};
 use sublet_store::{ChainLease, Promise};
 use tokio_util::sync::CancellationToken;
 
 use super::Provider;
-use crate::{
-    EngineError,
-    jobs::{JobEnd, Jobs},
-    moves::ask,
-};
+use crate::{EngineError, moves::ask};
 
 /// What the store calls it: a node that is started again goes on selling nothing.
 const DRAINING: &str = "draining";

@@ -15,6 +15,7 @@ use std::{
 use alloy_primitives::B256;
 use sublet_base::phase::ProviderPhase;
 use sublet_market::LeaseState;
+use sublet_runtime::{Runner, changed};
 use sublet_store::Promise;
 use tokio_util::sync::CancellationToken;
 
@@ -66,12 +67,8 @@ impl Provider {
     /// Looks at each new block for settlements, until `stop`.
     pub(super) async fn keep_looking_for_settlements(&self, stop: &CancellationToken) {
         let mut heads = self.core.chain.heads();
-        loop {
-            tokio::select! {
-                biased;
-                () = stop.cancelled() => return,
-                changed = heads.changed() => if changed.is_err() { return },
-            }
+        let mut runner = Runner::on_demand(stop).delayed();
+        while runner.next_or(changed(&mut heads)).await {
             if let Err(error) = self.look_for_settlements().await {
                 tracing::debug!(%error, "cannot look for young settlements; the next block is asked again");
             }

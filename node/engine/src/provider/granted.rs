@@ -9,6 +9,7 @@ use std::{
 use alloy_primitives::{Address, B256};
 use futures::{StreamExt as _, stream};
 use sublet_market::{Roles, TunnelRefusal, TunnelRequest, Voucher, sla::EPOCH};
+use sublet_runtime::{Runner, changed};
 use tokio::sync::{Notify, Semaphore, SemaphorePermit};
 use tokio_util::sync::CancellationToken;
 
@@ -111,14 +112,8 @@ impl Provider {
     pub(super) async fn keep_granted(&self, stop: &CancellationToken) {
         let mut heads = self.core.chain.heads();
         let mut sure = HashMap::<(B256, Address), Instant>::new();
-        loop {
-            tokio::select! {
-                biased;
-                () = stop.cancelled() => return,
-                Ok(()) = heads.changed() => {}
-                () = self.granted.came.notified() => {}
-                () = tokio::time::sleep(LOOK_AGAIN), if !sure.is_empty() => {}
-            }
+        let mut runner = Runner::every(LOOK_AGAIN, stop).woken_by(&self.granted.came).delayed();
+        while runner.next_or(changed(&mut heads)).await {
             let open = self.tunnels.granted();
             sure.retain(|visitor, _| open.contains(visitor));
             let over = self.without_role(open, &mut sure).await;

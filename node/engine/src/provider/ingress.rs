@@ -16,6 +16,7 @@ use std::{
 use alloy_primitives::B256;
 use sublet_base::{phase::ProviderPhase, reach::customer};
 use sublet_market::{TunnelRefusal, TunnelRequest, TunnelTarget};
+use sublet_runtime::Runner;
 use sublet_store::{Promise, PublicWay, Publication};
 use tokio::{
     io::DuplexStream,
@@ -131,15 +132,10 @@ impl Provider {
             return;
         }
         let mut open: HashMap<Key, DropGuard> = HashMap::new();
-        while !stop.is_cancelled() {
+        let mut runner = Runner::every(LOOK_EVERY, stop).woken_by(&self.ingress.changed);
+        while runner.next().await {
             if let Err(error) = self.match_ingress(&mut open).await {
                 tracing::warn!(%error, "cannot tell which ports are published; trying again");
-            }
-            tokio::select! {
-                biased;
-                () = stop.cancelled() => {}
-                () = self.ingress.changed.notified() => {}
-                () = tokio::time::sleep(LOOK_EVERY) => {}
             }
         }
     }

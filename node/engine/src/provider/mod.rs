@@ -51,6 +51,7 @@ use std::{
 use alloy_primitives::B256;
 use sublet_adapter::backend::{Backend, offer_traits};
 use sublet_market::{OfferTerms, Order as _, Resources, Shard, amount::format_amount, shard::regions_of};
+use sublet_runtime::{JobEnd, Jobs, Runner};
 use sublet_store::{ChainLease, OfferTemplate, Promise};
 use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
@@ -74,14 +75,7 @@ use self::{
     trial_boot::TrialBoots,
     tunnel::Tunnels,
 };
-use super::{
-    Core, EngineError, PASS_INTERVAL,
-    buyer::Buyer,
-    ending::UnderWay,
-    jobs::{JobEnd, Jobs},
-    random,
-    usage::Carried,
-};
+use super::{Core, EngineError, PASS_INTERVAL, buyer::Buyer, ending::UnderWay, random, usage::Carried};
 
 pub use drain::Remaining;
 pub use ingress::IngressSettings;
@@ -95,8 +89,6 @@ pub use trial_boot::{TRIAL_BOOT, TRIAL_BOOT_FAILED, TrialBootSettings};
 const ORPHAN_INTERVAL: Duration = Duration::from_secs(10);
 /// With the newest blocks older than this, in seconds, machines that nothing explains are left alone.
 const LONGEST_OFFLINE: u64 = 120;
-/// Steps get this long to end at shutdown.
-const DRAIN_LIMIT: Duration = Duration::from_secs(10);
 
 /// The provider engine.
 pub struct Provider {
@@ -255,20 +247,18 @@ impl Provider {
             self.keep_records(&stop),
             self.keep_looking_for_settlements(&stop)
         );
-        let all = [&self.jobs, &self.machine_jobs, &self.stop_times.jobs];
-        futures::future::join_all(all.map(|jobs| jobs.drain(DRAIN_LIMIT))).await;
     }
 
     async fn keep_passing(self: &Arc<Self>, mut last_sweep: Instant, stop: &CancellationToken) {
-        loop {
-            tokio::select! {
-                biased;
-                () = stop.cancelled() => return,
-                () = self.core.wake.provider.notified() => {}
-                () = self.jobs.finished() => {}
-                () = self.machine_jobs.finished() => {}
-                () = tokio::time::sleep(PASS_INTERVAL) => {}
-            }
+        let mut runner = Runner::every(PASS_INTERVAL, stop)
+            .woken_by(&self.core.wake.provider)
+            .woken_by(self.jobs.finished())
+            .woken_by(self.machine_jobs.finished())
+            .draining(&self.jobs)
+            .draining(&self.machine_jobs)
+            .draining(&self.stop_times.jobs)
+            .delayed();
+        while runner.next().await {
             let sweep = last_sweep.elapsed() >= ORPHAN_INTERVAL;
             let passed = self.pass_or_warn(sweep).await;
             if sweep {
@@ -278,14 +268,10 @@ impl Provider {
     }
 
     async fn keep_announcing(&self, stop: &CancellationToken) {
-        while !stop.is_cancelled() {
+        let mut runner = Runner::every(PASS_INTERVAL, stop);
+        while runner.next().await {
             if let Err(error) = self.announce().await {
                 tracing::warn!(%error, "cannot maintain the offers; trying again");
-            }
-            tokio::select! {
-                biased;
-                () = stop.cancelled() => {}
-                () = tokio::time::sleep(PASS_INTERVAL) => {}
             }
         }
     }

@@ -17,6 +17,7 @@ use std::{
 
 use alloy_primitives::{Address, B256};
 use sublet_market::{Bid, BidEntry, Offer, Quote, Spec, TradeRequest, TradeResponse};
+use sublet_runtime::Runner;
 use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 
@@ -184,13 +185,8 @@ impl Provider {
     /// Answers bids until `stop`.
     pub async fn run_quotes(self: Arc<Self>, stop: CancellationToken) {
         let sending = Arc::new(Semaphore::new(MOST_SENDING));
-        loop {
-            tokio::select! {
-                biased;
-                () = stop.cancelled() => return,
-                () = self.core.wake.quotes.notified() => {}
-                () = tokio::time::sleep(LOOK_EVERY) => {}
-            }
+        let mut runner = Runner::every(LOOK_EVERY, &stop).woken_by(&self.core.wake.quotes).delayed();
+        while runner.next().await {
             for due in self.due_quotes(sending.available_permits().min(MOST_IN_A_LOOK)) {
                 // Only this loop takes permits, and it counted them.
                 let Ok(permit) = Arc::clone(&sending).try_acquire_owned() else { break };

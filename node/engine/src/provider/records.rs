@@ -13,6 +13,7 @@ use sublet_market::{
     DeclineCode, LeaseState, SignedUsage, TradeRequest, TradeResponse, Usage, UsageEntry, UsageReceipt,
     UsageRecord,
 };
+use sublet_runtime::Runner;
 use sublet_store::{ChainLease, UsageLog};
 use tokio_util::sync::CancellationToken;
 
@@ -35,22 +36,13 @@ const MOST_SENDING: usize = 8;
 impl Provider {
     /// Makes and sends records until `stop`.
     pub(super) async fn keep_records(&self, stop: &CancellationToken) {
-        while !stop.is_cancelled() {
+        let mut runner = Runner::every(LOOK_EVERY, stop).woken_by(&self.recorded);
+        while runner.next().await {
             if let Err(error) = self.make_due_records().await {
                 tracing::warn!(%error, "cannot record what machines use; trying again");
             }
-            tokio::select! {
-                biased;
-                () = stop.cancelled() => return,
-                sent = self.send_records() => if let Err(error) = sent {
-                    tracing::warn!(%error, "cannot send usage records; trying again");
-                }
-            }
-            tokio::select! {
-                biased;
-                () = stop.cancelled() => {}
-                () = self.recorded.notified() => {}
-                () = tokio::time::sleep(LOOK_EVERY) => {}
+            if let Some(Err(error)) = stop.run_until_cancelled(self.send_records()).await {
+                tracing::warn!(%error, "cannot send usage records; trying again");
             }
         }
     }

@@ -7,10 +7,11 @@ use sublet_adapter::{ErrorKind, Instance, InstanceState, LeaseOrder};
 use sublet_base::{failpoint, phase::ProviderPhase};
 use sublet_chain::{Call, ChainError};
 use sublet_market::{LeaseState, MarketEvent, amount::format_amount};
+use sublet_runtime::JobEnd;
 use sublet_store::{ChainLease, Promise};
 
 use super::{Provider, Step, console::CONSOLE_LINES, decide::Worth};
-use crate::{EngineError, follower, incidents::BOND_LOST, jobs::JobEnd};
+use crate::{EngineError, follower, incidents::BOND_LOST};
 
 /// Leases in one claim: far from what a block holds.
 const MOST_CLAIMED: usize = 100;

@@ -10,13 +10,11 @@ use alloy_primitives::B256;
 use sublet_adapter::Instance;
 use sublet_chain::LeaseView;
 use sublet_market::LeaseState;
+use sublet_runtime::{JobEnd, Jobs};
 use sublet_store::{ChainLease, Promise};
 
 use super::Provider;
-use crate::{
-    EngineError,
-    jobs::{JobEnd, Jobs},
-};
+use crate::EngineError;
 
 /// What was told of each machine since it or this node was started, in seconds of chain time.
 pub(super) struct StopTimes {

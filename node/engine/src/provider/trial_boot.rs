@@ -24,6 +24,7 @@ use sublet_market::{
     manifest::{ANY_IMAGE, image_id},
     shard::regions_of,
 };
+use sublet_runtime::{DRAIN_LIMIT, Runner};
 use sublet_store::{OfferTemplate, is_sublet};
 use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
@@ -32,7 +33,7 @@ use self::{
     machine::{TrialMachine, is_trial},
     verdicts::{Failure, Verdict, Verdicts},
 };
-use super::{DRAIN_LIMIT, Provider};
+use super::Provider;
 use crate::{Core, EngineError};
 
 pub use self::verdicts::{TRIAL_BOOT, TRIAL_BOOT_FAILED};
@@ -307,15 +308,12 @@ impl Provider {
 
     pub(super) async fn keep_trial_boots(&self, stop: &CancellationToken) {
         let Some(boots) = &self.trial_boots else { return };
-        let passes = async {
-            loop {
-                if let Err(error) = Box::pin(self.run_due_trials(boots)).await {
-                    tracing::warn!(%error, "cannot tend the trial boots; trying again");
-                }
-                let _ = tokio::time::timeout(INTERVAL, boots.wake.notified()).await;
+        let mut runner = Runner::every(INTERVAL, stop).woken_by(&boots.wake);
+        while runner.next().await {
+            if let Some(Err(error)) = stop.run_until_cancelled(Box::pin(self.run_due_trials(boots))).await {
+                tracing::warn!(%error, "cannot tend the trial boots; trying again");
             }
-        };
-        stop.run_until_cancelled(passes).await;
+        }
         if !matches!(tokio::time::timeout(DRAIN_LIMIT, boots.remove_machines()).await, Ok(Ok(()))) {
             tracing::warn!("a trial machine may be left: the node removes it at its next start");
         }

@@ -23,6 +23,7 @@ use sublet_market::{
     tunnel::{TUNNEL_REQUEST_BYTES, take_pass_mark, take_voucher_mark},
 };
 use sublet_p2p::TunnelStream;
+use sublet_runtime::Runner;
 use sublet_store::{ChainLease, Promise, Store};
 use tokio::{
     io::{AsyncRead, AsyncReadExt as _, AsyncWrite},
@@ -328,18 +329,14 @@ impl Provider {
 
     /// Closes the streams of leases that are over, until `stop`, and then all.
     pub(super) async fn keep_tunnels(&self, stop: &CancellationToken) {
-        while !stop.is_cancelled() {
+        let mut runner = Runner::every(LOOK_AGAIN, stop);
+        while runner.next().await {
             let gate = self.gate();
             self.tunnels.retain(|lease, visitor| {
                 let request = TunnelRequest { lease, target: TunnelTarget::Port(SSH_PORT) };
                 // A disk that does not answer ends nothing.
                 matches!(gate.judge(visitor, &request), Ok(()) | Err(TunnelRefusal::Busy))
             });
-            tokio::select! {
-                biased;
-                () = stop.cancelled() => {}
-                () = tokio::time::sleep(LOOK_AGAIN) => {}
-            }
         }
         self.tunnels.retain(|_, _| false);
     }

@@ -8,6 +8,7 @@ use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use alloy_primitives::keccak256;
 use sublet_adapter::Ware;
+use sublet_runtime::Runner;
 use sublet_store::{OfferTemplate, is_sublet};
 use tokio_util::sync::CancellationToken;
 
@@ -27,17 +28,13 @@ fn series_of(name: &str) -> u64 {
 
 impl Provider {
     pub(super) async fn keep_wares(self: &Arc<Self>, stop: &CancellationToken) {
-        while !stop.is_cancelled() {
+        let mut runner = Runner::every(WARES_INTERVAL, stop);
+        while runner.next().await {
             if let Err(error) = self.give_up_leaving().await {
                 tracing::warn!(%error, "cannot tell which machines the backend takes away; trying again");
             }
             if let Err(error) = self.tend_wares().await {
                 tracing::warn!(%error, "the backend's own offers stay as they are; trying again");
-            }
-            tokio::select! {
-                biased;
-                () = stop.cancelled() => {}
-                () = tokio::time::sleep(WARES_INTERVAL) => {}
             }
         }
     }

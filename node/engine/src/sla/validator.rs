@@ -17,6 +17,7 @@ use sublet_market::{
     LeaseState,
     sla::{Attestation, SlaTerms},
 };
+use sublet_runtime::{JobEnd, Jobs, Runner};
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
@@ -26,12 +27,7 @@ use super::{
     key_exchange,
     stake::{Stakes, Staking},
 };
-use crate::{
-    Core, EngineError,
-    buyer::Buyer,
-    follower::applied_block,
-    jobs::{JobEnd, Jobs},
-};
+use crate::{Core, EngineError, buyer::Buyer, follower::applied_block};
 
 /// How often leases are looked at.
 const PASS: Duration = Duration::from_secs(2);
@@ -127,18 +123,18 @@ impl Validator {
             ..Memory::default()
         });
         let looking = async {
-            loop {
+            let mut runner = Runner::every(PASS, &stop);
+            while runner.next().await {
                 if let Err(error) = self.pass(&mut memory, began).await {
                     tracing::warn!(%error, "cannot tell which machines to look at; trying again");
                 }
-                tokio::time::sleep(PASS).await;
             }
         };
         // Side by side: a transaction that waits for its block holds up no probe.
         tokio::select! {
             biased;
             () = stop.cancelled() => {}
-            () = self.keep_stakes() => {}
+            () = self.keep_stakes(&stop) => {}
             () = looking => {}
         }
     }
@@ -148,11 +144,13 @@ impl Validator {
         format!("validator_memory_{}", self.core.chain.deployment().versions().len())
     }
 
-    async fn keep_stakes(&self) {
+    async fn keep_stakes(&self, stop: &CancellationToken) {
         let mut stakes = Stakes::new(Arc::clone(&self.core), self.staking.clone());
         let mut of_stakes = None;
-        for pass in 0_u32.. {
-            if pass.is_multiple_of(STAKE_PASSES) {
+        let mut runner = Runner::every(PASS, stop);
+        let mut passes = (0..STAKE_PASSES).cycle();
+        while runner.next().await {
+            if passes.next() == Some(0) {
                 let tended = async {
                     stakes.tend().await?;
                     stakes.remark().await
@@ -166,7 +164,6 @@ impl Validator {
                 format!("this validator cannot reveal, which is fined at the end of the epoch: {error}")
             });
             self.core.note_validator_trouble(of_reveal.or_else(|| of_stakes.clone()));
-            tokio::time::sleep(PASS).await;
         }
     }
 

@@ -18,11 +18,13 @@ use axum::{
 };
 use serde::Deserialize;
 use sublet_api::endpoints as api;
+use sublet_runtime::Runner;
 use tokio_util::sync::CancellationToken;
 
-pub(super) use self::feed::Feed;
 use self::{feed::Told, sight::Sight};
 use super::{ApiState, routes::Routes};
+
+pub(super) use self::feed::Feed;
 
 /// How often the records are looked at.
 const INTERVAL: Duration = Duration::from_millis(500);
@@ -32,7 +34,8 @@ const KEEP_ALIVE: Duration = Duration::from_secs(5);
 /// Tells `feed` what changes, until `stop`.
 pub(super) async fn watch(state: ApiState, feed: Arc<Feed>, stop: CancellationToken) {
     let mut before: Option<Sight> = None;
-    while stop.run_until_cancelled(tokio::time::sleep(INTERVAL)).await.is_some() {
+    let mut runner = Runner::every(INTERVAL, &stop).delayed();
+    while runner.next().await {
         match Sight::take(&state).await {
             Ok(now) => {
                 let at = state.core.now();

@@ -21,6 +21,7 @@ use std::{
 use alloy_primitives::B256;
 use sublet_base::{phase::BuyerPhase, ssh};
 use sublet_market::{TunnelTarget, limits::SSH_PORT, manifest::check_host_name};
+use sublet_runtime::Runner;
 use sublet_store::{Net, NetPlace, Purchase};
 use tokio::{
     sync::watch,
@@ -262,15 +263,11 @@ impl Buyer {
     /// Keeps the machines of all networks connected until `stop`.
     pub(super) async fn keep_nets(self: &Arc<Self>, stop: &CancellationToken) {
         let mut links = Links::default();
-        while !stop.is_cancelled() {
+        let mut runner = Runner::every(LOOK_EVERY, stop);
+        while runner.next().await {
             match self.all_nets() {
                 Ok(nets) => links.follow(self, nets),
                 Err(error) => tracing::warn!(%error, "cannot look after private networks; trying again"),
-            }
-            tokio::select! {
-                biased;
-                () = stop.cancelled() => {}
-                () = sleep(LOOK_EVERY) => {}
             }
         }
     }

@@ -11,13 +11,13 @@ use sublet_chain::{Call, ChainError, LeaseHistory};
 use sublet_market::{
     LeaseState, Migration, MoveAnswer, MoveOrder, MoveRequest, OrderSignature, migration::charge,
 };
+use sublet_runtime::JobEnd;
 use sublet_store::{ChainLease, Promise};
 use tokio::time::timeout;
 
 use super::{give::has_begun, never, not_now, start_unknown};
 use crate::{
     EngineError,
-    jobs::JobEnd,
     moves::{ask, is_signed},
     provider::Provider,
 };

@@ -4,10 +4,11 @@ use std::sync::Arc;
 
 use alloy_primitives::B256;
 use sublet_market::{Migration, migration::charge};
+use sublet_runtime::JobEnd;
 use sublet_store::{ChainLease, Purchase};
 
 use super::SPARE;
-use crate::{EngineError, jobs::JobEnd, provider::Provider};
+use crate::{EngineError, provider::Provider};
 
 /// How much more must be set aside for the top-ups of what is bought, so that it lasts as long as what is sold; base units.
 fn missing(purchase: &Purchase, sold: &ChainLease, bought: &ChainLease) -> u128 {

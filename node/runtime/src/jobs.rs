@@ -5,12 +5,12 @@ use std::{
     future::Future,
     panic::AssertUnwindSafe,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
-    time::{Duration, Instant},
+    time::Duration,
 };
 
 use alloy_primitives::B256;
 use futures::FutureExt as _;
-use tokio::sync::Notify;
+use tokio::{sync::Notify, time::Instant};
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 
 /// The first pause after a failure; doubles with each further one.
@@ -84,9 +84,9 @@ impl Jobs {
         });
     }
 
-    /// Resolves when a step has ended, so that the next pass can follow at once.
-    pub async fn finished(&self) {
-        self.done.notified().await;
+    /// Notified when a step has ended, so that the next pass can follow at once.
+    pub fn finished(&self) -> &Notify {
+        &self.done
     }
 
     /// True while a step for `id` is under way.
@@ -95,7 +95,7 @@ impl Jobs {
     }
 
     /// Waits for all steps to end, at most `limit`.
-    pub async fn drain(&self, limit: Duration) {
+    pub(crate) async fn drain(&self, limit: Duration) {
         self.tracker.close();
         if tokio::time::timeout(limit, self.tracker.wait()).await.is_err() {
             tracing::warn!("steps were still under way at shutdown; the next start resumes them");
@@ -145,7 +145,7 @@ mod tests {
         assert!(jobs.is_running(&id));
         jobs.start(id, async { unreachable!("a second step for the same lease") });
         gate.notify_one();
-        jobs.finished().await;
+        jobs.finished().notified().await;
         jobs.start(id, async { unreachable!("within the pause") });
         assert!(!jobs.is_running(&id));
     }

@@ -1,0 +1,25 @@
+//! Schedules reconcilers: a [`Runner`] says when the next pass is due, and [`Jobs`] runs the slow steps that a pass starts.
+//!
+//! ```
+//! use std::time::Duration;
+//!
+//! use alloy_primitives::B256;
+//! use sublet_runtime::{JobEnd, Jobs, Runner};
+//! use tokio_util::sync::CancellationToken;
+//!
+//! async fn reconcile(lease: B256, stop: CancellationToken) {
+//!     let jobs = Jobs::new(stop.clone());
+//!     let mut runner = Runner::every(Duration::from_secs(1), &stop).woken_by(jobs.finished()).draining(&jobs);
+//!     while runner.next().await {
+//!         jobs.start(lease, async { JobEnd::Later(Duration::from_secs(60)) });
+//!     }
+//! }
+//! ```
+
+mod jobs;
+mod runner;
+
+pub use self::{
+    jobs::{JobEnd, Jobs},
+    runner::{DRAIN_LIMIT, Runner, changed},
+};
