@@ -3,12 +3,10 @@
 //! `latest` and `pending` mean whatever the answering node has. So for a while after a transaction, requests name a block at
 //! or after that of its receipt, and a node that lacks it must say so.
 
-use std::{
-    sync::{Mutex, PoisonError},
-    time::Duration,
-};
+use std::time::Duration;
 
 use alloy::eips::BlockNumberOrTag;
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use sublet_base::wall;
 
@@ -47,12 +45,12 @@ impl LastReceipt {
     pub(crate) fn note(&self, block: u64) {
         let block = block.max(self.within(READS_PINNED).unwrap_or_default());
         let seen = Seen { block, at: wall::unix_seconds() };
-        *self.seen.lock().unwrap_or_else(PoisonError::into_inner) = Some(seen);
+        *self.seen.lock() = Some(seen);
         self.cache.save(KEY, &seen);
     }
 
     fn within(&self, seconds: u64) -> Option<u64> {
-        let seen = (*self.seen.lock().unwrap_or_else(PoisonError::into_inner))?;
+        let seen = (*self.seen.lock())?;
         (wall::unix_seconds().abs_diff(seen.at) <= seconds).then_some(seen.block)
     }
 }

@@ -8,12 +8,10 @@
 //! Machines live and die by the chain's time, so nobody wins by claiming the latest one. A head may be ahead of what
 //! this node expects by [`MOST_AHEAD`]; beyond that it counts only if most endpoints, and more than one, say the same.
 
-use std::{
-    sync::{Mutex, MutexGuard, PoisonError},
-    time::{Duration, Instant},
-};
+use std::time::{Duration, Instant};
 
 use alloy::{eips::BlockNumberOrTag, providers::Provider as _};
+use parking_lot::{Mutex, MutexGuard};
 use sublet_base::wall;
 use tracing::{debug, info};
 
@@ -49,7 +47,7 @@ impl Default for Agreement {
 
 impl Agreement {
     fn time(&self) -> MutexGuard<'_, Option<(u64, Instant)>> {
-        self.time.lock().unwrap_or_else(PoisonError::into_inner)
+        self.time.lock()
     }
 
     /// What the chain's time should be: the one that was agreed on, carried on by the monotonic clock, or the wall

@@ -1,16 +1,14 @@
 //! What the chain remembers of an account: the tokens that its wallet has got and given, and its leases. For those who ask
 //! once; a node follows the chain by [`watch()`](super::watch()).
 
-use std::{
-    sync::{Mutex, PoisonError},
-    time::{Duration, Instant},
-};
+use std::time::{Duration, Instant};
 
 use alloy::{
     rpc::types::{Filter, Log},
     sol_types::SolEvent as _,
 };
 use alloy_primitives::{Address, B256};
+use parking_lot::Mutex;
 use serde::Serialize;
 use sublet_contracts::{CloudToken, Ledger, Market};
 use sublet_market::{LoggedEvent, MarketEvent};
@@ -76,7 +74,7 @@ impl Chain {
     /// Says how far back a history reaches, if one that was read lately is incomplete.
     #[must_use]
     pub fn cut_history(&self) -> Option<u64> {
-        let (since, at) = (*self.reach().last.lock().unwrap_or_else(PoisonError::into_inner))?;
+        let (since, at) = (*self.reach().last.lock())?;
         (at.elapsed() < REPORTED_FOR).then_some(since)
     }
 
@@ -201,7 +199,7 @@ impl Chain {
         let history = self.scan(filters, self.deployment().block, enough).await?;
         if let Some(since) = history.cut_at {
             (self.reach().warn)(&self.cut_at(since));
-            *self.reach().last.lock().unwrap_or_else(PoisonError::into_inner) = Some((since, Instant::now()));
+            *self.reach().last.lock() = Some((since, Instant::now()));
         }
         Ok(history.logs)
     }

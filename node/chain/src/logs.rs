@@ -3,7 +3,6 @@
 
 use std::{
     ops::RangeInclusive,
-    sync::{MutexGuard, PoisonError},
     time::{Duration, Instant},
 };
 
@@ -15,6 +14,7 @@ use alloy::{
     },
     transports::{RpcError, TransportError, TransportResult},
 };
+use parking_lot::MutexGuard;
 
 use super::{error::ChainError, rpc::Rpc, transport::mentions};
 
@@ -257,7 +257,7 @@ impl Rpc {
     }
 
     fn span_limit(&self) -> MutexGuard<'_, SpanLimit> {
-        self.endpoints[self.current()].span_limit.lock().unwrap_or_else(PoisonError::into_inner)
+        self.endpoints[self.current()].span_limit.lock()
     }
 }
 

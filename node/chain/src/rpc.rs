@@ -7,7 +7,7 @@ use std::{
     error::Error as StdError,
     future::IntoFuture,
     sync::{
-        Arc, Mutex,
+        Arc,
         atomic::{AtomicUsize, Ordering},
     },
     time::Duration,
@@ -22,6 +22,7 @@ use alloy::{
     transports::{RpcError, TransportError, TransportErrorKind, TransportResult},
 };
 use alloy_primitives::{Address, B256, Bytes};
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use sublet_market::text;
 use tokio::sync::OnceCell;

@@ -1,11 +1,9 @@
 //! Adapts the rate of requests to an endpoint's limit. Requests go out at once until one is refused. Each refusal then widens
 //! the gap between them, and each answer narrows it a little.
 
-use std::{
-    sync::{Mutex, MutexGuard, PoisonError},
-    time::Duration,
-};
+use std::time::Duration;
 
+use parking_lot::{Mutex, MutexGuard};
 use tokio::time::{Instant, sleep_until};
 
 /// The gap after the first refusal.
@@ -83,7 +81,7 @@ impl Throttle {
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 }
 

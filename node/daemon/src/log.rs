@@ -5,13 +5,11 @@
 use std::{
     collections::HashMap,
     io::{self, IsTerminal as _},
-    sync::{
-        Mutex, PoisonError,
-        atomic::{AtomicU64, Ordering},
-    },
+    sync::atomic::{AtomicU64, Ordering},
     time::{Duration, Instant},
 };
 
+use parking_lot::Mutex;
 use sublet_market::text::is_invisible;
 use tracing::{Event, Level, Metadata, Subscriber, callsite::Identifier};
 use tracing_subscriber::{
@@ -92,7 +90,7 @@ impl LibraryLimit {
             return true;
         }
         WARNINGS.fetch_add(1, Ordering::Relaxed);
-        let mut places = self.places.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut places = self.places.lock();
         let place = places.entry(place.callsite()).or_insert(Place { since: now, lines: 0 });
         if now.duration_since(place.since) >= WINDOW {
             *place = Place { since: now, lines: 0 };
@@ -123,7 +121,7 @@ mod tests {
 
     impl io::Write for Lines {
         fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-            self.0.lock().unwrap().extend_from_slice(bytes);
+            self.0.lock().extend_from_slice(bytes);
             Ok(bytes.len())
         }
 
@@ -146,7 +144,7 @@ mod tests {
             }
             tracing::warn!(target: "libp2p_gossipsub::protocol", "another place");
         });
-        let text = String::from_utf8(written.0.lock().unwrap().clone()).unwrap();
+        let text = String::from_utf8(written.0.lock().clone()).unwrap();
         let count = |what: &str| text.lines().filter(|line| line.ends_with(what)).count();
         assert_eq!(count("a stranger's message"), 10);
         assert_eq!((count("asked for"), count("ours"), count("another place")), (1_000, 1_000, 1));

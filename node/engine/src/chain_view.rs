@@ -2,13 +2,11 @@
 
 use std::{
     collections::{HashMap, VecDeque},
-    sync::{
-        Mutex, MutexGuard, PoisonError,
-        atomic::{AtomicU64, Ordering},
-    },
+    sync::atomic::{AtomicU64, Ordering},
 };
 
 use alloy_primitives::{Address, B256};
+use parking_lot::{Mutex, MutexGuard};
 use sublet_chain::{ChainError, LeaseSeen};
 use sublet_market::{LeaseState, MarketEvent};
 use sublet_store::{ChainLease, Purchase};
@@ -57,7 +55,7 @@ impl ChainView {
 
     /// The parties of recent leases. Hold it briefly.
     pub fn parties(&self) -> MutexGuard<'_, Parties> {
-        self.parties.lock().unwrap_or_else(PoisonError::into_inner)
+        self.parties.lock()
     }
 }
 

@@ -5,16 +5,12 @@
 //! the chain or the clock, so a message that fails here is ignored, never held against the peer that
 //! forwarded it.
 
-use std::{
-    collections::HashMap,
-    ops::ControlFlow,
-    panic::AssertUnwindSafe,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-};
+use std::{collections::HashMap, ops::ControlFlow, panic::AssertUnwindSafe, sync::Arc};
 
 use alloy_primitives::B256;
 use futures::{FutureExt as _, StreamExt as _, stream};
 use libp2p::PeerId;
+use parking_lot::Mutex;
 use sublet_market::{
     Accept, Decline, DeclineCode, OrderMessage, Signed, TradeRequest, TradeResponse, clean_lines,
 };
@@ -227,7 +223,7 @@ impl Lane {
     }
 
     fn take(&self, peer: B256) -> Option<Place> {
-        let mut taken = lock(&self.taken);
+        let mut taken = self.taken.lock();
         if taken.get(&peer).is_some_and(|count| *count >= self.most_of_one) {
             return None;
         }
@@ -237,13 +233,9 @@ impl Lane {
     }
 }
 
-fn lock(taken: &Mutex<HashMap<B256, usize>>) -> MutexGuard<'_, HashMap<B256, usize>> {
-    taken.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 impl Drop for Place {
     fn drop(&mut self) {
-        let mut taken = lock(&self.taken);
+        let mut taken = self.taken.lock();
         if let Some(count) = taken.get_mut(&self.peer) {
             *count -= 1;
             if *count == 0 {
@@ -390,6 +382,6 @@ mod tests {
         assert!(lane.take(greedy).is_some());
         held.clear();
         drop(others);
-        assert!(lock(&lane.taken).is_empty());
+        assert!(lane.taken.lock().is_empty());
     }
 }

@@ -1,11 +1,9 @@
 //! Ends of leases that their owners ask for.
 
-use std::{
-    collections::HashSet,
-    sync::{Mutex, MutexGuard, PoisonError},
-};
+use std::collections::HashSet;
 
 use alloy_primitives::B256;
+use parking_lot::Mutex;
 use sublet_chain::{Call, TxReport};
 
 use super::{Core, EngineError, follower};
@@ -16,13 +14,13 @@ pub(super) struct UnderWay(Mutex<HashSet<B256>>);
 
 impl UnderWay {
     pub(super) fn contains(&self, id: &B256) -> bool {
-        self.lock().contains(id)
+        self.0.lock().contains(id)
     }
 
     /// Takes the place of a lease until the entry is dropped, unless somebody has it.
     pub(super) fn enter(&self, id: B256) -> Option<Entry<'_>> {
         // No entry is made in vain: dropping it would take the lock again, and the other's place.
-        let is_free = self.lock().insert(id);
+        let is_free = self.0.lock().insert(id);
         is_free.then(|| Entry(self, id))
     }
 
@@ -50,10 +48,6 @@ impl UnderWay {
             }
         }
     }
-
-    fn lock(&self) -> MutexGuard<'_, HashSet<B256>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
 }
 
 /// Gone with the command, also with one that nobody waits for any more.
@@ -61,14 +55,14 @@ pub(super) struct Entry<'a>(&'a UnderWay, B256);
 
 impl<'a> Entry<'a> {
     fn new(under_way: &'a UnderWay, id: B256) -> Self {
-        under_way.lock().insert(id);
+        under_way.0.lock().insert(id);
         Self(under_way, id)
     }
 }
 
 impl Drop for Entry<'_> {
     fn drop(&mut self) {
-        self.0.lock().remove(&self.1);
+        self.0.0.lock().remove(&self.1);
     }
 }
 

@@ -2,11 +2,11 @@
 
 use std::{
     collections::HashMap,
-    sync::{Mutex, PoisonError},
     time::{Duration, Instant},
 };
 
 use async_trait::async_trait;
+use parking_lot::Mutex;
 use sublet_identity::{Did, WebDid, WebKeys, web_issuers};
 
 /// A key that its issuer has removed counts for at most so long.
@@ -55,7 +55,7 @@ impl Issuers {
     }
 
     async fn document(&self, issuer: &WebDid) -> Fetched {
-        let kept = || self.kept.lock().unwrap_or_else(PoisonError::into_inner);
+        let kept = || self.kept.lock();
         kept().retain(|_, (at, fetched)| {
             at.elapsed() < if fetched.is_ok() { KEPT_FOR } else { FAILURE_KEPT_FOR }
         });

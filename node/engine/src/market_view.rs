@@ -1,7 +1,8 @@
 //! What the engines know of the market: the order book, which the network shares.
 
-use std::sync::{Arc, MutexGuard};
+use std::sync::Arc;
 
+use parking_lot::MutexGuard;
 use sublet_market::Book;
 use sublet_p2p::SharedBook;
 

@@ -1,12 +1,10 @@
 //! What all machines of this node use together, for the metrics page. What each of them uses, `sublet lease show --usage`
 //! tells: labels are no place for leases, of which there is no end.
 
-use std::{
-    collections::HashMap,
-    sync::{Mutex, PoisonError},
-};
+use std::collections::HashMap;
 
 use alloy_primitives::B256;
+use parking_lot::Mutex;
 use prometheus::{Counter, IntCounter, IntGauge, Registry};
 use sublet_market::Usage;
 
@@ -57,7 +55,7 @@ impl MachineMeters {
     /// Takes in the newest readings of all machines that there are.
     #[allow(clippy::cast_precision_loss)] // Milliseconds of a few seconds are exact in a double.
     pub(super) fn note(&self, readings: HashMap<B256, Usage>) {
-        let mut counted = self.counted.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut counted = self.counted.lock();
         let memory = readings.values().fold(0_u64, |sum, usage| sum.saturating_add(usage.memory_bytes));
         self.memory.set(i64::try_from(memory).unwrap_or(i64::MAX));
         if let Some(counted) = counted.as_ref() {

@@ -1,9 +1,8 @@
 //! The chain's pace, by its newest blocks: how long one takes, and whether there was one at all while somebody had to act.
 
-use std::{
-    collections::VecDeque,
-    sync::{Mutex, MutexGuard, PoisonError},
-};
+use std::collections::VecDeque;
+
+use parking_lot::Mutex;
 
 /// Blocks that are remembered.
 const MOST: usize = 256;
@@ -25,7 +24,7 @@ pub struct Pace(Mutex<VecDeque<(u64, u64)>>);
 impl Pace {
     /// Notes the newest block. One that takes the place of others is as new as they were.
     pub fn note(&self, height: u64, timestamp: u64) {
-        let mut blocks = self.lock();
+        let mut blocks = self.0.lock();
         while blocks.back().is_some_and(|(last, _)| *last >= height) {
             blocks.pop_back();
         }
@@ -37,7 +36,7 @@ impl Pace {
 
     /// Seconds from one block to the next, rounded up; 0 before two were seen.
     pub fn block_time(&self) -> u64 {
-        let blocks = self.lock();
+        let blocks = self.0.lock();
         let (Some(first), Some(last)) = (blocks.front(), blocks.back()) else { return 0 };
         let count = last.0.saturating_sub(first.0).max(1);
         last.1.saturating_sub(first.1).div_ceil(count)
@@ -55,13 +54,9 @@ impl Pace {
     /// Whether no transaction can have been mined after `from` and up to `until`, because the chain stood still. Only
     /// what was seen counts: two blocks, one right after the other, around all of that time.
     pub fn stood_still(&self, from: u64, until: u64) -> bool {
-        let blocks = self.lock();
+        let blocks = self.0.lock();
         let mut pairs = blocks.iter().zip(blocks.iter().skip(1));
         pairs.any(|(one, next)| next.0 == one.0 + 1 && one.1 <= from && next.1 > until)
-    }
-
-    fn lock(&self) -> MutexGuard<'_, VecDeque<(u64, u64)>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -83,7 +78,7 @@ mod tests {
         assert_eq!(pace(&[(5, 100), (8, 101)]).block_time(), 1, "rounded up");
         let many: Vec<_> = (0..10_000).map(|n| (n, 2 * n)).collect();
         let pace = pace(&many);
-        assert_eq!((pace.block_time(), pace.lock().len()), (2, MOST));
+        assert_eq!((pace.block_time(), pace.0.lock().len()), (2, MOST));
     }
 
     #[test]

@@ -4,13 +4,10 @@
 //! What speaks against a partner counts against its account and against its node: neither a new account nor a new node
 //! key alone makes anybody new. What speaks for it counts for its account, which has the money at stake.
 
-use std::{
-    collections::HashMap,
-    hash::Hash,
-    sync::{Mutex, MutexGuard, PoisonError},
-};
+use std::{collections::HashMap, hash::Hash};
 
 use alloy_primitives::{Address, B256};
+use parking_lot::{Mutex, MutexGuard};
 use sublet_base::history::{Outcome, Partner, Role};
 use sublet_store::{Row as _, Store};
 
@@ -201,7 +198,7 @@ impl Partners {
     }
 
     fn lock(&self) -> MutexGuard<'_, HashMap<Key, Partner>> {
-        self.known.lock().unwrap_or_else(PoisonError::into_inner)
+        self.known.lock()
     }
 }
 

@@ -6,13 +6,11 @@
 
 use std::{
     collections::VecDeque,
-    sync::{
-        Mutex, MutexGuard, PoisonError,
-        atomic::{AtomicBool, Ordering},
-    },
+    sync::atomic::{AtomicBool, Ordering},
 };
 
 use alloy_primitives::B256;
+use parking_lot::{Mutex, MutexGuard};
 use serde::{Deserialize, Serialize};
 use sublet_market::{Book, LoggedEvent, MarketEvent, Resources, text_number};
 use sublet_store::Store;
@@ -57,7 +55,7 @@ impl Prices {
     }
 
     fn known(&self) -> MutexGuard<'_, VecDeque<Price>> {
-        self.known.lock().unwrap_or_else(PoisonError::into_inner)
+        self.known.lock()
     }
 
     /// All that are remembered, the oldest first.

@@ -6,11 +6,12 @@
 
 use std::{
     collections::VecDeque,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::Arc,
     time::{Duration, Instant},
 };
 
 use alloy_primitives::{Address, B256};
+use parking_lot::Mutex;
 use sublet_chain::ChainError;
 use sublet_market::Maker;
 use tokio::sync::{Notify, oneshot};
@@ -76,16 +77,12 @@ impl Strangers {
         of: Q,
     ) -> Result<A, Unanswered> {
         let (answer, answered) = oneshot::channel();
-        if !lock(turns).push(peer, Question { of, answer }) {
+        if !turns.lock().push(peer, Question { of, answer }) {
             return Err(Unanswered::Busy);
         }
         self.bell.notify_one();
         Ok(answered.await.map_err(|_| Unanswered::Busy)??)
     }
-}
-
-fn lock<T>(turns: &Mutex<T>) -> MutexGuard<'_, T> {
-    turns.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// Asks the chain until `stop`.
@@ -94,8 +91,8 @@ pub async fn run(core: Arc<Core>, stop: CancellationToken) {
     let chain = &core.chain;
     let rounds = async {
         loop {
-            let accounts = lock(&core.strangers.accounts).take(MOST_AT_ONCE);
-            let signers = lock(&core.strangers.signers).take(MOST_AT_ONCE);
+            let accounts = core.strangers.accounts.lock().take(MOST_AT_ONCE);
+            let signers = core.strangers.signers.lock().take(MOST_AT_ONCE);
             let questions = usize::from(!accounts.is_empty()) + usize::from(!signers.is_empty());
             if questions == 0 {
                 core.strangers.bell.notified().await;
@@ -114,8 +111,8 @@ pub async fn run(core: Arc<Core>, stop: CancellationToken) {
         () = rounds => {}
     }
     // Whoever still waits learns that no answer comes.
-    lock(&core.strangers.accounts).clear();
-    lock(&core.strangers.signers).clear();
+    core.strangers.accounts.lock().clear();
+    core.strangers.signers.lock().clear();
 }
 
 async fn answer<Q: Copy, A, F>(questions: Vec<Question<Q, A>>, ask: impl FnOnce(Vec<Q>) -> F)

@@ -6,12 +6,13 @@
 use std::{
     collections::HashMap,
     sync::{
-        Arc, Mutex, MutexGuard, PoisonError,
+        Arc,
         atomic::{AtomicU64, Ordering},
     },
 };
 
 use alloy_primitives::B256;
+use parking_lot::Mutex;
 use sublet_adapter::Connection;
 use sublet_market::{Domain, usage::UsageChain};
 use sublet_store::{ChainLease, Store, StoreError, UsageLog};
@@ -56,23 +57,19 @@ pub(super) struct Carried(Mutex<HashMap<B256, Arc<AtomicU64>>>);
 impl Carried {
     /// The same stream, with its bytes counted for the lease.
     pub(super) fn meter(&self, lease: B256, stream: Connection) -> Connection {
-        let moved = Arc::clone(self.lock().entry(lease).or_default());
+        let moved = Arc::clone(self.0.lock().entry(lease).or_default());
         metered(stream, moved)
     }
 
     /// What was carried for a lease since this was last called.
     pub(super) fn take(&self, lease: B256) -> u64 {
-        let mut all = self.lock();
+        let mut all = self.0.lock();
         let Some(moved) = all.get(&lease) else { return 0 };
         let bytes = moved.swap(0, Ordering::Relaxed);
         if Arc::strong_count(moved) == 1 {
             all.remove(&lease);
         }
         bytes
-    }
-
-    fn lock(&self) -> MutexGuard<'_, HashMap<B256, Arc<AtomicU64>>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -93,6 +90,6 @@ mod tests {
         assert_eq!((carried.take(lease), carried.take(lease)), (11, 0));
         near.write_all(b"!").await.unwrap();
         drop(near);
-        assert_eq!((carried.take(lease), carried.lock().len()), (1, 0));
+        assert_eq!((carried.take(lease), carried.0.lock().len()), (1, 0));
     }
 }

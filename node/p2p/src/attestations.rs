@@ -4,10 +4,10 @@
 use std::{
     collections::{BTreeMap, BTreeSet, btree_map::Entry},
     io,
-    sync::{PoisonError, RwLock, RwLockReadGuard},
 };
 
 use alloy_primitives::{Address, B256};
+use parking_lot::{RwLock, RwLockReadGuard};
 use sublet_market::sla::{ATTESTATION_BYTES, SignedAttestation};
 
 use super::{
@@ -38,7 +38,7 @@ impl Said {
     /// Keeps a validator's word. False if it is known, if the validator has contradicted itself here already, or if everything
     /// that is kept is younger.
     pub fn add(&self, validator: Address, signed: SignedAttestation) -> bool {
-        let mut kept = self.0.write().unwrap_or_else(PoisonError::into_inner);
+        let mut kept = self.0.write();
         let key = (signed.attestation.slot, signed.attestation.lease);
         if kept.count >= MOST_KEPT && kept.slots.first_key_value().is_some_and(|(oldest, _)| key < *oldest) {
             return false;
@@ -102,7 +102,7 @@ impl Said {
     }
 
     fn read(&self) -> RwLockReadGuard<'_, Kept> {
-        self.0.read().unwrap_or_else(PoisonError::into_inner)
+        self.0.read()
     }
 }
 

@@ -1,13 +1,10 @@
 //! `/sublet/credentials/1` on the wire: a request is the SHA-256 of a credential, the answer the credential itself, or
 //! nothing. Whoever gets it compares the hash, so that it does not matter who gives it.
 
-use std::{
-    collections::HashMap,
-    io,
-    sync::{Arc, RwLock},
-};
+use std::{collections::HashMap, io, sync::Arc};
 
 use alloy_primitives::B256;
+use parking_lot::RwLock;
 
 use super::{
     frame::invalid,

@@ -3,7 +3,7 @@
 
 use std::{
     collections::{BTreeSet, HashMap},
-    sync::{Arc, PoisonError},
+    sync::Arc,
     time::Duration,
 };
 
@@ -273,7 +273,7 @@ impl P2p {
 
     /// From now on peers get these credentials by their hashes, and no others.
     pub fn show_credentials(&self, all: HashMap<B256, Arc<str>>) {
-        *self.shown.write().unwrap_or_else(PoisonError::into_inner) = all;
+        *self.shown.write() = all;
     }
 
     /// Opens a stream towards a machine to a peer that is connected: directly, if there is such a connection beside a

@@ -68,32 +68,15 @@ mod validation;
 use std::{
     collections::BTreeSet,
     path::PathBuf,
-    sync::{Arc, Mutex},
+    sync::Arc,
     time::{Duration, Instant},
 };
 
 use libp2p::{Multiaddr, SwarmBuilder, identity::Keypair, metrics::Registry};
+use parking_lot::Mutex;
 use sublet_market::{Domain, Shard};
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
-
-pub use address::MAX_ADDRESSES;
-pub use attestations::{Said, Vote};
-pub use behaviour::{GOSSIP_HISTORY, REPUBLISH_AFTER, VERDICT_LIMIT};
-pub use counters::{BanCounters, GossipCounters, TradeCounters};
-pub use error::{HandleError, P2pError, PublishError, RequestError};
-pub use handle::{P2p, P2pStatus, PeerInfo};
-pub use identity::{NodeKeyError, node_key, peer_id};
-pub use inbound::{
-    AttestationVerdict, Inbound, InboundAttestation, InboundOrder, InboundTrade, InboundTunnel, SyncedOrder,
-    SyncedOrders, Verdict,
-};
-pub use names::{attestation_topic_name, topic_name};
-pub use reach::{Choice, Mapping, ReachStatus, Reachable, RelayCounters, RelayLimits, RouterSettings};
-pub use sealed::{HostSeal, Sealed, seal};
-pub use shared_book::SharedBook;
-pub use sync::{NoOrders, Orders, SyncCounters};
-pub use tunnel::TunnelStream;
 
 use self::{
     behaviour::Behaviour,
@@ -114,6 +97,24 @@ use self::{
     tunnel::Purpose,
     validation::{OrderChecker, Pool, Workers},
 };
+
+pub use address::MAX_ADDRESSES;
+pub use attestations::{Said, Vote};
+pub use behaviour::{GOSSIP_HISTORY, REPUBLISH_AFTER, VERDICT_LIMIT};
+pub use counters::{BanCounters, GossipCounters, TradeCounters};
+pub use error::{HandleError, P2pError, PublishError, RequestError};
+pub use handle::{P2p, P2pStatus, PeerInfo};
+pub use identity::{NodeKeyError, node_key, peer_id};
+pub use inbound::{
+    AttestationVerdict, Inbound, InboundAttestation, InboundOrder, InboundTrade, InboundTunnel, SyncedOrder,
+    SyncedOrders, Verdict,
+};
+pub use names::{attestation_topic_name, topic_name};
+pub use reach::{Choice, Mapping, ReachStatus, Reachable, RelayCounters, RelayLimits, RouterSettings};
+pub use sealed::{HostSeal, Sealed, seal};
+pub use shared_book::SharedBook;
+pub use sync::{NoOrders, Orders, SyncCounters};
+pub use tunnel::TunnelStream;
 
 /// Commands that wait for the task; each is done in microseconds.
 const COMMAND_QUEUE_LEN: usize = 256;

@@ -1,8 +1,7 @@
 //! The book as other peers see it: what they may fetch from us, and what we need not fetch from them.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
-
 use alloy_primitives::B256;
+use parking_lot::{Mutex, MutexGuard};
 use sublet_market::{Book, Known, OrderSignature, Shard, codec};
 
 use crate::Orders;
@@ -24,7 +23,7 @@ impl SharedBook {
     pub fn lock(&self) -> MutexGuard<'_, Book> {
         // A panic while the book was held leaves it as it was between two map updates; every query
         // re-checks what it returns, so going on is safer than taking the whole node down.
-        self.book.lock().unwrap_or_else(PoisonError::into_inner)
+        self.book.lock()
     }
 }
 

@@ -5,10 +5,9 @@
 //! want to write lets them go first (start-time fair queueing, Goyal, Vin and Cheng 1996). Nobody waits for a stream whose
 //! reader stands still, and for one that has changed its mind only a moment.
 
-use std::{
-    collections::BTreeSet,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-};
+use std::{collections::BTreeSet, sync::Arc};
+
+use parking_lot::Mutex;
 
 /// How many bytes a stream may be ahead of others that want to write.
 const AHEAD: u64 = 64 * 1_024;
@@ -32,11 +31,7 @@ struct Queue {
     now: u64,
 }
 
-impl Turns {
-    fn lock(&self) -> MutexGuard<'_, Queue> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
+impl Turns {}
 
 /// A stream's place among the others.
 pub(super) struct Turn {
@@ -49,7 +44,7 @@ pub(super) struct Turn {
 
 impl Turn {
     pub(super) fn new(turns: &Arc<Turns>) -> Self {
-        let mut queue = turns.lock();
+        let mut queue = turns.0.lock();
         queue.streams += 1;
         let (number, carried) = (queue.streams, queue.now);
         drop(queue);
@@ -58,7 +53,7 @@ impl Turn {
 
     /// Whether the stream may write now. If not, it is to ask again once others have had their chance.
     pub(super) fn has_come(&mut self) -> bool {
-        let mut queue = self.turns.lock();
+        let mut queue = self.turns.0.lock();
         if !queue.wanting.contains(&(self.carried, self.number)) {
             queue.blocked -= usize::from(std::mem::take(&mut self.is_blocked));
             self.carried = self.carried.max(queue.now.saturating_sub(CREDIT));
@@ -88,7 +83,7 @@ impl Turn {
             Some(bytes) => self.carried += u64::try_from(bytes).unwrap_or(u64::MAX),
             None => {
                 self.is_blocked = true;
-                self.turns.lock().blocked += 1;
+                self.turns.0.lock().blocked += 1;
             }
         }
     }
@@ -96,7 +91,7 @@ impl Turn {
 
 impl Drop for Turn {
     fn drop(&mut self) {
-        let mut queue = self.turns.lock();
+        let mut queue = self.turns.0.lock();
         queue.wanting.remove(&(self.carried, self.number));
         queue.blocked -= usize::from(self.is_blocked);
     }
@@ -147,6 +142,6 @@ mod tests {
         let asked = (1..100).find(|_| busy.has_come()).unwrap();
         assert!(asked <= 20, "{asked}");
         drop((idle, busy));
-        assert!(turns.lock().wanting.is_empty() && turns.lock().blocked == 0);
+        assert!(turns.0.lock().wanting.is_empty() && turns.0.lock().blocked == 0);
     }
 }

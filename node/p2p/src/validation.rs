@@ -12,12 +12,13 @@
 use std::{
     collections::HashSet,
     fmt,
-    sync::{Arc, Mutex, PoisonError},
+    sync::Arc,
     time::{Duration, Instant},
 };
 
 use alloy_primitives::{Address, B256, keccak256};
 use libp2p::{PeerId, gossipsub::MessageId};
+use parking_lot::Mutex;
 use sublet_market::{CodecError, Domain, Known, OrderMessage, Shard, SignatureError, StructureError, codec};
 use tokio::sync::{Semaphore, mpsc, oneshot};
 use tokio_util::sync::CancellationToken;
@@ -221,13 +222,13 @@ impl OrderChecker {
     }
 
     fn may_look_again(&self) -> bool {
-        let mut looks = self.second_looks.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut looks = self.second_looks.lock();
         looks.take((), Instant::now())
     }
 
     fn with_seen<R>(&self, action: impl FnOnce(&mut Seen) -> R) -> R {
         // A set of digests has no invariant that a panic could have broken.
-        action(&mut self.seen.lock().unwrap_or_else(PoisonError::into_inner))
+        action(&mut self.seen.lock())
     }
 }
 

@@ -1,15 +1,10 @@
 //! Steps that take longer than a pass: one at a time for each lease, with a growing pause after a failure.
 
-use std::{
-    collections::HashMap,
-    future::Future,
-    panic::AssertUnwindSafe,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-    time::Duration,
-};
+use std::{collections::HashMap, future::Future, panic::AssertUnwindSafe, sync::Arc, time::Duration};
 
 use alloy_primitives::B256;
 use futures::FutureExt as _;
+use parking_lot::Mutex;
 use tokio::{sync::Notify, time::Instant};
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 
@@ -57,7 +52,7 @@ impl Jobs {
     /// Starts `step` for `id` unless one is running, the pause after a failure is not over, or too many run.
     pub fn start(self: &Arc<Self>, id: B256, step: impl Future<Output = JobEnd> + Send + 'static) {
         {
-            let mut state = self.lock();
+            let mut state = self.state.lock();
             let now = Instant::now();
             let stale = |job: &JobState| job.not_before.is_some_and(|at| now > at + FORGET_AFTER);
             state.retain(|_, job| job.running || !stale(job));
@@ -91,7 +86,7 @@ impl Jobs {
 
     /// True while a step for `id` is under way.
     pub fn is_running(&self, id: &B256) -> bool {
-        self.lock().get(id).is_some_and(|job| job.running)
+        self.state.lock().get(id).is_some_and(|job| job.running)
     }
 
     /// Waits for all steps to end, at most `limit`.
@@ -103,7 +98,7 @@ impl Jobs {
     }
 
     fn finish(&self, id: B256, end: JobEnd) {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         let job = state.entry(id).or_default();
         job.running = false;
         match end {
@@ -121,10 +116,6 @@ impl Jobs {
         }
         drop(state);
         self.done.notify_one();
-    }
-
-    fn lock(&self) -> MutexGuard<'_, HashMap<B256, JobState>> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -11,13 +11,11 @@ use std::{
     os::unix::fs::{OpenOptionsExt as _, PermissionsExt as _},
     panic::{AssertUnwindSafe, catch_unwind, resume_unwind},
     path::{Path, PathBuf},
-    sync::{
-        Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard,
-        atomic::{AtomicBool, Ordering},
-    },
+    sync::atomic::{AtomicBool, Ordering},
     time::{Duration, Instant},
 };
 
+use parking_lot::{Mutex, MutexGuard, RwLock, RwLockReadGuard};
 use redb::{Database, DatabaseError, StorageError};
 use sublet_base::wall;
 
@@ -46,7 +44,7 @@ pub(super) struct StoreFile {
 impl Drop for StoreFile {
     fn drop(&mut self) {
         // Closing writes to the file, so it comes first.
-        drop(self.database.write().unwrap_or_else(PoisonError::into_inner).take());
+        drop(self.database.write().take());
         if !*self.is_suspect.get_mut() {
             verified::note_closed(&self.path, self.checked_at);
         }
@@ -123,7 +121,7 @@ impl StoreFile {
             redb::Error::PreviousIo => {}
             _ => return error,
         }
-        self.database.write().unwrap_or_else(PoisonError::into_inner).take();
+        self.database.write().take();
         // What it was is known from the first time.
         if matches!(**inner, redb::Error::PreviousIo) { StoreError::Failing(self.why()) } else { error }
     }
@@ -138,7 +136,7 @@ impl StoreFile {
     }
 
     fn reopen(&self) -> Result<(), StoreError> {
-        let mut database = self.database.write().unwrap_or_else(PoisonError::into_inner);
+        let mut database = self.database.write();
         if database.is_none() {
             *database = Some(open(&self.path)?);
         }
@@ -146,11 +144,11 @@ impl StoreFile {
     }
 
     fn database(&self) -> RwLockReadGuard<'_, Option<Database>> {
-        self.database.read().unwrap_or_else(PoisonError::into_inner)
+        self.database.read()
     }
 
     fn failed(&self) -> MutexGuard<'_, Option<(Instant, String)>> {
-        self.failed.lock().unwrap_or_else(PoisonError::into_inner)
+        self.failed.lock()
     }
 }
 

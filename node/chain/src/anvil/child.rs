@@ -6,11 +6,12 @@ use std::{
     os::unix::process::CommandExt as _,
     path::{Path, PathBuf},
     process::{Child, Command, Stdio},
-    sync::{Arc, Mutex, PoisonError},
+    sync::Arc,
     thread,
 };
 
 use nix::unistd::Pid;
+use parking_lot::Mutex;
 use sublet_base::{child, port};
 use tokio::sync::watch;
 
@@ -137,7 +138,7 @@ fn wait(mut child: Child) -> String {
         let words = Arc::clone(&words);
         thread::spawn(move || {
             for line in BufReader::new(stderr).lines().map_while(Result::ok) {
-                let mut words = words.lock().unwrap_or_else(PoisonError::into_inner);
+                let mut words = words.lock();
                 if words.len() == KEPT_LINES {
                     words.pop_front();
                 }
@@ -153,7 +154,7 @@ fn wait(mut child: Child) -> String {
         // A panic there loses the last words only.
         let _ = reader.join();
     }
-    let words = words.lock().unwrap_or_else(PoisonError::into_inner);
+    let words = words.lock();
     let words: Vec<_> = words.iter().map(|line| line.trim()).filter(|line| !line.is_empty()).collect();
     if words.is_empty() { how } else { format!("{how}: {}", words.join(" / ")) }
 }

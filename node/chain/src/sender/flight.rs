@@ -1,11 +1,9 @@
 //! A transaction in flight, from its signature until its nonce is used, and its record in the journal.
 
-use std::{
-    collections::BTreeMap,
-    sync::{Mutex, PoisonError},
-};
+use std::collections::BTreeMap;
 
 use alloy_primitives::{Address, B256, Bytes, TxKind};
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
 /// Fees in wei per gas (EIP-1559).
@@ -72,7 +70,7 @@ pub(crate) struct Unwritten(Mutex<BTreeMap<(Address, u64), Flight>>);
 
 impl Unwritten {
     fn with<T>(&self, work: impl FnOnce(&mut BTreeMap<(Address, u64), Flight>) -> T) -> Result<T, String> {
-        Ok(work(&mut self.0.lock().unwrap_or_else(PoisonError::into_inner)))
+        Ok(work(&mut self.0.lock()))
     }
 }
 

@@ -4,7 +4,7 @@ use std::{
     os::unix::process::CommandExt as _,
     path::{Path, PathBuf},
     process::{Command, Stdio},
-    sync::{Arc, Mutex, PoisonError},
+    sync::Arc,
     time::{Duration, Instant},
 };
 
@@ -13,6 +13,7 @@ use nix::{
     sys::signal::{Signal, kill},
     unistd::Pid,
 };
+use parking_lot::Mutex;
 use sublet_adapter::{AdapterError, Instance, backend::Backend};
 use sublet_api::{
     client::{ApiClient, ClientError},
@@ -68,7 +69,7 @@ struct Child(Mutex<std::process::Child>);
 
 impl Drop for Child {
     fn drop(&mut self) {
-        let mut child = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut child = self.0.lock();
         // Nothing more can be done about a child that cannot be killed; one that has ended is fine.
         let _ = child.kill();
         let _ = child.wait();
@@ -244,8 +245,8 @@ impl NodeProcess {
         }
     }
 
-    fn lock(&self) -> std::sync::MutexGuard<'_, std::process::Child> {
-        self.child.0.lock().unwrap_or_else(PoisonError::into_inner)
+    fn lock(&self) -> parking_lot::MutexGuard<'_, std::process::Child> {
+        self.child.0.lock()
     }
 }
 

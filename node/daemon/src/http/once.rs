@@ -3,10 +3,7 @@
 //! The first request with a key is carried out to its end, whether its client waits or not. Who sends the same key again
 //! gets the same answer, as long as this process runs.
 
-use std::{
-    collections::VecDeque,
-    sync::{Arc, Mutex, PoisonError},
-};
+use std::{collections::VecDeque, sync::Arc};
 
 use alloy_primitives::{B256, keccak256};
 use axum::{
@@ -16,6 +13,7 @@ use axum::{
     middleware::Next,
     response::{IntoResponse as _, Response},
 };
+use parking_lot::Mutex;
 use tokio::sync::OnceCell;
 
 use super::{ApiError, MAX_DOCUMENT_BODY_BYTES, access::Caller};
@@ -49,7 +47,7 @@ struct Answer {
 
 impl Done {
     fn deed(&self, name: B256, body: B256) -> Arc<Deed> {
-        let mut deeds = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut deeds = self.0.lock();
         if let Some(known) = deeds.iter().find(|deed| deed.name == name) {
             return Arc::clone(known);
         }

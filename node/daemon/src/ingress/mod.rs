@@ -9,12 +9,13 @@ mod proxy;
 use std::{
     collections::HashMap,
     net::{IpAddr, SocketAddr},
-    sync::{Arc, Mutex, PoisonError},
+    sync::Arc,
     time::Duration,
 };
 
 use hyper::{Request, body::Incoming, server::conn::http1, service::service_fn};
 use hyper_util::rt::{TokioIo, TokioTimer};
+use parking_lot::Mutex;
 use sublet_base::reach::customer;
 use sublet_engine::provider::Provider;
 use tokio::{
@@ -158,7 +159,7 @@ struct Place(Arc<Room>, IpAddr);
 
 impl Room {
     fn enter(self: &Arc<Self>, source: IpAddr) -> Option<Place> {
-        let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut all = self.0.lock();
         let from_there = all.get(&source).copied().unwrap_or_default();
         if from_there >= MOST_FROM_ONE || all.values().sum::<usize>() >= MOST_CONNECTIONS {
             return None;
@@ -170,7 +171,7 @@ impl Room {
 
 impl Drop for Place {
     fn drop(&mut self) {
-        let mut all = self.0.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut all = self.0.0.lock();
         if let Some(count) = all.get_mut(&self.1) {
             *count -= 1;
             if *count == 0 {
@@ -194,6 +195,6 @@ mod tests {
         drop(crowd);
         assert!(room.enter(source(1)).is_some());
         drop(other);
-        assert!(room.0.lock().unwrap().is_empty());
+        assert!(room.0.lock().is_empty());
     }
 }

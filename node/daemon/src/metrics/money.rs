@@ -1,10 +1,8 @@
 //! Metrics of what the node's account has: shown only to who has the token of the metrics.
 
-use std::{
-    sync::{Mutex, PoisonError},
-    time::{Duration, Instant},
-};
+use std::time::{Duration, Instant};
 
+use parking_lot::Mutex;
 use prometheus::Gauge;
 use sublet_engine::{
     Core, EngineError,
@@ -79,7 +77,7 @@ impl MoneyMetrics {
     }
 
     fn may_ask(&self) -> bool {
-        let mut asked = self.asked.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut asked = self.asked.lock();
         let is_due = asked.is_none_or(|at| at.elapsed() >= ASK_EVERY);
         if is_due {
             *asked = Some(Instant::now());

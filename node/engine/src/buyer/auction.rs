@@ -6,11 +6,11 @@
 
 use std::{
     collections::HashMap,
-    sync::{Mutex, MutexGuard, PoisonError},
     time::{Duration, Instant},
 };
 
 use alloy_primitives::{Address, B256};
+use parking_lot::Mutex;
 use sublet_base::phase::BuyerPhase;
 use sublet_market::{
     Decline, DeclineCode, Maker, MatchContext, Offer, Order as _, Quote, Signed, first_miss,
@@ -102,16 +102,11 @@ impl Auctions {
 
     /// The bid is not looking any more.
     pub(super) fn close(&self, bid: &B256) {
-        self.lock().remove(bid);
+        self.open.lock().remove(bid);
     }
 
     fn with<R>(&self, bid: B256, action: impl FnOnce(&mut Auction) -> R) -> R {
-        action(self.lock().entry(bid).or_insert_with(|| Auction::new(Instant::now())))
-    }
-
-    /// As many as bids of ours that are looking.
-    fn lock(&self) -> MutexGuard<'_, HashMap<B256, Auction>> {
-        self.open.lock().unwrap_or_else(PoisonError::into_inner)
+        action(self.open.lock().entry(bid).or_insert_with(|| Auction::new(Instant::now())))
     }
 }
 

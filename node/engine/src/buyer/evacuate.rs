@@ -5,11 +5,11 @@
 
 use std::{
     collections::HashMap,
-    sync::{Mutex, MutexGuard, PoisonError},
     time::{Duration, Instant},
 };
 
 use alloy_primitives::B256;
+use parking_lot::{Mutex, MutexGuard};
 use sublet_market::{LeaseState, MoveAnswer, limits::MIN_DURATION_SECONDS, traits::SPOT};
 use sublet_store::{ChainLease, DeployedMachine, Deployment, Ending, Purchase};
 
@@ -25,7 +25,7 @@ pub(super) struct Blocked(Mutex<HashMap<B256, (Instant, String)>>);
 
 impl Blocked {
     fn recent(&self) -> MutexGuard<'_, HashMap<B256, (Instant, String)>> {
-        let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut all = self.0.lock();
         all.retain(|_, (asked, _)| asked.elapsed() < ASKS_WITHIN);
         all
     }

@@ -1,9 +1,6 @@
 //! Keeping a lease funded: by hand, or by itself within a budget; and the warning before the funds end.
 
-use std::{
-    collections::{HashMap, HashSet},
-    sync::PoisonError,
-};
+use std::collections::{HashMap, HashSet};
 
 use alloy_primitives::B256;
 use sublet_base::phase::BuyerPhase;
@@ -119,7 +116,7 @@ impl Buyer {
     /// Warns of leases whose funds end soon: at a tenth of the time, and again at a minute. `open` are the
     /// purchases with what the chain has said of them.
     pub(super) fn warn_of_ends(&self, open: &[(Purchase, Option<ChainLease>)]) {
-        let mut told = self.told.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut told = self.told.lock();
         let mut ending = HashSet::new();
         for (purchase, lease) in open {
             let Some(lease) = lease.as_ref().map(|lease| &lease.view) else { continue };

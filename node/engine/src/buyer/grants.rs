@@ -3,13 +3,10 @@
 //! What was granted is read off the chain, as other nodes and wallets of this account grant too. What is asked for comes here,
 //! and is noted before it is done.
 
-use std::{
-    collections::HashMap,
-    sync::{Mutex, PoisonError},
-    time::Duration,
-};
+use std::{collections::HashMap, time::Duration};
 
 use alloy_primitives::{Address, B256};
+use parking_lot::Mutex;
 use sublet_chain::{Call, Grant, GrantLog, TxReport};
 use sublet_market::{
     Decline, DeclineCode, GrantedAction, TradeResponse, Voucher, clean_lines, clean_text, given,
@@ -46,7 +43,7 @@ pub(super) struct Uses(Mutex<HashMap<Use, (u64, u64)>>);
 impl Uses {
     /// Whether one more is to be noted: how many like it were not since the last that was.
     fn count(&self, lease: B256, account: Address, action: &str, now: u64) -> Option<u64> {
-        let mut noted = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut noted = self.0.lock();
         if noted.len() >= MOST_USES {
             noted.retain(|_, (at, _)| at.saturating_add(MINUTE) > now);
         }
@@ -74,7 +71,7 @@ struct Count {
 impl Refusals {
     /// Whether one more is to be noted: how many before it were not.
     fn count(&self, now: u64) -> Option<u64> {
-        let mut count = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut count = self.0.lock();
         let hour = now / HOUR;
         if count.hour != hour {
             (count.hour, count.noted) = (hour, 0);

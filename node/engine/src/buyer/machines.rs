@@ -24,11 +24,11 @@
 
 use std::{
     collections::HashMap,
-    sync::{Mutex, MutexGuard, PoisonError},
     time::{Duration, Instant},
 };
 
 use alloy_primitives::B256;
+use parking_lot::Mutex;
 use sublet_store::{Ending, Purchase};
 
 /// How often a machine that is well is looked at again, and at least how often one that is not.
@@ -167,7 +167,7 @@ impl Machines {
 
     /// Whether it is time to look: a machine that was started again may have another port.
     pub(super) fn is_due(&self, id: B256) -> bool {
-        let (machines, now) = (self.lock(), Instant::now());
+        let (machines, now) = (self.seen.lock(), Instant::now());
         let Some(machine) = machines.get(&id) else { return true };
         machine.looked.is_none_or(|at| now - at >= machine.pause(self.give_up_after, now))
     }
@@ -179,27 +179,27 @@ impl Machines {
 
     /// Whether its provider says that a machine runs, while no ssh server answers.
     pub(super) fn is_unseen(&self, id: B256) -> bool {
-        let machines = self.lock();
+        let machines = self.seen.lock();
         let ill = machines.get(&id).and_then(|machine| machine.ill.as_ref());
         ill.is_some_and(|ill| matches!(ill.trouble, Trouble::Unseen(_)))
     }
 
     /// Whether a machine answers, and does not let this node in.
     pub(super) fn is_locked(&self, id: B256) -> bool {
-        let machines = self.lock();
+        let machines = self.seen.lock();
         let ill = machines.get(&id).and_then(|machine| machine.ill.as_ref());
         ill.is_some_and(|ill| matches!(ill.trouble, Trouble::Locked(_)))
     }
 
     /// Notes what a look came to.
     pub(super) fn note_look(&self, id: B256, known: Known, trouble: Option<Trouble>) {
-        self.lock().entry(id).or_default().note(known, trouble, Instant::now());
+        self.seen.lock().entry(id).or_default().note(known, trouble, Instant::now());
     }
 
     /// Whether and how the lease is to end. While the chain is out of reach too, it is this node's own network:
     /// `chain_age` is the age of the newest block.
     pub(super) fn verdict(&self, purchase: &Purchase, chain_age: Duration) -> Option<Verdict> {
-        let (machines, now) = (self.lock(), Instant::now());
+        let (machines, now) = (self.seen.lock(), Instant::now());
         let ill = machines.get(&purchase.id)?.ill.as_ref()?;
         let lost = ill.against.is_some_and(|since| now - since >= self.give_up_after);
         if !lost || chain_age >= self.give_up_after {
@@ -223,14 +223,14 @@ impl Machines {
 
     /// Since how many seconds a machine is not there by its provider's doing, and how that shows.
     pub(super) fn missed(&self, id: &B256) -> Option<(u64, String)> {
-        let machines = self.lock();
+        let machines = self.seen.lock();
         let ill = machines.get(id)?.ill.as_ref()?;
         Some((ill.proven?.elapsed().as_secs(), ill.trouble.text().to_owned()))
     }
 
     /// What the owner of a lease should know of its machine now, and can do.
     pub(super) fn warning(&self, id: B256) -> Option<String> {
-        let (machines, now) = (self.lock(), Instant::now());
+        let (machines, now) = (self.seen.lock(), Instant::now());
         let ill = machines.get(&id)?.ill.as_ref()?;
         let seconds = (now - ill.since).as_secs();
         let then = match ill.proven.or(ill.against) {
@@ -250,7 +250,7 @@ impl Machines {
 
     /// Machines that are not well, and the leases of those that the log should name now.
     pub(super) fn count_ill(&self) -> (usize, Vec<B256>) {
-        let (mut machines, now) = (self.lock(), Instant::now());
+        let (mut machines, now) = (self.seen.lock(), Instant::now());
         let (mut count, mut news) = (0, Vec::new());
         for (id, machine) in machines.iter_mut() {
             let Some(ill) = &mut machine.ill else { continue };
@@ -265,11 +265,7 @@ impl Machines {
 
     /// The lease is over.
     pub(super) fn forget(&self, id: &B256) {
-        self.lock().remove(id);
-    }
-
-    fn lock(&self) -> MutexGuard<'_, HashMap<B256, Machine>> {
-        self.seen.lock().unwrap_or_else(PoisonError::into_inner)
+        self.seen.lock().remove(id);
     }
 }
 
@@ -293,7 +289,7 @@ mod tests {
         for (n, trouble) in (0..).zip(troubles.iter().cycle().take(20)) {
             machine.note(known, Some(trouble.clone()), begun + n * Duration::from_secs(10));
         }
-        machines.lock().insert(purchase.id, machine);
+        machines.seen.lock().insert(purchase.id, machine);
         assert!(machines.warning(purchase.id).unwrap().contains("sublet lease reject"));
         assert_eq!(machines.verdict(&purchase, GIVE_UP), None, "this node may be cut off itself");
         machines.verdict(&purchase, CHAIN_IN_SIGHT).map(|verdict| verdict.ending)
@@ -346,7 +342,7 @@ mod tests {
         let mut machine = Machine::default();
         machine.note(REACHED, Some(Trouble::Absent(String::new())), ago(200));
         machine.note(REACHED, Some(Trouble::Gone(String::new())), ago(100));
-        machines.lock().insert(purchase.id, machine);
+        machines.seen.lock().insert(purchase.id, machine);
         assert_eq!(machines.verdict(&purchase, CHAIN_IN_SIGHT), None);
     }
 

@@ -48,11 +48,12 @@ mod tunnel;
 mod usage;
 
 use std::{
-    sync::{Arc, Mutex},
+    sync::Arc,
     time::{Duration, Instant},
 };
 
 use alloy_primitives::B256;
+use parking_lot::Mutex;
 use sublet_base::{failpoint, home::Home, phase::BuyerPhase, ssh};
 use sublet_chain::{Call, ChainError};
 use sublet_market::{Accept, LeaseState, check_settle};

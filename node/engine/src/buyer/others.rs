@@ -1,12 +1,10 @@
 //! Leases of others on which this node's account has roles: the way to their machines, and what their buyers' nodes are asked
 //! for.
 
-use std::{
-    collections::HashMap,
-    sync::{Arc, Mutex, PoisonError},
-};
+use std::{collections::HashMap, sync::Arc};
 
 use alloy_primitives::B256;
+use parking_lot::Mutex;
 use sublet_base::home::HomeError;
 use sublet_chain::{ChainError, LeaseHistory};
 use sublet_market::{
@@ -86,8 +84,8 @@ impl Others {
         Ok(Some((lease, roles)))
     }
 
-    fn known(&self) -> std::sync::MutexGuard<'_, HashMap<B256, ChainLease>> {
-        self.leases.lock().unwrap_or_else(PoisonError::into_inner)
+    fn known(&self) -> parking_lot::MutexGuard<'_, HashMap<B256, ChainLease>> {
+        self.leases.lock()
     }
 }
 

@@ -1,11 +1,12 @@
 //! What a buyer notes in the history of partners, and how providers that were silent are found to be back.
 
 use std::{
-    sync::{Arc, Mutex, PoisonError},
+    sync::Arc,
     time::{Duration, Instant},
 };
 
 use alloy_primitives::{Address, B256};
+use parking_lot::Mutex;
 use sublet_base::history::{Outcome, Role};
 use sublet_market::{EndReason, MarketEvent, TradeRequest};
 use sublet_runtime::JobEnd;
@@ -24,7 +25,7 @@ pub(super) struct Probes(Mutex<(Option<Instant>, usize)>);
 impl Probes {
     /// The next of the silent, if it is time.
     fn next(&self, now: Instant, silent: impl FnOnce() -> Vec<(Address, B256)>) -> Option<(Address, B256)> {
-        let mut probes = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut probes = self.0.lock();
         let (last, turn) = &mut *probes;
         if last.is_some_and(|at| now < at + PROBE_EVERY) {
             return None;

@@ -28,11 +28,12 @@ mod sight;
 
 use std::{
     collections::HashMap,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::Arc,
     time::{Duration, Instant},
 };
 
 use alloy_primitives::{B256, keccak256};
+use parking_lot::Mutex;
 use sublet_base::{failpoint, home::Home};
 use sublet_infra::{Extras, Template, budget::Spending};
 use sublet_runtime::{JobEnd, Jobs, Runner};
@@ -75,11 +76,6 @@ pub struct Deployments {
     meters: Mutex<scale::Meters>,
     /// When was looked for cheaper offers, by deployment.
     looked: Mutex<HashMap<String, Instant>>,
-}
-
-/// What is behind these locks is changed in one go.
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl Deployments {
@@ -128,12 +124,12 @@ impl Deployments {
             self.jobs.start(keccak256(&name), async move {
                 match engine.tend(&name).await {
                     Ok(()) => {
-                        lock(&engine.troubles).remove(&name);
+                        engine.troubles.lock().remove(&name);
                         JobEnd::Later(PASS_INTERVAL)
                     }
                     Err(error) => {
                         let text = error.to_string();
-                        let told = lock(&engine.troubles).insert(name.clone(), text.clone());
+                        let told = engine.troubles.lock().insert(name.clone(), text.clone());
                         if told.as_ref() != Some(&text) {
                             tracing::warn!(deployment = name, %error, "the deployment is not as it should be");
                         }
@@ -164,7 +160,7 @@ impl Deployments {
         let seen: Vec<_> = known.iter().map(|one| self.seen(&deployment, one, &cheaper)).collect();
         let mut failed = Ok(());
         if deployment.ending {
-            lock(&self.meters).forget(name);
+            self.meters.lock().forget(name);
         } else {
             failed = self.scale(&deployment, &seen).await;
         }
@@ -242,7 +238,7 @@ impl Deployments {
                 tracing::info!(deployment = name, %error, "its network stays");
             }
         }
-        lock(&self.vacancies).remove(name);
+        self.vacancies.lock().remove(name);
         tracing::info!(deployment = name, "destroyed");
         Ok(self.core.store.archive::<Deployment>(name.as_bytes())?)
     }

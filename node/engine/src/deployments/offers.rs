@@ -12,7 +12,7 @@ use sublet_market::{Quote, TradeRequest, TradeTerms};
 use sublet_store::Deployment;
 use tokio::time::timeout;
 
-use super::{Deployments, buy::terms_of, lock, sight::Known};
+use super::{Deployments, buy::terms_of, sight::Known};
 use crate::EngineError;
 
 /// How often is looked for cheaper offers.
@@ -36,7 +36,7 @@ impl Deployments {
         if deployment.template.groups.values().all(|group| group.saving_percent.is_none()) {
             return Ok(found);
         }
-        let mut looked = lock(&self.looked);
+        let mut looked = self.looked.lock();
         if looked.get(name).is_some_and(|at| at.elapsed() < LOOK_EVERY) {
             return Ok(found);
         }

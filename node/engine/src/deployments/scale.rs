@@ -21,7 +21,6 @@ use tokio::{
 use super::{
     Deployments,
     decide::{Seen, State, wanted},
-    lock,
 };
 use crate::{EngineError, buyer::gauge::Reading};
 
@@ -68,7 +67,7 @@ fn as_float(number: u64) -> f64 {
 /// A machine that is listened to.
 struct Gauge {
     deployment: String,
-    load: Arc<std::sync::Mutex<Load>>,
+    load: Arc<parking_lot::Mutex<Load>>,
     task: AbortHandle,
 }
 
@@ -113,7 +112,7 @@ impl Deployments {
             one.state == State::Up && rule.is_some_and(|rule| rule.metric.is_of_machines())
         };
         let heard: Vec<B256> = seen.iter().filter(|one| scales(one)).map(|one| one.lease).collect();
-        lock(&self.meters).gauges.retain(|lease, gauge| gauge.deployment != *name || heard.contains(lease));
+        self.meters.lock().gauges.retain(|lease, gauge| gauge.deployment != *name || heard.contains(lease));
         heard.into_iter().for_each(|lease| self.listen(name, lease));
         for (group, found) in &deployment.template.groups {
             if let Some(rule) = &found.scaling {
@@ -124,19 +123,19 @@ impl Deployments {
     }
 
     fn listen(self: &Arc<Self>, deployment: &str, lease: B256) {
-        let mut meters = lock(&self.meters);
+        let mut meters = self.meters.lock();
         if meters.gauges.contains_key(&lease) {
             return;
         }
-        let (buyer, load) = (Arc::clone(&self.buyer), Arc::<std::sync::Mutex<Load>>::default());
+        let (buyer, load) = (Arc::clone(&self.buyer), Arc::<parking_lot::Mutex<Load>>::default());
         let said = Arc::clone(&load);
         let task = tokio::spawn(async move {
             loop {
-                if let Err(error) = buyer.gauge(lease, |reading| lock(&said).now = Some(reading)).await {
+                if let Err(error) = buyer.gauge(lease, |reading| said.lock().now = Some(reading)).await {
                     tracing::debug!(%lease, %error, "not known how much a machine does");
                 }
                 // A new session may be of a machine that has started anew.
-                *lock(&said) = Load::default();
+                *said.lock() = Load::default();
                 sleep(PAUSE).await;
             }
         });
@@ -156,7 +155,7 @@ impl Deployments {
         let there: Vec<&Seen> = seen.iter().filter(|one| one.group == group).collect();
         let is_changing = there.iter().any(|one| one.state != State::Up);
         let elapsed = {
-            let mut meters = lock(&self.meters);
+            let mut meters = self.meters.lock();
             let fresh = || Periods { begun: Instant::now(), averages: Vec::new() };
             let periods = meters.periods.entry(key.clone()).or_insert_with(fresh);
             if is_changing {
@@ -178,13 +177,13 @@ impl Deployments {
         let before = wanted(deployment, group);
         let changed_at = deployment.wanted.get(group).map_or(0, |wanted| wanted.changed_at);
         let averages =
-            lock(&self.meters).periods.get(&key).map(|one| one.averages.clone()).unwrap_or_default();
+            self.meters.lock().periods.get(&key).map(|one| one.averages.clone()).unwrap_or_default();
         let state = Now { now, wanted: before, averages: &averages, changed_at };
         let machines = rule.wanted(&found.instances, &state);
         if machines == before {
             return Ok(());
         }
-        lock(&self.meters).periods.remove(&key);
+        self.meters.lock().periods.remove(&key);
         let last =
             averages.last().map(|average| format!(", {} {average:.0}", rule.metric)).unwrap_or_default();
         let text = format!("{group}: from {before} to {machines} machines{last}");
@@ -198,7 +197,7 @@ impl Deployments {
 
     /// Ends a period. One without a number is none: what follows it is not consecutive.
     fn note_average(&self, key: &(String, String), average: Option<f64>) {
-        let mut meters = lock(&self.meters);
+        let mut meters = self.meters.lock();
         let Some(periods) = meters.periods.get_mut(key) else { return };
         periods.begun = Instant::now();
         match average {
@@ -211,9 +210,9 @@ impl Deployments {
 
     /// Over those machines that have said something.
     fn average(&self, there: &[&Seen], metric: &Metric, period: Duration) -> Option<f64> {
-        let meters = lock(&self.meters);
+        let meters = self.meters.lock();
         let gauges = there.iter().filter_map(|one| meters.gauges.get(&one.lease));
-        let loads = gauges.filter_map(|gauge| lock(&gauge.load).average(metric, period.as_secs_f64()));
+        let loads = gauges.filter_map(|gauge| gauge.load.lock().average(metric, period.as_secs_f64()));
         let loads: Vec<f64> = loads.collect();
         let count = u32::try_from(loads.len()).ok().filter(|count| *count > 0)?;
         Some(loads.iter().sum::<f64>() / f64::from(count))

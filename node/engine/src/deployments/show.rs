@@ -12,7 +12,6 @@ use super::{
     Deployments,
     buy::said,
     decide::{self, Seen, Step, wanted},
-    lock,
     sight::Known,
     unknown,
 };
@@ -165,7 +164,7 @@ impl Deployments {
             Step::Buy { group, number, .. } => Some((group, *number)),
             _ => None,
         });
-        let mut vacancies = lock(&self.vacancies);
+        let mut vacancies = self.vacancies.lock();
         let since = vacancies.remove(&template.name).map_or_else(|| self.core.now(), |(_, since)| since);
         if let Some((group, number)) = looking.chain(empty).next() {
             vacancies.insert(template.name.clone(), (template.host_name(group, number), since));
@@ -174,13 +173,13 @@ impl Deployments {
 
     /// Why a deployment is not as its file says: a step that failed, a machine that is down, or a place that nobody fills.
     fn trouble(&self, name: &str, known: &[Known]) -> Option<String> {
-        let failed = lock(&self.troubles).get(name).cloned();
+        let failed = self.troubles.lock().get(name).cloned();
         let serving = known.iter().filter(|one| one.purchase.reached && !one.machine.released);
         let mut down = serving.filter(|one| self.buyer.machine_warning(one.machine.lease).is_some());
         let down = down
             .find_map(|one| Some(format!("{}: {}", one.purchase.called(), one.purchase.trouble.as_ref()?)));
         failed.or(down).or_else(|| {
-            let (now, vacancy) = (self.core.now(), lock(&self.vacancies).get(name).cloned());
+            let (now, vacancy) = (self.core.now(), self.vacancies.lock().get(name).cloned());
             let (host, _) = vacancy.filter(|(_, since)| now >= since.saturating_add(FOUND_WITHIN))?;
             let Some(bid) =
                 known.iter().map(|one| &one.purchase).find(|one| one.phase == BuyerPhase::Seeking)

@@ -16,7 +16,6 @@ use sublet_store::{ChainLease, DeployedMachine, Deployment, Ending, Loss, Purcha
 use super::{
     Deployments,
     decide::{Seen, State},
-    lock,
     recovery::failures_after,
 };
 use crate::{
@@ -260,7 +259,7 @@ impl Deployments {
             let is_put_away =
                 store.get::<DeployedMachine>(key)?.is_none() && store.find::<DeployedMachine>(key)?.is_some();
             if is_put_away && store.restore::<DeployedMachine>(key, |one| one.cost = None)? {
-                lock(&self.spending).clear();
+                self.spending.lock().clear();
             }
         }
         Ok(())
@@ -269,7 +268,7 @@ impl Deployments {
     /// What all leases of a deployment that are over have cost.
     fn spent(&self, deployment: &Deployment) -> Result<Spending, EngineError> {
         let name = &deployment.template.name;
-        let known = lock(&self.spending).get(name).cloned();
+        let known = self.spending.lock().get(name).cloned();
         if let Some(known) = known {
             return Ok(known);
         }
@@ -277,12 +276,12 @@ impl Deployments {
         for machine in self.core.store.past_machines(deployment)? {
             machine.cost.iter().for_each(|cost| spending.add(cost));
         }
-        lock(&self.spending).insert(name.clone(), spending.clone());
+        self.spending.lock().insert(name.clone(), spending.clone());
         Ok(spending)
     }
 
     fn forget_spending(&self, name: &str) {
-        lock(&self.spending).remove(name);
+        self.spending.lock().remove(name);
     }
 
     /// What a deployment has cost and may still cost, but for one lease.

@@ -11,11 +11,12 @@
 use std::{
     collections::HashMap,
     io,
-    sync::{Arc, Mutex, PoisonError},
+    sync::Arc,
     time::{Duration, Instant},
 };
 
 use alloy_primitives::{B256, keccak256};
+use parking_lot::Mutex;
 use sublet_adapter::backend::Backend;
 use sublet_base::{home::Home, ssh};
 use sublet_chain::Version;
@@ -118,13 +119,13 @@ impl Inside {
 
     /// Nothing is left of a machine that is removed.
     pub(super) fn forget(&self, machine: B256) {
-        self.machines.lock().unwrap_or_else(PoisonError::into_inner).remove(&machine);
+        self.machines.lock().remove(&machine);
         ssh::forget(&self.home, machine);
     }
 
     async fn ask(&self, machine: B256, test: &Probe, secret: B256, believed: Duration) -> String {
         let answers = {
-            let mut machines = self.machines.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut machines = self.machines.lock();
             Arc::clone(machines.entry(machine).or_default())
         };
         let mut answers = answers.lock().await;

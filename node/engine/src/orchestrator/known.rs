@@ -3,10 +3,11 @@
 
 use std::{
     collections::{BTreeSet, HashMap},
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::Arc,
 };
 
 use alloy_primitives::{Address, B256};
+use parking_lot::{Mutex, MutexGuard};
 use sublet_adapter::Connection;
 use sublet_chain::{Version, WorkerPlace};
 use sublet_infra::specification::Probe;
@@ -21,10 +22,10 @@ use tokio::{
     sync::{OwnedSemaphorePermit, Semaphore},
 };
 
-use super::unfit::Unfit;
 use super::{
     inside::{Inside, Own, slot_at},
     probe,
+    unfit::Unfit,
 };
 use crate::{Core, sla::Judged, streams::tell};
 
@@ -103,28 +104,28 @@ impl Default for Workers {
 
 impl Workers {
     pub(super) fn unfit(&self) -> MutexGuard<'_, Option<Unfit>> {
-        self.unfit.lock().unwrap_or_else(PoisonError::into_inner)
+        self.unfit.lock()
     }
 
     pub(super) fn notices(&self) -> MutexGuard<'_, Vec<String>> {
-        self.notices.lock().unwrap_or_else(PoisonError::into_inner)
+        self.notices.lock()
     }
 
     /// From now on these are the workers of the application, and those of them that run here.
     pub(super) fn set(&self, inside: &Arc<Inside>, own: HashMap<B256, Own>, all: HashMap<B256, WorkerPlace>) {
-        let mut known = self.lock();
+        let mut known = self.known.lock();
         known.heard.retain(|(_, worker)| all.contains_key(worker));
         (known.inside, known.own, known.all) = (Some(Arc::clone(inside)), own, all);
     }
 
     /// The length of a worker's slots, seconds, and how its committees are drawn, if it runs here.
     pub(crate) fn committee_terms(&self, worker: B256) -> Option<(u32, Judged)> {
-        self.lock().own.get(&worker).map(|own| (slot_at(own.epoch_seconds, 0).1, terms(own.version)))
+        self.known.lock().own.get(&worker).map(|own| (slot_at(own.epoch_seconds, 0).1, terms(own.version)))
     }
 
     /// The way to what is tested of a worker, if it is one that runs here. `drawn` is a validator of its committee.
     pub(crate) fn visit(&self, request: &TunnelRequest, drawn: Option<Address>) -> Option<Visit> {
-        let mut known = self.lock();
+        let mut known = self.known.lock();
         let own = known.own.get(&request.lease)?.clone();
         let tests = own.tests.iter();
         let (to, is_tested) = match request.target {
@@ -154,7 +155,7 @@ impl Workers {
 
     /// Notes that a validator has said something new.
     pub(crate) fn hear(&self, attestation: &Attestation) {
-        let mut known = self.lock();
+        let mut known = self.known.lock();
         if !known.all.contains_key(&attestation.lease) || !known.is_of_use(attestation) {
             return;
         }
@@ -167,7 +168,7 @@ impl Workers {
 
     /// What validators have `said` of each worker, if there is something new.
     pub(super) fn news(&self, said: &Said) -> Vec<(WorkerPlace, Attested)> {
-        let mut known = self.lock();
+        let mut known = self.known.lock();
         if !std::mem::take(&mut known.has_news) {
             return Vec::new();
         }
@@ -178,10 +179,6 @@ impl Workers {
             Some((place, Attested { lease, slot, votes }))
         };
         known.heard.iter().filter_map(said_of).collect()
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Known> {
-        self.known.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -24,11 +24,12 @@ mod watch;
 
 use std::{
     collections::{BTreeMap, BTreeSet, HashMap, HashSet},
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::Arc,
     time::{Duration, Instant},
 };
 
 use alloy_primitives::{Address, B256};
+use parking_lot::{Mutex, MutexGuard};
 use sublet_adapter::{Instance, backend::Backend};
 use sublet_base::home::Home;
 use sublet_chain::{Application, SlotFinding, Version, WorkerPlace};
@@ -336,6 +337,6 @@ impl Orchestrator {
 
     /// What is behind the lock is changed in one go.
     fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 }

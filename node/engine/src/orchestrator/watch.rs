@@ -8,11 +8,12 @@
 
 use std::{
     collections::{BTreeMap, HashMap, HashSet},
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::Arc,
     time::{Duration, Instant},
 };
 
 use alloy_primitives::{Address, B256, U256, keccak256};
+use parking_lot::{Mutex, MutexGuard};
 use sublet_chain::{Application, Version, WorkerPlace};
 use sublet_contracts::{Application as Contract, IApplication::HostView};
 use sublet_infra::specification::Probe;
@@ -251,7 +252,7 @@ impl WorkerWatch {
     }
 
     fn looked(&self) -> MutexGuard<'_, HashMap<B256, u64>> {
-        self.looked.lock().unwrap_or_else(PoisonError::into_inner)
+        self.looked.lock()
     }
 
     /// When this node looks, in seconds of the slot: each validator at a moment of its own.

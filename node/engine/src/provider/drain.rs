@@ -3,13 +3,10 @@
 //!
 //! The buyer's node does it, not this one: it has the money, chooses whom it trusts, and pays nobody twice over.
 
-use std::{
-    collections::HashMap,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-    time::Duration,
-};
+use std::{collections::HashMap, sync::Arc, time::Duration};
 
 use alloy_primitives::B256;
+use parking_lot::{Mutex, MutexGuard};
 use sublet_base::phase::ProviderPhase;
 use sublet_market::{LeaseState, MoveAnswer, MoveRequest};
 use sublet_runtime::{JobEnd, Jobs};
@@ -54,11 +51,11 @@ impl Drain {
     }
 
     fn notices(&self) -> MutexGuard<'_, HashMap<B256, u64>> {
-        self.notices.lock().unwrap_or_else(PoisonError::into_inner)
+        self.notices.lock()
     }
 
     fn answers(&self) -> MutexGuard<'_, HashMap<B256, MoveAnswer>> {
-        self.answers.lock().unwrap_or_else(PoisonError::into_inner)
+        self.answers.lock()
     }
 }
 

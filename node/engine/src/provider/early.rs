@@ -6,13 +6,10 @@
 //!
 //! Of this only that it was settled is on disk: each new block is asked about the promises that are held.
 
-use std::{
-    collections::HashMap,
-    sync::{Mutex, MutexGuard, PoisonError},
-    time::Duration,
-};
+use std::{collections::HashMap, time::Duration};
 
 use alloy_primitives::B256;
+use parking_lot::Mutex;
 use sublet_base::phase::ProviderPhase;
 use sublet_market::LeaseState;
 use sublet_runtime::{Runner, changed};
@@ -37,12 +34,12 @@ struct Settled {
 impl Young {
     /// Whether a machine should begin to boot.
     pub(super) fn wants(&self, id: &B256) -> bool {
-        self.lock().get(id).is_some_and(|settled| !settled.is_tried)
+        self.0.lock().get(id).is_some_and(|settled| !settled.is_tried)
     }
 
     /// Takes in what the newest block shows. Says whether something is new.
     fn set(&self, settled: impl Iterator<Item = (B256, u64)>) -> bool {
-        let mut known = self.lock();
+        let mut known = self.0.lock();
         let is_tried = |id| known.get(&id).is_some_and(|settled| settled.is_tried);
         let now: HashMap<_, _> =
             settled.map(|(id, activate_by)| (id, Settled { activate_by, is_tried: is_tried(id) })).collect();
@@ -52,14 +49,10 @@ impl Young {
 
     /// Notes that a machine is asked for. Gives until when it must be activated, if its settlement is still there.
     fn note_tried(&self, id: &B256) -> Option<u64> {
-        let mut known = self.lock();
+        let mut known = self.0.lock();
         let settled = known.get_mut(id)?;
         settled.is_tried = true;
         Some(settled.activate_by)
-    }
-
-    fn lock(&self) -> MutexGuard<'_, HashMap<B256, Settled>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -9,11 +9,12 @@ use std::{
     collections::{HashMap, HashSet},
     net::IpAddr,
     ops::RangeInclusive,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::Arc,
     time::Duration,
 };
 
 use alloy_primitives::B256;
+use parking_lot::Mutex;
 use sublet_base::{phase::ProviderPhase, reach::customer};
 use sublet_market::{TunnelRefusal, TunnelRequest, TunnelTarget};
 use sublet_runtime::Runner;
@@ -106,18 +107,14 @@ impl Ingress {
 
     /// Leaves a listener to those who serve.
     pub(super) fn hand_over(&self, key: Key, listener: TcpListener) {
-        lock(&self.fresh).push((key, listener));
+        self.fresh.lock().push((key, listener));
     }
 
     pub(super) fn take_over(&self, key: Key) -> Option<TcpListener> {
-        let mut fresh = lock(&self.fresh);
+        let mut fresh = self.fresh.lock();
         let index = fresh.iter().position(|(other, _)| *other == key)?;
         Some(fresh.swap_remove(index).1)
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// Whether anybody is to be led to a machine.
@@ -155,7 +152,7 @@ impl Provider {
                 }
             }
         }
-        *lock(&self.ingress.names) = names;
+        *self.ingress.names.lock() = names;
         open.retain(|key, _| wanted.contains(key));
         for key in wanted {
             if open.contains_key(&key) {
@@ -232,7 +229,7 @@ impl Provider {
     /// # Errors
     /// Nothing is published under it, or why there is no way to the machine.
     pub async fn connect_by_name(&self, name: &str) -> Result<DuplexStream, TunnelRefusal> {
-        let found = lock(&self.ingress.names).get(name).copied();
+        let found = self.ingress.names.lock().get(name).copied();
         let (lease, port) = found.ok_or(TunnelRefusal::Closed)?;
         let request = TunnelRequest { lease, target: TunnelTarget::Port(port) };
         let (machine, place) = self.lead(Visitor::Public(port), &request).await?;

@@ -44,11 +44,12 @@ mod usage;
 mod wares;
 
 use std::{
-    sync::{Arc, Mutex},
+    sync::Arc,
     time::{Duration, Instant},
 };
 
 use alloy_primitives::B256;
+use parking_lot::Mutex;
 use sublet_adapter::backend::{Backend, offer_traits};
 use sublet_market::{OfferTerms, Order as _, Resources, Shard, amount::format_amount, shard::regions_of};
 use sublet_runtime::{JobEnd, Jobs, Runner};

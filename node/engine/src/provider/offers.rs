@@ -6,11 +6,11 @@
 
 use std::{
     collections::{BTreeSet, HashMap},
-    sync::{Mutex, MutexGuard, PoisonError},
     time::UNIX_EPOCH,
 };
 
 use alloy_primitives::B256;
+use parking_lot::{Mutex, MutexGuard};
 use sublet_base::{failpoint, wall};
 use sublet_market::{
     Ignored, Offer, OfferTerms, OfferVersion, Order as _, OrderMessage, Resources, Signed, Traits,
@@ -116,12 +116,12 @@ impl Offers {
     }
 
     fn signed(&self) -> MutexGuard<'_, HashMap<u64, Vec<LiveOffer>>> {
-        self.signed.lock().unwrap_or_else(PoisonError::into_inner)
+        self.signed.lock()
     }
 
     /// Says once, not at each try, that our own book does not count our offer.
     fn note_refused(&self, series: u64, reason: Option<&'static str>) {
-        let mut refused = self.refused.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut refused = self.refused.lock();
         match reason {
             Some(reason) => {
                 if refused.insert(series, reason) != Some(reason) {
@@ -294,7 +294,7 @@ impl Provider {
 
     /// Why buyers do not see our offers, by series: the stable names of [`sublet_market::Ignored`], or this module's reasons.
     pub fn refusals(&self) -> HashMap<u64, &'static str> {
-        let mut refusals = self.offers.refused.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let mut refusals = self.offers.refused.lock().clone();
         let newest = self.offers.all_newest().into_iter();
         // A balance that has just fallen is known before the next pass.
         refusals

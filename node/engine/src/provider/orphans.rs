@@ -7,11 +7,12 @@
 
 use std::{
     collections::{HashMap, HashSet},
-    sync::{Arc, Mutex, PoisonError},
+    sync::Arc,
     time::{Duration, Instant},
 };
 
 use alloy_primitives::B256;
+use parking_lot::Mutex;
 use sublet_adapter::Instance;
 use sublet_chain::LeaseView;
 use sublet_market::LeaseState;
@@ -31,7 +32,7 @@ pub(super) struct Orphans(Mutex<HashMap<B256, Instant>>);
 impl Orphans {
     /// Takes in which ones there are at `now`, and gives those whose time is over.
     fn overdue(&self, leases: &HashSet<B256>, now: Instant) -> HashSet<B256> {
-        let mut since = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut since = self.0.lock();
         since.retain(|lease, _| leases.contains(lease));
         let overdue = |lease: &&B256| now.duration_since(*since.entry(**lease).or_insert(now)) >= GRACE;
         leases.iter().filter(overdue).copied().collect()
@@ -39,7 +40,7 @@ impl Orphans {
 
     /// The chain has explained it.
     fn forget(&self, lease: &B256) {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).remove(lease);
+        self.0.lock().remove(lease);
     }
 }
 

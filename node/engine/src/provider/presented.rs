@@ -9,11 +9,11 @@
 
 use std::{
     collections::HashMap,
-    sync::{Mutex, MutexGuard, PoisonError},
     time::{Duration, Instant},
 };
 
 use alloy_primitives::{Address, B256};
+use parking_lot::{Mutex, MutexGuard};
 use sublet_identity::{Claim, Credential, Did, Presentation, Requirements};
 use sublet_market::{Decline, DeclineCode, Rule};
 
@@ -36,7 +36,7 @@ pub(super) struct Presented(Mutex<Kept>);
 
 impl Presented {
     fn recent(&self) -> MutexGuard<'_, Kept> {
-        let mut kept = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut kept = self.0.lock();
         kept.retain(|_, (since, _)| since.elapsed() < KEPT_FOR);
         kept
     }

@@ -11,11 +11,12 @@
 use std::{
     collections::{HashMap, HashSet},
     hash::Hash,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::Arc,
     time::{Duration, Instant},
 };
 
 use alloy_primitives::{Address, B256};
+use parking_lot::{Mutex, MutexGuard};
 use sublet_market::{Bid, BidEntry, Offer, Quote, Spec, TradeRequest, TradeResponse};
 use sublet_runtime::Runner;
 use tokio::sync::Semaphore;
@@ -76,7 +77,7 @@ impl Quotes {
     }
 
     fn lock(&self) -> MutexGuard<'_, Quoted> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

@@ -5,10 +5,7 @@
 //! where it is, to collect the pay, and to end the rest. What cannot be made again without the order (a lease
 //! that has not started, a machine that is gone altogether) is given back, or left to its buyer to end.
 
-use std::{
-    collections::{HashMap, HashSet},
-    sync::PoisonError,
-};
+use std::collections::{HashMap, HashSet};
 
 use alloy_primitives::B256;
 use futures::{StreamExt as _, stream};
@@ -89,13 +86,13 @@ impl Provider {
         let is_counted = |id: B256| commitments.explains(id) || self.is_trial_boot(&id);
         let totals = machines.values().filter(|machine| !is_counted(machine.lease)).map(|m| m.total);
         let taken = totals.fold(Resources::default(), |sum, total| sum.checked_add(&total).unwrap_or(sum));
-        *self.unexplained.lock().unwrap_or_else(PoisonError::into_inner) = taken;
+        *self.unexplained.lock() = taken;
         Ok(())
     }
 
     /// What machines take that no promise explains.
     pub(super) fn unexplained(&self) -> Resources {
-        let found = *self.unexplained.lock().unwrap_or_else(PoisonError::into_inner);
+        let found = *self.unexplained.lock();
         self.trial_boots.as_ref().and_then(|boots| found.checked_add(&boots.taken())).unwrap_or(found)
     }
 

@@ -1,12 +1,9 @@
 //! When machines are to stop by themselves: told to whatever runs them, so that none goes on unpaid if this node dies.
 
-use std::{
-    collections::HashMap,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-    time::Duration,
-};
+use std::{collections::HashMap, sync::Arc, time::Duration};
 
 use alloy_primitives::B256;
+use parking_lot::{Mutex, MutexGuard};
 use sublet_adapter::Instance;
 use sublet_chain::LeaseView;
 use sublet_market::LeaseState;
@@ -34,7 +31,7 @@ impl StopTimes {
     }
 
     fn told(&self) -> MutexGuard<'_, HashMap<B256, u64>> {
-        self.told.lock().unwrap_or_else(PoisonError::into_inner)
+        self.told.lock()
     }
 }
 

@@ -10,11 +10,11 @@
 use std::{
     collections::HashMap,
     io,
-    sync::{Mutex, MutexGuard, PoisonError},
     time::{Duration, Instant},
 };
 
 use alloy_primitives::{Address, B256};
+use parking_lot::Mutex;
 use sublet_adapter::{Connection, LeaseOrder};
 use sublet_market::{Manifest, Offer, Resources, TunnelRefusal, Voucher, manifest::MachineFile};
 use sublet_p2p::TunnelStream;
@@ -64,17 +64,13 @@ struct Turn<'a> {
 }
 
 impl Trials {
-    fn lock(&self) -> MutexGuard<'_, State> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Whether a machine is there because somebody tries it.
     pub(super) fn explain(&self, machine: &B256) -> bool {
-        self.lock().running.as_ref() == Some(machine)
+        self.0.lock().running.as_ref() == Some(machine)
     }
 
     fn begin(&self, id: B256, account: Address, now: Instant) -> Option<Turn<'_>> {
-        let mut state = self.lock();
+        let mut state = self.0.lock();
         state.asked.retain(|_, at| now.duration_since(*at) < AGAIN_AFTER);
         let waits = state.not_before.is_some_and(|at| now < at) || state.asked.contains_key(&account);
         if waits || state.running.is_some() {
@@ -88,7 +84,7 @@ impl Trials {
 
 impl Drop for Turn<'_> {
     fn drop(&mut self) {
-        let mut state = self.trials.lock();
+        let mut state = self.trials.0.lock();
         state.running = None;
         state.not_before = Some(Instant::now() + self.begun.elapsed().saturating_mul(PAUSES));
     }
@@ -223,7 +219,7 @@ mod tests {
         assert!(trials.begin(other, ben, now).is_none(), "one at a time");
         drop(turn);
         assert!(!trials.explain(&unit), "what is left of it is removed");
-        let rested = trials.lock().not_before.unwrap();
+        let rested = trials.0.lock().not_before.unwrap();
         assert!(trials.begin(other, ben, now).is_none(), "others have their turn first");
         assert!(trials.begin(other, ada, rested).is_none(), "the same account waits longer");
         assert!(trials.begin(other, ben, rested).is_some());

@@ -9,11 +9,12 @@ mod verdicts;
 
 use std::{
     collections::{HashMap, hash_map::Entry},
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::Arc,
     time::{Duration, Instant},
 };
 
 use alloy_primitives::{B256, keccak256};
+use parking_lot::{Mutex, MutexGuard};
 use sublet_adapter::{
     LeaseOrder,
     backend::{Backend, offer_traits},
@@ -284,7 +285,7 @@ impl TrialBoots {
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 }
 

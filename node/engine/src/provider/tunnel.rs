@@ -8,11 +8,12 @@
 use std::{
     collections::{HashMap, HashSet},
     io,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::Arc,
     time::Duration,
 };
 
 use alloy_primitives::{Address, B256};
+use parking_lot::{Mutex, MutexGuard};
 use sublet_adapter::{Connection, backend::Backend};
 use sublet_base::phase::ProviderPhase;
 use sublet_market::{
@@ -113,7 +114,7 @@ impl Tunnels {
     }
 
     fn lock(&self) -> MutexGuard<'_, HashMap<(B256, Visitor), Open>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

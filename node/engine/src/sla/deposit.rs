@@ -1,7 +1,5 @@
 //! What an uptime promise costs its buyer beside the rent, and whether anybody can check it.
 
-use std::sync::PoisonError;
-
 use sublet_chain::{LEAST_SEATS, Version};
 use sublet_market::{
     Traits,
@@ -31,11 +29,11 @@ impl Core {
     /// Why validators do not check this buyer's machines: their deposit could not be made.
     #[must_use]
     pub fn deposit_trouble(&self) -> Option<String> {
-        self.sla.deposit_trouble.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.sla.deposit_trouble.lock().clone()
     }
 
     pub(super) fn note_deposit_trouble(&self, trouble: Option<String>) {
-        *self.sla.deposit_trouble.lock().unwrap_or_else(PoisonError::into_inner) = trouble;
+        *self.sla.deposit_trouble.lock() = trouble;
     }
 
     /// Where the account cannot make a further `deposit` for validators. `free` is its balance in the Market, and `rent` what

@@ -1,11 +1,9 @@
 //! What is known of leases under terms of service, this node's own and others': attestations name no more of one than its id.
 
-use std::{
-    collections::{BTreeSet, HashMap},
-    sync::{Mutex, PoisonError},
-};
+use std::collections::{BTreeSet, HashMap};
 
 use alloy_primitives::{Address, B256};
+use parking_lot::Mutex;
 use sublet_market::LeaseState;
 use sublet_store::{ChainLease, Promise, Purchase};
 
@@ -37,7 +35,7 @@ pub(super) struct Known(Mutex<HashMap<B256, Result<Facts, u64>>>);
 impl Known {
     /// Asks anew about a lease that has changed.
     pub(super) fn forget(&self, lease: &B256) {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).remove(lease);
+        self.0.lock().remove(lease);
     }
 }
 
@@ -47,7 +45,7 @@ impl Core {
         &self,
         leases: &BTreeSet<B256>,
     ) -> Result<HashMap<B256, Facts>, EngineError> {
-        let (now, known) = (self.now(), || self.sla.known.0.lock().unwrap_or_else(PoisonError::into_inner));
+        let (now, known) = (self.now(), || self.sla.known.0.lock());
         let new: Vec<B256> = {
             let known = known();
             let is_new = |lease: &&B256| match known.get(*lease) {

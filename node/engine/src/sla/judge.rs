@@ -2,12 +2,10 @@
 //!
 //! What breaks the encoding is held against whoever sent it. All else depends on the chain and the clock, and is ignored.
 
-use std::{
-    collections::BTreeMap,
-    sync::{Mutex, PoisonError},
-};
+use std::collections::BTreeMap;
 
 use alloy_primitives::{Address, B256};
+use parking_lot::Mutex;
 use sublet_market::sla::SignedAttestation;
 use sublet_p2p::{AttestationVerdict, InboundAttestation};
 use sublet_store::{Attested, ChainLease};
@@ -27,7 +25,7 @@ pub(crate) struct Counts(Mutex<BTreeMap<(u64, Address), u32>>);
 impl Counts {
     /// Whether a validator may say more in this epoch.
     fn count(&self, epoch: u64, validator: Address) -> bool {
-        let mut counts = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut counts = self.0.lock();
         counts.retain(|(other, _), _| other.saturating_add(8) > epoch);
         let count = counts.entry((epoch, validator)).or_default();
         *count = count.saturating_add(1);
@@ -95,7 +93,7 @@ impl Core {
 
     /// On disk is only what is disputed: most slots are up by all.
     fn keep_disputed(&self, lease: B256, slot: u64) -> Result<(), EngineError> {
-        let _turn = self.sla.disputing.lock().unwrap_or_else(PoisonError::into_inner);
+        let _turn = self.sla.disputing.lock();
         let mut attested = Attested { lease, slot, votes: self.p2p.said().of_slot(lease, slot) };
         let is_disputed = attested.votes.iter().any(|(_, vote)| !vote.attestation.up);
         if !is_disputed && attested.contradiction().is_none() {

@@ -1,12 +1,9 @@
 //! What was said of this node's machines while it was away: peers have it for some hours, and the chain takes it for a day or so.
 
-use std::{
-    collections::HashMap,
-    sync::{Mutex, PoisonError},
-    time::Duration,
-};
+use std::{collections::HashMap, time::Duration};
 
 use alloy_primitives::{B256, keccak256};
+use parking_lot::Mutex;
 use tokio::time::timeout;
 
 use super::{Judged, contain, uptime::LATE};
@@ -30,7 +27,7 @@ impl Core {
     pub(super) async fn fetch_missed(&self) -> Result<(), EngineError> {
         let leases = self.under_terms().await?;
         let facts = self.facts_of(&leases.iter().map(|(lease, _)| lease.id).collect()).await?;
-        let asked = || self.sla.asked.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let asked = || self.sla.asked.0.lock();
         asked().retain(|lease, _| leases.iter().any(|(one, _)| one.id == *lease));
         for (lease, terms) in leases {
             let newest = terms.slot_at(self.now().saturating_sub(LATE)).saturating_sub(terms.slot.into());

@@ -20,15 +20,18 @@ mod validator;
 
 use std::{
     collections::{BTreeMap, HashMap},
-    sync::{Arc, Mutex, PoisonError},
+    sync::Arc,
 };
 
 use alloy_primitives::{Address, B256};
+use parking_lot::Mutex;
 use sublet_chain::{ChainError, Committees, TrustCall, Version};
 use sublet_market::{
     Traits,
     sla::{Attestation, EPOCH, SignedAttestation, SlaTerms, arbiter_of, arbiter_trait, seats},
 };
+
+use super::{Core, EngineError};
 
 pub use self::{
     claims::run as run_claims,
@@ -37,7 +40,6 @@ pub use self::{
     validator::Validator,
 };
 pub(crate) use self::{deposit::validators_deposit, judge::judge, quorum::agreed};
-use super::{Core, EngineError};
 
 /// Epochs whose committees are remembered: those of two windows of a day, for which disputes are kept, in both versions.
 const MOST_EPOCHS: usize = 1_024;
@@ -94,7 +96,7 @@ impl Core {
         version: Version,
         epoch: u64,
     ) -> Result<Arc<Committees>, EngineError> {
-        let known = || self.sla.epochs.lock().unwrap_or_else(PoisonError::into_inner);
+        let known = || self.sla.epochs.lock();
         if let Some(found) = known().get(&(epoch, version)) {
             return Ok(Arc::clone(found));
         }
@@ -175,7 +177,7 @@ impl Core {
     }
 
     fn note_signed(&self, slot: u64) -> Result<(), EngineError> {
-        let mut signed = self.sla.signed.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut signed = self.sla.signed.lock();
         if *signed < slot {
             self.store.put_meta(SIGNED_KEY, &slot)?;
             *signed = slot;
@@ -185,7 +187,7 @@ impl Core {
 
     /// The terms that an arbiter stands for, if it is one of service levels.
     pub(crate) async fn terms_of(&self, arbiter: Address) -> Result<Option<Judged>, EngineError> {
-        let known = || self.sla.terms.lock().unwrap_or_else(PoisonError::into_inner);
+        let known = || self.sla.terms.lock();
         if arbiter.is_zero() {
             return Ok(None);
         }

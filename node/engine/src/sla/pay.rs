@@ -3,13 +3,11 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::{
-        Mutex, PoisonError,
-        atomic::{AtomicBool, Ordering},
-    },
+    sync::atomic::{AtomicBool, Ordering},
 };
 
 use alloy_primitives::{B256, U256};
+use parking_lot::Mutex;
 use sublet_chain::{Funds, TrustCall, Version};
 use sublet_market::{amount::format_amount, sla::EPOCH};
 use sublet_store::{Attested, Purchase};
@@ -155,7 +153,7 @@ impl Core {
             return Ok(());
         }
         let (now, key, said) = (self.now(), self.account.key(), self.p2p.said());
-        let settled = || self.sla.earnings.settled.lock().unwrap_or_else(PoisonError::into_inner);
+        let settled = || self.sla.earnings.settled.lock();
         settled().retain(|(slot, _)| slot.saturating_add(LONGEST) > now);
         let is_open = |(slot, lease): &(u64, B256)| {
             slot.saturating_add(LONGEST) > now
@@ -234,7 +232,7 @@ impl Core {
 
     /// The random number by which the lot is drawn, once it is there.
     async fn lot_of(&self, version: Version, epoch: u64) -> Result<Option<B256>, EngineError> {
-        let known = || self.sla.lots.lock().unwrap_or_else(PoisonError::into_inner);
+        let known = || self.sla.lots.lock();
         if let Some(seed) = known().get(&(epoch, version)) {
             return Ok(Some(*seed));
         }

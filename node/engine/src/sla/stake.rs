@@ -1,6 +1,6 @@
 //! A validator's stakes: in which versions of the contracts it has them, and the reveals that the second one demands.
 
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 
 use alloy_primitives::{B256, U256};
 use sublet_chain::{Duty, HashChain, TrustCall, Version};
@@ -32,12 +32,12 @@ impl Core {
     /// What keeps this node from being a validator, for its owner.
     #[must_use]
     pub fn validator_trouble(&self) -> Option<String> {
-        self.sla.stake_trouble.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.sla.stake_trouble.lock().clone()
     }
 
     /// Notes it, and logs what is new.
     pub(super) fn note_validator_trouble(&self, trouble: Option<String>) {
-        let mut known = self.sla.stake_trouble.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut known = self.sla.stake_trouble.lock();
         if let Some(problem) = trouble.as_ref().filter(|_| *known != trouble) {
             tracing::warn!(problem, "this node does not serve as a validator as it should");
         }

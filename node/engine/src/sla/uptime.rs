@@ -1,11 +1,9 @@
 //! Uptime as committees have found it: of each provider, counted slot by slot as attestations come in, and of one machine of ours.
 
-use std::{
-    collections::{BTreeSet, HashMap},
-    sync::{Mutex, PoisonError},
-};
+use std::collections::{BTreeSet, HashMap};
 
 use alloy_primitives::{Address, B256};
+use parking_lot::Mutex;
 use sublet_market::{
     LeaseState,
     sla::{SlaTerms, Uptime},
@@ -107,7 +105,7 @@ impl Core {
     }
 
     fn uncounted(&self, mut slots: BTreeSet<(u64, B256)>) -> Result<BTreeSet<(u64, B256)>, EngineError> {
-        let mut counted = self.sla.counted.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut counted = self.sla.counted.0.lock();
         if counted.is_none() {
             let before = self.store.meta(COUNTED_KEY)?.unwrap_or_default();
             *counted = Some(Slots { before, newest: before, ..Slots::default() });
@@ -122,7 +120,7 @@ impl Core {
 
     /// Before they are added up: what a crash cuts off is missing, not counted twice.
     fn note_counted(&self, slots: Vec<(u64, B256)>) -> Result<(), EngineError> {
-        let mut counted = self.sla.counted.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut counted = self.sla.counted.0.lock();
         let Some(counted) = counted.as_mut() else { return Ok(()) };
         let newest = slots.iter().map(|(slot, _)| *slot).max().unwrap_or_default();
         counted.all.extend(slots);

@@ -7,11 +7,12 @@
 use std::{
     collections::{BTreeSet, HashMap},
     hash::{BuildHasher as _, RandomState},
-    sync::{Arc, Mutex, MutexGuard, PoisonError, atomic::Ordering},
+    sync::{Arc, atomic::Ordering},
     time::{Duration, Instant},
 };
 
 use alloy_primitives::{Address, B256};
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use sublet_market::{
     LeaseState,
@@ -236,9 +237,9 @@ impl Validator {
 
     /// Leaves out leases that are over. Those whose funds seem to have ended may have been prolonged.
     async fn leave_ended(&self, memory: &mut Memory) -> Result<(), EngineError> {
-        for lease in std::mem::take(&mut *lock(&self.over)) {
+        for lease in std::mem::take(&mut *self.over.lock()) {
             memory.watched.remove(&lease);
-            lock(&self.keys).remove(&lease);
+            self.keys.lock().remove(&lease);
         }
         let now = self.core.now();
         let ending = memory.watched.iter().filter(|(_, watched)| watched.until < watched.next_slot(now));
@@ -249,7 +250,7 @@ impl Validator {
         for (lease, (view, _)) in ids.iter().zip(self.core.chain.judged_leases(ids.clone()).await?) {
             let until = u64::from(view.funded_until);
             if view.state == LeaseState::Ended || until < now {
-                lock(&self.over).insert(*lease);
+                self.over.lock().insert(*lease);
             } else if let Some(watched) = memory.watched.get_mut(lease) {
                 watched.until = until;
             }
@@ -277,7 +278,7 @@ impl Validator {
             .await
             .unwrap_or_else(|_| Err(EngineError::Unavailable("no answer in time".into())));
         let up = match &found {
-            Ok(key) => lock(&self.keys).entry(lease).or_insert_with(|| key.clone()) == key,
+            Ok(key) => self.keys.lock().entry(lease).or_insert_with(|| key.clone()) == key,
             Err(_) => false,
         };
         if !up && !self.may_blame(lease).await {
@@ -300,13 +301,9 @@ impl Validator {
     async fn may_blame(&self, lease: B256) -> bool {
         let Ok(view) = self.core.chain.lease(lease).await else { return false };
         if view.state == LeaseState::Ended {
-            lock(&self.over).insert(lease);
+            self.over.lock().insert(lease);
         }
         view.is_paid(self.core.now())
             && self.core.p2p.status().await.is_ok_and(|status| !status.peers.is_empty())
     }
-}
-
-fn lock<T>(shared: &Mutex<T>) -> MutexGuard<'_, T> {
-    shared.lock().unwrap_or_else(PoisonError::into_inner)
 }

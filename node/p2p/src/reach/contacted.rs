@@ -1,11 +1,9 @@
 //! Whom this node has written to. Some routers let in those alone, so only a stranger who gets through proves that everybody
 //! does; AutoNAT's tests come from peers that we know.
 
-use std::{
-    collections::HashSet,
-    net::IpAddr,
-    sync::{Mutex, PoisonError},
-};
+use std::{collections::HashSet, net::IpAddr};
+
+use parking_lot::Mutex;
 
 /// Hosts that are remembered. Whoever writes to more has been found by strangers long before.
 const MAX_HOSTS: usize = 4_096;
@@ -17,7 +15,7 @@ pub(crate) struct Contacted(Mutex<HashSet<IpAddr>>);
 impl Contacted {
     /// This node dials a host.
     pub(crate) fn add(&self, host: IpAddr) {
-        let mut hosts = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut hosts = self.0.lock();
         if hosts.len() < MAX_HOSTS {
             hosts.insert(host);
         }
@@ -25,7 +23,7 @@ impl Contacted {
 
     /// Whether a host was surely never dialled.
     pub(crate) fn is_stranger(&self, host: IpAddr) -> bool {
-        let hosts = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let hosts = self.0.lock();
         hosts.len() < MAX_HOSTS && !hosts.contains(&host)
     }
 }

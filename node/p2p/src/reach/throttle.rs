@@ -8,7 +8,7 @@ use std::{
     io,
     pin::Pin,
     sync::{
-        Arc, Mutex, PoisonError,
+        Arc,
         atomic::{AtomicU64, Ordering},
     },
     task::{Context, Poll, ready},
@@ -20,6 +20,7 @@ use libp2p::{
     core::muxing::{StreamMuxer, StreamMuxerEvent},
     relay::HOP_PROTOCOL_NAME,
 };
+use parking_lot::Mutex;
 use tokio::time::Sleep;
 
 /// What may pass at once after a silence: so many seconds' worth.
@@ -53,7 +54,7 @@ impl Allowance {
     /// Takes what has passed, and says how long nothing more may.
     fn take(&self, bytes: usize, now: Instant) -> Option<Duration> {
         self.carried.fetch_add(u64::try_from(bytes).unwrap_or(u64::MAX), Ordering::Relaxed);
-        let mut level = self.level.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut level = self.level.lock();
         let flown = now.saturating_duration_since(level.1).as_secs_f64() * self.bytes_per_second;
         let most = self.bytes_per_second * BURST_SECONDS;
         let bytes = f64::from(u32::try_from(bytes).unwrap_or(u32::MAX));

@@ -3,7 +3,7 @@
 
 use std::{
     sync::{
-        Arc, Mutex, PoisonError,
+        Arc,
         atomic::{AtomicU64, AtomicUsize, Ordering},
     },
     time::{Duration, Instant},
@@ -12,6 +12,7 @@ use std::{
 use alloy_primitives::B256;
 use futures::{StreamExt, TryStreamExt, stream};
 use libp2p::{PeerId, request_response::OutboundFailure};
+use parking_lot::Mutex;
 use sublet_market::Shard;
 use tokio::sync::{mpsc, oneshot};
 
@@ -318,11 +319,11 @@ impl Client {
     }
 
     fn count(&self, change: impl FnOnce(&mut SyncCounters)) {
-        change(&mut self.counters.lock().unwrap_or_else(PoisonError::into_inner));
+        change(&mut self.counters.lock());
     }
 
     fn with_unwanted<R>(&self, action: impl FnOnce(&mut Seen) -> R) -> R {
-        action(&mut self.unwanted.lock().unwrap_or_else(PoisonError::into_inner))
+        action(&mut self.unwanted.lock())
     }
 }
 

@@ -5,7 +5,7 @@
 
 use std::{
     collections::HashMap,
-    sync::{Arc, Mutex, PoisonError},
+    sync::Arc,
     time::{Duration, Instant},
 };
 
@@ -18,6 +18,7 @@ use libp2p::{
     },
     swarm::ConnectionId,
 };
+use parking_lot::Mutex;
 use sublet_market::Shard;
 use tokio::sync::{Semaphore, oneshot};
 
@@ -216,12 +217,12 @@ impl SyncFlow {
     }
 
     fn count(&self, change: impl FnOnce(&mut SyncCounters)) {
-        change(&mut self.counters.lock().unwrap_or_else(PoisonError::into_inner));
+        change(&mut self.counters.lock());
     }
 
     /// What came of it all so far.
     pub(crate) fn counted(&self) -> SyncCounters {
-        *self.counters.lock().unwrap_or_else(PoisonError::into_inner)
+        *self.counters.lock()
     }
 
     pub(crate) fn blamed(&self) {

@@ -2,12 +2,13 @@
 //! never so often that making it takes more than a tenth of the time.
 
 use std::{
-    sync::{Arc, Mutex, PoisonError},
+    sync::Arc,
     time::{Duration, Instant},
 };
 
 use alloy_primitives::B256;
 use negentropy::{Bound, Error, Id, Item, NegentropyStorageBase, NegentropyStorageVector};
+use parking_lot::Mutex;
 use sublet_market::Shard;
 
 use super::Orders;
@@ -81,7 +82,7 @@ impl Snapshots {
     /// A shard's set as it is, or was a moment ago. Takes milliseconds for a large book: not for the network task.
     pub(super) fn get(&self, shard: Shard) -> Result<Snapshot, Error> {
         // Held while the set is made, so that it is made once for all who wait.
-        let mut newest = self.newest.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut newest = self.newest.lock();
         let start = Instant::now();
         if let Some(kept) = newest.as_ref().filter(|kept| start < kept.until) {
             return Ok(kept.of_shards[shard.index()].clone());

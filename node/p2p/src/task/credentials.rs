@@ -1,6 +1,6 @@
 //! The network task's part in credentials: what peers may fetch it gives them at once.
 
-use std::{sync::PoisonError, time::Instant};
+use std::time::Instant;
 
 use alloy_primitives::B256;
 use libp2p::request_response::{Event, Message};
@@ -18,8 +18,7 @@ impl Task {
                         if !self.state.trade_rate.take(peer, Instant::now()) {
                             return;
                         }
-                        let shown =
-                            self.shown.read().unwrap_or_else(PoisonError::into_inner).get(&hash).cloned();
+                        let shown = self.shown.read().get(&hash).cloned();
                         let bytes =
                             shown.map(|credential| credential.as_bytes().to_vec()).unwrap_or_default();
                         // The peer may be gone.

@@ -1,9 +1,6 @@
 //! Named tokens with a scope and an end, beside the home's own. The home keeps their digests.
 
-use std::{
-    path::PathBuf,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-};
+use std::{path::PathBuf, sync::Arc};
 
 use alloy_primitives::{B256, hex};
 use axum::{
@@ -11,6 +8,7 @@ use axum::{
     extract::{Path, State},
     http::StatusCode,
 };
+use parking_lot::{Mutex, MutexGuard};
 use serde::{Deserialize, Serialize};
 use sublet_api::{
     endpoints as api,
@@ -56,7 +54,7 @@ impl Tokens {
     }
 
     fn all(&self) -> MutexGuard<'_, Vec<Token>> {
-        self.all.lock().unwrap_or_else(PoisonError::into_inner)
+        self.all.lock()
     }
 
     /// What the token with this digest allows now.

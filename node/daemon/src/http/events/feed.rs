@@ -1,11 +1,9 @@
 //! The last events, for readers who come and go.
 
-use std::{
-    collections::VecDeque,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-};
+use std::{collections::VecDeque, sync::Arc};
 
 use alloy_primitives::hex;
+use parking_lot::{Mutex, MutexGuard};
 use sublet_api::types::{Event, News};
 use sublet_base::home::{self, HomeError};
 use tokio::sync::watch;
@@ -38,7 +36,7 @@ impl Feed {
     }
 
     fn last(&self) -> MutexGuard<'_, VecDeque<Told>> {
-        self.last.lock().unwrap_or_else(PoisonError::into_inner)
+        self.last.lock()
     }
 
     fn told(&self, number: u64, at: u64, news: News) -> Option<Told> {

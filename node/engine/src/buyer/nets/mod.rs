@@ -14,11 +14,12 @@ mod switch;
 use std::{
     collections::{HashMap, HashSet},
     net::Ipv4Addr,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::Arc,
     time::Duration,
 };
 
 use alloy_primitives::B256;
+use parking_lot::Mutex;
 use sublet_base::{phase::BuyerPhase, ssh};
 use sublet_market::{TunnelTarget, limits::SSH_PORT, manifest::check_host_name};
 use sublet_runtime::Runner;
@@ -74,14 +75,9 @@ pub struct Member {
     runs: bool,
 }
 
-/// Either is changed in one go.
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 impl Nets {
     fn switch(&self, net: &str) -> Arc<Switch> {
-        Arc::clone(lock(&self.switches).entry(net.to_owned()).or_default())
+        Arc::clone(self.switches.lock().entry(net.to_owned()).or_default())
     }
 }
 
@@ -110,7 +106,7 @@ impl Links {
         let mut running = HashMap::new();
         for (net, mut members) in nets {
             members.retain(|member| member.runs);
-            let keys = lock(&buyer.nets.keys).clone();
+            let keys = buyer.nets.keys.lock().clone();
             let known = |one: &Member| Known {
                 address: one.address,
                 name: one.name.clone(),
@@ -133,12 +129,12 @@ impl Links {
             let stays = running.contains_key(lease);
             if !stays {
                 task.abort();
-                lock(&buyer.nets.troubles).remove(lease);
+                buyer.nets.troubles.lock().remove(lease);
             }
             stays
         });
         let addresses: HashSet<Ipv4Addr> = running.into_values().collect();
-        lock(&buyer.nets.keys).retain(|address, _| addresses.contains(address));
+        buyer.nets.keys.lock().retain(|address, _| addresses.contains(address));
         while self.tasks.try_join_next().is_some() {}
     }
 }
@@ -180,7 +176,7 @@ impl Buyer {
                 member.name, member.lease
             )));
         }
-        lock(&self.nets.switches).remove(name);
+        self.nets.switches.lock().remove(name);
         Ok(self.core.store.remove::<Net>(name.as_bytes())?)
     }
 
@@ -216,7 +212,7 @@ impl Buyer {
             .filter_map(|purchase| {
                 let place = purchase.net?;
                 let connected = switch.hears(place.address, is_alone);
-                let trouble = lock(&self.nets.troubles).get(&purchase.id).cloned();
+                let trouble = self.nets.troubles.lock().get(&purchase.id).cloned();
                 Some(Member {
                     lease: purchase.id,
                     name: purchase.manifest.hostname.unwrap_or_default(),
@@ -277,7 +273,7 @@ impl Buyer {
         loop {
             let Err(error) = self.link_once(net, member, &mut names).await;
             tracing::debug!(lease = %member.lease, net = net.name, %error, "not connected to its network");
-            lock(&self.nets.troubles).insert(member.lease, error.to_string());
+            self.nets.troubles.lock().insert(member.lease, error.to_string());
             sleep(PAUSE).await;
         }
     }
@@ -333,7 +329,7 @@ impl Buyer {
         let key = setup::public_key(&said.map_err(EngineError::Unavailable)?);
         let key =
             key.ok_or_else(|| EngineError::Unavailable("the machine says no key of WireGuard".into()))?;
-        lock(&self.nets.keys).insert(member.address, key);
+        self.nets.keys.lock().insert(member.address, key);
         Ok(())
     }
 }

@@ -8,10 +8,10 @@ use std::{
     collections::{HashMap, VecDeque},
     io::{self, ErrorKind},
     net::Ipv4Addr,
-    sync::{Mutex, MutexGuard, PoisonError},
     time::Duration,
 };
 
+use parking_lot::Mutex;
 use sublet_adapter::{Datagrams, write_datagram};
 use tokio::{
     io::{AsyncRead, AsyncWrite, split},
@@ -108,13 +108,13 @@ impl State {
 }
 
 impl Switch {
-    fn lock(&self) -> MutexGuard<'_, State> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Whether a machine is connected, and has spoken if there is anybody to speak to.
     pub(super) fn hears(&self, address: Ipv4Addr, is_alone: bool) -> bool {
-        self.lock().ports.get(&address).is_some_and(|port| port.is_connected() && (port.is_heard || is_alone))
+        self.0
+            .lock()
+            .ports
+            .get(&address)
+            .is_some_and(|port| port.is_connected() && (port.is_heard || is_alone))
     }
 
     /// Carries messages between the machine at `address` and the others, over `stream`, which leads to its WireGuard.
@@ -129,13 +129,13 @@ impl Switch {
     ) -> io::Result<()> {
         let (from, mut to) = split(stream);
         let mut from = Datagrams::new(from);
-        let mut messages = self.lock().connect(address);
+        let mut messages = self.0.lock().connect(address);
         let heard = async {
             loop {
                 match timeout(SILENCE, from.next()).await {
                     Ok(message) => {
                         let message = message?.ok_or(ErrorKind::UnexpectedEof)?;
-                        self.lock().hand_on(address, message);
+                        self.0.lock().hand_on(address, message);
                     }
                     Err(silent) if knows_others() => return Err(silent.into()),
                     Err(_) => {}

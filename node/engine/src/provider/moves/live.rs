@@ -10,13 +10,10 @@
 
 #![expect(clippy::result_large_err, reason = "a refusal is what is answered, once a request")]
 
-use std::{
-    collections::HashMap,
-    sync::{Mutex, MutexGuard, PoisonError},
-    time::Duration,
-};
+use std::{collections::HashMap, time::Duration};
 
 use alloy_primitives::B256;
+use parking_lot::Mutex;
 use sublet_adapter::{ErrorKind, LiveMover, Sent};
 use sublet_base::failpoint;
 use sublet_market::{Form, MoveAnswer, MoveOrder};
@@ -58,12 +55,8 @@ pub(super) struct Stream<'a> {
 }
 
 impl Going {
-    fn lock(&self) -> MutexGuard<'_, HashMap<B256, Journey>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     fn open(&self, lease: B256) -> Stream<'_> {
-        let mut all = self.lock();
+        let mut all = self.0.lock();
         let one = all.entry(lease).or_default();
         one.streams = one.streams.saturating_add(1);
         Stream { going: self, lease, cut: one.cut.clone() }
@@ -71,12 +64,12 @@ impl Going {
 
     /// Whether a machine is on its way.
     pub(super) fn has(&self, lease: &B256) -> bool {
-        self.lock().contains_key(lease)
+        self.0.lock().contains_key(lease)
     }
 
     /// What was sent of a machine that stands still.
     pub(super) fn sent(&self, lease: &B256) -> Option<Sent> {
-        self.lock().get(lease).and_then(|one| one.sent)
+        self.0.lock().get(lease).and_then(|one| one.sent)
     }
 
     /// Gives a machine that is on its way a second to have left: its taker may have the last byte before that is noted here.
@@ -90,7 +83,7 @@ impl Going {
     }
 
     fn note_sent(&self, lease: B256, sent: Option<Sent>) {
-        if let Some(one) = self.lock().get_mut(&lease) {
+        if let Some(one) = self.0.lock().get_mut(&lease) {
             one.sent = sent;
         }
     }
@@ -98,7 +91,7 @@ impl Going {
 
 impl Drop for Stream<'_> {
     fn drop(&mut self) {
-        let mut all = self.going.lock();
+        let mut all = self.going.0.lock();
         if let Some(one) = all.get_mut(&self.lease) {
             one.streams = one.streams.saturating_sub(1);
             if one.streams == 0 {

@@ -1,13 +1,9 @@
 //! How far the machines are that are copied at this moment. It is told to people, and decides nothing.
 
-use std::{
-    collections::HashMap,
-    convert::Infallible,
-    sync::{Mutex, MutexGuard, PoisonError},
-    time::Duration,
-};
+use std::{collections::HashMap, convert::Infallible, time::Duration};
 
 use alloy_primitives::B256;
+use parking_lot::Mutex;
 use sublet_market::MoveProgress;
 use tokio::time::sleep;
 
@@ -23,21 +19,17 @@ pub(super) struct Line<'a>(&'a Board, B256);
 
 impl Board {
     pub(super) fn of(&self, lease: B256) -> Option<MoveProgress> {
-        self.lock().get(&lease).copied()
+        self.0.lock().get(&lease).copied()
     }
 
     pub(super) fn line(&self, lease: B256) -> Line<'_> {
         Line(self, lease)
     }
-
-    fn lock(&self) -> MutexGuard<'_, HashMap<B256, MoveProgress>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
 }
 
 impl Line<'_> {
     pub(super) fn note(&self, progress: MoveProgress) {
-        self.0.lock().insert(self.1, progress);
+        self.0.0.lock().insert(self.1, progress);
     }
 
     /// Notes what `look` finds, again and again.
@@ -56,6 +48,6 @@ impl Line<'_> {
 
 impl Drop for Line<'_> {
     fn drop(&mut self) {
-        self.0.lock().remove(&self.1);
+        self.0.0.lock().remove(&self.1);
     }
 }
