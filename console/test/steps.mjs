@@ -38,8 +38,8 @@ async function runClients({ net }) {
 async function tryDescription({ net, base }) {
   const token = await net.sublet('token', 'create', '--name', 'schemathesis', '--scope', 'wallet', '--expires', '1h');
   const checks = ['not_a_server_error', 'status_code_conformance', 'content_type_conformance', 'response_schema_conformance', 'ignored_auth'];
-  // Streams never end, and the rest would leave files, or end this token.
-  const left = '/(events|terminal|connect/.*|store/copy|tokens.*|session)$';
+  // Streams never end, and the rest would leave files, drain the faucet, or end this token or the node.
+  const left = '/(events|terminal|connect/.*|store/copy|node/stop|wallet/faucet|tokens.*|session)$';
   const words = ['run', `${base}/v1/openapi.json`, '-H', `Authorization: Bearer ${token}`, '--checks', checks.join(','), '--exclude-path-regex', left, '--max-examples', '12', '--phases', 'examples,coverage,fuzzing', '--seed', '1', '--request-timeout', '20', '--suppress-health-check', 'all', '--max-time', '25'];
   await promisify(execFile)(process.env.SCHEMATHESIS, words, { maxBuffer: 1 << 26, cwd: net.dir }).catch((error) => {
     throw new Error(`schemathesis:\n${error.stdout.slice(-6_000)}`);

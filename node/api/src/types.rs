@@ -17,6 +17,7 @@ mod legacy;
 mod lists;
 mod money;
 mod moves;
+mod operations;
 mod partners;
 mod ports;
 mod problem;
@@ -56,6 +57,7 @@ pub use self::money::{
     BidCheck, InfraTransaction, MoveTokens, Operator, Points, SendTokens, Transaction, Wallet,
 };
 pub use self::moves::Migrate;
+pub use self::operations::{AlertSent, FaucetGift, Stopping};
 pub use self::partners::PartnerInfo;
 pub use self::ports::{NewTicket, PublishPort, TicketInfo};
 pub use self::problem::{ErrorBody, Problem};

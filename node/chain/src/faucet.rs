@@ -17,6 +17,9 @@ use sublet_contracts::CloudToken;
 
 use super::{deployment::Deployment, error::ChainError, rpc::Rpc};
 
+/// Gas that lasts for thousands of transactions: 10 of the chain's native currency.
+pub const FAUCET_GAS_WEI: u128 = 10_000_000_000_000_000_000;
+
 const REQUEST_LIMIT: Duration = Duration::from_secs(10);
 /// What the names of development chains begin with, in lower case.
 const DEVNETS: [&str; 2] = ["anvil", "hardhatnetwork"];

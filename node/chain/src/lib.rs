@@ -69,7 +69,7 @@ pub use deployment::{CodeHashes, Deployment};
 pub use deposits::DepositFlows;
 pub use epochs::{Committees, EpochBlock, LEAST_SEATS};
 pub use error::ChainError;
-pub use faucet::{faucet, gas_money};
+pub use faucet::{FAUCET_GAS_WEI, faucet, gas_money};
 pub use history::{LeaseHistory, Transfer};
 pub use infra::{Application, InfraOrder, InfraPart, Proposal, artifacts_in, settings_of, specify};
 pub use lease::{Balances, LeaseView};

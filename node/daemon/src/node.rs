@@ -160,7 +160,15 @@ pub async fn run(
     let network = core.p2p.status().await?;
     let address = core.account.maker();
     let Engines { buyer, provider, deployments } = engines;
-    let state = ApiState { core, buyer, deployments, provider, home: home.clone() };
+    let state = ApiState {
+        core,
+        buyer,
+        deployments,
+        provider,
+        home: home.clone(),
+        config: Arc::new(config.clone()),
+        stop: stop.clone(),
+    };
     if let Some(section) = &config.notify {
         let channels = Channels::open(section, home)?;
         tasks.spawn(notify::run(state.clone(), config.clone(), channels, inner.clone()));
@@ -168,22 +176,27 @@ pub async fn run(
     let api = listeners.serve(state, &config, metrics, &mut tasks, &inner)?;
     started(&Started { address, listen: network.reached_at(), api });
 
+    supervise(tasks, &inner).await;
+    // The next command must see at once that no node is running.
+    let _ = std::fs::remove_file(home.api_address());
+    if stop.is_cancelled() { Ok(()) } else { Err(NodeError::Failed) }
+}
+
+/// Waits for `stop` or for the first task to end, then stops all of them.
+async fn supervise(mut tasks: JoinSet<()>, stop: &CancellationToken) {
     tokio::select! {
         biased;
-        () = inner.cancelled() => {}
+        () = stop.cancelled() => {}
         ended = tasks.join_next() => match ended {
             Some(Err(panic)) => tracing::error!(%panic, "a task of the node panicked"),
             _ => tracing::error!("a task of the node ended unexpectedly"),
         }
     }
-    inner.cancel();
+    stop.cancel();
     let all_down = async { while tasks.join_next().await.is_some() {} };
     if tokio::time::timeout(STOP_LIMIT, all_down).await.is_err() {
         tracing::warn!("some tasks did not end in time");
     }
-    // The next command must see at once that no node is running.
-    let _ = std::fs::remove_file(home.api_address());
-    if stop.is_cancelled() { Ok(()) } else { Err(NodeError::Failed) }
 }
 
 /// Where others ask over HTTP.

@@ -5,6 +5,7 @@ use std::{fs, path::Path};
 use axum::{Router, body::Bytes, extract::State, http::HeaderMap, routing::post};
 use serde_json::Value;
 use sublet::devnet::market::{SELLER_FUNDS, deposit, offer_of};
+use sublet_api::types::{Amount, MoveTokens};
 use sublet_tests::command::until;
 use tokio::{net::TcpListener, sync::mpsc};
 
@@ -70,5 +71,27 @@ async fn a_seller_without_funds_is_told_once_by_command_and_webhook() {
     .unwrap();
     let sent = ask(&node, &["notify"]).await;
     assert_eq!((sent.code, count(&written(&log), "test", "")), (Some(0), 1), "{sent:?}");
+    net.down().await.unwrap();
+}
+
+#[tokio::test]
+async fn a_program_funds_its_node_tests_its_alerts_and_stops_it() {
+    let (_dir, mut net) = devnet().await;
+    let client = net.add_node("buyer", 0, None).await.unwrap().client().unwrap();
+    assert!(client.test_alert().await.unwrap_err().to_string().contains("[notify]"));
+    let nothing = client.faucet(&MoveTokens { amount: Amount(0) }).await.unwrap_err();
+    assert!(nothing.to_string().contains("too small"), "{nothing}");
+    let gift = client.faucet(&MoveTokens { amount: Amount(SELLER_FUNDS) }).await.unwrap();
+    assert_eq!(net.bank.balances(gift.address).await.unwrap().wallet, SELLER_FUNDS);
+
+    let (url, mut hooks) = receiver().await;
+    let section = format!("\n[notify]\nevery = \"10m\"\nwebhook = \"{url}\"\n");
+    let node = reconfigured(&mut net, "buyer", |text| text + &section).await;
+    let client = node.client().unwrap();
+    assert_eq!(client.test_alert().await.unwrap().channels, ["webhook"]);
+    assert_eq!(hooks.recv().await.unwrap().1["event"], "test");
+
+    assert_eq!(client.stop_node().await.unwrap().pid, node.pid());
+    assert!(until("the node runs on", SOON, async || Ok(node.exited())).await.unwrap().success());
     net.down().await.unwrap();
 }

@@ -10,7 +10,10 @@ use super::declare::endpoints;
 use crate::{
     extras::{FocusOptions, FullBill, FullWallet},
     schema,
-    types::{AnchorInfo, Bill, BudgetInfo, MoveTokens, Operator, SendTokens, SetBudget, Transaction, Wallet},
+    types::{
+        AnchorInfo, Bill, BudgetInfo, FaucetGift, MoveTokens, Operator, SendTokens, SetBudget, Transaction,
+        Wallet,
+    },
 };
 
 endpoints! {
@@ -25,6 +28,12 @@ endpoints! {
     ///   `approve` and `deposit` if the token has no permits
     /// - command: `sublet wallet deposit`
     deposit(): POST "/v1/wallet/deposit", needs Wallet, body MoveTokens => Json Vec<Transaction>;
+
+    /// Get free tokens and gas on a development chain
+    /// - request: `{"amount":"…"}`
+    /// - response: `{"address":"0x…","tx":"0x…"}`: the node's key, and the transfer to it. Only anvil and Hardhat allow this
+    /// - command: `sublet faucet`
+    faucet(): POST "/v1/wallet/faucet", needs Wallet, body MoveTokens => Json FaucetGift;
 
     /// Take tokens out of the Market
     /// - request: `{"amount":"…"}`

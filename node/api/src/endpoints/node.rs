@@ -5,7 +5,10 @@ use serde_json::Value;
 use super::declare::endpoints;
 use crate::{
     reach::ReachReport,
-    types::{Acknowledge, BookDigest, Condition, Event, Finding, PartnerInfo, Status, StoreCopy},
+    types::{
+        Acknowledge, AlertSent, BookDigest, Condition, Event, Finding, PartnerInfo, Status, Stopping,
+        StoreCopy,
+    },
 };
 
 endpoints! {
@@ -60,6 +63,16 @@ endpoints! {
     /// - response: the closed incidents
     /// - command: `sublet status --acknowledge`
     acknowledge(): POST "/v1/conditions/acknowledge", needs Trade, body Acknowledge => Json Vec<Condition>;
+
+    /// Send a test alert on the channels that the node was started with
+    /// - response: `{"channels":["command","webhook"]}`, once all of them have accepted it
+    /// - command: `sublet notify`
+    test_alert(): POST "/v1/alerts/test", needs Wallet => Json AlertSent;
+
+    /// Stop the node; its machines and leases go on
+    /// - response: `{"pid":…}`: the process, which then exits with code 0
+    /// - command: `sublet node stop`
+    stop_node(): POST "/v1/node/stop", needs Wallet => Json Stopping;
 
     /// This description
     /// - response: the OpenAPI description

@@ -4,15 +4,13 @@ use alloy_primitives::B256;
 use clap::Args;
 use serde_json::json;
 use sublet_api::types::Amount;
-use sublet_chain::{Deployment, faucet};
+use sublet_chain::{Deployment, FAUCET_GAS_WEI, faucet};
 use sublet_daemon::config::Config;
 use sublet_market::amount::{BASE_UNITS_PER_CTK, plain};
 
 use super::unlock;
 use crate::{context::Context, output::short, values};
 
-/// Gas money that lasts for thousands of transactions: 10 of the chain's native currency.
-pub(crate) const GAS_MONEY_WEI: u128 = 10_000_000_000_000_000_000;
 /// What a newcomer gets.
 pub(crate) const TOKENS: u128 = 100 * BASE_UNITS_PER_CTK;
 
@@ -47,5 +45,5 @@ pub(crate) async fn fill(context: &Context, amount: u128) -> anyhow::Result<B256
     let config = Config::load(&context.home)?;
     let deployment = Deployment::read(&config.chain.deployment)?;
     let address = unlock::address(context).await?;
-    Ok(faucet(&config.chain.rpc_url, &deployment, address, amount, GAS_MONEY_WEI).await?)
+    Ok(faucet(&config.chain.rpc_url, &deployment, address, amount, FAUCET_GAS_WEI).await?)
 }

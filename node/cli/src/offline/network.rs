@@ -12,14 +12,15 @@ use libp2p::PeerId;
 use serde::Serialize;
 use sublet_api::types::Status;
 use sublet_base::text_file;
-use sublet_chain::{ChainError, ChainOptions, Check, DeployOptions, Deployment, check_deployment, gas_money};
+use sublet_chain::{
+    ChainError, ChainOptions, Check, DeployOptions, Deployment, FAUCET_GAS_WEI, check_deployment, gas_money,
+};
 use sublet_daemon::config::Config;
 use sublet_keys::{Stored, passphrase::Passphrase};
 
 use super::{
     background::{self, NodeArgs},
     chain::deploy_into,
-    faucet::GAS_MONEY_WEI,
     join::{WalletArgs, free_listen, make_home, passphrase_of},
     network_file::{self, Network, NetworkFile},
     public_faucet::PublicFaucet,
@@ -199,7 +200,7 @@ impl Create {
             typed => Stored::find(&context.home, &config.wallet)?.open(typed).await?,
         };
         let (url, address) = (&config.chain.rpc_url, signer.address());
-        match gas_money(url, address, GAS_MONEY_WEI).await {
+        match gas_money(url, address, FAUCET_GAS_WEI).await {
             // Elsewhere the wallet needs some, and the deployment says how much and where.
             Ok(()) | Err(ChainError::NotADevnet { .. }) => {}
             Err(error) => return Err(error.into()),

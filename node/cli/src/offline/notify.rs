@@ -16,7 +16,7 @@ pub(crate) async fn test(context: &Context) -> anyhow::Result<()> {
             "node.toml has no [notify] section: add one with a command or a webhook, see docs/alerts.md"
         );
     };
-    let alert = Alert::new("test", "", "this is a test of `sublet notify`: nothing has happened");
+    let alert = Alert::test();
     Channels::open(section, &context.home)?.tell_all(&alert).await?;
     context.output.print(&json!({ "sent": alert }), |_| "sent".to_owned())
 }

@@ -5,7 +5,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use clap::Parser as _;
+use clap::{CommandFactory as _, Parser as _};
 use sublet::Cli;
 
 /// What stands for a value in examples, and a value.
@@ -106,4 +106,38 @@ fn the_site_has_every_page() {
     for (page, _) in pages().into_iter().filter(|(page, _)| page != "SUMMARY.md") {
         assert!(summary.contains(&format!("]({page})")), "docs/SUMMARY.md does not have {page}");
     }
+}
+
+/// The visible commands that have no subcommands, by their full names.
+fn leaves(name: String, command: &clap::Command) -> Vec<String> {
+    if !command.has_subcommands() {
+        return vec![name];
+    }
+    let visible = command.get_subcommands().filter(|below| !below.is_hide_set());
+    visible.flat_map(|below| leaves(format!("{name} {}", below.get_name()), below)).collect()
+}
+
+#[test]
+fn every_command_has_an_endpoint_or_the_manual_says_why_not() {
+    let page = include_str!("../../../../docs/api.md");
+    let section = page.split_once("### Commands without an endpoint").unwrap().1.split("\n#").next().unwrap();
+    let exempt = section.lines().filter_map(|row| row.split('|').nth(1)).map(str::to_owned);
+    let mut named = Vec::new();
+    for cell in sublet_api::endpoints::all().filter_map(|endpoint| endpoint.note("command")).chain(exempt) {
+        // In "`sublet org add`, `remove`", the second replaces the last word of the first.
+        let mut group = "";
+        for span in cell.split('`').skip(1).step_by(2) {
+            if span.starts_with("sublet ") {
+                group = span.rsplit_once(' ').unwrap().0;
+                named.push(format!("{span} "));
+            } else {
+                named.push(format!("{group} {span} "));
+            }
+        }
+    }
+    let is_named = |command: &str| named.iter().any(|one| format!("{command} ").starts_with(one));
+    assert!(!is_named("sublet lease something-new"));
+    let mut missing = leaves("sublet".into(), &Cli::command());
+    missing.retain(|command| !is_named(command) && !is_named(&command.replace("sublet ", "sublet lease ")));
+    assert!(missing.is_empty(), "add an endpoint for {missing:?}");
 }

@@ -5,8 +5,8 @@ use sublet_api::endpoints as api;
 
 use super::{
     ApiError, ApiState, MAX_BODY_BYTES, MAX_DOCUMENT_BODY_BYTES, applications, bids, bills, book, conditions,
-    credentials, deployments, drain, end_cost, grants, health, leases, machine, nets, offers, openapi, peers,
-    ports, reach, routes::Routes, status, store, terminal, tunnel, usage, wallet,
+    credentials, deployments, drain, end_cost, grants, health, leases, machine, nets, offers, openapi,
+    operations, peers, ports, reach, routes::Routes, status, store, terminal, tunnel, usage, wallet,
 };
 
 pub(super) fn all() -> Routes<ApiState> {
@@ -33,12 +33,15 @@ fn of_node() -> Routes<ApiState> {
         .serve(api::health(), health::show)
         .serve(api::conditions(), conditions::list)
         .serve(api::acknowledge(), conditions::acknowledge)
+        .serve(api::test_alert(), operations::test_alert)
+        .serve(api::stop_node(), operations::stop)
 }
 
 fn of_money() -> Routes<ApiState> {
     Routes::new()
         .serve(api::wallet(), wallet::show)
         .serve(api::deposit(), wallet::deposit)
+        .serve(api::faucet(), operations::faucet)
         .serve(api::withdraw(), wallet::withdraw)
         .serve(api::send_tokens(), wallet::send)
         .serve(api::set_operator(), wallet::set_operator)

@@ -28,6 +28,7 @@ mod nets;
 mod offers;
 mod once;
 mod openapi;
+mod operations;
 mod parts;
 mod peers;
 mod ports;
@@ -58,10 +59,11 @@ use sublet_infra::MAX_DOCUMENT_BYTES;
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 
+use self::{access::Access, doors::OverTls, events::Feed, routes::Routes, visitors::Visitors};
+use crate::{config::Config, doctor, tls::TlsError};
+
 pub(crate) use self::access::shows;
 pub use self::doors::Doors;
-use self::{access::Access, doors::OverTls, events::Feed, routes::Routes, visitors::Visitors};
-use crate::{doctor, tls::TlsError};
 
 /// The largest request body: a bid with 16 ssh keys is below 20 KiB.
 const MAX_BODY_BYTES: usize = 64 * 1024;
@@ -85,6 +87,10 @@ pub struct ApiState {
     pub provider: Option<Arc<Provider>>,
     /// Where the node's files are.
     pub home: Home,
+    /// The configuration that the node was started with.
+    pub config: Arc<Config>,
+    /// Stops the node as a signal does.
+    pub stop: CancellationToken,
 }
 
 /// What can keep the API from starting.

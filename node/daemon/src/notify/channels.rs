@@ -71,7 +71,7 @@ impl Channels {
     }
 
     /// Those that there are.
-    pub(super) fn names(&self) -> Vec<&'static str> {
+    pub(crate) fn names(&self) -> Vec<&'static str> {
         let command = (!self.command.is_empty()).then_some(COMMAND);
         command.into_iter().chain(self.webhook.as_ref().map(|_| WEBHOOK)).collect()
     }

@@ -31,6 +31,11 @@ pub struct Alert {
 }
 
 impl Alert {
+    /// The alert that tries the channels.
+    pub fn test() -> Self {
+        Self::new("test", "", "this is a test of `sublet notify`: nothing has happened")
+    }
+
     pub(crate) fn new(event: &str, subject: impl ToString, text: impl Into<String>) -> Self {
         Self {
             event: event.to_owned(),
