@@ -9,14 +9,16 @@ use std::{
 
 /// Each floor may use the ones above it in this list, and of its own only what [`BESIDE`] names. What is alone on its
 /// floor is named alone.
-const FLOORS: [&[&str]; 9] = [
+const FLOORS: [&[&str]; 11] = [
     &["sublet-market", "sublet-identity"],
     &["sublet-base", "sublet-contracts", "sublet-cloud-aws", "sublet-infra"],
     &["sublet-adapter", "sublet-signer-kms"],
     &["sublet-adapter-hypervisor", "sublet-adapter-aws", "sublet-adapter-incus"],
     &["sublet-keys", "sublet-chain", "sublet-p2p", "sublet-store"],
+    &["sublet-runtime"],
     &["sublet-engine"],
     &["sublet-api"],
+    &["sublet-daemon"],
     &["sublet"],
     &["sublet-tests", "sublet-moto", "sublet-fuzz"],
 ];
@@ -43,8 +45,8 @@ const SPAWNERS: [&str; 6] = [
     "provider-adapters/hypervisor/src/qemu.rs",
     "provider-adapters/hypervisor/src/launch.rs",
     "provider-adapters/hypervisor/src/keeper.rs",
-    "node/sublet/src/devnet/",
-    "node/sublet/src/cli/background.rs",
+    "node/cli/src/devnet/",
+    "node/cli/src/offline/background.rs",
 ];
 
 fn floor(name: &str) -> Option<usize> {
@@ -123,13 +125,34 @@ fn no_program_gets_the_secrets_of_a_nodes_environment() {
     assert!(seen >= 2, "the search finds those that may");
 }
 
+/// The source files of a crate in `node/` that contain one of the texts, sorted.
+fn files_with(name: &str, texts: &[&str]) -> Vec<String> {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../node").join(name).join("src");
+    let mut all = sources(&root);
+    all.sort();
+    all.retain(|path| {
+        let code = fs::read_to_string(path).unwrap();
+        texts.iter().any(|text| code.contains(text))
+    });
+    all.iter().map(|path| path.strip_prefix(&root).unwrap().display().to_string()).collect()
+}
+
 #[test]
-fn the_command_line_names_no_path_of_the_api() {
-    let all = sources(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../node/sublet/src/cli"));
-    assert!(!all.is_empty());
-    for path in all {
-        assert!(!fs::read_to_string(&path).unwrap().contains("\"/v1/"), "{path:?} must use the typed client");
-    }
+fn the_command_line_uses_the_typed_client_outside_its_offline_module() {
+    let with_paths = files_with("cli", &["\"/v1/"]);
+    assert!(with_paths.is_empty(), "{with_paths:?} must use the typed client");
+    let internals =
+        ["daemon", "engine", "runtime", "store", "chain", "p2p", "keys", "contracts", "adapter_", "signer_"]
+            .map(|name| format!("sublet_{name}"));
+    let mut found = files_with("cli", &internals.each_ref().map(String::as_str));
+    found.retain(|file| !file.starts_with("offline/") && !file.starts_with("devnet/"));
+    assert_eq!(found, ["formats.rs"]);
+}
+
+#[test]
+fn only_the_lists_that_users_ask_for_read_a_whole_archive() {
+    let found = ["engine", "daemon"].map(|name| files_with(name, &["all_and_past"]));
+    assert_eq!(found.concat(), ["http/bids.rs", "http/leases.rs"], "give the store an index instead");
 }
 
 #[test]
