@@ -143,7 +143,7 @@ soak: machine-test debian-test ## All that is tried of machines, also what is to
 
 .PHONY: bench
 bench: ## What the book, the checks of orders and the network cost: reports/bench.json, 15 minutes (QUICK=1: fewer; ONLY=tunnel: one part, no report)
-	@$(if $(filter infra sizes,$(ONLY)),$(MAKE) --no-print-directory build && $(BIN)/bench,$(MEASURE_WITH) --bin bench --) $(if $(QUICK),--quick) $(if $(ONLY),--only $(ONLY))
+	@$(if $(filter infra sizes archive,$(ONLY)),$(MAKE) --no-print-directory guest build && $(BIN)/bench,$(MEASURE_WITH) --bin bench --) $(if $(QUICK),--quick) $(if $(ONLY),--only $(ONLY))
 
 .PHONY: scale
 scale: ## What one peer needs at 1,000 to 100,000 peers, as docs/scale.md says it (MEASURE=1: measures first, 15 minutes)

@@ -3,6 +3,7 @@
 //! Everything here drives real parts from outside: the `sublet` binary as a user types it, node processes,
 //! anvil, QEMU guests, the system's ssh.
 
+pub mod archive;
 pub mod attack;
 pub mod chaos;
 pub mod command;

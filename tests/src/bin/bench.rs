@@ -14,10 +14,10 @@ use anyhow::{Context as _, ensure};
 use clap::{Parser, ValueEnum};
 use serde_json::{Map, Value, json};
 use sublet_tests::{
-    committees,
+    archive, committees,
     hostile::Role,
     infra,
-    network::{Ended, conclude},
+    network::{Ended, conclude, with_network},
     propagation, raise_descriptors,
     shaper::Shape,
     sizes,
@@ -63,6 +63,7 @@ enum Part {
     Infra,
     Committees,
     Sizes,
+    Archive,
 }
 
 #[tokio::main]
@@ -109,6 +110,9 @@ async fn run() -> anyhow::Result<Ended> {
     if arguments.only == Some(Part::Sizes) {
         say("units that have all that is offered, tried again and again…")?;
         write_report("sizes", &sizes::measure().await?)?;
+    }
+    if arguments.only == Some(Part::Archive) {
+        return Box::pin(with_network("archive", &mut archive::Bench)).await;
     }
     if arguments.only.is_some() {
         return Ok(Ended::Told);
