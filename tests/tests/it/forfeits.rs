@@ -64,6 +64,8 @@ async fn nothing_is_forfeited_without_a_question_and_a_lease_outlives_its_buyers
     assert_eq!(login.stdout.trim(), "Linux", "{login:?}");
     let closed = told(&buyer, &["lease", "close", id]).await;
     assert_eq!(closed["call"], "close");
+    let bill = told(&buyer, &["bill"]).await;
+    assert!(bill["lines"].as_array().unwrap().iter().any(|line| line["tx"] == closed["tx"]), "{bill}");
 
     let buyer = net.restart("buyer", None).unwrap();
     buyer.wait_until_up().await.unwrap();
@@ -74,6 +76,7 @@ async fn nothing_is_forfeited_without_a_question_and_a_lease_outlives_its_buyers
     .await
     .unwrap();
     assert_eq!(ended["access"], serde_json::Value::Null, "there is nothing to reach any more");
+    assert_eq!(told(&buyer, &["bill"]).await["total"], bill["total"]);
     net.down().await.unwrap();
 }
 

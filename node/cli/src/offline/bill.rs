@@ -6,9 +6,10 @@ use clap::Args;
 use serde::Serialize;
 use sublet_api::{
     extras::{FullBill, ValidatorsBill},
-    types::{BillTotal, Change},
+    types::{BillTotal, Change, LeaseInfo},
 };
 use sublet_base::wall;
+use sublet_chain::Chain;
 use sublet_daemon::bill::{self, By, Currency, Month, NATIVE, labels};
 use sublet_market::{
     amount::{about, plain},
@@ -77,7 +78,7 @@ impl Bill {
         let currency = currency.map_err(anyhow::Error::msg)?;
         let (_, chain) = context.reader().await?;
         let maker = context.maker().await?;
-        let leases = Leases::open(context).await?.all().await?;
+        let leases = current(&Leases::open(context).await?, &chain).await?;
         let month = self.month.unwrap_or_else(|| Month::of(wall::unix_seconds()));
         let payers = [maker, unlock::address(context).await?];
         let bill = bill::make(&leases, month, &chain, &payers).await?;
@@ -98,6 +99,14 @@ impl Bill {
         let groups = bill::grouped(&leases, &bill, month, &by);
         let grouped = Grouped { month: bill.base.month, groups, total: bill.base.total };
         context.output.print(&grouped, |grouped| sums(context.room(), grouped))
+    }
+}
+
+/// All leases with their payments up to now, whether or not a node runs.
+pub(super) async fn current(leases: &Leases, chain: &Chain) -> anyhow::Result<Vec<LeaseInfo>> {
+    match leases {
+        Leases::Node(_) => leases.all().await,
+        Leases::Stored(stored) => stored.all_current(chain).await,
     }
 }
 

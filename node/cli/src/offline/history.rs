@@ -14,7 +14,7 @@ use sublet_market::{
     bill::Charge,
 };
 
-use super::network_file::NetworkFile;
+use super::{bill::current, network_file::NetworkFile};
 use crate::{
     context::Context,
     output::{Column, Room, fitted, short},
@@ -93,7 +93,7 @@ impl History {
         let (maker, market) = (context.maker().await?, chain.deployment().market);
         // A new home has no leases, and nothing that remembers any.
         let leases = match Leases::open(context).await {
-            Ok(leases) => leases.all().await?,
+            Ok(leases) => current(&leases, &chain).await?,
             Err(_) if !context.home.store().exists() => Vec::new(),
             Err(error) => return Err(error),
         };

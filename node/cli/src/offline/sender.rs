@@ -17,7 +17,9 @@ use sublet_engine::{account::Account, buyer::fund::check_top_up};
 use sublet_store::{ClosedStore, Ending};
 
 use super::{reader::chain_options, unlock::PassphraseArgs};
-use crate::context::Context;
+use crate::{context::Context, output::note};
+
+const NOT_STORED: &str = "`status` and `lease list` show this change once the node runs again";
 
 /// The unlocked wallet and its chain. Transactions go into the journal of the home's store, as a node's do.
 pub(crate) struct Sender {
@@ -73,6 +75,7 @@ impl Sender {
         let free = chain.maker(maker).await?.free;
         check_top_up(id, &lease, secs, chain.now(), free, "")?;
         let report = chain.execute(Call::TopUp { id, secs }).await?;
+        note(NOT_STORED);
         Ok((transaction(&report.call, &report), u64::from(lease.funded_until) + u64::from(secs)))
     }
 
@@ -96,6 +99,7 @@ impl Sender {
             _ => Call::Close { id },
         };
         let report = self.chain.execute(call).await?;
+        note(NOT_STORED);
         Ok(EndedLease::Sent(transaction(&report.call, &report)))
     }
 }

@@ -3,10 +3,10 @@
 use alloy_primitives::{Address, B256};
 use sublet_api::types::{Condition, LeaseInfo};
 use sublet_base::wall;
-use sublet_chain::LeaseHistory;
+use sublet_chain::{Chain, LeaseHistory};
 use sublet_daemon::{
     conditions,
-    http::leases::{Records, no_such_lease},
+    http::leases::{Records, info, no_such_lease},
 };
 use sublet_engine::{anchors, usage};
 use sublet_market::{
@@ -44,20 +44,8 @@ impl StoredLeases {
         let maker = context.maker().await?;
         let made = tempfile::tempdir()?;
         let store = Store::open(&made.path().join("leases.redb"))?;
-        for LeaseHistory { id, mut view, events } in chain.leases_of(maker).await? {
-            let mut end = None;
-            for logged in &events {
-                match logged.event {
-                    MarketEvent::LeaseOpened { buyer, provider, rate, .. } => {
-                        (view.buyer, view.provider, view.rate) = (buyer, provider, rate);
-                    }
-                    MarketEvent::LeaseEnded { reason, ended_at, .. } => {
-                        end = Some(LeaseEnd { reason, at: u64::from(ended_at) });
-                    }
-                    _ => {}
-                }
-            }
-            store.put(&ChainLease { id, view, changed_at: None, events, end })?;
+        for history in chain.leases_of(maker).await? {
+            store.put(&record_of(history))?;
         }
         note("no node is running, and none has written anything down: this is what the chain says");
         Ok(Self { store, maker, _temporary: Some(made) })
@@ -65,6 +53,27 @@ impl StoredLeases {
 
     pub(crate) fn all(&self) -> anyhow::Result<Vec<LeaseInfo>> {
         Ok(self.records().all()?)
+    }
+
+    /// All leases, with what has happened on chain to the open ones since the node stopped. The store is not changed.
+    pub(super) async fn all_current(&self, chain: &Chain) -> anyhow::Result<Vec<LeaseInfo>> {
+        let mut all = self.all()?;
+        let open: Vec<B256> =
+            all.iter().filter(|lease| lease.ended.is_none()).map(|lease| lease.id).collect();
+        if open.is_empty() {
+            return Ok(all);
+        }
+        for mut history in chain.lease_histories(open).await? {
+            let Some(stored) = self.store.find::<ChainLease>(history.id.as_slice())? else { continue };
+            // The endpoint may have pruned the older events.
+            let last = stored.events.last().map(|logged| logged.block);
+            history.events.retain(|logged| Some(logged.block) > last);
+            history.events.splice(..0, stored.events);
+            if let Some(lease) = all.iter_mut().find(|lease| lease.id == history.id) {
+                *lease = info(&self.records(), record_of(history))?;
+            }
+        }
+        Ok(all)
     }
 
     pub(crate) fn one(&self, id: B256) -> anyhow::Result<LeaseInfo> {
@@ -97,4 +106,20 @@ impl StoredLeases {
     fn records(&self) -> Records<'_> {
         Records { store: &self.store, maker: self.maker, buyer: None, now: wall::unix_seconds() }
     }
+}
+
+fn record_of(LeaseHistory { id, mut view, events }: LeaseHistory) -> ChainLease {
+    let mut end = None;
+    for logged in &events {
+        match logged.event {
+            MarketEvent::LeaseOpened { buyer, provider, rate, .. } => {
+                (view.buyer, view.provider, view.rate) = (buyer, provider, rate);
+            }
+            MarketEvent::LeaseEnded { reason, ended_at, .. } => {
+                end = Some(LeaseEnd { reason, at: u64::from(ended_at) });
+            }
+            _ => {}
+        }
+    }
+    ChainLease { id, view, changed_at: None, events, end }
 }

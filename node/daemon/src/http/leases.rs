@@ -276,7 +276,8 @@ pub fn no_such_lease(id: B256) -> String {
     format!("this node has no lease {id}: see `sublet lease list` and `sublet bid list`")
 }
 
-pub(super) fn info(records: &Records<'_>, lease: ChainLease) -> Result<LeaseInfo, StoreError> {
+/// A lease as the API shows it, with what the store knows beside the chain.
+pub fn info(records: &Records<'_>, lease: ChainLease) -> Result<LeaseInfo, StoreError> {
     let &Records { store, maker, now, .. } = records;
     let role = role_in(maker, &lease);
     let key = lease.id.as_slice();
