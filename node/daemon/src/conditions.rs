@@ -235,6 +235,7 @@ fn of_purchase(records: &Records<'_>, lease: &ChainLease, purchase: &Purchase) -
 /// Disks of ended leases that can still be rented again, and that no other lease has taken over.
 fn kept_disks(records: &Records<'_>) -> Result<Vec<Condition>, StoreError> {
     let mut all = Vec::new();
+    let open = records.store.all::<Purchase>()?;
     for (purchase, until) in records.store.kept_disks(records.now)? {
         let has_disk = |next: &Purchase| {
             (next.reached || next.is_open())
@@ -242,7 +243,7 @@ fn kept_disks(records: &Records<'_>) -> Result<Vec<Condition>, StoreError> {
         };
         if purchase.reached
             && purchase.serves.is_none()
-            && !records.store.successors(purchase.id)?.iter().any(has_disk)
+            && !records.store.past_successors(purchase.id)?.iter().chain(&open).any(has_disk)
         {
             let what = format!(
                 "{}: its lease has ended, and its disk is kept until {}",

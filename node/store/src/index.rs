@@ -42,6 +42,7 @@ impl IndexKey {
 }
 
 type Table = ReadOnlyTable<&'static [u8], &'static [u8]>;
+type WritableTable<'tx> = redb::Table<'tx, &'static [u8], &'static [u8]>;
 
 fn table_of<R: Row>() -> String {
     format!("{}_index", R::PAST_TABLE)
@@ -66,10 +67,13 @@ fn keys_of<R: Row>(record: &[u8]) -> Vec<IndexKey> {
 }
 
 pub(crate) fn add<R: Row>(tx: &WriteTransaction, key: &[u8], record: &[u8]) -> Result<(), StoreError> {
+    insert::<R>(&mut tx.open_table(definition(&table_of::<R>()))?, key, record)
+}
+
+fn insert<R: Row>(index: &mut WritableTable<'_>, key: &[u8], record: &[u8]) -> Result<(), StoreError> {
     for value in keys_of::<R>(record) {
         let length = encode(R::PAST_TABLE, &value.0.len())?;
-        tx.open_table(definition(&table_of::<R>()))?
-            .insert(value.entry(key).as_slice(), length.as_slice())?;
+        index.insert(value.entry(key).as_slice(), length.as_slice())?;
     }
     Ok(())
 }
@@ -124,9 +128,10 @@ impl Store {
 
 pub(crate) fn rebuild<R: Row>(tx: &WriteTransaction) -> Result<(), StoreError> {
     tx.delete_table(definition(&table_of::<R>()))?;
+    let mut index = tx.open_table(definition(&table_of::<R>()))?;
     for row in tx.open_table(definition(R::PAST_TABLE))?.iter()? {
         let (key, record) = row?;
-        add::<R>(tx, key.value(), record.value())?;
+        insert::<R>(&mut index, key.value(), record.value())?;
     }
     Ok(())
 }

@@ -1,7 +1,7 @@
 //! The tables of purchases and leases, and what the engines look up in them.
 
 use alloy_primitives::B256;
-use sublet_market::{LeaseState, traits::DISK_KEPT};
+use sublet_market::LeaseState;
 
 use crate::{ChainLease, IndexKey, Purchase, Row, Store, StoreError};
 
@@ -17,12 +17,9 @@ impl Row for Purchase {
     fn index_keys(&self) -> Vec<IndexKey> {
         let predecessors = [self.continues, self.manifest.migrate_from, self.manifest.disk_of];
         let keys = predecessors.into_iter().flatten().map(|id| IndexKey::id(BY_PREDECESSOR, id));
-        keys.chain(disk_retention(self).map(|seconds| IndexKey::number(BY_DISK_RETENTION, seconds))).collect()
+        keys.chain(self.disk_retention().map(|seconds| IndexKey::number(BY_DISK_RETENTION, seconds)))
+            .collect()
     }
-}
-
-fn disk_retention(purchase: &Purchase) -> Option<u64> {
-    purchase.offer.as_ref()?.order.traits.seconds(DISK_KEPT)
 }
 
 const BY_LAST_BLOCK: u8 = 0;
@@ -51,6 +48,12 @@ impl Store {
         self.lookup(key.clone()..=key)
     }
 
+    /// The archived ones among [`Self::successors`], for a caller that asks about many leases and has read the open purchases.
+    pub fn past_successors(&self, lease: B256) -> Result<Vec<Purchase>, StoreError> {
+        let key = IndexKey::id(BY_PREDECESSOR, lease);
+        self.lookup_past(key.clone()..=key)
+    }
+
     /// The leases, open or past, with an event in a later block than this one.
     pub fn leases_after_block(&self, block: u64) -> Result<Vec<ChainLease>, StoreError> {
         self.lookup(IndexKey::at_least(BY_LAST_BLOCK, block.saturating_add(1)))
@@ -63,7 +66,7 @@ impl Store {
 
     /// The purchases whose providers have promised to keep the disk beyond `now`, each with that time, in Unix seconds.
     pub fn kept_disks(&self, now: u64) -> Result<Vec<(Purchase, u64)>, StoreError> {
-        let open = self.all::<Purchase>()?.iter().filter_map(disk_retention).max();
+        let open = self.all::<Purchase>()?.iter().filter_map(Purchase::disk_retention).max();
         let mut kept = Vec::new();
         let Some(longest) = open.max(self.largest_past::<Purchase>(BY_DISK_RETENTION)?) else {
             return Ok(kept);

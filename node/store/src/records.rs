@@ -362,9 +362,14 @@ impl Purchase {
         }
     }
 
+    /// For how many seconds after the lease its provider has promised to keep the disk.
+    pub(crate) fn disk_retention(&self) -> Option<u64> {
+        self.offer.as_ref()?.order.traits.seconds(DISK_KEPT)
+    }
+
     /// Until when its provider keeps the disk of a lease that has run and ended, Unix seconds of chain time.
     pub fn disk_kept_until(&self, lease: &ChainLease) -> Option<u64> {
-        let seconds = self.offer.as_ref()?.order.traits.seconds(DISK_KEPT)?;
+        let seconds = self.disk_retention()?;
         lease.started_at().and(lease.end.as_ref()).map(|end| end.at.saturating_add(seconds))
     }
 
