@@ -9,7 +9,7 @@ use std::{
 };
 
 use alloy_primitives::keccak256;
-use anyhow::{Context as _, ensure};
+use anyhow::ensure;
 use redb::{Database, ReadableTable as _, TableDefinition};
 use serde_json::{Value, json};
 use sublet::devnet::{
@@ -22,6 +22,7 @@ use tokio::time::sleep;
 use crate::{
     command::{succeed, until},
     images,
+    load::cpu_seconds,
     network::{Ended, Tale},
     story::say,
     write_report,
@@ -140,11 +141,4 @@ async fn run(net: &mut Devnet, name: &str) -> anyhow::Result<[f64; 2]> {
     let passes = cpu_seconds(node.pid())? - before;
     node.stop(LIMIT).await;
     Ok([start.as_secs_f64(), passes])
-}
-
-/// User and system time, which proc(5) gives in hundredths of a second.
-fn cpu_seconds(pid: u32) -> anyhow::Result<f64> {
-    let stat = fs::read_to_string(format!("/proc/{pid}/stat"))?;
-    let fields = stat.rsplit_once(')').context("the process has no name")?.1.split_whitespace();
-    Ok(fields.skip(11).take(2).map(str::parse::<f64>).sum::<Result<f64, _>>()? / 100.0)
 }

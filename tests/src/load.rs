@@ -1,6 +1,6 @@
 //! What this host's processors were busy with, as the kernel counts it (proc(5)): for measurements that others can spoil.
 
-use std::{fs, time::Instant};
+use std::{fmt::Display, fs, time::Instant};
 
 use anyhow::Context as _;
 
@@ -33,12 +33,7 @@ impl Counters {
     /// # Errors
     /// One of them has ended.
     pub fn now(processes: &[i32]) -> anyhow::Result<Self> {
-        let processes = processes.iter().map(|&pid| {
-            let stat = fs::read_to_string(format!("/proc/{pid}/stat"))?;
-            // The program's name may have spaces. After it come eleven fields, then utime and stime.
-            let [user, system] = fields(stat.rsplit(')').next().unwrap_or_default(), 11)?;
-            Ok((pid, user + system))
-        });
+        let processes = processes.iter().map(|&pid| Ok((pid, ticks_of(pid)?)));
         let processes = processes.collect::<anyhow::Result<_>>()?;
         Ok(Self { at: Instant::now(), host: fields(&fs::read_to_string("/proc/stat")?, 1)?, processes })
     }
@@ -57,6 +52,18 @@ impl Counters {
         let others = (all - idle - waiting) / ticks - processes.iter().sum::<f64>();
         Ok(Load { processes, others, stolen: stolen / all.max(1.0) })
     }
+}
+
+/// The user and system time of a process so far.
+pub(crate) fn cpu_seconds(pid: u32) -> anyhow::Result<f64> {
+    Ok(ticks_of(pid)? / TICKS_PER_SECOND)
+}
+
+fn ticks_of(pid: impl Display) -> anyhow::Result<f64> {
+    let stat = fs::read_to_string(format!("/proc/{pid}/stat"))?;
+    // The program's name may have spaces. After it come eleven fields, then utime and stime.
+    let [user, system] = fields(stat.rsplit(')').next().unwrap_or_default(), 11)?;
+    Ok(user + system)
 }
 
 fn fields<const N: usize>(text: &str, skipped: usize) -> anyhow::Result<[f64; N]> {
