@@ -171,7 +171,7 @@ pub async fn run(
     };
     if let Some(section) = &config.notify {
         let channels = Channels::open(section, home)?;
-        tasks.spawn(notify::run(state.clone(), config.clone(), channels, inner.clone()));
+        tasks.spawn(notify::run(state.clone(), channels, inner.clone()));
     }
     let api = listeners.serve(state, &config, metrics, &mut tasks, &inner)?;
     started(&Started { address, listen: network.reached_at(), api });

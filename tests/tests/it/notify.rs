@@ -75,6 +75,17 @@ async fn a_seller_without_funds_is_told_once_by_command_and_webhook() {
 }
 
 #[tokio::test]
+async fn health_checks_the_configuration_that_the_node_runs_with() {
+    let (_dir, mut net) = devnet().await;
+    let node = net.add_node("buyer", 0, None).await.unwrap();
+    let client = node.client().unwrap();
+    let before = client.health().await.unwrap();
+    fs::write(node.home().config(), "[half edited").unwrap();
+    assert_eq!(client.health().await.unwrap().len(), before.len());
+    net.down().await.unwrap();
+}
+
+#[tokio::test]
 async fn a_program_funds_its_node_tests_its_alerts_and_stops_it() {
     let (_dir, mut net) = devnet().await;
     let client = net.add_node("buyer", 0, None).await.unwrap().client().unwrap();

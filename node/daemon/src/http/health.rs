@@ -8,16 +8,13 @@ use sublet_base::wall;
 use sublet_chain::{Deployment, look_at_endpoint};
 
 use super::{ApiError, ApiState, reach, status, wallet};
-use crate::{
-    config::Config,
-    doctor::{self, Finding, host},
-};
+use crate::doctor::{self, Finding, host};
 
 /// An endpoint that takes longer is no use for a trade.
 const ANSWER_WITHIN: Duration = Duration::from_secs(10);
 
 pub(super) async fn show(State(state): State<ApiState>) -> Result<Json<Vec<Finding>>, ApiError> {
-    let config = Config::load(&state.home).map_err(|error| ApiError::invalid(&error.to_string()))?;
+    let config = &state.config;
     let deployment =
         Deployment::read(&config.chain.deployment).map_err(|error| ApiError::invalid(&error.to_string()))?;
     let urls = config.chain.rpc_urls().into_iter();

@@ -13,7 +13,7 @@ use sublet_runtime::Runner;
 use tokio_util::sync::CancellationToken;
 
 use self::{conditions::Watcher, memory::Memory};
-use crate::{config::Config, http::ApiState};
+use crate::http::ApiState;
 
 pub use self::channels::{Channels, NotifyError};
 
@@ -52,9 +52,9 @@ impl Alert {
 }
 
 /// Watches and tells until `stop`. What could not be delivered is tried again at the next look.
-pub async fn run(state: ApiState, config: Config, channels: Channels, stop: CancellationToken) {
-    let every = config.notify.unwrap_or_default().every;
-    let mut watcher = Watcher::new(config.chain.rpc_url);
+pub async fn run(state: ApiState, channels: Channels, stop: CancellationToken) {
+    let every = state.config.notify.clone().unwrap_or_default().every;
+    let mut watcher = Watcher::new(state.config.chain.rpc_url.clone());
     let mut runner = Runner::every(every, &stop).delayed();
     while runner.next().await {
         let round = async {
