@@ -72,14 +72,21 @@ async fn both_sides_sign_what_a_machine_has_used_and_a_third_party_can_check_it(
     let anchored = told(&seller, &["usage", "anchor"]).await;
     assert_eq!(anchored["records"], 2);
     assert_eq!(told(&seller, &["usage", "anchor"]).await["records"], 0, "once is enough");
-    let proof = dir.path().join("proof.json");
-    let proof = proof.to_str().unwrap();
-    told(&seller, &["usage", "prove", id, "--record", "0", proof]).await;
-    let proven = told(&buyer, &["usage", "verify", proof]).await;
+    let proven = prove(&seller, &buyer, id, dir.path().join("proof.json").to_str().unwrap()).await;
     assert!(proven["anchored_at"].as_u64().unwrap() > counted["until"].as_u64().unwrap(), "{proven}");
 
     anchors_by_itself(&mut net, buyer, id, &dir.path().join("own.json")).await;
     net.down().await.unwrap();
+}
+
+/// The provider proves the first record, and the buyer verifies it.
+async fn prove(seller: &NodeProcess, buyer: &NodeProcess, id: &str, proof: &str) -> serde_json::Value {
+    let missing = ask(buyer, &["usage", "verify", proof]).await;
+    assert!(missing.code == Some(4) && missing.stderr.contains("there is no file"), "{missing:?}");
+    told(seller, &["usage", "prove", id, "--record", "0", proof]).await;
+    let offline = ask(buyer, &["usage", "verify", "--offline", proof]).await;
+    assert!(offline.stdout.contains("whether its root is on the chain"), "{offline:?}");
+    told(buyer, &["usage", "verify", proof]).await
 }
 
 /// A node that is told to do so.

@@ -79,6 +79,8 @@ struct Verified {
     anchored_at: Option<u64>,
     /// Whether the chain was asked whose lease it is, and whether the keys are approved.
     on_chain: bool,
+    #[serde(skip)]
+    is_proof: bool,
 }
 
 impl UsageCommand {
@@ -186,6 +188,12 @@ fn read(file: &str) -> anyhow::Result<Option<Shown>> {
 async fn verify(context: &Context, what: &str, offline: bool) -> anyhow::Result<Verified> {
     let shown = match read(what)? {
         Some(shown) => shown,
+        None if what.trim_end_matches(".sublet").contains(['/', '.']) => {
+            return Err(Refused(format!(
+                "there is no file {what}: `sublet usage export` or `prove` writes one"
+            ))
+            .into());
+        }
         None => Shown::Records(records(context, &values::id(what).map_err(Refused)?).await?),
     };
     let refused = |error: &dyn std::fmt::Display| Refused(error.to_string());
@@ -193,8 +201,9 @@ async fn verify(context: &Context, what: &str, offline: bool) -> anyhow::Result<
         Shown::Records(chain) => (chain.check().map_err(|e| refused(&e))?, chain.buyer, chain.provider),
         Shown::Proof(proof) => (proof.check().map_err(|e| refused(&e))?, proof.buyer, proof.provider),
     };
+    let is_proof = matches!(shown, Shown::Proof(_));
     if offline {
-        return Ok(Verified { summary, anchored_at: None, on_chain: false });
+        return Ok(Verified { summary, anchored_at: None, on_chain: false, is_proof });
     }
     let domain = match &shown {
         Shown::Records(records) => records.domain,
@@ -206,7 +215,7 @@ async fn verify(context: &Context, what: &str, offline: bool) -> anyhow::Result<
         Shown::Records(_) => None,
         Shown::Proof(proof) => Some(verifier.anchored_at(proof).await?),
     };
-    Ok(Verified { summary, anchored_at, on_chain: true })
+    Ok(Verified { summary, anchored_at, on_chain: true, is_proof })
 }
 
 fn told(verified: &Verified) -> String {
@@ -220,7 +229,8 @@ fn told(verified: &Verified) -> String {
         let names = operators.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
         let open =
             if names.is_empty() { "whose lease it is".to_owned() } else { format!("for whom {names} signs") };
-        rows.push(("not checked", open));
+        let anchor = if verified.is_proof { ", and whether its root is on the chain" } else { "" };
+        rows.push(("not checked", open + anchor));
     }
     let whole = "nothing was changed or left out";
     format!(
