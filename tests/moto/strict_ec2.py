@@ -9,7 +9,7 @@ What is added to moto:
   - images, types and key pairs must exist; tokens, tags, user data and volume sizes keep EC2's limits;
   - instances are pending, stopping and shutting-down for a moment (STRICT_EC2_TRANSITION_MS), a new one is not seen at
     once (STRICT_EC2_HIDDEN_MS), and only a stopped one can be started;
-  - a start sets a new launch time; DescribeInstances answers in small pages (STRICT_EC2_PAGE);
+  - a start sets a later launch time; DescribeInstances answers in small pages (STRICT_EC2_PAGE);
   - all public addresses are STRICT_EC2_ADDRESS where that is set; with 127.0.0.0/8 each instance has one of its own;
   - members of the default security group reach each other, and eu-north-1 has a group for leases, LEASES_GROUP;
   - spot instances cannot be stopped, and a security group ends after the instances that use it;
@@ -187,6 +187,9 @@ def start(self):
     refuse_unless(self, ("stopped", "pending", "running"), "started")
     if self.state != "stopped":
         return self._state
+    # Launch times are told in whole seconds, and no real instance runs, stops and starts again within one.
+    age = datetime.now(timezone.utc).replace(tzinfo=None) - self.launch_time.replace(microsecond=0)
+    time.sleep(max(0, 1 - age.total_seconds()))
     before = moto_start(self)
     # An elastic address is still there; any other is a new one.
     for address in self.ec2_backend.addresses:

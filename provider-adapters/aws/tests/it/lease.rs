@@ -277,9 +277,13 @@ async fn ready_means_that_an_ssh_server_greets_and_is_remembered() {
     bench.config.ready = Ready::Ssh;
     bench.config.images.values_mut().for_each(|image| image.ssh_port = port);
     let order = bench.order("greeting");
-    let server = tokio::spawn(async move {
+    // The port stays bound to the end, so that no other test's server can greet on it.
+    let (greeting, greets) = tokio::sync::watch::channel(true);
+    tokio::spawn(async move {
         while let Ok((mut stream, _)) = listener.accept().await {
-            let _ = stream.write_all(b"SSH-2.0-test\r\n").await;
+            if *greets.borrow() {
+                let _ = stream.write_all(b"SSH-2.0-test\r\n").await;
+            }
         }
     });
     let instance = bench.open().provision(&order).await.unwrap();
@@ -287,7 +291,7 @@ async fn ready_means_that_an_ssh_server_greets_and_is_remembered() {
     assert_eq!((access.host.as_str(), access.port), ("127.0.0.1", port));
 
     // The tenant may well shut the provider out later: it stays a running machine.
-    server.abort();
+    greeting.send(false).unwrap();
     let reopened = bench.open();
     assert_eq!(reopened.describe(order.lease).await.unwrap(), Some(instance));
     // A later start is another matter.
