@@ -82,7 +82,7 @@ interop-test: tools guest build ## js-libp2p, viem, eth-account and did-jwt-vc: 
 .PHONY: cluster-test
 cluster-test: tools guest build ## Machines of an Incus or LXD server, and of a cluster of three: reports/cluster.json, and the experiments; needs root
 	@scripts/incus-up >/dev/null && scripts/incus-cluster-up >/dev/null && rm -rf reports/cluster
-	@scripts/incus-remote-up >/dev/null
+	@scripts/incus-remote-up >/dev/null && scripts/incus-sweep
 	@export INCUS_TEST_SERVER=remote && $(NEXTEST) --ignore-default-filter -E 'binary_id(sublet-adapter-incus::it) - test(/^(cluster|remote)::/)'
 	@$(NEXTEST) --ignore-default-filter -E 'binary_id(sublet-adapter-incus::it)'
 	@$(NEXTEST) --ignore-default-filter -E 'test(/^examples::guides::incus_/)'
