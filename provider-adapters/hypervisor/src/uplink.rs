@@ -11,7 +11,7 @@
 
 use std::fs::{self, File};
 use std::io::{self, ErrorKind};
-use std::net::{Ipv4Addr, SocketAddrV4, UdpSocket};
+use std::net::{Ipv4Addr, SocketAddrV4};
 use std::os::fd::AsRawFd;
 use std::path::Path;
 use std::thread;
@@ -36,8 +36,6 @@ pub(crate) const SLIRP: &str = "slirp4netns";
 pub(crate) const DEVICE: &str = "up0";
 /// The network between the namespace and its uplink.
 pub(crate) const SUBNET: &str = "10.0.3.0/24";
-/// The machine's end of it.
-const MACHINE: Ipv4Addr = Ipv4Addr::new(10, 0, 3, 100);
 /// Asks the resolvers of the host.
 pub(crate) const DNS: Ipv4Addr = Ipv4Addr::new(10, 0, 3, 3);
 /// Where QEMU takes connections to the guest's ssh port; those to the ports that its manifest opens follow.
@@ -60,13 +58,18 @@ const ENDED_WITHIN: Duration = Duration::from_secs(2);
 pub(crate) fn wait() -> io::Result<()> {
     let polls = UP_WITHIN.as_millis() / POLL.as_millis();
     for _ in 0..polls {
-        // Only an address that is there can be taken.
-        if UdpSocket::bind((MACHINE, 0)).is_ok() {
+        if is_routed(&fs::read_to_string("/proc/self/net/route")?) {
             return Ok(());
         }
         thread::sleep(POLL);
     }
     Err(io::Error::new(ErrorKind::TimedOut, format!("{SLIRP} gave no network; see {LOG}")))
+}
+
+/// Whether a routing table has a route over the uplink. Binding its address would prove nothing: in a namespace without any
+/// address, the kernel lets a socket bind every one.
+fn is_routed(table: &str) -> bool {
+    table.lines().any(|route| route.split_whitespace().next() == Some(DEVICE))
 }
 
 /// Sees that the namespace of a process has its uplink; waits for the namespace, and for the uplink's socket.
@@ -179,4 +182,23 @@ async fn ask(dir: &Path, question: &Value) -> io::Result<Value> {
     let mut answer = Vec::new();
     timeout(UP_WITHIN, socket.read_to_end(&mut answer)).await??;
     Ok(serde_json::from_slice(&answer)?)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_namespace_has_no_uplink_until_the_device_has_its_address() {
+        let is_routed_after = |commands: &str| {
+            let script = format!("PATH=$PATH:/usr/sbin; {commands}; cat /proc/self/net/route");
+            let output = child::command("unshare").args(["-Urn", "sh", "-ec", &script]).output().unwrap();
+            assert!(output.status.success(), "{output:?}");
+            is_routed(&String::from_utf8_lossy(&output.stdout))
+        };
+        let device = format!("ip link add {DEVICE} type veth; ip link set {DEVICE} up");
+        assert!(!is_routed_after("true"));
+        assert!(!is_routed_after(&device));
+        assert!(is_routed_after(&format!("{device}; ip addr add 10.0.3.100/24 dev {DEVICE}")));
+    }
 }
