@@ -23,6 +23,7 @@ pub mod login_keys;
 pub mod phase;
 pub mod port;
 pub mod process;
+pub mod procfs;
 pub mod reach;
 pub mod ssh;
 pub mod ssh_config;

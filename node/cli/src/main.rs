@@ -2,14 +2,20 @@
 
 use std::{ffi::OsString, process::ExitCode};
 
-use sublet::{exit_code, offline::adopt_token, parse, wrong_usage};
+use sublet::{
+    exit_code,
+    offline::{adopt_token, starts_machine},
+    parse, wrong_usage,
+};
 use sublet_base::process;
 
 fn main() -> ExitCode {
-    if let Err(error) = process::hide_memory() {
+    let arguments: Vec<OsString> = std::env::args_os().collect();
+    if !starts_machine(arguments.get(1..).unwrap_or_default())
+        && let Err(error) = process::hide_memory()
+    {
         eprintln!("warning: keys in memory cannot be kept out of core dumps: {error}");
     }
-    let arguments: Vec<OsString> = std::env::args_os().collect();
     adopt_token(&arguments);
     let cli = match parse(&arguments) {
         Ok(cli) => cli,

@@ -75,6 +75,13 @@ pub fn keep_machine(arguments: &[OsString]) -> io::Result<()> {
     }
 }
 
+/// Whether a command line, without the program's name, begins a machine's start. That process holds no keys and must not hide its
+/// memory: this would also hide its folder, by which a node that is not root finds the machine.
+#[must_use]
+pub fn starts_machine(arguments: &[OsString]) -> bool {
+    matches!(arguments, [command, step, ..] if command == KEEPER_COMMAND && step == launch::START)
+}
+
 fn keep_here() -> io::Result<()> {
     // The terminal of whoever started the node must not end it. It fails where it is the leader of a session already.
     let _ = rustix::process::setsid();

@@ -74,7 +74,7 @@ pub use egress::{Network, Subnet};
 pub use examine::{HostReport, examine_host};
 pub use gpu::Gpu;
 pub use image::{Boot, Format, Image};
-pub use keeper::{KEEPER_COMMAND, keep_machine};
+pub use keeper::{KEEPER_COMMAND, keep_machine, starts_machine};
 pub use namespaces::namespaces_fault;
 pub use own::{BuyersImages, fetch_document};
 pub use trial::{Trial, has_booted, try_boot};

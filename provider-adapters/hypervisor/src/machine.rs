@@ -87,7 +87,7 @@ impl Shared {
             self.end(record.lease, None).await?;
             return Err(self.explain(&record, &why, &log));
         }
-        // The first one may have looked in the moment between two programs.
+        // A machine that was taken over may have none.
         self.ensure_keeper(record.lease);
         failpoint::reach(&["hypervisor.booted"]);
         record.ready = true;
@@ -185,8 +185,7 @@ impl Shared {
 
     /// The process of a machine that was started a moment ago, unless it has ended.
     async fn appeared(&self, lease: B256, mut child: Child) -> Result<Option<Process>, AdapterError> {
-        // For a moment between two programs the kernel shows no command line: looking once could miss a machine that
-        // has just been started.
+        // `spawn` may return while the child still shows the node's command line.
         let deadline = Instant::now() + APPEARS_WITHIN;
         loop {
             let found = self.process(lease).await?;

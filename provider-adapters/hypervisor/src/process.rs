@@ -9,15 +9,14 @@
 //! Of a machine in a sandbox this is the process outside, which nothing in the machine can reach. QEMU is its child, the
 //! first process of a namespace of its own: neither lives without the other.
 
-use std::ffi::OsStr;
 use std::fs;
 use std::io;
 use std::os::fd::OwnedFd;
-use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 
 use alloy_primitives::B256;
 use rustix::process::{Pid, PidfdFlags, Signal, pidfd_open, pidfd_send_signal};
+use sublet_base::procfs;
 use tokio::io::Interest;
 use tokio::io::unix::AsyncFd;
 
@@ -46,26 +45,25 @@ impl Process {
         let marker = marker(lease);
         // The process's own note of its number spares the search nearly always; it is only a hint.
         let hint = fs::read_to_string(dir.join(LAUNCHER_FILE)).ok().and_then(|text| parse_pid(text.trim()));
-        if let Some(process) = hint.and_then(|pid| Self::open(pid, &marker, &dir)) {
+        let open = |pid: Option<Pid>| pid.map_or(Ok(None), |pid| Self::open(pid, &marker, &dir));
+        if let Some(process) = open(hint)? {
             return Ok(Some(process));
         }
         for entry in fs::read_dir("/proc")? {
-            let name = entry?.file_name();
-            let found = name.to_str().and_then(parse_pid).and_then(|pid| Self::open(pid, &marker, &dir));
-            if found.is_some() {
-                return Ok(found);
+            if let Some(process) = open(entry?.file_name().to_str().and_then(parse_pid))? {
+                return Ok(Some(process));
             }
         }
         Ok(None)
     }
 
-    fn open(pid: Pid, marker: &str, dir: &Path) -> Option<Self> {
-        if !is_machine(pid, marker, dir) {
-            return None;
+    fn open(pid: Pid, marker: &str, dir: &Path) -> io::Result<Option<Self>> {
+        if !is_machine(pid, marker, dir)? {
+            return Ok(None);
         }
-        let fd = pidfd_open(pid, PidfdFlags::NONBLOCK).ok()?;
+        let Ok(fd) = pidfd_open(pid, PidfdFlags::NONBLOCK) else { return Ok(None) };
         // It may have ended before it was opened, and its number be another's by now: look once more.
-        is_machine(pid, marker, dir).then_some(Self { pid, fd })
+        Ok(is_machine(pid, marker, dir)?.then_some(Self { pid, fd }))
     }
 
     /// A child of this process.
@@ -137,12 +135,11 @@ fn parse_pid(text: &str) -> Option<Pid> {
     text.parse().ok().and_then(Pid::from_raw)
 }
 
-fn is_machine(pid: Pid, marker: &str, dir: &Path) -> bool {
+fn is_machine(pid: Pid, marker: &str, dir: &Path) -> io::Result<bool> {
     let proc = Path::new("/proc").join(pid.as_raw_nonzero().get().to_string());
-    // Both fail for other users' processes and for ones that have just ended: not ours. A zombie has no arguments.
-    let Ok(arguments) = fs::read(proc.join("cmdline")) else { return false };
-    let marked = arguments.split(|byte| *byte == 0).any(|argument| OsStr::from_bytes(argument) == marker);
-    marked && fs::read_link(proc.join("cwd")).is_ok_and(|cwd| cwd == dir) && is_outside(&proc)
+    // The link cannot be read for another user's process, or one that has ended.
+    let is_here = fs::read_link(proc.join("cwd")).is_ok_and(|cwd| cwd == dir) && is_outside(&proc);
+    Ok(is_here && procfs::arguments(&proc)?.iter().any(|argument| argument == marker))
 }
 
 /// Whether a process is in no process namespace below ours: the kernel tells its number in each.
@@ -159,7 +156,7 @@ mod tests {
 
     /// A process that looks like a machine: it carries the marker as an argument that does nothing.
     fn pretend(lease: B256, dir: &Path) -> std::process::Child {
-        let script = "echo; read line";
+        let script = "echo; read line; eval \"$line\"";
         let mut child = Command::new("sh")
             .args(["-c", script, &marker(lease)])
             .current_dir(dir)
@@ -193,6 +190,19 @@ mod tests {
             child.kill().unwrap();
             child.wait().unwrap();
         }
+    }
+
+    #[test]
+    fn a_machine_is_found_while_it_changes_its_program() {
+        let (dir, lease) = (tempfile::tempdir().unwrap(), B256::repeat_byte(1));
+        let mut child = pretend(lease, dir.path());
+        fs::write(dir.path().join(LAUNCHER_FILE), child.id().to_string()).unwrap();
+        fs::write(dir.path().join("again"), "exec sh again \"$1\"").unwrap();
+        io::Write::write_all(child.stdin.as_mut().unwrap(), b"exec sh again \"$0\"\n").unwrap();
+        let missed = (0..5000).filter(|_| !matches!(Process::find(lease, dir.path()), Ok(Some(_)))).count();
+        child.kill().unwrap();
+        child.wait().unwrap();
+        assert_eq!(missed, 0);
     }
 
     #[test]

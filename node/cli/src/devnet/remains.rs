@@ -17,6 +17,7 @@ use nix::{
     sys::signal::{Signal, kill},
     unistd::Pid,
 };
+use sublet_base::procfs;
 
 use super::NodeProcess;
 
@@ -111,9 +112,9 @@ fn machines_under(dir: &Path) -> Vec<Pid> {
 fn is_machine_under(pid: i32, dir: &Path) -> bool {
     let proc = Path::new("/proc").join(pid.to_string());
     // Both fail for other users' processes and for ones that have just ended: not ours.
-    let Ok(arguments) = fs::read(proc.join("cmdline")) else { return false };
-    arguments.split(|byte| *byte == 0).any(|argument| argument.starts_with(MARKER))
-        && fs::read_link(proc.join("cwd")).is_ok_and(|cwd| cwd.starts_with(dir))
+    fs::read_link(proc.join("cwd")).is_ok_and(|cwd| cwd.starts_with(dir))
+        && procfs::arguments(&proc)
+            .is_ok_and(|words| words.iter().any(|word| word.as_encoded_bytes().starts_with(MARKER)))
 }
 
 #[cfg(test)]
