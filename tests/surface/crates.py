@@ -40,10 +40,24 @@ def take(release: Release) -> Surface:
         for module, text in files.items():
             surface |= parse(crate, "::".join(public_part(module, files)), text, types)
             blankets += re.findall(r"(?m)^impl<(\w+): (\w+)> (\w+) for \1 ", text)
+        for module, text in files.items():
+            if module and public_part(module, files) == module:
+                for source, names in re.findall(r"(?m)^pub use crate::([\w:]+)::(\w+|{[^}]*});", text):
+                    home = "::".join((crate, *public_part(tuple(source.split("::")), files)))
+                    surface |= re_exported(surface, home, re.findall(r"\w+", names), "::".join((crate, *module)))
     for _, bound, implied in blankets:
         has, gets = f" impl {bound} for ", f" impl {implied} for "
         surface |= {item.replace(has, gets): value for item, value in surface.items() if has in item}
     return surface
+
+
+def re_exported(surface: Surface, home: str, names: list[str], module: str) -> Surface:
+    """The facts about these items of `home`, as facts about the `module` that re-exports them."""
+    return {
+        module + item.removeprefix(home): value
+        for item, value in surface.items()
+        if item.startswith(f"{home} ") and item.split()[1].removesuffix("()") in names
+    }
 
 
 def module_of(file: Path) -> tuple[str, ...]:
