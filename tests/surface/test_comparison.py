@@ -122,7 +122,9 @@ class Comparison(unittest.TestCase):
     def test_a_moved_rust_item_keeps_its_path_if_it_is_re_exported(self) -> None:
         released, moved = (crates.parse("c", module, RUST, {"Bid"}) for module in ("m", "new"))
         self.assertEqual(found(released, moved | crates.re_exported(moved, "c::new", ["Bid", "Phase"], "c::m")), [])
-        self.assertIn("c::m Phase: is gone", found(released, moved | crates.re_exported(moved, "c::new", ["Bid"], "c::m")))
+        self.assertIn(
+            "c::m Phase: is gone", found(released, moved | crates.re_exported(moved, "c::new", ["Bid"], "c::m"))
+        )
 
     def test_an_exception_excuses_what_it_matches_and_must_match_something(self) -> None:
         self.assertEqual(unexcused(["a []: is gone", "b: is gone"], ["a []: *"]), ["b: is gone"])
