@@ -4,7 +4,10 @@ use alloy_primitives::B256;
 use serde_json::{Map, Value, json};
 
 use crate::{
-    Did, MAX_JWT_BYTES, Refusal, Status, StatusList, Unsigned, WebKeys, disclosure, jwt, jwt::Jwt,
+    Did, MAX_JWT_BYTES, Refusal, Status, StatusList, Unsigned, WebKeys,
+    claims::{self, texts},
+    disclosure, hash,
+    jwt::Jwt,
     key_binding, time,
 };
 
@@ -52,7 +55,7 @@ pub struct Expected<'a> {
 /// The name of a credential: the SHA-256 of its JWT, whatever is disclosed behind that.
 #[must_use]
 pub fn credential_id(text: &str) -> B256 {
-    jwt::sha256(disclosure::split(text).0.as_bytes())
+    hash::sha256(disclosure::split(text).0.as_bytes())
 }
 
 impl Credential {
@@ -212,8 +215,8 @@ impl Credential {
         let issuer = body.get("issuer").map(|issuer| issuer.get("id").unwrap_or(issuer));
         let from = [payload.get("nbf"), body.get("validFrom"), body.get("issuanceDate")];
         let until = [payload.get("exp"), body.get("validUntil"), body.get("expirationDate")];
-        let until: Vec<_> = until.into_iter().map(time::read).collect::<Result<_, _>>()?;
-        let from: Vec<_> = from.into_iter().map(time::read).collect::<Result<_, _>>()?;
+        let until: Vec<_> = until.into_iter().map(claims::time).collect::<Result<_, _>>()?;
+        let from: Vec<_> = from.into_iter().map(claims::time).collect::<Result<_, _>>()?;
         Ok(Self {
             issuer: party("issuer", [payload.get("iss"), issuer])?,
             subject: party("subject", [payload.get("sub"), named.as_ref()])?,
@@ -233,15 +236,6 @@ fn is_claim_name(name: &str) -> bool {
         && name.len() <= MAX_CLAIM_NAME
         && name.starts_with(|first: char| first.is_ascii_alphabetic())
         && name.bytes().all(is_letter)
-}
-
-/// A text, or the texts of a list.
-pub(crate) fn texts(value: Option<&Value>) -> Vec<&str> {
-    match value {
-        Some(Value::String(text)) => vec![text],
-        Some(Value::Array(all)) => all.iter().filter_map(Value::as_str).collect(),
-        _ => Vec::new(),
-    }
 }
 
 /// Who is named once or twice, and then the same.

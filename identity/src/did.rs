@@ -6,12 +6,16 @@ use alloy_primitives::{Address, B256};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::web::{METHOD, NO_CHAIN, WebDid};
+use crate::hash::sha256;
 
 /// The multicodec of an ed25519 public key.
 const ED25519: [u8; 2] = [0xed, 0x01];
 /// The longest key in base 58 that is decoded: 34 bytes take 47 digits.
 const MAX_KEY_DIGITS: usize = 48;
+pub(crate) const METHOD: &str = "did:web:";
+/// No chain has this id, so a [`Did::Account`] of it can stand for a web name.
+pub(crate) const NO_CHAIN: u64 = 0;
+const MAX_NAME_BYTES: usize = 256;
 
 /// An account or a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
@@ -117,7 +121,7 @@ impl FromStr for Did {
         } else if let Some(digest) = text.strip_prefix("did:web:#") {
             digest.parse().ok().map(|address| Self::Account { chain_id: NO_CHAIN, address })
         } else if text.starts_with(METHOD) {
-            text.parse::<WebDid>().ok().map(|name| name.did())
+            WebDid::parse(text).map(|name| name.did())
         } else {
             text.strip_prefix("did:key:z").and_then(node_of)
         };
@@ -151,6 +155,46 @@ impl TryFrom<String> for Did {
 impl From<Did> for String {
     fn from(did: Did) -> Self {
         did.to_string()
+    }
+}
+
+/// `did:web:example.com`, `did:web:example.com%3A8443:issuers:audit`
+#[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
+pub struct WebDid(String);
+
+impl WebDid {
+    pub(crate) fn parse(text: &str) -> Option<Self> {
+        let is_plain = |part: &str| {
+            part.bytes().any(|byte| byte != b'.')
+                && part.bytes().all(|byte| byte.is_ascii_alphanumeric() || b".-_".contains(&byte))
+        };
+        let name = text.strip_prefix(METHOD).filter(|_| text.len() <= MAX_NAME_BYTES)?;
+        let (authority, path) = name.split_at(name.find(':').unwrap_or(name.len()));
+        let authority = authority.to_ascii_lowercase().replace("%3a", "%3A");
+        let (host, port) = authority.split_once("%3A").unwrap_or((&authority, "443"));
+        let is_right = is_plain(host) && port.parse::<u16>().is_ok() && path.split(':').skip(1).all(is_plain);
+        is_right.then(|| Self(format!("{METHOD}{authority}{path}")))
+    }
+
+    /// Where its document is.
+    #[must_use]
+    pub fn url(&self) -> String {
+        let name = self.0.strip_prefix(METHOD).unwrap_or_default();
+        let (host, path) = name.split_once(':').unwrap_or((name, ".well-known"));
+        format!("https://{}/{}/did.json", host.replace("%3A", ":"), path.replace(':', "/"))
+    }
+
+    /// The fixed-size form that credentials and lists of issuers hold: 160 bits of the name's SHA-256. It is written
+    /// `did:web:#` and those bits.
+    #[must_use]
+    pub fn did(&self) -> Did {
+        Did::Account { chain_id: NO_CHAIN, address: Address::from_word(sha256(self.0.as_bytes())) }
+    }
+}
+
+impl fmt::Display for WebDid {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.0)
     }
 }
 

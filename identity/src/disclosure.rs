@@ -9,7 +9,7 @@ use std::collections::{HashMap, HashSet};
 use base64::{Engine as _, engine::general_purpose::URL_SAFE_NO_PAD as BASE64};
 use serde_json::{Map, Value, json};
 
-use crate::{Refusal, credential::texts, jwt::sha256};
+use crate::{Refusal, claims::texts, hash::sha256};
 
 /// Where an object has the hashes.
 const HASHES: &str = "_sd";

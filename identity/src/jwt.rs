@@ -2,17 +2,14 @@
 
 use alloy_primitives::{Address, B256};
 use base64::{Engine as _, engine::general_purpose::URL_SAFE_NO_PAD as BASE64};
-use ring::{digest, signature};
+use ring::signature;
 use secp256k1::{
     Message,
     ecdsa::{RecoverableSignature, RecoveryId},
 };
 use serde_json::{Map, Value, json};
 
-use crate::{Did, Refusal};
-
-/// Bytes of the longest credential: a hundred claims.
-pub const MAX_JWT_BYTES: usize = 16_384;
+use crate::{Did, Refusal, hash::sha256, refusal::MAX_JWT_BYTES};
 
 /// What is still to be signed.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -53,11 +50,6 @@ impl Unsigned {
     pub fn signed(self, signature: &[u8; 64]) -> String {
         format!("{}.{}", self.0, BASE64.encode(signature))
     }
-}
-
-pub(crate) fn sha256(bytes: &[u8]) -> B256 {
-    // 32 bytes, as its name says.
-    B256::from_slice(digest::digest(&digest::SHA256, bytes).as_ref())
 }
 
 const fn algorithm_of(signer: &Did) -> &'static str {

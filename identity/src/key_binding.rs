@@ -3,7 +3,13 @@
 
 use serde_json::Value;
 
-use crate::{Refusal, credential::texts, disclosure, jwt::Jwt, key::Key, time};
+use crate::{
+    Refusal,
+    claims::{self, texts},
+    disclosure,
+    jwt::Jwt,
+    key::Key,
+};
 
 /// How far a holder's clock may be ahead, seconds. How old its signature may be is the nonce's matter.
 const CLOCKS: u64 = 300;
@@ -36,7 +42,7 @@ pub(crate) fn check(
     if texts(proof.payload.get("aud")) != [audience] || said("nonce") != Some(nonce) {
         return Err(Refusal::Replayed);
     }
-    match time::read(proof.payload.get("iat"))? {
+    match claims::time(proof.payload.get("iat"))? {
         None => Err(wrong("has no iat")),
         Some(at) if at > now.saturating_add(CLOCKS) => Err(Refusal::NotYetValid(at)),
         Some(_) => Ok(()),

@@ -12,9 +12,12 @@
 //!
 //! [VC-JOSE-COSE]: https://www.w3.org/TR/vc-jose-cose/
 
+mod claims;
 mod credential;
 mod did;
 mod disclosure;
+mod hash;
+mod issuers;
 mod jwt;
 mod key;
 mod key_binding;
@@ -29,10 +32,13 @@ mod web;
 pub use self::credential::{Credential, Expected, credential_id};
 pub use self::did::{Did, DidError};
 pub use self::disclosure::disclose;
-pub use self::jwt::{MAX_JWT_BYTES, Unsigned};
+pub use self::jwt::Unsigned;
 pub use self::presentation::{MAX_PRESENTED, Presentation, is_presentation};
 pub use self::reference::{KEY as REFERENCE_KEY, Reference};
 pub use self::refusal::Refusal;
 pub use self::requirement::{Claim, ClaimError, MAX_REQUIRED, Requirements};
 pub use self::status::{LIST_BITS, Status, StatusList};
-pub use self::web::{MAX_DOCUMENT_BYTES, WebDid, WebKeys, issuer_name, web_issuers};
+pub use self::web::{MAX_DOCUMENT_BYTES, WebKeys};
+pub use crate::did::WebDid;
+pub use crate::issuers::{issuer_name, web_issuers};
+pub use crate::refusal::MAX_JWT_BYTES;

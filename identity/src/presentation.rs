@@ -4,9 +4,10 @@ use serde_json::{Map, Value, json};
 
 use crate::{
     Credential, Did, Expected, Refusal, Unsigned, WebKeys,
-    credential::{party, texts},
+    claims::{self, texts},
+    credential::party,
     jwt::Jwt,
-    key_binding, time,
+    key_binding,
 };
 
 /// Most credentials in a presentation.
@@ -123,7 +124,7 @@ pub fn is_presentation(jwt: &str) -> bool {
 }
 
 fn check_time(payload: &Map<String, Value>, now: u64) -> Result<(), Refusal> {
-    let (from, until) = (time::read(payload.get("nbf"))?, time::read(payload.get("exp"))?);
+    let (from, until) = (claims::time(payload.get("nbf"))?, claims::time(payload.get("exp"))?);
     match (from, until) {
         (Some(from), _) if now < from => Err(Refusal::NotYetValid(from)),
         (_, Some(until)) if now > until => Err(Refusal::Expired(until)),

@@ -1,6 +1,9 @@
 //! Why a credential does not count: each reason has its own name.
 
-use crate::{Did, jwt::MAX_JWT_BYTES, time};
+use crate::{Did, time};
+
+/// Bytes of the longest credential: a hundred claims.
+pub const MAX_JWT_BYTES: usize = 16_384;
 
 /// Why a credential or a presentation is refused.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

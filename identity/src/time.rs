@@ -2,12 +2,8 @@
 
 use std::time::{Duration, UNIX_EPOCH};
 
-use serde_json::Value;
-
-use crate::Refusal;
-
 /// The last second of the year 9999: what comes later has no text.
-const LAST: u64 = 253_402_300_799;
+pub(crate) const LAST: u64 = 253_402_300_799;
 
 /// `2026-12-20T08:00:00Z`.
 pub(crate) fn text(seconds: u64) -> String {
@@ -15,25 +11,8 @@ pub(crate) fn text(seconds: u64) -> String {
     humantime::format_rfc3339_seconds(at).to_string()
 }
 
-/// A text of RFC 3339, or seconds as JWTs have them. Nothing for nothing.
-pub(crate) fn read(value: Option<&Value>) -> Result<Option<u64>, Refusal> {
-    let wrong = || Refusal::Malformed("a time is neither like 2026-12-20T08:00:00Z nor Unix seconds".into());
-    match value {
-        None | Some(Value::Null) => Ok(None),
-        Some(Value::String(text)) => of_text(text).map(Some).ok_or_else(wrong),
-        Some(number) => {
-            let seconds = number.as_f64().and_then(|seconds| Duration::try_from_secs_f64(seconds).ok());
-            seconds
-                .map(|seconds| seconds.as_secs())
-                .filter(|seconds| *seconds <= LAST)
-                .map(Some)
-                .ok_or_else(wrong)
-        }
-    }
-}
-
 /// Fractions of a second are cut off.
-fn of_text(text: &str) -> Option<u64> {
+pub(crate) fn of_text(text: &str) -> Option<u64> {
     let text = text.to_ascii_uppercase();
     let (local, rest) = text.split_at_checked("2026-12-20T08:00:00".len())?;
     let zone =
@@ -59,11 +38,11 @@ fn of_text(text: &str) -> Option<u64> {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
+    use serde_json::Value;
 
     #[test]
     fn offsets_and_fractions_are_read() {
-        let at = |value: Value| read(Some(&value)).ok().flatten();
+        let at = |value: Value| crate::claims::time(Some(&value)).ok().flatten();
         for text in
             ["1970-01-02T00:00:00Z", "1970-01-02t05:30:00.123456789012+05:30", "1970-01-01T16:00:00-08:00"]
         {

@@ -1,99 +1,23 @@
 //! Issuers that are named by a web address ([`did:web`](https://w3c-ccg.github.io/did-method-web/)). Their keys are in a
-//! document on their server. This crate fetches nothing: [`web_issuers`] says which documents a credential needs, and the caller
+//! document on their server. This crate fetches nothing: [`crate::web_issuers`] names the documents a credential needs, and the caller
 //! brings them as [`WebKeys`].
 
-use std::{collections::BTreeMap, fmt, str::FromStr};
+use std::{collections::BTreeMap, str::FromStr};
 
-use alloy_primitives::Address;
 use serde_json::Value;
 
-use crate::{
-    Did, Refusal, disclosure,
-    jwt::{Jwt, sha256},
-    key::Key,
-    presentation,
-};
+use crate::{Did, Refusal, did::WebDid, jwt::Jwt, key::Key};
 
 /// Bytes of the largest DID document that is read.
 pub const MAX_DOCUMENT_BYTES: usize = 65_536;
-
-pub(crate) const METHOD: &str = "did:web:";
-/// No chain has this id, so a [`Did::Account`] of it can stand for a web name.
-pub(crate) const NO_CHAIN: u64 = 0;
-const MAX_NAME_BYTES: usize = 256;
-
-/// `did:web:example.com`, `did:web:example.com%3A8443:issuers:audit`
-#[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
-pub struct WebDid(String);
-
-impl WebDid {
-    /// Where its document is.
-    #[must_use]
-    pub fn url(&self) -> String {
-        let name = self.0.strip_prefix(METHOD).unwrap_or_default();
-        let (host, path) = name.split_once(':').unwrap_or((name, ".well-known"));
-        format!("https://{}/{}/did.json", host.replace("%3A", ":"), path.replace(':', "/"))
-    }
-
-    /// The fixed-size form that credentials and lists of issuers hold: 160 bits of the name's SHA-256. It is written
-    /// `did:web:#` and those bits.
-    #[must_use]
-    pub fn did(&self) -> Did {
-        Did::Account { chain_id: NO_CHAIN, address: Address::from_word(sha256(self.0.as_bytes())) }
-    }
-}
-
-impl fmt::Display for WebDid {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
-    }
-}
 
 impl FromStr for WebDid {
     type Err = Refusal;
 
     fn from_str(text: &str) -> Result<Self, Refusal> {
-        let is_plain = |part: &str| {
-            part.bytes().any(|byte| byte != b'.')
-                && part.bytes().all(|byte| byte.is_ascii_alphanumeric() || b".-_".contains(&byte))
-        };
-        let read = || {
-            let name = text.strip_prefix(METHOD).filter(|_| text.len() <= MAX_NAME_BYTES)?;
-            let (authority, path) = name.split_at(name.find(':').unwrap_or(name.len()));
-            let authority = authority.to_ascii_lowercase().replace("%3a", "%3A");
-            let (host, port) = authority.split_once("%3A").unwrap_or((&authority, "443"));
-            let is_right =
-                is_plain(host) && port.parse::<u16>().is_ok() && path.split(':').skip(1).all(is_plain);
-            is_right.then(|| Self(format!("{METHOD}{authority}{path}")))
-        };
-        read().ok_or_else(|| Refusal::Malformed("a did:web is written as did:web:example.com".into()))
+        Self::parse(text)
+            .ok_or_else(|| Refusal::Malformed("a did:web is written as did:web:example.com".into()))
     }
-}
-
-/// The web names among the issuers of a credential, or of the credentials in a presentation. Nothing is verified here.
-#[must_use]
-pub fn web_issuers(text: &str) -> Vec<WebDid> {
-    let first = |text: &str| Jwt::read(disclosure::split(text).0).ok().map(|jwt| jwt.payload);
-    let Some(outer) = first(text) else { return Vec::new() };
-    let inner = presentation::shown(outer.get("vp").and_then(Value::as_object).unwrap_or(&outer));
-    let inner: Vec<_> = inner.unwrap_or_default().into_iter().filter_map(first).collect();
-    let mut names: Vec<WebDid> = (inner.iter().chain([&outer]))
-        .filter_map(|payload| {
-            let issuer = payload.get("vc").and_then(Value::as_object).unwrap_or(payload).get("issuer");
-            let issuer = issuer.map(|issuer| issuer.get("id").unwrap_or(issuer));
-            payload.get("iss").or(issuer)?.as_str()?.parse().ok()
-        })
-        .collect();
-    names.sort();
-    names.dedup();
-    names
-}
-
-/// What an issuer of this credential or presentation is called: its web name if it has one.
-#[must_use]
-pub fn issuer_name(text: &str, issuer: Did) -> String {
-    let name = web_issuers(text).into_iter().find(|name| name.did() == issuer);
-    name.map_or_else(|| issuer.to_string(), |name| name.0)
 }
 
 /// The keys with which web issuers sign credentials.
@@ -160,6 +84,8 @@ mod tests {
 
     use super::*;
     use crate::Credential;
+    use crate::hash::sha256;
+    use crate::issuers::web_issuers;
 
     #[test]
     fn names_lead_to_one_https_address_each() {

@@ -9,8 +9,6 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use sublet_market::{amount::format_about, text_number};
 
-use crate::Budget;
-
 /// Seconds of a day.
 pub const DAY: u64 = 86_400;
 
@@ -152,6 +150,17 @@ impl Budget {
             shorter.find(|seconds| self.check(spent, &Promised { seconds: *seconds, ..*new }).is_ok());
         found.map_or_else(|| first.map(|()| new.seconds), Ok)
     }
+}
+
+/// Limits of spending, base units; none where nothing is said.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Budget {
+    /// For each day from midnight to midnight UTC.
+    #[serde(default, with = "text_number::option", skip_serializing_if = "Option::is_none")]
+    pub per_day: Option<u128>,
+    /// From the first machine to the last.
+    #[serde(default, with = "text_number::option", skip_serializing_if = "Option::is_none")]
+    pub total: Option<u128>,
 }
 
 #[cfg(test)]

@@ -1,8 +1,9 @@
 //! What is wrong with a document, and where.
 
-use sublet_market::clean_text;
+use std::fmt;
 
-use crate::yaml::Place;
+use saphyr_parser::Marker;
+use sublet_market::clean_text;
 
 /// What is kept of each end of a long message, bytes.
 const KEPT_BYTES: usize = 400;
@@ -31,5 +32,26 @@ impl DocumentError {
             text.replace_range(cut, "…");
         }
         Self { at: None, text: clean_text(&text) }
+    }
+}
+
+/// Where something stands in a text; both count from 1.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Place {
+    /// The line.
+    pub line: usize,
+    /// The column, in characters.
+    pub column: usize,
+}
+
+impl fmt::Display for Place {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "line {}, column {}", self.line, self.column)
+    }
+}
+
+impl From<&Marker> for Place {
+    fn from(marker: &Marker) -> Self {
+        Self { line: marker.line(), column: marker.col().saturating_add(1) }
     }
 }

@@ -1,11 +1,11 @@
 //! The functions of TOSCA in a document: `get_input`, `get_property`, `get_attribute`, `concat`, `join` and `token`.
 
-use std::borrow::Cow;
+use std::{borrow::Cow, collections::BTreeMap};
 
 use crate::{
     DocumentError, Text,
     findings::{Findings, STEP},
-    read::{inputs::InputValues, names::plain_name},
+    read::names::plain_name,
     text::{Attribute, Piece},
     yaml::{Node, Value},
 };
@@ -219,3 +219,6 @@ fn token(
         plain(index)?.parse().ok().and_then(|index| text.split(|c| characters.contains(&c)).nth(index));
     part.map(Text::from).ok_or_else(|| index.error("the text has no part of this number; the first is 0"))
 }
+
+/// The value of each declared input. One that is at fault has none, and its error is what using it gives.
+pub(crate) type InputValues = BTreeMap<String, Result<Node, DocumentError>>;

@@ -16,6 +16,7 @@ mod error;
 mod expression;
 mod extras;
 mod findings;
+mod instances;
 pub mod model;
 mod read;
 pub mod scaling;
@@ -31,12 +32,15 @@ pub use self::{
     error::DocumentError,
     extras::Extras,
     findings::MAX_EXPANDED_BYTES,
-    model::{Budget, Group, Instances, Prefer, Restart, Template},
+    model::{Group, Prefer, Restart, Template},
     read::{Inputs, ReadOptions, Reading},
     specification::Specification,
     text::{Attribute, Text},
-    yaml::{MAX_DOCUMENT_BYTES, Place},
+    yaml::MAX_DOCUMENT_BYTES,
 };
+pub use crate::budget::Budget;
+pub use crate::error::Place;
+pub use crate::instances::Instances;
 
 /// The types that documents use beside TOSCA's own, for other tools that read them.
 pub const TYPES: &str = include_str!("../../configs/deployments/sublet_types.yaml");

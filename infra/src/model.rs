@@ -6,6 +6,8 @@ use alloy_primitives::{B256, keccak256};
 use serde::{Deserialize, Serialize};
 use sublet_market::{Resources, Traits, text_number};
 
+pub use crate::budget::Budget;
+pub use crate::instances::Instances;
 use crate::{Text, scaling::Scaling};
 
 /// Machines of a group: as many as a private network has room for.
@@ -34,17 +36,6 @@ pub struct Template {
     /// What it tells of itself once it runs.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub outputs: BTreeMap<String, Text>,
-}
-
-/// Limits of spending, base units; none where nothing is said.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Budget {
-    /// For each day from midnight to midnight UTC.
-    #[serde(default, with = "text_number::option", skip_serializing_if = "Option::is_none")]
-    pub per_day: Option<u128>,
-    /// From the first machine to the last.
-    #[serde(default, with = "text_number::option", skip_serializing_if = "Option::is_none")]
-    pub total: Option<u128>,
 }
 
 /// Equal machines.
@@ -112,17 +103,6 @@ pub struct Machine {
     /// Who may log in beside the buyer's node.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub ssh_keys: Vec<String>,
-}
-
-/// Bounds of a group.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Instances {
-    /// The fewest.
-    pub min: u32,
-    /// The most.
-    pub max: u32,
-    /// At the beginning.
-    pub start: u32,
 }
 
 /// When a machine that is gone gets a successor.

@@ -5,13 +5,14 @@
 
 mod surrogates;
 
-use std::{collections::HashMap, fmt};
+use std::collections::HashMap;
 
-use saphyr_parser::{Event, Marker, Parser, ScalarStyle, Span, Tag};
+use saphyr_parser::{Event, Parser, ScalarStyle, Span, Tag};
 
 use self::surrogates::Masked;
 use crate::{
     DocumentError,
+    error::Place,
     findings::{Findings, STEP},
 };
 
@@ -21,27 +22,6 @@ pub const MAX_DOCUMENT_BYTES: usize = 1024 * 1024;
 const MAX_VALUES: usize = 50_000;
 /// How deep lists and maps may lie in each other.
 const MAX_DEPTH: usize = 40;
-
-/// Where something stands in a text; both count from 1.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Place {
-    /// The line.
-    pub line: usize,
-    /// The column, in characters.
-    pub column: usize,
-}
-
-impl fmt::Display for Place {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "line {}, column {}", self.line, self.column)
-    }
-}
-
-impl From<&Marker> for Place {
-    fn from(marker: &Marker) -> Self {
-        Self { line: marker.line(), column: marker.col().saturating_add(1) }
-    }
-}
 
 /// A value with its place.
 #[derive(Debug, Clone, PartialEq)]

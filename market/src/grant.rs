@@ -15,10 +15,10 @@ use alloy_primitives::{Address, B256, keccak256};
 use serde::{Deserialize, Serialize};
 
 use crate::{
+    access::Access,
     eip712::{Domain, StructHasher},
     machine::Power,
     signature::{OrderSignature, SignatureError},
-    trade::Access,
 };
 
 /// A voucher's EIP-712 type string.

@@ -12,6 +12,7 @@
 #![deny(clippy::arithmetic_side_effects)]
 #![cfg_attr(test, allow(clippy::arithmetic_side_effects, reason = "a test that overflows fails"))]
 
+mod access;
 pub mod amount;
 pub mod bill;
 #[allow(
@@ -58,10 +59,12 @@ pub mod text_number;
 pub mod ticket;
 pub mod token;
 pub mod trade;
+mod trade_error;
 pub mod traits;
 pub mod tunnel;
 pub mod usage;
 
+pub use access::Access;
 pub use book::{
     Best, BidEntry, Book, BookLimits, Counters, Explanation, Ignored, Inserted, Known, NearestMiss, Quote,
 };
@@ -93,9 +96,9 @@ pub use terms::{
 pub use ticket::{Pass, Ticket};
 pub use token::Token;
 pub use trade::{
-    Access, AccessState, Decline, DeclineCode, MOVING, REMADE, TradeError, TradeRequest, TradeResponse,
-    clean_lines, clean_text,
+    AccessState, Decline, DeclineCode, MOVING, REMADE, TradeRequest, TradeResponse, clean_lines, clean_text,
 };
+pub use trade_error::TradeError;
 pub use traits::{TraitError, Traits};
 pub use tunnel::{TunnelRefusal, TunnelRequest, TunnelTarget};
 pub use usage::{SignedUsage, Usage, UsageEntry, UsageReceipt, UsageRecord};

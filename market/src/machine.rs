@@ -4,15 +4,14 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use crate::{manifest::check_image, trade::TradeError};
+pub use crate::trade_error::MAX_SNAPSHOTS;
+use crate::{manifest::check_image, trade_error::TradeError};
 
 /// The pending state of a machine that its buyer has stopped.
 pub const STOPPED: &str = "the machine is stopped, as its buyer has asked";
 /// The same while that takes place.
 pub const STOPPING: &str = "the machine is being stopped, as its buyer has asked";
 
-/// Most snapshots that an answer may name: far more than any machine has.
-pub const MAX_SNAPSHOTS: usize = 64;
 /// How the first line begins.
 const HEAD: &str = "sublet-snapshot/1";
 const BUNDLE_HEAD: &str = "sublet-bundle/1";

@@ -5,30 +5,28 @@
 //! therefore bounds them and refuses control characters and host or user names that could pass for options.
 //! The codec calls it.
 
-use std::fmt;
-use std::str::FromStr;
+use std::{fmt, str::FromStr};
 
 use alloy_primitives::B256;
 use serde::{Deserialize, Serialize};
 
 use crate::{
+    access::is_key,
     call::SignedCall,
     grant::{GrantedAction, Login, Voucher},
-    host::is_host,
-    limits::{MAX_DETAIL_BYTES, MAX_SSH_KEY_BYTES},
-    machine::{self, MAX_SNAPSHOTS, Power, Snapshot, SnapshotAction},
+    limits::MAX_DETAIL_BYTES,
+    machine::{self, Power, Snapshot, SnapshotAction},
     orders::{Accept, Bid, Offer, Spec},
     ports::{MAX_PUBLISHED, PortAction, PublishedPort},
     rule::Rule,
     signature::Signed,
     text,
+    trade_error::{MAX_CONSOLE_LINES, MAX_SNAPSHOTS},
     usage::{SignedUsage, UsageReceipt},
 };
 
-/// Most lines of a console in an answer: 64 of 512 bytes are half of what an answer may have.
-const MAX_CONSOLE_LINES: usize = 64;
-/// Longest login name, in bytes (useradd's limit).
-const MAX_USER_BYTES: usize = 32;
+pub use crate::access::Access;
+pub use crate::trade_error::TradeError;
 
 /// A request to the other side of a trade.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -321,81 +319,6 @@ pub enum AccessState {
         /// Why, for people.
         reason: String,
     },
-}
-
-/// How to reach a machine by ssh.
-#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct Access {
-    /// Login name.
-    pub user: String,
-    /// Host name or address.
-    pub host: String,
-    /// TCP port.
-    pub port: u16,
-    /// The machine's public host key, `ssh-ed25519 AAAA…`: type and key, no comment.
-    pub host_key: String,
-}
-
-impl Access {
-    /// Checks that the fields can stand in an ssh command line and a known_hosts file.
-    ///
-    /// # Errors
-    /// The first field that cannot.
-    pub fn check(&self) -> Result<(), TradeError> {
-        let checks = [
-            ("user", is_word(&self.user, MAX_USER_BYTES, b"_-")),
-            ("host", is_host(&self.host)),
-            ("port", self.port != 0),
-            ("host_key", is_key(&self.host_key)),
-        ];
-        checks
-            .into_iter()
-            .try_for_each(|(field, valid)| if valid { Ok(()) } else { Err(TradeError::Field(field)) })
-    }
-}
-
-fn is_word(text: &str, max: usize, also: &[u8]) -> bool {
-    let plain = |b: u8| b.is_ascii_alphanumeric() || also.contains(&b);
-    !text.is_empty() && text.len() <= max && !text.starts_with('-') && text.bytes().all(plain)
-}
-
-/// Whether a text is type and key, or type and certificate, as OpenSSH writes them.
-fn is_key(text: &str) -> bool {
-    text.split(' ').count() == 2 && text.split(' ').all(|field| is_word(field, MAX_SSH_KEY_BYTES, b"-@.+/="))
-}
-
-/// What is wrong with a trade answer from the other side.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum TradeError {
-    /// A field of [`Access`] is not usable.
-    #[error(
-        "access with an unusable {0}: the provider's adapter must send a plain user, host, port and public key"
-    )]
-    Field(&'static str),
-    /// A text is too long, or has characters that change how others are shown.
-    #[error(
-        "a text of more than {MAX_DETAIL_BYTES} bytes, or with control or invisible characters: the sender must \
-         clean it"
-    )]
-    Text,
-    /// More console lines than an answer may have.
-    #[error("{0} console lines, more than {MAX_CONSOLE_LINES}: the sender must cut them")]
-    Lines(usize),
-    /// A snapshot's name is unusable.
-    #[error(
-        "a snapshot's name has 1 to 32 of a-z 0-9 - _ . and begins with a letter, for example before-upgrade"
-    )]
-    SnapshotName,
-    /// More snapshots than an answer may name.
-    #[error("{0} snapshots, more than {MAX_SNAPSHOTS}")]
-    Snapshots(usize),
-    /// More published ports than an answer may name.
-    #[error("{0} published ports, more than {MAX_PUBLISHED}")]
-    Ports(usize),
-    /// A code that this version does not know.
-    #[error("unknown decline code: update the node")]
-    UnknownCode,
 }
 
 impl TradeResponse {

@@ -4,7 +4,7 @@ use alloy::sol_types::SolInterface;
 
 use crate::{
     Application::ApplicationErrors, Governance::GovernanceErrors, Treasury::TreasuryErrors,
-    revert::MarketRevert,
+    revert_reason::MarketRevert,
 };
 
 /// `None` for data that none of the contracts can have produced.

@@ -11,11 +11,13 @@ mod convert;
 mod enums;
 mod infra_revert;
 mod revert;
+mod revert_reason;
 mod second_revert;
 mod sol;
 
 pub use enums::{UnknownVariant, end_reason, lease_state};
-pub use revert::{MarketRevert, decode_revert};
+pub use revert::decode_revert;
+pub use revert_reason::MarketRevert;
 pub use sol::infra;
 pub use sol::{
     Access, CloudToken, Credentials, IAccess, ILedger, IMarket, IMigrations, IValidators, Ledger, Market,

@@ -1,27 +1,18 @@
 //! The bytes of a revert, as the name of the failing rule and one line for people.
 
-use alloy::primitives::U256;
-use alloy::primitives::utils::format_ether;
-use alloy::sol_types::{Panic, Revert, SolError, SolInterface};
+use alloy::{
+    primitives::{U256, utils::format_ether},
+    sol_types::{Panic, Revert, SolError, SolInterface},
+};
 use sublet_market::text::clean;
 
 use crate::{
     Access::AccessErrors, CloudToken::CloudTokenErrors, Market::MarketErrors, Sla::SlaErrors,
-    Validators::ValidatorsErrors, infra_revert, lease_state, second_revert,
+    Validators::ValidatorsErrors, infra_revert, lease_state, revert_reason::MarketRevert, second_revert,
 };
 
 /// Longest reason of a contract that is shown, in characters: whoever answers for the chain chooses it.
 const MAX_REASON_CHARS: usize = 300;
-
-/// Why a contract refused a call.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{name}: {text}")]
-pub struct MarketRevert {
-    /// The error's name in `IMarket.sol` (or in the token), stable.
-    pub name: &'static str,
-    /// One line with the values.
-    pub text: String,
-}
 
 /// Decodes revert data of the Market, of the token behind it, of the companions that refuse things, and Solidity's own `Error`
 /// and `Panic`. `None` for data that none of them can have produced, and for an empty revert.

@@ -4,7 +4,7 @@ use alloy::sol_types::SolInterface;
 
 use crate::{
     Application2::Application2Errors, Treasury2::Treasury2Errors, Validators2::Validators2Errors,
-    revert::MarketRevert,
+    revert_reason::MarketRevert,
 };
 
 /// `None` for data that none of the contracts can have produced.

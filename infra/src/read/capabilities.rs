@@ -6,10 +6,7 @@ use sublet_market::{
 };
 
 use super::{fields::Fields, values::Values};
-use crate::{
-    model::{Instances, MOST_INSTANCES},
-    yaml::{Node, Place},
-};
+use crate::{error::Place, instances::Instances, model::MOST_INSTANCES, yaml::Node};
 
 /// A machine that says nothing of its size.
 pub(crate) const DEFAULT_UNIT: Resources =

@@ -3,8 +3,9 @@
 
 use crate::{
     DocumentError,
+    error::Place,
     findings::Findings,
-    yaml::{Node, Place, Style, Value},
+    yaml::{Node, Style, Value},
 };
 
 /// Longer keys are no typos.

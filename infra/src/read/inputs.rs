@@ -9,12 +9,10 @@ use super::{
 };
 use crate::{
     DocumentError,
+    expression::InputValues,
     findings::Findings,
     yaml::{self, Node, Value},
 };
-
-/// The value of each declared input. One that is at fault has none, and its error is what using it gives.
-pub(crate) type InputValues = BTreeMap<String, Result<Node, DocumentError>>;
 
 pub(crate) fn read(findings: &Findings, declared: Option<&Node>, given: &Inputs) -> InputValues {
     let mut values = BTreeMap::new();

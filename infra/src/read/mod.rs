@@ -14,19 +14,21 @@ pub(crate) mod values;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-pub(crate) use self::capabilities::{DEFAULT_UNIT, properties_of, read_size};
 use self::{
     constraints::Kind,
     fields::{Fields, each},
 };
 use crate::{
     DocumentError, Extras, Text,
+    budget::Budget,
     expression::Scope,
     findings::{Findings, first},
-    model::{Budget, Group, MOST_GROUPS, Template},
+    model::{Group, MOST_GROUPS, Template},
     text::{Attribute, Piece},
     yaml::{self, Node, Value},
 };
+
+pub(crate) use self::capabilities::{DEFAULT_UNIT, properties_of, read_size};
 
 /// Values for the inputs of a document, by name; a text each, or a list in YAML or JSON.
 pub type Inputs = BTreeMap<String, String>;

@@ -13,10 +13,11 @@ use super::{
 };
 use crate::{
     DocumentError,
+    error::Place,
     expression::Scope,
     findings::Findings,
     model::{Group, Prefer, Template},
-    yaml::{Node, Place, Value},
+    yaml::{Node, Value},
 };
 
 const KNOWN: &str = "sublet.policies.Placement, AntiAffinity, Scaling, Update, Saving, Migration and Budget";

@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 use super::{Specification, WorkerGroup};
 use crate::{
     Budget, Template,
-    model::{Group, Instances, MAX_NAME_BYTES, MOST_GROUPS, MOST_INSTANCES, Prefer, Restart},
+    instances::Instances,
+    model::{Group, MAX_NAME_BYTES, MOST_GROUPS, MOST_INSTANCES, Prefer, Restart},
 };
 
 /// What machines on the market may cost: documents on chain say nothing of that.

@@ -8,15 +8,18 @@
 mod manifest;
 mod wire;
 
-use bincode::config;
-use bincode::enc::write::Writer;
-use bincode::error::{DecodeError, EncodeError};
+use bincode::{
+    config,
+    enc::write::Writer,
+    error::{DecodeError, EncodeError},
+};
 
 use crate::{
     manifest::{Manifest, ManifestError},
     message::OrderMessage,
     signature::SignatureError,
-    trade::{TradeError, TradeRequest, TradeResponse},
+    trade::{TradeRequest, TradeResponse},
+    trade_error::TradeError,
     traits::TraitError,
 };
 

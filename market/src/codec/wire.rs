@@ -6,6 +6,7 @@ use bincode::{Decode, Encode};
 
 use super::CodecError;
 use crate::{
+    access,
     call::{self, SignedCall},
     machine::{self, SnapshotAction},
     manifest,
@@ -65,7 +66,7 @@ wire_struct!(Accept => orders::Accept {
 });
 wire_struct!(MarketCall => call::MarketCall { from: Account, data: Vec<u8>, valid_until: u64, salt: u64 });
 wire_struct!(Decline => trade::Decline { code: String, detail: String });
-wire_struct!(Access => trade::Access { user: String, host: String, port: u16, host_key: String });
+wire_struct!(Access => access::Access { user: String, host: String, port: u16, host_key: String });
 
 #[derive(Encode, Decode)]
 pub(super) struct Manifest {

@@ -6,39 +6,19 @@ use alloy::{
     rpc::types::{Filter, Log},
     sol_types::{SolEvent as _, SolEventInterface as _},
 };
-use alloy_primitives::{Address, B256, U256};
+use alloy_primitives::{Address, B256};
 use serde::{Deserialize, Serialize};
-use sublet_contracts::{
-    Access::{self, AccessEvents},
-    IAccess,
-};
+use sublet_contracts::Access::{self, AccessEvents};
 use sublet_market::Roles;
 
-use super::{client::Chain, deployment::Deployment, error::ChainError, history::wrong};
+use super::{client::Chain, deployment::Deployment, error::ChainError};
+use crate::{
+    error::unreadable_log,
+    grant::{Grant, Holding},
+};
 
 /// Its name in `deployment.json`.
 const NAME: &str = "access";
-
-/// What an account may do on a lease, and for how long.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Grant {
-    /// What it may do.
-    pub roles: Roles,
-    /// Last second in which it holds, chain time; 0 for as long as the lease lasts.
-    pub until: u64,
-    /// The token of which whoever uses it must have some.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub holding: Option<Holding>,
-}
-
-/// So much of a token.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Holding {
-    /// Its contract.
-    pub token: Address,
-    /// In its own smallest unit.
-    pub at_least: U256,
-}
 
 /// What has happened to the roles on a lease.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -57,14 +37,6 @@ pub struct GrantLog {
     pub timestamp: u64,
     /// The transaction.
     pub tx: B256,
-}
-
-impl Grant {
-    pub(crate) fn to_solidity(self) -> IAccess::Grant {
-        let Self { roles, until, holding } = self;
-        let (token, at_least) = holding.map(|one| (one.token, one.at_least)).unwrap_or_default();
-        IAccess::Grant { roles: roles.bits(), until, token, atLeast: at_least }
-    }
 }
 
 impl Deployment {
@@ -183,7 +155,8 @@ impl Chain {
     async fn members(&self, filters: &[Filter]) -> Result<BTreeSet<(Address, Address)>, ChainError> {
         let mut members = BTreeSet::new();
         for log in self.all(filters).await? {
-            let set = Access::MemberSet::decode_log(&log.inner).map_err(|error| wrong(error.to_string()))?;
+            let set = Access::MemberSet::decode_log(&log.inner)
+                .map_err(|error| unreadable_log(error.to_string()))?;
             let key = (set.organisation, set.member);
             if set.isMember {
                 members.insert(key);
@@ -203,7 +176,7 @@ impl Chain {
                     AccessEvents::Revoked(e) => (e.lease, e.account, e.by, None),
                     _ => continue,
                 },
-                Err(error) => return Err(wrong(error.to_string())),
+                Err(error) => return Err(unreadable_log(error.to_string())),
             };
             let (block, tx, timestamp) = self.place(&log).await?;
             grants.push(GrantLog { lease, account, grant, by, block, timestamp, tx });

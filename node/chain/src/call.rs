@@ -6,13 +6,14 @@ use serde::{Deserialize, Serialize};
 use sublet_contracts::{Access, CloudToken, Ledger, Market};
 use sublet_market::{Accept, Bid, MarketEvent, Migration, OrderSignature, Signed, SignedCall, Token};
 
-use super::{
-    access::Grant, credentials, deployment::Deployment, error::ChainError, infra, migrations,
-    trust::TrustCall, version::Version,
+use super::{deployment::Deployment, error::ChainError, version::Version};
+use crate::{
+    calldata::{self, signature_bytes},
+    event,
+    grant::Grant,
+    receipt::Receipt,
+    trust_call::TrustCall,
 };
-
-/// The name of the Ledger among the contracts beside the Market.
-pub(crate) const LEDGER: &str = "ledger";
 
 /// One transaction to the token or the Market. Amounts are base units: of what goes into the Market or moves between
 /// wallets, whole coins of the token move.
@@ -244,7 +245,7 @@ impl Call {
             Self::SetMember { .. } => "setMember",
             Self::CreateCouncil { .. } => "createCouncil",
             Self::Agree { .. } => "agree",
-            Self::Infra { data, .. } => infra::name_of(data),
+            Self::Infra { data, .. } => calldata::name_of(data),
             Self::Trust(call) | Self::Trust2(call) => call.name(),
             Self::For { .. } => "callFor",
         }
@@ -311,11 +312,13 @@ impl Call {
             Self::ProviderClose { id } => Market::providerCloseCall { id: *id }.abi_encode(),
             Self::Finish { id } => Market::finishCall { id: *id }.abi_encode(),
             Self::FlushBurn => Market::flushBurnCall {}.abi_encode(),
-            Self::PublishStatusList { list } => credentials::encode(list),
+            Self::PublishStatusList { list } => calldata::publish_status_list(list),
             Self::Anchor { root, count } => Ledger::anchorCall { root: *root, count: *count }.abi_encode(),
-            Self::RecordMove { migration, signatures } => migrations::encode(migration, signatures, None),
+            Self::RecordMove { migration, signatures } => {
+                calldata::record_migration(migration, signatures, None)
+            }
             Self::ActivateAndRecord { migration, signatures, activation } => {
-                migrations::encode(migration, signatures, Some(activation))
+                calldata::record_migration(migration, signatures, Some(activation))
             }
             Self::Grant { lease, account, grant } => {
                 Access::grantCall { lease: *lease, account: *account, terms: grant.to_solidity() }
@@ -341,11 +344,6 @@ impl Call {
             Self::For { call } => call_for(call),
         }
     }
-}
-
-/// A signature as the contracts take it.
-pub(crate) fn signature_bytes(signature: &OrderSignature) -> Bytes {
-    Bytes::copy_from_slice(signature.as_bytes())
 }
 
 fn call_for(SignedCall { call, signature }: &SignedCall) -> Vec<u8> {
@@ -395,4 +393,29 @@ pub struct TxReport {
     pub fee_wei: u128,
     /// What the Market said, in order.
     pub events: Vec<MarketEvent>,
+}
+
+impl Version {
+    /// A transaction to the contracts of this version.
+    #[must_use]
+    pub fn call(self, call: TrustCall) -> Call {
+        match self {
+            Self::First => Call::Trust(call),
+            Self::Second => Call::Trust2(call),
+        }
+    }
+}
+
+/// What a receipt says, with the Market's events.
+pub(crate) fn report(call: &str, receipt: &Receipt, market: Address) -> Result<TxReport, ChainError> {
+    let logs = receipt.inner.logs().iter().filter(|log| log.address() == market);
+    let events: Vec<_> = logs.map(event::decode).collect::<Result<_, _>>()?;
+    Ok(TxReport {
+        call: call.to_owned(),
+        hash: receipt.transaction_hash,
+        block: receipt.block_number.unwrap_or_default(),
+        gas_used: receipt.gas_used,
+        fee_wei: receipt.fee_wei(),
+        events: events.into_iter().flatten().collect(),
+    })
 }

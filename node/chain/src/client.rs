@@ -11,19 +11,16 @@ use tokio::sync::watch;
 use super::{
     cache::Cache,
     call::{Call, TxReport},
-    consistency::LastReceipt,
     deployment::Deployment,
     error::ChainError,
-    event,
-    history::Reach,
     lease::{self, Balances, LeaseView},
-    receipt::Receipt,
     rpc::{Head, Rpc},
     sender::{Journal, SendOptions, Sender, TxRequest, Unwritten},
     time::{ChainTime, HeadClock, SeenHead},
     verify::verify,
     watcher::Tempo,
 };
+use crate::{call::report, history_cut::Reach, last_receipt::LastReceipt};
 
 /// How the chain is talked to.
 #[derive(Debug, Clone)]
@@ -324,18 +321,4 @@ impl ChainTime for Chain {
     fn now(&self) -> u64 {
         Self::now(self)
     }
-}
-
-/// What a receipt says, with the Market's events.
-pub(crate) fn report(call: &str, receipt: &Receipt, market: Address) -> Result<TxReport, ChainError> {
-    let logs = receipt.inner.logs().iter().filter(|log| log.address() == market);
-    let events: Vec<_> = logs.map(event::decode).collect::<Result<_, _>>()?;
-    Ok(TxReport {
-        call: call.to_owned(),
-        hash: receipt.transaction_hash,
-        block: receipt.block_number.unwrap_or_default(),
-        gas_used: receipt.gas_used,
-        fee_wei: receipt.fee_wei(),
-        events: events.into_iter().flatten().collect(),
-    })
 }

@@ -8,12 +8,12 @@ use sublet_base::home::write_atomic;
 
 use super::{
     call::TxReport,
-    client::report,
     error::ChainError,
     rpc::Rpc,
     sender::{Sender, TxRequest},
     verify::{CheckResult, same_code},
 };
+use crate::call::report;
 
 /// Gas for a creation beside its code: the transaction and the constructor's storage.
 const GAS_A_CONTRACT: u64 = 200_000;

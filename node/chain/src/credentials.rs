@@ -1,6 +1,5 @@
 //! What issuers of credentials have revoked: the companion `Credentials`.
 
-use alloy::sol_types::SolCall as _;
 use alloy_primitives::{Address, Bytes};
 use sublet_contracts::Credentials;
 
@@ -8,10 +7,6 @@ use super::{client::Chain, deployment::Deployment, error::ChainError};
 
 /// Its name in `deployment.json`.
 const NAME: &str = "credentials";
-
-pub(crate) fn encode(list: &Bytes) -> Vec<u8> {
-    Credentials::publishCall { list: list.clone() }.abi_encode()
-}
 
 impl Deployment {
     /// The contract that keeps issuers' status lists.

@@ -12,13 +12,16 @@ use sublet_market::{Token, lease::Params, token::is_symbol};
 use super::{
     call::TxReport,
     client::ChainOptions,
-    companions::{deploy_missing, missing_sizes},
     creator::{Created, Creator},
     deployment::Deployment,
     error::ChainError,
-    rpc::{Rpc, clip},
+    rpc::Rpc,
     sender::Sender,
     verify::{code_hashes, verify},
+};
+use crate::{
+    error::clip,
+    extend::{deploy_missing, missing_sizes},
 };
 
 /// What to deploy.

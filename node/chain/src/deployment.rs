@@ -10,7 +10,11 @@ use sublet_market::{
     token::{BOOK_DECIMALS, is_symbol},
 };
 
-use super::{call::LEDGER, error::ChainError, market_v1, rpc::clip};
+use super::{error::ChainError, market_v1};
+use crate::error::clip;
+
+/// The name of the Ledger among the contracts beside the Market.
+pub(crate) const LEDGER: &str = "ledger";
 
 /// The contracts of one market, as `deployment.json` names them.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

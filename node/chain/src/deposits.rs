@@ -9,7 +9,8 @@ use alloy::{
 use alloy_primitives::{Address, B256, U256};
 use sublet_contracts::{CloudToken, Sla};
 
-use super::{client::Chain, error::ChainError, history::wrong};
+use super::{client::Chain, error::ChainError};
+use crate::error::unreadable_log;
 
 /// Leases that one filter names.
 pub(crate) const AT_ONCE: usize = 100;
@@ -62,7 +63,7 @@ impl Chain {
         let mut sum = U256::ZERO;
         for log in logs {
             if log.topic0() == Some(&E::SIGNATURE_HASH) && time.contains(&self.place(log).await?.2) {
-                let event = E::decode_log(&log.inner).map_err(|error| wrong(error.to_string()))?;
+                let event = E::decode_log(&log.inner).map_err(|error| unreadable_log(error.to_string()))?;
                 sum = sum.saturating_add(coins(&event.data));
             }
         }

@@ -1,27 +1,19 @@
 //! Epochs of validators: among whom committees are drawn, and by which random numbers. The first version takes them from the
 //! first block of each epoch, the second from validators' reveals.
 
-use alloy::{providers::Provider as _, rpc::types::Block, sol_types::SolCall as _};
+use alloy::{providers::Provider as _, rpc::types::Block};
 use alloy_primitives::{Address, B256, Bytes, U256, keccak256};
-use serde::{Deserialize, Serialize};
 use sublet_contracts::Validators;
 use sublet_market::sla::EPOCH;
 
-use super::{
-    client::Chain, consistency::outwait_lag, error::ChainError, history::wrong, trust::TrustCall,
-    version::Version,
+use super::{client::Chain, consistency::outwait_lag, error::ChainError, version::Version};
+use crate::{
+    error::unreadable_log,
+    trust_call::{EpochBlock, TrustCall},
 };
 
 /// The second version has no committee of fewer seats.
 pub const LEAST_SEATS: usize = 3;
-
-/// The first block of an epoch, which draws the committees of the next one.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct EpochBlock {
-    epoch: u64,
-    parent: Bytes,
-    header: Bytes,
-}
 
 /// Among whom the committees of an epoch are drawn, and by what.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -30,13 +22,6 @@ pub struct Committees {
     pub seed: B256,
     /// The validators, in their order; none where they are too few for a committee.
     pub row: Vec<Address>,
-}
-
-impl EpochBlock {
-    pub(crate) fn encode(&self) -> Vec<u8> {
-        let Self { epoch, parent, header } = self.clone();
-        Validators::drawCall { epoch: U256::from(epoch), parent, header }.abi_encode()
-    }
 }
 
 impl Chain {
@@ -83,8 +68,10 @@ impl Chain {
         if !self.rpc().view("Validators.seeds", contract, call).await?.is_zero() {
             return Ok(None);
         }
-        let first =
-            self.first_block(epoch).await?.ok_or_else(|| wrong(format!("epoch {epoch} has no block")))?;
+        let first = self
+            .first_block(epoch)
+            .await?
+            .ok_or_else(|| unreadable_log(format!("epoch {epoch} has no block")))?;
         let parent = self.full_block(first.header.number.saturating_sub(1)).await?;
         let (parent, header) = (encoded(&parent)?, encoded(&first)?);
         Ok(Some(TrustCall::Draw(EpochBlock { epoch, parent, header })))
@@ -134,7 +121,7 @@ impl Chain {
         let rpc = self.rpc();
         let ask = || rpc.ask("eth_getBlockByNumber", rpc.provider().get_block_by_number(number.into()));
         let found = outwait_lag(ask, Option::is_some).await?;
-        found.ok_or_else(|| wrong(format!("the endpoint does not have block {number}")))
+        found.ok_or_else(|| unreadable_log(format!("the endpoint does not have block {number}")))
     }
 }
 
@@ -144,7 +131,7 @@ fn encoded(block: &Block) -> Result<Bytes, ChainError> {
     if keccak256(&bytes) == block.header.hash {
         return Ok(bytes.into());
     }
-    Err(wrong(format!(
+    Err(unreadable_log(format!(
         "the header of block {} has fields that this version does not know",
         block.header.number
     )))

@@ -3,6 +3,10 @@
 use std::path::PathBuf;
 
 use alloy_primitives::{Address, B256};
+use sublet_market::text;
+
+/// The most of a server's error text that goes into a message of ours, in characters.
+pub(crate) const MAX_REASON: usize = 300;
 
 /// An error of the chain module. Messages are one line and end with the remedy.
 #[derive(Debug, Clone, thiserror::Error)]
@@ -395,4 +399,14 @@ impl ChainError {
             _ => None,
         }
     }
+}
+
+pub(crate) fn unreadable_log(reason: String) -> ChainError {
+    ChainError::Decode { what: "a log", reason }
+}
+
+/// The first line of a foreign text, cut to a bearable length and fit for a terminal.
+pub(crate) fn clip(text: &str) -> String {
+    let line = text.lines().next().unwrap_or_default().chars();
+    text::clean(&line.take(MAX_REASON).collect::<String>())
 }

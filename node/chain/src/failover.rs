@@ -11,8 +11,6 @@
 use std::time::{Duration, Instant};
 
 use alloy::{eips::BlockNumberOrTag, providers::Provider as _};
-use parking_lot::{Mutex, MutexGuard};
-use sublet_base::wall;
 use tracing::{debug, info};
 
 use super::{
@@ -30,38 +28,6 @@ const MOST_SECONDS_APART: u64 = 30;
 const MOST_BLOCKS_BEHIND: u64 = 2;
 /// Seconds that a head may be ahead of the expected time on one endpoint's word: what clocks of hosts are wrong by.
 const MOST_AHEAD: u64 = 120;
-
-/// What endpoints have agreed on.
-#[derive(Debug)]
-pub(super) struct Agreement {
-    started: Instant,
-    /// The chain's time that most of them told, and when.
-    time: Mutex<Option<(u64, Instant)>>,
-}
-
-impl Default for Agreement {
-    fn default() -> Self {
-        Self { started: Instant::now(), time: Mutex::default() }
-    }
-}
-
-impl Agreement {
-    fn time(&self) -> MutexGuard<'_, Option<(u64, Instant)>> {
-        self.time.lock()
-    }
-
-    /// What the chain's time should be: the one that was agreed on, carried on by the monotonic clock, or the wall
-    /// clock's. The later one, as the first stands still while the host sleeps, and the second may be set wrong.
-    fn expected(&self) -> u64 {
-        let agreed = self.time().map_or(0, |(time, at)| time.saturating_add(at.elapsed().as_secs()));
-        agreed.max(wall::unix_seconds())
-    }
-
-    /// How long no two endpoints have agreed.
-    pub(super) fn age(&self) -> Duration {
-        self.time().map_or(self.started, |(_, at)| at).elapsed()
-    }
-}
 
 impl Rpc {
     /// Whether there is a choice.

@@ -9,10 +9,10 @@ use alloy::{
     transports::RpcError,
 };
 use alloy_primitives::Address;
-
 use sublet_market::MarketEvent;
 
-use super::{ChainError, TxReport, client, event, rpc, sender};
+use super::{ChainError, TxReport, event, sender};
+use crate::{call, error};
 
 /// A log of the Market.
 ///
@@ -27,7 +27,7 @@ pub fn decode_event(log: &Log) -> Result<Option<MarketEvent>, ChainError> {
 /// # Errors
 /// A log that no Market of ours can have written.
 pub fn read_receipt(receipt: &TransactionReceipt, market: Address) -> Result<TxReport, ChainError> {
-    client::report("settle", &receipt.clone().into(), market)
+    call::report("settle", &receipt.clone().into(), market)
 }
 
 /// The contract's error in an error of the RPC, by name and in words.
@@ -37,5 +37,5 @@ pub fn refusal(payload: ErrorPayload) -> Option<(String, String)> {
 
 /// A foreign text as it goes into messages of ours.
 pub fn clip(text: &str) -> String {
-    rpc::clip(text)
+    error::clip(text)
 }

@@ -8,7 +8,6 @@ use alloy::{
     sol_types::SolEvent as _,
 };
 use alloy_primitives::{Address, B256};
-use parking_lot::Mutex;
 use serde::Serialize;
 use sublet_contracts::{CloudToken, Ledger, Market};
 use sublet_market::{LoggedEvent, MarketEvent};
@@ -20,6 +19,7 @@ use super::{
     lease::LeaseView,
     scan::{EVERYTHING, Enough},
 };
+use crate::error::unreadable_log;
 
 /// Nobody reads more; a wallet with more transfers is an exchange's.
 const MOST: usize = 10_000;
@@ -56,20 +56,6 @@ pub struct LeaseHistory {
     pub events: Vec<LoggedEvent>,
 }
 
-/// Reports histories that were cut short.
-#[derive(Debug)]
-pub(crate) struct Reach {
-    /// The block of the last cut, and when that was.
-    last: Mutex<Option<(u64, Instant)>>,
-    warn: fn(&ChainError),
-}
-
-impl Reach {
-    pub(crate) fn new(warn: fn(&ChainError)) -> Self {
-        Self { last: Mutex::default(), warn }
-    }
-}
-
 impl Chain {
     /// Says how far back a history reaches, if one that was read lately is incomplete.
     #[must_use]
@@ -90,8 +76,8 @@ impl Chain {
         let mut transfers = Vec::new();
         for log in self.past(&[given, got]).await? {
             let (block, tx, timestamp) = self.place(&log).await?;
-            let moved =
-                CloudToken::Transfer::decode_log(&log.inner).map_err(|error| wrong(error.to_string()))?;
+            let moved = CloudToken::Transfer::decode_log(&log.inner)
+                .map_err(|error| unreadable_log(error.to_string()))?;
             let amount = self.deployment().unit().base_units(moved.value.saturating_to());
             transfers.push(Transfer { block, timestamp, tx, from: moved.from, to: moved.to, amount });
         }
@@ -152,7 +138,7 @@ impl Chain {
         if events.contains(&settlement.event) {
             return Ok(events);
         }
-        Err(wrong(format!("the settlement {} is missing", settlement.tx)))
+        Err(unreadable_log(format!("the settlement {} is missing", settlement.tx)))
     }
 
     /// Leases with all that has happened to them, in the order of their ids.
@@ -227,7 +213,7 @@ impl Chain {
     /// Block, transaction and time of a log.
     pub(crate) async fn place(&self, log: &Log) -> Result<(u64, B256, u64), ChainError> {
         let (Some(block), Some(tx)) = (log.block_number, log.transaction_hash) else {
-            return Err(wrong("it is of no mined transaction".into()));
+            return Err(unreadable_log("it is of no mined transaction".into()));
         };
         let timestamp = match log.block_timestamp {
             Some(timestamp) => timestamp,
@@ -235,8 +221,4 @@ impl Chain {
         };
         Ok((block, tx, timestamp))
     }
-}
-
-pub(crate) fn wrong(reason: String) -> ChainError {
-    ChainError::Decode { what: "a log", reason }
 }

@@ -4,7 +4,8 @@ use alloy::{providers::Provider as _, sol_types::SolValue as _};
 use alloy_primitives::{Address, B256, Bytes, keccak256};
 use sublet_contracts::{Application as Contract, Application2, IApplication};
 
-use super::{Application, ChainError, TxReport, Version, history::wrong};
+use super::{Application, ChainError, TxReport, Version};
+use crate::error::unreadable_log;
 
 impl Application {
     /// Says which workers are up in an epoch.
@@ -69,7 +70,7 @@ impl Application {
         }
         let found = self.ask(Application2::announcedCall {}).await?;
         let settings = IApplication::Settings::abi_decode(&found.settings_.abi_encode());
-        let settings = settings.map_err(|error| wrong(error.to_string()))?;
+        let settings = settings.map_err(|error| unreadable_log(error.to_string()))?;
         Ok((found.dueAt > 0).then_some((settings, found.dueAt)))
     }
 

@@ -7,9 +7,7 @@ use alloy::{
 use alloy_primitives::{Address, B256, Bytes, U256, keccak256};
 use serde::{Deserialize, Serialize};
 use sublet_contracts::{
-    Application as Contract, Application::ApplicationCalls, Application2::Application2Calls, CloudToken,
-    Governance, Governance::GovernanceCalls, IApplication, Infra, Infra::InfraCalls, Treasury::TreasuryCalls,
-    infra::Artifact as SolArtifact,
+    Application as Contract, CloudToken, Governance, IApplication, Infra, infra::Artifact as SolArtifact,
 };
 use sublet_infra::{
     allot::{Groups, Member, Worker, allot, allot_seats},
@@ -17,7 +15,8 @@ use sublet_infra::{
 };
 use sublet_market::Token;
 
-use super::{Call, Chain, ChainError, TxReport, Version, history::wrong};
+use super::{Call, Chain, ChainError, TxReport, Version};
+use crate::error::unreadable_log;
 
 /// What cannot be read while an epoch ends.
 const HOSTS: &str = "the hosts of an epoch";
@@ -80,18 +79,6 @@ pub struct Proposal {
     pub voting: (u64, u64),
 }
 
-/// The contract's name of a function.
-pub(crate) fn name_of(data: &[u8]) -> &'static str {
-    let Some(selector) = data.first_chunk::<4>() else { return "call" };
-    ApplicationCalls::name_by_selector(*selector)
-        .or_else(|| Application2Calls::name_by_selector(*selector))
-        .or_else(|| GovernanceCalls::name_by_selector(*selector))
-        .or_else(|| TreasuryCalls::name_by_selector(*selector))
-        .or_else(|| InfraCalls::name_by_selector(*selector))
-        .or_else(|| (*selector == CloudToken::approveCall::SELECTOR).then_some("approve"))
-        .unwrap_or("call")
-}
-
 impl Chain {
     /// All applications of this network, the oldest first.
     ///
@@ -130,7 +117,8 @@ impl Chain {
         let receipt = self.rpc().recent_receipt(tx).await?;
         let logs = receipt.iter().flat_map(|receipt| receipt.inner.logs());
         let made = logs.filter_map(|log| Infra::Created::decode_log(&log.inner).ok()).next();
-        let made = made.ok_or_else(|| wrong(format!("the transaction {tx} has made no application")))?;
+        let made =
+            made.ok_or_else(|| unreadable_log(format!("the transaction {tx} has made no application")))?;
         self.application(made.application).await
     }
 
@@ -281,7 +269,8 @@ impl Application {
             // The description as bytes: it need not be UTF-8, and the proposal is known by the hash of just these.
             type Said = (U256, Address, Vec<Address>, Vec<U256>, Vec<Bytes>, Vec<Bytes>, U256, U256, Bytes);
             let (id, proposer, targets, values, _, calls, start, end, description) =
-                Said::abi_decode_params(&log.data().data).map_err(|error| wrong(error.to_string()))?;
+                Said::abi_decode_params(&log.data().data)
+                    .map_err(|error| unreadable_log(error.to_string()))?;
             let voting = (start.saturating_to(), end.saturating_to());
             Ok(Proposal { id, proposer, targets, values, calls, description, voting })
         };

@@ -4,22 +4,13 @@
 //! calls have the same ABI. This module holds what differs (constants, the lease view, four events, the bytecode) and
 //! converts it to the current types.
 
-use alloy::{
-    rpc::types::Log,
-    sol_types::{SolEvent as _, SolValue as _},
-};
-use alloy_primitives::{Address, Bytes, U256, hex};
+use alloy::{rpc::types::Log, sol_types::SolEvent as _};
+use alloy_primitives::{Address, U256};
 use sublet_contracts::{
     IMarket,
     Market::{self, MarketEvents},
 };
 use sublet_market::{EndReason, MarketEvent, lease::Params};
-
-use super::{deployment::Deployment, error::ChainError};
-
-/// Creation bytecode, from `contracts/abi/` of that commit.
-const MARKET_CODE: &str = include_str!("market_v1/Market.hex");
-const TOKEN_CODE: &str = include_str!("market_v1/CloudToken.hex");
 
 /// `LeaseClaimed` and `LeaseEnded` have the same signature in both versions; version 1 does not index the provider.
 const TOPICS_WITHOUT_PROVIDER: usize = 2;
@@ -68,24 +59,6 @@ pub fn bond_to_buyer(event: &MarketEvent, bond: u128) -> u128 {
         } => bond,
         _ => 0,
     }
-}
-
-/// The Market's creation code with the deployment's constructor arguments.
-pub(crate) fn market_creation(deployment: &Deployment) -> Result<Bytes, ChainError> {
-    let Params { fee_bps, hold, notice, half_life_days, .. } = deployment.params;
-    let params = abi::Params { feeBps: fee_bps, hold, notice, halfLifeDays: half_life_days };
-    let arguments = (deployment.token, params, deployment.salt).abi_encode_params();
-    Ok([bytecode(MARKET_CODE)?, arguments].concat().into())
-}
-
-/// The creation code of the CloudToken that was deployed with it. A current Market may trade in that token.
-pub(crate) fn token_creation() -> Result<Bytes, ChainError> {
-    bytecode(TOKEN_CODE).map(Bytes::from)
-}
-
-fn bytecode(text: &str) -> Result<Vec<u8>, ChainError> {
-    hex::decode(text.trim())
-        .map_err(|error| ChainError::Decode { what: "embedded bytecode", reason: error.to_string() })
 }
 
 pub(crate) fn params(params: &abi::Params) -> Params {

@@ -4,23 +4,15 @@ use alloy::{
     consensus::Transaction as _,
     providers::Provider as _,
     rpc::types::{Filter, Log},
-    sol_types::{SolCall as _, SolEvent as _, SolInterface as _, SolStruct as _, eip712_domain},
+    sol_types::{SolEvent as _, SolInterface as _, SolStruct as _, eip712_domain},
 };
 use alloy_primitives::{Address, B256, Bytes};
 use serde::Serialize;
-use sublet_contracts::{
-    IMigrations,
-    Migrations::{self, MigrationsCalls},
-};
+use sublet_contracts::Migrations::{self, MigrationsCalls};
 use sublet_market::{Migration, OrderSignature};
 
-use super::{
-    call::{Call, signature_bytes},
-    client::Chain,
-    deployment::Deployment,
-    error::ChainError,
-    history::wrong,
-};
+use super::{call::Call, client::Chain, deployment::Deployment, error::ChainError};
+use crate::{calldata::solidity_migration, error::unreadable_log};
 
 /// Its name in `deployment.json`.
 const NAME: &str = "migrations";
@@ -43,21 +35,6 @@ pub struct Moved {
     pub tx: B256,
 }
 
-/// The call that records a move: with the activation of its new lease, if that is signed too.
-pub(crate) fn encode(
-    migration: &Migration,
-    signatures: &[OrderSignature; 2],
-    activation: Option<&OrderSignature>,
-) -> Vec<u8> {
-    let (m, [giver, taker]) = (solidity(migration), signatures.each_ref().map(signature_bytes));
-    match activation {
-        None => Migrations::recordCall::new((m, giver, taker)).abi_encode(),
-        Some(signed) => {
-            Migrations::activateAndRecordCall::new((m, giver, taker, signature_bytes(signed))).abi_encode()
-        }
-    }
-}
-
 /// What was signed of the record `told`, and the signatures, by the input of its transaction.
 fn signed_in(input: &[u8], told: &Migration) -> Result<(Migration, [Bytes; 2]), ChainError> {
     let (signed, said, signatures) = match MigrationsCalls::abi_decode(input) {
@@ -65,35 +42,12 @@ fn signed_in(input: &[u8], told: &Migration) -> Result<(Migration, [Bytes; 2]), 
         Ok(MigrationsCalls::activateAndRecord(call)) => {
             (Migration { started_at: 0, ..*told }, call.m, [call.giverSignature, call.takerSignature])
         }
-        _ => return Err(wrong("its transaction records no move by itself".to_owned())),
+        _ => return Err(unreadable_log("its transaction records no move by itself".to_owned())),
     };
-    if said != solidity(&signed) {
-        return Err(wrong("its transaction says something else".to_owned()));
+    if said != solidity_migration(&signed) {
+        return Err(unreadable_log("its transaction says something else".to_owned()));
     }
     Ok((signed, signatures))
-}
-
-fn solidity(migration: &Migration) -> IMigrations::Migration {
-    let &Migration {
-        machine,
-        from_lease,
-        to_lease,
-        constraints,
-        stopped_at,
-        started_at,
-        performance,
-        charge,
-    } = migration;
-    IMigrations::Migration {
-        machine,
-        fromLease: from_lease,
-        toLease: to_lease,
-        constraints,
-        stoppedAt: stopped_at,
-        startedAt: started_at,
-        performance,
-        charge,
-    }
 }
 
 impl Deployment {
@@ -108,7 +62,7 @@ impl Deployment {
             chain_id: self.chain_id,
             verifying_contract: self.companion(NAME)?,
         };
-        Ok(solidity(migration).eip712_signing_hash(&domain))
+        Ok(solidity_migration(migration).eip712_signing_hash(&domain))
     }
 
     pub(crate) fn migrations(&self) -> Result<Address, ChainError> {
@@ -147,7 +101,9 @@ impl Chain {
 
     async fn moved(&self, log: &Log) -> Result<Moved, ChainError> {
         let (block, tx, timestamp) = self.place(log).await?;
-        let event = Migrations::Moved::decode_log(&log.inner).map_err(|error| wrong(error.to_string()))?.data;
+        let event = Migrations::Moved::decode_log(&log.inner)
+            .map_err(|error| unreadable_log(error.to_string()))?
+            .data;
         let migration = Migration {
             machine: event.machine,
             from_lease: event.fromLease,
@@ -169,14 +125,14 @@ impl Chain {
         let rpc = self.rpc();
         let found =
             rpc.ask("eth_getTransactionByHash", rpc.provider().get_transaction_by_hash(moved.tx)).await?;
-        let found = found.ok_or_else(|| wrong("its transaction is not there".to_owned()))?;
+        let found = found.ok_or_else(|| unreadable_log("its transaction is not there".to_owned()))?;
         let (signed, [giver, taker]) = signed_in(found.input(), &moved.migration)?;
         let digest = self.deployment().migration_digest(&signed)?;
         let signer = |signature: &Bytes| {
             let signature = OrderSignature::try_from(&signature[..]);
             signature
                 .and_then(|signature| signature.recover(digest))
-                .map_err(|error| wrong(error.to_string()))
+                .map_err(|error| unreadable_log(error.to_string()))
         };
         Ok([signer(&giver)?, signer(&taker)?])
     }

@@ -6,7 +6,8 @@ use alloy::{rpc::types::Filter, sol_types::SolEvent as _};
 use alloy_primitives::B256;
 use sublet_contracts::Market::LeasePenalized;
 
-use super::{client::Chain, deposits::AT_ONCE, error::ChainError, history::wrong};
+use super::{client::Chain, deposits::AT_ONCE, error::ChainError};
+use crate::error::unreadable_log;
 
 /// One such payment.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -44,8 +45,8 @@ impl Chain {
         for log in self.complete(&filters, first, time.start).await? {
             let (block, tx, at) = self.place(&log).await?;
             if time.contains(&at) {
-                let event =
-                    LeasePenalized::decode_log(&log.inner).map_err(|error| wrong(error.to_string()))?;
+                let event = LeasePenalized::decode_log(&log.inner)
+                    .map_err(|error| unreadable_log(error.to_string()))?;
                 let amount = event.amount.saturating_to();
                 found.push(Penalty {
                     lease: event.id,

@@ -24,16 +24,10 @@ use alloy::{
 use alloy_primitives::{Address, B256, Bytes};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
-use sublet_market::text;
 use tokio::sync::OnceCell;
 
-use super::{
-    consistency::LastReceipt, error::ChainError, failover::Agreement, logs::SpanLimit, throttle::Throttle,
-    transport,
-};
-
-/// The most of a server's error text that goes into a message of ours, in characters.
-const MAX_REASON: usize = 300;
+use super::{error::ChainError, throttle::Throttle, transport};
+use crate::{agreement::Agreement, error::clip, last_receipt::LastReceipt, span_limit::SpanLimit};
 
 /// A block, as far as the node needs it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -332,15 +326,10 @@ fn transport_cause(kind: &TransportErrorKind) -> String {
     root_cause(kind)
 }
 
-/// The first line of a foreign text, cut to a bearable length and fit for a terminal.
-pub(crate) fn clip(text: &str) -> String {
-    let line = text.lines().next().unwrap_or_default().chars();
-    text::clean(&line.take(MAX_REASON).collect::<String>())
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::error::MAX_REASON;
 
     #[test]
     fn labels_keep_no_secret() {

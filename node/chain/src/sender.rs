@@ -31,13 +31,11 @@ use sublet_keys::WalletSigner;
 use tokio::sync::Mutex;
 use tracing::{debug, warn};
 
+use super::{error::ChainError, receipt::Receipt, rpc::Rpc};
+use crate::error::clip;
+
 pub(crate) use self::flight::Unwritten;
 pub use self::flight::{Fees, Flight, Journal};
-use super::{
-    error::ChainError,
-    receipt::Receipt,
-    rpc::{Rpc, clip},
-};
 
 /// The name of a revert that carries no error of ours.
 const UNKNOWN: &str = "unknown";

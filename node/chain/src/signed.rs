@@ -7,7 +7,8 @@ use alloy_primitives::B256;
 use sublet_contracts::Market;
 use sublet_market::MarketCall;
 
-use super::{Call, Chain, ChainError, TxReport, client::report};
+use super::{Call, Chain, ChainError, TxReport};
+use crate::call::report;
 
 /// How long a receipt is looked for that another node has seen, and the pause in between.
 const LIMIT: Duration = Duration::from_secs(10);

@@ -19,12 +19,12 @@ use sublet_contracts::{CloudToken, Market};
 use sublet_market::lease::Params;
 
 use super::{
-    companions,
     deployment::{CodeHashes, Deployment},
     error::ChainError,
     market_v1,
     rpc::{Refusal, Rpc},
 };
+use crate::{companions::COMPANIONS, market_v1_code};
 
 /// One comparison of what should be with what is.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
@@ -201,13 +201,13 @@ async fn code(rpc: &Rpc, deployment: &Deployment) -> Result<Vec<Check>, ChainErr
     }
     let creation = market_creation(deployment)?;
     checks.push(compare(rpc, "the Market's code by this binary", market, creation, seen.market).await?);
-    checks.extend(companions::checks(rpc, deployment).await?);
+    checks.extend(self::checks(rpc, deployment).await?);
     Ok(checks)
 }
 
 fn market_creation(deployment: &Deployment) -> Result<Bytes, ChainError> {
     if deployment.is_market_v1() {
-        return market_v1::market_creation(deployment);
+        return market_v1_code::market_creation(deployment);
     }
     let arguments = Market::constructorCall {
         token_: deployment.token,
@@ -224,7 +224,7 @@ async fn token_code(rpc: &Rpc, token: Address, seen: B256) -> Result<Check, Chai
     if current.verdict != CheckResult::Differs {
         return Ok(current);
     }
-    let first = compare(rpc, what, token, market_v1::token_creation()?, seen).await?;
+    let first = compare(rpc, what, token, market_v1_code::token_creation()?, seen).await?;
     Ok(if first.holds() { first } else { current })
 }
 
@@ -311,4 +311,16 @@ fn describe(params: &Params) -> String {
         "fee {} bps, hold {} s, notice {} s, half-life {} days, a reject costs {} bps",
         params.fee_bps, params.hold, params.notice, params.half_life_days, params.reject_bps
     )
+}
+
+/// Compares the code of those that a deployment names with what this binary would deploy.
+pub(crate) async fn checks(rpc: &Rpc, deployment: &Deployment) -> Result<Vec<Check>, ChainError> {
+    let mut checks = Vec::new();
+    for companion in COMPANIONS {
+        if let Some(address) = deployment.companions.get(companion.name) {
+            let creation = companion.creation(deployment);
+            checks.push(same_code(rpc, companion.compared, *address, creation).await?);
+        }
+    }
+    Ok(checks)
 }

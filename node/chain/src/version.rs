@@ -2,7 +2,7 @@
 
 use alloy_primitives::Address;
 
-use super::{call::Call, deployment::Deployment, error::ChainError, trust::TrustCall};
+use super::{deployment::Deployment, error::ChainError};
 
 /// A version of `Validators`, `Sla`, `Treasury` and `Infra`, which belong together.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -39,15 +39,6 @@ impl Version {
         match self {
             Self::First => 1,
             Self::Second => 2,
-        }
-    }
-
-    /// A transaction to the contracts of this version.
-    #[must_use]
-    pub fn call(self, call: TrustCall) -> Call {
-        match self {
-            Self::First => Call::Trust(call),
-            Self::Second => Call::Trust2(call),
         }
     }
 }

@@ -16,6 +16,7 @@
 //! poll's second look. A new block then takes three requests, and a poll without one takes one.
 
 mod config;
+mod control;
 mod heads;
 mod tempo;
 

@@ -16,6 +16,7 @@ mod notify;
 mod orchestrator;
 mod overflow;
 mod overrides;
+mod problem;
 mod provider;
 mod routers;
 mod settings;

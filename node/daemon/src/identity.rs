@@ -13,7 +13,7 @@ use sublet_base::home::Home;
 use sublet_chain::Deployment;
 use sublet_p2p::node_key;
 
-use crate::{config::Config, node::NodeError};
+use crate::{config::Config, error::NodeError};
 
 /// Hexadecimal digits of the market in the name below: with all of them the kernel would find it too long.
 const MARKET_DIGITS: usize = 16;

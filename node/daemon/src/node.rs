@@ -1,16 +1,13 @@
 //! A running node: opens the home, connects to the chain and the peers, starts the engines and the API, and
 //! stops all of it in order.
 
-use std::{net::SocketAddr, sync::Arc, time::Duration};
+use std::{sync::Arc, time::Duration};
 
-use alloy_primitives::B256;
-use sublet_adapter::{AdapterError, Owner, backend::Backend};
-use sublet_base::home::{Home, HomeError};
-use sublet_chain::{
-    self as chain, Chain, ChainError, ChainOptions, Cursor, Deployment, SendOptions, WatchConfig,
-};
+use sublet_adapter::{Owner, backend::Backend};
+use sublet_base::home::Home;
+use sublet_chain::{self as chain, Chain, Cursor, WatchConfig};
 use sublet_engine::{
-    Core, EngineError, anchors,
+    Core, anchors,
     buyer::Buyer,
     counters::Counters,
     deployments::Deployments,
@@ -22,75 +19,31 @@ use sublet_engine::{
 };
 use sublet_keys::WalletSigner;
 use sublet_market::Book;
-use sublet_p2p::{self as p2p, Inbound, P2p, P2pConfig, P2pError, SharedBook};
+use sublet_p2p::{self as p2p, Inbound, P2p, P2pConfig, SharedBook};
 use sublet_store::{Store, StoreError};
-use tokio::{net::TcpListener, sync::mpsc, task::JoinSet};
+use tokio::{sync::mpsc, task::JoinSet};
 use tokio_util::sync::CancellationToken;
 
 use crate::{
     alarms, backend,
-    config::{Config, ConfigError, OrchestratorConfig},
-    http::{self as api, ApiState, Doors, ServeError, listener, visitors::Visitors, waiting::Memory},
-    identity,
-    ingress::{self, IngressError},
-    integrity::{self, IntegrityError},
-    metrics::{self, Metrics, disk::Places},
-    notify::{self, Channels, NotifyError},
+    config::{Config, OrchestratorConfig},
+    http::ApiState,
+    identity, ingress, integrity,
+    listeners::Listeners,
+    metrics::Metrics,
+    notify::{self, Channels},
     precautions,
     waiting::Dark,
 };
+
+pub use crate::connect::connect_chain;
+pub use crate::error::NodeError;
 
 /// How long the tasks of a stopping node may take to end.
 const STOP_LIMIT: Duration = Duration::from_secs(20);
 /// How long a command may have the store.
 const READ_WITHIN: Duration = Duration::from_secs(2);
 const READ_POLL: Duration = Duration::from_millis(50);
-const WEI_PER_GWEI: u128 = 1_000_000_000;
-
-/// What can keep a node from running.
-#[derive(Debug, thiserror::Error)]
-#[allow(missing_docs)] // Each variant is the error of the part it names.
-pub enum NodeError {
-    #[error(transparent)]
-    Home(#[from] HomeError),
-    #[error(transparent)]
-    Config(#[from] ConfigError),
-    #[error(transparent)]
-    Store(#[from] StoreError),
-    #[error(transparent)]
-    Chain(#[from] ChainError),
-    #[error(transparent)]
-    P2p(#[from] P2pError),
-    #[error(transparent)]
-    P2pTask(#[from] p2p::HandleError),
-    #[error(transparent)]
-    Adapter(#[from] AdapterError),
-    #[error(transparent)]
-    Engine(#[from] EngineError),
-    #[error(transparent)]
-    Api(#[from] ServeError),
-    #[error(transparent)]
-    Notify(#[from] NotifyError),
-    #[error(transparent)]
-    Ingress(#[from] IngressError),
-    #[error(transparent)]
-    Integrity(#[from] IntegrityError),
-    #[error(transparent)]
-    MetricsListener(#[from] metrics::http::BindError),
-    #[error(transparent)]
-    Metrics(#[from] prometheus::Error),
-    /// A copied home.
-    #[error(
-        "another node with the same identity (node key {node}) runs on this host, so one of the two homes is a copy: stop \
-         that node first, or give this one a home of its own with `sublet init`"
-    )]
-    Twin { node: B256 },
-    #[error("cannot make sure that no second node has this identity: {0}")]
-    Claim(std::io::Error),
-    /// A task ended that should not have: the reason is in the log.
-    #[error("the node stopped because a part of it failed: the reason is in the log above")]
-    Failed,
-}
 
 /// What a started node says of itself.
 #[derive(Debug, Clone, serde::Serialize)]
@@ -197,97 +150,6 @@ async fn supervise(mut tasks: JoinSet<()>, stop: &CancellationToken) {
     if tokio::time::timeout(STOP_LIMIT, all_down).await.is_err() {
         tracing::warn!("some tasks did not end in time");
     }
-}
-
-/// Where others ask over HTTP.
-pub(crate) struct Listeners {
-    api: Doors,
-    metrics: Option<Arc<TcpListener>>,
-}
-
-impl Listeners {
-    async fn bind(config: &Config) -> Result<Self, NodeError> {
-        let api = Doors::open(&config.api).await?;
-        let metrics = match &config.metrics {
-            Some(section) => Some(Arc::new(metrics::http::bind(section.listen).await?)),
-            None => None,
-        };
-        Ok(Self { api, metrics })
-    }
-
-    /// Answers by `tasks` until `stop`, and says where the API is.
-    fn serve(
-        self,
-        state: ApiState,
-        config: &Config,
-        metrics: Arc<Metrics>,
-        tasks: &mut JoinSet<()>,
-        stop: &CancellationToken,
-    ) -> Result<SocketAddr, NodeError> {
-        let hypervisor = config.provider.as_ref().and_then(|provider| provider.hypervisor.as_ref());
-        let places = Places {
-            store: state.home.store(),
-            home: state.home.path().into(),
-            machines: hypervisor.map(|hypervisor| hypervisor.state_dir.clone()),
-        };
-        let (of_api, of_metrics) = visitors(config, &metrics);
-        let (core, provider) = (Arc::clone(&state.core), state.provider.clone());
-        let token = state.home.metrics_token()?;
-        let open = metrics::http::routes(metrics, core, provider, places, &token, config.chain.poll);
-        if let Some(listener) = self.metrics {
-            tasks.spawn(listener::serve(listener, open.clone(), of_metrics, stop.clone()));
-        }
-        let (address, server) = api::serve(self.api, state, open, of_api, stop.clone())?;
-        tasks.spawn(server);
-        Ok(address)
-    }
-
-    /// Answers what can be answered without the chain, until `stop`.
-    pub(crate) fn serve_without_chain(
-        &self,
-        memory: Memory,
-        config: &Config,
-        metrics: &Metrics,
-        stop: &CancellationToken,
-    ) -> Result<JoinSet<()>, NodeError> {
-        let (of_api, of_metrics) = visitors(config, metrics);
-        let open = metrics::http::routes_without_chain(memory.problem.clone());
-        let mut tasks = JoinSet::new();
-        if let Some(listener) = &self.metrics {
-            tasks.spawn(listener::serve(Arc::clone(listener), open.clone(), of_metrics, stop.clone()));
-        }
-        let (_, server) = api::waiting::serve(self.api.clone(), memory, open, of_api, stop.clone())?;
-        tasks.spawn(server);
-        Ok(tasks)
-    }
-}
-
-/// Who may ask the API, and who the metrics.
-fn visitors(config: &Config, metrics: &Metrics) -> (Visitors, Visitors) {
-    let hosts = config.metrics.as_ref().map_or_else(Vec::new, |section| section.hosts.clone());
-    let of = |listener| Visitors::new(&hosts, metrics.requests_of(listener));
-    (of("api"), of("metrics"))
-}
-
-/// The chain as the configuration names it. `options` supplies what the configuration does not, such as the journal.
-///
-/// # Errors
-/// What keeps the deployment file from being read, and [`Chain::connect_with`].
-pub async fn connect_chain(
-    home: &Home,
-    config: &Config,
-    wallet: WalletSigner,
-    options: ChainOptions,
-) -> Result<Chain, ChainError> {
-    let deployment = Deployment::read(&config.chain.deployment)?;
-    let send = SendOptions {
-        max_fee_per_gas: u128::from(config.chain.max_fee_gwei) * WEI_PER_GWEI,
-        max_tip_per_gas: u128::from(config.chain.max_tip_gwei) * WEI_PER_GWEI,
-        ..SendOptions::default()
-    };
-    let native_price = config.chain.native_price;
-    let options = ChainOptions { send, native_price, cache: Some(home.cache()), ..options };
-    Box::pin(Chain::connect_with(&config.chain.rpc_urls(), deployment, wallet, options)).await
 }
 
 /// Store, chain and peers.

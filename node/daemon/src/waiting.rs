@@ -14,10 +14,8 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use crate::{
-    config::Config,
-    http::waiting::Memory,
+    config::Config, connect::connect_chain, error::NodeError, http::waiting::Memory, listeners::Listeners,
     metrics::Metrics,
-    node::{Listeners, NodeError, connect_chain},
 };
 
 /// How long a chain that did not answer is left alone.

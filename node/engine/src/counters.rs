@@ -6,12 +6,14 @@
 use std::collections::BTreeMap;
 
 use alloy_primitives::Address;
-use prometheus::{Counter, IntCounter, IntCounterVec, IntGauge, IntGaugeVec, Opts, Registry};
+use prometheus::{Counter, IntCounter, IntCounterVec, IntGauge, Registry};
 use sublet_chain::{ChainError, LeaseView, TxReport};
 use sublet_market::{Decline, DeclineCode, EndReason, MarketEvent, amount::BASE_UNITS_PER_CTK};
 use sublet_runtime::JobEnd;
 
 use crate::{meters::MachineMeters, streams::TunnelCounters};
+
+pub use crate::register::Register;
 
 /// The calls that a node sends by itself or on its operator's word, by their names in the contract.
 const CALLS: [&str; 12] = [
@@ -265,56 +267,6 @@ fn transaction_result(sent: &Result<TxReport, ChainError>) -> &'static str {
         Err(ChainError::GasMoney { .. }) => "gas_money",
         Err(ChainError::FeeTooHigh { .. } | ChainError::FeeAboveStake { .. }) => "gas_price",
         Err(_) => "error",
-    }
-}
-
-/// Makes metrics and registers them.
-#[derive(Clone, Copy)]
-pub struct Register<'a>(pub &'a Registry);
-
-impl Register<'_> {
-    /// Registers a metric.
-    ///
-    /// # Errors
-    /// Another one has its name, which is a bug; so for all below.
-    pub fn register<C: prometheus::core::Collector + Clone + 'static>(
-        &self,
-        metric: C,
-    ) -> prometheus::Result<C> {
-        self.0.register(Box::new(metric.clone()))?;
-        Ok(metric)
-    }
-
-    /// A counter.
-    ///
-    /// # Errors
-    /// See [`Register::register`].
-    pub fn counter(&self, name: &str, help: &str) -> prometheus::Result<IntCounter> {
-        self.register(IntCounter::new(name, help)?)
-    }
-
-    /// A family of counters.
-    ///
-    /// # Errors
-    /// See [`Register::register`].
-    pub fn counters(&self, name: &str, help: &str, labels: &[&str]) -> prometheus::Result<IntCounterVec> {
-        self.register(IntCounterVec::new(Opts::new(name, help), labels)?)
-    }
-
-    /// A gauge of whole numbers.
-    ///
-    /// # Errors
-    /// See [`Register::register`].
-    pub fn gauge(&self, name: &str, help: &str) -> prometheus::Result<IntGauge> {
-        self.register(IntGauge::new(name, help)?)
-    }
-
-    /// A family of gauges of whole numbers.
-    ///
-    /// # Errors
-    /// See [`Register::register`].
-    pub fn gauges(&self, name: &str, help: &str, labels: &[&str]) -> prometheus::Result<IntGaugeVec> {
-        self.register(IntGaugeVec::new(Opts::new(name, help), labels)?)
     }
 }
 

@@ -28,6 +28,7 @@ use super::{
     provider::Provider,
     sla, strangers, twin,
 };
+use crate::move_requests;
 
 /// Batches out of peers' books that may be in work at once, each of 512 orders at most: more than the network has under
 /// way.
@@ -60,12 +61,7 @@ async fn take_in(
 ) {
     let lanes = Lanes::default();
     loop {
-        let message = tokio::select! {
-            biased;
-            () = stop.cancelled() => return,
-            message = inbound.recv() => message,
-        };
-        match message {
+        match stop.run_until_cancelled(inbound.recv()).await.flatten() {
             None => return,
             // No room: dropping the verdict means "ignore", dropping the reply tells the peer to try again.
             Some(Inbound::Order(order)) => {
@@ -109,7 +105,8 @@ async fn take_in(
                 lanes.begun.spawn(node, &stop, async move {
                     let Some(request) = moves::request_on(&mut stream).await else { return };
                     moving.spawn(node, &going, async move {
-                        Box::pin(moves::take(&buyer, provider.as_deref(), node, request, stream)).await;
+                        Box::pin(move_requests::take(&buyer, provider.as_deref(), node, request, stream))
+                            .await;
                     });
                 });
             }

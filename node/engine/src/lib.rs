@@ -38,12 +38,14 @@ pub mod issuers;
 mod local_ssh;
 pub mod market_view;
 mod meters;
+mod move_requests;
 mod moves;
 pub mod orchestrator;
 pub mod pace;
 pub mod partners;
 pub mod prices;
 pub mod provider;
+mod register;
 mod reservations;
 #[cfg(test)]
 pub(crate) mod samples;

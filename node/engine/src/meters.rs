@@ -8,7 +8,7 @@ use parking_lot::Mutex;
 use prometheus::{Counter, IntCounter, IntGauge, Registry};
 use sublet_market::Usage;
 
-use crate::counters::Register;
+use crate::register::Register;
 
 /// Counters over all leases.
 pub(crate) struct MachineMeters {

@@ -17,11 +17,7 @@ use tokio::{
     time::timeout,
 };
 
-use crate::{
-    Core, EngineError,
-    buyer::{Buyer, Evacuation},
-    provider::Provider,
-};
+use crate::{Core, EngineError};
 
 /// For the first message of a stream: whoever opens one has something to say.
 const BEGIN_LIMIT: Duration = Duration::from_secs(5);
@@ -61,59 +57,6 @@ pub(crate) async fn read_message<T: DeserializeOwned>(
 /// What a peer asks for on a stream that it has opened, if it says so at once.
 pub(crate) async fn request_on(stream: &mut TunnelStream) -> Option<Request> {
     timeout(BEGIN_LIMIT, read_message(stream)).await.ok()?.ok()
-}
-
-/// Answers what the peer `node` asks for because a machine moves.
-pub(crate) async fn take(
-    buyer: &Buyer,
-    provider: Option<&Provider>,
-    node: B256,
-    request: Request,
-    mut stream: TunnelStream,
-) {
-    let request = match request {
-        Request::Move(request) => request,
-        Request::Inquiry(inquiry) => return take_inquiry(buyer, provider, node, inquiry, stream).await,
-    };
-    let answer = match (request, provider) {
-        (MoveRequest::Evacuate { lease }, _) => Box::pin(buyer.evacuate(node, lease, Evacuation::Move)).await,
-        (MoveRequest::Replace { lease }, _) => {
-            Box::pin(buyer.evacuate(node, lease, Evacuation::Replace)).await
-        }
-        (request, Some(provider)) => return provider.take_migration(node, request, stream).await,
-        (_, None) => MoveAnswer::Refused("this node runs no machines".to_owned()),
-    };
-    answer_with(&mut stream, &answer).await;
-}
-
-async fn take_inquiry(
-    buyer: &Buyer,
-    provider: Option<&Provider>,
-    node: B256,
-    inquiry: Inquiry,
-    mut stream: TunnelStream,
-) {
-    let as_buyer = match &inquiry {
-        Inquiry::Maintenance(notice) => Some(buyer.take_notice(node, notice)),
-        Inquiry::StopNotice { lease } => buyer.stop_notice(*lease).ok().flatten().map(Reply::Stopped),
-        _ => None,
-    };
-    match (as_buyer, provider) {
-        (Some(reply), _) => answer_with(&mut stream, &reply).await,
-        (None, Some(provider)) => provider.take_inquiry(node, inquiry, stream).await,
-        (None, None) => {
-            answer_with(&mut stream, &Reply::Refused("this node runs no machines".to_owned())).await
-        }
-    }
-}
-
-/// Says an answer behind which nothing follows. Who does not hear it asks again.
-pub(crate) async fn answer_with(stream: &mut TunnelStream, answer: &(impl Serialize + Sync)) {
-    let said = async {
-        write_message(stream, answer).await?;
-        stream.shutdown().await
-    };
-    let _ = timeout(ANSWER_LIMIT, said).await;
 }
 
 /// Whether the node `buyer` has signed an order.

@@ -12,10 +12,8 @@ use tokio::{
     time::timeout,
 };
 
-use super::{
-    counted::{Counted, Way},
-    counters::Register,
-};
+use super::counted::{Counted, Way};
+use crate::register::Register;
 
 /// What of a stream is in this node's own hands at a time, each way. Beside it there are the windows of the connection.
 pub const BUFFER_BYTES: usize = 64 * 1_024;

@@ -9,10 +9,7 @@ use std::{
 use alloy_primitives::keccak256;
 use libp2p::{
     PeerId, allow_block_list, connection_limits,
-    gossipsub::{
-        self, IdentTopic, IdentityTransform, MessageAuthenticity, MessageId, TopicHash,
-        WhitelistSubscriptionFilter,
-    },
+    gossipsub::{self, IdentTopic, MessageAuthenticity, MessageId, TopicHash, WhitelistSubscriptionFilter},
     identify,
     identity::Keypair,
     kad::{self, store::MemoryStore},
@@ -36,6 +33,7 @@ use super::{
     tunnel,
     validation::CHECK_LIMIT,
 };
+use crate::inspect::Gossip;
 
 /// Gossipsub's heart beat.
 const HEARTBEAT: Duration = Duration::from_secs(1);
@@ -95,9 +93,6 @@ const KAD_QUERY_LIMIT: Duration = Duration::from_secs(10);
 
 /// How often the routing table is refreshed.
 const KAD_REFRESH: Duration = Duration::from_secs(120);
-
-/// Gossipsub that only knows the topics we follow.
-pub(super) type Gossip = gossipsub::Behaviour<IdentityTransform, WhitelistSubscriptionFilter>;
 
 /// All protocols of a node.
 #[derive(NetworkBehaviour)]

@@ -2,20 +2,12 @@
 //! peer sends them; what is read is written again, so that a target can compare. Not part of the node's
 //! interface.
 
-use std::{
-    io,
-    pin::Pin,
-    sync::Arc,
-    task::{Context, Poll},
-    time::Instant,
-};
+use std::{io, sync::Arc, time::Instant};
 
 use alloy_primitives::{Address, B256};
-use futures::{AsyncRead, executor::block_on};
-use libp2p::{Multiaddr, PeerId, StreamProtocol, core::ConnectedPoint, request_response::Codec};
+use libp2p::{Multiaddr, PeerId, core::ConnectedPoint};
 use sublet_market::{Domain, Shard, codec};
 
-pub use super::sync::fuzzing::{answer, conversation, converse, sync_request, sync_response};
 use super::{
     NoOrders, address,
     attestations::AttestationCodec,
@@ -25,55 +17,9 @@ use super::{
     trade::TradeCodec,
     validation::{OrderChecker, Outcome},
 };
+use crate::round_trip::{request_again, response_again};
 
-/// A stream that delivers at most `step` bytes at a time and then ends.
-pub(super) struct Trickle<'a> {
-    rest: &'a [u8],
-    step: usize,
-}
-
-impl<'a> Trickle<'a> {
-    pub(super) fn new(wire: &'a [u8], step: usize) -> Self {
-        Self { rest: wire, step: step.max(1) }
-    }
-}
-
-impl AsyncRead for Trickle<'_> {
-    fn poll_read(mut self: Pin<&mut Self>, _: &mut Context<'_>, buf: &mut [u8]) -> Poll<io::Result<usize>> {
-        let (now, later) = self.rest.split_at(self.step.min(buf.len()).min(self.rest.len()));
-        buf[..now.len()].copy_from_slice(now);
-        self.rest = later;
-        Poll::Ready(Ok(now.len()))
-    }
-}
-
-/// Reads a request as `codec` does and writes it again.
-pub(super) fn request_again<C>(codec: &mut C, wire: &[u8], step: usize) -> io::Result<Vec<u8>>
-where
-    C: Codec<Protocol = StreamProtocol>,
-{
-    let protocol = StreamProtocol::new("/fuzz");
-    block_on(async {
-        let request = codec.read_request(&protocol, &mut Trickle::new(wire, step)).await?;
-        let mut again = Vec::new();
-        codec.write_request(&protocol, &mut again, request).await?;
-        Ok(again)
-    })
-}
-
-/// Reads an answer as `codec` does and writes it again.
-pub(super) fn response_again<C>(codec: &mut C, wire: &[u8], step: usize) -> io::Result<Vec<u8>>
-where
-    C: Codec<Protocol = StreamProtocol>,
-{
-    let protocol = StreamProtocol::new("/fuzz");
-    block_on(async {
-        let response = codec.read_response(&protocol, &mut Trickle::new(wire, step)).await?;
-        let mut again = Vec::new();
-        codec.write_response(&protocol, &mut again, response).await?;
-        Ok(again)
-    })
-}
+pub use super::sync::fuzzing::{answer, conversation, converse, sync_request, sync_response};
 
 /// A request of `/sublet/trade/1` from the wire, `step` bytes at a time.
 ///

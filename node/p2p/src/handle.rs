@@ -21,9 +21,10 @@ use super::{
     node_key, peer_id,
     question::Question,
     sync,
-    tunnel::{self, Purpose, TunnelStream},
+    tunnel::{self, Purpose},
     validation::OrderChecker,
 };
+use crate::tunnel_stream::TunnelStream;
 
 /// The task answers in microseconds; after this long something is very wrong.
 const COMMAND_LIMIT: Duration = Duration::from_secs(10);

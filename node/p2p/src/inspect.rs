@@ -10,6 +10,7 @@ use std::{
 use libp2p::{
     Multiaddr, PeerId,
     core::{ConnectedPoint, Endpoint, transport::PortUse},
+    gossipsub::{self, IdentityTransform, WhitelistSubscriptionFilter},
     identify, kad,
     swarm::{
         ConnectionDenied, ConnectionId, FromSwarm, NetworkBehaviour, THandler, THandlerInEvent,
@@ -17,10 +18,7 @@ use libp2p::{
     },
 };
 
-use super::{
-    address::{self, MAX_ADDRESSES},
-    behaviour::Gossip,
-};
+use super::address::{self, MAX_ADDRESSES};
 
 /// Looks at the messages of one protocol.
 pub(super) trait Inspector<B: NetworkBehaviour>: 'static {
@@ -223,3 +221,6 @@ impl Inspector<Kad> for Vetting {
         }
     }
 }
+
+/// Gossipsub that only knows the topics we follow.
+pub(crate) type Gossip = gossipsub::Behaviour<IdentityTransform, WhitelistSubscriptionFilter>;

@@ -53,6 +53,7 @@ mod rate;
 mod reach;
 mod request_codec;
 mod requests;
+mod round_trip;
 mod sealed;
 mod seen;
 mod shared_book;
@@ -62,6 +63,7 @@ mod task;
 mod trade;
 mod transport;
 mod tunnel;
+mod tunnel_stream;
 mod turns;
 mod validation;
 
@@ -114,7 +116,7 @@ pub use reach::{Choice, Mapping, ReachStatus, Reachable, RelayCounters, RelayLim
 pub use sealed::{HostSeal, Sealed, seal};
 pub use shared_book::SharedBook;
 pub use sync::{NoOrders, Orders, SyncCounters};
-pub use tunnel::TunnelStream;
+pub use tunnel_stream::TunnelStream;
 
 /// Commands that wait for the task; each is done in microseconds.
 const COMMAND_QUEUE_LEN: usize = 256;

@@ -11,8 +11,6 @@
 
 use std::{
     collections::{HashMap, VecDeque},
-    fmt, io,
-    pin::Pin,
     sync::{
         Arc,
         atomic::{AtomicBool, Ordering},
@@ -31,11 +29,8 @@ use libp2p::{
         handler::{ConnectionEvent, DialUpgradeError, FullyNegotiatedInbound, FullyNegotiatedOutbound},
     },
 };
-use tokio::{
-    io::{AsyncRead, AsyncWrite, ReadBuf},
-    sync::{mpsc, oneshot},
-};
-use tokio_util::compat::{Compat, FuturesAsyncReadCompatExt as _};
+use tokio::sync::{mpsc, oneshot};
+use tokio_util::compat::FuturesAsyncReadCompatExt as _;
 
 use super::{
     Inbound, InboundTunnel, RequestError,
@@ -43,54 +38,10 @@ use super::{
     node_key,
     turns::{Turn, Turns},
 };
+use crate::tunnel_stream::TunnelStream;
 
 /// Streams of ours that wait to be opened at a time; each waits for microseconds.
 const MAX_OPENING: usize = 256;
-
-/// A stream between two nodes, which shares their connection fairly with others of its kind.
-pub struct TunnelStream {
-    stream: Compat<Stream>,
-    turn: Turn,
-}
-
-impl fmt::Debug for TunnelStream {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("TunnelStream")
-    }
-}
-
-impl AsyncRead for TunnelStream {
-    fn poll_read(
-        mut self: Pin<&mut Self>,
-        cx: &mut Context<'_>,
-        buf: &mut ReadBuf<'_>,
-    ) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream).poll_read(cx, buf)
-    }
-}
-
-impl AsyncWrite for TunnelStream {
-    fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
-        if !self.turn.has_come() {
-            cx.waker().wake_by_ref();
-            return Poll::Pending;
-        }
-        let written = Pin::new(&mut self.stream).poll_write(cx, buf);
-        self.turn.has_passed(match &written {
-            Poll::Ready(written) => Some(written.as_ref().copied().unwrap_or_default()),
-            Poll::Pending => None,
-        });
-        written
-    }
-
-    fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream).poll_flush(cx)
-    }
-
-    fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream).poll_shutdown(cx)
-    }
-}
 
 /// What became of a stream that was to be opened.
 pub(super) type Opened = Result<TunnelStream, RequestError>;

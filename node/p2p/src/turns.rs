@@ -31,8 +31,6 @@ struct Queue {
     now: u64,
 }
 
-impl Turns {}
-
 /// A stream's place among the others.
 pub(super) struct Turn {
     turns: Arc<Turns>,

@@ -18,6 +18,7 @@ use super::{
     Arrival, DeclineReason, Departure, Downtimes, GivenTicket, Host, Maintenance, NetPlace, OpenPorts, Row,
     Source, Sublease,
 };
+use crate::sublets::is_sublet;
 
 /// What the operator wants to sell. The engine keeps a live, signed offer of it in gossip.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -451,6 +452,14 @@ impl ChainLease {
             MarketEvent::LeaseOpened { buyer_node, provider_node, .. } => Some((buyer_node, provider_node)),
             _ => None,
         }
+    }
+}
+
+impl Promise {
+    /// Whether its machine is leased from another provider.
+    #[must_use]
+    pub fn is_sublet(&self) -> bool {
+        is_sublet(&self.offer.order.traits)
     }
 }
 

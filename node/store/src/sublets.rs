@@ -4,8 +4,6 @@ use alloy_primitives::B256;
 use serde::{Deserialize, Serialize};
 use sublet_market::Traits;
 
-use super::Promise;
-
 /// The trait of offers whose machines their provider leases from another one.
 pub const SUBLET: &str = "sublet=yes";
 
@@ -36,12 +34,4 @@ pub struct Host {
     pub node: B256,
     /// The lease that it has there.
     pub lease: B256,
-}
-
-impl Promise {
-    /// Whether its machine is leased from another provider.
-    #[must_use]
-    pub fn is_sublet(&self) -> bool {
-        is_sublet(&self.offer.order.traits)
-    }
 }

@@ -2,16 +2,20 @@
 
 mod place;
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::path::PathBuf;
-use std::time::Duration;
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    path::PathBuf,
+    time::Duration,
+};
 
+use aws_sdk_ec2::types::LaunchTemplateSpecification;
 use serde::{Deserialize, Serialize};
 use sublet_adapter::{AdapterError, support::duration_text};
 use sublet_market::{Resources, Traits, traits::SPOT};
 
+use crate::selling::Selling;
+
 pub use self::place::Place;
-use crate::{selling::Selling, template::LaunchTemplate};
 
 /// The type of machine when nothing is said: the least that runs every common image, and cheap.
 const DEFAULT_TYPE: &str = "t3.micro";
@@ -346,6 +350,32 @@ fn default_api_timeout() -> Duration {
 
 fn default_retries() -> u32 {
     4
+}
+
+/// `launch_template` in `[provider.aws]`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct LaunchTemplate {
+    /// Its id in the region, `lt-…`.
+    pub id: String,
+    /// The number of the version: what was checked is what machines are started from, and whoever asks twice asks the same.
+    pub version: u32,
+}
+
+impl LaunchTemplate {
+    /// Whether there can be such a template.
+    pub(crate) fn is_plain(&self) -> bool {
+        let is_id = |id: &str| !id.is_empty() && id.bytes().all(|b| b.is_ascii_alphanumeric());
+        self.version > 0 && self.id.strip_prefix("lt-").is_some_and(is_id)
+    }
+
+    /// As a request names it.
+    pub(crate) fn specification(&self) -> LaunchTemplateSpecification {
+        LaunchTemplateSpecification::builder()
+            .launch_template_id(&self.id)
+            .version(self.version.to_string())
+            .build()
+    }
 }
 
 #[cfg(test)]

@@ -1,26 +1,25 @@
 //! The requests to EC2 that the adapter makes, each one named by what it is for.
 
-use std::collections::BTreeMap;
-use std::sync::OnceLock;
+use std::{collections::BTreeMap, sync::OnceLock};
 
 use alloy_primitives::B256;
-use aws_sdk_ec2::Client;
-use aws_sdk_ec2::config::http::HttpResponse;
-use aws_sdk_ec2::error::{ProvideErrorMetadata, SdkError};
-use aws_sdk_ec2::types::{Filter, Image, Instance, InstanceType, InstanceTypeInfo, Tag};
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
+use aws_sdk_ec2::{
+    Client,
+    config::http::HttpResponse,
+    error::{ProvideErrorMetadata, SdkError},
+    types::{Filter, Image, Instance, InstanceType, InstanceTypeInfo, Tag},
+};
+use base64::{Engine as _, engine::general_purpose::STANDARD};
 use sublet_adapter::Owner;
 use tokio::sync::{Mutex, OnceCell};
 
 use crate::{
-    burstable::Baseline,
+    baseline::Baseline,
     client::{self, Clients},
     config::AwsConfig,
     error::{Failure, explain},
     machine::{Machine, sorted},
-    network::Subnet,
-    selling::prices::Memory,
+    selling::rates::Memory,
     tags,
 };
 
@@ -202,4 +201,13 @@ impl Ec2 {
         let what = format!("look up instance types {}", names.join(", "));
         Ok(answer.map_err(|error| self.failure(&what, error))?.instance_types().to_vec())
     }
+}
+
+/// The subnet of the machines.
+#[derive(Debug)]
+pub(crate) struct Subnet {
+    /// `None` for the account's default VPC.
+    pub(crate) vpc: Option<String>,
+    /// Whether instances get a public IPv4 address without asking. Only default subnets are created that way.
+    pub(crate) assigns_ipv4: bool,
 }

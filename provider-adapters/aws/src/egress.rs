@@ -4,20 +4,16 @@
 //! was sold.
 
 use std::time::{Duration, SystemTime};
-use std::{fmt, num::NonZeroU32};
 
-use alloy_primitives::B256;
 use aws_sdk_ec2::primitives::DateTime;
 use sublet_adapter::AdapterError;
-use sublet_market::Traits;
-use tokio::sync::Mutex;
 use tokio::time::{Instant, timeout};
 
-use crate::{region::Region, usage};
+use crate::{
+    region::{Exceeded, Region},
+    usage,
+};
 
-/// The key of the offer's trait.
-const TRAIT: &str = "egress";
-const UNIT: &str = "GiB/day";
 /// EC2 reports to CloudWatch this often, and each query is billed.
 const INTERVAL: Duration = Duration::from_secs(300);
 /// Spot notices are returned by the same call, and must not wait for CloudWatch.
@@ -25,42 +21,6 @@ const MEASURE_WITHIN: Duration = Duration::from_secs(8);
 /// The maximum number of queries in one `GetMetricData`.
 const MAX_QUERIES: usize = 500;
 const DAY_SECONDS: i64 = 86_400;
-
-/// What a machine may send in any 24 hours, in GiB.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Allowance(NonZeroU32);
-
-impl Allowance {
-    /// Reads `2GiB/day` or `2 GiB/day`.
-    pub(crate) fn parse(text: &str) -> Option<Self> {
-        text.strip_suffix(UNIT)?.trim_end().parse().ok().map(Self)
-    }
-
-    pub(crate) fn of_offer(traits: &Traits) -> Option<Self> {
-        traits.value(TRAIT).and_then(Self::parse)
-    }
-
-    pub(crate) fn to_trait(self) -> String {
-        format!("{TRAIT}={self}")
-    }
-
-    pub(crate) fn gib(self) -> u64 {
-        self.0.get().into()
-    }
-}
-
-impl fmt::Display for Allowance {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}{UNIT}", self.0)
-    }
-}
-
-/// Leases above their allowance, each with the reason for giving it up.
-type Exceeded = Vec<(B256, String)>;
-
-/// The last measurement and its time.
-#[derive(Debug, Default)]
-pub(crate) struct Meter(Mutex<Option<(Instant, Exceeded)>>);
 
 impl Region {
     /// A failed measurement ends no lease, and is repeated by the next call.

@@ -12,18 +12,18 @@ use alloy_primitives::B256;
 use aws_sdk_ec2::types::{Filter, IpPermission, IpRange, Ipv6Range, ResourceType, Tag, TagSpecification};
 use sublet_adapter::LeaseOrder;
 
-use crate::{ec2::Ec2, error::Failure, launch::Plan, tags};
+use crate::{
+    ec2::Ec2,
+    error::Failure,
+    launch::Plan,
+    tags::{self, group_name},
+};
 
 /// EC2's codes for what is there already, or not any more.
 const DUPLICATE: &str = "InvalidGroup.Duplicate";
 const SAME_RULE: &str = "InvalidPermission.Duplicate";
 pub(crate) const NOT_THERE: &str = "InvalidGroup.NotFound";
 const IN_USE: &str = "DependencyViolation";
-
-/// What a lease's group is called.
-pub(crate) fn name(lease: B256) -> String {
-    format!("sublet-{}", hex::encode(lease))
-}
 
 impl Ec2 {
     /// Whether each lease gets a group of its own.
@@ -40,7 +40,7 @@ impl Ec2 {
         if !self.has_own_groups() {
             return Ok(self.config.security_group_ids.clone());
         }
-        match self.make_group(name(order.lease), plan.labels.tags(order.cost)).await {
+        match self.make_group(group_name(order.lease), plan.labels.tags(order.cost)).await {
             Err(failure) if failure.has_code(DUPLICATE) => {
                 self.group(order.lease).await?.map(|id| vec![id]).ok_or(failure)
             }
@@ -82,7 +82,7 @@ impl Ec2 {
     }
 
     async fn group(&self, lease: B256) -> Result<Option<String>, Failure> {
-        let named = Filter::builder().name("group-name").values(name(lease)).build();
+        let named = Filter::builder().name("group-name").values(group_name(lease)).build();
         let answer = self.client().await.describe_security_groups().filters(named).send().await;
         let answer = answer.map_err(|error| self.failure("look for a lease's security group", error))?;
         Ok(answer.security_groups().first().and_then(|group| group.group_id()).map(str::to_owned))

@@ -1,23 +1,25 @@
 //! Ordering a new machine: what is asked of EC2, and why asking twice gives one.
 
 use alloy_primitives::{B256, keccak256};
-use aws_sdk_ec2::operation::run_instances::builders::RunInstancesFluentBuilder;
-use aws_sdk_ec2::types::{
-    BlockDeviceMapping, CreditSpecificationRequest, EbsBlockDevice, HttpTokensState, Image,
-    InstanceInterruptionBehavior, InstanceMarketOptionsRequest, InstanceMetadataOptionsRequest,
-    InstanceMetadataTagsState, InstanceType, MarketType, ResourceType, ShutdownBehavior, SpotInstanceType,
-    SpotMarketOptions, Tag, TagSpecification, VolumeType,
+use aws_sdk_ec2::{
+    operation::run_instances::builders::RunInstancesFluentBuilder,
+    types::{
+        BlockDeviceMapping, CreditSpecificationRequest, EbsBlockDevice, HttpTokensState, Image,
+        InstanceInterruptionBehavior, InstanceMarketOptionsRequest, InstanceMetadataOptionsRequest,
+        InstanceMetadataTagsState, InstanceType, MarketType, ResourceType, ShutdownBehavior,
+        SpotInstanceType, SpotMarketOptions, Tag, TagSpecification, VolumeType,
+    },
 };
 use sublet_adapter::{AdapterError, LeaseOrder};
 
 use crate::{
+    allowance::Allowance,
     capacity::Fit,
+    config::LaunchTemplate,
     ec2::Ec2,
-    egress::Allowance,
     error::Failure,
     machine::{Machine, Phase},
     tags::{self, Labels},
-    template::LaunchTemplate,
 };
 
 /// How often a lease's machine may have been ended by others within a day (so long EC2 remembers a token) and is still

@@ -17,8 +17,10 @@
 
 mod adapter;
 mod address;
+mod allowance;
 mod audit;
 mod aws;
+mod baseline;
 mod burstable;
 mod capacity;
 mod check;
@@ -49,8 +51,8 @@ mod userdata;
 
 pub use audit::{Leftover, LeftoverKind};
 pub use aws::Aws;
+pub use config::LaunchTemplate;
 pub use config::{AwsConfig, AwsImage, Place, Ready};
 pub use iam::IamPolicy;
 pub use selling::listing::{Estimate, Listing};
 pub use selling::{Dollars, Policy, Selling};
-pub use template::LaunchTemplate;

@@ -6,9 +6,8 @@ use sublet_adapter::{Instance, InstanceState, Owner};
 use sublet_market::{Access, Resources};
 
 use crate::{
+    allowance::Allowance,
     config::Ready,
-    egress::Allowance,
-    firewall,
     tags::{self, Labels},
 };
 
@@ -157,7 +156,7 @@ fn address_of(instance: &Ec2Instance) -> Option<String> {
 }
 
 fn door_of(instance: &Ec2Instance, lease: B256) -> Option<String> {
-    let name = firewall::name(lease);
+    let name = tags::group_name(lease);
     let own = instance.security_groups().iter().find(|group| group.group_name() == Some(name.as_str()))?;
     own.group_id().map(str::to_owned)
 }

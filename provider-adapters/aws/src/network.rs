@@ -1,19 +1,16 @@
 //! Puts a machine into its subnet with a public address, and checks that the subnet is connected to the internet.
 
-use aws_sdk_ec2::operation::run_instances::builders::RunInstancesFluentBuilder;
-use aws_sdk_ec2::types::{Filter, InstanceNetworkInterfaceSpecification, Route, RouteState, RouteTable};
+use aws_sdk_ec2::{
+    operation::run_instances::builders::RunInstancesFluentBuilder,
+    types::{Filter, InstanceNetworkInterfaceSpecification, Route, RouteState, RouteTable},
+};
 use sublet_adapter::{AdapterError, ErrorKind};
 
-use crate::{config::Ready, ec2::Ec2, error::Failure};
-
-/// The subnet of the machines.
-#[derive(Debug)]
-pub(crate) struct Subnet {
-    /// `None` for the account's default VPC.
-    pub(crate) vpc: Option<String>,
-    /// Whether instances get a public IPv4 address without asking. Only default subnets are created that way.
-    assigns_ipv4: bool,
-}
+use crate::{
+    config::Ready,
+    ec2::{Ec2, Subnet},
+    error::Failure,
+};
 
 impl Ec2 {
     /// Read once, so that a repeated launch is the same request.

@@ -23,7 +23,6 @@ use crate::{
     capacity,
     config::{AwsConfig, Ready},
     ec2::Ec2,
-    egress::Meter,
     error,
     hostkey::Secret,
     launch::Plan,
@@ -384,3 +383,10 @@ fn no_address(id: &str) -> AdapterError {
         "set subnet_id to a subnet that gives machines public IPv4 addresses",
     )
 }
+
+/// Leases above their allowance, each with the reason for giving it up.
+pub(crate) type Exceeded = Vec<(B256, String)>;
+
+/// The last measurement and its time.
+#[derive(Debug, Default)]
+pub(crate) struct Meter(pub(crate) Mutex<Option<(Instant, Exceeded)>>);

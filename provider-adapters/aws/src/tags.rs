@@ -9,7 +9,7 @@ use aws_sdk_ec2::types::{Filter, Tag};
 use sublet_adapter::{AdapterError, LeaseOrder, Owner};
 use sublet_market::{Resources, amount::plain};
 
-use crate::egress::Allowance;
+use crate::allowance::Allowance;
 
 /// Marks everything that was started for a lease.
 pub(crate) const ALLOCATED_BY: (&str, &str) = ("AllocatedBy", "TokenSystem");
@@ -211,6 +211,11 @@ fn read_resources(text: &str) -> Option<Resources> {
         *field = number.parse().ok()?;
     }
     Some(resources)
+}
+
+/// What a lease's group is called.
+pub(crate) fn group_name(lease: B256) -> String {
+    format!("sublet-{}", hex::encode(lease))
 }
 
 #[cfg(test)]

@@ -3,37 +3,10 @@
 //! What the node says itself wins over the template. The rest of a template goes to strangers, so a template that would hand
 //! them something of the provider's, or keep the node from ending machines, is refused at the start.
 
-use aws_sdk_ec2::types::{LaunchTemplateSpecification, ResponseLaunchTemplateData};
-use serde::{Deserialize, Serialize};
+use aws_sdk_ec2::types::ResponseLaunchTemplateData;
 use sublet_adapter::AdapterError;
 
-use crate::ec2::Ec2;
-
-/// `launch_template` in `[provider.aws]`.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct LaunchTemplate {
-    /// Its id in the region, `lt-…`.
-    pub id: String,
-    /// The number of the version: what was checked is what machines are started from, and whoever asks twice asks the same.
-    pub version: u32,
-}
-
-impl LaunchTemplate {
-    /// Whether there can be such a template.
-    pub(crate) fn is_plain(&self) -> bool {
-        let is_id = |id: &str| !id.is_empty() && id.bytes().all(|b| b.is_ascii_alphanumeric());
-        self.version > 0 && self.id.strip_prefix("lt-").is_some_and(is_id)
-    }
-
-    /// As a request names it.
-    pub(crate) fn specification(&self) -> LaunchTemplateSpecification {
-        LaunchTemplateSpecification::builder()
-            .launch_template_id(&self.id)
-            .version(self.version.to_string())
-            .build()
-    }
-}
+use crate::{config::LaunchTemplate, ec2::Ec2};
 
 impl Ec2 {
     /// Whether machines for strangers may be started from the configured template.

@@ -3,16 +3,18 @@
 //! `/dev/kvm` may open while guests hang under it, as in some nested set-ups. So KVM is used only after a guest has booted
 //! under it. That takes seconds, or the whole timeout where it hangs, so the result is cached in the state folder.
 
-use std::fs::{self, OpenOptions};
-use std::io::{self, ErrorKind};
-use std::time::Duration;
+use std::{
+    fs::{self, OpenOptions},
+    io::{self, ErrorKind},
+    time::Duration,
+};
 
 use serde::{Deserialize, Serialize};
 use sublet_adapter::AdapterError;
 
 use crate::{
     config::{Accel, AccelChoice, HypervisorConfig},
-    host, probe,
+    probe, programs,
     state::replace,
 };
 
@@ -136,7 +138,7 @@ fn write_cache(config: &HypervisorConfig, result: &Cached) -> Result<(), Adapter
 
 pub(crate) async fn host_identity(config: &HypervisorConfig) -> Result<String, AdapterError> {
     let kernel = fs::read_to_string("/proc/sys/kernel/osrelease").unwrap_or_default();
-    let qemu = host::version(&config.qemu_binary).await?;
+    let qemu = programs::version(&config.qemu_binary).await?;
     Ok(format!("linux {}, {qemu}", kernel.trim()))
 }
 

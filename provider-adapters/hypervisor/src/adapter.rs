@@ -32,8 +32,9 @@ use crate::{
     gpu, host, image, keeper, limits, own,
     reach::Way,
     shared::{Shared, joined},
+    space::OnTheWay,
     state::{Record, StateDir, Wanted},
-    transfer::{self, OnTheWay},
+    transfer,
 };
 
 /// Runs one QEMU machine per lease on this host.

@@ -1,21 +1,21 @@
 //! QEMU's command line for a machine.
 
-use std::ffi::OsString;
+use std::{ffi::OsString, net::SocketAddrV4};
 
+use alloy_primitives::B256;
 use sublet_market::Resources;
 
 use crate::{
     arch::Arch,
     config::Accel,
-    console::{CONSOLE, CONSOLE_SOCKET},
     egress::Network,
+    folder::{AUTHORIZED_KEYS, CONSOLE, CONSOLE_SOCKET, DISK, HOST_KEY, HOST_NAME, SETUP, VARS},
     image::{Boot, INITRD, Image, KERNEL},
     process::marker,
-    qemu::{AUTHORIZED_KEYS, DISK, HOST_KEY, HOST_NAME, Link, Machine, SETUP},
-    qmp, reach,
+    qmp,
     sandbox::VFIO,
     seed::SEED,
-    snapshots::DRIVE,
+    uplink,
 };
 
 /// The guest's address in QEMU's user-mode network (guest/init).
@@ -27,15 +27,14 @@ const SANDBOX: &str = "on,obsolete=deny,elevateprivileges=deny,spawn=deny,resour
 /// disk. Clouds have it so for their solid-state volumes.
 const REQUEST_BYTES: u32 = 256 << 10;
 
-/// The machine's own copy of its firmware's memory, in its folder.
-pub(crate) const VARS: &str = "uefi-vars.fd";
-
 /// How much translated code of the guest is kept under software emulation, MiB. QEMU's own choice is up to a gigabyte.
 const TRANSLATED_MIB: u32 = 64;
 
 /// What an emulated machine has more of memory, KiB. Where that is a multiple of 64 pages, QEMU 7.2 collects written pages in a
 /// way that misses later writes, and a machine that moves while it runs loses them (docs/design/migration-and-resale.md).
 const ODD_KIB: u64 = 8;
+/// QEMU's name for the tenant's disk.
+pub(crate) const DRIVE: &str = "disk0";
 
 /// All arguments of a lease's machine, whose folder is the working directory.
 pub(crate) fn arguments(machine: &Machine<'_>) -> Vec<OsString> {
@@ -89,8 +88,8 @@ fn network(machine: &Machine<'_>) -> String {
             let forward = |protocol: &str, (inner, port): (u16, u16)| {
                 format!(",hostfwd={protocol}::{inner}-{GUEST}:{port}")
             };
-            let tcp = reach::inner_ports(ports).map(|pair| forward("tcp", pair));
-            let udp = reach::inner_udp_ports(udp_ports).map(|pair| forward("udp", pair));
+            let tcp = uplink::inner_ports(ports).map(|pair| forward("tcp", pair));
+            let udp = uplink::inner_udp_ports(udp_ports).map(|pair| forward("udp", pair));
             format!("user,id=net0,ipv6=off,restrict={restrict}{}", tcp.chain(udp).collect::<String>())
         }
     }
@@ -174,6 +173,41 @@ pub(crate) fn base_arguments(
     arguments.extend(pairs.flat_map(|(option, value)| [option.into(), value.into()]));
     arguments.extend(["-device", "virtio-rng-pci"].map(OsString::from));
     arguments
+}
+
+/// A machine as QEMU sees it.
+#[derive(Debug)]
+pub(crate) struct Machine<'a> {
+    pub(crate) lease: B256,
+    pub(crate) image: &'a Image,
+    pub(crate) arch: Arch,
+    pub(crate) accel: Accel,
+    /// All units together.
+    pub(crate) total: Resources,
+    /// Where its GPUs are.
+    pub(crate) gpus: &'a [String],
+    /// QEMU's device for its video adapter, if it has one.
+    pub(crate) video: Option<&'a str>,
+    /// Whether its memory is made of huge pages.
+    pub(crate) hugepages: bool,
+    /// The host's end of the guest's ssh port.
+    pub(crate) ssh: SocketAddrV4,
+    /// How it is connected.
+    pub(crate) link: Link<'a>,
+    pub(crate) sandbox: bool,
+    /// Whether its folder has a [`SETUP`].
+    pub(crate) has_setup: bool,
+    /// Whether it waits for a machine that comes from another host.
+    pub(crate) arrives: bool,
+}
+
+/// How a machine is connected.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Link<'a> {
+    /// To its host's ssh port alone, by QEMU itself.
+    Host,
+    /// To a network namespace of its own, where these ports of the guest can be reached beside ssh's.
+    Namespace { network: Network, ports: &'a [u16], udp_ports: &'a [u16] },
 }
 
 #[cfg(test)]

@@ -10,10 +10,10 @@ use sublet_market::manifest::{image_id, is_own};
 
 use crate::{
     allot::{self, Parts},
-    capacity, disk,
+    capacity, disk, folder,
     image::Image,
     own::Base,
-    owner, qemu,
+    owner,
     seed::{SEED, seed},
     setup,
     shared::Shared,
@@ -120,14 +120,14 @@ pub(crate) fn guest_files(
     let name = order.manifest.hostname.clone().unwrap_or_else(name);
     if image.cloud_init {
         // The key itself is for the machine's next host.
-        return Ok(vec![(SEED, seed(order, machine, &name, key)?), (qemu::HOST_KEY, key.to_dropbear())]);
+        return Ok(vec![(SEED, seed(order, machine, &name, key)?), (folder::HOST_KEY, key.to_dropbear())]);
     }
     let keys = order.manifest.ssh_authorized_keys.join("\n") + "\n";
-    let setup = setup::for_init(order).map(|script| (qemu::SETUP, script.into_bytes()));
+    let setup = setup::for_init(order).map(|script| (folder::SETUP, script.into_bytes()));
     let files = [
-        (qemu::HOST_KEY, key.to_dropbear()),
-        (qemu::AUTHORIZED_KEYS, keys.into_bytes()),
-        (qemu::HOST_NAME, name.into_bytes()),
+        (folder::HOST_KEY, key.to_dropbear()),
+        (folder::AUTHORIZED_KEYS, keys.into_bytes()),
+        (folder::HOST_NAME, name.into_bytes()),
     ];
     Ok(files.into_iter().chain(setup).collect())
 }

@@ -8,22 +8,24 @@
 //! The rules are those of every machine (egress.rs), and the uplink (uplink.rs) is there all the same: it resolves names, and
 //! the host's ssh port leads through it. Without its end of the bridge a machine reaches nothing.
 
-use std::fs;
-use std::io::{self, Write};
-use std::net::Ipv4Addr;
-use std::path::Path;
-use std::process::Stdio;
-use std::thread;
-use std::time::Duration;
+use std::{
+    fs,
+    io::{self, Write},
+    net::Ipv4Addr,
+    path::Path,
+    process::Stdio,
+    thread,
+    time::Duration,
+};
 
 use serde::{Deserialize, Serialize};
 use sublet_adapter::AdapterError;
 use sublet_base::child;
 
 use crate::{
-    egress::{Subnet, host_addresses},
-    host,
     process::Process,
+    programs,
+    subnet::{Subnet, host_addresses},
 };
 
 /// The machine's end.
@@ -163,7 +165,7 @@ fn is_joined(devices: &str) -> bool {
 /// Has `ip` carry out commands, one on each line.
 fn ip(commands: &str) -> io::Result<()> {
     let mut program = child::command(IP);
-    program.args(["-batch", "-"]).envs(host::path());
+    program.args(["-batch", "-"]).envs(programs::path());
     program.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::piped());
     let mut program = program.spawn()?;
     if let Some(mut stdin) = program.stdin.take() {

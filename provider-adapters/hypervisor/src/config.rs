@@ -1,26 +1,15 @@
 //! The configuration of this host.
 
-use std::fmt;
-use std::net::Ipv4Addr;
-use std::path::PathBuf;
-use std::time::Duration;
+use std::{fmt, net::Ipv4Addr, path::PathBuf, time::Duration};
 
 use serde::{Deserialize, Serialize};
 use sublet_adapter::{
     AdapterError,
     support::{BLOCKED_PORTS, duration_text},
 };
-use sublet_market::{Resources, is_host, machine::MAX_SNAPSHOTS};
+use sublet_market::{Resources, is_host};
 
-use crate::{
-    allot,
-    arch::Arch,
-    bridge::Bridge,
-    egress::{Network, Subnet},
-    gpu::{self, Gpu},
-    host::HostSize,
-    own::BuyersImages,
-};
+use crate::{arch::Arch, bridge::Bridge, egress::Network, gpu::Gpu, images::MOST_DISK_GIB, subnet::Subnet};
 
 /// Settings of the hypervisor adapter: a table of the node's configuration file.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -158,87 +147,6 @@ impl HypervisorConfig {
         }
     }
 
-    /// What can be said about the settings without looking at the host.
-    ///
-    /// # Errors
-    /// [`AdapterError::Configuration`] with the key and a valid example.
-    pub fn validate(&self) -> Result<(), AdapterError> {
-        let wrong = |problem: &str, remedy: &str| Err(AdapterError::configuration(problem, remedy));
-        if self.ssh_bind.is_unspecified() && self.ssh_host.is_none() {
-            return wrong(
-                "ssh_bind is every address, so tenants cannot be told where to connect",
-                "set ssh_host too, for example ssh_host = \"provider.example.org\"",
-            );
-        }
-        if let Some(host) = self.ssh_host.as_ref().filter(|host| !is_host(host)) {
-            return wrong(
-                &format!("ssh_host is {host:?}, which is neither a host name nor an IP address"),
-                "write it without a scheme, brackets or a port, for example ssh_host = \"provider.example.org\"",
-            );
-        }
-        if self.concurrent_boots == 0 {
-            return wrong(
-                "concurrent_boots is 0, so no machine would ever start",
-                "set concurrent_boots = 2",
-            );
-        }
-        if self.boot_timeout.is_zero() {
-            return wrong(
-                "boot_timeout is zero, so no machine would ever be ready",
-                "set boot_timeout = \"60s\"",
-            );
-        }
-        if self.network != Network::None && !self.sandbox {
-            return wrong(
-                &format!(
-                    "network is {:?}, but sandbox is false, so nothing would keep machines from this host's network",
-                    self.network.as_str()
-                ),
-                "set sandbox = true, or network = \"none\"",
-            );
-        }
-        self.check_bridge()?;
-        if self.overcommit == 0 {
-            return wrong("overcommit is 0, so nothing could be leased", "set overcommit = 1");
-        }
-        if self.snapshots as usize > MAX_SNAPSHOTS {
-            return wrong(
-                &format!("snapshots is {}, more than {MAX_SNAPSHOTS}", self.snapshots),
-                "set snapshots = 3, or 0 for none",
-            );
-        }
-        self.buyers_images.as_ref().map_or(Ok(()), BuyersImages::validate)?;
-        allot::validate(self)?;
-        gpu::validate(&self.gpu, self.capacity.gpus)?;
-        if self.capacity.vcpus == 0 || self.capacity.memory_mib == 0 || self.capacity.disk_gib == 0 {
-            return wrong(
-                "capacity has no vcpus, no memory_mib or no disk_gib, so nothing could be leased",
-                "for example capacity = { vcpus = 4, memory_mib = 4096, disk_gib = 40, gpus = 0, disk_iops = 0, net_mbps = 0 }",
-            );
-        }
-        Ok(())
-    }
-
-    fn check_bridge(&self) -> Result<(), AdapterError> {
-        match (self.network, &self.bridge) {
-            (Network::Bridge, Some(bridge)) => bridge.validate(self.capacity.vcpus),
-            (Network::Bridge, None) => Err(AdapterError::configuration(
-                "network is \"bridge\", and no bridge is named",
-                "for example bridge = { name = \"br0\", gateway = \"203.0.113.1\", addresses = \"203.0.113.64/26\" }",
-            )),
-            _ => Ok(()),
-        }
-    }
-
-    /// Whether this host has what `capacity` promises.
-    ///
-    /// # Errors
-    /// [`AdapterError::Configuration`] with all that it has too little of, and what would be right.
-    pub fn check_host(&self) -> Result<(), AdapterError> {
-        HostSize::of(&self.state_dir)?.check(&self.capacity, self.overcommit)?;
-        allot::check_host(self)
-    }
-
     /// The bridge that new machines are connected to, if any.
     pub(crate) fn bridge_in_use(&self) -> Option<&Bridge> {
         self.bridge.as_ref().filter(|_| self.network == Network::Bridge)
@@ -322,6 +230,50 @@ impl fmt::Display for Accel {
             Self::Kvm => "kvm",
             Self::Tcg => "tcg",
         })
+    }
+}
+
+/// Whether and how buyers' own images are taken: the table `buyers_images`. Offers say it (`images=any`).
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+pub struct BuyersImages {
+    /// The hosts that they may be loaded from, with all names below them; all hosts of the internet when it is empty.
+    pub hosts: Vec<String>,
+    /// The largest file, GiB.
+    pub max_gib: u32,
+    /// How much of the disk under `state_dir` they may take, GiB. Those that were used least recently go first.
+    pub cache_gib: u32,
+    /// How long loading and checking one may take. After it, the machine starts without.
+    #[serde(with = "duration_text")]
+    pub load_within: Duration,
+}
+
+impl Default for BuyersImages {
+    /// Three minutes and the start after them fit the five that offers say by default.
+    fn default() -> Self {
+        Self { hosts: Vec::new(), max_gib: 4, cache_gib: 16, load_within: Duration::from_secs(180) }
+    }
+}
+
+impl BuyersImages {
+    /// What can be said without looking at the host.
+    pub(crate) fn validate(&self) -> Result<(), AdapterError> {
+        let wrong = |problem: String, remedy: &str| Err(AdapterError::configuration(problem, remedy));
+        if let Some(host) = self.hosts.iter().find(|host| !is_host(host)) {
+            let remedy = "write names without a scheme or a port: hosts = [\"cloud.debian.org\"]";
+            return wrong(format!("buyers_images.hosts has {host:?}, which is no host"), remedy);
+        }
+        if !(1..=MOST_DISK_GIB).contains(&self.max_gib.into()) || self.cache_gib < self.max_gib {
+            let problem = format!(
+                "buyers_images has max_gib = {} and cache_gib = {}, not 1 to {MOST_DISK_GIB} and at least as much",
+                self.max_gib, self.cache_gib
+            );
+            return wrong(problem, "for example max_gib = 4 and cache_gib = 16");
+        }
+        if self.load_within.is_zero() {
+            return wrong("buyers_images.load_within is zero".into(), "for example load_within = \"3m\"");
+        }
+        Ok(())
     }
 }
 

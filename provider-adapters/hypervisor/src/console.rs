@@ -4,9 +4,11 @@
 //! The guest decides what is in it and how much, so it is bounded here (a tenant must not fill the provider's disk) and
 //! stripped of control characters before it reaches a terminal.
 
-use std::fs::{self, File, OpenOptions};
-use std::io::{self, ErrorKind, Read, Seek, SeekFrom, Write};
-use std::path::Path;
+use std::{
+    fs::{self, File, OpenOptions},
+    io::{self, ErrorKind, Read, Seek, SeekFrom, Write},
+    path::Path,
+};
 
 use alloy_primitives::B256;
 use sublet_adapter::{AdapterError, Connection, support::console_tail};
@@ -15,11 +17,13 @@ use tokio::{
     net::UnixStream,
 };
 
-use crate::{keeper, qmp::short_path, shared::Shared, state::StateDir};
+use crate::{
+    folder::{self, CONSOLE, CONSOLE_SOCKET},
+    qmp::short_path,
+    shared::Shared,
+    state::StateDir,
+};
 
-pub(crate) const CONSOLE: &str = "console.log";
-/// Where QEMU listens for one client.
-pub(crate) const CONSOLE_SOCKET: &str = "console.sock";
 /// What that client's node holds locked: QEMU lets a second one wait without a word.
 const CONSOLE_LOCK: &str = "console.lock";
 /// What may be on its way in each direction, in bytes.
@@ -60,7 +64,7 @@ impl Shared {
                 "try again, or reboot the machine with `sublet lease reboot`",
             ),
         };
-        let lock = keeper::lock(&dir, CONSOLE_LOCK).map_err(fault)?.ok_or_else(|| {
+        let lock = folder::lock(&dir, CONSOLE_LOCK).map_err(fault)?.ok_or_else(|| {
             AdapterError::retryable("somebody has this machine's console open", "end that session first")
         })?;
         let folder = File::open(&dir).map_err(fault)?;

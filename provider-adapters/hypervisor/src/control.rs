@@ -119,3 +119,9 @@ impl Control {
         Ok(serde_json::from_str(&line).unwrap_or_default())
     }
 }
+
+/// Whether a machine stands still of which everything was sent.
+pub(crate) async fn has_left(dir: &Path) -> bool {
+    let state = async { Control::open(dir).await?.state().await };
+    matches!(state.await, Ok(state) if state == "postmigrate")
+}

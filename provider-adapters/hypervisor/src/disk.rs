@@ -4,8 +4,7 @@
 //! name goes when the folder is complete. So whatever moment the node dies at, the disk is in one of the two
 //! or, for a moment, in both.
 
-use std::io;
-use std::path::Path;
+use std::{io, path::Path};
 
 use alloy_primitives::B256;
 use sublet_adapter::{AdapterError, KeptDisk, LeaseOrder};
@@ -13,10 +12,10 @@ use sublet_base::failpoint;
 use sublet_market::manifest::image_id;
 
 use crate::{
-    console::CONSOLE,
+    folder::{CONSOLE, DISK},
     image::{self, Image},
     own::Base,
-    qemu::{self, DISK},
+    qemu,
     shared::Shared,
     state::{StateDir, link_or_copy, write_private},
 };

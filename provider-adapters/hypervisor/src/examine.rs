@@ -7,7 +7,7 @@ use crate::{
     accel::{self, CachedFailure},
     config::HypervisorConfig,
     egress::Network,
-    gpu, host, image, limits, namespaces,
+    gpu, host, image, limits, namespaces, programs,
 };
 
 /// The result of [`examine_host`].
@@ -24,7 +24,7 @@ pub struct HostReport {
 /// not wanted, it boots a guest, which takes up to 30 s.
 pub async fn examine_host(config: &HypervisorConfig) -> HostReport {
     let findings = vec![
-        match host::version(&config.qemu_binary).await {
+        match programs::version(&config.qemu_binary).await {
             Ok(version) => Finding::good(version),
             Err(fault) => Finding::bad("QEMU", fault),
         },

@@ -27,7 +27,7 @@ use crate::{
     qemu,
     shared::Shared,
     state::{StateDir, remove_all, remove_file},
-    transfer,
+    transfer_lock,
 };
 
 /// The subfolder while it is filled.
@@ -82,7 +82,7 @@ impl Shared {
     ) -> Result<(), AdapterError> {
         let record = self.known(lease).await?;
         let dir = self.state.lease_dir(lease);
-        let _turn = transfer::turn(&dir)?;
+        let _turn = transfer_lock::turn(&dir)?;
         let _space = self.make_room_for(&record, files.bytes).await?;
         let (staged, image) = receive(&dir, image, BufReader::new(files.content.take(files.bytes))).await?;
         let made = qemu::create_disk(&self.config, &staged, image.format, record.total().disk_gib).await;

@@ -3,20 +3,21 @@
 //! The host's end of a port takes connections before the guest does, and one that comes too early may never be answered. So
 //! what the console prints is taken for a hint: once the image's ready line is there, the machine is asked anew at once.
 
-use std::fs::{self, File};
-use std::net::SocketAddr;
-use std::path::Path;
-use std::sync::Arc;
-use std::time::Duration;
+use std::{
+    fs::{self, File},
+    net::SocketAddr,
+    path::Path,
+    sync::Arc,
+    time::Duration,
+};
 
 use alloy_primitives::B256;
 use sublet_adapter::support::ssh_greeting;
 use sublet_market::limits::SSH_PORT;
-use tokio::sync::OwnedSemaphorePermit;
-use tokio::time::sleep;
+use tokio::{sync::OwnedSemaphorePermit, time::sleep};
 
 use crate::{
-    console::CONSOLE, image::Image, process::Process, reach::Way, shared::Shared, state::Record, uplink,
+    folder::CONSOLE, image::Image, process::Process, reach::Way, shared::Shared, state::Record, uplink,
 };
 
 /// There once a machine's ssh server has greeted although nobody could get in yet.

@@ -9,19 +9,19 @@
 
 mod legacy;
 
-use std::collections::BTreeMap;
-use std::fmt;
-use std::fs;
-use std::io;
-use std::os::unix::fs::MetadataExt as _;
-use std::path::{Path, PathBuf};
+use std::{
+    collections::BTreeMap,
+    fmt, fs, io,
+    os::unix::fs::MetadataExt as _,
+    path::{Path, PathBuf},
+};
 
 use serde::{Deserialize, Serialize};
 use sublet_adapter::{AdapterError, ErrorKind};
 use sublet_base::text_file;
 use sublet_market::manifest::{check_image, split_image};
 
-use crate::{arch::Arch, arguments::VARS, state::link_or_copy};
+use crate::{arch::Arch, folder::VARS, state::link_or_copy};
 
 /// What describes an image.
 pub(crate) const DESCRIPTION: &str = "image.toml";

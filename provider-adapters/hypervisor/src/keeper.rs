@@ -13,34 +13,35 @@
 //! time. It ends with its machine. That there is only one is the kernel's word: the node hands it a locked file as its
 //! standard input, and the lock lasts as long as the process.
 
-use std::env;
-use std::ffi::OsString;
-use std::fs::{self, File, OpenOptions};
-use std::io::{self, ErrorKind};
-use std::net::Ipv4Addr;
-use std::os::unix::fs::{FileExt, OpenOptionsExt};
-use std::path::Path;
-use std::process::Stdio;
-use std::time::Duration;
-
-use alloy_primitives::B256;
-use rustix::fs::{FlockOperation, flock};
-use rustix::io::Errno;
-use rustix::time::{ClockId, clock_gettime};
-use tokio::process::Command;
-use tokio::time::{sleep, timeout};
-
-use crate::{
-    console::{self, CONSOLE},
-    egress, ending, host, launch, limits, meter,
-    process::Process,
-    qemu, reach,
-    state::remove_file,
-    uplink,
+use std::{
+    env,
+    ffi::OsString,
+    fs::{self, OpenOptions},
+    io::{self, ErrorKind},
+    net::Ipv4Addr,
+    os::unix::fs::{FileExt, OpenOptionsExt},
+    path::Path,
+    process::Stdio,
+    time::Duration,
 };
 
-/// The command by which the node's own program becomes a keeper.
-pub const KEEPER_COMMAND: &str = "keep-machine";
+use alloy_primitives::B256;
+use rustix::time::{ClockId, clock_gettime};
+use tokio::{
+    process::Command,
+    time::{sleep, timeout},
+};
+
+use crate::{
+    console, egress, ending,
+    folder::{CONSOLE, lock},
+    launch::{self, KEEPER_COMMAND},
+    limits, meter,
+    process::Process,
+    programs, qemu, reach,
+    state::remove_file,
+    subnet, uplink,
+};
 
 /// What the keeper holds locked.
 const LOCK: &str = "keeper.lock";
@@ -128,7 +129,7 @@ async fn keep(dir: &Path) -> io::Result<()> {
 
 /// Keeps a machine from the addresses that its host has got since.
 fn follow_host(machine: &Process, known: &mut Vec<Ipv4Addr>) {
-    let now = egress::host_addresses();
+    let now = subnet::host_addresses();
     if now == *known || !machine.has_own_network() {
         return;
     }
@@ -142,7 +143,7 @@ fn follow_host(machine: &Process, known: &mut Vec<Ipv4Addr>) {
 pub(crate) fn ensure(program: &Path, dir: &Path) -> io::Result<()> {
     let Some(lock) = lock(dir, LOCK)? else { return Ok(()) };
     let mut command = Command::new(program);
-    command.arg(KEEPER_COMMAND).current_dir(dir).env_clear().envs(host::path());
+    command.arg(KEEPER_COMMAND).current_dir(dir).env_clear().envs(programs::path());
     command.stdin(lock).stdout(Stdio::null()).stderr(Stdio::null());
     // Forgotten on purpose: it is not ours to wait for, and the runtime reaps it.
     command.spawn().map(drop)
@@ -157,16 +158,6 @@ pub(crate) async fn gone(dir: &Path) {
     };
     if timeout(GONE_WITHIN, free).await.is_err() {
         tracing::warn!(dir = %dir.display(), "the process beside a machine that has ended is still there");
-    }
-}
-
-/// A lock in a machine's folder, `None` while another process has it, or another part of this one.
-pub(crate) fn lock(dir: &Path, name: &str) -> io::Result<Option<File>> {
-    let file =
-        OpenOptions::new().write(true).create(true).truncate(false).mode(0o600).open(dir.join(name))?;
-    match flock(&file, FlockOperation::NonBlockingLockExclusive) {
-        Err(Errno::WOULDBLOCK) => Ok(None),
-        done => Ok(done.map(|()| Some(file))?),
     }
 }
 

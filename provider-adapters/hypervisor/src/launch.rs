@@ -9,28 +9,29 @@
 //! nothing of the node. Each step that fails ends the process with the reason in QEMU's log: there is no machine without
 //! its limits and rules. Where the host allows no namespaces, `start` becomes QEMU at once.
 
-use std::env;
-use std::ffi::OsString;
-use std::fs::{self, File};
-use std::io::{self, Write, pipe};
-use std::os::fd::AsRawFd;
-use std::os::unix::net::UnixListener;
-use std::os::unix::process::CommandExt;
-use std::path::Path;
-use std::process::{Command, Stdio};
+use std::{
+    env,
+    ffi::OsString,
+    fs::{self, File},
+    io::{self, Write, pipe},
+    os::{
+        fd::AsRawFd,
+        unix::{net::UnixListener, process::CommandExt},
+    },
+    path::Path,
+    process::{Command, Stdio},
+};
 
 use rustix::io::{FdFlags, fcntl_setfd};
 use serde::{Deserialize, Serialize};
 
 use crate::{
     bridge::Place,
-    console::CONSOLE,
     egress::Egress,
-    host,
-    keeper::KEEPER_COMMAND,
+    folder::{CONSOLE, DISK},
     limits::Limits,
     process::LAUNCHER_FILE,
-    qemu::DISK,
+    programs,
     sandbox::{self, Writes},
     state::remove_file,
     uplink,
@@ -45,6 +46,8 @@ const WRITABLE: [&str; 3] = [DISK, CONSOLE, "uefi-vars.fd"];
 
 /// The kernel's packet filter.
 pub(crate) const NFT: &str = "nft";
+/// The command by which the node's own program becomes a keeper.
+pub const KEEPER_COMMAND: &str = "keep-machine";
 
 /// How a machine is held, beside its command line.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -60,7 +63,7 @@ pub(crate) struct Plan {
 pub(crate) fn command(keeper: &Path, plan: &Plan, program: &[OsString]) -> io::Result<Command> {
     let mut command = Command::new(keeper);
     command.args([KEEPER_COMMAND, START]).arg(serde_json::to_string(plan)?).args(program);
-    command.env_clear().envs(host::path()).stdin(Stdio::null());
+    command.env_clear().envs(programs::path()).stdin(Stdio::null());
     Ok(command)
 }
 

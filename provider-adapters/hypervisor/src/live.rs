@@ -30,18 +30,8 @@ use tokio::{
 };
 
 use crate::{
-    adapter::Hypervisor,
-    arch::Arch,
-    config::Accel,
-    control::Control,
-    host,
-    image::Image,
-    moves::identity_of,
-    qemu::DISK,
-    qmp::QmpError,
-    shared::Shared,
-    snapshots::{self, DRIVE},
-    state::StateDir,
+    adapter::Hypervisor, arch::Arch, arguments::DRIVE, config::Accel, control::Control, folder::DISK,
+    image::Image, moves::identity_of, programs, qmp::QmpError, shared::Shared, space, state::StateDir,
 };
 
 /// QEMU's names for the job that copies the disk, for where it copies to, and for what the other side calls that.
@@ -77,7 +67,7 @@ impl LiveMover for Hypervisor {
         let read = move |state: &StateDir| {
             let dir = state.lease_dir(lease);
             let who = identity_of(&dir, &record)?;
-            let bytes = memory.saturating_add(snapshots::written(&dir.join(DISK)));
+            let bytes = memory.saturating_add(space::written(&dir.join(DISK)));
             Ok(Traveller { machine: who.machine, host_key: who.host_key, bytes })
         };
         self.shared().blocking("read by what a machine is known", read).await
@@ -190,7 +180,7 @@ impl Shared {
 
     async fn engine(&self) -> Result<String, AdapterError> {
         let pages = if self.config.hugepages { " with huge pages" } else { "" };
-        Ok(format!("QEMU {}{pages}", series(&host::version(&self.config.qemu_binary).await?)))
+        Ok(format!("QEMU {}{pages}", series(&programs::version(&self.config.qemu_binary).await?)))
     }
 
     /// A short hash of what a [`Form`] says of this host.
@@ -315,12 +305,6 @@ async fn finish(qemu: &mut Control) -> Result<(), QmpError> {
             _ => sleep(LOOK_SOON).await,
         }
     }
-}
-
-/// Whether a machine stands still of which everything was sent.
-pub(crate) async fn has_left(dir: &Path) -> bool {
-    let state = async { Control::open(dir).await?.state().await };
-    matches!(state.await, Ok(state) if state == "postmigrate")
 }
 
 /// Undoes what was begun, and lets the machine go on.

@@ -9,7 +9,7 @@ use sublet_market::{Access, Resources};
 
 use crate::{
     capacity,
-    console::CONSOLE,
+    folder::CONSOLE,
     keeper, qmp,
     shared::Shared,
     state::{Record, StateDir, Wanted},

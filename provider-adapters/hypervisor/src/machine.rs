@@ -1,28 +1,34 @@
 //! Bringing one lease's machine up and down. The caller holds the lease's lock.
 
-use std::io;
-use std::net::{Ipv4Addr, SocketAddrV4, TcpListener};
-use std::path::PathBuf;
-use std::sync::Arc;
-use std::time::Duration;
+use std::{
+    io,
+    net::{Ipv4Addr, SocketAddrV4, TcpListener},
+    path::PathBuf,
+    sync::Arc,
+    time::Duration,
+};
 
 use alloy_primitives::B256;
 use sublet_adapter::AdapterError;
 use sublet_base::failpoint;
-use tokio::process::Child;
-use tokio::sync::OwnedSemaphorePermit;
-use tokio::time::{Instant, sleep, sleep_until, timeout};
+use tokio::{
+    process::Child,
+    sync::OwnedSemaphorePermit,
+    time::{Instant, sleep, sleep_until, timeout},
+};
 
 use crate::{
     arch::Arch,
-    console::{self, CONSOLE},
+    arguments::{self, Link},
+    console,
     ending::QUIT_WITHIN,
+    folder::{self, CONSOLE},
     greeting::GREETED,
     image::{self, Image},
     keeper, moves,
     process::{PID_FILE, Process},
-    qemu::{self, Link},
-    qmp,
+    qemu, qmp,
+    reach::loopback_if_any,
     shared::Shared,
     standby,
     state::{ReadyBy, Record, StateDir, Wanted, remove_file, write_private},
@@ -155,8 +161,8 @@ impl Shared {
         let (network, ports, udp_ports) = (self.config.network, &record.ports, &record.udp_ports);
         let link = if record.confined { Link::Namespace { network, ports, udp_ports } } else { Link::Host };
         let dir = self.state.lease_dir(lease);
-        let has_setup = dir.join(qemu::SETUP).exists();
-        let machine = qemu::Machine {
+        let has_setup = dir.join(folder::SETUP).exists();
+        let machine = arguments::Machine {
             lease,
             image: &image,
             arch: Arch::here(),
@@ -343,11 +349,6 @@ fn ssh_address(bind: Ipv4Addr, before: Option<u16>) -> io::Result<SocketAddrV4> 
     }
     let port = TcpListener::bind((bind, 0))?.local_addr()?.port();
     Ok(SocketAddrV4::new(bind, port))
-}
-
-/// Where we ourselves reach a port that is open on every address.
-pub(crate) fn loopback_if_any(bind: Ipv4Addr) -> Ipv4Addr {
-    if bind.is_unspecified() { Ipv4Addr::LOCALHOST } else { bind }
 }
 
 #[cfg(test)]

@@ -3,10 +3,7 @@
 //! All counters begin anew with each start, so what earlier starts came to is on disk, with the last reading of the present
 //! one. The keeper reads every few seconds, the node when it is asked and before it ends a machine.
 
-use std::fs;
-use std::io;
-use std::os::unix::fs::MetadataExt as _;
-use std::path::Path;
+use std::{fs, io, os::unix::fs::MetadataExt as _, path::Path};
 
 use alloy_primitives::B256;
 use serde::{Deserialize, Serialize};
@@ -15,8 +12,8 @@ use sublet_market::Usage;
 
 use crate::{
     bridge,
+    folder::DISK,
     process::Process,
-    qemu::DISK,
     qmp,
     shared::Shared,
     state::{StateDir, replace, replace_lazily},

@@ -25,13 +25,15 @@ use tokio::io::AsyncReadExt;
 use crate::{
     adapter::Hypervisor,
     begin::guest_files,
+    control,
+    folder::{self, DISK, HOST_KEY},
     image::Image,
-    images, live,
-    qemu::{self, DISK, HOST_KEY},
+    images,
     shared::Shared,
-    snapshots,
+    space,
     state::{ReadyBy, Record, StateDir, Wanted, remove_file, write_private},
     transfer::{self, NEW_DISK},
+    transfer_lock,
 };
 
 const LEAVING: &str = "leaving.qcow2";
@@ -138,7 +140,7 @@ impl Mover for Hypervisor {
             let process = shared.process(lease).await?;
             let has_left = match &process {
                 None => true,
-                Some(_) => live::has_left(&shared.state.lease_dir(lease)).await,
+                Some(_) => control::has_left(&shared.state.lease_dir(lease)).await,
             };
             if !has_left {
                 shared.require_stopped(lease).await?;
@@ -180,8 +182,8 @@ impl Shared {
         let record = self.known(lease).await?;
         self.require_stopped(lease).await?;
         let dir = self.state.lease_dir(lease);
-        let _turn = transfer::turn(&dir)?;
-        let _space = self.reserve(snapshots::written(&dir.join(DISK))).await?;
+        let _turn = transfer_lock::turn(&dir)?;
+        let _space = self.reserve(space::written(&dir.join(DISK))).await?;
         let image = Image::read(&dir).map_err(|why| failed("read the machine's image", &why))?;
         let made = self.write_out(&dir, &image, None, LEAVING).await;
         made.map_err(|error| failed("pack the machine", &error))?;
@@ -217,7 +219,7 @@ impl Shared {
         let lease = order.lease;
         let record = self.known(lease).await?;
         let dir = self.state.lease_dir(lease);
-        let _turn = transfer::turn(&dir)?;
+        let _turn = transfer_lock::turn(&dir)?;
         let _space = self.make_room_for(&record, packed.bytes).await?;
         let open = move |state: &StateDir| open_arrived(&state.lease_dir(lease), packed);
         let (identity, bytes, content) = self.blocking("read the machine that has come", open).await?;
@@ -245,7 +247,7 @@ impl Shared {
                 write_private(&dir.join(name), bytes)?;
             }
             File::open(dir.join(NEW_DISK))?.sync_all()?;
-            fs::rename(dir.join(NEW_DISK), dir.join(qemu::DISK))?;
+            fs::rename(dir.join(NEW_DISK), dir.join(folder::DISK))?;
             state.save(&record)
         };
         self.blocking("give the machine its disk", place).await?;

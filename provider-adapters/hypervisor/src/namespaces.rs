@@ -1,34 +1,35 @@
 //! Whether this host lets machines have namespaces of their own, found out by trying all of it once; and what each gets.
 
-use std::env;
-use std::fs::{self, DirBuilder};
-use std::io;
-use std::os::unix::fs::DirBuilderExt;
-use std::path::{Path, PathBuf};
-use std::process::Stdio;
-use std::time::Duration;
+use std::{
+    env,
+    fs::{self, DirBuilder},
+    io,
+    os::unix::fs::DirBuilderExt,
+    path::{Path, PathBuf},
+    process::Stdio,
+    time::Duration,
+};
 
 use alloy_primitives::B256;
 use sublet_adapter::{AdapterError, support::random_bytes};
 use sublet_market::Resources;
-use tokio::process::Command;
-use tokio::time::timeout;
+use tokio::{process::Command, time::timeout};
 
 use crate::{
     bridge::Bridge,
     config::HypervisorConfig,
     console,
-    egress::{Egress, Network, Subnet, host_addresses},
-    host,
+    egress::{Egress, Network},
+    folder::DISK,
     launch::{self, NFT, Plan},
     limits::Limits,
     process::Process,
-    qemu::{self, DISK},
-    reach,
+    programs, qemu, reach,
     sandbox::BWRAP,
     shared::Shared,
-    snapshots,
+    space,
     state::{Record, StateDir},
+    subnet::{Subnet, host_addresses},
     tun,
     uplink::{self, SLIRP},
 };
@@ -79,7 +80,7 @@ impl Shared {
             egress.network = if place.is_some() { Network::Bridge } else { Network::Internet };
         }
         // It may have more of an earlier configuration.
-        let kept = snapshots::count(&self.state.lease_dir(record.lease).join(DISK));
+        let kept = space::count(&self.state.lease_dir(record.lease).join(DISK));
         let limits = Limits::of(&total, &record.cpus, self.config.snapshots.max(kept));
         Plan { limits, egress, place }
     }
@@ -110,7 +111,10 @@ impl Shared {
         // One without a namespace has no network.
         let Some(egress) = self.plan(&record).egress else { return Ok(()) };
         let apply = move |_: &StateDir| {
-            launch::apply(reach::in_namespace(process.pid()).arg(NFT).envs(host::path()), &egress.new_rules())
+            launch::apply(
+                reach::in_namespace(process.pid()).arg(NFT).envs(programs::path()),
+                &egress.new_rules(),
+            )
         };
         self.blocking("change a machine's network", apply).await
     }
@@ -143,7 +147,7 @@ pub(crate) async fn fault(config: &HypervisorConfig) -> Option<String> {
 
 async fn fault_with(keeper: &Path, bridge: Option<&Bridge>) -> Option<String> {
     for (program, package) in PROGRAMS {
-        if let Err(error) = host::run(Path::new(program)).await {
+        if let Err(error) = programs::run(Path::new(program)).await {
             return Some(format!(
                 "{program} cannot be started ({error}); as root: apt-get install -y --no-install-recommends {package}"
             ));

@@ -15,33 +15,32 @@ mod document;
 mod fetch;
 mod guard;
 
-use std::fs::{self, File};
-use std::io;
-use std::path::{Path, PathBuf};
-use std::sync::Arc;
-use std::time::{Duration, SystemTime};
+use std::{
+    fs::{self, File},
+    io,
+    path::{Path, PathBuf},
+    sync::Arc,
+    time::SystemTime,
+};
 
 use alloy_primitives::B256;
-use serde::{Deserialize, Serialize};
 use sublet_adapter::{
     AdapterError, LeaseOrder,
-    support::{LeaseGuard, LeaseLocks, duration_text},
+    support::{LeaseGuard, LeaseLocks},
 };
-use sublet_market::{
-    is_host,
-    manifest::{image_id, is_own, split_image},
-};
+use sublet_market::manifest::{image_id, is_own, split_image};
 use tokio::time::{Instant, timeout_at};
 
-pub use self::document::fetch_document;
 use self::{fetch::Fault, guard::Guard};
 use crate::{
     arch::Arch,
-    config::HypervisorConfig,
+    config::{BuyersImages, HypervisorConfig},
     image::{self, Image},
-    images::{self, DRAFT, ImageError, Import, MOST_DISK_GIB},
+    images::{self, DRAFT, ImageError, Import},
     shared::{Shared, joined},
 };
+
+pub use self::document::fetch_document;
 
 /// The folder in `state_dir`.
 const CACHE: &str = ".images";
@@ -49,50 +48,6 @@ const CACHE: &str = ".images";
 const PART: &str = "part";
 /// What QEMU's firmware needs to say that a disk does not boot.
 const MIN_MEMORY_MIB: u32 = 64;
-
-/// Whether and how buyers' own images are taken: the table `buyers_images`. Offers say it (`images=any`).
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields, default)]
-pub struct BuyersImages {
-    /// The hosts that they may be loaded from, with all names below them; all hosts of the internet when it is empty.
-    pub hosts: Vec<String>,
-    /// The largest file, GiB.
-    pub max_gib: u32,
-    /// How much of the disk under `state_dir` they may take, GiB. Those that were used least recently go first.
-    pub cache_gib: u32,
-    /// How long loading and checking one may take. After it, the machine starts without.
-    #[serde(with = "duration_text")]
-    pub load_within: Duration,
-}
-
-impl Default for BuyersImages {
-    /// Three minutes and the start after them fit the five that offers say by default.
-    fn default() -> Self {
-        Self { hosts: Vec::new(), max_gib: 4, cache_gib: 16, load_within: Duration::from_secs(180) }
-    }
-}
-
-impl BuyersImages {
-    /// What can be said without looking at the host.
-    pub(crate) fn validate(&self) -> Result<(), AdapterError> {
-        let wrong = |problem: String, remedy: &str| Err(AdapterError::configuration(problem, remedy));
-        if let Some(host) = self.hosts.iter().find(|host| !is_host(host)) {
-            let remedy = "write names without a scheme or a port: hosts = [\"cloud.debian.org\"]";
-            return wrong(format!("buyers_images.hosts has {host:?}, which is no host"), remedy);
-        }
-        if !(1..=MOST_DISK_GIB).contains(&self.max_gib.into()) || self.cache_gib < self.max_gib {
-            let problem = format!(
-                "buyers_images has max_gib = {} and cache_gib = {}, not 1 to {MOST_DISK_GIB} and at least as much",
-                self.max_gib, self.cache_gib
-            );
-            return wrong(problem, "for example max_gib = 4 and cache_gib = 16");
-        }
-        if self.load_within.is_zero() {
-            return wrong("buyers_images.load_within is zero".into(), "for example load_within = \"3m\"");
-        }
-        Ok(())
-    }
-}
 
 /// What a new machine's disk is made of.
 pub(crate) enum Base {
@@ -256,6 +211,8 @@ fn make_room(locks: &LeaseLocks, cache: &Path, but: B256, largest: u64, bytes: u
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use super::*;
 
     #[test]

@@ -1,20 +1,20 @@
 //! Boots a throwaway guest and watches its console, for the KVM test and the trial boot.
 
-use std::ffi::OsString;
-use std::path::Path;
-use std::process::Stdio;
-use std::time::Duration;
+use std::{ffi::OsString, path::Path, process::Stdio, time::Duration};
 
 use sublet_adapter::AdapterError;
 use sublet_base::child;
-use tokio::io::{AsyncRead, AsyncReadExt as _};
-use tokio::process::{ChildStderr, Command};
-use tokio::time::timeout;
+use tokio::{
+    io::{AsyncRead, AsyncReadExt as _},
+    process::{ChildStderr, Command},
+    time::timeout,
+};
 
 use crate::{
     arch::Arch,
-    arguments::{self, VARS},
+    arguments,
     config::{Accel, HypervisorConfig},
+    folder::VARS,
     image::{self, Image},
     qemu, video,
 };

@@ -5,37 +5,31 @@
 //! of its secrets. All names on the command line are relative to the folder: nothing has to be escaped, and
 //! no socket path is too long.
 
-use std::ffi::OsString;
-use std::fs::{File, OpenOptions};
-use std::io;
-use std::net::SocketAddrV4;
-use std::os::unix::fs::OpenOptionsExt;
-use std::path::{Path, PathBuf};
-use std::process::Stdio;
-use std::time::Duration;
+use std::{
+    ffi::OsString,
+    fs::{File, OpenOptions},
+    io,
+    os::unix::fs::OpenOptionsExt,
+    path::{Path, PathBuf},
+    process::Stdio,
+    time::Duration,
+};
 
-use alloy_primitives::B256;
 use sublet_base::child;
-use sublet_market::Resources;
-use tokio::process::{Child, Command};
-use tokio::time::timeout;
+use tokio::{
+    process::{Child, Command},
+    time::timeout,
+};
 
 use crate::{
-    arch::Arch,
-    arguments::arguments,
-    config::{Accel, HypervisorConfig},
-    egress::Network,
-    image::{Format, Image},
+    arguments::{Machine, arguments},
+    config::HypervisorConfig,
+    folder::DISK,
+    image::Format,
     launch::{self, Plan},
     sandbox::{self, Writes},
 };
 
-pub(crate) const DISK: &str = "disk.qcow2";
-pub(crate) const HOST_KEY: &str = "hostkey";
-pub(crate) const AUTHORIZED_KEYS: &str = "authorized_keys";
-pub(crate) const HOST_NAME: &str = "hostname";
-/// The script of setup.rs, where there is one.
-pub(crate) const SETUP: &str = "setup";
 /// QEMU's own messages.
 pub(crate) const LOG: &str = "qemu.log";
 
@@ -43,41 +37,6 @@ pub(crate) const LOG: &str = "qemu.log";
 const DISK_WITHIN: Duration = Duration::from_secs(30);
 /// Copying a large disk on a slow host: what it is for waits no longer.
 const COPY_WITHIN: Duration = Duration::from_secs(800);
-
-/// A machine as QEMU sees it.
-#[derive(Debug)]
-pub(crate) struct Machine<'a> {
-    pub(crate) lease: B256,
-    pub(crate) image: &'a Image,
-    pub(crate) arch: Arch,
-    pub(crate) accel: Accel,
-    /// All units together.
-    pub(crate) total: Resources,
-    /// Where its GPUs are.
-    pub(crate) gpus: &'a [String],
-    /// QEMU's device for its video adapter, if it has one.
-    pub(crate) video: Option<&'a str>,
-    /// Whether its memory is made of huge pages.
-    pub(crate) hugepages: bool,
-    /// The host's end of the guest's ssh port.
-    pub(crate) ssh: SocketAddrV4,
-    /// How it is connected.
-    pub(crate) link: Link<'a>,
-    pub(crate) sandbox: bool,
-    /// Whether its folder has a [`SETUP`].
-    pub(crate) has_setup: bool,
-    /// Whether it waits for a machine that comes from another host.
-    pub(crate) arrives: bool,
-}
-
-/// How a machine is connected.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Link<'a> {
-    /// To its host's ssh port alone, by QEMU itself.
-    Host,
-    /// To a network namespace of its own, where these ports of the guest can be reached beside ssh's.
-    Namespace { network: Network, ports: &'a [u16], udp_ports: &'a [u16] },
-}
 
 /// How QEMU failed although it could be started.
 pub(crate) fn is_port_taken(log: &str) -> bool {

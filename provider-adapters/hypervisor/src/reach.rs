@@ -4,26 +4,33 @@
 //! enters it copies what goes both ways, and ends with the connection. One for a UDP port has a socket of its own, so that
 //! the guest tells its visitors apart; the first of them has the port's own number, so that the guest can speak first.
 
-use std::ffi::OsString;
-use std::io;
-use std::net::{Ipv4Addr, SocketAddrV4};
-use std::os::fd::AsFd;
-use std::os::unix::net::UnixStream as StdStream;
-use std::process::Stdio;
-use std::time::Duration;
+use std::{
+    ffi::OsString,
+    io,
+    net::{Ipv4Addr, SocketAddrV4},
+    os::unix::net::UnixStream as StdStream,
+    process::Stdio,
+    time::Duration,
+};
 
 use alloy_primitives::B256;
+use rustix::fd::AsFd;
 use sublet_adapter::{AdapterError, Connection, carry_datagrams, support::ssh_greeting};
 use sublet_base::child;
 use sublet_market::limits::SSH_PORT;
-use tokio::io::{AsyncReadExt, AsyncWriteExt, Interest, copy};
-use tokio::net::{TcpStream, UdpSocket, UnixStream};
-use tokio::process::Command;
-use tokio::runtime::{Builder, Runtime};
-use tokio::time::{sleep, timeout};
+use tokio::{
+    io::{AsyncReadExt, AsyncWriteExt, Interest, copy},
+    net::{TcpStream, UdpSocket, UnixStream},
+    process::Command,
+    runtime::{Builder, Runtime},
+    time::{sleep, timeout},
+};
 
 use crate::{
-    keeper::KEEPER_COMMAND, launch, machine::loopback_if_any, shared::Shared, state::Record, uplink,
+    launch::{self, KEEPER_COMMAND},
+    shared::Shared,
+    state::Record,
+    uplink::{inner_ports, inner_udp_ports},
 };
 
 /// Steps of the process between, as arguments after [`KEEPER_COMMAND`].
@@ -114,16 +121,6 @@ fn inner_port(record: &Record, way: Way, port: u16) -> Option<u16> {
         Way::Udp => inner_udp_ports(&record.udp_ports).find(is_it),
     };
     found.map(|(inner, _)| inner)
-}
-
-/// The ports of a machine's namespace, each with the guest's port behind it: ssh's, then those that its manifest opens.
-pub(crate) fn inner_ports(open: &[u16]) -> impl Iterator<Item = (u16, u16)> {
-    (uplink::SSH_PORT..).zip(std::iter::once(SSH_PORT).chain(open.iter().copied()))
-}
-
-/// The same for UDP, which has no port of its own.
-pub(crate) fn inner_udp_ports(open: &[u16]) -> impl Iterator<Item = (u16, u16)> {
-    (uplink::SSH_PORT..).zip(open.iter().copied())
 }
 
 /// A command in the network namespace of a machine, with the rights of its root.
@@ -224,6 +221,11 @@ async fn until_gone(node: &UnixStream) -> io::Result<()> {
         sleep(LOOK_EVERY).await;
     }
     Ok(())
+}
+
+/// Where we ourselves reach a port that is open on every address.
+pub(crate) fn loopback_if_any(bind: Ipv4Addr) -> Ipv4Addr {
+    if bind.is_unspecified() { Ipv4Addr::LOCALHOST } else { bind }
 }
 
 #[cfg(test)]

@@ -11,9 +11,8 @@ use tokio::sync::{Mutex, OnceCell, Semaphore};
 
 use crate::{
     config::{Accel, HypervisorConfig},
-    space::Space,
+    space::{OnTheWay, Space},
     state::StateDir,
-    transfer::OnTheWay,
 };
 
 /// One adapter's state; its steps are implemented beside what they are about.

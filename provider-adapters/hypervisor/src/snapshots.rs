@@ -4,26 +4,15 @@
 //! goes (to a kept disk, and to the lease that takes it), and they end with it. What a snapshot costs is space: what the
 //! guest writes over is kept. That is counted as promised to the lease, so it is taken from nobody.
 
-use std::{fs::File, io::Read as _, path::Path};
-
 use alloy_primitives::B256;
 use serde::Deserialize;
 use sublet_adapter::AdapterError;
 use sublet_market::{Snapshot, SnapshotAction, machine::check_name};
 
 use crate::{
-    capacity,
-    qemu::{self, DISK},
-    qmp,
-    shared::Shared,
-    state::Record,
-    transfer,
+    arguments::DRIVE, capacity, folder::DISK, qemu, qmp, shared::Shared, space::promised_more, state::Record,
+    transfer_lock,
 };
-
-/// QEMU's name for the tenant's disk.
-pub(crate) const DRIVE: &str = "disk0";
-/// Where a qcow2 file says how many snapshots it has, in 4 bytes, big-endian.
-const COUNT_AT: usize = 60;
 
 /// What the disk tool tells of a disk.
 #[derive(Deserialize)]
@@ -53,7 +42,7 @@ impl Shared {
         let record = self.known(lease).await?;
         let all = self.taken(lease).await?;
         if matches!(action, SnapshotAction::Restore(_) | SnapshotAction::Delete(_))
-            && transfer::is_busy(&self.state.lease_dir(lease))
+            && transfer_lock::is_busy(&self.state.lease_dir(lease))
         {
             let problem = "a snapshot of this machine is on its way";
             return Err(AdapterError::retryable(problem, "wait until it has arrived"));
@@ -136,52 +125,4 @@ impl Shared {
 
 fn failed(what: &str, error: &dyn std::fmt::Display) -> AdapterError {
     AdapterError::retryable(format!("could not {what}: {error}"), "try again, or look into the host's disk")
-}
-
-/// How many bytes the file of a disk may come to: all that it was sold for, and what its snapshots keep. That is at most
-/// what is written now, and at most a whole disk for each.
-pub(crate) fn promised(disk_gib: u32, disk: &Path) -> u64 {
-    promised_with(disk_gib, written(disk), count(disk))
-}
-
-/// How many GiB more one more snapshot takes.
-fn promised_more(disk_gib: u32, disk: &Path) -> u32 {
-    let (written, count) = (written(disk), count(disk));
-    let more = promised_with(disk_gib, written, count.saturating_add(1))
-        .saturating_sub(promised_with(disk_gib, written, count));
-    u32::try_from(more.div_ceil(1 << 30)).unwrap_or(u32::MAX)
-}
-
-fn promised_with(disk_gib: u32, written: u64, snapshots: u32) -> u64 {
-    let whole = u64::from(disk_gib) << 30;
-    whole.saturating_add(written.min(whole.saturating_mul(snapshots.into())))
-}
-
-/// What the file of a disk takes, bytes.
-pub(crate) fn written(disk: &Path) -> u64 {
-    use std::os::unix::fs::MetadataExt as _;
-    std::fs::metadata(disk).map_or(0, |disk| disk.blocks().saturating_mul(512))
-}
-
-/// How many snapshots a disk has; none where that cannot be read.
-pub(crate) fn count(disk: &Path) -> u32 {
-    let mut head = [0; COUNT_AT + 4];
-    let read = File::open(disk).and_then(|mut file| file.read_exact(&mut head));
-    let count = head.last_chunk().map_or(0, |count| u32::from_be_bytes(*count));
-    if read.is_ok() { count } else { 0 }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_snapshot_takes_what_was_written_and_no_more_than_a_disk_each() {
-        let gib = |gib: u64| gib << 30;
-        assert_eq!(promised_with(10, gib(4), 0), gib(10));
-        assert_eq!(promised_with(10, gib(4), 1), gib(14));
-        assert_eq!(promised_with(10, gib(4), 3), gib(14));
-        assert_eq!(promised_with(10, gib(17), 1), gib(20));
-        assert_eq!(promised(3, Path::new("/nonexistent")), gib(3));
-    }
 }

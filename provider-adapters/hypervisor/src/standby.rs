@@ -11,14 +11,15 @@ use sublet_market::Traveller;
 use tokio::{net::UnixStream, time::timeout};
 
 use crate::{
+    arguments::DRIVE,
     begin::guest_files,
     control::Control,
+    folder::DISK,
     image::Image,
     live::{EXPORT, MEMORY, pair},
-    qemu::{self, DISK},
+    qemu,
     qmp::{QmpError, short_path},
     shared::Shared,
-    snapshots::DRIVE,
     state::{ReadyBy, Record, StateDir, remove_file, write_private},
 };
 

@@ -12,10 +12,6 @@ use std::{
     io::{self, Cursor},
     path::Path,
     pin::Pin,
-    sync::{
-        Arc,
-        atomic::{AtomicU64, Ordering},
-    },
     task::{Context, Poll},
 };
 
@@ -28,18 +24,18 @@ use sublet_market::{
 use tokio::io::{AsyncBufReadExt as _, AsyncRead, AsyncReadExt as _, AsyncWriteExt as _, BufReader, ReadBuf};
 
 use crate::{
-    capacity, foreign_image,
+    capacity,
+    folder::DISK,
+    foreign_image,
     image::{Format, Image},
     images::inspect,
-    keeper,
-    qemu::{self, DISK},
+    qemu,
     shared::Shared,
-    snapshots,
+    space::{self, Reserved},
     state::{Record, StateDir},
+    transfer_lock::{failed, turn},
 };
 
-/// Locked while something is on its way out of or into a machine's folder.
-const LOCK: &str = "transfer.lock";
 const OUTGOING: &str = "outgoing.qcow2";
 const INCOMING: &str = "incoming.qcow2";
 /// What becomes the disk by a rename.
@@ -56,7 +52,7 @@ impl Shared {
             return Err(AdapterError::permanent(problem, "see `sublet snapshot list`"));
         }
         // At most what the disk's file has now, as it is compressed on the way.
-        let _space = self.reserve(snapshots::written(&dir.join(DISK))).await?;
+        let _space = self.reserve(space::written(&dir.join(DISK))).await?;
         let image = Image::read(&dir).map_err(|why| failed("read the machine's image", &why))?;
         let made = async {
             self.write_out(&dir, &image, Some(name), OUTGOING).await?;
@@ -116,7 +112,7 @@ impl Shared {
             let problem = format!("the snapshot has {} GiB, this machine's disk {disk_gib}", bytes >> 30);
             return Err(unfit(&problem, "rent a machine with a larger disk"));
         }
-        let old = snapshots::written(&self.state.lease_dir(record.lease).join(DISK));
+        let old = space::written(&self.state.lease_dir(record.lease).join(DISK));
         self.reserve(bytes.saturating_add(old)).await
     }
 
@@ -232,41 +228,6 @@ impl Shared {
     }
 }
 
-pub(crate) fn turn(dir: &Path) -> Result<File, AdapterError> {
-    let turn = keeper::lock(dir, LOCK).map_err(|error| failed("begin", &error))?;
-    turn.ok_or_else(|| {
-        let problem = "a snapshot of this machine is on its way already";
-        AdapterError::retryable(problem, "wait until it has arrived")
-    })
-}
-
-/// Bytes that transfers may still write.
-#[derive(Debug, Default, Clone)]
-pub(crate) struct OnTheWay(Arc<AtomicU64>);
-
-impl OnTheWay {
-    pub(crate) fn bytes(&self) -> u64 {
-        self.0.load(Ordering::Acquire)
-    }
-
-    fn reserve(&self, bytes: u64) -> Reserved {
-        self.0.fetch_add(bytes, Ordering::AcqRel);
-        Reserved { all: self.clone(), bytes }
-    }
-}
-
-/// The part of one transfer, free again when this is dropped.
-pub(crate) struct Reserved {
-    all: OnTheWay,
-    bytes: u64,
-}
-
-impl Drop for Reserved {
-    fn drop(&mut self) {
-        self.all.0.fetch_sub(self.bytes, Ordering::AcqRel);
-    }
-}
-
 /// Removes what a transfer has left in a machine's folder that ended with the node.
 pub(crate) fn sweep(dir: &Path) {
     // Nothing of it is there mostly, and what cannot be removed now goes with the folder.
@@ -276,15 +237,6 @@ pub(crate) fn sweep(dir: &Path) {
     if let Err(error) = foreign_image::finish(dir) {
         tracing::error!(dir = %dir.display(), %error, "cannot complete the change of a machine's image");
     }
-}
-
-/// Whether a snapshot of a machine's folder is being written out, which must stay as it is until then.
-pub(crate) fn is_busy(dir: &Path) -> bool {
-    matches!(keeper::lock(dir, LOCK), Ok(None))
-}
-
-fn failed(what: &str, error: &dyn std::fmt::Display) -> AdapterError {
-    AdapterError::retryable(format!("could not {what}: {error}"), "try again, or look into the host's disk")
 }
 
 fn unfit(problem: &str, remedy: &str) -> AdapterError {

@@ -9,25 +9,29 @@
 //! before, the machine has no network until the keeper has started it anew; the rules stay all the while. Nothing is
 //! remembered: whether there is one is told by the lock on its log, which it holds open.
 
-use std::fs::{self, File};
-use std::io::{self, ErrorKind};
-use std::net::{Ipv4Addr, SocketAddrV4};
-use std::os::fd::AsRawFd;
-use std::path::Path;
-use std::thread;
-use std::time::Duration;
+use std::{
+    fs::{self, File},
+    io::{self, ErrorKind},
+    net::{Ipv4Addr, SocketAddrV4},
+    os::fd::AsRawFd,
+    path::Path,
+    thread,
+    time::Duration,
+};
 
 use serde_json::{Value, json};
 use sublet_base::{child, process};
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::UnixStream;
-use tokio::process::Command;
-use tokio::time::{sleep, timeout};
+use tokio::{
+    io::{AsyncReadExt, AsyncWriteExt},
+    net::UnixStream,
+    process::Command,
+    time::{sleep, timeout},
+};
 
 use crate::{
-    host::{self, SETSID},
-    keeper, limits,
+    folder, limits,
     process::Process,
+    programs::{self, SETSID},
     state::{remove_file, replace},
 };
 
@@ -81,7 +85,7 @@ pub(crate) async fn ensure(dir: &Path, process: &Process) -> io::Result<()> {
         let mut started = false;
         loop {
             // Whoever else has looked whether there is one, or has seen it end, held the lock for a moment: so again.
-            match keeper::lock(dir, LOG)? {
+            match folder::lock(dir, LOG)? {
                 Some(log) if !started => {
                     start(dir, process, log)?;
                     started = true;
@@ -118,7 +122,7 @@ fn start(dir: &Path, process: &Process, log: File) -> io::Result<()> {
         .args(options)
         .args(["--exit-fd=0", &format!("--cidr={SUBNET}")]);
     command.arg(format!("--api-socket={API}")).args([&pid, DEVICE]);
-    command.current_dir(dir).envs(host::path());
+    command.current_dir(dir).envs(programs::path());
     command.stdin(alive).stdout(log.try_clone()?).stderr(log);
     // Forgotten on purpose: it ends with the machine, and the runtime reaps it.
     let uplink = command.spawn()?;
@@ -131,7 +135,7 @@ fn start(dir: &Path, process: &Process, log: File) -> io::Result<()> {
 /// Returns once a machine that has ended has no uplink any more, or soon after.
 pub(crate) async fn ended(dir: &Path) {
     let free = async {
-        while matches!(keeper::lock(dir, LOG), Ok(None)) {
+        while matches!(folder::lock(dir, LOG), Ok(None)) {
             sleep(POLL).await;
         }
     };
@@ -158,7 +162,7 @@ pub(crate) async fn forward(dir: &Path, from: SocketAddrV4) -> io::Result<bool> 
 
 /// Starts a lost uplink of a machine that had one, as it was.
 pub(crate) async fn restore(dir: &Path, process: &Process) -> io::Result<()> {
-    if keeper::lock(dir, LOG)?.is_none() {
+    if folder::lock(dir, LOG)?.is_none() {
         return Ok(());
     }
     let Some(from) = fs::read_to_string(dir.join(FORWARD)).ok().and_then(|text| text.parse().ok()) else {
@@ -182,6 +186,16 @@ async fn ask(dir: &Path, question: &Value) -> io::Result<Value> {
     let mut answer = Vec::new();
     timeout(UP_WITHIN, socket.read_to_end(&mut answer)).await??;
     Ok(serde_json::from_slice(&answer)?)
+}
+
+/// The ports of a machine's namespace, each with the guest's port behind it: ssh's, then those that its manifest opens.
+pub(crate) fn inner_ports(open: &[u16]) -> impl Iterator<Item = (u16, u16)> {
+    (SSH_PORT..).zip(std::iter::once(SSH_PORT).chain(open.iter().copied()))
+}
+
+/// The same for UDP, which has no port of its own.
+pub(crate) fn inner_udp_ports(open: &[u16]) -> impl Iterator<Item = (u16, u16)> {
+    (SSH_PORT..).zip(open.iter().copied())
 }
 
 #[cfg(test)]

@@ -8,8 +8,8 @@ use sublet_adapter::AdapterError;
 use crate::{
     arch::Arch,
     config::HypervisorConfig,
-    host,
     image::{Boot, Image},
+    programs,
 };
 
 /// The value of QEMU's `-device` for a machine of this image, if it gets an adapter.
@@ -20,9 +20,13 @@ pub(crate) async fn device(
     if image.boot == Boot::Kernel || Arch::here() != Arch::X86_64 {
         return Ok(None);
     }
-    let help = host::run_with(&config.qemu_binary, &["-device", "ramfb,help"]).await.map_err(|error| {
-        AdapterError::configuration(format!("qemu cannot be started: {error}"), "run `sublet provider check`")
-    })?;
+    let help =
+        programs::run_with(&config.qemu_binary, &["-device", "ramfb,help"]).await.map_err(|error| {
+            AdapterError::configuration(
+                format!("qemu cannot be started: {error}"),
+                "run `sublet provider check`",
+            )
+        })?;
     let device = from_help(&String::from_utf8_lossy(&help.stdout));
     if device.is_none() {
         tracing::warn!(

@@ -27,8 +27,8 @@ use tokio::{
 };
 
 use crate::{
-    address, capacity,
-    client::Client,
+    capacity,
+    client::{self, Client},
     config::IncusConfig,
     images::Images,
     launch, listing,
@@ -217,7 +217,7 @@ impl Incus {
         match self.client.change(Method::PUT, &format!("{path}/state"), start).await {
             // Another node took the address at the same moment, or has it on the member that the machine has moved to. The
             // caller finds the machine stopped, and starts it again.
-            Err(failure) if address::is_conflict(&failure) => {
+            Err(failure) if client::is_conflict(&failure) => {
                 self.assign_address(&self.known(entry.lease().unwrap_or_default()).await?).await
             }
             started => Ok(started?),

@@ -12,7 +12,7 @@ use sublet_adapter::AdapterError;
 
 use crate::{
     adapter::Incus,
-    client::Failure,
+    client::{Failure, is_conflict},
     machine::{ADDRESS, Entry, NIC},
     network,
     subnet::Subnet,
@@ -38,11 +38,6 @@ struct Pool {
     leased: Option<Ipv4Addr>,
     /// What DHCP has given to it on its present host instead of its static address.
     substitute: Option<Ipv4Addr>,
-}
-
-/// Whether the server refused because another instance has the address. Operations report no status code for it.
-pub(crate) fn is_conflict(failure: &Failure) -> bool {
-    failure.reason.contains("IP address") && failure.reason.contains("already defined")
 }
 
 impl Incus {

@@ -243,3 +243,8 @@ impl From<Failure> for AdapterError {
         }
     }
 }
+
+/// Whether the server refused because another instance has the address. Operations report no status code for it.
+pub(crate) fn is_conflict(failure: &Failure) -> bool {
+    failure.reason.contains("IP address") && failure.reason.contains("already defined")
+}

@@ -2,7 +2,7 @@
 
 use crate::{
     DocumentError, Place, Template,
-    model::Instances,
+    instances::Instances,
     read::{fields::Fields, names::plain_name, values::Values},
     scaling::{Metric, Scaling, Window},
     yaml::Node,

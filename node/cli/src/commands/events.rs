@@ -7,7 +7,7 @@ use clap::Args;
 use sublet_api::types::{Answers, BidInfo, Event, FreeFunds, LeaseInfo, News};
 use sublet_base::phase::BuyerPhase;
 
-use super::bid::decline;
+use super::bid_text::decline;
 use crate::{context::Context, output::short, values::time};
 
 /// Show what has happened on the running node: bids, declines, leases, money, peers.

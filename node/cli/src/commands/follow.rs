@@ -20,7 +20,7 @@ use tokio::{
     sync::oneshot,
 };
 
-use super::bid::{cancelled, decline, explain, posted, running};
+use super::bid_text::{cancelled, decline, explain, posted, running};
 use crate::{
     ask,
     context::Context,

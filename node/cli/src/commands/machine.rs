@@ -6,7 +6,6 @@ use std::{
     net::{Ipv4Addr, SocketAddr},
     os::unix::process::CommandExt as _,
     process::Command,
-    time::Duration,
 };
 
 use alloy_primitives::B256;
@@ -26,16 +25,15 @@ use tokio::{
     task::JoinSet,
 };
 
-use super::udp;
+use super::{
+    forward_limits::{ACCEPT_PAUSE, MOST_FORWARDED},
+    udp,
+};
 use crate::{context::Context, errors::Refused, ids, output::note, target::Leases};
 
-/// Connections that one command forwards at a time to a port.
-pub(crate) const MOST_FORWARDED: usize = 128;
 /// What is read of stdin at a time, and how much of it waits.
 const CHUNK_BYTES: usize = 64 * 1_024;
 const CHUNKS: usize = 4;
-/// Without descriptors, accepting fails at once, again and again.
-pub(crate) const ACCEPT_PAUSE: Duration = Duration::from_secs(1);
 
 /// What a slow or broken connection may come from.
 pub(crate) const RELAYED: &str =

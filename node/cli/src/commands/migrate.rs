@@ -6,7 +6,7 @@ use sublet_api::{extras::MigrateOptions, types::Migrate as Body};
 use sublet_market::{PublishedPort, Traits};
 
 use super::{
-    bid::{posted, running},
+    bid_text::{posted, running},
     follow::{self, Wait},
 };
 use crate::{context::Context, values};

@@ -3,6 +3,7 @@
 pub(crate) mod about;
 pub(crate) mod audit;
 pub(crate) mod bid;
+mod bid_text;
 pub(crate) mod budget;
 pub(crate) mod console;
 pub(crate) mod copy;
@@ -13,6 +14,7 @@ pub(crate) mod events;
 pub(crate) mod everyday;
 pub(crate) mod fitting;
 pub(crate) mod follow;
+mod forward_limits;
 pub(crate) mod grant;
 pub(crate) mod lease;
 pub(crate) mod leases;

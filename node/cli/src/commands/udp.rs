@@ -13,7 +13,7 @@ use tokio::{
     time::{Instant, sleep},
 };
 
-use super::machine::{ACCEPT_PAUSE, MOST_FORWARDED};
+use super::forward_limits::{ACCEPT_PAUSE, MOST_FORWARDED};
 use crate::output::note;
 
 /// Datagrams of one visitor that wait for the way to the machine; what comes beside them is lost.

@@ -17,7 +17,7 @@ use sublet_keys::{
 };
 
 use super::{
-    network,
+    network_source,
     setup::{Setup, init},
     unlock::{self, PassphraseArgs},
 };
@@ -72,7 +72,7 @@ impl MarketArgs {
                 ..Setup::of_market(self.deployment.as_deref().map(Deployment::read).transpose()?)
             });
         };
-        let file = network::load(source, self.publisher).await?;
+        let file = network_source::load(source, self.publisher).await?;
         if self.publisher.is_none() {
             note(format_args!(
                 "note: the network file is signed by {}: compare that with what its publisher says elsewhere",

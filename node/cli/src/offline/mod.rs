@@ -29,6 +29,7 @@ pub(crate) mod machines;
 pub(crate) mod native;
 pub(crate) mod network;
 pub mod network_file;
+mod network_source;
 pub(crate) mod node;
 pub(crate) mod notify;
 mod public_faucet;

@@ -1,9 +1,6 @@
 //! `sublet network`, and where `sublet init` and `up` take a network file from.
 
-use std::{
-    path::{Path, PathBuf},
-    time::Duration,
-};
+use std::path::{Path, PathBuf};
 
 use alloy_primitives::Address;
 use anyhow::{Context as _, bail};
@@ -11,7 +8,6 @@ use clap::{Args, Subcommand};
 use libp2p::PeerId;
 use serde::Serialize;
 use sublet_api::types::Status;
-use sublet_base::text_file;
 use sublet_chain::{
     ChainError, ChainOptions, Check, DeployOptions, Deployment, FAUCET_GAS_WEI, check_deployment, gas_money,
 };
@@ -23,6 +19,7 @@ use super::{
     chain::deploy_into,
     join::{WalletArgs, free_listen, make_home, passphrase_of},
     network_file::{self, Network, NetworkFile},
+    network_source::{load, read},
     public_faucet::PublicFaucet,
     setup::Setup,
 };
@@ -32,11 +29,6 @@ use crate::{
     output::{facts, note},
     values,
 };
-
-/// A server that has not sent so little by then will not.
-const FETCH_WITHIN: Duration = Duration::from_secs(20);
-/// Where a host keeps network files for all its users, by name.
-const SHARED: [&str; 2] = ["/etc/sublet/networks", "/usr/share/sublet/networks"];
 
 /// Network files: what others join this market with.
 #[derive(Debug, Subcommand)]
@@ -278,42 +270,4 @@ async fn verify(context: &Context, source: &Source) -> anyhow::Result<()> {
     let all = endpoints.len();
     Err(Shown(format!("{bad} of {all} endpoints do not serve this market: ask its publisher for a new file"))
         .into())
-}
-
-/// Reads a network file from a path, a URL or a name, and checks it.
-pub(crate) async fn load(from: &str, publisher: Option<PeerId>) -> anyhow::Result<NetworkFile> {
-    let text = if from.starts_with("http://") || from.starts_with("https://") {
-        fetch(from).await
-    } else {
-        read(&path_of(from)).map_err(Into::into)
-    };
-    let text = text.with_context(|| format!("cannot get the network file {from}"))?;
-    NetworkFile::read(&text, publisher).with_context(|| format!("the network file {from} is not used"))
-}
-
-/// A file of this path, or one that the host has under this name.
-fn path_of(from: &str) -> PathBuf {
-    let path = PathBuf::from(from);
-    if path.exists() || from.contains(['/', '.']) {
-        return path;
-    }
-    let named = SHARED.iter().map(|dir| Path::new(dir).join(format!("{from}.json")));
-    named.into_iter().find(|file| file.exists()).unwrap_or(path)
-}
-
-fn read(path: &Path) -> std::io::Result<String> {
-    text_file::read(path, network_file::MAX_BYTES)
-}
-
-async fn fetch(url: &str) -> anyhow::Result<String> {
-    let client = reqwest::Client::builder().timeout(FETCH_WITHIN).build()?;
-    let mut answer = client.get(url).send().await?.error_for_status()?;
-    let mut bytes = Vec::new();
-    while let Some(part) = answer.chunk().await? {
-        bytes.extend_from_slice(&part);
-        if bytes.len() > network_file::MAX_BYTES {
-            bail!("it has more than {} bytes", network_file::MAX_BYTES);
-        }
-    }
-    Ok(sublet_market::text_file::decode(&bytes)?)
 }

@@ -19,7 +19,7 @@ use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 use tracing_subscriber::EnvFilter;
 
-use super::{network, unlock::PassphraseArgs};
+use super::{network_source, unlock::PassphraseArgs};
 use crate::{context::Context, devnet::stop_signal, values};
 
 /// What the faucet gives, and where.
@@ -58,7 +58,7 @@ impl PublicFaucet {
         let store =
             Store::open(&context.home.store()).context("a faucet needs a home on which no node runs")?;
         let network = match &self.network {
-            Some(file) => Some(serde_json::to_string_pretty(&network::load(file, None).await?)?),
+            Some(file) => Some(serde_json::to_string_pretty(&network_source::load(file, None).await?)?),
             None => None,
         };
         let wallet = self.passphrase.unlock(context, &config.wallet).await?;

@@ -8,7 +8,7 @@ use std::{
 use serde::{Deserialize, Serialize};
 use sublet_market::is_host;
 
-use super::check::{Problem, wrong};
+use super::problem::{Problem, wrong};
 
 /// `[api]`
 #[derive(Debug, Clone, Serialize, Deserialize)]

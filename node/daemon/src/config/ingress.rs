@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use sublet_engine::provider::IngressSettings;
 use sublet_market::{is_host, ports::MAX_PUBLISHED};
 
-use super::check::{Problem, number};
+use super::problem::{Problem, number};
 
 /// `[provider.ingress]`
 #[derive(Debug, Clone, Serialize, Deserialize)]

@@ -5,8 +5,8 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    check::{Problem, is_http, time, wrong},
     human,
+    problem::{Problem, is_http, time, wrong},
 };
 
 /// `[notify]`

@@ -4,7 +4,7 @@ use alloy_primitives::Address;
 use serde::{Deserialize, Serialize};
 use sublet_market::{Resources, Traits};
 
-use super::check::{Problem, is_http, wrong};
+use super::problem::{Problem, is_http, wrong};
 
 /// `[orchestrator]`
 #[derive(Debug, Clone, Serialize, Deserialize)]

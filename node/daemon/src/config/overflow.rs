@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 use sublet_engine::provider::OverflowSettings;
 use sublet_market::Traits;
 
-use super::check::{Problem, number, wrong};
+use super::problem::{Problem, number, wrong};
 
 /// `[provider.overflow]`
 #[derive(Debug, Clone, Serialize, Deserialize)]

@@ -6,8 +6,8 @@ use serde::{Deserialize, Serialize};
 use sublet_p2p::{Choice, RelayLimits, RouterSettings};
 
 use super::{
-    check::{Problem, number, time},
     human,
+    problem::{Problem, number, time},
 };
 
 const BYTES_PER_MEGABIT: u32 = 125_000;

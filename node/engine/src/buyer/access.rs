@@ -6,7 +6,7 @@ use std::{net::SocketAddr, time::Duration};
 use alloy_primitives::B256;
 use sublet_base::{history::Outcome, phase::OnFailure, reach::Reach, ssh};
 use sublet_market::{
-    Access, AccessState, DeclineCode, LeaseState, MOVING, Manifest, REMADE, TradeRequest, TradeResponse,
+    Access, AccessState, DeclineCode, LeaseState, Manifest, REMADE, TradeRequest, TradeResponse,
     limits::SSH_PORT, manifest::is_own,
 };
 use sublet_runtime::JobEnd;
@@ -16,6 +16,7 @@ use tokio::{io::AsyncReadExt as _, net::TcpStream};
 use super::{
     Buyer,
     inspect::{Finding, inspect},
+    machine_report::Word,
     machines::{FIRST_PAUSE, Known, Trouble},
     power::trouble_of_stopped,
 };
@@ -31,29 +32,6 @@ const HEAD_START: Duration = Duration::from_secs(2);
 const EXPECTED_FOR: u64 = 15;
 /// What an ssh server says first.
 const GREETING: &[u8; 4] = b"SSH-";
-
-/// What a provider says of a machine.
-#[derive(Debug)]
-pub(super) enum Word {
-    /// It runs, and is reached there.
-    Runs(Access),
-    /// It does not run, and why.
-    DoesNotRun(String),
-    /// The provider says nothing of it.
-    None {
-        /// Why.
-        why: String,
-        /// Its node has answered all the same: it does not stand by the machine.
-        answered: bool,
-    },
-}
-
-impl Word {
-    /// Whether the machine has stopped for a migration, or has migrated.
-    pub(super) fn has_left(&self) -> bool {
-        matches!(self, Self::DoesNotRun(why) if why.contains(MOVING))
-    }
-}
 
 /// What is known of a machine besides what a look has shown. A first boot may last until `booted_by`.
 fn known(purchase: &Purchase, trouble: Option<&Trouble>, now: u64, booted_by: u64) -> Known {

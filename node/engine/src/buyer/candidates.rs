@@ -3,13 +3,15 @@
 
 use alloy_primitives::{Address, B256};
 use sublet_infra::BidPolicy;
-use sublet_market::{Best, DeclineCode, Offer, Order as _, Quote, Rule, Signed, Spec, TradeTerms};
+use sublet_market::{
+    Best, Bid, DeclineCode, Explanation, Offer, Order as _, Quote, Rule, Signed, Spec, TradeTerms,
+};
 use sublet_store::{Decline, DeclineReason, Purchase};
 
 use super::{
     Buyer,
     auction::merge,
-    credentials::{is_refused_resale, may_meet},
+    credentials::{SECOND_HAND, is_refused_resale, may_meet, why_not},
     source,
 };
 use crate::EngineError;
@@ -238,6 +240,35 @@ fn may_be_asked(purchase: &Purchase, quote: &Quote, now: u64) -> bool {
             DeclineReason::Said(DeclineCode::Rule(_)) => no.offer != quote.digest,
         }
     })
+}
+
+impl Buyer {
+    pub(super) fn explain_bid(
+        &self,
+        (bid, spec): (&Bid, &Spec),
+        policy: &BidPolicy,
+        declines: &[Decline],
+        at: u64,
+    ) -> Explanation {
+        let mut explanation = self.core.market.book().explain(bid, spec, at);
+        if !policy.is_selective() {
+            return explanation;
+        }
+        let quotes = self.core.market.book().search(bid, spec, at, MOST_QUOTES).quotes;
+        let mut take_out = |rule, why_not: &dyn Fn(&Quote) -> Option<String>| {
+            let mut failing = quotes.iter().filter_map(|quote| Some((quote.digest, why_not(quote)?)));
+            let first = failing.next();
+            let count = failing.count() + usize::from(first.is_some());
+            explanation.take_out(rule, count, first);
+        };
+        let proved = self.attested(policy);
+        take_out(Rule::Uptime, &|quote| proved.why_not(&quote.offer.order.provider));
+        take_out(Rule::Credentials, &|quote| why_not(policy, declines, quote));
+        take_out(Rule::Traits, &|quote| {
+            is_refused_resale(policy, &quote.offer.order).then(|| SECOND_HAND.to_owned())
+        });
+        explanation
+    }
 }
 
 #[cfg(test)]

@@ -8,10 +8,10 @@ use std::time::Duration;
 use futures::future::join_all;
 use sublet_identity::{Credential, Expected, Reference, Refusal, credential_id};
 use sublet_infra::BidPolicy;
-use sublet_market::{Bid, DeclineCode, Explanation, Offer, Quote, Rule, Spec};
+use sublet_market::{DeclineCode, Explanation, Offer, Quote, Rule};
 use sublet_store::{Decline, DeclineReason, Purchase, is_sublet};
 
-use super::{Buyer, ask::Answer, candidates::MOST_QUOTES};
+use super::{Buyer, ask::Answer};
 use crate::{EngineError, credentials::check_status};
 
 /// Credentials of one offer that are looked at: each is a question to its node.
@@ -22,7 +22,8 @@ const MAX_VERIFIED: usize = 32;
 const FETCH_LIMIT: Duration = Duration::from_secs(5);
 
 /// Why an offer does not fit a bid that refuses such.
-const SECOND_HAND: &str = "its provider leases the machine from another one, and the bid refuses that";
+pub(super) const SECOND_HAND: &str =
+    "its provider leases the machine from another one, and the bid refuses that";
 
 const LACKS: DeclineReason = DeclineReason::Said(DeclineCode::Rule(Rule::Credentials));
 
@@ -39,33 +40,6 @@ impl Buyer {
     /// What the book says to a bid, with what is known of the providers' credentials.
     pub fn explain(&self, purchase: &Purchase, at: u64) -> Explanation {
         self.explain_bid((&purchase.bid.order, &purchase.spec), &purchase.policy, &purchase.declines, at)
-    }
-
-    pub(super) fn explain_bid(
-        &self,
-        (bid, spec): (&Bid, &Spec),
-        policy: &BidPolicy,
-        declines: &[Decline],
-        at: u64,
-    ) -> Explanation {
-        let mut explanation = self.core.market.book().explain(bid, spec, at);
-        if !policy.is_selective() {
-            return explanation;
-        }
-        let quotes = self.core.market.book().search(bid, spec, at, MOST_QUOTES).quotes;
-        let mut take_out = |rule, why_not: &dyn Fn(&Quote) -> Option<String>| {
-            let mut failing = quotes.iter().filter_map(|quote| Some((quote.digest, why_not(quote)?)));
-            let first = failing.next();
-            let count = failing.count() + usize::from(first.is_some());
-            explanation.take_out(rule, count, first);
-        };
-        let proved = self.attested(policy);
-        take_out(Rule::Uptime, &|quote| proved.why_not(&quote.offer.order.provider));
-        take_out(Rule::Credentials, &|quote| why_not(policy, declines, quote));
-        take_out(Rule::Traits, &|quote| {
-            is_refused_resale(policy, &quote.offer.order).then(|| SECOND_HAND.to_owned())
-        });
-        explanation
     }
 
     /// Those of the best offers whose credentials are verified in time; all of them if none are required.
@@ -146,7 +120,7 @@ fn silent(why: &dyn std::fmt::Display) -> Answer {
 }
 
 /// Why an offer that fits otherwise does not, as far as that is known.
-fn why_not(policy: &BidPolicy, declines: &[Decline], quote: &Quote) -> Option<String> {
+pub(super) fn why_not(policy: &BidPolicy, declines: &[Decline], quote: &Quote) -> Option<String> {
     if policy.require.is_empty() {
         return None;
     }

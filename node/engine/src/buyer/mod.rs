@@ -24,6 +24,7 @@ mod inside;
 pub(crate) mod inspect;
 pub(crate) mod leave;
 mod losses;
+mod machine_report;
 mod machines;
 mod maintenance;
 mod mandates;

@@ -8,13 +8,11 @@ use parking_lot::Mutex;
 use sublet_base::home::HomeError;
 use sublet_chain::{ChainError, LeaseHistory};
 use sublet_market::{
-    DeclineCode, GrantedAction, LeaseState, Login, Power, Roles, TradeRequest, TradeResponse, TunnelRequest,
-    TunnelTarget, Voucher,
+    DeclineCode, GrantedAction, LeaseState, Login, Power, Roles, TradeRequest, TradeResponse, Voucher,
 };
-use sublet_p2p::TunnelStream;
 use sublet_store::ChainLease;
 
-use super::{Buyer, tunnel::Tunnels};
+use super::Buyer;
 use crate::{Core, EngineError};
 
 /// Leases of others that are remembered: 2 KiB each.
@@ -48,7 +46,7 @@ impl Others {
 
     /// A lease by what the chain says, with the roles that this account has on it. `None` where there is no such lease, or
     /// no roles are granted in this network.
-    async fn lease(&self, id: B256) -> Result<Option<(ChainLease, Roles)>, EngineError> {
+    pub(crate) async fn lease(&self, id: B256) -> Result<Option<(ChainLease, Roles)>, EngineError> {
         let chain = &self.core.chain;
         if !chain.has_grants() {
             return Ok(None);
@@ -89,26 +87,8 @@ impl Others {
     }
 }
 
-fn no_lease(id: B256) -> EngineError {
+pub(super) fn no_lease(id: B256) -> EngineError {
     EngineError::NotFound(format!("this node has no lease {id} that has started: see `sublet lease list`"))
-}
-
-impl Tunnels {
-    /// A stream to a port of another's machine, by the role `ssh`.
-    pub(super) async fn open_by_grant(
-        &self,
-        id: B256,
-        target: TunnelTarget,
-    ) -> Result<TunnelStream, EngineError> {
-        let (lease, _) = self.others.lease(id).await?.ok_or_else(|| no_lease(id))?;
-        if !matches!(target, TunnelTarget::Port(_)) {
-            return Err(EngineError::Invalid(
-                "a grant leads to the TCP ports of a machine, and to nothing else: ask its buyer".into(),
-            ));
-        }
-        let node = lease.provider_node().ok_or_else(|| no_lease(id))?;
-        self.open_vouched(node, TunnelRequest { lease: id, target }).await
-    }
 }
 
 impl Buyer {

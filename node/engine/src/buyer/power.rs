@@ -14,7 +14,7 @@ use sublet_market::{
 use sublet_store::{ChainLease, Purchase};
 use tokio::time::{Instant, sleep};
 
-use super::{Buyer, access::Word, arrival::COMPLETE_WITHIN, machines::Trouble};
+use super::{Buyer, arrival::COMPLETE_WITHIN, machine_report::Word, machines::Trouble};
 use crate::EngineError;
 
 /// How long a machine may take to stop or to start while somebody waits for it.

@@ -25,7 +25,10 @@ use tokio::{
 };
 use tokio_util::sync::{CancellationToken, DropGuard};
 
-use super::{Buyer, others::Others};
+use super::{
+    Buyer,
+    others::{Others, no_lease},
+};
 use crate::{Core, EngineError};
 
 /// Streams that are being opened at a time: half of what a provider's node takes of one peer.
@@ -308,6 +311,24 @@ impl Buyer {
         let reach = self.reach_of(record.provider_node()?).await;
         let place = self.place_of(access?, reach).await.ok()?;
         timeout(DIRECT_LIMIT, TcpStream::connect(place)).await.ok()?.ok()
+    }
+}
+
+impl Tunnels {
+    /// A stream to a port of another's machine, by the role `ssh`.
+    pub(super) async fn open_by_grant(
+        &self,
+        id: B256,
+        target: TunnelTarget,
+    ) -> Result<TunnelStream, EngineError> {
+        let (lease, _) = self.others.lease(id).await?.ok_or_else(|| no_lease(id))?;
+        if !matches!(target, TunnelTarget::Port(_)) {
+            return Err(EngineError::Invalid(
+                "a grant leads to the TCP ports of a machine, and to nothing else: ask its buyer".into(),
+            ));
+        }
+        let node = lease.provider_node().ok_or_else(|| no_lease(id))?;
+        self.open_vouched(node, TunnelRequest { lease: id, target }).await
     }
 }
 

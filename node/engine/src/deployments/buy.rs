@@ -17,12 +17,17 @@ use sublet_store::{DeployedMachine, Deployment};
 
 use super::{
     Deployments,
+    back_off::held_back,
     decide::{has_net, is_current, revision},
     place::{Place, Taken, choose},
-    recovery::{Disk, RESTORE_BID_LIFE, held_back},
+    recovery::{Disk, RESTORE_BID_LIFE},
     sight::{Known, latest_start, provider_of},
 };
-use crate::{EngineError, buyer::NewBid, buyer::leave::price_of_reject, sla::validators_deposit};
+use crate::{
+    EngineError,
+    buyer::{NewBid, leave::price_of_reject},
+    sla::validators_deposit,
+};
 
 /// Seconds that a bid stands. Whoever serves it is found within seconds, or the next bid finds others.
 const BID_LIFE: u32 = 120;

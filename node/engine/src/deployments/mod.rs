@@ -13,6 +13,7 @@
 //! counted before: after a crash nothing is bought twice, and no budget is exceeded.
 
 mod alarms;
+mod back_off;
 mod buy;
 mod decide;
 mod fund;

@@ -3,8 +3,7 @@
 
 use alloy_primitives::B256;
 use sublet_infra::Group;
-use sublet_market::amount::format_duration;
-use sublet_store::{ChainLease, DeployedMachine, Deployment, Loss, Purchase};
+use sublet_store::{ChainLease, DeployedMachine, Deployment, Purchase};
 
 use super::{
     Deployments,
@@ -13,10 +12,6 @@ use super::{
 };
 use crate::{EngineError, incidents::DISK_NOT_RESTORED};
 
-/// A machine that fails within this time after its bid continues a row of failures, seconds.
-const STABLE_AFTER: u64 = 1_800;
-/// Seconds to wait after the first, second and third failure in a row. After the fourth, the place is paused.
-const BACK_OFF: [u64; 3] = [0, 60, 240];
 /// Seconds that a bid for a kept disk stands. Only one provider is asked, and the place is empty meanwhile.
 pub(super) const RESTORE_BID_LIFE: u32 = 60;
 /// How long the end of the old lease is waited for, beyond the market's HOLD. Seconds.
@@ -32,23 +27,6 @@ pub(super) enum Disk {
     },
     /// The old lease has not ended yet, so its disk cannot be had yet.
     Undecided,
-}
-
-/// The length of a row of failures after one more machine was lost.
-pub(super) fn failures_after(before: Option<&Loss>, has_failed: bool, age: u64) -> u32 {
-    let earlier = before.filter(|_| age < STABLE_AFTER).map_or(0, |loss| loss.failures);
-    if has_failed { earlier.saturating_add(1) } else { 0 }
-}
-
-/// Why no machine is bought for a place now, after its failures.
-pub(super) fn held_back(host: &str, loss: &Loss, now: u64) -> Option<String> {
-    let Loss { failures, why, at, .. } = loss;
-    let then = match BACK_OFF.get(usize::try_from(failures.checked_sub(1)?).ok()?) {
-        Some(pause) if now >= at.saturating_add(*pause) => return None,
-        Some(pause) => format!("the next one is rented {} after that", format_duration(*pause)),
-        None => "it is paused: remove the cause, then run `sublet deploy apply` again".to_owned(),
-    };
-    Some(format!("{host}: {failures} machines in a row have failed (the last: {why}); {then}"))
 }
 
 impl Deployments {
@@ -111,7 +89,12 @@ impl Deployments {
 
 #[cfg(test)]
 mod tests {
+    use sublet_store::Loss;
+
     use super::*;
+    use crate::deployments::back_off::STABLE_AFTER;
+    use crate::deployments::back_off::failures_after;
+    use crate::deployments::back_off::held_back;
 
     #[test]
     fn a_place_backs_off_and_pauses_while_its_machines_fail_young() {

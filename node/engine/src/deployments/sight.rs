@@ -15,8 +15,8 @@ use sublet_store::{ChainLease, DeployedMachine, Deployment, Ending, Loss, Purcha
 
 use super::{
     Deployments,
+    back_off::failures_after,
     decide::{Seen, State},
-    recovery::failures_after,
 };
 use crate::{
     EngineError,

@@ -2,7 +2,6 @@
 //! before it is sent, or a reason code.
 
 use alloy_primitives::{Address, B256};
-use sublet_adapter::AdapterError;
 use sublet_base::{failpoint, phase::ProviderPhase};
 use sublet_market::{
     Accept, AccessState, Bid, Decline, DeclineCode, LeaseState, Maker, Manifest, MatchContext, Order as _,
@@ -13,6 +12,7 @@ use sublet_store::{ChainLease, Departure, OpenPorts, Promise, is_sublet};
 use super::{
     Provider,
     commitments::{self, Commitments, Want},
+    declines::{adapter_decline, busy, decline, not_yours},
     holds::Part,
     offers::LiveOffer,
 };
@@ -371,24 +371,6 @@ fn describe_shortage(free: &Resources, need: &Resources, left: u32, units: u32) 
     )
 }
 
-fn adapter_decline(error: &AdapterError) -> Decline {
-    let code = if error.is_retryable() { DeclineCode::Busy } else { DeclineCode::Manifest };
-    decline(code, &error.to_string())
-}
-
-pub(super) fn not_yours() -> Decline {
-    decline(DeclineCode::NotYours, "you have no lease with this id here")
-}
-
 pub(super) fn pending(state: &str) -> AccessState {
     AccessState::Pending { state: clean_text(state) }
-}
-
-pub(super) fn busy(error: &dyn std::fmt::Display) -> Decline {
-    tracing::warn!(%error, "cannot answer an ask");
-    decline(DeclineCode::Busy, "the provider cannot answer now: try again")
-}
-
-pub(super) fn decline(code: DeclineCode, detail: &str) -> Decline {
-    Decline::new(code, detail)
 }

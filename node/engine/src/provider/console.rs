@@ -7,7 +7,7 @@ use sublet_store::Promise;
 
 use super::{
     Provider,
-    ask::{busy, decline},
+    declines::{busy, decline},
 };
 
 /// How many lines are shown and kept.

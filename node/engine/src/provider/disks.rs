@@ -13,8 +13,8 @@ use sublet_store::{ChainLease, Store};
 
 use super::{
     Provider,
-    ask::{busy, decline},
     commitments::Commitments,
+    declines::{busy, decline},
 };
 use crate::EngineError;
 

@@ -7,7 +7,7 @@ use sublet_store::Promise;
 
 use super::{
     Provider,
-    ask::{busy, decline, not_yours},
+    declines::{busy, decline, not_yours},
 };
 use crate::{errands::BLOCK_LIMIT, follower};
 

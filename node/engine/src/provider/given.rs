@@ -10,7 +10,8 @@ use sublet_store::{Promise, StoreError};
 
 use super::{
     Provider,
-    ask::{Request, busy, decline},
+    ask::Request,
+    declines::{busy, decline},
 };
 
 /// What an earlier accept for the same bid means for this ask.

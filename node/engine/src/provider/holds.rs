@@ -9,7 +9,7 @@ use alloy_primitives::{Address, B256};
 use sublet_market::{Bid, Decline, DeclineCode, Maker, Resources};
 use sublet_store::Promise;
 
-use super::{Provider, ask::decline, commitments::Commitments};
+use super::{Provider, commitments::Commitments, declines::decline};
 
 /// Blocks in which a settlement must find its place.
 const BLOCKS: u64 = 2;

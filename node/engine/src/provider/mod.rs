@@ -11,6 +11,7 @@ mod commitments;
 mod console;
 mod credentials;
 mod decide;
+mod declines;
 mod disks;
 mod drain;
 mod early;
@@ -34,6 +35,7 @@ mod records;
 mod recovered;
 mod sales;
 mod snapshots;
+mod step;
 mod steps;
 mod stop_times;
 mod timed;
@@ -58,7 +60,7 @@ use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 
 use self::{
-    decide::{Facts, Step, decide},
+    decide::{Facts, decide},
     disks::Disks,
     drain::Drain,
     early::Young,
@@ -70,6 +72,7 @@ use self::{
     overflow::Overflow,
     quotes::Quotes,
     recovered::Look,
+    step::Step,
     stop_times::StopTimes,
     timed::Timed,
     trial::Trials,

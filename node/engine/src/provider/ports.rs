@@ -10,7 +10,7 @@ use sublet_store::{OpenPorts, Promise, PublicWay, Publication};
 
 use super::{
     Provider,
-    ask::{busy, decline},
+    declines::{busy, decline},
 };
 
 /// Numbers of withdrawn tickets that are kept for one lease: far more than its buyer's node gives out at a time.

@@ -9,7 +9,8 @@ use sublet_store::{ChainLease, Promise};
 
 use super::{
     Provider,
-    ask::{busy, decline, not_yours, pending},
+    ask::pending,
+    declines::{busy, decline, not_yours},
 };
 use crate::EngineError;
 

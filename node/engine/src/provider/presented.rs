@@ -19,7 +19,7 @@ use sublet_market::{Decline, DeclineCode, Rule};
 
 use super::{
     Provider,
-    ask::{busy, decline},
+    declines::{busy, decline},
 };
 use crate::credentials::check_status;
 

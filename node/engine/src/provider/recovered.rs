@@ -18,9 +18,10 @@ use sublet_store::{ChainLease, Promise};
 
 use super::{
     LONGEST_OFFLINE, Provider, Step,
-    ask::{busy, not_yours, pending},
+    ask::pending,
     commitments::{self, Commitments},
     decide::Worth,
+    declines::{busy, not_yours},
 };
 use crate::{EngineError, twin};
 

@@ -13,7 +13,7 @@ use sublet_store::Promise;
 
 use super::{
     Provider,
-    ask::{busy, decline},
+    declines::{busy, decline},
 };
 use crate::{EngineError, pace::SETTLE_MARGIN};
 

@@ -3,7 +3,7 @@
 use alloy_primitives::B256;
 use sublet_market::{Decline, DeclineCode, Snapshot, SnapshotAction};
 
-use super::{Provider, ask::decline};
+use super::{Provider, declines::decline};
 
 impl Provider {
     /// Does what the peer that the bid names wants with its machine's snapshots, and gives those that there are then. A

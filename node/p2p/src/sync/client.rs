@@ -18,6 +18,7 @@ use tokio::sync::{mpsc, oneshot};
 
 use super::{
     Books, REQUEST_LIMIT, Snapshots, SyncCounters,
+    call::Call,
     session::{Broken, MAX_NEEDED, Session, batches, left_of},
     wire::{Refusal, Request, Response},
 };
@@ -48,14 +49,6 @@ const MAX_COMPARED_BYTES: u64 = 64 << 20;
 /// question to the chain. Two neighbours with different floors may differ in thousands; what is left is for the next
 /// session.
 const MAX_USELESS: usize = 4_096;
-
-/// A request of ours, on its way through the network task.
-#[derive(Debug)]
-pub(crate) struct Call {
-    pub(crate) peer: PeerId,
-    pub(crate) request: Request,
-    pub(crate) reply: oneshot::Sender<Result<Response, OutboundFailure>>,
-}
 
 /// Why a session did not come to its end.
 #[derive(Debug, thiserror::Error)]

@@ -10,7 +10,7 @@ use super::{
     snapshot::Snapshot,
     wire::SyncCodec,
 };
-use crate::fuzzing::{request_again, response_again};
+use crate::round_trip::{request_again, response_again};
 
 /// Orders of either side: enough for a comparison of several rounds.
 const ORDERS: u64 = 700;

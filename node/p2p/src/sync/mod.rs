@@ -25,6 +25,7 @@ mod agenda;
 mod answer;
 mod books;
 mod budget;
+mod call;
 mod client;
 mod driver;
 mod flow;
@@ -43,7 +44,8 @@ use sublet_market::{Known, OrderSignature, Shard};
 
 pub(super) use self::{
     books::Books,
-    client::{Call, Client},
+    call::Call,
+    client::Client,
     driver::{Driver, PeerEvent},
     flow::{Blame, SyncFlow},
     snapshot::Snapshots,

@@ -16,8 +16,9 @@ use super::{Peer, Task};
 use crate::{
     BanCounters, Inbound,
     address::{self, clean_agent},
-    behaviour::{BLAMED, GRAYLIST, Gossip},
+    behaviour::{BLAMED, GRAYLIST},
     eviction::{self, Guest},
+    inspect::Gossip,
     sync::{Blame, PeerEvent},
 };
 

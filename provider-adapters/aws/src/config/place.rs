@@ -6,8 +6,7 @@ use serde::{Deserialize, Serialize};
 use sublet_adapter::AdapterError;
 use sublet_market::Resources;
 
-use super::{AwsConfig, AwsImage};
-use crate::template::LaunchTemplate;
+use super::{AwsConfig, AwsImage, LaunchTemplate};
 
 /// `[provider.aws.regions.NAME]`. Ids of images, subnets and groups differ by region, so they are never taken from
 /// elsewhere; what is left out of the rest is as in `[provider.aws]`.

@@ -6,8 +6,8 @@ use serde::Serialize;
 use sublet_adapter::{AdapterError, Ware};
 use sublet_market::{OfferTerms, Resources, Traits};
 
-use super::{Dollars, Selling, prices::Rates, room::quota_of};
-use crate::{capacity, egress::Allowance, launch::Plan, machine::Machine, region::Region};
+use super::{Dollars, Selling, rates::Rates, room::quota_of};
+use crate::{allowance::Allowance, capacity, launch::Plan, machine::Machine, region::Region};
 
 /// Terms of the offers that are posted by themselves; the defaults of `sublet offer post`.
 const BOND_SECONDS: u32 = 600;

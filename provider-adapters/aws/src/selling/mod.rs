@@ -9,7 +9,10 @@
 pub(crate) mod dollars;
 pub(crate) mod listing;
 pub(crate) mod policy;
+mod price_file;
 pub(crate) mod prices;
+pub(crate) mod rates;
+mod read_tariff;
 pub(crate) mod room;
 pub(crate) mod tariff;
 

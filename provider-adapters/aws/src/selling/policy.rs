@@ -3,8 +3,7 @@
 //! `spot` and `on-demand` stand for the instance with its address and disk. A term such as `2 GiB/day` limits egress to that
 //! and adds its cost.
 
-use std::fmt;
-use std::str::FromStr;
+use std::{fmt, str::FromStr};
 
 use serde::{Deserialize, Serialize};
 
@@ -12,7 +11,7 @@ use super::{
     dollars::{BILLIONTHS, Dollars},
     tariff::Surcharges,
 };
-use crate::egress::Allowance;
+use crate::allowance::Allowance;
 
 /// What AWS asks for an instance, in dollars an hour, as far as it is known.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]

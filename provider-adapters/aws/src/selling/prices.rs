@@ -1,21 +1,18 @@
 //! What AWS asks for instances, and how many it lets the account have: read anew now and then, remembered meanwhile.
 
-use std::collections::BTreeMap;
-use std::path::Path;
-use std::sync::Arc;
-use std::time::SystemTime;
+use std::{collections::BTreeMap, path::Path, sync::Arc, time::SystemTime};
 
-use aws_sdk_ec2::primitives::DateTime;
-use aws_sdk_ec2::types::InstanceType;
+use aws_sdk_ec2::{primitives::DateTime, types::InstanceType};
 use aws_sdk_pricing::types::{Filter, FilterType};
 use serde_json::Value;
 use sublet_adapter::AdapterError;
-use tokio::sync::Mutex;
 use tokio::time::Instant;
 
 use super::{
     Dollars, Selling,
     policy::{Costs, Source},
+    price_file::read_file,
+    rates::Rates,
     room::{Quota, quota_of},
     tariff::Tariff,
 };
@@ -23,20 +20,6 @@ use crate::ec2::Ec2;
 
 /// AWS's names for machines with Linux and nothing else that costs.
 const PRODUCT: &str = "Linux/UNIX";
-
-/// What was read at one time.
-#[derive(Debug, Default)]
-pub(crate) struct Rates {
-    /// By instance type.
-    pub(crate) costs: BTreeMap<String, Costs>,
-    pub(crate) tariff: Tariff,
-    /// vCPUs that the account may run, by quota; those that are not known have no limit here.
-    pub(crate) quotas: BTreeMap<Quota, u32>,
-}
-
-/// The newest [`Rates`], and when they were read.
-#[derive(Debug, Default)]
-pub(crate) struct Memory(Mutex<Option<(Instant, Arc<Rates>)>>);
 
 impl Ec2 {
     /// Prices and quotas, at most [`Selling::refresh`] old; older ones while AWS does not tell.
@@ -187,21 +170,6 @@ fn listed_price(product: &str) -> Option<Dollars> {
 fn from_file(file: &Path, region: &str, name: &str) -> Result<Dollars, AdapterError> {
     let price = read_file(file, region)?.remove(name);
     price.ok_or_else(|| unknown_price(region, name, &format!("{} has no such price", file.display())))
-}
-
-/// One region's prices in a file like `{"eu-north-1": {"t3.micro": "0.0108"}}`.
-pub(super) fn read_file(file: &Path, region: &str) -> Result<BTreeMap<String, Dollars>, AdapterError> {
-    let failed = |why: String| {
-        AdapterError::configuration(
-            format!("cannot read the prices in {}: {why}", file.display()),
-            format!("set selling.price_file to a file with {{\"{region}\": {{\"t3.micro\": \"0.0108\"}}}}"),
-        )
-    };
-    let bytes = std::fs::read(file).map_err(|error| failed(error.to_string()))?;
-    let text = sublet_market::text_file::decode(&bytes).map_err(|error| failed(error.to_string()))?;
-    let mut prices: BTreeMap<String, BTreeMap<String, Dollars>> =
-        serde_json::from_str(&text).map_err(|error| failed(error.to_string()))?;
-    Ok(prices.remove(region).unwrap_or_default())
 }
 
 fn unknown_price(region: &str, name: &str, why: &str) -> AdapterError {

@@ -1,13 +1,12 @@
 //! Small documents from addresses that strangers choose, fetched under the rules for buyers' images.
 
-use std::sync::Arc;
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
 use super::{
     fetch::{client, explained},
     guard::Guard,
 };
-use crate::egress::Subnet;
+use crate::subnet::Subnet;
 
 /// For the whole request.
 const LIMIT: Duration = Duration::from_secs(5);

@@ -3,9 +3,11 @@
 //! The address is the buyer's choice, and the node would ask it from inside of its provider's network. So its host is
 //! looked at after its name is resolved, and again at each redirect.
 
-use std::fmt;
-use std::net::{IpAddr, Ipv4Addr, SocketAddr};
-use std::sync::Arc;
+use std::{
+    fmt,
+    net::{IpAddr, Ipv4Addr, SocketAddr},
+    sync::Arc,
+};
 
 use reqwest::{
     Url,
@@ -15,7 +17,7 @@ use reqwest::{
 
 use crate::{
     config::HypervisorConfig,
-    egress::{Subnet, host_addresses, is_public},
+    subnet::{Subnet, host_addresses, is_public},
 };
 
 /// Mirrors send on once or twice.
@@ -142,7 +144,7 @@ mod tests {
     use sublet_market::Resources;
 
     use super::*;
-    use crate::own::BuyersImages;
+    use crate::config::BuyersImages;
 
     fn guard(hosts: &[&str], allowed: &[&str]) -> Guard {
         let mut config = HypervisorConfig::new("/x".into(), "/y".into(), Resources::default());

@@ -25,7 +25,10 @@ use self::{
 };
 use super::{Commitments, LockedTrades, Want, free};
 use crate::{
-    provider::decide::{Facts, Step, Worth, decide},
+    provider::{
+        decide::{Facts, Worth, decide},
+        step::Step,
+    },
     reservations::Reservations,
     samples,
 };

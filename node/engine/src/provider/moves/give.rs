@@ -23,7 +23,7 @@ use super::{GRACE, PATIENCE, never, not_now, start_unknown};
 use crate::{
     EngineError,
     moves::{is_signed, write_message},
-    provider::{Provider, decide::Step},
+    provider::{Provider, step::Step},
 };
 
 /// How long one block may take: a mebibyte at 20 KiB/s.

@@ -21,7 +21,8 @@ use super::{
     take::{Fault, refused},
 };
 use crate::{
-    moves::{answer_with, inquire, write_message},
+    move_requests::answer_with,
+    moves::{inquire, write_message},
     provider::Provider,
 };
 

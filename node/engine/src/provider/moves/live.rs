@@ -25,7 +25,8 @@ use tokio_util::sync::CancellationToken;
 use super::{never, not_now};
 use crate::{
     EngineError,
-    moves::{ANSWER_LIMIT, answer_with, write_message},
+    move_requests::answer_with,
+    moves::{ANSWER_LIMIT, write_message},
     provider::Provider,
 };
 

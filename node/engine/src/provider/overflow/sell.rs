@@ -19,8 +19,9 @@ use crate::{
     buyer::NewBid,
     provider::{
         Provider,
-        ask::{Request, busy, decline},
+        ask::Request,
         commitments::Commitments,
+        declines::{busy, decline},
     },
 };
 

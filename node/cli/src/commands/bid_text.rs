@@ -1,0 +1,104 @@
+//! Formats bids for people.
+
+use alloy_primitives::B256;
+use sublet_api::types::{Amount, BidInfo, CancelledBid, DeclineInfo};
+use sublet_market::amount::{format_duration, format_hourly};
+
+use crate::{
+    context::Context,
+    ids,
+    output::{Column, Room, facts, fitted, price, short},
+    values::{describe, time},
+};
+
+/// `0x` and eight digits: enough to name one lease among those of a home.
+const SHORT_ID: usize = 10;
+const COLUMNS: [Column; 6] =
+    [("id", 0), ("phase", 0), ("machine", 2), ("price", 1), ("for", 3), ("provider", 4)];
+
+/// What a bid that is cancelled may still come to, by the node's answer.
+pub(crate) fn cancelled(id: B256, done: &CancelledBid) -> String {
+    match done.may_be_settled_until {
+        None => format!("bid {id} is cancelled; nothing was paid"),
+        Some(until) => format!(
+            "bid {id} is cancelled; a provider was told to settle it and may do so until {}: its lease is then closed as \
+             soon as it starts",
+            time(until)
+        ),
+    }
+}
+
+/// What to do with a machine that runs. A name is easier to type than an id.
+pub(crate) fn running(context: &Context, bid: &BidInfo, name: Option<&str>) -> String {
+    let id = bid.id.to_string();
+    let called = name.unwrap_or_else(|| id.get(..SHORT_ID).unwrap_or(&id));
+    format!(
+        "the machine of lease {id} runs at {}\nlog in:  {}\nend it:  {}",
+        bid.rate.map(price).unwrap_or_default(),
+        context.command(&format!("ssh {called}")),
+        context.command(&format!("close {called}")),
+    )
+}
+
+pub(crate) fn posted(bid: &BidInfo) -> String {
+    let mut text =
+        format!("bid {} is valid until {} and locks up to {}", bid.id, time(bid.valid_until), bid.budget);
+    if bid.explanation.as_ref().is_some_and(|e| e.fit == 0) {
+        text = format!("{text}\n{}", explain(bid, "\n"));
+    }
+    format!("{text}\nfollow it:  sublet bid show {}", bid.id)
+}
+
+/// What the book says and who said no.
+pub(crate) fn explain(bid: &BidInfo, separator: &str) -> String {
+    let book = bid.explanation.as_ref().map_or_else(
+        || "the bid is no longer looking for a provider".to_owned(),
+        |explanation| explanation.text.clone(),
+    );
+    std::iter::once(book).chain(bid.declines.iter().map(decline)).collect::<Vec<_>>().join(separator)
+}
+
+pub(crate) fn decline(no: &DeclineInfo) -> String {
+    format!("{} declined: {} ({})", short(&no.provider), no.detail, no.code)
+}
+
+pub(super) fn list(room: Room, bids: &[BidInfo]) -> String {
+    if bids.is_empty() {
+        return "no bids: post one with `sublet bid post`, or rent in one step with `sublet rent`".into();
+    }
+    let ids = ids::listed(bids.iter().map(|bid| bid.id), room.is_wide());
+    let rows = bids.iter().zip(ids).map(|(bid, id)| {
+        vec![
+            id,
+            bid.phase.as_str().into(),
+            describe(&bid.unit),
+            format_hourly(bid.rate.unwrap_or(bid.max_rate)),
+            format_duration(u64::from(bid.duration)),
+            bid.provider.as_ref().map(short).unwrap_or_default(),
+        ]
+    });
+    fitted(room, &COLUMNS, rows.collect())
+}
+
+pub(super) fn show(bid: &BidInfo) -> String {
+    let mut rows = vec![
+        ("id", bid.id.to_string()),
+        ("phase", bid.phase.as_str().to_owned()),
+        ("wanted", format!("{} × ({})", bid.units, describe(&bid.unit))),
+        ("top rate", price(bid.max_rate)),
+        ("for", format_duration(u64::from(bid.duration))),
+        ("budget", Amount::to_string(&bid.budget)),
+        ("valid until", time(bid.valid_until)),
+    ];
+    rows.extend(bid.provider.map(|provider| ("provider", provider.to_string())));
+    rows.extend(bid.rate.map(|rate| ("price", price(rate))));
+    rows.extend(bid.settle_tx.map(|tx| ("settled in", tx.to_string())));
+    rows.extend(bid.failure.clone().map(|failure| ("ended because", failure)));
+    rows.extend(bid.continues.map(|failed| ("replaces", failed.to_string())));
+    rows.extend(bid.trouble.clone().map(|trouble| ("last problem", trouble)));
+    let mut text = facts(&rows);
+    if bid.explanation.is_some() || !bid.declines.is_empty() {
+        text = format!("{text}\n\n{}", explain(bid, "\n"));
+    }
+    text
+}

@@ -1,0 +1,59 @@
+//! Why a node cannot start or continue.
+
+use alloy_primitives::B256;
+use sublet_adapter::AdapterError;
+use sublet_base::home::HomeError;
+use sublet_chain::ChainError;
+use sublet_engine::EngineError;
+use sublet_p2p::{self as p2p, P2pError};
+use sublet_store::StoreError;
+
+use crate::{
+    config::ConfigError, http::ServeError, ingress::IngressError, integrity::IntegrityError, metrics,
+    notify::NotifyError,
+};
+
+/// What can keep a node from running.
+#[derive(Debug, thiserror::Error)]
+#[allow(missing_docs)] // Each variant is the error of the part it names.
+pub enum NodeError {
+    #[error(transparent)]
+    Home(#[from] HomeError),
+    #[error(transparent)]
+    Config(#[from] ConfigError),
+    #[error(transparent)]
+    Store(#[from] StoreError),
+    #[error(transparent)]
+    Chain(#[from] ChainError),
+    #[error(transparent)]
+    P2p(#[from] P2pError),
+    #[error(transparent)]
+    P2pTask(#[from] p2p::HandleError),
+    #[error(transparent)]
+    Adapter(#[from] AdapterError),
+    #[error(transparent)]
+    Engine(#[from] EngineError),
+    #[error(transparent)]
+    Api(#[from] ServeError),
+    #[error(transparent)]
+    Notify(#[from] NotifyError),
+    #[error(transparent)]
+    Ingress(#[from] IngressError),
+    #[error(transparent)]
+    Integrity(#[from] IntegrityError),
+    #[error(transparent)]
+    MetricsListener(#[from] metrics::http::BindError),
+    #[error(transparent)]
+    Metrics(#[from] prometheus::Error),
+    /// A copied home.
+    #[error(
+        "another node with the same identity (node key {node}) runs on this host, so one of the two homes is a copy: stop \
+         that node first, or give this one a home of its own with `sublet init`"
+    )]
+    Twin { node: B256 },
+    #[error("cannot make sure that no second node has this identity: {0}")]
+    Claim(std::io::Error),
+    /// A task ended that should not have: the reason is in the log.
+    #[error("the node stopped because a part of it failed: the reason is in the log above")]
+    Failed,
+}

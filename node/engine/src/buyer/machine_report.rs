@@ -1,0 +1,26 @@
+//! A provider's report on the state of a machine.
+
+use sublet_market::{Access, MOVING};
+
+/// What a provider says of a machine.
+#[derive(Debug)]
+pub(super) enum Word {
+    /// It runs, and is reached there.
+    Runs(Access),
+    /// It does not run, and why.
+    DoesNotRun(String),
+    /// The provider says nothing of it.
+    None {
+        /// Why.
+        why: String,
+        /// Its node has answered all the same: it does not stand by the machine.
+        answered: bool,
+    },
+}
+
+impl Word {
+    /// Whether the machine has stopped for a migration, or has migrated.
+    pub(super) fn has_left(&self) -> bool {
+        matches!(self, Self::DoesNotRun(why) if why.contains(MOVING))
+    }
+}

@@ -1,0 +1,26 @@
+//! Delays the replacement of machines that keep failing.
+
+use sublet_market::amount::format_duration;
+use sublet_store::Loss;
+
+/// A machine that fails within this time after its bid continues a row of failures, seconds.
+pub(super) const STABLE_AFTER: u64 = 1_800;
+/// Seconds to wait after the first, second and third failure in a row. After the fourth, the place is paused.
+const BACK_OFF: [u64; 3] = [0, 60, 240];
+
+/// The length of a row of failures after one more machine was lost.
+pub(super) fn failures_after(before: Option<&Loss>, has_failed: bool, age: u64) -> u32 {
+    let earlier = before.filter(|_| age < STABLE_AFTER).map_or(0, |loss| loss.failures);
+    if has_failed { earlier.saturating_add(1) } else { 0 }
+}
+
+/// Why no machine is bought for a place now, after its failures.
+pub(super) fn held_back(host: &str, loss: &Loss, now: u64) -> Option<String> {
+    let Loss { failures, why, at, .. } = loss;
+    let then = match BACK_OFF.get(usize::try_from(failures.checked_sub(1)?).ok()?) {
+        Some(pause) if now >= at.saturating_add(*pause) => return None,
+        Some(pause) => format!("the next one is rented {} after that", format_duration(*pause)),
+        None => "it is paused: remove the cause, then run `sublet deploy apply` again".to_owned(),
+    };
+    Some(format!("{host}: {failures} machines in a row have failed (the last: {why}); {then}"))
+}

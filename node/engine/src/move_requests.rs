@@ -1,0 +1,69 @@
+//! Routes other nodes' migration requests to the buyer or provider engine.
+
+use alloy_primitives::B256;
+use serde::Serialize;
+use sublet_market::{
+    MoveAnswer, MoveRequest,
+    inquiry::{Inquiry, Reply},
+};
+use sublet_p2p::TunnelStream;
+use tokio::{io::AsyncWriteExt as _, time::timeout};
+
+use crate::{
+    buyer::{Buyer, Evacuation},
+    moves::{ANSWER_LIMIT, Request, write_message},
+    provider::Provider,
+};
+
+/// Answers what the peer `node` asks for because a machine moves.
+pub(crate) async fn take(
+    buyer: &Buyer,
+    provider: Option<&Provider>,
+    node: B256,
+    request: Request,
+    mut stream: TunnelStream,
+) {
+    let request = match request {
+        Request::Move(request) => request,
+        Request::Inquiry(inquiry) => return take_inquiry(buyer, provider, node, inquiry, stream).await,
+    };
+    let answer = match (request, provider) {
+        (MoveRequest::Evacuate { lease }, _) => Box::pin(buyer.evacuate(node, lease, Evacuation::Move)).await,
+        (MoveRequest::Replace { lease }, _) => {
+            Box::pin(buyer.evacuate(node, lease, Evacuation::Replace)).await
+        }
+        (request, Some(provider)) => return provider.take_migration(node, request, stream).await,
+        (_, None) => MoveAnswer::Refused("this node runs no machines".to_owned()),
+    };
+    answer_with(&mut stream, &answer).await;
+}
+
+async fn take_inquiry(
+    buyer: &Buyer,
+    provider: Option<&Provider>,
+    node: B256,
+    inquiry: Inquiry,
+    mut stream: TunnelStream,
+) {
+    let as_buyer = match &inquiry {
+        Inquiry::Maintenance(notice) => Some(buyer.take_notice(node, notice)),
+        Inquiry::StopNotice { lease } => buyer.stop_notice(*lease).ok().flatten().map(Reply::Stopped),
+        _ => None,
+    };
+    match (as_buyer, provider) {
+        (Some(reply), _) => answer_with(&mut stream, &reply).await,
+        (None, Some(provider)) => provider.take_inquiry(node, inquiry, stream).await,
+        (None, None) => {
+            answer_with(&mut stream, &Reply::Refused("this node runs no machines".to_owned())).await
+        }
+    }
+}
+
+/// Says an answer behind which nothing follows. Who does not hear it asks again.
+pub(crate) async fn answer_with(stream: &mut TunnelStream, answer: &(impl Serialize + Sync)) {
+    let said = async {
+        write_message(stream, answer).await?;
+        stream.shutdown().await
+    };
+    let _ = timeout(ANSWER_LIMIT, said).await;
+}

@@ -1,0 +1,35 @@
+//! File names and locks in a machine's folder.
+
+use std::{
+    fs::{File, OpenOptions},
+    io,
+    os::unix::fs::OpenOptionsExt,
+    path::Path,
+};
+
+use rustix::{
+    fs::{FlockOperation, flock},
+    io::Errno,
+};
+
+pub(crate) const DISK: &str = "disk.qcow2";
+pub(crate) const HOST_KEY: &str = "hostkey";
+pub(crate) const AUTHORIZED_KEYS: &str = "authorized_keys";
+pub(crate) const HOST_NAME: &str = "hostname";
+/// The script of setup.rs, where there is one.
+pub(crate) const SETUP: &str = "setup";
+pub(crate) const CONSOLE: &str = "console.log";
+/// Where QEMU listens for one client.
+pub(crate) const CONSOLE_SOCKET: &str = "console.sock";
+/// The machine's own copy of its firmware's memory, in its folder.
+pub(crate) const VARS: &str = "uefi-vars.fd";
+
+/// A lock in a machine's folder, `None` while another process has it, or another part of this one.
+pub(crate) fn lock(dir: &Path, name: &str) -> io::Result<Option<File>> {
+    let file =
+        OpenOptions::new().write(true).create(true).truncate(false).mode(0o600).open(dir.join(name))?;
+    match flock(&file, FlockOperation::NonBlockingLockExclusive) {
+        Err(Errno::WOULDBLOCK) => Ok(None),
+        done => Ok(done.map(|()| Some(file))?),
+    }
+}
