@@ -3,12 +3,15 @@
 //! `SUBLET_FAILPOINT=provider.activate.before` aborts the process when it comes by that place for the first time,
 //! `SUBLET_FAILPOINT=provider.activate.before:3` at the third. Release builds have none of it.
 
+use crate::simulation;
+
 /// A place named by its parts, joined with dots. Does not return if the process is to end here.
 pub fn reach(parts: &[&str]) {
+    if let Some(host) = simulation::host() {
+        host.reach(parts);
+    }
     #[cfg(debug_assertions)]
     armed::reach(parts);
-    #[cfg(not(debug_assertions))]
-    let _ = parts;
 }
 
 #[cfg(debug_assertions)]

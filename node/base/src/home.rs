@@ -12,11 +12,11 @@ use std::{
 };
 
 use libp2p_identity::Keypair;
-use ring::rand::{SecureRandom as _, SystemRandom};
 use zeroize::Zeroizing;
 
-pub use self::files::write_atomic;
 use self::files::{io, new_secret, read_secret};
+
+pub use self::files::write_atomic;
 
 /// What can be wrong with a home directory.
 #[derive(Debug, thiserror::Error)]
@@ -376,7 +376,7 @@ pub fn read_key(path: &Path, kind: &'static str) -> Result<Zeroizing<[u8; 32]>, 
 /// [`HomeError::Random`].
 pub fn random() -> Result<Zeroizing<[u8; 32]>, HomeError> {
     let mut bytes = Zeroizing::new([0; 32]);
-    SystemRandom::new().fill(bytes.as_mut_slice()).map_err(|_| HomeError::Random)?;
+    getrandom::fill(bytes.as_mut_slice()).map_err(|_| HomeError::Random)?;
     Ok(bytes)
 }
 

@@ -25,6 +25,7 @@ pub mod port;
 pub mod process;
 pub mod procfs;
 pub mod reach;
+pub mod simulation;
 pub mod ssh;
 pub mod ssh_config;
 pub mod text_file;

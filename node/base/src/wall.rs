@@ -7,12 +7,14 @@
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use crate::simulation;
+
 /// Beyond what blocks may come late, and what chains let their time differ from the world's.
 const MOST_SKEW: Duration = Duration::from_secs(120);
 
 /// The time of day, as this host has it.
 pub fn now() -> SystemTime {
-    let now = SystemTime::now();
+    let now = simulation::host().map_or_else(SystemTime::now, |host| host.now());
     #[cfg(debug_assertions)]
     let now = shifted(now, offset().unwrap_or(0));
     now

@@ -1,9 +1,10 @@
 //! The chain time on which the endpoints agree.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use parking_lot::{Mutex, MutexGuard};
 use sublet_base::wall;
+use tokio::time::Instant;
 
 /// What endpoints have agreed on.
 #[derive(Debug)]

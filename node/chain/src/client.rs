@@ -20,7 +20,7 @@ use super::{
     verify::verify,
     watcher::Tempo,
 };
-use crate::{call::report, history_cut::Reach, last_receipt::LastReceipt};
+use crate::{call::report, history_cut::Reach, last_receipt::LastReceipt, transport::RpcTransport};
 
 /// How the chain is talked to.
 #[derive(Debug, Clone)]
@@ -38,6 +38,8 @@ pub struct ChainOptions {
     pub cache: Option<PathBuf>,
     /// Tells the user that a history is incomplete.
     pub warn: fn(&ChainError),
+    /// Replaces HTTP.
+    pub transport: Option<Arc<dyn RpcTransport>>,
 }
 
 impl Default for ChainOptions {
@@ -48,6 +50,7 @@ impl Default for ChainOptions {
             journal: Arc::new(Unwritten::default()),
             native_price: 0,
             cache: None,
+            transport: None,
             warn: |cut| tracing::warn!("{cut}"),
         }
     }
@@ -89,7 +92,7 @@ impl Chain {
         signer: impl Into<WalletSigner>,
         options: ChainOptions,
     ) -> Result<Self, ChainError> {
-        let mut rpc = Rpc::several(rpc_urls, options.request_timeout)?;
+        let mut rpc = Rpc::several(rpc_urls, options.request_timeout, options.transport.as_ref())?;
         if rpc.has_fallbacks() {
             rpc.elect(&deployment).await;
         }

@@ -48,7 +48,7 @@ pub async fn deploy(
     signer: impl Into<WalletSigner>,
     options: DeployOptions,
 ) -> Result<(Deployment, Vec<TxReport>), ChainError> {
-    let rpc = Rpc::new(rpc_url, options.chain.request_timeout)?;
+    let rpc = Rpc::several(&[rpc_url], options.chain.request_timeout, options.chain.transport.as_ref())?;
     let chain_id = rpc.chain_id().await?;
     let sender = Sender::new(rpc.clone(), signer.into(), chain_id, options.chain.send, options.chain.journal);
     let own_token = options.token.is_none().then(|| CloudToken::BYTECODE.len());

@@ -21,7 +21,7 @@ pub async fn extend(
     deployment: &mut Deployment,
 ) -> Result<Vec<TxReport>, ChainError> {
     deployment.require_current()?;
-    let rpc = Rpc::new(rpc_url, options.request_timeout)?;
+    let rpc = Rpc::several(&[rpc_url], options.request_timeout, options.transport.as_ref())?;
     serves(&rpc, deployment).await?;
     let sender = Sender::new(rpc.clone(), signer.into(), deployment.chain_id, options.send, options.journal);
     let mut creator = Creator::new(rpc, sender, deployment.chain_id, missing_sizes(&deployment.companions));

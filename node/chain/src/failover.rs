@@ -8,9 +8,10 @@
 //! Machines live and die by the chain's time, so nobody wins by claiming the latest one. A head may be ahead of what
 //! this node expects by [`MOST_AHEAD`]; beyond that it counts only if most endpoints, and more than one, say the same.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use alloy::{eips::BlockNumberOrTag, providers::Provider as _};
+use tokio::time::Instant;
 use tracing::{debug, info};
 
 use super::{

@@ -1,7 +1,7 @@
 //! What the chain remembers of an account: the tokens that its wallet has got and given, and its leases. For those who ask
 //! once; a node follows the chain by [`watch()`](super::watch()).
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use alloy::{
     rpc::types::{Filter, Log},
@@ -11,6 +11,7 @@ use alloy_primitives::{Address, B256};
 use serde::Serialize;
 use sublet_contracts::{CloudToken, Ledger, Market};
 use sublet_market::{LoggedEvent, MarketEvent};
+use tokio::time::Instant;
 
 use super::{
     client::Chain,

@@ -1,8 +1,7 @@
 //! Tracks histories that an endpoint could not serve whole.
 
-use std::time::Instant;
-
 use parking_lot::Mutex;
+use tokio::time::Instant;
 
 use crate::error::ChainError;
 

@@ -1,7 +1,7 @@
 //! The only caller of `eth_getLogs`. It finds the widest range that an endpoint serves by bisection, and remembers it.
 //! Behind a narrow limit it asks for several ranges in one JSON-RPC batch.
 
-use std::{ops::RangeInclusive, time::Instant};
+use std::ops::RangeInclusive;
 
 use alloy::{
     providers::Provider as _,
@@ -12,6 +12,7 @@ use alloy::{
     transports::{RpcError, TransportError, TransportResult},
 };
 use parking_lot::MutexGuard;
+use tokio::time::Instant;
 
 use super::{error::ChainError, rpc::Rpc, transport::mentions};
 use crate::span_limit::{MAX_SPAN, SLOW_SPAN, SpanLimit};

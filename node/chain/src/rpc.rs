@@ -26,7 +26,11 @@ use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tokio::sync::OnceCell;
 
-use super::{error::ChainError, throttle::Throttle, transport};
+use super::{
+    error::ChainError,
+    throttle::Throttle,
+    transport::{self, RpcTransport},
+};
 use crate::{agreement::Agreement, error::clip, last_receipt::LastReceipt, span_limit::SpanLimit};
 
 /// A block, as far as the node needs it.
@@ -69,17 +73,20 @@ pub(super) struct Endpoint {
 }
 
 impl Endpoint {
-    fn new(url: &str) -> Result<Self, ChainError> {
+    fn new(url: &str, transport: Option<&Arc<dyn RpcTransport>>) -> Result<Self, ChainError> {
         let bad = |reason: String| ChainError::Url { url: url.to_owned(), reason };
         let parsed: reqwest::Url = url.parse().map_err(|e| bad(format!("{e}")))?;
         if !matches!(parsed.scheme(), "http" | "https") || parsed.host_str().is_none() {
             return Err(bad("it must start with http:// or https://".into()));
         }
-        // Without a time-out of its own: `ask` has one for every question.
-        let http = http_client(&parsed).build().map_err(|e| bad(root_cause(&e)))?;
+        let carrier = match transport {
+            Some(transport) => Arc::clone(transport),
+            // Without a time-out of its own: `ask` has one for every question.
+            None => Arc::new(http_client(&parsed).build().map_err(|e| bad(root_cause(&e)))?),
+        };
         let label = label(&parsed);
         let throttle = Arc::default();
-        let provider = RootProvider::new(transport::client(http, parsed, Arc::clone(&throttle)));
+        let provider = RootProvider::new(transport::client(carrier, parsed, Arc::clone(&throttle)));
         Ok(Self { provider, label, throttle, span_limit: Mutex::default() })
     }
 }
@@ -100,13 +107,17 @@ const OVERLOADED: [i64; 3] = [-32_603, -32_005, 429];
 impl Rpc {
     /// Prepares one endpoint; nothing is sent yet.
     pub(crate) fn new(url: &str, timeout: Duration) -> Result<Self, ChainError> {
-        Self::several(&[url], timeout)
+        Self::several(&[url], timeout, None)
     }
 
     /// Prepares endpoints of the same chain, the preferred one first; nothing is sent yet.
-    pub(crate) fn several<S: AsRef<str>>(urls: &[S], timeout: Duration) -> Result<Self, ChainError> {
+    pub(crate) fn several<S: AsRef<str>>(
+        urls: &[S],
+        timeout: Duration,
+        transport: Option<&Arc<dyn RpcTransport>>,
+    ) -> Result<Self, ChainError> {
         let endpoints: Arc<[_]> =
-            urls.iter().map(|url| Endpoint::new(url.as_ref())).collect::<Result<_, _>>()?;
+            urls.iter().map(|url| Endpoint::new(url.as_ref(), transport)).collect::<Result<_, _>>()?;
         if endpoints.is_empty() {
             return Err(ChainError::Url { url: String::new(), reason: "there is none".into() });
         }

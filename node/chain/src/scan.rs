@@ -3,10 +3,11 @@
 //! An endpoint may have pruned old logs, or serve so few blocks at a time that all of them would take hours. So a scan gives
 //! what it has reached, and says how far back that is. The next one skips the blocks that were read.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use alloy::rpc::types::{Filter, Log};
 use serde::{Deserialize, Serialize};
+use tokio::time::Instant;
 
 use super::{
     client::Chain,

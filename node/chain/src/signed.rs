@@ -1,11 +1,12 @@
 //! Calls that one key signs and another sends: the first needs no gas money.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use alloy::sol_types::SolCall as _;
 use alloy_primitives::B256;
 use sublet_contracts::Market;
 use sublet_market::MarketCall;
+use tokio::time::Instant;
 
 use super::{Call, Chain, ChainError, TxReport};
 use crate::call::report;

@@ -1,6 +1,8 @@
 //! Learns an endpoint's limit on the block range of a log request.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
+
+use tokio::time::Instant;
 
 /// Blocks that one request spans at most.
 pub(crate) const MAX_SPAN: u64 = 100_000;

@@ -3,7 +3,7 @@
 //!
 //! Retrying is safe: nearly every request only reads, and a transaction that is sent twice is the same transaction.
 
-use std::{sync::Arc, time::Duration};
+use std::{fmt::Debug, sync::Arc, time::Duration};
 
 use alloy::{
     rpc::{
@@ -12,6 +12,7 @@ use alloy::{
     },
     transports::{TransportError, TransportErrorKind, TransportFut, TransportResult},
 };
+use async_trait::async_trait;
 use reqwest::{StatusCode, header::RETRY_AFTER};
 
 use super::throttle::Throttle;
@@ -31,9 +32,46 @@ const LIMITED: [&str; 5] =
 /// How clients describe a block that they do not have yet.
 const LAGGING: [&str; 4] = ["header not found", "unknown block", "block not found", "range extends beyond"];
 
+/// Carries one JSON-RPC request to an endpoint. Retries, rate limits and time-outs are handled above it.
+#[async_trait]
+pub trait RpcTransport: Debug + Send + Sync {
+    /// Returns the HTTP status, the `Retry-After` and the body.
+    ///
+    /// # Errors
+    /// The request or its answer was lost.
+    async fn post(
+        &self,
+        url: &str,
+        request: &RequestPacket,
+    ) -> TransportResult<(StatusCode, Option<Duration>, String)>;
+}
+
+#[async_trait]
+impl RpcTransport for reqwest::Client {
+    async fn post(
+        &self,
+        url: &str,
+        request: &RequestPacket,
+    ) -> TransportResult<(StatusCode, Option<Duration>, String)> {
+        let response =
+            Self::post(self, url).json(request).send().await.map_err(TransportErrorKind::custom)?;
+        // Only the form in seconds (RFC 9110).
+        let seconds = response.headers().get(RETRY_AFTER).and_then(|value| value.to_str().ok()?.parse().ok());
+        Ok((
+            response.status(),
+            seconds.map(Duration::from_secs),
+            response.text().await.map_err(TransportErrorKind::custom)?,
+        ))
+    }
+}
+
 /// A client for one endpoint.
-pub(super) fn client(http: reqwest::Client, url: reqwest::Url, throttle: Arc<Throttle>) -> RpcClient {
-    let link = Arc::new(Link { http, url, throttle });
+pub(super) fn client(
+    transport: Arc<dyn RpcTransport>,
+    url: reqwest::Url,
+    throttle: Arc<Throttle>,
+) -> RpcClient {
+    let link = Arc::new(Link { transport, url, throttle });
     let service = tower::service_fn(move |request: RequestPacket| -> TransportFut<'static> {
         let link = Arc::clone(&link);
         Box::pin(async move { link.exchange(&request).await })
@@ -42,7 +80,7 @@ pub(super) fn client(http: reqwest::Client, url: reqwest::Url, throttle: Arc<Thr
 }
 
 struct Link {
-    http: reqwest::Client,
+    transport: Arc<dyn RpcTransport>,
     url: reqwest::Url,
     throttle: Arc<Throttle>,
 }
@@ -64,7 +102,7 @@ impl Link {
             let turn = self.throttle.turn().await.map_err(|wait| {
                 too_many_requests(format!("it has asked for a pause of {} s more", wait.as_secs()))
             })?;
-            let (outcome, answer) = match self.post(request).await {
+            let (outcome, answer) = match self.transport.post(self.url.as_str(), request).await {
                 Ok((status, retry_after, body)) => {
                     let read = read(status, &body);
                     match read.0 {
@@ -73,7 +111,7 @@ impl Link {
                     }
                     read
                 }
-                Err(error) => (Outcome::Lost, Err(TransportErrorKind::custom(error))),
+                Err(error) => (Outcome::Lost, Err(error)),
             };
             let pause = match outcome {
                 Outcome::Answered => None,
@@ -86,13 +124,6 @@ impl Link {
             let Some(pause) = pause else { return answer };
             tokio::time::sleep(Duration::from_millis(pause)).await;
         }
-    }
-
-    /// The status, the `Retry-After` in its form of seconds (RFC 9110), and the body.
-    async fn post(&self, request: &RequestPacket) -> reqwest::Result<(StatusCode, Option<Duration>, String)> {
-        let response = self.http.post(self.url.clone()).json(request).send().await?;
-        let seconds = response.headers().get(RETRY_AFTER).and_then(|value| value.to_str().ok()?.parse().ok());
-        Ok((response.status(), seconds.map(Duration::from_secs), response.text().await?))
     }
 }
 

@@ -201,7 +201,7 @@ async fn code(rpc: &Rpc, deployment: &Deployment) -> Result<Vec<Check>, ChainErr
     }
     let creation = market_creation(deployment)?;
     checks.push(compare(rpc, "the Market's code by this binary", market, creation, seen.market).await?);
-    checks.extend(self::checks(rpc, deployment).await?);
+    checks.extend(companion_checks(rpc, deployment).await?);
     Ok(checks)
 }
 
@@ -313,8 +313,8 @@ fn describe(params: &Params) -> String {
     )
 }
 
-/// Compares the code of those that a deployment names with what this binary would deploy.
-pub(crate) async fn checks(rpc: &Rpc, deployment: &Deployment) -> Result<Vec<Check>, ChainError> {
+/// Compares the code of the companions that a deployment names with what this binary would deploy.
+pub(crate) async fn companion_checks(rpc: &Rpc, deployment: &Deployment) -> Result<Vec<Check>, ChainError> {
     let mut checks = Vec::new();
     for companion in COMPANIONS {
         if let Some(address) = deployment.companions.get(companion.name) {

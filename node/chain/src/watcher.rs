@@ -22,20 +22,17 @@ mod tempo;
 
 use std::{
     collections::{BTreeMap, VecDeque},
-    time::{Duration, Instant},
+    time::Duration,
 };
 
 use alloy::rpc::types::{Filter, Log};
 use sublet_base::wall;
-use tokio::sync::mpsc;
+use sublet_market::LoggedEvent;
+use tokio::{sync::mpsc, time::Instant};
 use tokio_util::sync::CancellationToken;
 use tracing::{debug, info, warn};
 
-use sublet_market::LoggedEvent;
-
-pub use self::config::{Finality, WatchConfig};
 use self::heads::Heads;
-pub(crate) use self::tempo::Tempo;
 use super::{
     client::Chain,
     cursor::{BlockMark, Cursor},
@@ -45,6 +42,9 @@ use super::{
     second_look::SecondLook,
     verify::serves,
 };
+
+pub use self::config::{Finality, WatchConfig};
+pub(crate) use self::tempo::Tempo;
 
 /// Events that wait for a slow consumer; then the watcher waits too.
 const CHANNEL: usize = 64;

@@ -22,6 +22,7 @@ pub mod conditions;
 pub mod config;
 mod connect;
 pub mod doctor;
+pub mod engines;
 mod error;
 pub mod faucet;
 pub mod http;

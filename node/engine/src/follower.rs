@@ -3,11 +3,7 @@
 //!
 //! Batches may come twice (the cursor moves after a batch is applied), so applying one is idempotent.
 
-use std::{
-    collections::BTreeSet,
-    sync::Arc,
-    time::{Duration, Instant},
-};
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use alloy_primitives::{Address, B256};
 use sublet_base::{
@@ -18,7 +14,7 @@ use sublet_base::{
 use sublet_chain::{ChainError, ChainEvent, Cursor, LeaseView};
 use sublet_market::{LeaseState, LoggedEvent, MarketEvent};
 use sublet_store::{ChainLease, LeaseEnd, Promise, Purchase};
-use tokio::sync::mpsc;
+use tokio::{sync::mpsc, time::Instant};
 use tokio_util::sync::CancellationToken;
 
 use super::{Core, EngineError, gap, twin};

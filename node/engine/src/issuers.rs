@@ -1,13 +1,11 @@
 //! The keys of issuers that are named by a web address.
 
-use std::{
-    collections::HashMap,
-    time::{Duration, Instant},
-};
+use std::{collections::HashMap, time::Duration};
 
 use async_trait::async_trait;
 use parking_lot::Mutex;
 use sublet_identity::{Did, WebDid, WebKeys, web_issuers};
+use tokio::time::Instant;
 
 /// A key that its issuer has removed counts for at most so long.
 const KEPT_FOR: Duration = Duration::from_secs(300);

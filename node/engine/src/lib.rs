@@ -50,6 +50,7 @@ mod reservations;
 #[cfg(test)]
 pub(crate) mod samples;
 pub mod sla;
+pub mod ssh_client;
 pub mod stall;
 pub mod strangers;
 pub mod streams;
@@ -61,7 +62,6 @@ mod vouchers;
 use std::{sync::Arc, time::Duration};
 
 use alloy_primitives::{Address, B256};
-use ring::rand::{SecureRandom as _, SystemRandom};
 use sublet_adapter::AdapterError;
 use sublet_chain::{Chain, ChainError};
 use sublet_keys::WalletSigner;
@@ -141,6 +141,18 @@ impl EngineError {
     }
 }
 
+/// The engines' connections to the outside. Each can run over a simulator's stand-in.
+pub struct Ports {
+    /// The settlement chain.
+    pub chain: Chain,
+    /// The peers.
+    pub p2p: P2p,
+    /// The store.
+    pub store: Store,
+    /// Logs in to machines.
+    pub ssh: Arc<dyn ssh_client::SshClient>,
+}
+
 /// What both engines and the API share.
 pub struct Core {
     /// The settlement chain.
@@ -149,6 +161,8 @@ pub struct Core {
     pub p2p: P2p,
     /// What must not be forgotten.
     pub store: Store,
+    /// Logs in to machines.
+    pub ssh: Arc<dyn ssh_client::SshClient>,
     /// This node's libp2p identity, as orders name it.
     pub node: B256,
     /// Wakes the engines for an early pass.
@@ -207,9 +221,7 @@ impl Wake {
 impl Core {
     /// Puts the parts together.
     pub fn new(
-        chain: Chain,
-        p2p: P2p,
-        store: Store,
+        Ports { chain, p2p, store, ssh }: Ports,
         shared: Arc<SharedBook>,
         (wallet, maker): (WalletSigner, Option<Address>),
         counters: Arc<Counters>,
@@ -224,6 +236,7 @@ impl Core {
             chain,
             p2p,
             store,
+            ssh,
             node,
             wake: Wake::default(),
             counters,
@@ -259,8 +272,7 @@ impl Core {
 /// Bytes of the system's random number generator.
 fn random<const N: usize>() -> Result<[u8; N], EngineError> {
     let mut bytes = [0; N];
-    SystemRandom::new()
-        .fill(&mut bytes)
+    getrandom::fill(&mut bytes)
         .map_err(|_| EngineError::Invalid("the system's random number generator failed".into()))?;
     Ok(bytes)
 }

@@ -4,17 +4,16 @@
 //! in it goes to each peer in turn, so a flood of one peer delays its own. However many strangers there are, the chain
 //! is asked so often a second and a day and no more; who is known here does not wait for them.
 
-use std::{
-    collections::VecDeque,
-    sync::Arc,
-    time::{Duration, Instant},
-};
+use std::{collections::VecDeque, sync::Arc, time::Duration};
 
 use alloy_primitives::{Address, B256};
 use parking_lot::Mutex;
 use sublet_chain::ChainError;
 use sublet_market::Maker;
-use tokio::sync::{Notify, oneshot};
+use tokio::{
+    sync::{Notify, oneshot},
+    time::Instant,
+};
 use tokio_util::sync::CancellationToken;
 
 use super::Core;

@@ -1,42 +1,34 @@
 //! Streams under a passphrase or for an ssh key, in the [age] format: `age --decrypt` opens them, and what `age` wrote is
 //! read here.
 //!
-//! ```text
-//!   passphrase ─ scrypt ─▶ wrap key ─▶ opens the file key, in the header
-//!   ssh key ──── X25519 ─▶
-//!   file key ─ HKDF ─▶ MAC of the header, and the payload's key: chunks of 64 KiB, each sealed, the last one marked
-//! ```
-//!
 //! [age]: https://github.com/C2SP/C2SP/blob/main/age.md
 
-use std::io::{self, BufRead, ErrorKind, Read, Write};
-
-use base64::{Engine as _, engine::general_purpose::STANDARD_NO_PAD as BASE64};
-use ring::{
-    aead::{Aad, CHACHA20_POLY1305, LessSafeKey, NONCE_LEN, Nonce, UnboundKey},
-    error::Unspecified,
-    hkdf, hmac,
-    rand::{SecureRandom as _, SystemRandom},
+use std::{
+    io::{self, BufRead, Chain, Cursor, ErrorKind, Read, Write},
+    iter::once,
 };
-use zeroize::Zeroizing;
+
+use age::{
+    DecryptError, Decryptor, Encryptor, scrypt, ssh,
+    stream::{StreamReader, StreamWriter},
+};
+use ssh_key::{LineEnding, PrivateKey, private::Ed25519Keypair};
 
 use crate::passphrase::Passphrase;
 
-mod login_key;
-
-pub use login_key::LoginKey;
-
-const VERSION: &str = "age-encryption.org/v1";
+/// The payload's chunks have so many bytes, and a tag each.
 const CHUNK: usize = 64 * 1024;
 const TAG: usize = 16;
-/// What the header's last line has after `---`: a space, the MAC in base64, and the line's end.
-const MAC_LINE: usize = 45;
+/// Starts the header's last line.
+const LAST_LINE: &[u8] = b"\n--- ";
+/// From there to the first chunk: the MAC in base64, the line's end, and the nonce.
+const MAC_AND_NONCE: usize = 43 + 1 + 16;
 /// scrypt with 2^18 rounds, as the age program takes it: a second and 256 MiB for each try at the passphrase.
 const WORK: u8 = 18;
 /// What a file may ask of us: four times as much.
 const MOST_WORK: u8 = WORK + 2;
-/// A header with one recipient takes 150 bytes.
-const MOST_HEADER: u64 = 1024;
+/// The library reads a header of any length. One recipient takes about 150 bytes.
+const MOST_HEADER: u64 = 4096;
 
 /// Why a stream does not open.
 #[derive(Debug, thiserror::Error)]
@@ -58,18 +50,31 @@ pub enum SealedError {
     Wrong,
 }
 
-fn broken(_: Unspecified) -> io::Error {
-    io::Error::new(ErrorKind::InvalidData, "the encrypted data is damaged or cut off")
+impl From<DecryptError> for SealedError {
+    fn from(error: DecryptError) -> Self {
+        match error {
+            DecryptError::Io(error) => Self::Io(error),
+            DecryptError::ExcessiveWork { required, .. } => Self::Costly(required),
+            DecryptError::DecryptionFailed | DecryptError::InvalidMac => Self::Wrong,
+            _ => Self::Foreign,
+        }
+    }
 }
 
-fn random<const N: usize>() -> io::Result<[u8; N]> {
-    let mut bytes = [0; N];
-    SystemRandom::new().fill(&mut bytes).map_err(|_| io::Error::other("the system has no random numbers"))?;
-    Ok(bytes)
-}
+/// An Ed25519 key that logs in over ssh. What is sealed for it opens with `age --decrypt --identity ssh.key`.
+pub struct LoginKey(PrivateKey);
 
-fn cipher(key: &[u8; 32]) -> io::Result<LessSafeKey> {
-    Ok(LessSafeKey::new(UnboundKey::new(&CHACHA20_POLY1305, key).map_err(broken)?))
+impl LoginKey {
+    /// The key of a seed, which is what OpenSSH stores.
+    #[must_use]
+    pub fn from_seed(seed: &[u8; 32]) -> Self {
+        Self(Ed25519Keypair::from_seed(seed).into())
+    }
+
+    fn identity(&self) -> io::Result<ssh::Identity> {
+        let text = self.0.to_openssh(LineEnding::LF).map_err(io::Error::other)?;
+        ssh::Identity::from_buffer(text.as_bytes(), None)
+    }
 }
 
 /// What closes a stream, and opens it.
@@ -93,154 +98,59 @@ impl<'a> From<&'a LoginKey> for Lock<'a> {
     }
 }
 
-impl Lock<'_> {
-    /// A new wrap key, and the line of the header that says how it was made.
-    fn close(self) -> io::Result<(String, LessSafeKey)> {
-        match self {
-            Self::Passphrase(passphrase) => {
-                let salt = random::<16>()?;
-                let recipient = format!("scrypt {} {WORK}", BASE64.encode(salt));
-                Ok((recipient, wrap_key(passphrase, &salt, WORK)?))
-            }
-            Self::Key(key) => key.close(),
-        }
-    }
-
-    /// The wrap key of a line.
-    fn open(self, recipient: &str) -> Result<LessSafeKey, SealedError> {
-        match self {
-            Self::Passphrase(passphrase) => {
-                let (salt, work) = scrypt_line(recipient).ok_or(SealedError::Foreign)?;
-                if work > MOST_WORK {
-                    return Err(SealedError::Costly(work));
-                }
-                Ok(wrap_key(passphrase, &salt, work)?)
-            }
-            Self::Key(key) => key.open(recipient)?.ok_or(SealedError::NotOurs),
-        }
-    }
-}
-
-fn scrypt_line(recipient: &str) -> Option<([u8; 16], u8)> {
-    let (salt, work) = recipient.strip_prefix("scrypt ")?.split_once(' ')?;
-    Some((decode(salt)?, work.parse().ok()?))
-}
-
-/// The key that the passphrase makes with this salt.
-fn wrap_key(passphrase: &Passphrase, salt: &[u8; 16], work: u8) -> io::Result<LessSafeKey> {
-    let salt = [VERSION.as_bytes(), b"/scrypt", salt].concat();
-    let mut key = Zeroizing::new([0; 32]);
-    let params = scrypt::Params::new(work, 8, 1).map_err(io::Error::other)?;
-    scrypt::scrypt(passphrase.bytes(), &salt, &params, key.as_mut_slice()).map_err(io::Error::other)?;
-    cipher(&key)
-}
-
-/// A key for one purpose out of a secret.
-fn derived(secret: &[u8], salt: &[u8], purpose: &[u8]) -> io::Result<Zeroizing<[u8; 32]>> {
-    let mut key = Zeroizing::new([0; 32]);
-    let source = hkdf::Salt::new(hkdf::HKDF_SHA256, salt).extract(secret);
-    let info = [purpose];
-    source.expand(&info, hkdf::HKDF_SHA256).and_then(|made| made.fill(key.as_mut_slice())).map_err(broken)?;
-    Ok(key)
-}
-
-fn header_key(file_key: &[u8; 16]) -> io::Result<hmac::Key> {
-    let key = derived(file_key, b"", b"header")?;
-    Ok(hmac::Key::new(hmac::HMAC_SHA256, key.as_slice()))
-}
-
-/// The payload's key, and how many chunks it has had.
-struct Chunks {
-    key: LessSafeKey,
-    count: u64,
-}
-
-impl Chunks {
-    fn new(file_key: &[u8; 16], nonce: &[u8; 16]) -> io::Result<Self> {
-        Ok(Self { key: cipher(&*derived(file_key, nonce, b"payload")?)?, count: 0 })
-    }
-
-    /// A counter, and whether the chunk is the last one: none can be left out, moved or cut off.
-    fn nonce(&mut self, is_last: bool) -> Nonce {
-        let mut nonce = [0; NONCE_LEN];
-        nonce[3..11].copy_from_slice(&self.count.to_be_bytes());
-        nonce[11] = is_last.into();
-        self.count += 1;
-        Nonce::assume_unique_for_key(nonce)
-    }
-}
-
 /// Encrypts what is written to it. Without [`Sealer::finish`] the result does not open.
-pub struct Sealer<W> {
-    to: W,
-    chunks: Chunks,
-    waiting: Zeroizing<Vec<u8>>,
-}
+pub struct Sealer<W>(StreamWriter<W>);
 
 impl<W: Write> Sealer<W> {
     /// Writes the header for a passphrase or a key.
     ///
     /// # Errors
     /// Those of `to`.
-    pub fn new<'a>(mut to: W, lock: impl Into<Lock<'a>>) -> io::Result<Self> {
-        let (file_key, nonce) = (Zeroizing::new(random::<16>()?), random::<16>()?);
-        let (recipient, key) = lock.into().close()?;
-        let mut body = file_key.to_vec();
-        let once = Nonce::assume_unique_for_key([0; NONCE_LEN]);
-        key.seal_in_place_append_tag(once, Aad::empty(), &mut body).map_err(broken)?;
-        let header = format!("{VERSION}\n-> {recipient}\n{}\n---", BASE64.encode(body));
-        let mac = hmac::sign(&header_key(&file_key)?, header.as_bytes());
-        writeln!(to, "{header} {}", BASE64.encode(mac))?;
-        to.write_all(&nonce)?;
-        let waiting = Zeroizing::new(Vec::with_capacity(CHUNK + TAG));
-        Ok(Self { to, chunks: Chunks::new(&file_key, &nonce)?, waiting })
+    pub fn new<'a>(to: W, lock: impl Into<Lock<'a>>) -> io::Result<Self> {
+        let recipient: Box<dyn age::Recipient> = match lock.into() {
+            Lock::Passphrase(passphrase) => {
+                let mut recipient = scrypt::Recipient::new(passphrase.text().into());
+                recipient.set_work_factor(WORK);
+                Box::new(recipient)
+            }
+            #[expect(
+                deprecated,
+                reason = "not post-quantum, but snapshots must open with the home's ssh key"
+            )]
+            Lock::Key(key) => Box::new(
+                ssh::Recipient::try_from(key.identity()?)
+                    .map_err(|_| io::Error::other("ssh.key is unusable"))?,
+            ),
+        };
+        Encryptor::with_recipients(once(&*recipient)).map_err(io::Error::other)?.wrap_output(to).map(Self)
     }
 
     /// Writes the last chunk, and returns where it went.
     ///
     /// # Errors
     /// Those of the writer.
-    pub fn finish(mut self) -> io::Result<W> {
-        self.seal(true)?;
-        self.to.flush()?;
-        Ok(self.to)
-    }
-
-    fn seal(&mut self, is_last: bool) -> io::Result<()> {
-        let nonce = self.chunks.nonce(is_last);
-        self.chunks.key.seal_in_place_append_tag(nonce, Aad::empty(), &mut *self.waiting).map_err(broken)?;
-        self.to.write_all(&self.waiting)?;
-        self.waiting.clear();
-        Ok(())
+    pub fn finish(self) -> io::Result<W> {
+        let mut to = self.0.finish()?;
+        to.flush()?;
+        Ok(to)
     }
 }
 
 impl<W: Write> Write for Sealer<W> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        // Only now it is known that the waiting chunk is not the last one.
-        if self.waiting.len() == CHUNK && !bytes.is_empty() {
-            self.seal(false)?;
-        }
-        let taken = bytes.len().min(CHUNK - self.waiting.len());
-        self.waiting.extend_from_slice(&bytes[..taken]);
-        Ok(taken)
+        self.0.write(bytes)
     }
 
     fn flush(&mut self) -> io::Result<()> {
-        Ok(())
+        self.0.flush()
     }
 }
 
 /// Decrypts what it reads. An error of reading says that the data was changed or cut off.
 pub struct Opener<R> {
-    from: R,
-    /// How much was read before the first chunk.
+    payload: StreamReader<Chain<Cursor<Vec<u8>>, R>>,
+    /// Where the first chunk starts.
     before: u64,
-    chunks: Chunks,
-    /// The present chunk, and how much of it was read.
-    open: Zeroizing<Vec<u8>>,
-    read: usize,
-    is_over: bool,
 }
 
 impl<R: BufRead> Opener<R> {
@@ -249,97 +159,49 @@ impl<R: BufRead> Opener<R> {
     /// # Errors
     /// See [`SealedError`].
     pub fn new<'a>(mut from: R, lock: impl Into<Lock<'a>>) -> Result<Self, SealedError> {
-        let header = Header::read(&mut from)?;
-        let mut body = Zeroizing::new(header.body.to_vec());
-        let once = Nonce::assume_unique_for_key([0; NONCE_LEN]);
-        let key = lock.into().open(&header.recipient)?;
-        let opened = key.open_in_place(once, Aad::empty(), &mut body).map_err(|_| SealedError::Wrong)?;
-        let file_key = Zeroizing::new(<[u8; 16]>::try_from(&*opened).map_err(|_| SealedError::Foreign)?);
-        hmac::verify(&header_key(&file_key)?, header.signed.as_bytes(), &header.mac)
-            .map_err(|_| SealedError::Wrong)?;
-        let mut nonce = [0; 16];
-        from.read_exact(&mut nonce)?;
-        let chunks = Chunks::new(&file_key, &nonce)?;
-        let before = u64::try_from(header.signed.len() + MAC_LINE + nonce.len()).unwrap_or(u64::MAX);
-        Ok(Self { from, before, chunks, open: Zeroizing::default(), read: 0, is_over: false })
+        let mut start = Vec::new();
+        from.by_ref().take(MOST_HEADER).read_to_end(&mut start)?;
+        let last_line = start
+            .windows(LAST_LINE.len())
+            .position(|bytes| bytes == LAST_LINE)
+            .ok_or(SealedError::Foreign)?;
+        let header = Decryptor::new_buffered(Cursor::new(start).chain(from))?;
+        let payload = match lock.into() {
+            Lock::Passphrase(passphrase) => {
+                let mut identity = scrypt::Identity::new(passphrase.text().into());
+                identity.set_max_work_factor(MOST_WORK);
+                header.decrypt(once(&identity as _))?
+            }
+            Lock::Key(key) => {
+                header.decrypt(once(&key.identity()? as _)).map_err(|_| SealedError::NotOurs)?
+            }
+        };
+        Ok(Self { payload, before: (last_line + LAST_LINE.len() + MAC_AND_NONCE) as u64 })
     }
 
     /// How many bytes come out of a stream of so many.
     #[must_use]
     pub fn opened_length(&self, sealed: u64) -> u64 {
-        let tag = u64::try_from(TAG).unwrap_or(u64::MAX);
-        let chunk = u64::try_from(CHUNK).unwrap_or(u64::MAX).saturating_add(tag);
         let payload = sealed.saturating_sub(self.before);
-        payload.saturating_sub(payload.div_ceil(chunk).saturating_mul(tag))
-    }
-
-    fn next_chunk(&mut self) -> io::Result<()> {
-        self.open.clear();
-        self.read = 0;
-        let most = u64::try_from(CHUNK + TAG).unwrap_or(u64::MAX);
-        self.from.by_ref().take(most).read_to_end(&mut self.open)?;
-        self.is_over = self.from.fill_buf()?.is_empty();
-        let nonce = self.chunks.nonce(self.is_over);
-        let length =
-            self.chunks.key.open_in_place(nonce, Aad::empty(), &mut self.open).map_err(broken)?.len();
-        self.open.truncate(length);
-        Ok(())
+        payload.saturating_sub(payload.div_ceil((CHUNK + TAG) as u64) * TAG as u64)
     }
 }
 
 impl<R: BufRead> Read for Opener<R> {
     fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
-        while self.read == self.open.len() && !self.is_over {
-            self.next_chunk()?;
-        }
-        let taken = into.len().min(self.open.len() - self.read);
-        into[..taken].copy_from_slice(&self.open[self.read..][..taken]);
-        self.read += taken;
-        Ok(taken)
+        self.payload.read(into).map_err(|error| match error.kind() {
+            ErrorKind::InvalidData | ErrorKind::UnexpectedEof => {
+                io::Error::new(ErrorKind::InvalidData, "the encrypted data is damaged or cut off")
+            }
+            _ => error,
+        })
     }
-}
-
-struct Header {
-    /// For whom it is.
-    recipient: String,
-    /// The file key under the wrap key.
-    body: [u8; 32],
-    /// What the MAC is about.
-    signed: String,
-    mac: [u8; 32],
-}
-
-impl Header {
-    fn read(from: &mut impl BufRead) -> Result<Self, SealedError> {
-        let mut lines = [const { String::new() }; 4];
-        let mut limited = from.take(MOST_HEADER);
-        for line in &mut lines {
-            limited.read_line(line).map_err(|error| match error.kind() {
-                ErrorKind::InvalidData => SealedError::Foreign,
-                _ => error.into(),
-            })?;
-        }
-        Self::parse(&lines).ok_or(SealedError::Foreign)
-    }
-
-    fn parse(lines: &[String; 4]) -> Option<Self> {
-        let [version, recipient, body, mac] = lines;
-        let header = Self {
-            recipient: recipient.strip_suffix('\n')?.strip_prefix("-> ")?.to_owned(),
-            body: decode(body.strip_suffix('\n')?)?,
-            signed: format!("{version}{recipient}{body}---"),
-            mac: decode(mac.strip_suffix('\n')?.strip_prefix("--- ")?)?,
-        };
-        (version.strip_suffix('\n')? == VERSION).then_some(header)
-    }
-}
-
-fn decode<const N: usize>(text: &str) -> Option<[u8; N]> {
-    BASE64.decode(text).ok()?.try_into().ok()
 }
 
 #[cfg(test)]
 mod tests {
+    use base64::{Engine as _, engine::general_purpose::STANDARD_NO_PAD as BASE64};
+
     use super::*;
 
     /// Written by the program age 1.1.1: `age --passphrase`.

@@ -90,7 +90,7 @@ impl Said {
     }
 
     /// What a peer gets that asks for a lease from a slot on.
-    pub(super) fn answer(&self, (lease, from): (B256, u64)) -> Vec<SignedAttestation> {
+    pub fn answer(&self, (lease, from): (B256, u64)) -> Vec<SignedAttestation> {
         let mut answer = Vec::new();
         for (_, votes) in self.of_lease(lease, from) {
             if answer.len() + votes.len() > MOST_ANSWERED {

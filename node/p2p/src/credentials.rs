@@ -15,7 +15,7 @@ use super::{
 const MAX_CREDENTIAL_BYTES: usize = 16_384;
 
 /// What peers may fetch: the engine puts in what this node's offers name.
-pub(super) type Shown = Arc<RwLock<HashMap<B256, Arc<str>>>>;
+pub type Shown = Arc<RwLock<HashMap<B256, Arc<str>>>>;
 
 /// The messages of the protocol.
 #[derive(Debug)]

@@ -25,6 +25,7 @@ mod bans;
 mod batched;
 mod behaviour;
 mod bootstrap;
+mod commands;
 mod counters;
 mod credentials;
 mod error;
@@ -45,6 +46,7 @@ mod longest;
 pub mod measuring;
 mod metrics;
 mod names;
+mod network;
 mod peer_limits;
 mod peer_records;
 mod peer_store;
@@ -58,6 +60,7 @@ mod sealed;
 mod seen;
 mod shared_book;
 mod source_address;
+mod status;
 mod sync;
 mod task;
 mod trade;
@@ -83,7 +86,7 @@ use tokio_util::sync::CancellationToken;
 use self::{
     behaviour::Behaviour,
     bootstrap::Bootstrap,
-    credentials::Shown,
+    commands::SwarmClient,
     gossip::GossipFlow,
     lan::Lan,
     metrics::EventMetrics,
@@ -96,7 +99,6 @@ use self::{
     sync::{Books, Client, Driver, Snapshots, SyncFlow},
     task::Task,
     trade::TradeCodec,
-    tunnel::Purpose,
     validation::{OrderChecker, Pool, Workers},
 };
 
@@ -104,18 +106,22 @@ pub use address::MAX_ADDRESSES;
 pub use attestations::{Said, Vote};
 pub use behaviour::{GOSSIP_HISTORY, REPUBLISH_AFTER, VERDICT_LIMIT};
 pub use counters::{BanCounters, GossipCounters, TradeCounters};
+pub use credentials::Shown;
 pub use error::{HandleError, P2pError, PublishError, RequestError};
-pub use handle::{P2p, P2pStatus, PeerInfo};
+pub use handle::P2p;
 pub use identity::{NodeKeyError, node_key, peer_id};
 pub use inbound::{
     AttestationVerdict, Inbound, InboundAttestation, InboundOrder, InboundTrade, InboundTunnel, SyncedOrder,
     SyncedOrders, Verdict,
 };
 pub use names::{attestation_topic_name, topic_name};
+pub use network::Network;
 pub use reach::{Choice, Mapping, ReachStatus, Reachable, RelayCounters, RelayLimits, RouterSettings};
 pub use sealed::{HostSeal, Sealed, seal};
 pub use shared_book::SharedBook;
+pub use status::{P2pStatus, PeerInfo};
 pub use sync::{NoOrders, Orders, SyncCounters};
+pub use tunnel::Purpose;
 pub use tunnel_stream::TunnelStream;
 
 /// Commands that wait for the task; each is done in microseconds.
@@ -237,7 +243,6 @@ pub async fn spawn(
     let (relayed, contacted) = (Allowance::new(config.routers.limits.bytes_per_second), Arc::default());
     let (transport, relay_client) = transport::all(&config.keypair, &relayed, &contacted)?;
     let behaviour = Behaviour::new(&config, &names, codec, streams(&inbound), relay_client, &mut registry)?;
-    let seal = HostSeal::new(&config.keypair).map_err(transport::no_noise)?;
     let (commands, queue) = mpsc::channel(COMMAND_QUEUE_LEN);
     let (peers, peer_events) = mpsc::channel(PEER_QUEUE_LEN);
     let (shown, said) = (Shown::default(), Arc::<Said>::default());
@@ -283,8 +288,8 @@ pub async fn spawn(
     task.listen(&config.listen, LISTEN_LIMIT).await?;
     tokio::spawn(task.run(stop.clone()));
     tokio::spawn(Driver::new(client, peer_events, config.sync_interval).run(stop));
-    let p2p = P2p::new((own, node, seal), commands, validator, registry, &config);
-    Ok((p2p.with_shown(shown, said), receiver))
+    let swarm = SwarmClient { commands, validator, request_limit: config.request_limit, registry };
+    Ok((P2p::over(Arc::new(swarm), &config, shown, said)?, receiver))
 }
 
 /// The peers that were found before this start.

@@ -16,8 +16,8 @@ use sublet_market::{TradeResponse, sla::SignedAttestation};
 use super::{
     MAX_ADDRESSES, RequestError,
     behaviour::Behaviour,
+    commands::Request,
     frame::is_other_version,
-    handle::Request,
     peer_records,
     question::{Question, Sent},
 };

@@ -50,7 +50,7 @@ type Reply = oneshot::Sender<Opened>;
 
 /// What streams are for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Purpose {
+pub enum Purpose {
     /// They lead to a machine.
     Tunnel,
     /// A machine moves over them.
@@ -199,7 +199,7 @@ pub(super) struct Handler {
 
 impl Handler {
     fn stream(&self, stream: Stream) -> TunnelStream {
-        TunnelStream { stream: stream.compat(), turn: Turn::new(&self.turns) }
+        TunnelStream { stream: Box::new(stream.compat()), turn: Turn::new(&self.turns) }
     }
 }
 

@@ -6,16 +6,25 @@ use std::{
     task::{Context, Poll},
 };
 
-use libp2p::swarm::Stream;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
-use tokio_util::compat::Compat;
 
 use crate::turns::Turn;
 
+pub(crate) trait Duplex: AsyncRead + AsyncWrite + Send + Unpin {}
+
+impl<T: AsyncRead + AsyncWrite + Send + Unpin> Duplex for T {}
+
 /// A stream between two nodes, which shares their connection fairly with others of its kind.
 pub struct TunnelStream {
-    pub(crate) stream: Compat<Stream>,
+    pub(crate) stream: Box<dyn Duplex>,
     pub(crate) turn: Turn,
+}
+
+impl TunnelStream {
+    /// A stream that shares its connection with no other.
+    pub fn new(stream: impl AsyncRead + AsyncWrite + Send + Unpin + 'static) -> Self {
+        Self { stream: Box::new(stream), turn: Turn::new(&Default::default()) }
+    }
 }
 
 impl fmt::Debug for TunnelStream {

@@ -12,12 +12,13 @@ use std::{
     panic::{AssertUnwindSafe, catch_unwind, resume_unwind},
     path::{Path, PathBuf},
     sync::atomic::{AtomicBool, Ordering},
-    time::{Duration, Instant},
+    time::Duration,
 };
 
 use parking_lot::{Mutex, MutexGuard, RwLock, RwLockReadGuard};
 use redb::{Database, DatabaseError, StorageError};
 use sublet_base::wall;
+use tokio::time::Instant;
 
 use super::{StoreError, verified};
 
@@ -29,9 +30,13 @@ const CACHE_BYTES: usize = 64 << 20;
 
 const OWNER_ONLY: u32 = 0o600;
 
+/// Opens the database, at the start and again after a failed write.
+pub(super) type Opener = Box<dyn Fn(&Path) -> Result<Database, DatabaseError> + Send + Sync>;
+
 /// The open file; at times none, between a failure and the next try.
 pub(super) struct StoreFile {
     path: PathBuf,
+    opener: Opener,
     database: RwLock<Option<Database>>,
     /// When writing last failed, and how.
     failed: Mutex<Option<(Instant, String)>>,
@@ -54,15 +59,20 @@ impl Drop for StoreFile {
 impl StoreFile {
     /// Opens or creates the file, and looks whether it is whole.
     pub(super) fn open(path: &Path) -> Result<Self, StoreError> {
+        Self::open_with(path, Box::new(open))
+    }
+
+    pub(super) fn open_with(path: &Path, opener: Opener) -> Result<Self, StoreError> {
         let now = wall::unix_seconds();
         let checked_at = verified::checked_at(path, now);
-        let mut database = open(path)?;
+        let mut database = guarded(path, || opener(path))?;
         let whole = checked_at.is_some() || guarded(path, || database.check_integrity())?;
         if !whole {
             tracing::warn!(path = %path.display(), "the store was damaged and has been repaired: the newest changes may be lost");
         }
         Ok(Self {
             path: path.to_owned(),
+            opener,
             database: RwLock::new(Some(database)),
             failed: Mutex::default(),
             checked_at: checked_at.unwrap_or(now),
@@ -138,7 +148,7 @@ impl StoreFile {
     fn reopen(&self) -> Result<(), StoreError> {
         let mut database = self.database.write();
         if database.is_none() {
-            *database = Some(open(&self.path)?);
+            *database = Some(guarded(&self.path, || (self.opener)(&self.path))?);
         }
         Ok(())
     }
@@ -159,15 +169,13 @@ pub(super) fn create_new(path: &Path) -> Result<File, StoreError> {
 }
 
 /// Nobody else can read the file from its first moment; one that an older binary has left open is closed.
-fn open(path: &Path) -> Result<Database, StoreError> {
-    guarded(path, || {
-        let mut options = File::options();
-        let file = options.read(true).write(true).create(true).truncate(false).mode(OWNER_ONLY).open(path)?;
-        if file.metadata()?.permissions().mode() & 0o077 != 0 {
-            file.set_permissions(Permissions::from_mode(OWNER_ONLY))?;
-        }
-        Database::builder().set_cache_size(CACHE_BYTES).create_file(file)
-    })
+fn open(path: &Path) -> Result<Database, DatabaseError> {
+    let mut options = File::options();
+    let file = options.read(true).write(true).create(true).truncate(false).mode(OWNER_ONLY).open(path)?;
+    if file.metadata()?.permissions().mode() & 0o077 != 0 {
+        file.set_permissions(Permissions::from_mode(OWNER_ONLY))?;
+    }
+    Database::builder().set_cache_size(CACHE_BYTES).create_file(file)
 }
 
 /// Runs what reads the file as a whole, and tells damage from other trouble. `redb` checks what it reads, and

@@ -96,7 +96,16 @@ impl Store {
     /// # Errors
     /// Another process holds the file, it is damaged, a newer binary wrote it, or it cannot be migrated.
     pub fn open(path: &Path) -> Result<Self, StoreError> {
-        let store = Self::open_as_it_is(path)?;
+        Self::upgraded(Self::open_as_it_is(path)?, path)
+    }
+
+    /// Opens a store on other storage than a file. `path` names it in messages.
+    pub fn open_on(path: &Path, storage: impl redb::StorageBackend + Clone) -> Result<Self, StoreError> {
+        let opener = move |_: &Path| redb::Database::builder().create_with_backend(storage.clone());
+        Self::upgraded(Self(Arc::new(StoreFile::open_with(path, Box::new(opener))?)), path)
+    }
+
+    fn upgraded(store: Self, path: &Path) -> Result<Self, StoreError> {
         let store = match store.meta::<u64>(VERSION_KEY)? {
             Some(found) if found > SCHEMA_VERSION => return Err(store.newer(path, found)?),
             Some(found) if found < SCHEMA_VERSION => migrate::run(store, path, found)?,

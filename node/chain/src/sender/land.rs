@@ -1,9 +1,10 @@
 //! From the broadcast to the receipt: watches every version of a transaction, and replaces a stuck one at a
 //! higher fee.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use alloy::eips::BlockId;
+use tokio::time::Instant;
 use tracing::warn;
 
 use super::{Broadcast, Fees, Flight, Sender};

@@ -3,9 +3,10 @@
 //! The pending state has the next block's time and others' waiting transactions, but a node that lags has a stale one. So
 //! after a recent transaction the call also runs on a named block. Where the two disagree, the next block decides.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use alloy::{eips::BlockId, providers::Provider as _, transports::TransportError};
+use tokio::time::Instant;
 
 use super::{Sender, TxRequest, UNKNOWN, revert};
 use crate::{error::ChainError, transport::mentions};

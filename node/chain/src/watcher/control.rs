@@ -1,6 +1,8 @@
 //! How engines steer and observe the chain watcher.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
+
+use tokio::time::Instant;
 
 use super::tempo::{BEHIND_AFTER, FEW_BLOCKS, PATIENCE};
 use crate::client::Chain;

@@ -3,9 +3,12 @@
 //! The watcher polls fast while anybody has asked for it lately. Otherwise it rests between two polls, to spare a metered
 //! endpoint.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use tokio::{sync::watch, time::timeout};
+use tokio::{
+    sync::watch,
+    time::{Instant, timeout},
+};
 
 /// How long one request for attention lasts.
 const LINGER: Duration = Duration::from_secs(10);

@@ -138,12 +138,22 @@ pub fn serve(
     let home = state.home.clone();
     let feed = Feed::new()?;
     let watcher = events::watch(state.clone(), Arc::clone(&feed), stop.clone());
-    let awake = middleware::from_fn_with_state(state.clone(), wake_watcher);
-    let routes = handlers::all().with_state(state).layer(awake).merge(events::routes(feed, stop.clone()));
+    let routes = engine_routes(state).merge(events::routes(feed, stop.clone()));
     let (address, server) = serve_routes(doors, &home, routes, open, visitors, stop)?;
     Ok((address, async {
         tokio::join!(server, watcher);
     }))
+}
+
+/// The API without a listener or the event stream, for callers in this process. It needs the home's token all the same.
+pub fn in_process(state: ApiState) -> Result<Router, ServeError> {
+    let access = Access::new(&state.home, state.config.api.listen, None)?;
+    Ok(access.guard(engine_routes(state)))
+}
+
+fn engine_routes(state: ApiState) -> Routes {
+    let awake = middleware::from_fn_with_state(state.clone(), wake_watcher);
+    handlers::all().with_state(state).layer(awake)
 }
 
 /// An idle node polls the chain rarely, and its user is to see the present.

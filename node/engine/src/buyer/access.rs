@@ -11,7 +11,7 @@ use sublet_market::{
 };
 use sublet_runtime::JobEnd;
 use sublet_store::{ChainLease, Purchase};
-use tokio::{io::AsyncReadExt as _, net::TcpStream};
+use tokio::io::AsyncReadExt as _;
 
 use super::{
     Buyer,
@@ -20,7 +20,7 @@ use super::{
     machines::{FIRST_PAUSE, Known, Trouble},
     power::trouble_of_stopped,
 };
-use crate::EngineError;
+use crate::{EngineError, ssh_client::SshClient};
 
 /// How long a machine may take to greet.
 const GREETING_LIMIT: Duration = Duration::from_secs(5);
@@ -205,7 +205,7 @@ impl Buyer {
 
     /// Whether the machine is there, and is what is paid for. `place` leads to where `access` says that it is.
     async fn look_at(&self, purchase: &Purchase, access: &Access, place: SocketAddr) -> Result<(), Trouble> {
-        greeted(place, access).await.map_err(Trouble::Unseen)?;
+        greeted(&*self.core.ssh, place, access).await.map_err(Trouble::Unseen)?;
         if !purchase.reached {
             // Its owner need not wait until it was looked into.
             let noted = self.update(purchase.id, |p| {
@@ -225,7 +225,7 @@ impl Buyer {
         }
         // The provider has checked it: the product fits.
         let paid = purchase.spec.total().unwrap_or(purchase.spec.unit);
-        match inspect(&self.home, purchase.id, access, place, &paid).await {
+        match inspect(&*self.core.ssh, purchase.id, access, place, &paid).await {
             Finding::Right => Ok(()),
             Finding::Unknown(why) => {
                 tracing::debug!(lease = %purchase.id, why, "cannot look into the machine from here");
@@ -301,10 +301,10 @@ fn starts_as_its_owner_wrote(manifest: &Manifest) -> bool {
 }
 
 /// Whether an ssh server greets at `place`, which leads to where the machine is said to be.
-async fn greeted(place: SocketAddr, access: &Access) -> Result<(), String> {
+async fn greeted(ssh: &dyn SshClient, place: SocketAddr, access: &Access) -> Result<(), String> {
     let named = format!("{}:{}", access.host, access.port);
     let look = async {
-        let mut stream = TcpStream::connect(place).await?;
+        let mut stream = ssh.connect(place).await?;
         let mut said = [0; GREETING.len()];
         stream.read_exact(&mut said).await?;
         Ok::<_, std::io::Error>(said)
@@ -325,8 +325,13 @@ mod tests {
 
     async fn greeted(place: SocketAddr) -> Result<(), String> {
         let (user, host_key) = (String::new(), String::new());
-        super::greeted(place, &Access { user, host: place.ip().to_string(), port: place.port(), host_key })
-            .await
+        let ssh = crate::ssh_client::OpenSsh(sublet_base::home::Home::new("unused"));
+        super::greeted(
+            &ssh,
+            place,
+            &Access { user, host: place.ip().to_string(), port: place.port(), host_key },
+        )
+        .await
     }
 
     async fn served(greeting: &'static [u8]) -> SocketAddr {

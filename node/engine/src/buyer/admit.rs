@@ -65,7 +65,7 @@ impl Buyer {
 
     async fn tell_machine(&self, lease: B256, access: &Access, script: &str) -> Result<(), String> {
         let door = self.tunnels.door(lease, SSH_PORT).await.map_err(|error| error.to_string())?;
-        inspect::run(&self.home, lease, access, door.place, script).await.map(drop)
+        inspect::run(&*self.core.ssh, lease, access, door.place, script).await.map(drop)
     }
 }
 

@@ -82,7 +82,8 @@ impl Buyer {
     /// Asks the machine of an adopted lease for its name. The next poll asks again if it does not answer.
     pub(super) async fn learn_name(&self, id: B256, access: &Access) -> Result<(), EngineError> {
         let Ok(door) = self.tunnels.door(id, SSH_PORT).await else { return Ok(()) };
-        let said = inspect::run(&self.home, id, access, door.place, "cat /proc/sys/kernel/hostname").await;
+        let said =
+            inspect::run(&*self.core.ssh, id, access, door.place, "cat /proc/sys/kernel/hostname").await;
         match said.map(|name| name.trim().to_owned()) {
             Ok(name) if check_host_name(&name).is_ok() => {
                 self.update(id, |p| p.manifest.hostname = Some(name))

@@ -4,10 +4,7 @@
 //! A quote only says whom to ask. It is no promise, and nothing is held for it; so collecting quotes costs
 //! the providers who are not taken nothing.
 
-use std::{
-    collections::HashMap,
-    time::{Duration, Instant},
-};
+use std::{collections::HashMap, time::Duration};
 
 use alloy_primitives::{Address, B256};
 use parking_lot::Mutex;
@@ -16,6 +13,7 @@ use sublet_market::{
     Decline, DeclineCode, Maker, MatchContext, Offer, Order as _, Quote, Signed, first_miss,
 };
 use sublet_store::Purchase;
+use tokio::time::Instant;
 
 use super::Buyer;
 

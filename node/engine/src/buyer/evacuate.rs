@@ -3,15 +3,13 @@
 //!
 //! One that a cloud takes back cannot move: its like is rented elsewhere while it still runs, and its lease closed once that answers.
 
-use std::{
-    collections::HashMap,
-    time::{Duration, Instant},
-};
+use std::{collections::HashMap, time::Duration};
 
 use alloy_primitives::B256;
 use parking_lot::{Mutex, MutexGuard};
 use sublet_market::{LeaseState, MoveAnswer, limits::MIN_DURATION_SECONDS, traits::SPOT};
 use sublet_store::{ChainLease, DeployedMachine, Deployment, Ending, Purchase};
+use tokio::time::Instant;
 
 use super::{Buyer, Destination, rebid::again};
 use crate::{EngineError, incidents::MACHINE_LOST};

@@ -40,7 +40,7 @@ impl Buyer {
         })?;
         let _place = LOOKS.acquire().await;
         let door = self.tunnels.door(lease, SSH_PORT).await?;
-        let said = inspect::run(&self.home, lease, &access, door.place, QUESTION).await;
+        let said = inspect::run(&*self.core.ssh, lease, &access, door.place, QUESTION).await;
         read(&said.map_err(EngineError::Unavailable)?)
             .ok_or_else(|| EngineError::Unavailable("the machine does not say what it uses".into()))
     }

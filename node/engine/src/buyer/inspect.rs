@@ -6,23 +6,17 @@
 //! fails, the server is asked for its host key; if that is another one, and a server with that key lets this node in, then
 //! it is a machine that was given this node's key, and not the one that the provider named.
 
-use std::{net::SocketAddr, process::Stdio, time::Duration};
+use std::net::SocketAddr;
 
 use alloy_primitives::B256;
-use sublet_base::{child, home::Home, ssh};
+use sublet_base::ssh;
 use sublet_market::{Access, Resources, clean_text};
-use tokio::{
-    io::{AsyncReadExt as _, AsyncWriteExt as _},
-    process::Command,
-};
+
+use crate::ssh_client::{SshClient, SshError};
 
 /// What runs in the machine. All of it works for any user and on the smallest Linux.
 const QUESTION: &str =
     "grep -c ^processor /proc/cpuinfo; grep ^MemTotal: /proc/meminfo; cat /proc/partitions";
-/// A login takes seconds where the CPU is emulated.
-const LIMIT: Duration = Duration::from_secs(30);
-/// The answer has a line for each disk and partition.
-const MOST_ANSWERED: u64 = 16 * 1024;
 /// The most that a kernel keeps of a machine's memory to itself, beside a part that grows with it: MiB, and one of so
 /// many. Linux 6.1 shows 92 of 128 MiB.
 const KERNEL_MIB: u32 = 64;
@@ -45,35 +39,27 @@ pub(crate) enum Finding {
     Unknown(String),
 }
 
-/// Why there is no answer from inside a machine.
-enum NoAnswer {
-    /// This host cannot ask.
-    Here(String),
-    /// Nobody is let in, or nothing is said.
-    There(String),
-}
-
 /// Looks at the machine of `lease`, which is to have `paid`. Its provider says that it is at `named`; `place` leads there,
 /// and is an address, as a name could lead elsewhere a moment later.
 pub(crate) async fn inspect(
-    home: &Home,
+    client: &dyn SshClient,
     lease: B256,
     named: &Access,
     place: SocketAddr,
     paid: &Resources,
 ) -> Finding {
     let access = &Access { host: place.ip().to_string(), port: place.port(), ..named.clone() };
-    let why = match log_in(home, &ssh::known_hosts(lease), access).await {
+    let why = match client.run(&ssh::known_hosts(lease), access, QUESTION, &[]).await {
         Ok(said) => return judge(&said, paid),
-        Err(NoAnswer::Here(why)) => return Finding::Unknown(why),
-        Err(NoAnswer::There(why)) => why,
+        Err(SshError::Local(why)) => return Finding::Unknown(why),
+        Err(error) => error.to_string(),
     };
-    let Some(host_key) = shown_key(access).await.filter(|shown| *shown != access.host_key) else {
+    let Some(host_key) = client.host_key(access).await.filter(|shown| *shown != access.host_key) else {
         return Finding::Refused(why);
     };
     let place = format!("{} port {}", named.host, named.port);
     let shown = Access { host_key, ..access.clone() };
-    match log_in(home, &ssh::shown_hosts(lease), &shown).await {
+    match client.run(&ssh::shown_hosts(lease), &shown, QUESTION, &[]).await {
         Ok(said) if parse(&said).is_some() => {
             Finding::Another(format!("the machine at {place} has another host key than the provider named"))
         }
@@ -85,77 +71,20 @@ pub(crate) async fn inspect(
 
 /// What a script for `sh` prints as root of a machine, to which `place` leads; or why it failed.
 pub(crate) async fn run(
-    home: &Home,
+    client: &dyn SshClient,
     lease: B256,
     named: &Access,
     place: SocketAddr,
     script: &str,
 ) -> Result<String, String> {
     let access = &Access { host: place.ip().to_string(), port: place.port(), ..named.clone() };
-    let program = ssh::command(home, &ssh::known_hosts(lease), access).map_err(|error| error.to_string())?;
-    let mut program = Command::from(program);
-    program.args(["-oBatchMode=yes", "-T", if access.user == "root" { "sh" } else { "sudo -n sh" }]);
-    match tokio::time::timeout(LIMIT, answer(program, script.as_bytes())).await {
-        Ok(Ok((true, said, _))) => Ok(said),
-        Ok(Ok((false, _, why))) => Err(clean_text(why.trim().lines().last().unwrap_or("it ended early"))),
-        Ok(Err(error)) => Err(format!("{}: {error}", ssh::MISSING)),
-        Err(_) => Err(format!("no answer within {} s", LIMIT.as_secs())),
-    }
-}
-
-/// What the machine says to the question, or why there is no answer.
-async fn log_in(home: &Home, known_hosts: &str, access: &Access) -> Result<String, NoAnswer> {
-    let program = ssh::command(home, known_hosts, access).map_err(|e| NoAnswer::Here(e.to_string()))?;
-    let mut program = Command::from(program);
-    program.args(["-oBatchMode=yes", "-T", QUESTION]);
-    match tokio::time::timeout(LIMIT, answer(program, &[])).await {
-        Ok(Ok((true, said, _))) => Ok(said),
-        Ok(Ok((false, _, why))) => Err(NoAnswer::There(format!("ssh: {}", why.trim()))),
-        Ok(Err(error)) => Err(NoAnswer::Here(format!("{}: {error}", ssh::MISSING))),
-        Err(_) => Err(NoAnswer::There(format!("no answer within {} s", LIMIT.as_secs()))),
-    }
-}
-
-/// The host key that a server shows, of the kind that the machine's is of.
-async fn shown_key(access: &Access) -> Option<String> {
-    let kind = access.host_key.split(' ').next()?;
-    let mut program = Command::from(child::command("ssh-keyscan"));
-    program.args(["-T5", "-t", kind, "-p"]).arg(access.port.to_string()).arg(&access.host);
-    let (_, said, _) = tokio::time::timeout(LIMIT, answer(program, &[])).await.ok()?.ok()?;
-    let key = said.lines().find(|line| !line.starts_with('#'))?.split_once(' ')?.1;
-    let shown = Access { host_key: key.trim().to_owned(), ..access.clone() };
-    shown.check().ok().map(|()| shown.host_key)
-}
-
-/// Whether it went well, and what came out of it. The input is short: a pipe takes it at once.
-async fn answer(mut program: Command, input: &[u8]) -> std::io::Result<(bool, String, String)> {
-    program.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).kill_on_drop(true);
-    // The node's own environment may hold passphrases.
-    program.env_clear().envs(std::env::var_os("PATH").map(|path| ("PATH", path)));
-    let mut child = program.spawn()?;
-    if let Some(mut stdin) = child.stdin.take() {
-        // Who ends before it is read says why.
-        let _ = stdin.write_all(input).await;
-    }
-    let (mut said, mut complained) = (Vec::new(), Vec::new());
-    let (out, errors) = (child.stdout.take(), child.stderr.take());
-    // A machine that talks for ever is cut off, and ssh ends as its pipe is closed.
-    let read_out = async {
-        if let Some(out) = out {
-            out.take(MOST_ANSWERED).read_to_end(&mut said).await?;
-        }
-        Ok::<_, std::io::Error>(())
-    };
-    let read_errors = async {
-        if let Some(errors) = errors {
-            errors.take(MOST_ANSWERED).read_to_end(&mut complained).await?;
-        }
-        Ok::<_, std::io::Error>(())
-    };
-    tokio::try_join!(read_out, read_errors)?;
-    let ended = child.wait().await?;
-    let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
-    Ok((ended.success(), text(&said), text(&complained)))
+    let shell = if access.user == "root" { "sh" } else { "sudo -n sh" };
+    client.run(&ssh::known_hosts(lease), access, shell, script.as_bytes()).await.map_err(
+        |error| match error {
+            SshError::Failed(why) => clean_text(why.lines().last().unwrap_or("it ended early")),
+            error => error.to_string(),
+        },
+    )
 }
 
 fn judge(said: &str, paid: &Resources) -> Finding {

@@ -22,14 +22,12 @@
 //! One that its owner has stopped is not looked for. Its provider's silence is a warning then, and closes nothing: there is
 //! a disk to lose, and nothing else could speak for the machine.
 
-use std::{
-    collections::HashMap,
-    time::{Duration, Instant},
-};
+use std::{collections::HashMap, time::Duration};
 
 use alloy_primitives::B256;
 use parking_lot::Mutex;
 use sublet_store::{Ending, Purchase};
+use tokio::time::Instant;
 
 /// How often a machine that is well is looked at again, and at least how often one that is not.
 const LOOK_EVERY: Duration = Duration::from_secs(30);

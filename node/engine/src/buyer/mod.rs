@@ -48,10 +48,7 @@ pub(crate) mod trial;
 mod tunnel;
 mod usage;
 
-use std::{
-    sync::Arc,
-    time::{Duration, Instant},
-};
+use std::{sync::Arc, time::Duration};
 
 use alloy_primitives::B256;
 use parking_lot::Mutex;
@@ -60,6 +57,7 @@ use sublet_chain::{Call, ChainError};
 use sublet_market::{Accept, LeaseState, check_settle};
 use sublet_runtime::{JobEnd, Jobs, Runner};
 use sublet_store::{ChainLease, Decline, DeclineReason, Purchase};
+use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use self::{

@@ -1,9 +1,6 @@
 //! What a buyer notes in the history of partners, and how providers that were silent are found to be back.
 
-use std::{
-    sync::Arc,
-    time::{Duration, Instant},
-};
+use std::{sync::Arc, time::Duration};
 
 use alloy_primitives::{Address, B256};
 use parking_lot::Mutex;
@@ -11,6 +8,7 @@ use sublet_base::history::{Outcome, Role};
 use sublet_market::{EndReason, MarketEvent, TradeRequest};
 use sublet_runtime::JobEnd;
 use sublet_store::{ChainLease, Purchase};
+use tokio::time::Instant;
 
 use super::Buyer;
 use crate::{EngineError, pace::Pace};

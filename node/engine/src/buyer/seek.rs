@@ -7,7 +7,7 @@
 //! providers see on chain. A no that cannot change is final for this bid; any other is asked again after a pause that
 //! doubles.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use alloy_primitives::{Address, B256};
 use futures::{StreamExt as _, future::BoxFuture, stream::FuturesUnordered};
@@ -15,6 +15,7 @@ use sublet_base::{failpoint, history::Outcome, phase::BuyerPhase};
 use sublet_market::{Accept, Quote, Signed};
 use sublet_runtime::JobEnd;
 use sublet_store::{DeclineReason, Purchase};
+use tokio::time::Instant;
 
 use super::{
     Buyer,

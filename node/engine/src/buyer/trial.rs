@@ -8,17 +8,14 @@
 //!
 //! The work is done here too, which says what its result must be, and what it would take on this host. All times are this host's own.
 
-use std::{
-    fs, io,
-    time::{Duration, Instant},
-};
+use std::{fs, io, time::Duration};
 
 use alloy_primitives::B256;
 use argon2::{Algorithm, Argon2, Params, Version};
 use sublet_market::{Offer, Resources, TunnelRefusal, TunnelRequest, TunnelTarget};
 use tokio::{
     io::{AsyncBufReadExt as _, AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, BufReader},
-    time::timeout,
+    time::{Instant, timeout},
 };
 
 use super::Buyer;

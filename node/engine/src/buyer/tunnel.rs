@@ -1,14 +1,10 @@
 //! The way to this node's machines: through the nodes of their providers, or directly where a machine has an address of
 //! its own.
 
-use std::{
-    io,
-    net::{Ipv4Addr, SocketAddr},
-    sync::Arc,
-    time::Duration,
-};
+use std::{io, net::SocketAddr, sync::Arc, time::Duration};
 
 use alloy_primitives::B256;
+use futures::StreamExt as _;
 use sublet_adapter::{ByteStream, Connection};
 use sublet_market::{
     Access, Ticket, TradeRequest, TunnelRefusal, TunnelRequest, TunnelTarget, limits::SSH_PORT,
@@ -18,7 +14,7 @@ use sublet_p2p::{RequestError, TunnelStream};
 use sublet_store::{ChainLease, Purchase};
 use tokio::{
     io::{AsyncReadExt as _, AsyncWriteExt as _, copy_bidirectional},
-    net::{TcpListener, TcpStream},
+    net::TcpStream,
     sync::Semaphore,
     task::JoinSet,
     time::timeout,
@@ -142,13 +138,12 @@ impl Tunnels {
         let first = self.open(lease, target).await?;
         let failed =
             |error: io::Error| unavailable(&format!("cannot listen on this host's loopback: {error}"));
-        let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.map_err(failed)?;
-        let place = listener.local_addr().map_err(failed)?;
+        let (place, mut visitors) = self.core.ssh.listen().await.map_err(failed)?;
         let stop = CancellationToken::new();
         let tunnels = Arc::clone(self);
         tokio::spawn(stop.clone().run_until_cancelled_owned(async move {
             let (mut ready, mut visits) = (Some(first), JoinSet::new());
-            while let Ok((mut visitor, _)) = listener.accept().await {
+            while let Some(mut visitor) = visitors.next().await {
                 let (ready, tunnels) = (ready.take(), Arc::clone(&tunnels));
                 visits.spawn(async move {
                     let stream = match ready {
@@ -334,6 +329,10 @@ impl Tunnels {
 
 #[cfg(test)]
 mod tests {
+    use std::net::Ipv4Addr;
+
+    use tokio::net::TcpListener;
+
     use super::*;
 
     #[tokio::test]

@@ -27,11 +27,7 @@ mod scale;
 mod show;
 mod sight;
 
-use std::{
-    collections::HashMap,
-    sync::Arc,
-    time::{Duration, Instant},
-};
+use std::{collections::HashMap, sync::Arc, time::Duration};
 
 use alloy_primitives::{B256, keccak256};
 use parking_lot::Mutex;
@@ -39,7 +35,7 @@ use sublet_base::{failpoint, home::Home};
 use sublet_infra::{Extras, Template, budget::Spending};
 use sublet_runtime::{JobEnd, Jobs, Runner};
 use sublet_store::{DeployedMachine, Deployment, Net};
-use tokio::sync::Notify;
+use tokio::{sync::Notify, time::Instant};
 use tokio_util::sync::CancellationToken;
 
 use self::{

@@ -1,16 +1,13 @@
 //! What the market offers a deployment: cheaper machines than it has, the bond that offers can lock, and providers that are near.
 
-use std::{
-    collections::HashMap,
-    time::{Duration, Instant},
-};
+use std::{collections::HashMap, time::Duration};
 
 use alloy_primitives::{Address, B256};
 use futures::{StreamExt as _, stream::FuturesUnordered};
 use sublet_infra::BidPolicy;
 use sublet_market::{Quote, TradeRequest, TradeTerms};
 use sublet_store::Deployment;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 use super::{Deployments, buy::terms_of, sight::Known};
 use crate::EngineError;

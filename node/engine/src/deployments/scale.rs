@@ -3,11 +3,7 @@
 //! What was measured is in memory: after a restart of the node the periods begin anew. How many machines a group is to have
 //! is on disk before any is bought or ends.
 
-use std::{
-    collections::HashMap,
-    sync::Arc,
-    time::{Duration, Instant},
-};
+use std::{collections::HashMap, sync::Arc, time::Duration};
 
 use alloy_primitives::B256;
 use sublet_infra::scaling::{Metric, Now, Scaling};
@@ -15,7 +11,7 @@ use sublet_store::{Deployment, Wanted};
 use tokio::{
     io::{AsyncReadExt as _, AsyncWriteExt as _},
     task::AbortHandle,
-    time::{sleep, timeout},
+    time::{Instant, sleep, timeout},
 };
 
 use super::{

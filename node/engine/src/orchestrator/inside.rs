@@ -8,12 +8,7 @@
 //! Nobody can ask for anything but the tests of the document. Some work begins with the first block of a slot, which nobody
 //! knows earlier: so it cannot be done ahead, and is the same for the whole committee.
 
-use std::{
-    collections::HashMap,
-    io,
-    sync::Arc,
-    time::{Duration, Instant},
-};
+use std::{collections::HashMap, io, sync::Arc, time::Duration};
 
 use alloy_primitives::{B256, keccak256};
 use parking_lot::Mutex;
@@ -23,13 +18,14 @@ use sublet_chain::Version;
 use sublet_infra::specification::{Probe, Work};
 use tokio::{
     io::{AsyncBufReadExt as _, AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, BufReader},
-    time::{sleep, timeout},
+    time::{Instant, sleep, timeout},
 };
 
 use crate::{
     Core, EngineError,
     buyer::{inspect, trial},
     local_ssh,
+    ssh_client::OpenSsh,
 };
 
 /// What a command says that has ended well.
@@ -143,7 +139,8 @@ impl Inside {
     async fn run(&self, machine: B256, script: &str) -> Result<String, String> {
         let found = self.adapter.describe(machine).await.map_err(|error| error.to_string())?;
         let access = found.and_then(|found| found.access).ok_or("nobody can log in to it yet")?;
-        let login = |place| inspect::run(&self.home, machine, &access, place, script);
+        let ssh = OpenSsh(self.home.clone());
+        let login = |place| inspect::run(&ssh, machine, &access, place, script);
         local_ssh::with_address(&*self.adapter, machine, login).await.map_err(|error| error.to_string())?
     }
 

@@ -25,7 +25,7 @@ mod watch;
 use std::{
     collections::{BTreeMap, BTreeSet, HashMap, HashSet},
     sync::Arc,
-    time::{Duration, Instant},
+    time::Duration,
 };
 
 use alloy_primitives::{Address, B256};
@@ -36,6 +36,7 @@ use sublet_chain::{Application, SlotFinding, Version, WorkerPlace};
 use sublet_contracts::{Application as Contract, IApplication};
 use sublet_market::Resources;
 use sublet_runtime::{JobEnd, Jobs, Runner};
+use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use self::{

@@ -1,9 +1,10 @@
 //! What an application's managers have announced to its hosts, who can leave before it takes effect.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use sublet_chain::Application;
 use sublet_market::amount::{format_amount, format_duration};
+use tokio::time::Instant;
 
 use super::Orchestrator;
 use crate::{Core, EngineError};

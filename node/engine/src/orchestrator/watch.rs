@@ -9,7 +9,7 @@
 use std::{
     collections::{BTreeMap, HashMap, HashSet},
     sync::Arc,
-    time::{Duration, Instant},
+    time::Duration,
 };
 
 use alloy_primitives::{Address, B256, U256, keccak256};
@@ -19,7 +19,7 @@ use sublet_contracts::{Application as Contract, IApplication::HostView};
 use sublet_infra::specification::Probe;
 use sublet_market::{TunnelTarget, sla::Attestation};
 use sublet_runtime::{JobEnd, Jobs, Runner};
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 use tokio_util::sync::CancellationToken;
 
 use super::{

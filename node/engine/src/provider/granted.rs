@@ -3,14 +3,17 @@
 
 use std::{
     collections::{HashMap, HashSet},
-    time::{Duration, Instant},
+    time::Duration,
 };
 
 use alloy_primitives::{Address, B256};
 use futures::{StreamExt as _, stream};
 use sublet_market::{Roles, TunnelRefusal, TunnelRequest, Voucher, sla::EPOCH};
 use sublet_runtime::{Runner, changed};
-use tokio::sync::{Notify, Semaphore, SemaphorePermit};
+use tokio::{
+    sync::{Notify, Semaphore, SemaphorePermit},
+    time::Instant,
+};
 use tokio_util::sync::CancellationToken;
 
 use super::{Provider, tunnel::Visitor};

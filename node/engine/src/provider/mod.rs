@@ -45,10 +45,7 @@ mod tunnel;
 mod usage;
 mod wares;
 
-use std::{
-    sync::Arc,
-    time::{Duration, Instant},
-};
+use std::{sync::Arc, time::Duration};
 
 use alloy_primitives::B256;
 use parking_lot::Mutex;
@@ -56,7 +53,7 @@ use sublet_adapter::backend::{Backend, offer_traits};
 use sublet_market::{OfferTerms, Order as _, Resources, Shard, amount::format_amount, shard::regions_of};
 use sublet_runtime::{JobEnd, Jobs, Runner};
 use sublet_store::{ChainLease, OfferTemplate, Promise};
-use tokio::sync::Notify;
+use tokio::{sync::Notify, time::Instant};
 use tokio_util::sync::CancellationToken;
 
 use self::{

@@ -4,16 +4,14 @@
 //! enough to stop what its funds do not cover any more, and everything once the chain has not been seen for
 //! `max_offline`. Stopped machines keep their disks; the engine starts again what turns out to be paid for.
 
-use std::{
-    sync::Arc,
-    time::{Duration, Instant},
-};
+use std::{sync::Arc, time::Duration};
 
 use alloy_primitives::B256;
 use sublet_adapter::backend::Backend;
 use sublet_base::wall;
 use sublet_market::LeaseState;
 use sublet_store::{ChainLease, Store};
+use tokio::time::Instant;
 
 use super::timed::Timed;
 use crate::{EngineError, follower::LAST_SEEN_KEY};

@@ -8,7 +8,7 @@
 use std::{
     collections::{HashMap, HashSet},
     sync::Arc,
-    time::{Duration, Instant},
+    time::Duration,
 };
 
 use alloy_primitives::B256;
@@ -17,6 +17,7 @@ use sublet_adapter::Instance;
 use sublet_chain::LeaseView;
 use sublet_market::LeaseState;
 use sublet_store::ChainLease;
+use tokio::time::Instant;
 
 use super::Provider;
 use crate::EngineError;

@@ -7,15 +7,13 @@
 //! Nothing of it is on disk or in the log. A stranger takes no room and costs no question to the chain: only what an issuer that
 //! counts has signed is kept, once for each account.
 
-use std::{
-    collections::HashMap,
-    time::{Duration, Instant},
-};
+use std::{collections::HashMap, time::Duration};
 
 use alloy_primitives::{Address, B256};
 use parking_lot::{Mutex, MutexGuard};
 use sublet_identity::{Claim, Credential, Did, Presentation, Requirements};
 use sublet_market::{Decline, DeclineCode, Rule};
+use tokio::time::Instant;
 
 use super::{
     Provider,

@@ -12,14 +12,14 @@ use std::{
     collections::{HashMap, HashSet},
     hash::Hash,
     sync::Arc,
-    time::{Duration, Instant},
+    time::Duration,
 };
 
 use alloy_primitives::{Address, B256};
 use parking_lot::{Mutex, MutexGuard};
 use sublet_market::{Bid, BidEntry, Offer, Quote, Spec, TradeRequest, TradeResponse};
 use sublet_runtime::Runner;
-use tokio::sync::Semaphore;
+use tokio::{sync::Semaphore, time::Instant};
 use tokio_util::sync::CancellationToken;
 
 use super::{LiveOffer, Provider, commitments::Commitments};

@@ -7,11 +7,7 @@
 //! Whoever asks gets no machine: a script of the guest (`guest/prove`) answers, which knows four questions. What comes of the answers is
 //! judged by who asks (buyer/trial.rs). A node that dies in the middle finds a machine that nothing explains, and removes it.
 
-use std::{
-    collections::HashMap,
-    io,
-    time::{Duration, Instant},
-};
+use std::{collections::HashMap, io, time::Duration};
 
 use alloy_primitives::{Address, B256};
 use parking_lot::Mutex;
@@ -20,7 +16,7 @@ use sublet_market::{Manifest, Offer, Resources, TunnelRefusal, Voucher, manifest
 use sublet_p2p::TunnelStream;
 use tokio::{
     io::{AsyncReadExt as _, AsyncWriteExt as _, copy_bidirectional},
-    time::{sleep, timeout},
+    time::{Instant, sleep, timeout},
 };
 
 use super::Provider;

@@ -10,7 +10,7 @@ mod verdicts;
 use std::{
     collections::{HashMap, hash_map::Entry},
     sync::Arc,
-    time::{Duration, Instant},
+    time::Duration,
 };
 
 use alloy_primitives::{B256, keccak256};
@@ -27,7 +27,7 @@ use sublet_market::{
 };
 use sublet_runtime::{DRAIN_LIMIT, Runner};
 use sublet_store::{OfferTemplate, is_sublet};
-use tokio::sync::Notify;
+use tokio::{sync::Notify, time::Instant};
 use tokio_util::sync::CancellationToken;
 
 use self::{

@@ -8,7 +8,7 @@ use std::{
     collections::{BTreeSet, HashMap},
     hash::{BuildHasher as _, RandomState},
     sync::{Arc, atomic::Ordering},
-    time::{Duration, Instant},
+    time::Duration,
 };
 
 use alloy_primitives::{Address, B256};
@@ -19,7 +19,7 @@ use sublet_market::{
     sla::{Attestation, SlaTerms},
 };
 use sublet_runtime::{JobEnd, Jobs, Runner};
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 use tokio_util::sync::CancellationToken;
 
 use super::{

@@ -24,7 +24,7 @@ use super::{
 };
 use crate::{
     Inbound, SyncedOrder, SyncedOrders, Verdict,
-    handle::Command,
+    commands::Command,
     seen::Seen,
     validation::{Fault, OrderChecker, SeenKey, ValidOrder, Workers},
 };

@@ -14,7 +14,7 @@ use super::{
     agenda::{Agenda, End},
     client::{Client, SyncFault},
 };
-use crate::{handle::Command, validation::StopOnPanic};
+use crate::{commands::Command, validation::StopOnPanic};
 
 /// Sessions at a time. What one brings, the next need not fetch.
 const MAX_SESSIONS: usize = 2;

@@ -325,7 +325,7 @@ impl Buyer {
         })?;
         let script = setup::script(&net.name, member.address, known);
         let door = self.tunnels.door(member.lease, SSH_PORT).await?;
-        let said = inspect::run(&self.home, member.lease, &access, door.place, &script).await;
+        let said = inspect::run(&*self.core.ssh, member.lease, &access, door.place, &script).await;
         let key = setup::public_key(&said.map_err(EngineError::Unavailable)?);
         let key =
             key.ok_or_else(|| EngineError::Unavailable("the machine says no key of WireGuard".into()))?;

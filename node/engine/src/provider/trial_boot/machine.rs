@@ -1,16 +1,18 @@
 //! The trial machine: ordered like a lease's, and checked as a buyer checks it.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use alloy_primitives::{Address, B256};
 use sublet_adapter::{AdapterError, ErrorKind, LeaseOrder, backend::Backend};
 use sublet_base::{home::Home, ssh};
 use sublet_market::{Access, Manifest, OfferTerms, Resources, Spec};
+use tokio::time::Instant;
 
 use crate::{
     EngineError,
     buyer::inspect::{Finding, inspect},
     local_ssh, random,
+    ssh_client::OpenSsh,
 };
 
 /// Ends the id of every trial machine, so that the next process finds one that a crash has left. No bid's digest can be made to
@@ -87,7 +89,8 @@ impl TrialMachine<'_> {
     pub(super) async fn log_in(&self, id: B256, access: &Access, size: &Resources) -> Result<(), String> {
         let started = Instant::now();
         loop {
-            let login = |place| inspect(self.home, id, access, place, size);
+            let ssh = OpenSsh(self.home.clone());
+            let login = |place| inspect(&ssh, id, access, place, size);
             let why = match local_ssh::with_address(self.adapter, id, login).await {
                 Ok(Finding::Right) => return Ok(()),
                 Ok(Finding::Unknown(why)) => {

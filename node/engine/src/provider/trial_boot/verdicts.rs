@@ -1,12 +1,10 @@
 //! What the trial boots allow each offer to sell.
 
-use std::{
-    collections::BTreeMap,
-    time::{Duration, Instant},
-};
+use std::{collections::BTreeMap, time::Duration};
 
 use alloy_primitives::B256;
 use sublet_adapter::AdapterError;
+use tokio::time::Instant;
 
 /// The reason for an offer that waits for a trial boot.
 pub const TRIAL_BOOT: &str = "trial_boot";

@@ -1,0 +1,143 @@
+//! How the node reaches the ssh servers of machines: with OpenSSH, or in a simulator.
+
+use std::{
+    io,
+    net::{Ipv4Addr, SocketAddr},
+    process::Stdio,
+    time::Duration,
+};
+
+use async_trait::async_trait;
+use futures::{
+    StreamExt as _,
+    stream::{self, BoxStream},
+};
+use sublet_adapter::Connection;
+use sublet_base::{child, home::Home, ssh};
+use sublet_market::Access;
+use tokio::{
+    io::{AsyncReadExt as _, AsyncWriteExt as _},
+    net::{TcpListener, TcpStream},
+    process::Command,
+};
+
+/// A login takes seconds where the CPU is emulated.
+const LIMIT: Duration = Duration::from_secs(30);
+/// The answer has a line for each disk and partition.
+const MOST_ANSWERED: u64 = 16 * 1024;
+
+/// Why a command in a machine gave no output.
+#[derive(Debug, thiserror::Error)]
+pub enum SshError {
+    /// This host cannot run the client. It says nothing about the machine.
+    #[error("{0}")]
+    Local(String),
+    /// The login or the command failed, with this standard error.
+    #[error("ssh: {0}")]
+    Failed(String),
+    /// It took too long.
+    #[error("no answer within {} s", LIMIT.as_secs())]
+    Timeout,
+}
+
+/// An ssh client with the home's key, and the sockets that it uses.
+#[async_trait]
+pub trait SshClient: Send + Sync {
+    /// Connects to an address.
+    async fn connect(&self, address: SocketAddr) -> io::Result<Connection>;
+
+    /// Listens on a new loopback address, so that the caller can lead the client through a tunnel.
+    async fn listen(&self) -> io::Result<(SocketAddr, BoxStream<'static, Connection>)>;
+
+    /// Runs a command with a short input, and returns its output. `known_hosts` names the file that pins the host key.
+    async fn run(
+        &self,
+        known_hosts: &str,
+        access: &Access,
+        command: &str,
+        input: &[u8],
+    ) -> Result<String, SshError>;
+
+    /// The host key that the server presents, of the same kind as the expected one.
+    async fn host_key(&self, access: &Access) -> Option<String>;
+}
+
+/// The system's `ssh` and `ssh-keyscan`.
+pub struct OpenSsh(pub Home);
+
+#[async_trait]
+impl SshClient for OpenSsh {
+    async fn connect(&self, address: SocketAddr) -> io::Result<Connection> {
+        Ok(Box::new(TcpStream::connect(address).await?))
+    }
+
+    async fn listen(&self) -> io::Result<(SocketAddr, BoxStream<'static, Connection>)> {
+        let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await?;
+        let address = listener.local_addr()?;
+        let clients = stream::unfold(listener, |listener| async {
+            let client: Connection = Box::new(listener.accept().await.ok()?.0);
+            Some((client, listener))
+        });
+        Ok((address, clients.boxed()))
+    }
+
+    async fn run(
+        &self,
+        known_hosts: &str,
+        access: &Access,
+        command: &str,
+        input: &[u8],
+    ) -> Result<String, SshError> {
+        let program =
+            ssh::command(&self.0, known_hosts, access).map_err(|error| SshError::Local(error.to_string()))?;
+        let mut program = Command::from(program);
+        program.args(["-oBatchMode=yes", "-T", command]);
+        match tokio::time::timeout(LIMIT, answer(program, input)).await {
+            Ok(Ok((true, output, _))) => Ok(output),
+            Ok(Ok((false, _, errors))) => Err(SshError::Failed(errors.trim().to_owned())),
+            Ok(Err(error)) => Err(SshError::Local(format!("{}: {error}", ssh::MISSING))),
+            Err(_) => Err(SshError::Timeout),
+        }
+    }
+
+    async fn host_key(&self, access: &Access) -> Option<String> {
+        let kind = access.host_key.split(' ').next()?;
+        let mut program = Command::from(child::command("ssh-keyscan"));
+        program.args(["-T5", "-t", kind, "-p"]).arg(access.port.to_string()).arg(&access.host);
+        let (_, said, _) = tokio::time::timeout(LIMIT, answer(program, &[])).await.ok()?.ok()?;
+        let key = said.lines().find(|line| !line.starts_with('#'))?.split_once(' ')?.1;
+        let shown = Access { host_key: key.trim().to_owned(), ..access.clone() };
+        shown.check().ok().map(|()| shown.host_key)
+    }
+}
+
+/// Whether the program succeeded, its output and its errors. The input is short: a pipe takes it at once.
+async fn answer(mut program: Command, input: &[u8]) -> io::Result<(bool, String, String)> {
+    program.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).kill_on_drop(true);
+    // The node's own environment may hold passphrases.
+    program.env_clear().envs(std::env::var_os("PATH").map(|path| ("PATH", path)));
+    let mut child = program.spawn()?;
+    if let Some(mut stdin) = child.stdin.take() {
+        // Who ends before it is read says why.
+        let _ = stdin.write_all(input).await;
+    }
+    let (mut said, mut complained) = (Vec::new(), Vec::new());
+    let (out, errors) = (child.stdout.take(), child.stderr.take());
+    // A machine that talks for ever is cut off, and ssh ends as its pipe is closed.
+    let read_out = async {
+        if let Some(out) = out {
+            out.take(MOST_ANSWERED).read_to_end(&mut said).await?;
+        }
+        Ok::<_, io::Error>(())
+    };
+    let read_errors = async {
+        if let Some(errors) = errors {
+            errors.take(MOST_ANSWERED).read_to_end(&mut complained).await?;
+        }
+        Ok::<_, io::Error>(())
+    };
+    tokio::try_join!(read_out, read_errors)?;
+    let ended = child.wait().await?;
+    let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
+    Ok((ended.success(), text(&said), text(&complained)))
+}

@@ -1,0 +1,57 @@
+//! Calls a node's HTTP API, as the command line does.
+
+use std::time::Duration;
+
+use anyhow::{Context as _, bail};
+use axum::{
+    body::{Body, to_bytes},
+    http::Request,
+};
+use serde::de::DeserializeOwned;
+use serde_json::Value;
+use tower::ServiceExt as _;
+
+use crate::{history, node::Node};
+
+/// Longer than any route waits.
+const ANSWER_LIMIT: Duration = Duration::from_secs(900);
+
+impl Node {
+    /// Reads `/v1/PATH`.
+    pub async fn get<T: DeserializeOwned>(&self, path: &str) -> anyhow::Result<T> {
+        Ok(serde_json::from_value(self.call("GET", path, Value::Null).await?)?)
+    }
+
+    /// Posts to `/v1/PATH`. After an error, the request may have taken effect all the same.
+    pub async fn post(&self, path: &str, body: Value) -> anyhow::Result<Value> {
+        self.call("POST", path, body).await
+    }
+
+    /// Deletes `/v1/PATH`.
+    pub async fn delete(&self, path: &str) -> anyhow::Result<Value> {
+        self.call("DELETE", path, Value::Null).await
+    }
+
+    async fn call(&self, method: &str, path: &str, body: Value) -> anyhow::Result<Value> {
+        let (runtime, router) = self.api().context("the node is not running")?;
+        let request = Request::builder()
+            .method(method)
+            .uri(format!("/v1/{path}"))
+            .header("authorization", format!("Bearer {}", self.token))
+            .header("content-type", "application/json")
+            .body(if body.is_null() { Body::empty() } else { body.to_string().into() })?;
+        let answer =
+            runtime.spawn(async { tokio::time::timeout(ANSWER_LIMIT, router.oneshot(request)).await });
+        let Ok(Ok(response)) = answer.await.ok().context("the node has crashed")? else {
+            history::violate("requests_end", format!("{} does not answer {method} {path}", self.host.name));
+            bail!("no answer");
+        };
+        let (status, bytes) = (response.status(), to_bytes(response.into_body(), usize::MAX).await?);
+        let answer =
+            serde_json::from_slice(&bytes).unwrap_or_else(|_| Value::from(String::from_utf8_lossy(&bytes)));
+        if !status.is_success() {
+            bail!("{}: {}", status.as_u16(), answer.get("detail").unwrap_or(&answer));
+        }
+        Ok(answer)
+    }
+}

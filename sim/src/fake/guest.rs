@@ -1,0 +1,94 @@
+//! A machine's ssh server. It performs the real key exchange, which validators check. Logins are a line of plain text.
+
+use std::io::{self, ErrorKind};
+
+use ring::{
+    agreement::{EphemeralPrivateKey, UnparsedPublicKey, X25519, agree_ephemeral},
+    digest::{SHA256, digest},
+    rand::SystemRandom,
+    signature::{Ed25519KeyPair, KeyPair as _},
+};
+use sublet_adapter::Connection;
+use tokio::io::{
+    AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader, DuplexStream, duplex,
+};
+
+use super::machines::Machine;
+
+const VERSION: &str = "SSH-2.0-fake";
+/// Message numbers of RFC 4253 and RFC 5656.
+const KEXINIT: u8 = 20;
+const KEX_ECDH_REPLY: u8 = 31;
+const PADDING: u8 = 4;
+
+pub(super) fn connect(machine: &Machine) -> io::Result<Connection> {
+    if !machine.answers() {
+        return Err(ErrorKind::ConnectionRefused.into());
+    }
+    let (client, server) = duplex(4_096);
+    tokio::spawn(serve(BufReader::new(server), machine.clone()));
+    Ok(Box::new(client))
+}
+
+async fn serve(mut stream: BufReader<DuplexStream>, machine: Machine) -> io::Result<()> {
+    stream.write_all(format!("{VERSION}\r\n").as_bytes()).await?;
+    let mut line = String::new();
+    stream.read_line(&mut line).await?;
+    if !line.starts_with("SSH-") {
+        return stream
+            .write_all(format!("{}\n{}", machine.access.host_key, output(&machine, &line)).as_bytes())
+            .await;
+    }
+    let theirs = read_packet(&mut stream).await?;
+    stream.write_all(&packet(&[KEXINIT])).await?;
+    let init = read_packet(&mut stream).await?;
+    let transcript =
+        [line.trim_end().as_bytes(), VERSION.as_bytes(), &theirs, &[KEXINIT]].map(string).concat();
+    let reply = init.last_chunk().and_then(|client| key_reply(&machine, &transcript, client));
+    stream.write_all(&packet(&reply.ok_or(ErrorKind::InvalidData)?)).await
+}
+
+/// What the commands that nodes run would print. Other commands succeed silently.
+fn output(machine: &Machine, command: &str) -> String {
+    let size = machine.order.total().unwrap_or_default();
+    if command.contains("/proc/partitions") {
+        format!("{}\nMemTotal: {} kB\n254 0 {} vda\n", size.vcpus, size.memory_mib << 10, size.disk_gib << 20)
+    } else if command.contains("/proc/sys/kernel/hostname") {
+        format!("{}\n", machine.name())
+    } else {
+        String::new()
+    }
+}
+
+fn key_reply(machine: &Machine, transcript: &[u8], client: &[u8; 32]) -> Option<Vec<u8>> {
+    let typed = |bytes: &[u8]| [string(b"ssh-ed25519"), string(bytes)].concat();
+    let key = Ed25519KeyPair::from_seed_unchecked(machine.key_seed.as_slice()).ok()?;
+    let secret = EphemeralPrivateKey::generate(&X25519, &SystemRandom::new()).ok()?;
+    let (host_key, public) = (typed(key.public_key().as_ref()), secret.compute_public_key().ok()?);
+    let shared = agree_ephemeral(secret, &UnparsedPublicKey::new(&X25519, client), |bytes| {
+        let mut number: Vec<u8> = bytes.iter().copied().skip_while(|byte| *byte == 0).collect();
+        if number.first().is_some_and(|first| *first >= 0x80) {
+            number.insert(0, 0);
+        }
+        number
+    });
+    let keys = [&host_key, client.as_slice(), public.as_ref(), &shared.ok()?].map(string).concat();
+    let signature = typed(key.sign(digest(&SHA256, &[transcript, &keys].concat()).as_ref()).as_ref());
+    Some([vec![KEX_ECDH_REPLY], string(&host_key), string(public.as_ref()), string(&signature)].concat())
+}
+
+fn string(bytes: &[u8]) -> Vec<u8> {
+    [&u32::try_from(bytes.len()).unwrap_or(u32::MAX).to_be_bytes(), bytes].concat()
+}
+
+fn packet(payload: &[u8]) -> Vec<u8> {
+    string(&[&[PADDING], payload, &[0; PADDING as usize]].concat())
+}
+
+async fn read_packet(stream: &mut BufReader<DuplexStream>) -> io::Result<Vec<u8>> {
+    let (length, padding) = (stream.read_u32().await? as usize, usize::from(stream.read_u8().await?));
+    let mut payload = vec![0; length - 1];
+    stream.read_exact(&mut payload).await?;
+    payload.truncate(length - 1 - padding);
+    Ok(payload)
+}

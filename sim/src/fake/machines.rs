@@ -1,0 +1,108 @@
+//! The machines and disks of all hosts: the truth that nodes are compared with.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use alloy::primitives::B256;
+use serde::{Deserialize, Serialize};
+use sublet_adapter::{InstanceState, LeaseOrder};
+use sublet_market::{Access, Snapshot};
+
+use crate::{
+    clock,
+    history::{self, short},
+    host::Host,
+};
+
+/// What a tenant would lose.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct Disk {
+    /// Stands for the content: copies have the same number, and each empty disk has a new one.
+    pub data: u64,
+    /// How often a machine has booted from it. A copy with a lower count is stale.
+    pub(crate) boots: u64,
+    pub(crate) snapshots: Vec<Snapshot>,
+}
+
+/// A machine, or only its kept disk.
+#[derive(Debug, Clone)]
+pub struct Machine {
+    /// Where it is.
+    pub host: Host,
+    /// What it was made from.
+    pub order: LeaseOrder,
+    /// What its backend reports.
+    pub state: InstanceState,
+    /// `None` while it is on its way here.
+    pub disk: Option<Disk>,
+    /// Only the disk is left.
+    pub retired: bool,
+    /// It answers nobody, although its backend reports nothing wrong.
+    pub hangs: bool,
+    pub(crate) key_seed: B256,
+    pub(crate) access: Access,
+    pub(crate) fenced: bool,
+    pub(crate) parcel: Option<Vec<u8>>,
+    pub(crate) stop_at: Option<u64>,
+    /// When its state last changed.
+    pub(crate) since: u64,
+}
+
+impl Machine {
+    /// Whether its tenant can log in.
+    pub fn answers(&self) -> bool {
+        self.state == InstanceState::Running && !self.hangs
+    }
+
+    /// The name that its tenant gave it.
+    pub fn name(&self) -> &str {
+        self.order.manifest.hostname.as_deref().unwrap_or_default()
+    }
+
+    /// See [`Disk::data`].
+    pub fn data(&self) -> Option<u64> {
+        self.disk.as_ref().map(|disk| disk.data)
+    }
+
+    pub(crate) fn set(&mut self, state: InstanceState) {
+        if self.state != state {
+            self.note(state.as_str());
+            (self.state, self.since) = (state, clock::now());
+        }
+    }
+
+    pub(crate) fn note(&self, what: &str) {
+        let disk = self.data().map_or("no disk".to_owned(), |data| format!("disk {data}"));
+        history::note(
+            &self.host.name,
+            format!("{} machine {} ({disk}): {what}", short(self.order.lease), self.name()),
+        );
+    }
+}
+
+/// All machines.
+#[derive(Debug, Default)]
+pub struct Machines {
+    /// By the host's number and the lease.
+    pub(crate) all: BTreeMap<(u8, B256), Machine>,
+    /// Numbers disks and ssh ports.
+    pub(crate) made: u16,
+    /// Hosts on which no machine boots.
+    pub(crate) broken: BTreeSet<u8>,
+}
+
+impl Machines {
+    /// The machines and kept disks.
+    pub fn iter(&self) -> impl Iterator<Item = &Machine> {
+        self.all.values()
+    }
+
+    /// Fires the watchdogs that are due.
+    pub(crate) fn advance(&mut self) {
+        for machine in self.all.values_mut() {
+            if machine.state.is_up() && machine.stop_at.take_if(|at| *at <= clock::now()).is_some() {
+                machine.note("its watchdog fires");
+                machine.set(InstanceState::Stopped);
+            }
+        }
+    }
+}

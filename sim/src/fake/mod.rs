@@ -1,0 +1,12 @@
+//! Stand-ins for everything outside a node.
+
+pub(crate) mod backend;
+pub(crate) mod chain;
+pub(crate) mod disk;
+mod evm;
+mod guest;
+pub(crate) mod machines;
+mod migration;
+pub(crate) mod network;
+pub(crate) mod rpc;
+pub(crate) mod ssh;

@@ -1,0 +1,92 @@
+//! A host's ssh client, which speaks with the fake guests.
+
+use std::{
+    collections::BTreeMap,
+    io::{self, ErrorKind},
+    net::{Ipv4Addr, SocketAddr},
+    sync::Arc,
+    time::Duration,
+};
+
+use async_trait::async_trait;
+use futures::{StreamExt as _, channel::mpsc, stream::BoxStream};
+use parking_lot::Mutex;
+use sublet_adapter::Connection;
+use sublet_engine::ssh_client::{SshClient, SshError};
+use sublet_market::Access;
+use tokio::{
+    io::{AsyncReadExt as _, AsyncWriteExt as _, duplex},
+    time::timeout,
+};
+
+use super::{guest, machines::Machines};
+use crate::host::Host;
+
+const LOGIN_LIMIT: Duration = Duration::from_secs(30);
+
+pub(crate) struct FakeSsh {
+    host: Host,
+    machines: Arc<Mutex<Machines>>,
+    /// By loopback port.
+    listeners: Mutex<BTreeMap<u16, mpsc::Sender<Connection>>>,
+}
+
+impl FakeSsh {
+    pub(crate) fn new(host: &Host, machines: &Arc<Mutex<Machines>>) -> Self {
+        Self { host: host.clone(), machines: Arc::clone(machines), listeners: Mutex::default() }
+    }
+
+    /// The server's host key and the command's output.
+    async fn log_in(&self, access: &Access, command: &str) -> io::Result<(String, String)> {
+        let mut stream = self
+            .connect(SocketAddr::new(access.host.parse().map_err(io::Error::other)?, access.port))
+            .await?;
+        stream.write_all(format!("{}\n", command.replace('\n', ";")).as_bytes()).await?;
+        let mut answer = String::new();
+        timeout(LOGIN_LIMIT, stream.read_to_string(&mut answer)).await??;
+        let mut parts = answer.splitn(3, '\n').skip(1).map(String::from);
+        parts.next().zip(parts.next()).ok_or(ErrorKind::ConnectionReset.into())
+    }
+}
+
+#[async_trait]
+impl SshClient for FakeSsh {
+    async fn connect(&self, address: SocketAddr) -> io::Result<Connection> {
+        self.host.delay(1).await;
+        if address.ip() == Ipv4Addr::LOCALHOST {
+            let (client, server) = duplex(4_096);
+            let accepted = self
+                .listeners
+                .lock()
+                .get_mut(&address.port())
+                .and_then(|it| it.try_send(Box::new(server)).ok());
+            accepted.ok_or(ErrorKind::ConnectionRefused)?;
+            return Ok(Box::new(client));
+        }
+        let machines = self.machines.lock();
+        let machine =
+            machines.iter().find(|it| it.access.port == address.port() && self.host.has_route_to(&it.host));
+        guest::connect(machine.ok_or(ErrorKind::HostUnreachable)?)
+    }
+
+    async fn listen(&self) -> io::Result<(SocketAddr, BoxStream<'static, Connection>)> {
+        let mut listeners = self.listeners.lock();
+        listeners.retain(|_, listener| !listener.is_closed());
+        let port = (1..=u16::MAX).find(|port| !listeners.contains_key(port)).ok_or(ErrorKind::AddrInUse)?;
+        let (listener, clients) = mpsc::channel(8);
+        listeners.insert(port, listener);
+        Ok(((Ipv4Addr::LOCALHOST, port).into(), clients.boxed()))
+    }
+
+    async fn run(&self, _: &str, access: &Access, command: &str, input: &[u8]) -> Result<String, SshError> {
+        match self.log_in(access, &format!("{command} {}", String::from_utf8_lossy(input))).await {
+            Ok((key, output)) if key == access.host_key => Ok(output),
+            Ok(_) => Err(SshError::Failed("Host key verification failed.".into())),
+            Err(error) => Err(SshError::Failed(error.to_string())),
+        }
+    }
+
+    async fn host_key(&self, access: &Access) -> Option<String> {
+        Some(self.log_in(access, "true").await.ok()?.0)
+    }
+}

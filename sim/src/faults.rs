@@ -1,0 +1,158 @@
+//! Things that go wrong. A host has one fault at a time, and each fault ends.
+
+use crate::{
+    clock::{self, sleep},
+    dice,
+    fake::chain::FINALITY,
+    history,
+    host::{Power, State},
+    node::Node,
+    users::provider::Provider,
+    world::World,
+};
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
+pub(crate) enum Fault {
+    Failpoint,
+    Kill,
+    Sleep,
+    Partition,
+    RpcDown,
+    RpcLag,
+    RpcLoss,
+    ClockJump,
+    FullDisk,
+    Restore,
+    Reorg,
+    ChainHalt,
+    PowerCut,
+    NoBoot,
+    HungMachine,
+    Eviction,
+    Maintenance,
+    Reprice,
+}
+
+/// Prefixes of failpoints, so that rare places are hit as well as frequent ones.
+const OF_BUYERS: [&str; 5] = ["buyer", "buyer.post", "deploy", "sender", "follower"];
+const OF_PROVIDERS: [&str; 8] = [
+    "provider",
+    "provider.ask",
+    "provider.fetch",
+    "provider.re",
+    "provider.p",
+    "provider.a",
+    "sender",
+    "follower",
+];
+
+/// Injects random ones of `faults` on a node's host.
+pub(crate) async fn torment(
+    world: &World,
+    node: &Node,
+    provider: Option<&Provider<'_>>,
+    faults: &[Fault],
+    until: u64,
+) -> anyhow::Result<()> {
+    loop {
+        sleep(dice::between(10..=500).min(until.saturating_sub(clock::now()))).await;
+        let Some(&fault) = dice::pick(faults).filter(|_| clock::now() < until) else { return Ok(()) };
+        let seconds = dice::between(1..=dice::pick([10, 120, 700]).unwrap_or(1));
+        let needs_machines = matches!(
+            fault,
+            Fault::PowerCut
+                | Fault::NoBoot
+                | Fault::HungMachine
+                | Fault::Eviction
+                | Fault::Maintenance
+                | Fault::Reprice
+        );
+        if provider.is_some() || !needs_machines {
+            history::note(&node.host.name, format!("FAULT {fault:?}, {seconds} s"));
+            history::count(format!("fault.{fault:?}"));
+            inject(world, node, provider, fault, seconds).await?;
+        }
+    }
+}
+
+async fn inject(
+    world: &World,
+    node: &Node,
+    provider: Option<&Provider<'_>>,
+    fault: Fault,
+    seconds: u64,
+) -> anyhow::Result<()> {
+    let (host, number) = (&node.host, node.host.number);
+    match (fault, provider) {
+        (Fault::Kill, _) => node.kill(),
+        (Fault::PowerCut, _) => world.cut_power(node),
+        (Fault::Sleep, _) => host.state().power = Power::Asleep,
+        (Fault::Partition, _) => host.state().side = number,
+        (Fault::RpcDown, _) => host.state().rpc_down = true,
+        (Fault::RpcLag, _) => host.state().rpc_lag = dice::between(1..=2),
+        (Fault::RpcLoss, _) => host.state().rpc_loss_percent = dice::between(5..=30),
+        (Fault::ClockJump, _) => {
+            host.state().clock_offset = dice::pick([-86_400, -300, 300, 86_400]).unwrap_or(0)
+        }
+        (Fault::FullDisk, _) => host.state().disk_full = true,
+        (Fault::NoBoot, _) => _ = world.machines().broken.insert(number),
+        (Fault::ChainHalt, _) => world.halted.set(true),
+        (Fault::Failpoint, None) => return crash(world, node, &OF_BUYERS).await,
+        (Fault::Failpoint, Some(_)) => return crash(world, node, &OF_PROVIDERS).await,
+        (Fault::Restore, _) => {
+            let backup = node.backup();
+            sleep(seconds).await;
+            world.model().account(node.address).restored = true;
+            return node.restore(backup);
+        }
+        (Fault::Reorg, _) => return reorganise(world).await,
+        (Fault::HungMachine, _) => {
+            let lease = dice::pick(
+                world
+                    .machines()
+                    .iter()
+                    .filter(|it| it.host.number == number && it.answers())
+                    .map(|it| it.order.lease),
+            );
+            lease.into_iter().for_each(|lease| world.sabotage(lease));
+        }
+        (Fault::Maintenance, Some(provider)) => return provider.maintain(dice::between(30..=300)).await,
+        // Refusals are in the history.
+        (Fault::Eviction, Some(provider)) => _ = provider.evict().await,
+        (Fault::Reprice, Some(provider)) => _ = provider.reprice().await,
+        (Fault::Maintenance | Fault::Eviction | Fault::Reprice, None) => {}
+    }
+    sleep(seconds).await;
+    history::note(&host.name, format!("FAULT {fault:?} is over"));
+    world.halted.set(world.halted.get() && fault != Fault::ChainHalt);
+    world.machines().broken.remove(&number);
+    let State { power, starts, .. } = std::mem::take(&mut *host.state());
+    *host.state() = State { power: Power::On, starts, ..State::default() };
+    if power == Power::Off { node.start() } else { Ok(()) }
+}
+
+/// Crashes the node at a failpoint, if it comes by one soon, and restarts it as a service manager would.
+async fn crash(world: &World, node: &Node, prefixes: &[&str]) -> anyhow::Result<()> {
+    node.host.state().crash_at =
+        dice::pick(prefixes).map(|prefix| ((*prefix).to_owned(), dice::between(1..=6)));
+    if world.until("the crash", 300, || !node.host.is_on()).await.is_ok() {
+        sleep(dice::between(0..=5)).await;
+        node.start()?;
+    }
+    node.host.state().crash_at = None;
+    Ok(())
+}
+
+/// Waits for a block with transactions, and replaces it and those after it.
+async fn reorganise(world: &World) -> anyhow::Result<()> {
+    let (chain, depth) = (&world.outside.chain, dice::between(1..=FINALITY));
+    let has_transactions = || {
+        let chain = chain.lock();
+        !chain.blocks[&(chain.head() + 1 - depth)].transactions.is_empty()
+    };
+    if world.until("a transaction", 120, has_transactions).await.is_ok() {
+        history::note("chain", format!("FAULT {depth} blocks are replaced"));
+        chain.lock().reorganise(depth);
+    }
+    Ok(())
+}

@@ -1,0 +1,70 @@
+//! What must hold in every history.
+
+use std::collections::BTreeSet;
+
+use alloy::primitives::B256;
+
+use crate::{clock, model::deployment_of, world::World};
+
+mod disks;
+mod end;
+mod money;
+mod service;
+mod status;
+
+pub(crate) use self::{end::check_end, status::watch_statuses};
+
+#[derive(Default)]
+pub(crate) struct Checker {
+    disks: disks::Disks,
+    /// Leases whose end has been checked.
+    ended: BTreeSet<B256>,
+}
+
+impl Checker {
+    /// Called after every tick. The chain and the faults change only at whole seconds.
+    pub(crate) fn check(&mut self, world: &World, is_new_second: bool) {
+        self.disks.check(world);
+        if !is_new_second {
+            return;
+        }
+        observe(world);
+        money::check_spending(world);
+        service::check_machines(world);
+        for (id, lease) in &world.ledger().leases {
+            if lease.end.is_some() && self.ended.insert(*id) {
+                money::check_forfeit(world, *id, lease);
+                service::check_end(world, *id, lease);
+            }
+        }
+    }
+}
+
+/// Records what works at this moment.
+fn observe(world: &World) {
+    let (mut model, machines, now) = (world.model(), world.machines(), clock::now());
+    for node in world.nodes() {
+        let is_down =
+            node.api().is_none() || world.halted.get() || machines.broken.contains(&node.host.number);
+        let host = node.host.state();
+        model.account(node.address).observe(is_down || host.side != 0 || host.rpc_down || host.disk_full);
+    }
+    // By name, because a migrated or resold machine has two leases.
+    let answering: BTreeSet<&str> = machines.iter().filter(|it| it.answers()).map(|it| it.name()).collect();
+    for (id, lease) in &world.ledger().leases {
+        let name = model.lease(*id).name.clone();
+        if !lease.is_active(now)
+            || name.is_empty()
+            || answering.contains(name.as_str())
+            || model.stopped.contains(&name)
+        {
+            model.lease(*id).fine_at = now;
+        }
+    }
+    for (name, deployment) in &mut model.deployments {
+        let count = machines.iter().filter(|it| it.answers() && deployment_of(it.name()) == name).count();
+        if deployment.machines.is_none_or(|planned| planned == count as u64) {
+            deployment.fine_at = now;
+        }
+    }
+}

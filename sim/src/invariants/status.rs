@@ -1,0 +1,101 @@
+//! `status` says that all is well only if the model agrees.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    convert::Infallible,
+};
+
+use futures::future::{join_all, select};
+use sublet_api::types::{Condition, Severity};
+
+use crate::{
+    clock::{self, sleep},
+    history::{self, short, violate},
+    model::deployment_of,
+    node::Node,
+    world::World,
+};
+
+/// Users look so often, in seconds.
+const EVERY: u64 = 20;
+/// Seconds that a working node may take to notice a dead machine, and a dead chain or an incomplete deployment.
+const NOTICE_MACHINE: u64 = 120;
+const NOTICE: u64 = 420;
+
+/// Reads every node's conditions, as its user would.
+pub(crate) async fn watch_statuses(world: &World) -> Infallible {
+    let mut watches: BTreeMap<u8, Watch> = BTreeMap::new();
+    loop {
+        let nodes = world.nodes();
+        for node in &nodes {
+            watches.entry(node.host.number).or_default();
+        }
+        let looks =
+            join_all(nodes.iter().zip(watches.values_mut()).map(|(node, watch)| watch.look(world, node)));
+        // A node that falls asleep meanwhile does not answer.
+        select(looks, Box::pin(sleep(EVERY))).await;
+        sleep(EVERY).await;
+    }
+}
+
+#[derive(Default)]
+struct Watch {
+    /// Kinds and subjects at the last look.
+    shown: BTreeSet<(String, String)>,
+    /// When the node last could see new blocks, or did not run.
+    chain_at: u64,
+}
+
+impl Watch {
+    async fn look(&mut self, world: &World, node: &Node) {
+        if node.api().is_none() || !(world.halted.get() || node.host.state().rpc_down) {
+            self.chain_at = clock::now();
+        }
+        let Ok(conditions) = node.get::<Vec<Condition>>("conditions").await else { return };
+        let before = std::mem::take(&mut self.shown);
+        for Condition { kind, subject, what, .. } in &conditions {
+            let key = (kind.clone(), subject.clone());
+            if !before.contains(&key) {
+                history::note(&node.host.name, format!("status: {kind}: {what}"));
+                history::count(format!("condition.{kind}"));
+            }
+            self.shown.insert(key);
+            if !subject.is_empty() {
+                world.model().account(node.address).told.insert(subject.clone(), clock::now());
+            }
+        }
+        if let Some(fault) = self.concealed(world, node, &conditions) {
+            violate("status_is_true", format!("{} does not warn that {fault}", node.host.name));
+        }
+    }
+
+    fn concealed(&self, world: &World, node: &Node, conditions: &[Condition]) -> Option<String> {
+        let (model, now) = (world.model(), clock::now());
+        let warnings = || conditions.iter().filter(|it| it.severity > Severity::Note);
+        if now > self.chain_at + NOTICE
+            && !warnings().any(|it| it.subject.is_empty() && it.incident_at.is_none())
+        {
+            return Some("it sees no new blocks".to_owned());
+        }
+        let account = &model.accounts[&node.address];
+        let warns_of = |name: &str| {
+            !name.is_empty() && warnings().any(|it| it.subject == name || it.what.contains(name))
+        };
+        for (id, _) in world.ledger().leases.iter().filter(|(_, lease)| lease.buyer == node.address) {
+            let wishes = &model.leases[id];
+            if (now - wishes.fine_at).min(account.well_for()) > NOTICE_MACHINE
+                && !model.is_released(wishes)
+                && ![&id.to_string(), &wishes.name, deployment_of(&wishes.name)].into_iter().any(warns_of)
+            {
+                return Some(format!("{} ({}) is down", short(*id), wishes.name));
+            }
+        }
+        let mut own = model
+            .deployments
+            .iter()
+            .filter(|(_, it)| it.owner == node.address && !it.destroyed && !account.restored);
+        let (name, _) =
+            own.find(|(name, it)| (now - it.fine_at).min(account.well_for()) > NOTICE && !warns_of(name))?;
+        Some(format!("{name} does not have the machines that its plan promised"))
+    }
+}

@@ -1,0 +1,134 @@
+//! The leases as the final blocks show them, read without the nodes' code.
+
+use std::collections::BTreeMap;
+
+use alloy::{
+    primitives::{Address, B256},
+    sol_types::SolEventInterface as _,
+};
+use sublet_contracts::Market::MarketEvents;
+use sublet_market::EndReason;
+
+use crate::{
+    fake::chain::{FINALITY, FakeChain},
+    history::{self, short},
+};
+
+/// One lease. Amounts are base units.
+#[derive(Debug, Clone, Default)]
+pub struct Lease {
+    /// Who pays.
+    pub buyer: Address,
+    /// Who is paid.
+    pub provider: Address,
+    /// The price of a second.
+    pub rate: u64,
+    /// When it was settled.
+    pub opened_at: u64,
+    /// When billing began.
+    pub started_at: Option<u64>,
+    /// When its funds end.
+    pub funded_until: u64,
+    /// When and how it ended.
+    pub end: Option<(u64, EndReason)>,
+    /// What it has taken from the buyer's balance, less refunds and credits.
+    pub cost: i128,
+    /// What it has added to the provider's balance, less the bond that has not come back.
+    pub income: i128,
+    /// What the bond has paid for missed uptime.
+    pub credits: i128,
+}
+
+impl Lease {
+    /// Whether it is billed at that time.
+    pub fn is_active(&self, now: u64) -> bool {
+        self.started_at.is_some() && self.end.is_none() && now < self.funded_until
+    }
+
+    /// What of its cost can no longer come back.
+    pub(crate) fn spent(&self, now: u64) -> i128 {
+        match (self.end, self.started_at) {
+            (Some(_), _) => self.cost,
+            (None, Some(start)) => i128::from(self.rate) * i128::from(now.min(self.funded_until) - start),
+            (None, None) => 0,
+        }
+    }
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Ledger {
+    pub(crate) market: Address,
+    pub(crate) leases: BTreeMap<B256, Lease>,
+    /// The time of the newest final block.
+    pub(crate) now: u64,
+    next_block: u64,
+}
+
+impl Ledger {
+    pub(crate) fn follow(&mut self, chain: &FakeChain) {
+        while self.next_block + FINALITY <= chain.head() {
+            let block = &chain.blocks[&self.next_block];
+            (self.now, self.next_block) = (block.header.timestamp, self.next_block + 1);
+            for log in &block.logs {
+                if log.address() == self.market
+                    && let Ok(event) = MarketEvents::decode_log(&log.inner)
+                    && let Some((id, what)) = self.apply(event.data)
+                {
+                    history::note("chain", format!("{} {what}", short(id)));
+                    history::count(format!("lease.{what}"));
+                }
+            }
+        }
+    }
+
+    fn apply(&mut self, event: MarketEvents) -> Option<(B256, &'static str)> {
+        Some(match event {
+            MarketEvents::LeaseOpened(it) => {
+                let [cost, bond] =
+                    [it.duration, it.bondSeconds].map(|seconds| i128::from(it.rate) * i128::from(seconds));
+                let lease = Lease {
+                    buyer: it.buyer,
+                    provider: it.provider,
+                    rate: it.rate,
+                    opened_at: self.now,
+                    cost,
+                    income: -bond,
+                    ..Lease::default()
+                };
+                self.leases.insert(it.id, lease);
+                (it.id, "opened")
+            }
+            MarketEvents::LeaseActivated(it) => {
+                let lease = self.leases.get_mut(&it.id)?;
+                (lease.started_at, lease.funded_until) = (Some(it.startedAt.into()), it.fundedUntil.into());
+                (it.id, "activated")
+            }
+            MarketEvents::LeaseToppedUp(it) => {
+                let lease = self.leases.get_mut(&it.id)?;
+                lease.funded_until = it.fundedUntil.into();
+                lease.cost += it.amount.to::<i128>();
+                (it.id, "topped_up")
+            }
+            MarketEvents::LeaseClaimed(it) => {
+                self.leases.get_mut(&it.id)?.income += it.net.to::<i128>();
+                (it.id, "claimed")
+            }
+            MarketEvents::LeasePenalized(it) => {
+                let lease = self.leases.get_mut(&it.id)?;
+                lease.cost -= it.amount.to::<i128>();
+                lease.credits += it.amount.to::<i128>();
+                (it.id, "credited")
+            }
+            MarketEvents::LeaseEnded(it) => {
+                // The contract's list starts with `None`.
+                let (lease, reason) =
+                    (self.leases.get_mut(&it.id)?, EndReason::ALL[usize::from(it.reason) - 1]);
+                lease.end = Some((self.now, reason));
+                lease.cost += it.penalty.to::<i128>() - it.refunded.to::<i128>();
+                lease.income += (it.paidToProvider + it.bondToProvider).to::<i128>();
+                (it.id, reason.as_str())
+            }
+            _ => return None,
+        })
+    }
+}

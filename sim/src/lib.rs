@@ -1,0 +1,43 @@
+//! Runs whole markets in one thread and in virtual time. One seed gives one history. See docs/design/simulator.md.
+//!
+//! Linking this crate freezes the process's real clocks, and a process can run only one simulation.
+//!
+//! ```no_run
+//! let history = sublet_sim::simulate(1, async |world| {
+//!     world.provider("ada", "").await?;
+//!     let buyer = world.buyer("kim", "").await?;
+//!     let lease = buyer.rent("web", serde_json::json!({})).await?;
+//!     world.until_running(lease).await
+//! });
+//! assert!(history.violation.is_none());
+//! ```
+
+mod client;
+mod clock;
+mod dice;
+mod fake;
+mod faults;
+mod history;
+mod host;
+mod invariants;
+mod ledger;
+mod market;
+mod model;
+mod node;
+mod process;
+mod run;
+mod users;
+mod world;
+
+pub use self::{
+    clock::{elapsed, now, sleep},
+    fake::machines::{Disk, Machine, Machines},
+    history::{History, Violation},
+    host::{Host, Power, State},
+    ledger::Lease,
+    market::{Settings, random_market},
+    node::Node,
+    run::simulate,
+    users::{buyer::Buyer, provider::Provider},
+    world::{RATE, World},
+};

@@ -1,0 +1,52 @@
+//! Runs the random market of one seed.
+
+use std::{
+    fmt,
+    io::{self, Write as _},
+    process::ExitCode,
+};
+
+use clap::Parser;
+use sublet_sim::{Settings, random_market, simulate};
+use tracing_subscriber::{EnvFilter, fmt::format::Writer};
+
+/// Simulates a market, prints its history, and fails if an invariant was broken
+#[derive(Parser)]
+struct Arguments {
+    /// Decides everything that is random
+    seed: u64,
+    #[command(flatten)]
+    settings: Settings,
+    /// Print the result as JSON
+    #[arg(long)]
+    json: bool,
+    /// Print the nodes' logs to standard error, filtered as by `RUST_LOG`
+    #[arg(long, default_value = "off")]
+    log: String,
+}
+
+fn main() -> anyhow::Result<ExitCode> {
+    let Arguments { seed, settings, json, log } = Arguments::parse();
+    let timer: fn(&mut Writer<'_>) -> fmt::Result =
+        |line| write!(line, "{:7.1}", sublet_sim::elapsed().as_secs_f64());
+    tracing_subscriber::fmt()
+        .with_env_filter(EnvFilter::try_new(log)?)
+        .with_timer(timer)
+        .with_ansi(false)
+        .with_writer(io::stderr)
+        .init();
+    let history = simulate(seed, async move |world| random_market(world, settings).await);
+    let mut out = io::stdout().lock();
+    if json {
+        serde_json::to_writer(out, &history)?;
+    } else {
+        writeln!(out, "{}", history.lines.join("\n"))?;
+        match &history.violation {
+            Some(violation) => {
+                writeln!(out, "seed {seed} breaks {}: {}", violation.invariant, violation.detail)?
+            }
+            None => writeln!(out, "seed {seed} breaks no invariant")?,
+        }
+    }
+    Ok(if history.violation.is_some() { ExitCode::FAILURE } else { ExitCode::SUCCESS })
+}

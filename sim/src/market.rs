@@ -1,0 +1,74 @@
+//! A random market. Each seed uses its own subset of actions and faults, so that rare combinations occur often in some seeds.
+
+use clap::ValueEnum;
+use futures::future::{join, join_all, try_join_all};
+use serde_json::json;
+
+use crate::{
+    clock::{self, sleep},
+    dice,
+    faults::{Fault, torment},
+    history, invariants,
+    users::{
+        provider::KEEP_DISKS,
+        shopping::{Action, Shopper},
+    },
+    world::World,
+};
+
+const PROVIDERS: [&str; 3] = ["ada", "ben", "cleo"];
+const BUYERS: [&str; 2] = ["kim", "lou"];
+/// Seconds without faults before users end everything, in which the nodes must recover.
+const CALM: u64 = 480;
+
+/// What a seed does not choose.
+#[derive(Debug, clap::Args)]
+pub struct Settings {
+    /// Simulated minutes of random actions and faults
+    #[arg(long, default_value_t = 25)]
+    minutes: u64,
+    /// Only these actions, beside renting
+    #[arg(long, value_delimiter = ',', num_args = 0..)]
+    actions: Option<Vec<Action>>,
+    /// Only these faults
+    #[arg(long, value_delimiter = ',', num_args = 0..)]
+    faults: Option<Vec<Fault>>,
+}
+
+fn subset<T: ValueEnum>(percent: u64) -> Vec<T> {
+    T::value_variants().iter().filter(|_| dice::chance(percent)).cloned().collect()
+}
+
+/// The script of `make sim`.
+pub async fn random_market(world: &World, settings: Settings) -> anyhow::Result<()> {
+    let (actions, faults) =
+        (settings.actions.unwrap_or_else(|| subset(50)), settings.faults.unwrap_or_else(|| subset(22)));
+    history::note("seed", format!("{actions:?} {faults:?}"));
+    let (mut providers, mut shoppers) = (Vec::new(), Vec::new());
+    for name in &PROVIDERS[usize::from(dice::chance(50))..] {
+        providers.push(world.provider(name, "claim_every = '5m'").await?);
+    }
+    for name in &BUYERS[usize::from(dice::chance(50))..] {
+        let buyer = world.buyer(name, "").await?;
+        if dice::chance(25) {
+            buyer.set_budget(dice::between(2..=8)).await?;
+        }
+        shoppers.push(Shopper::new(buyer, json!({})));
+    }
+    let (until, nodes) = (clock::now() + 60 * settings.minutes, world.nodes());
+    let torments = nodes.iter().map(|node| {
+        torment(world, node, providers.iter().find(|it| it.node.address == node.address), &faults, until)
+    });
+    join(try_join_all(torments), join_all(shoppers.iter_mut().map(|shopper| shopper.shop(&actions, until))))
+        .await
+        .0?;
+    history::note("seed", "the faults are over");
+    sleep(CALM).await;
+    for _ in 0..20 {
+        if try_join_all(shoppers.iter().map(Shopper::end_everything)).await?.iter().all(|count| *count == 0) {
+            break;
+        }
+        sleep(30).await;
+    }
+    invariants::check_end(world, KEEP_DISKS + 900).await
+}

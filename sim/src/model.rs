@@ -1,0 +1,115 @@
+//! What users have ordered and been told, and which faults excuse whom. Invariants compare the world with it.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use alloy::primitives::{Address, B256};
+
+use crate::clock;
+
+/// An interruption of up to so many seconds, such as a restart, must cost nobody anything.
+const HARMLESS: u64 = 20;
+
+#[derive(Debug, Default)]
+pub(crate) struct Model {
+    pub(crate) accounts: BTreeMap<Address, Account>,
+    pub(crate) leases: BTreeMap<B256, Wishes>,
+    pub(crate) deployments: BTreeMap<String, Deployment>,
+    /// Names of machines that their owner has stopped.
+    pub(crate) stopped: BTreeSet<String>,
+    /// Disks that their owner has given up.
+    pub(crate) released: BTreeSet<u64>,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Account {
+    pub(crate) budget_per_day: Option<i128>,
+    /// Its node has lost its newest records, so it cannot know every order.
+    pub(crate) restored: bool,
+    /// When each subject was last among the node's conditions.
+    pub(crate) told: BTreeMap<String, u64>,
+    /// The last time at which its node or host could not work.
+    pub(crate) impaired_at: u64,
+    /// The same for an interruption that counterparties need not tolerate.
+    pub(crate) at_fault_at: u64,
+    /// Its interruptions are announced until then.
+    pub(crate) maintenance_until: u64,
+    /// Seconds of interruption since it was last well for a minute.
+    impaired_for: u64,
+}
+
+impl Account {
+    /// Called every second.
+    pub(crate) fn observe(&mut self, is_impaired: bool) {
+        let now = clock::now();
+        if is_impaired {
+            (self.impaired_at, self.impaired_for) = (now, self.impaired_for + 1);
+            if self.impaired_for > HARMLESS && now > self.maintenance_until {
+                self.at_fault_at = now;
+            }
+        } else if self.well_for() > 60 {
+            self.impaired_for = 0;
+        }
+    }
+
+    pub(crate) fn well_for(&self) -> u64 {
+        clock::now() - self.impaired_at
+    }
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Wishes {
+    /// The most that the user has agreed to pay. Leases that a node takes by itself have none.
+    pub(crate) quote: Option<i128>,
+    /// A user has ordered its end.
+    pub(crate) ended: bool,
+    /// Its machine was made to fail for good.
+    pub(crate) sabotaged: bool,
+    /// The machine's name and disk, once it has them.
+    pub(crate) name: String,
+    pub(crate) data: Option<u64>,
+    /// The lease that it migrates from.
+    pub(crate) source: Option<B256>,
+    /// When its machine last answered, or was meant not to.
+    pub(crate) fine_at: u64,
+}
+
+#[derive(Debug)]
+pub(crate) struct Deployment {
+    pub(crate) owner: Address,
+    pub(crate) budget: Option<i128>,
+    /// What the last plan promised; `None` after a change whose outcome the user does not know.
+    pub(crate) machines: Option<u64>,
+    pub(crate) destroyed: bool,
+    /// When it last had that many machines, or was changed.
+    pub(crate) fine_at: u64,
+}
+
+impl Model {
+    pub(crate) fn account(&mut self, address: Address) -> &mut Account {
+        self.accounts.entry(address).or_default()
+    }
+
+    pub(crate) fn lease(&mut self, id: B256) -> &mut Wishes {
+        self.leases.entry(id).or_default()
+    }
+
+    /// Records that the owner gives up a lease and its disk.
+    pub(crate) fn release(&mut self, id: B256) {
+        let lease = self.lease(id);
+        lease.ended = true;
+        let data = lease.data;
+        self.released.extend(data);
+    }
+
+    pub(crate) fn is_released(&self, lease: &Wishes) -> bool {
+        let deployment = self.deployments.get(deployment_of(&lease.name));
+        lease.ended
+            || lease.data.is_some_and(|data| self.released.contains(&data))
+            || deployment.is_some_and(|it| it.destroyed)
+    }
+}
+
+/// Machines of deployments are named `DEPLOYMENT-GROUP-NUMBER`. Empty for others.
+pub(crate) fn deployment_of(machine: &str) -> &str {
+    machine.split_once('-').map_or("", |(deployment, _)| deployment)
+}

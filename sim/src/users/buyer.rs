@@ -1,0 +1,90 @@
+//! What a buyer can order.
+
+use std::rc::Rc;
+
+use alloy::primitives::B256;
+use serde_json::{Value, json};
+
+use super::{act, merged, unit};
+use crate::{
+    history::{self, short},
+    node::Node,
+    world::{RATE, TOKEN, World},
+};
+
+/// A user who rents machines.
+pub struct Buyer<'a> {
+    /// The user's node.
+    pub node: Rc<Node>,
+    pub(super) world: &'a World,
+}
+
+impl World {
+    /// Adds a buyer. `settings` continue the `[chain]` section of its node.toml.
+    pub async fn buyer(&self, name: &str, settings: &str) -> anyhow::Result<Buyer<'_>> {
+        Ok(Buyer { node: self.node(name, settings, 500).await?, world: self })
+    }
+}
+
+fn amount(value: &Value) -> i128 {
+    value.as_str().and_then(|text| text.parse().ok()).unwrap_or(0)
+}
+
+impl Buyer<'_> {
+    /// Bids for one unit for ten minutes, unless `options` replace fields of the request.
+    pub async fn rent(&self, name: &str, options: Value) -> anyhow::Result<B256> {
+        let usual = json!({
+            "name": name, "image": "tiny", "unit": unit(), "units": 1, "traits": [], "min_points": 0,
+            "max_rate": RATE.to_string(), "duration": 600, "valid_for": 120, "ssh_authorized_keys": [self.node.ssh_key],
+        });
+        let bid = act(
+            &self.node,
+            "rent",
+            format!("{name} {options}"),
+            self.node.post("bids", merged(usual, &options)),
+        )
+        .await?;
+        let id = serde_json::from_value(bid["id"].clone())?;
+        history::note(&self.node.host.name, format!("{} is the bid for {name}", short(id)));
+        let seconds = i128::from(bid["duration"].as_u64().unwrap_or(0));
+        let mut model = self.world.model();
+        let wishes = model.lease(id);
+        (wishes.name, wishes.quote) =
+            (name.to_owned(), Some(amount(&bid["max_rate"]) * seconds + amount(&options["top_up_budget"])));
+        Ok(id)
+    }
+
+    /// Posts to a route of a lease, such as `migrate`.
+    pub async fn order(&self, lease: B256, route: &str, body: Value) -> anyhow::Result<Value> {
+        let name = self.world.model().lease(lease).name.clone();
+        match route {
+            "close" | "reject" => {
+                self.world.model().release(lease);
+                // A selfish buyer can always burn the bond, at its own cost.
+                self.world.model().lease(lease).sabotaged |= route == "reject";
+            }
+            "top-up" => {
+                let more = i128::from(RATE) * i128::from(body["seconds"].as_u64().unwrap_or(0));
+                self.world.model().lease(lease).quote.iter_mut().for_each(|quote| *quote += more);
+            }
+            "power" if body["power"] == "stop" => _ = self.world.model().stopped.insert(name.clone()),
+            _ => {}
+        }
+        let (starts, about) = (body["power"] == "start", format!("{} ({name}) {body}", short(lease)));
+        let answer =
+            act(&self.node, route, about, self.node.post(&format!("leases/{lease}/{route}"), body)).await?;
+        if starts {
+            self.world.model().stopped.remove(&name);
+        }
+        Ok(answer)
+    }
+
+    /// Limits a day's spending to so many tokens.
+    pub async fn set_budget(&self, tokens: u64) -> anyhow::Result<()> {
+        let amount = u128::from(tokens) * TOKEN;
+        act(&self.node, "budget", tokens, self.node.post("budget", json!({ "per_day": amount.to_string() })))
+            .await?;
+        self.world.model().account(self.node.address).budget_per_day = Some(amount.try_into()?);
+        Ok(())
+    }
+}

@@ -1,0 +1,94 @@
+//! Deployment files, and applying them.
+
+use serde_json::{Value, json};
+use sublet_api::extras::FullPlan;
+
+use super::{act, buyer::Buyer};
+use crate::{clock, dice, history::short, model::Deployment, world::TOKEN};
+
+impl Buyer<'_> {
+    /// Plans a topology template, accepts the plan, and applies it. `budget` is its total, in tokens.
+    pub async fn apply(&self, name: &str, mut topology: Value, budget: Option<u64>) -> anyhow::Result<()> {
+        if let Some((tokens, policies)) = budget.zip(topology["policies"].as_array_mut()) {
+            policies.push(policy("Budget", json!({ "total": format!("{tokens} CTK") })));
+        }
+        let document = json!({
+            "tosca_definitions_version": "tosca_simple_yaml_1_3", "imports": ["sublet_types.yaml"], "topology_template": topology,
+        });
+        let body = json!({ "name": name, "document": document.to_string() });
+        let plan: FullPlan = serde_json::from_value(
+            act(&self.node, "plan", name, self.node.post("plans", body.clone())).await?,
+        )?;
+        plan.extras.lost_disks.iter().for_each(|disk| self.world.model().release(disk.lease));
+        let budget = budget.map(|tokens| i128::try_from(u128::from(tokens) * TOKEN)).transpose()?;
+        let record = |machines| {
+            let deployment = Deployment {
+                owner: self.node.address,
+                budget,
+                machines,
+                destroyed: false,
+                fine_at: clock::now(),
+            };
+            self.world.model().deployments.insert(name.to_owned(), deployment);
+        };
+        record(None);
+        let lost: Vec<String> = plan.extras.lost_disks.iter().map(|disk| short(disk.lease)).collect();
+        act(
+            &self.node,
+            "apply",
+            format!("{name}: {:?}, losing {lost:?}", plan.changes),
+            self.node.post("deployments", body),
+        )
+        .await?;
+        record(Some(plan.groups.iter().map(|group| u64::from(group.machines)).sum()));
+        Ok(())
+    }
+
+    /// Ends a deployment with its machines and disks.
+    pub async fn destroy(&self, name: &str) -> anyhow::Result<()> {
+        self.world
+            .model()
+            .deployments
+            .entry(name.to_owned())
+            .and_modify(|deployment| deployment.destroyed = true);
+        act(&self.node, "destroy", name, self.node.delete(&format!("deployments/{name}"))).await.map(drop)
+    }
+}
+
+fn policy(kind: &str, properties: Value) -> Value {
+    let mut policy = json!({ "type": format!("sublet.policies.{kind}"), "properties": properties });
+    if kind != "Budget" {
+        policy["targets"] = json!(["web"]);
+    }
+    json!({ kind.to_lowercase(): policy })
+}
+
+/// Two of these mostly differ in ways that need no new machine.
+pub(super) fn random_topology() -> Value {
+    let group = |most: u64| {
+        let count = dice::between(1..=most);
+        json!({
+            "type": "sublet.nodes.Machine",
+            "properties": {
+                "max_price": "3.6 CTK/h", "lease": "5m",
+                "environment": { "VERSION": if dice::chance(15) { "2" } else { "1" } },
+            },
+            "capabilities": {
+                "host": { "properties": { "num_cpus": 1, "mem_size": "512 MiB", "disk_size": "2 GiB" } },
+                "scalable": { "properties": {
+                    "min_instances": 1, "default_instances": count, "max_instances": count + dice::between(0..=1),
+                } },
+            },
+        })
+    };
+    let mut groups = json!({ "web": group(2) });
+    if dice::chance(40) {
+        groups["db"] = group(1);
+    }
+    let mut policies = Vec::new();
+    if dice::chance(50) {
+        policies.push(policy("Migration", json!({})));
+        policies.extend(dice::chance(50).then(|| policy("Saving", json!({ "percent": 10 }))));
+    }
+    json!({ "node_templates": groups, "policies": policies })
+}

@@ -1,0 +1,40 @@
+//! Simulated users. They act only through their node's API, and record in the model what they have ordered.
+
+use std::fmt::Display;
+
+use serde_json::Value;
+
+use crate::{history, node::Node};
+
+pub(crate) mod buyer;
+pub(crate) mod deployments;
+pub(crate) mod provider;
+pub(crate) mod shopping;
+
+/// Runs a request, and records it with its outcome.
+async fn act(
+    node: &Node,
+    action: &str,
+    about: impl Display,
+    request: impl Future<Output = anyhow::Result<Value>>,
+) -> anyhow::Result<Value> {
+    history::note(&node.host.name, format!("{action} {about}"));
+    let result = request.await;
+    match &result {
+        Ok(_) => history::count(format!("action.{action}")),
+        Err(error) => history::note(&node.host.name, format!("{action} {about} failed: {error}")),
+    }
+    result
+}
+
+/// `defaults` with the fields of `changes`.
+fn merged(mut defaults: Value, changes: &Value) -> Value {
+    for (field, value) in changes.as_object().into_iter().flatten() {
+        defaults[field] = value.clone();
+    }
+    defaults
+}
+
+fn unit() -> Value {
+    serde_json::json!({ "vcpus": 1, "memory_mib": 512, "disk_gib": 2 })
+}

@@ -1,0 +1,166 @@
+//! A buyer who does random things.
+
+use alloy::primitives::B256;
+use anyhow::Context as _;
+use serde_json::{Value, json};
+use sublet_api::{
+    deployments::DeploymentInfo,
+    types::{BidInfo, LeaseInfo},
+};
+
+use super::{act, buyer::Buyer, deployments::random_topology};
+use crate::{
+    clock::{self, sleep},
+    dice,
+    history::short,
+    model::deployment_of,
+    world::RATE,
+};
+
+/// Beside renting, which every buyer does.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
+pub(crate) enum Action {
+    Close,
+    Reject,
+    Cancel,
+    TopUp,
+    Power,
+    Snapshot,
+    Migrate,
+    Revive,
+    Deploy,
+    Grant,
+    Anchor,
+    Acknowledge,
+    Withdraw,
+}
+
+pub(crate) struct Shopper<'a> {
+    pub(crate) buyer: Buyer<'a>,
+    /// Fields that half of its bids have.
+    options: Value,
+    rented: u64,
+    destroyed: u64,
+    deployment_budget: Option<u64>,
+}
+
+impl<'a> Shopper<'a> {
+    pub(crate) fn new(buyer: Buyer<'a>, options: Value) -> Self {
+        Self {
+            buyer,
+            options,
+            rented: 0,
+            destroyed: 0,
+            deployment_budget: dice::chance(30).then(|| dice::between(1..=3)),
+        }
+    }
+
+    pub(crate) async fn shop(&mut self, actions: &[Action], until: u64) {
+        while clock::now() < until {
+            // Refusals are expected, and are in the history.
+            let _ = match dice::pick(actions).filter(|_| dice::chance(75)) {
+                _ if self.buyer.node.api().is_none() => Ok(()),
+                Some(action) => self.act(*action).await,
+                None => self.rent().await.map(drop),
+            };
+            sleep(dice::between(0..=if dice::chance(30) { 5 } else { 60 })).await;
+        }
+    }
+
+    async fn rent(&mut self) -> anyhow::Result<B256> {
+        self.rented += 1;
+        let usual = json!({
+            "duration": 60 * dice::between(5..=12), "top_up_budget": (RATE * 300 * dice::between(0..=2)).to_string(),
+            "on_failure": dice::pick(["end", "rebid"]), "allow_evacuation": dice::chance(50),
+        });
+        let options = if dice::chance(50) { super::merged(usual, &self.options) } else { usual };
+        self.buyer.rent(&format!("{}{:02}", self.buyer.node.host.name, self.rented), options).await
+    }
+
+    /// A lease of a machine that the user rented by hand.
+    async fn lease(&self, is_open: bool) -> anyhow::Result<B256> {
+        let leases: Vec<LeaseInfo> =
+            self.buyer.node.get(&format!("leases?role=buyer&open={is_open}")).await?;
+        let own = leases.iter().filter(|it| {
+            it.buyer == self.buyer.node.address
+                && it.ended.is_none() == is_open
+                && it.name.as_deref().is_some_and(|name| deployment_of(name).is_empty())
+        });
+        Ok(dice::pick(own).context("no such lease")?.id)
+    }
+
+    async fn act(&mut self, action: Action) -> anyhow::Result<()> {
+        let other = dice::pick(self.buyer.world.nodes()).map(|node| node.address);
+        let (route, body) = match action {
+            Action::Close => ("close", Value::Null),
+            Action::Reject => ("reject", Value::Null),
+            Action::TopUp => ("top-up", json!({ "seconds": 60 * dice::between(1..=5) })),
+            Action::Power => ("power", json!({ "power": dice::pick(["stop", "start", "reboot"]) })),
+            Action::Snapshot if dice::chance(50) => ("snapshots", json!({ "name": "one" })),
+            Action::Snapshot => ("snapshots/one/restore", Value::Null),
+            Action::Migrate => ("migrate", json!({})),
+            Action::Revive => ("revive", json!({ "duration": 300 })),
+            Action::Grant => ("grants", json!({ "account": other, "roles": "view" })),
+            Action::Anchor => return self.post("usage/anchor", Value::Null).await,
+            Action::Acknowledge => return self.post("conditions/acknowledge", json!({})).await,
+            Action::Withdraw => return self.move_money().await,
+            Action::Deploy => return self.deploy().await,
+            Action::Cancel => {
+                let bid = self.rent().await?;
+                sleep(dice::between(0..=5)).await;
+                return self.cancel(bid).await;
+            }
+        };
+        self.buyer.order(self.lease(action != Action::Revive).await?, route, body).await.map(drop)
+    }
+
+    async fn post(&self, path: &str, body: Value) -> anyhow::Result<()> {
+        act(&self.buyer.node, path, body.to_string(), self.buyer.node.post(path, body)).await.map(drop)
+    }
+
+    async fn cancel(&self, bid: B256) -> anyhow::Result<()> {
+        self.buyer.world.model().release(bid);
+        act(&self.buyer.node, "cancel", short(bid), self.buyer.node.delete(&format!("bids/{bid}")))
+            .await
+            .map(drop)
+    }
+
+    /// Leaves about an hour's rent in the Market.
+    async fn move_money(&self) -> anyhow::Result<()> {
+        let free: u128 =
+            self.buyer.node.get::<Value>("wallet").await?["free"].as_str().context("no balance")?.parse()?;
+        let wanted = u128::from(RATE * dice::between(1_500..=5_000));
+        let path = if free > wanted { "wallet/withdraw" } else { "wallet/deposit" };
+        self.post(path, json!({ "amount": free.abs_diff(wanted).to_string() })).await
+    }
+
+    async fn deploy(&mut self) -> anyhow::Result<()> {
+        let name = format!("{}app{}", self.buyer.node.host.name, self.destroyed);
+        if dice::chance(10) {
+            self.destroyed += 1;
+            return self.buyer.destroy(&name).await;
+        }
+        self.buyer.apply(&name, random_topology(), self.deployment_budget).await
+    }
+
+    /// Orders the end of all that the node lists, and returns how much that was.
+    pub(crate) async fn end_everything(&self) -> anyhow::Result<usize> {
+        let node = &self.buyer.node;
+        // What is refused now is listed again in the next round.
+        let deployments: Vec<DeploymentInfo> = node.get("deployments").await?;
+        for deployment in &deployments {
+            let _ = self.buyer.destroy(&deployment.name).await;
+        }
+        let mut bids: Vec<BidInfo> = node.get("bids?phase=seeking").await?;
+        bids.extend(node.get::<Vec<BidInfo>>("bids?phase=accepted").await?);
+        for bid in &bids {
+            let _ = self.cancel(bid.id).await;
+        }
+        let mut leases: Vec<LeaseInfo> = node.get("leases?role=buyer&open=true").await?;
+        leases.retain(|lease| lease.buyer == node.address);
+        for lease in &leases {
+            let _ = self.buyer.order(lease.id, "close", Value::Null).await;
+        }
+        Ok(deployments.len() + bids.len() + leases.len())
+    }
+}

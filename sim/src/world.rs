@@ -1,0 +1,195 @@
+//! The chain, the nodes and their machines, advanced one tick at a time.
+
+use std::{
+    cell::{Cell, OnceCell, Ref, RefCell, RefMut},
+    rc::Rc,
+};
+
+use alloy::{
+    primitives::{Address, B256, keccak256},
+    signers::local::PrivateKeySigner,
+};
+use anyhow::{Context as _, ensure};
+use parking_lot::MutexGuard;
+use serde_json::json;
+use sublet_adapter::InstanceState;
+use sublet_chain::{Call, Chain, DeployOptions};
+use tempfile::TempDir;
+
+use crate::{
+    clock::{self, sleep},
+    fake::machines::{Machine, Machines},
+    host::{Host, Power},
+    ledger::{Lease, Ledger},
+    model::Model,
+    node::{Node, Outside, RPC_URL},
+    process::Process,
+};
+
+/// Base units of one token.
+pub(crate) const TOKEN: u128 = 10_u128.pow(18);
+/// The usual price of a second: 3.6 tokens an hour.
+pub const RATE: u64 = 10_u64.pow(15);
+const BLOCK_SECONDS: u64 = 2;
+
+/// Everything that is simulated.
+pub struct World {
+    pub(crate) outside: Outside,
+    /// No blocks are made.
+    pub halted: Cell<bool>,
+    nodes: RefCell<Vec<Rc<Node>>>,
+    ledger: RefCell<Ledger>,
+    model: RefCell<Model>,
+    /// Deploys the contracts and hands out tokens.
+    founder: (Host, Process, OnceCell<Chain>),
+    folder: TempDir,
+}
+
+impl World {
+    pub(crate) fn new() -> anyhow::Result<Self> {
+        let host = Host::new("founder", 0);
+        host.state().power = Power::On;
+        Ok(Self {
+            outside: Outside::default(),
+            halted: Cell::default(),
+            nodes: RefCell::default(),
+            ledger: RefCell::default(),
+            model: RefCell::default(),
+            founder: (host.clone(), Process::new(&host)?, OnceCell::new()),
+            // With frozen clocks, all processes would choose the same random name.
+            folder: TempDir::with_prefix(format!("sublet-sim-{:07}-", std::process::id()))?,
+        })
+    }
+
+    pub(crate) async fn deploy_contracts(&self) -> anyhow::Result<()> {
+        let ((host, process, client), key) =
+            (&self.founder, PrivateKeySigner::from_bytes(&keccak256("founder"))?);
+        self.outside.chain.lock().fund(key.address());
+        self.outside.chain.lock().mine();
+        let chain = self.outside.chain_options(host);
+        let options =
+            DeployOptions { salt: Some(B256::ZERO), chain: chain.clone(), ..DeployOptions::default() };
+        let deployed = process.handle().spawn(async move {
+            let (deployment, _) = Box::pin(sublet_chain::deploy(RPC_URL, key.clone(), options)).await?;
+            Box::pin(Chain::connect_with(&[RPC_URL], deployment, key, chain)).await
+        });
+        let connected = deployed.await??;
+        let deployment = client.get_or_init(|| connected).deployment();
+        self.ledger.borrow_mut().market = deployment.market;
+        Ok(deployment.write(&self.folder.path().join("deployment.json"))?)
+    }
+
+    /// Starts a new node with 1,000 tokens in its wallet, and deposits `deposit` of them in the Market.
+    pub async fn node(&self, name: &str, settings: &str, deposit: u128) -> anyhow::Result<Rc<Node>> {
+        let host = Host::new(name, u8::try_from(self.nodes.borrow().len() + 1)?);
+        let install = || Node::install(host.clone(), self.folder.path(), settings, &self.outside);
+        let node = Rc::new(sublet_base::simulation::on(Rc::new(host.clone()), install)?);
+        self.nodes.borrow_mut().push(Rc::clone(&node));
+        self.model().account(node.address).observe(true);
+        self.outside.chain.lock().fund(node.address);
+        let (_, process, chain) = &self.founder;
+        let (chain, gift) = (
+            chain.get().context("no contracts")?.clone(),
+            Call::Transfer { to: node.address, amount: 1_000 * TOKEN },
+        );
+        process.handle().spawn(async move { chain.execute(gift).await }).await??;
+        node.start()?;
+        self.until("the node's API", 60, || node.api().is_some()).await?;
+        node.post("wallet/deposit", json!({ "amount": (deposit * TOKEN).to_string() })).await?;
+        Ok(node)
+    }
+
+    /// Returns whether a new second has begun.
+    pub(crate) fn step(&self) -> bool {
+        self.founder.1.step();
+        self.nodes.borrow().iter().for_each(|node| node.step());
+        clock::tick();
+        if clock::elapsed().subsec_millis() != 0 {
+            return false;
+        }
+        self.machines().advance();
+        if clock::now().is_multiple_of(BLOCK_SECONDS) && !self.halted.get() {
+            let mut chain = self.outside.chain.lock();
+            chain.mine();
+            self.ledger.borrow_mut().follow(&chain);
+        }
+        true
+    }
+
+    pub(crate) fn nodes(&self) -> Vec<Rc<Node>> {
+        self.nodes.borrow().clone()
+    }
+
+    pub(crate) fn name_of(&self, address: Address) -> String {
+        self.nodes
+            .borrow()
+            .iter()
+            .filter(|node| node.address == address)
+            .map(|node| &*node.host.name)
+            .collect()
+    }
+
+    pub(crate) fn ledger(&self) -> Ref<'_, Ledger> {
+        self.ledger.borrow()
+    }
+
+    pub(crate) fn model(&self) -> RefMut<'_, Model> {
+        self.model.borrow_mut()
+    }
+
+    /// The machines of all hosts.
+    pub fn machines(&self) -> MutexGuard<'_, Machines> {
+        self.outside.machines.lock()
+    }
+
+    /// A lease's machine or kept disk.
+    pub fn machine(&self, lease: B256) -> Option<Machine> {
+        self.machines().iter().find(|machine| machine.order.lease == lease).cloned()
+    }
+
+    /// A lease as the final blocks show it; the default before it is opened.
+    pub fn lease(&self, id: B256) -> Lease {
+        self.ledger().leases.get(&id).cloned().unwrap_or_default()
+    }
+
+    /// Makes a lease's machine stop answering for good, while its provider goes on billing it.
+    pub fn sabotage(&self, lease: B256) {
+        self.model().lease(lease).sabotaged = true;
+        for machine in self.machines().all.values_mut().filter(|machine| machine.order.lease == lease) {
+            machine.hangs = true;
+            machine.note("hangs");
+        }
+    }
+
+    /// Ends a node and the machines on its host.
+    pub fn cut_power(&self, node: &Node) {
+        node.kill();
+        for machine in self
+            .machines()
+            .all
+            .values_mut()
+            .filter(|it| it.host.number == node.host.number && it.state.is_up())
+        {
+            machine.set(InstanceState::Failed { reason: "the host lost power".into() });
+        }
+    }
+
+    /// Waits at most so many seconds for a condition.
+    pub async fn until(&self, what: &str, limit: u64, condition: impl Fn() -> bool) -> anyhow::Result<()> {
+        let end = clock::now() + limit;
+        while !condition() {
+            ensure!(clock::now() < end, "waited {limit} s for {what}");
+            sleep(1).await;
+        }
+        Ok(())
+    }
+
+    /// Waits until a lease is billed and its machine answers.
+    pub async fn until_running(&self, lease: B256) -> anyhow::Result<()> {
+        let runs = || {
+            self.lease(lease).is_active(clock::now())
+                && self.machine(lease).is_some_and(|machine| machine.answers())
+        };
+        self.until("the machine", 120, runs).await
+    }
+}
