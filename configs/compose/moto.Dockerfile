@@ -8,7 +8,8 @@ RUN apt-get update -qq \
 WORKDIR /moto
 COPY tests/moto/requirements.txt ./
 RUN python3 -m venv /moto/env && /moto/env/bin/pip install --quiet --no-cache-dir --no-deps --requirement requirements.txt
-COPY tests/moto/strict_ec2.py ./
+COPY tests/moto/smithy_cbor.py tests/moto/strict_ec2.py parts/
+RUN cat parts/smithy_cbor.py parts/strict_ec2.py >strict_ec2.py
 COPY --chmod=755 configs/compose/moto-serve /usr/local/bin/
 ENV PATH=/moto/env/bin:$PATH
 USER moto

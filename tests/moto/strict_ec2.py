@@ -393,10 +393,16 @@ class Strict:
             status, headers, text = metadata(environ)  # noqa: F821, of strict_market.py
             start_response(status, headers)
             return [text.encode()]
+        refused = refusal(environ, body)
+        if environ.get("HTTP_SMITHY_PROTOCOL"):
+            serve = lambda *request: self.serve(*request, refused)
+            return serve_cbor(serve, environ, start_response, body)  # noqa: F821, of smithy_cbor.py
+        return self.serve(environ, start_response, body, refused)
+
+    def serve(self, environ, start_response, body, refused):
         # Services with the JSON protocol (KMS) name the action in a header: TrentService.Sign.
         target = environ.get("HTTP_X_AMZ_TARGET")
         say_error = json_error if target else xml_error
-        refused = refusal(environ, body)
         if refused:
             return say_error(start_response, 401, *refused)
         action = target.split(".")[-1] if target else parse_qs(body.decode()).get("Action", [""])[0]

@@ -1,15 +1,25 @@
 //! The numbers behind an alarm of CloudWatch.
 
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::{
+    error::Error,
+    iter::successors,
+    time::{Duration, SystemTime},
+};
 
-use serde_json::{Value, json};
+use aws_sdk_cloudwatch::{
+    Client,
+    error::ProvideErrorMetadata,
+    operation::get_metric_data::builders::GetMetricDataInputBuilder,
+    primitives::DateTime,
+    types::{Metric, MetricAlarm, MetricDataQuery, MetricStat, ScanBy, Statistic},
+};
 
-use crate::{Access, JsonService, Limits, sdk_config};
+use crate::{Access, Limits, sdk_config};
 
 /// How long CloudWatch may take for each of its two answers.
 const LIMIT: Duration = Duration::from_secs(10);
 /// The last value may be so many periods old: metrics of AWS come some minutes late.
-const PERIODS: u64 = 5;
+const PERIODS: i64 = 5;
 /// The name of the one question.
 const ID: &str = "alarm";
 
@@ -19,62 +29,72 @@ const ID: &str = "alarm";
 /// In words: no credentials, no answer, no such alarm.
 pub async fn alarm_value(access: &Access, alarm: &str) -> Result<Option<f64>, String> {
     let limits = Limits { connect: LIMIT, attempt: LIMIT, operation: LIMIT, attempts: 1, max_backoff: LIMIT };
-    let sdk = sdk_config(access, &limits).await;
-    let service = JsonService::new(&sdk, "monitoring", "GraniteServiceVersion20100801", LIMIT)?;
-    let found = service.call("DescribeAlarms", &json!({ "AlarmNames": [alarm] })).await?;
-    let definition = &found["MetricAlarms"][0];
-    if definition.is_null() {
-        return Err(format!("there is no alarm {alarm:?} in {}", access.region));
+    let client = Client::new(&sdk_config(access, &limits).await);
+    let found =
+        client.describe_alarms().alarm_names(alarm).send().await.map_err(|error| cloudwatch_error(&error))?;
+    let definition = found
+        .metric_alarms()
+        .first()
+        .ok_or_else(|| format!("there is no alarm {alarm:?} in {}", access.region))?;
+    let request = question(definition, DateTime::from(SystemTime::now()).secs())?;
+    let answer = request.send_with(&client).await.map_err(|error| cloudwatch_error(&error))?;
+    Ok(answer.metric_data_results().iter().find_map(|result| result.values().first().copied()))
+}
+
+/// CloudWatch's code and message, or else the root cause. The SDK's own text says only "service error".
+pub fn cloudwatch_error(error: &(impl ProvideErrorMetadata + Error + 'static)) -> String {
+    match error.code() {
+        Some(code) => format!("{code}: {}", error.message().unwrap_or_default()),
+        None => successors(error.source(), |cause| (*cause).source()).last().unwrap_or(error).to_string(),
     }
-    let now = SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| since.as_secs());
-    let answer = service.call("GetMetricData", &question(definition, now)?).await?;
-    let results = answer["MetricDataResults"].as_array().into_iter().flatten();
-    Ok(results.filter_map(|result| result["Values"][0].as_f64()).next())
 }
 
 /// Asks for what the alarm is defined by, the newest value first.
-fn question(alarm: &Value, now: u64) -> Result<Value, String> {
-    let period = alarm["Period"].as_u64().unwrap_or(60).max(1);
-    let formula = alarm["Metrics"].as_array().filter(|metrics| !metrics.is_empty());
-    let queries = match formula {
-        Some(metrics) => json!(metrics),
-        None => {
-            let statistic = [&alarm["Statistic"], &alarm["ExtendedStatistic"]];
-            let statistic =
-                statistic.into_iter().find(|one| one.is_string()).ok_or("the alarm has no statistic")?;
-            let metric = json!({
-                "Namespace": alarm["Namespace"], "MetricName": alarm["MetricName"],
-                "Dimensions": alarm["Dimensions"].as_array().cloned().unwrap_or_default(),
-            });
-            json!([{ "Id": ID, "MetricStat": { "Metric": metric, "Period": period, "Stat": statistic } }])
-        }
-    };
-    let begin = (now - now % period).saturating_sub(PERIODS.saturating_mul(period));
-    Ok(json!({
-        "StartTime": begin, "EndTime": now.saturating_add(1), "ScanBy": "TimestampDescending",
-        "MetricDataQueries": queries,
-    }))
+fn question(alarm: &MetricAlarm, now: i64) -> Result<GetMetricDataInputBuilder, String> {
+    let period = alarm.period().unwrap_or(60).max(1);
+    let mut queries = alarm.metrics().to_vec();
+    if queries.is_empty() {
+        let statistic = alarm
+            .statistic()
+            .map(Statistic::as_str)
+            .or(alarm.extended_statistic())
+            .ok_or("the alarm has no statistic")?;
+        let metric = Metric::builder()
+            .set_namespace(alarm.namespace.clone())
+            .set_metric_name(alarm.metric_name.clone())
+            .set_dimensions(Some(alarm.dimensions().to_vec()));
+        let stat = MetricStat::builder().metric(metric.build()).period(period).stat(statistic);
+        queries.push(MetricDataQuery::builder().id(ID).metric_stat(stat.build()).build());
+    }
+    let period = i64::from(period);
+    Ok(GetMetricDataInputBuilder::default()
+        .start_time(DateTime::from_secs(now - now % period - PERIODS * period))
+        .end_time(DateTime::from_secs(now + 1))
+        .scan_by(ScanBy::TimestampDescending)
+        .set_metric_data_queries(Some(queries)))
 }
 
 #[cfg(test)]
 mod tests {
+    use aws_sdk_cloudwatch::types::Dimension;
+
     use super::*;
 
     #[test]
     fn an_alarm_is_asked_for_by_its_own_definition() {
-        let alarm = json!({
-            "Namespace": "Shop", "MetricName": "Load", "Dimensions": [{ "Name": "group", "Value": "web" }],
-            "Statistic": "Average", "Period": 60, "Metrics": [],
-        });
-        let asked = question(&alarm, 1_000).unwrap();
-        assert_eq!((&asked["StartTime"], &asked["EndTime"]), (&json!(660), &json!(1_001)));
-        let query = &asked["MetricDataQueries"][0]["MetricStat"];
+        let group = Dimension::builder().name("group").value("web").build();
+        let alarm = MetricAlarm::builder().dimensions(group).statistic(Statistic::Average).period(60).build();
+        let asked = question(&alarm, 1_000).unwrap().build().unwrap();
+        assert_eq!([asked.start_time, asked.end_time].map(|time| time.unwrap().secs()), [660, 1_001]);
+        let query = asked.metric_data_queries()[0].metric_stat().unwrap();
         assert_eq!(
-            (&query["Stat"], &query["Metric"]["Dimensions"]),
-            (&json!("Average"), &alarm["Dimensions"])
+            (query.stat(), query.metric().unwrap().dimensions()),
+            (Some("Average"), alarm.dimensions())
         );
-        let formula = json!({ "Metrics": [{ "Id": "e1", "Expression": "m1 / m2" }] });
-        assert_eq!(question(&formula, 0).unwrap()["MetricDataQueries"], formula["Metrics"]);
-        assert!(question(&json!({ "Metrics": [] }), 0).is_err());
+        let formula = MetricAlarm::builder()
+            .metrics(MetricDataQuery::builder().id("e1").expression("m1 / m2").build())
+            .build();
+        assert_eq!(question(&formula, 0).unwrap().get_metric_data_queries(), &formula.metrics);
+        assert!(question(&MetricAlarm::builder().build(), 0).is_err());
     }
 }

@@ -4,7 +4,6 @@
 //! the SDK's configuration ([`sdk_config`]), from which each service makes its client.
 
 mod alarm;
-mod json;
 mod spot;
 
 use std::{path::PathBuf, time::Duration};
@@ -15,8 +14,7 @@ use aws_config::{
 };
 use aws_runtime::env_config::file::{EnvConfigFileKind, EnvConfigFiles};
 
-pub use alarm::alarm_value;
-pub use json::JsonService;
+pub use alarm::{alarm_value, cloudwatch_error};
 pub use spot::OwnInstance;
 
 /// Where AWS is and who asks. Without `profile` and `credentials_file`, credentials come from AWS's standard chain:

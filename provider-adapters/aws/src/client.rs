@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
+use aws_sdk_cloudwatch::config::retry::RetryConfig;
 use aws_sdk_ec2::config::Region;
-use sublet_cloud_aws::{Access, JsonService, Limits, sdk_config};
+use sublet_cloud_aws::{Access, Limits, sdk_config};
 
 use crate::config::AwsConfig;
 
@@ -22,8 +23,7 @@ pub(crate) struct Clients {
     pub(crate) pricing: aws_sdk_pricing::Client,
     pub(crate) quotas: aws_sdk_servicequotas::Client,
     pub(crate) scheduler: aws_sdk_scheduler::Client,
-    /// CloudWatch, or why it cannot be asked.
-    pub(crate) metrics: Result<JsonService, String>,
+    pub(crate) metrics: aws_sdk_cloudwatch::Client,
 }
 
 /// Reads the environment and profile files, and asks nobody yet.
@@ -43,11 +43,13 @@ pub(crate) async fn clients(config: &AwsConfig) -> Clients {
     };
     let sdk = sdk_config(&access, &limits).await;
     let prices = sdk.to_builder().region(PRICES_REGION).build();
+    // Each query is billed, and the node soon asks again anyway.
+    let once = sdk.to_builder().retry_config(RetryConfig::disabled()).build();
     Clients {
         ec2: aws_sdk_ec2::Client::new(&sdk),
         pricing: aws_sdk_pricing::Client::new(&prices),
         quotas: aws_sdk_servicequotas::Client::new(&sdk),
         scheduler: aws_sdk_scheduler::Client::new(&sdk),
-        metrics: JsonService::new(&sdk, "monitoring", "GraniteServiceVersion20100801", config.api_timeout),
+        metrics: aws_sdk_cloudwatch::Client::new(&once),
     }
 }

@@ -3,9 +3,10 @@
 use std::time::SystemTime;
 
 use alloy_primitives::B256;
+use aws_sdk_cloudwatch::types::{Dimension, Metric, MetricDataQuery, MetricDataResult, MetricStat, ScanBy};
 use aws_sdk_ec2::primitives::DateTime;
-use serde_json::{Value, json};
 use sublet_adapter::AdapterError;
+use sublet_cloud_aws::cloudwatch_error;
 use sublet_market::Usage;
 
 use crate::{ec2::Ec2, machine::Machine, region::Region};
@@ -45,7 +46,7 @@ impl Ec2 {
         let now = DateTime::from(SystemTime::now()).secs();
         let period = period(now.saturating_sub(machine.made));
         let begin = machine.made - machine.made.rem_euclid(period);
-        let queries: Vec<Value> = METRICS.iter().map(|metric| query(metric, &machine.id, period)).collect();
+        let queries = METRICS.iter().map(|metric| query(metric, &machine.id, period)).collect();
         let answer = self.metric_data(queries, begin, now).await?;
         let vcpus = f64::from(self.config.vcpus_of(&machine.instance_type));
         let cpu_seconds = busy_seconds(&answer, period, machine.made, now) * vcpus;
@@ -65,20 +66,25 @@ impl Ec2 {
     /// Runs [`query`]s from `begin` to `end` inclusive, in Unix seconds.
     pub(crate) async fn metric_data(
         &self,
-        queries: Vec<Value>,
+        queries: Vec<MetricDataQuery>,
         begin: i64,
         end: i64,
-    ) -> Result<Value, AdapterError> {
+    ) -> Result<Vec<MetricDataResult>, AdapterError> {
         let silent = |why: &str| {
             let problem = format!("CloudWatch does not tell what machines use: {why}");
             AdapterError::retryable(problem, "allow cloudwatch:GetMetricData; see docs/provider-aws.md")
         };
-        let question = json!({
-            "StartTime": begin, "EndTime": end.saturating_add(1), "ScanBy": "TimestampAscending",
-            "MetricDataQueries": queries,
-        });
-        let service = self.clients().await.metrics.as_ref().map_err(|why| silent(why))?;
-        service.call("GetMetricData", &question).await.map_err(|why| silent(&why))
+        let request = self
+            .clients()
+            .await
+            .metrics
+            .get_metric_data()
+            .start_time(DateTime::from_secs(begin))
+            .end_time(DateTime::from_secs(end.saturating_add(1)))
+            .scan_by(ScanBy::TimestampAscending)
+            .set_metric_data_queries(Some(queries));
+        let answer = request.send().await.map_err(|error| silent(&cloudwatch_error(&error)))?;
+        Ok(answer.metric_data_results.unwrap_or_default())
     }
 }
 
@@ -89,36 +95,37 @@ fn period(life: i64) -> i64 {
 }
 
 /// One metric of one instance.
-pub(crate) fn query((id, metric, statistic): &(&str, &str, &str), instance: &str, period: i64) -> Value {
-    json!({ "Id": id, "MetricStat": {
-        "Metric": {
-            "Namespace": "AWS/EC2", "MetricName": metric,
-            "Dimensions": [{ "Name": "InstanceId", "Value": instance }],
-        },
-        "Period": period, "Stat": statistic,
-    }})
+pub(crate) fn query(
+    (id, metric, statistic): &(&str, &str, &str),
+    instance: &str,
+    period: i64,
+) -> MetricDataQuery {
+    let instance = Dimension::builder().name("InstanceId").value(instance).build();
+    let metric = Metric::builder().namespace("AWS/EC2").metric_name(*metric).dimensions(instance).build();
+    let stat =
+        MetricStat::builder().metric(metric).set_period(period.try_into().ok()).stat(*statistic).build();
+    MetricDataQuery::builder().id(*id).metric_stat(stat).build()
 }
 
-/// The `Values` or `Timestamps` of one query.
-fn column<'a>(answer: &'a Value, id: &'a str, name: &'a str) -> impl Iterator<Item = f64> + 'a {
-    let results = answer["MetricDataResults"].as_array().into_iter().flatten();
-    let columns =
-        results.filter(move |result| result["Id"] == id).filter_map(move |result| result[name].as_array());
-    columns.flatten().filter_map(Value::as_f64)
+/// The Unix times and values of one query.
+fn points(answer: &[MetricDataResult], id: &str) -> impl Iterator<Item = (f64, f64)> {
+    let results = answer.iter().filter(move |result| result.id() == Some(id));
+    results.flat_map(|result| {
+        result.timestamps().iter().map(DateTime::as_secs_f64).zip(result.values().iter().copied())
+    })
 }
 
 /// The sum of one query's values.
-pub(crate) fn total(answer: &Value, id: &str) -> u64 {
-    whole(column(answer, id, "Values").sum())
+pub(crate) fn total(answer: &[MetricDataResult], id: &str) -> u64 {
+    whole(points(answer, id).map(|(_, value)| value).sum())
 }
 
 /// Seconds of full load. The average of the first and of the current period covers only the part in the machine's life.
-fn busy_seconds(answer: &Value, period: i64, made: i64, now: i64) -> f64 {
+fn busy_seconds(answer: &[MetricDataResult], period: i64, made: i64, now: i64) -> f64 {
     let report = |time: i64| time - time.rem_euclid(PERIOD_SECONDS);
     let (first, last) = (as_float(report(made)), as_float(report(now) + PERIOD_SECONDS));
     let seconds = |start: f64| ((start + as_float(period)).min(last) - start.max(first)).max(0.0);
-    let averages = column(answer, "cpu", "Timestamps").zip(column(answer, "cpu", "Values"));
-    averages.map(|(start, percent)| percent / 100.0 * seconds(start)).sum()
+    points(answer, "cpu").map(|(start, percent)| percent / 100.0 * seconds(start)).sum()
 }
 
 fn as_float(seconds: i64) -> f64 {
@@ -146,8 +153,12 @@ mod tests {
 
     #[test]
     fn a_part_of_an_hour_does_not_count_as_a_whole_one() {
-        let cpu = json!({ "Id": "cpu", "Timestamps": [0, 3_600, 7_200], "Values": [100, 50, 100] });
-        let busy = busy_seconds(&json!({ "MetricDataResults": [cpu] }), 3_600, 3_010, 7_210);
+        let times = [0, 3_600, 7_200].map(DateTime::from_secs).into();
+        let cpu = MetricDataResult::builder()
+            .id("cpu")
+            .set_timestamps(Some(times))
+            .set_values(Some(vec![100.0, 50.0, 100.0]));
+        let busy = busy_seconds(&[cpu.build()], 3_600, 3_010, 7_210);
         assert_eq!(whole(busy), 600 + 1_800 + 300);
     }
 }

@@ -19,6 +19,7 @@ use crate::{ACCESS_KEY, Fault, MotoError, MotoOptions, SECRET_KEY, environment};
 const START_TIMEOUT: Duration = Duration::from_secs(60);
 /// The server's program, given to the interpreter as text: there is no file to lose. The second part runs the server.
 const PROGRAM: &str = concat!(
+    include_str!("../smithy_cbor.py"),
     include_str!("../strict_kms.py"),
     include_str!("../strict_market.py"),
     include_str!("../strict_ec2.py")
