@@ -67,7 +67,7 @@ pub(crate) async fn torment(
                 | Fault::Maintenance
                 | Fault::Reprice
         );
-        if provider.is_some() || !needs_machines {
+        if (provider.is_some() || !needs_machines) && !(fault == Fault::ChainHalt && world.halted.get()) {
             history::note(&node.host.name, format!("FAULT {fault:?}, {seconds} s"));
             history::count(format!("fault.{fault:?}"));
             inject(world, node, provider, fault, seconds).await?;
@@ -115,11 +115,12 @@ async fn inject(
                     .map(|it| it.order.lease),
             );
             lease.into_iter().for_each(|lease| world.sabotage(lease));
+            return Ok(());
         }
         (Fault::Maintenance, Some(provider)) => return provider.maintain(dice::between(30..=300)).await,
         // Refusals are in the history.
-        (Fault::Eviction, Some(provider)) => _ = provider.evict().await,
-        (Fault::Reprice, Some(provider)) => _ = provider.reprice().await,
+        (Fault::Eviction, Some(provider)) => return provider.evict().await.map(drop).or(Ok(())),
+        (Fault::Reprice, Some(provider)) => return provider.reprice().await.map(drop).or(Ok(())),
         (Fault::Maintenance | Fault::Eviction | Fault::Reprice, None) => {}
     }
     sleep(seconds).await;

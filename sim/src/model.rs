@@ -62,6 +62,8 @@ pub(crate) struct Wishes {
     pub(crate) quote: Option<i128>,
     /// A user has ordered its end.
     pub(crate) ended: bool,
+    /// A user has asked for its disk, even if a newer copy exists.
+    pub(crate) revived: bool,
     /// Its machine was made to fail for good.
     pub(crate) sabotaged: bool,
     /// The machine's name and disk, once it has them.
@@ -111,5 +113,8 @@ impl Model {
 
 /// Machines of deployments are named `DEPLOYMENT-GROUP-NUMBER`. Empty for others.
 pub(crate) fn deployment_of(machine: &str) -> &str {
-    machine.split_once('-').map_or("", |(deployment, _)| deployment)
+    machine
+        .split_once('-')
+        .filter(|(_, rest)| !rest.ends_with("old"))
+        .map_or("", |(deployment, _)| deployment)
 }

@@ -89,7 +89,7 @@ pub struct AuditNote {
 }
 
 /// A line as it was written: another release would write it in another way.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct AuditLine {
     number: u64,
     line: String,

@@ -21,6 +21,7 @@ use sublet_base::wall;
 use tokio::time::Instant;
 
 use super::{StoreError, verified};
+use crate::decoded::Decoded;
 
 /// Each try after a failed write costs a reopening, which reads the whole file.
 const PAUSE: Duration = Duration::from_secs(2);
@@ -37,6 +38,7 @@ pub(super) type Opener = Box<dyn Fn(&Path) -> Result<Database, DatabaseError> + 
 pub(super) struct StoreFile {
     path: PathBuf,
     opener: Opener,
+    pub(super) decoded: Decoded,
     database: RwLock<Option<Database>>,
     /// When writing last failed, and how.
     failed: Mutex<Option<(Instant, String)>>,
@@ -73,6 +75,7 @@ impl StoreFile {
         Ok(Self {
             path: path.to_owned(),
             opener,
+            decoded: Decoded::default(),
             database: RwLock::new(Some(database)),
             failed: Mutex::default(),
             checked_at: checked_at.unwrap_or(now),

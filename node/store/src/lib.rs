@@ -8,6 +8,7 @@ mod attested;
 mod audit;
 mod copy;
 mod credentials;
+mod decoded;
 mod deployments;
 mod downtimes;
 mod error;
@@ -67,7 +68,7 @@ const MARKET_KEY: &str = "market_domain";
 const WRITER: &str = concat!("sublet ", env!("CARGO_PKG_VERSION"));
 
 /// A kind of record and the table that holds it.
-pub trait Row: Serialize + DeserializeOwned {
+pub trait Row: Serialize + DeserializeOwned + Clone + Send + 'static {
     /// The name of the table with what is open.
     const TABLE: &'static str;
     /// The name of the table with what is over.
@@ -280,11 +281,19 @@ impl Store {
         })
     }
 
+    fn decode_row<R: Row>(&self, table: &'static str, key: &[u8], bytes: &[u8]) -> Result<R, StoreError> {
+        // Reading the archive would push the open records out of the cache.
+        if table != R::TABLE {
+            return decode(table, bytes);
+        }
+        self.0.decoded.get(table, key, bytes).map_err(|source| StoreError::Record { table, source })
+    }
+
     fn get_from<R: Row>(&self, name: &'static str, key: &[u8]) -> Result<Option<R>, StoreError> {
         self.0.read(|database| {
             let tx = database.begin_read()?;
             let Some(table) = index::existing(&tx, name)? else { return Ok(None) };
-            table.get(key)?.map(|value| decode::<R>(name, value.value())).transpose()
+            table.get(key)?.map(|value| self.decode_row(name, key, value.value())).transpose()
         })
     }
 
@@ -294,7 +303,8 @@ impl Store {
             let Some(table) = index::existing(&tx, name)? else { return Ok(Vec::new()) };
             let mut records = Vec::new();
             for row in table.iter()? {
-                records.push(decode(name, row?.1.value())?);
+                let (key, value) = row?;
+                records.push(self.decode_row(name, key.value(), value.value())?);
             }
             Ok(records)
         })

@@ -73,8 +73,18 @@ impl Store {
         };
         for lease in self.leases_since(now.saturating_sub(longest))? {
             let Some(purchase) = self.find::<Purchase>(lease.id.as_slice())? else { continue };
+            // The machine ends with its funds, although the chain finishes the lease only after the hold period.
+            let has_run_out = lease.view.state == LeaseState::Active && !lease.view.is_paid(now);
+            let unfinished = purchase
+                .disk_retention()
+                .filter(|_| has_run_out)
+                .map(|seconds| seconds.saturating_add(lease.view.funded_until.into()));
             kept.extend(
-                purchase.disk_kept_until(&lease).filter(|until| *until > now).map(|until| (purchase, until)),
+                purchase
+                    .disk_kept_until(&lease)
+                    .or(unfinished)
+                    .filter(|until| *until > now)
+                    .map(|until| (purchase, until)),
             );
         }
         Ok(kept)

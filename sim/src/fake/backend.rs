@@ -85,20 +85,23 @@ impl FakeBackend {
         machines.made += 1;
         let key_seed = keccak256(machines.made.to_be_bytes());
         let host_key = HostKey::from_seed(&key_seed.0).public_line()?;
+        let (port, old) =
+            (1_000 + machines.made, from.and_then(|lease| machines.all.remove(&(self.host.number, lease))));
+        // A copy that its owner revives under another name is a machine of its own.
+        let is_fork = old
+            .as_ref()
+            .is_some_and(|old| old.fenced && old.order.manifest.hostname != order.manifest.hostname);
         let machine = Machine {
             host: self.host.clone(),
             order: order.clone(),
             state: InstanceState::Stopped,
-            disk: from.and_then(|lease| machines.all.remove(&(self.host.number, lease))?.disk),
+            disk: old
+                .and_then(|old| old.disk)
+                .map(|disk| if is_fork { Disk { data: port.into(), ..disk } } else { disk }),
             retired: false,
             hangs: false,
             key_seed,
-            access: Access {
-                user: "root".into(),
-                host: self.host.ip().to_string(),
-                port: 1_000 + machines.made,
-                host_key,
-            },
+            access: Access { user: "root".into(), host: self.host.ip().to_string(), port, host_key },
             fenced: false,
             parcel: None,
             stop_at: None,
@@ -233,7 +236,7 @@ impl KeptDisks for FakeBackend {
 #[async_trait]
 impl Watchdog for FakeBackend {
     async fn stop_after(&self, lease: B256, left: Duration) -> Result<(), AdapterError> {
-        self.with(lease, |machine| machine.stop_at = Some(clock::now() + left.as_secs())).await.or(Ok(()))
+        self.with(lease, |machine| machine.stop_at = Some(clock::now() + left.as_secs() + 1)).await.or(Ok(()))
     }
 }
 

@@ -38,7 +38,15 @@ impl Disks {
                 violate("one_place", format!("{name} (disk {}) runs twice", disk.data));
             }
             match self.0.insert(disk.data, Use { lease, boots: disk.boots, at: clock::now() }) {
-                Some(last) if last.boots > disk.boots && !is_broken(world, last.lease) => {
+                Some(last)
+                    if last.boots > disk.boots
+                        && !is_broken(world, last.lease)
+                        && !machine
+                            .order
+                            .manifest
+                            .disk_of
+                            .is_some_and(|old| world.model().lease(old).revived) =>
+                {
                     violate(
                         "one_place",
                         format!("{} ({name}) runs from a stale copy of disk {}", short(lease), disk.data),

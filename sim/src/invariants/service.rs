@@ -46,7 +46,7 @@ pub(super) fn check_end(world: &World, id: B256, lease: &Lease) {
     let (wishes, provider) = (&model.leases[&id], &model.accounts[&lease.provider]);
     let goes_on = model.leases.values().any(|other| other.source == Some(id));
     let has_worked = !wishes.sabotaged && provider.at_fault_at < lease.opened_at && !provider.restored;
-    if matches!(lease.end, Some((_, EndReason::Closed)))
+    if matches!(lease.end, Some((at, EndReason::Closed)) if at < lease.funded_until)
         && wishes.data.is_some()
         && has_worked
         && !goes_on

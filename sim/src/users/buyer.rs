@@ -68,6 +68,7 @@ impl Buyer<'_> {
                 self.world.model().lease(lease).quote.iter_mut().for_each(|quote| *quote += more);
             }
             "power" if body["power"] == "stop" => _ = self.world.model().stopped.insert(name.clone()),
+            "revive" => self.world.model().lease(lease).revived = true,
             _ => {}
         }
         let (starts, about) = (body["power"] == "start", format!("{} ({name}) {body}", short(lease)));

@@ -130,6 +130,11 @@ impl Buyer {
                 "the lease {id} is {state}: it has no machine that runs"
             )));
         }
+        if !lease.view.is_paid(self.core.now()) {
+            return Err(EngineError::Invalid(format!(
+                "the funds of the lease {id} have ended, and its machine with them: `sublet lease revive {id}` rents a kept disk again"
+            )));
+        }
         let node = lease.provider_node().ok_or_else(|| {
             EngineError::NotFound(format!("the node that provides the lease {id} is not known"))
         })?;
@@ -166,8 +171,11 @@ impl Buyer {
     /// Waits until the provider says that the machine is as it is wanted.
     async fn until_done(&self, id: B256, node: B256, power: Power) -> Result<(), EngineError> {
         let deadline = Instant::now() + DONE_WITHIN;
-        let purchase = self.purchase_of(id)?;
         loop {
+            let (purchase, _) = self.running(id)?;
+            if purchase.stopped != (power == Power::Stop) {
+                return Err(EngineError::Invalid(format!("a later command has overridden the {power}")));
+            }
             let why = match (power, self.ask_state(&purchase, node).await) {
                 (Power::Stop, Word::DoesNotRun(why)) if why.contains(STOPPED) => break,
                 (Power::Start | Power::Reboot, Word::Runs(_)) => break,

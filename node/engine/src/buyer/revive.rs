@@ -2,7 +2,7 @@
 
 use alloy_primitives::{Address, B256};
 use sublet_market::{Explanation, LeaseState, limits::MIN_DURATION_SECONDS};
-use sublet_store::{ChainLease, DeployedMachine, Purchase};
+use sublet_store::{ChainLease, DeployedMachine, Ending, Purchase};
 
 use super::{
     Buyer, NewBid,
@@ -25,6 +25,13 @@ impl Buyer {
             ))
         })?;
         require_terms(&old)?;
+        if old.is_open() {
+            // Its funds may have run out. Nobody else can end it before the hold period is over.
+            let lease = self.core.chain.lease(id).await?;
+            if lease.state == LeaseState::Active && !lease.is_paid(self.core.now()) {
+                Box::pin(self.end(id, Ending::Close)).await?;
+            }
+        }
         let mut new = NewBid { disk_of: Some(id), ..like(&old, duration) };
         if let Some(name) = &new.machine.name
             && self.called(name)?.iter().any(|other| other.id != id && other.ending.is_none())
