@@ -17,6 +17,7 @@ mod clock;
 mod dice;
 mod fake;
 mod faults;
+mod features;
 mod history;
 mod host;
 mod invariants;
@@ -32,6 +33,7 @@ mod world;
 pub use self::{
     clock::{elapsed, now, sleep},
     fake::machines::{Disk, Machine, Machines},
+    features::uptime,
     history::{History, Violation},
     host::{Host, Power, State},
     ledger::Lease,

@@ -2,15 +2,15 @@
 
 use clap::ValueEnum;
 use futures::future::{join, join_all, try_join_all};
-use serde_json::json;
 
 use crate::{
     clock::{self, sleep},
     dice,
     faults::{Fault, torment},
+    features::{self, Feature},
     history, invariants,
     users::{
-        provider::KEEP_DISKS,
+        provider::{KEEP_DISKS, Provider},
         shopping::{Action, Shopper},
     },
     world::World,
@@ -30,6 +30,9 @@ pub struct Settings {
     /// Only these actions, beside renting
     #[arg(long, value_delimiter = ',', num_args = 0..)]
     actions: Option<Vec<Action>>,
+    /// Only these features
+    #[arg(long, value_delimiter = ',', num_args = 0..)]
+    features: Option<Vec<Feature>>,
     /// Only these faults
     #[arg(long, value_delimiter = ',', num_args = 0..)]
     faults: Option<Vec<Fault>>,
@@ -39,12 +42,14 @@ fn subset<T: ValueEnum>(percent: u64) -> Vec<T> {
     T::value_variants().iter().filter(|_| dice::chance(percent)).cloned().collect()
 }
 
-/// The script of `make sim`.
-pub async fn random_market(world: &World, settings: Settings) -> anyhow::Result<()> {
-    let (actions, faults) =
-        (settings.actions.unwrap_or_else(|| subset(50)), settings.faults.unwrap_or_else(|| subset(22)));
-    history::note("seed", format!("{actions:?} {faults:?}"));
-    let (mut providers, mut shoppers) = (Vec::new(), Vec::new());
+async fn populate<'a>(
+    world: &'a World,
+    wanted: &[Feature],
+) -> anyhow::Result<(Vec<Provider<'a>>, Vec<Shopper<'a>>)> {
+    if wanted.contains(&Feature::Uptime) {
+        world.validators().await?;
+    }
+    let (mut providers, mut buyers, mut bids) = (Vec::new(), Vec::new(), Vec::new());
     for name in &PROVIDERS[usize::from(dice::chance(50))..] {
         providers.push(world.provider(name, "claim_every = '5m'").await?);
     }
@@ -53,8 +58,30 @@ pub async fn random_market(world: &World, settings: Settings) -> anyhow::Result<
         if dice::chance(25) {
             buyer.set_budget(dice::between(2..=8)).await?;
         }
-        shoppers.push(Shopper::new(buyer, json!({})));
+        buyers.push(buyer);
     }
+    for feature in wanted {
+        history::count(format!("feature.{feature:?}"));
+        bids.push(match feature {
+            Feature::Uptime => features::uptime(&providers[..2], "99.5/1h/2m/3of5/5000ms/1%/10").await?,
+            Feature::Credentials => features::credentials(&buyers[0], &providers[..2]).await?,
+            Feature::PrivateNetwork => features::private_network(&buyers).await?,
+            Feature::Resale => {
+                providers.push(world.reseller("rex").await?);
+                features::resale(&providers[providers.len() - 1])
+            }
+        });
+    }
+    Ok((providers, buyers.into_iter().map(|buyer| Shopper::new(buyer, bids.clone())).collect()))
+}
+
+/// The script of `make sim`.
+pub async fn random_market(world: &World, settings: Settings) -> anyhow::Result<()> {
+    let (actions, faults) =
+        (settings.actions.unwrap_or_else(|| subset(50)), settings.faults.unwrap_or_else(|| subset(22)));
+    let features = settings.features.unwrap_or_else(|| subset(15));
+    history::note("seed", format!("{actions:?} {faults:?} {features:?}"));
+    let (providers, mut shoppers) = populate(world, &features).await?;
     let (until, nodes) = (clock::now() + 60 * settings.minutes, world.nodes());
     let torments = nodes.iter().map(|node| {
         torment(world, node, providers.iter().find(|it| it.node.address == node.address), &faults, until)

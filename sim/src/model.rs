@@ -31,6 +31,10 @@ pub(crate) struct Account {
     pub(crate) impaired_at: u64,
     /// The same for an interruption that counterparties need not tolerate.
     pub(crate) at_fault_at: u64,
+    /// The last time at which it could reach no peer.
+    pub(crate) isolated_at: u64,
+    /// It rents machines for its own buyers.
+    pub(crate) resells: bool,
     /// Its interruptions are announced until then.
     pub(crate) maintenance_until: u64,
     /// Seconds of interruption since it was last well for a minute.
@@ -101,6 +105,27 @@ impl Model {
         lease.ended = true;
         let data = lease.data;
         self.released.extend(data);
+    }
+
+    /// The last time at which a provider, or anyone whose machines it may resell, was at fault.
+    pub(crate) fn at_fault_at(&self, provider: Address) -> u64 {
+        let own = &self.accounts[&provider];
+        let suppliers = self.accounts.values().filter(|_| own.resells);
+        suppliers
+            .chain([own])
+            .map(|it| if it.restored { clock::now() } else { it.at_fault_at })
+            .max()
+            .unwrap_or(0)
+    }
+
+    /// Whether the machine was sabotaged, under this lease or under that of its reseller.
+    pub(crate) fn is_sabotaged(&self, lease: &Wishes) -> bool {
+        lease.sabotaged
+            || (lease.data.is_none()
+                && self
+                    .leases
+                    .values()
+                    .any(|it| it.sabotaged && (lease.name.is_empty() || it.name == lease.name)))
     }
 
     pub(crate) fn is_released(&self, lease: &Wishes) -> bool {

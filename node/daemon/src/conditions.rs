@@ -19,11 +19,12 @@ use crate::{
 /// A chain that has shown no new block for so long is down, seconds.
 const CHAIN_DOWN_AFTER: u64 = 120;
 /// Kinds that come and go by themselves, or that the owner has caused: they are shown, and raise no alert.
-pub(crate) const QUIET: [&str; 7] = [
+pub(crate) const QUIET: [&str; 8] = [
     "deployment_changing",
     "draining",
     "history_cut",
     "lease_trouble",
+    "machine_migrating",
     "machine_remade",
     "machine_stopped",
     TRIAL_BOOT,
@@ -215,12 +216,11 @@ fn of_purchase(records: &Records<'_>, lease: &ChainLease, purchase: &Purchase) -
             add(Severity::Warning, "lease_ends_soon", &what, &format!("lease top-up {called} --for 10m"));
         }
         if purchase.stopped {
-            add(
-                Severity::Warning,
-                "machine_stopped",
-                "the machine is stopped, and billed",
-                &format!("start {called}"),
-            );
+            let start = format!("start {called}");
+            add(Severity::Warning, "machine_stopped", "the machine is stopped, and billed", &start);
+        }
+        if records.buyer.is_some_and(|buyer| buyer.is_migrating(id)) {
+            add(Severity::Warning, "machine_migrating", "it is down until its migration ends", "bid list");
         }
         if purchase.remade {
             add(Severity::Warning, "machine_remade", REMADE, &show);

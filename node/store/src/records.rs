@@ -124,7 +124,8 @@ impl Promise {
     /// Whether its machine is still another provider's to run.
     pub fn awaits_machine(&self) -> bool {
         let is_here = self.arrival.as_ref().is_some_and(|arrival| arrival.release.is_some());
-        self.manifest.migrate_from.is_some() && !is_here
+        // A restored store may have missed the arrival of a machine that runs.
+        self.manifest.migrate_from.is_some() && !is_here && self.instance.is_none()
     }
 
     /// What this promise takes of the host's capacity while it lasts: nothing where the machine is on another one.
@@ -294,6 +295,9 @@ pub struct Purchase {
     /// How far ahead its deployment keeps it paid, seconds.
     #[serde(default)]
     pub paid_ahead: u32,
+    /// Until when the lease is funded once its top-ups are mined, Unix seconds. The budget counts them before that.
+    #[serde(default)]
+    pub topped_up_to: u64,
     /// What its provider has announced.
     #[serde(default)]
     pub maintenance: Maintenance,
@@ -355,6 +359,7 @@ impl Purchase {
             serves: None,
             host: None,
             paid_ahead: 0,
+            topped_up_to: 0,
             maintenance: Maintenance::default(),
             source: None,
             restore: false,

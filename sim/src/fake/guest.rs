@@ -55,6 +55,8 @@ fn output(machine: &Machine, command: &str) -> String {
         format!("{}\nMemTotal: {} kB\n254 0 {} vda\n", size.vcpus, size.memory_mib << 10, size.disk_gib << 20)
     } else if command.contains("/proc/sys/kernel/hostname") {
         format!("{}\n", machine.name())
+    } else if command.contains("wg ") {
+        format!("{:A>43}=\n", machine.access.port)
     } else {
         String::new()
     }

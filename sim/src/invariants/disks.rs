@@ -86,7 +86,7 @@ fn is_broken(world: &World, id: B256) -> bool {
     let (lease, mut model) = (world.lease(id), world.model());
     lease.started_at.is_none()
         || model.lease(id).sabotaged
-        || model.account(lease.provider).at_fault_at >= lease.opened_at
+        || model.at_fault_at(lease.provider) >= lease.opened_at
 }
 
 /// A deployment whose lease ran out must not rent an empty machine from the provider that keeps its disk.
@@ -116,11 +116,12 @@ fn check_loss(world: &World, data: u64, last: &Use) {
     let (lease, model) = (world.lease(last.lease), world.model());
     let wishes = &model.leases[&last.lease];
     let mut leases = model.leases.iter().filter(|(_, it)| it.data == Some(data)).map(|(id, _)| *id);
-    let Some(owner) = model.accounts.get(&lease.buyer) else { return };
+    let Some(owner) = model.accounts.get(&lease.buyer).filter(|owner| !owner.resells) else { return };
     if model.is_released(wishes) || leases.clone().all(|id| world.lease(id).started_at.is_none()) {
         return;
     }
-    let knows = |subject: &str| owner.told.get(subject).is_some_and(|at| *at >= last.at);
+    let knows =
+        |subject: &str| owner.told.get(subject).is_some_and(|at| *at >= last.at.min(lease.funded_until));
     let was_told = knows(deployment_of(&wishes.name)) || leases.any(|id| knows(&id.to_string()));
     if lease.is_active(clock::now()) || !(was_told || owner.restored || owner.well_for() < NOTICE) {
         violate(

@@ -47,6 +47,9 @@ fn observe(world: &World) {
         let is_down =
             node.api().is_none() || world.halted.get() || machines.broken.contains(&node.host.number);
         let host = node.host.state();
+        if host.side != 0 {
+            model.account(node.address).isolated_at = now;
+        }
         model.account(node.address).observe(is_down || host.side != 0 || host.rpc_down || host.disk_full);
     }
     // By name, because a migrated or resold machine has two leases.

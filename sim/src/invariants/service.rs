@@ -13,13 +13,16 @@ use crate::{
 
 /// Seconds that working nodes may take to start or stop a machine. It includes waiting out a migration that fails.
 const REACTION: u64 = 420;
+/// A lease that is closed so soon after its start was given up before it had a disk.
+const UNUSED: u64 = 20;
 
 pub(super) fn check_machines(world: &World) {
     let (model, ledger, now) = (world.model(), world.ledger(), clock::now());
     for (id, lease) in &ledger.leases {
         let wishes = &model.leases[id];
         if now > wishes.fine_at + REACTION
-            && !wishes.sabotaged
+            && !model.is_sabotaged(wishes)
+            && model.at_fault_at(lease.provider) + REACTION < now
             && [lease.provider, lease.buyer].iter().all(|party| model.accounts[party].well_for() > REACTION)
         {
             violate(
@@ -43,15 +46,14 @@ pub(super) fn check_machines(world: &World) {
 /// A node closes a working machine only if its user or a plan said so, or if the machine goes on elsewhere.
 pub(super) fn check_end(world: &World, id: B256, lease: &Lease) {
     let model = world.model();
-    let (wishes, provider) = (&model.leases[&id], &model.accounts[&lease.provider]);
+    let (wishes, buyer) = (&model.leases[&id], &model.accounts[&lease.buyer]);
+    let (Some(start), Some((end, EndReason::Closed))) = (lease.started_at, lease.end) else { return };
+    let was_in_use = wishes.data.is_some() && (start + UNUSED..lease.funded_until).contains(&end);
     let goes_on = model.leases.values().any(|other| other.source == Some(id));
-    let has_worked = !wishes.sabotaged && provider.at_fault_at < lease.opened_at && !provider.restored;
-    if matches!(lease.end, Some((at, EndReason::Closed)) if at < lease.funded_until)
-        && wishes.data.is_some()
-        && has_worked
-        && !goes_on
-        && !model.is_released(wishes)
-        && !model.accounts[&lease.buyer].restored
+    // A buyer that reaches nobody cannot tell whose fault that is.
+    let has_worked =
+        !wishes.sabotaged && model.at_fault_at(lease.provider).max(buyer.isolated_at) < lease.opened_at;
+    if was_in_use && has_worked && !goes_on && !model.is_released(wishes) && !buyer.restored && !buyer.resells
     {
         let invariant =
             if deployment_of(&wishes.name).is_empty() { "no_unordered_close" } else { "apply_follows_plan" };

@@ -44,11 +44,19 @@ struct Watch {
     shown: BTreeSet<(String, String)>,
     /// When the node last could see new blocks, or did not run.
     chain_at: u64,
+    /// How often its host had started it then.
+    starts: u64,
+    /// What it concealed at the last look. One look may fall between a warning and the incident that follows it.
+    suspicion: Option<String>,
 }
 
 impl Watch {
     async fn look(&mut self, world: &World, node: &Node) {
-        if node.api().is_none() || !(world.halted.get() || node.host.state().rpc_down) {
+        let starts = node.host.state().starts;
+        if std::mem::replace(&mut self.starts, starts) != starts
+            || node.api().is_none()
+            || !(world.halted.get() || node.host.state().rpc_down)
+        {
             self.chain_at = clock::now();
         }
         let Ok(conditions) = node.get::<Vec<Condition>>("conditions").await else { return };
@@ -64,7 +72,11 @@ impl Watch {
                 world.model().account(node.address).told.insert(subject.clone(), clock::now());
             }
         }
-        if let Some(fault) = self.concealed(world, node, &conditions) {
+        let earlier = self.suspicion.take();
+        self.suspicion = self.concealed(world, node, &conditions);
+        if self.suspicion == earlier
+            && let Some(fault) = earlier
+        {
             violate("status_is_true", format!("{} does not warn that {fault}", node.host.name));
         }
     }
@@ -81,7 +93,9 @@ impl Watch {
         let warns_of = |name: &str| {
             !name.is_empty() && warnings().any(|it| it.subject == name || it.what.contains(name))
         };
-        for (id, _) in world.ledger().leases.iter().filter(|(_, lease)| lease.buyer == node.address) {
+        for (id, _) in
+            world.ledger().leases.iter().filter(|(_, lease)| lease.buyer == node.address && !account.resells)
+        {
             let wishes = &model.leases[id];
             if (now - wishes.fine_at).min(account.well_for()) > NOTICE_MACHINE
                 && !model.is_released(wishes)

@@ -64,7 +64,8 @@ impl Buyer<'_> {
                 self.world.model().lease(lease).sabotaged |= route == "reject";
             }
             "top-up" => {
-                let more = i128::from(RATE) * i128::from(body["seconds"].as_u64().unwrap_or(0));
+                let rate = self.node.get::<Value>(&format!("leases/{lease}")).await?["rate"].take();
+                let more = amount(&rate) * i128::from(body["seconds"].as_u64().unwrap_or(0));
                 self.world.model().lease(lease).quote.iter_mut().for_each(|quote| *quote += more);
             }
             "power" if body["power"] == "stop" => _ = self.world.model().stopped.insert(name.clone()),

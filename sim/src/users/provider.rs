@@ -30,14 +30,25 @@ pub struct Provider<'a> {
 impl World {
     /// Adds a provider with an offer of six units. `settings` continue the `[provider]` section of its node.toml.
     pub async fn provider(&self, name: &str, settings: &str) -> anyhow::Result<Provider<'_>> {
+        self.seller(name, settings, 6).await
+    }
+
+    /// Adds a provider of one unit, which resells machines of others once that is taken.
+    pub async fn reseller(&self, name: &str) -> anyhow::Result<Provider<'_>> {
+        let provider = self.seller(name, "[provider.overflow]\nenabled = true", 1).await?;
+        self.model().account(provider.node.address).resells = true;
+        Ok(provider)
+    }
+
+    async fn seller(&self, name: &str, settings: &str, units: u32) -> anyhow::Result<Provider<'_>> {
         let settings = format!(
             "[provider]\ntrial_boot = false\nunknown_buyers_percent = 100\nkeep_disk_for = '{KEEP_DISKS}s'\n{settings}\n\
              [provider.hypervisor]\nimages_dir = 'images'\nstate_dir = 'machines'\n\
-             capacity = {{ vcpus = 12, memory_mib = 6144, disk_gib = 200 }}\n"
+             capacity = {{ vcpus = {units}, memory_mib = 6144, disk_gib = 200 }}\n"
         );
         let mut provider =
             Provider { node: self.node(name, &settings, 500).await?, series: String::new(), world: self };
-        provider.series = provider.offer(json!({})).await?;
+        provider.series = provider.offer(json!({ "units": units })).await?;
         Ok(provider)
     }
 }

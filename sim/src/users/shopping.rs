@@ -37,18 +37,18 @@ pub(crate) enum Action {
 
 pub(crate) struct Shopper<'a> {
     pub(crate) buyer: Buyer<'a>,
-    /// Fields that half of its bids have.
-    options: Value,
+    /// For each feature of the market, the fields of a bid that uses it.
+    features: Vec<Value>,
     rented: u64,
     destroyed: u64,
     deployment_budget: Option<u64>,
 }
 
 impl<'a> Shopper<'a> {
-    pub(crate) fn new(buyer: Buyer<'a>, options: Value) -> Self {
+    pub(crate) fn new(buyer: Buyer<'a>, features: Vec<Value>) -> Self {
         Self {
             buyer,
-            options,
+            features,
             rented: 0,
             destroyed: 0,
             deployment_budget: dice::chance(30).then(|| dice::between(1..=3)),
@@ -73,7 +73,7 @@ impl<'a> Shopper<'a> {
             "duration": 60 * dice::between(5..=12), "top_up_budget": (RATE * 300 * dice::between(0..=2)).to_string(),
             "on_failure": dice::pick(["end", "rebid"]), "allow_evacuation": dice::chance(50),
         });
-        let options = if dice::chance(50) { super::merged(usual, &self.options) } else { usual };
+        let options = self.features.iter().filter(|_| dice::chance(50)).fold(usual, super::merged);
         self.buyer.rent(&format!("{}{:02}", self.buyer.node.host.name, self.rented), options).await
     }
 

@@ -58,7 +58,7 @@ impl Buyer {
         let word = self.checked(node, &lease, self.ask_state(&purchase, node).await).await?;
         if !matches!(word, Word::Runs(_)) && ((word.has_left() && self.recall(id)?) || self.is_moving(id)?) {
             // Where it is, is the other lease's matter.
-            self.machines.note_look(id, Known::default(), None);
+            self.machines.note_away(id);
             return Ok(JobEnd::Later(FIRST_PAUSE));
         }
         if let (LeaseState::Opened, Some(_), Word::DoesNotRun(why)) =
@@ -271,6 +271,11 @@ impl Buyer {
         for id in news {
             tracing::warn!(lease = %id, "{}", self.machine_warning(id).unwrap_or_default());
         }
+    }
+
+    /// Whether a lease's machine is down for a migration.
+    pub fn is_migrating(&self, id: B256) -> bool {
+        self.machines.is_away(id)
     }
 
     /// What the owner of a lease should know of its machine now, and can do.

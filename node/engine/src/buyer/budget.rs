@@ -92,6 +92,12 @@ impl Buyer {
             // Validators may earn all of it on any day.
             all.extend(purchase.validators_deposit.map(|deposit| today(deposit, self.core.now())));
             let lease = self.core.store.get::<ChainLease>(purchase.id.as_slice())?;
+            if let Some(view) =
+                lease.as_ref().map(|lease| &lease.view).filter(|view| view.is_paid(self.core.now()))
+                && purchase.topped_up_to > view.funded_until.into()
+            {
+                all.push(Spending::between(view.rate, view.funded_until.into(), purchase.topped_up_to));
+            }
             // The lease stands for it once it is known.
             if lease.is_none() && purchase.phase != BuyerPhase::Leased {
                 let mut spending = self.spending_of(&purchase.bid.order);

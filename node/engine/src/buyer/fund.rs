@@ -101,12 +101,6 @@ pub fn check_top_up(
     )))
 }
 
-/// What further seconds of a lease cost, and when.
-fn more_time(lease: &LeaseView, secs: u32) -> Spending {
-    let from = u64::from(lease.funded_until);
-    Spending::between(lease.rate, from, from + u64::from(secs))
-}
-
 /// What is missing as `sublet wallet deposit` takes it.
 pub(super) fn to_deposit(missing: u128) -> String {
     plain(Token::adopted().payable(missing))
@@ -135,6 +129,36 @@ impl Buyer {
         told.0.retain(|id, _| ending.contains(id));
     }
 
+    /// Checks a top-up against the daily budget, and counts it at once, so that no bid or other top-up takes the same room.
+    /// Hold the result while the transaction is sent.
+    async fn count_top_up(
+        &self,
+        id: B256,
+        lease: &LeaseView,
+        secs: u32,
+    ) -> Result<impl Send + use<'_>, EngineError> {
+        let _turn = self.core.turns.next().await;
+        let funded = u64::from(lease.funded_until);
+        let counted = self
+            .core
+            .store
+            .get::<Purchase>(id.as_slice())?
+            .map_or(0, |purchase| purchase.topped_up_to)
+            .max(funded);
+        // What is counted and not being sent was interrupted, and this top-up takes its place.
+        let until = if self.topping_up.contains(&id) { counted } else { funded } + u64::from(secs);
+        self.check_budget(&Spending::between(lease.rate, counted.min(until), until))?;
+        self.core.store.update::<Purchase>(id.as_slice(), |purchase| purchase.topped_up_to = until)?;
+        Ok(self.topping_up.enter(id))
+    }
+
+    fn uncount_top_up(&self, id: B256, secs: u32) -> Result<(), EngineError> {
+        self.core.store.update::<Purchase>(id.as_slice(), |p| {
+            p.topped_up_to = p.topped_up_to.saturating_sub(secs.into())
+        })?;
+        Ok(())
+    }
+
     /// The step of the engine: on disk first that the budget is spent, then the transaction. A crash in between costs
     /// budget, never more money than the budget.
     pub(super) async fn top_up_by_itself(&self, id: B256) -> Result<(), EngineError> {
@@ -159,7 +183,7 @@ impl Buyer {
                 to_deposit(u128::from(lease.rate) * u128::from(wanted))
             )));
         }
-        self.check_budget(&more_time(&lease, secs))?;
+        let _sending = self.count_top_up(id, &lease, secs).await?;
         let cost = u128::from(lease.rate) * u128::from(secs);
         // A deployment may have revoked it since it was read.
         let mut is_allowed = false;
@@ -168,7 +192,7 @@ impl Buyer {
             (is_allowed, p.policy.top_up_budget) = (left.is_some(), left.unwrap_or(p.policy.top_up_budget));
         })?;
         if !is_allowed {
-            return Ok(());
+            return self.uncount_top_up(id, secs);
         }
         match self.core.execute_about(Call::TopUp { id, secs }, id).await {
             Ok(report) => {
@@ -178,6 +202,7 @@ impl Buyer {
             Err(error) if error.is_unclear() => return Err(error.into()),
             Err(error) => {
                 self.update(id, |p| p.policy.top_up_budget = p.policy.top_up_budget.saturating_add(cost))?;
+                self.uncount_top_up(id, secs)?;
                 return Err(error.into());
             }
         }
@@ -190,8 +215,12 @@ impl Buyer {
         let lease = self.core.chain.lease(id).await?;
         let means = self.core.means().await?;
         check_top_up(id, &lease, secs, self.core.now(), means.left(), &means.beside())?;
-        self.check_budget(&more_time(&lease, secs))?;
-        let report = self.core.execute_about(Call::TopUp { id, secs }, id).await?;
+        let _sending = self.count_top_up(id, &lease, secs).await?;
+        let sent = self.core.execute_about(Call::TopUp { id, secs }, id).await;
+        if sent.as_ref().is_err_and(|error| !error.is_unclear()) {
+            self.uncount_top_up(id, secs)?;
+        }
+        let report = sent?;
         follower::refresh_lease(&self.core, id).await?;
         self.core.wake.buyer.notify_one();
         Ok(report)

@@ -31,6 +31,8 @@ use tokio::time::Instant;
 
 /// How often a machine that is well is looked at again, and at least how often one that is not.
 const LOOK_EVERY: Duration = Duration::from_secs(30);
+/// How often one is looked for that may come back from a failed migration.
+const LOOK_WHILE_AWAY: Duration = Duration::from_secs(5);
 /// The first pause while a machine is not well; it grows with the time that this lasts.
 pub(super) const FIRST_PAUSE: Duration = Duration::from_secs(1);
 /// A first boot with its owner's set-up may take so many times `give_up_after`.
@@ -116,11 +118,13 @@ struct Ill {
 struct Machine {
     looked: Option<Instant>,
     ill: Option<Ill>,
+    /// Its provider does not say that it runs, because it migrates.
+    away: bool,
 }
 
 impl Machine {
     fn note(&mut self, known: Known, trouble: Option<Trouble>, now: Instant) {
-        self.looked = Some(now);
+        (self.looked, self.away) = (Some(now), false);
         let before = self.ill.take();
         self.ill = trouble.map(|trouble| {
             let against = !trouble.may_be_its_tenants(known);
@@ -137,7 +141,7 @@ impl Machine {
 
     /// How long until the next look.
     fn pause(&self, give_up_after: Duration, now: Instant) -> Duration {
-        let longest = LOOK_EVERY.min(give_up_after / 2);
+        let longest = if self.away { LOOK_WHILE_AWAY } else { LOOK_EVERY }.min(give_up_after / 2);
         self.ill.as_ref().map_or(longest, |ill| ((now - ill.since) / 4).max(FIRST_PAUSE).min(longest))
     }
 }
@@ -187,6 +191,15 @@ impl Machines {
         let machines = self.seen.lock();
         let ill = machines.get(&id).and_then(|machine| machine.ill.as_ref());
         ill.is_some_and(|ill| matches!(ill.trouble, Trouble::Locked(_)))
+    }
+
+    /// Notes that a machine is between two providers. That does not speak against either.
+    pub(super) fn note_away(&self, id: B256) {
+        self.seen.lock().insert(id, Machine { looked: Some(Instant::now()), ill: None, away: true });
+    }
+
+    pub(super) fn is_away(&self, id: B256) -> bool {
+        self.seen.lock().get(&id).is_some_and(|machine| machine.away)
     }
 
     /// Notes what a look came to.

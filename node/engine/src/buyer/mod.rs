@@ -113,6 +113,8 @@ pub struct Buyer {
     machines: Machines,
     /// Leases whose end is being sent at their owner's request: the engine keeps out of it.
     ending: UnderWay,
+    /// Leases for which a top-up is being sent.
+    topping_up: UnderWay,
     /// The quotes for bids that are looking.
     auctions: Auctions,
     /// Who is asked whether it is back.
@@ -154,6 +156,7 @@ impl Buyer {
             floor: settings.floor,
             machines: Machines::new(settings.give_up_after),
             ending: UnderWay::default(),
+            topping_up: UnderWay::default(),
             auctions: Auctions::new(settings.collect_for),
             probes: Probes::default(),
             private_machines: settings.private_machines,

@@ -172,7 +172,23 @@ impl Buyer {
         open: &[(Purchase, Option<ChainLease>)],
     ) -> Result<(), EngineError> {
         for (purchase, lease) in open {
-            let (Some(old), Some(lease)) = (purchase.manifest.migrate_from, lease) else { continue };
+            let Some(old) = purchase.manifest.migrate_from else { continue };
+            let Some(lease) = lease else {
+                // A destination would lose bond over a machine that cannot come.
+                let can_leave = |(source, lease): &(Purchase, Option<ChainLease>)| {
+                    source.id == old
+                        && source.ending.is_none()
+                        && lease.as_ref().is_some_and(|it| it.view.is_paid(self.core.now()))
+                };
+                if purchase.phase == BuyerPhase::Seeking
+                    && purchase.ending.is_none()
+                    && self.core.seen.caught_up_at() > 0
+                    && !open.iter().any(can_leave)
+                {
+                    self.release(purchase.id)?;
+                }
+                continue;
+            };
             match lease.view.state {
                 LeaseState::Opened if !purchase.move_ordered => self.start_order(purchase.id, old),
                 LeaseState::Active if purchase.reached && purchase.ending.is_none() => {

@@ -182,6 +182,10 @@ fn while_active(facts: &Facts<'_>, lease: &LeaseView) -> Step {
         let may_finish = lease.allows(Action::Finish, Party::Provider, facts.now, facts.params);
         return if may_finish { Step::Finish } else { Step::Wait };
     }
+    if facts.promise.phase == ProviderPhase::Held {
+        // The store is older than the activation: it was restored from a backup.
+        return Step::NoteLeased;
+    }
     if facts.offline {
         return if facts.instance.is_some_and(InstanceState::is_up) { Step::Pause } else { Step::Wait };
     }

@@ -40,6 +40,11 @@ impl Disks {
         self.adapter.capabilities().kept_disks.is_some() && !self.keep_for.is_zero()
     }
 
+    pub(super) async fn keeps(&self, id: B256) -> Result<bool, EngineError> {
+        let Some(disks) = self.adapter.capabilities().kept_disks else { return Ok(false) };
+        Ok(disks.kept().await?.iter().any(|disk| disk.lease == id))
+    }
+
     /// Removes a machine; its disk stays if it has ever been paid for.
     pub(super) async fn remove_machine(&self, id: B256) -> Result<(), EngineError> {
         if self.clear(id).await? {

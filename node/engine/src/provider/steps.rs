@@ -164,10 +164,17 @@ impl Provider {
         }
         // A partner's machine that is gone is not made anew.
         let had_one = promise.instance.is_some() && !promise.is_sublet();
+        // After a sleep or a restore the store may show a lease that has long ended. Without the chain, the store counts.
+        if had_one
+            && let Ok(Ok(seen)) = tokio::time::timeout(LAST_LOOK, self.core.chain.undisputed_lease(id)).await
+            && seen.view.state == LeaseState::Ended
+        {
+            return follower::refresh_lease(&self.core, id).await;
+        }
         let order = order_of(promise);
         let exists = self.exists_on_market_v1(id, had_one).await?;
         self.disks.make_room(&order, self.unexplained().disk_gib).await?;
-        let remade = had_one && self.adapter.describe(id).await?.is_none();
+        let remade = had_one && self.adapter.describe(id).await?.is_none() && !self.disks.keeps(id).await?;
         if remade {
             // On disk before another one is there: its buyer is told, whatever happens.
             self.update(id, |p| p.remade = true)?;

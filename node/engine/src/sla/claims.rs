@@ -9,8 +9,9 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use alloy_primitives::{B256, U256};
 use sublet_chain::{Decided, SlotFinding, TrustCall, Version};
 use sublet_market::{EndReason, LeaseState};
+use sublet_runtime::Runner;
 use sublet_store::{Attested, ChainLease, Purchase};
-use tokio::time::MissedTickBehavior;
+use tokio::time::{Instant, sleep_until};
 use tokio_util::sync::CancellationToken;
 
 use super::{Judged, contain, epoch_of, quorum::agreed, uptime::LATE};
@@ -34,20 +35,15 @@ pub async fn run(core: Arc<Core>, stop: CancellationToken) {
         return stop.cancelled().await;
     }
     let (mut rounds, mut funded) = (0_u32, BTreeMap::new());
-    let mut due = tokio::time::interval(PASS);
-    due.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    loop {
+    let (mut runner, mut due) = (Runner::on_demand(&stop).woken_by(&core.wake.claims), Instant::now());
+    // By a deadline, because an outage wakes the runner again and again.
+    while runner.next_or(sleep_until(due)).await {
+        sleep_until(due.min(Instant::now() + GATHER)).await;
         report("claim what is owed for missing machines", core.claim_service_levels().await);
-        tokio::select! {
-            biased;
-            () = stop.cancelled() => return,
-            // First, as an outage wakes us again and again.
-            _ = due.tick() => {}
-            () = core.wake.claims.notified() => {
-                tokio::time::sleep(GATHER).await;
-                continue;
-            }
+        if Instant::now() < due {
+            continue;
         }
+        due = Instant::now() + PASS;
         match core.begin_service_levels().await {
             Ok(wanted) => {
                 if wanted != funded || rounds.is_multiple_of(FUNDS_ROUNDS) {
@@ -60,6 +56,7 @@ pub async fn run(core: Arc<Core>, stop: CancellationToken) {
         report("have a committee paid", core.claim_pay().await);
         report("get attestations that were missed", core.fetch_missed().await);
         report("count uptime", core.count_uptime().await);
+        report("claim for the attestations that were missed", core.claim_service_levels().await);
         rounds = rounds.wrapping_add(1);
     }
 }

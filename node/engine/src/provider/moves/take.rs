@@ -9,7 +9,8 @@ use ring::digest::{SHA256, digest};
 use sublet_adapter::{AdapterError, ErrorKind, Expected};
 use sublet_base::failpoint;
 use sublet_market::{
-    MoveAnswer, MoveOrder, MoveProgress, MoveRequest, Packed, Release, migration::MOVE_BLOCK_BYTES,
+    LeaseState, MoveAnswer, MoveOrder, MoveProgress, MoveRequest, Packed, Release,
+    migration::MOVE_BLOCK_BYTES,
 };
 use sublet_p2p::TunnelStream;
 use sublet_store::{Arrival, Promise};
@@ -247,8 +248,10 @@ impl Provider {
 
     /// Lets a machine stop by itself should its lease not begin in time: then its first provider starts it again.
     pub(super) async fn stop_unless_begun(&self, id: B256) -> Result<(), EngineError> {
-        let start_by = self.core.chain.lease(id).await?.activate_by;
-        let left = Duration::from_secs(u64::from(start_by).saturating_sub(self.core.now()));
+        let lease = self.core.chain.lease(id).await?;
+        // It has begun if the machine is only started again, as after a pause.
+        let until = if lease.state == LeaseState::Active { lease.funded_until } else { lease.activate_by };
+        let left = Duration::from_secs(u64::from(until).saturating_sub(self.core.now()));
         Ok(self.adapter.capabilities().watchdog()?.stop_after(id, left).await?)
     }
 }

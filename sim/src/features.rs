@@ -1,0 +1,64 @@
+//! Features that a market must be set up for. Each returns the fields of a bid that uses it.
+
+use serde_json::{Value, json};
+use sublet_market::sla::SlaTerms;
+
+use crate::{
+    clock::sleep,
+    users::{buyer::Buyer, provider::Provider},
+    world::{RATE, World},
+};
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
+pub(crate) enum Feature {
+    Uptime,
+    Credentials,
+    PrivateNetwork,
+    Resale,
+}
+
+/// A new validator can be drawn from the third following epoch on, and a lease is checked from the second.
+const UNTIL_DRAWN: u64 = 1_200;
+
+impl World {
+    /// Adds three validators, and waits until they can serve the leases that begin from then on.
+    pub async fn validators(&self) -> anyhow::Result<()> {
+        for name in ["val", "vic", "viv"] {
+            self.node(name, "[validator]\nstay = true", 1).await?;
+        }
+        sleep(UNTIL_DRAWN).await;
+        Ok(())
+    }
+}
+
+/// Has the providers offer an uptime promise on these terms.
+pub async fn uptime(providers: &[Provider<'_>], terms: &str) -> anyhow::Result<Value> {
+    let traits = [terms.parse::<SlaTerms>()?.uptime_trait()];
+    for provider in providers {
+        provider.offer(json!({ "traits": traits })).await?;
+    }
+    Ok(json!({ "traits": traits, "duration": 1_800 }))
+}
+
+/// The issuer certifies the providers.
+pub(crate) async fn credentials(issuer: &Buyer<'_>, providers: &[Provider<'_>]) -> anyhow::Result<Value> {
+    for provider in providers {
+        let request = json!({ "subject": provider.node.address, "kind": "ProviderCredential", "claims": { "audit": "passed" }, "valid_for": 86_400 });
+        let issued = issuer.node.post("credentials", request).await?;
+        let held = provider.node.post("credentials/held", json!({ "jwt": issued["jwt"] })).await?;
+        provider.offer(json!({ "traits": [held["named"]] })).await?;
+    }
+    let identity: Value = issuer.node.get("identity").await?;
+    Ok(json!({ "require": { "claims": ["audit=passed"], "issuers": [identity["account"]["did"]] } }))
+}
+
+pub(crate) async fn private_network(buyers: &[Buyer<'_>]) -> anyhow::Result<Value> {
+    for buyer in buyers {
+        buyer.node.post("nets", json!({ "name": "office" })).await?;
+    }
+    Ok(json!({ "net": "office" }))
+}
+
+pub(crate) fn resale(reseller: &Provider<'_>) -> Value {
+    json!({ "provider": reseller.node.address, "max_rate": (RATE * 3 / 2).to_string() })
+}
