@@ -158,6 +158,15 @@ fuzz: ## Strangers' bytes into everything that reads them (TIME=60 s for each; T
 fuzz-corpus: ## Make the committed corpora anew, after a change of an envelope
 	@cargo run --quiet --locked --package sublet-fuzz --bin corpus
 
+.PHONY: sim
+sim: build ## Random markets in the simulator, and fixed faults found again: reports/sim.json (SEED=7 replays one; WITH='--time 600': options)
+	@$(if $(SEED),$(BIN)/sublet-sim $(SEED) $(WITH),scripts/sim $(BIN)/sublet-sim $(or $(WITH),--regressions))
+
+.PHONY: sim-long
+sim-long: claim-target ## An hour of random markets, optimised (WITH='--first 1000 --time 600': options)
+	cargo build --locked --workspace --bin sublet-sim --test scenarios --config profile.dev.opt-level=1 --config profile.dev.debug=false
+	@cp --remove-destination $(BIN)/sublet-sim $(BIN)/sim-long && scripts/sim $(BIN)/sim-long $(or $(WITH),--time 3600)
+
 .PHONY: test
 test: ## Everything that CI runs
 	@scripts/run-all

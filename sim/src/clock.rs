@@ -6,8 +6,8 @@ use std::{cell::Cell, future::poll_fn, task::Poll, time::Duration};
 pub(crate) const TICK: Duration = Duration::from_millis(200);
 /// 2027-03-10 06:00 UTC.
 pub(crate) const START: u64 = 1_804_658_400;
-/// The month of [`START`], as bills name it.
-pub(crate) const MONTH: &str = "2027-03";
+/// The first month, as bills name it.
+pub const MONTH: &str = "2027-03";
 
 thread_local! {
     static ELAPSED: Cell<Duration> = const { Cell::new(Duration::ZERO) };

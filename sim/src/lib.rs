@@ -31,7 +31,7 @@ mod users;
 mod world;
 
 pub use self::{
-    clock::{elapsed, now, sleep},
+    clock::{MONTH, elapsed, now, sleep},
     fake::machines::{Disk, Machine, Machines},
     features::uptime,
     history::{History, Violation},

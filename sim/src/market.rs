@@ -79,7 +79,7 @@ async fn populate<'a>(
 pub async fn random_market(world: &World, settings: Settings) -> anyhow::Result<()> {
     let (actions, faults) =
         (settings.actions.unwrap_or_else(|| subset(50)), settings.faults.unwrap_or_else(|| subset(22)));
-    let features = settings.features.unwrap_or_else(|| subset(15));
+    let features = settings.features.unwrap_or_else(|| subset(12));
     history::note("seed", format!("{actions:?} {faults:?} {features:?}"));
     let (providers, mut shoppers) = populate(world, &features).await?;
     let (until, nodes) = (clock::now() + 60 * settings.minutes, world.nodes());

@@ -33,6 +33,10 @@ pub(crate) struct Account {
     pub(crate) at_fault_at: u64,
     /// The last time at which it could reach no peer.
     pub(crate) isolated_at: u64,
+    /// The last time at which it could see new blocks, or did not run.
+    pub(crate) chain_at: u64,
+    /// How often it had been started by then.
+    pub(crate) starts: u64,
     /// It rents machines for its own buyers.
     pub(crate) resells: bool,
     /// Its interruptions are announced until then.

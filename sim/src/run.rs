@@ -23,12 +23,13 @@ pub fn simulate(seed: u64, script: impl AsyncFnOnce(&World) -> anyhow::Result<()
     let print = panic::take_hook();
     panic::set_hook(Box::new(move |panic| {
         print(panic);
-        history::violate("nodes_keep_running", panic.to_string());
+        history::violate("no_panic", panic.to_string());
     }));
     // A thread draws the keys of its hash maps once, so it must begin after the seed is set.
     let seeded = || {
         dice::seed(seed);
-        if let Err(error) = run(script) {
+        // The hook has recorded a panic, such as a failed assertion.
+        if let Ok(Err(error)) = panic::catch_unwind(panic::AssertUnwindSafe(|| run(script))) {
             history::violate("script", format!("{error:#}"));
         }
         history::take()

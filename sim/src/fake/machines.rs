@@ -86,8 +86,8 @@ pub struct Machines {
     pub(crate) all: BTreeMap<(u8, B256), Machine>,
     /// Numbers disks and ssh ports.
     pub(crate) made: u16,
-    /// Hosts on which no machine boots.
-    pub(crate) broken: BTreeSet<u8>,
+    /// The numbers of hosts on which no machine boots. The first node has the number 1.
+    pub broken: BTreeSet<u8>,
 }
 
 impl Machines {

@@ -44,13 +44,22 @@ impl Checker {
 fn observe(world: &World) {
     let (mut model, machines, now) = (world.model(), world.machines(), clock::now());
     for node in world.nodes() {
-        let is_down =
-            node.api().is_none() || world.halted.get() || machines.broken.contains(&node.host.number);
+        let (is_down, account) = (node.api().is_none(), model.account(node.address));
         let host = node.host.state();
-        if host.side != 0 {
-            model.account(node.address).isolated_at = now;
+        let lacks_chain = world.halted.get() || host.rpc_down;
+        if std::mem::replace(&mut account.starts, host.starts) != host.starts || is_down || !lacks_chain {
+            account.chain_at = now;
         }
-        model.account(node.address).observe(is_down || host.side != 0 || host.rpc_down || host.disk_full);
+        if host.side != 0 {
+            account.isolated_at = now;
+        }
+        account.observe(
+            is_down
+                || lacks_chain
+                || host.side != 0
+                || host.disk_full
+                || machines.broken.contains(&node.host.number),
+        );
     }
     // By name, because a migrated or resold machine has two leases.
     let answering: BTreeSet<&str> = machines.iter().filter(|it| it.answers()).map(|it| it.name()).collect();

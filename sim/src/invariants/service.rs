@@ -13,6 +13,8 @@ use crate::{
 
 /// Seconds that working nodes may take to start or stop a machine. It includes waiting out a migration that fails.
 const REACTION: u64 = 420;
+/// Seconds for which both leases of a migration may be billed.
+const HANDOVER: u64 = 120;
 /// A lease that is closed so soon after its start was given up before it had a disk.
 const UNUSED: u64 = 20;
 
@@ -22,12 +24,28 @@ pub(super) fn check_machines(world: &World) {
         let wishes = &model.leases[id];
         if now > wishes.fine_at + REACTION
             && !model.is_sabotaged(wishes)
+// A backup also brings back an order to stop.
+&& !model.accounts[&lease.buyer].restored
             && model.at_fault_at(lease.provider) + REACTION < now
             && [lease.provider, lease.buyer].iter().all(|party| model.accounts[party].well_for() > REACTION)
         {
             violate(
                 "paid_machines_run",
                 format!("{} ({}) is billed, and has not run for {REACTION} s", short(*id), wishes.name),
+            );
+        }
+        if let Some(source) = wishes.source
+            && lease.is_active(now)
+            && ledger.leases[&source].is_active(now)
+            && !wishes.sabotaged
+            && lease.started_at.is_some_and(|start| now > start + HANDOVER)
+            && [lease.provider, lease.buyer]
+                .iter()
+                .all(|party| model.accounts[party].well_for() > HANDOVER && !model.accounts[party].restored)
+        {
+            violate(
+                "paid_machines_run",
+                format!("{} ({}) is billed after its machine has left", short(source), wishes.name),
             );
         }
     }

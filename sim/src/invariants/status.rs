@@ -6,7 +6,7 @@ use std::{
 };
 
 use futures::future::{join_all, select};
-use sublet_api::types::{Condition, Severity};
+use sublet_api::types::{BidInfo, Condition, Severity};
 
 use crate::{
     clock::{self, sleep},
@@ -42,23 +42,12 @@ pub(crate) async fn watch_statuses(world: &World) -> Infallible {
 struct Watch {
     /// Kinds and subjects at the last look.
     shown: BTreeSet<(String, String)>,
-    /// When the node last could see new blocks, or did not run.
-    chain_at: u64,
-    /// How often its host had started it then.
-    starts: u64,
     /// What it concealed at the last look. One look may fall between a warning and the incident that follows it.
     suspicion: Option<String>,
 }
 
 impl Watch {
     async fn look(&mut self, world: &World, node: &Node) {
-        let starts = node.host.state().starts;
-        if std::mem::replace(&mut self.starts, starts) != starts
-            || node.api().is_none()
-            || !(world.halted.get() || node.host.state().rpc_down)
-        {
-            self.chain_at = clock::now();
-        }
         let Ok(conditions) = node.get::<Vec<Condition>>("conditions").await else { return };
         let before = std::mem::take(&mut self.shown);
         for Condition { kind, subject, what, .. } in &conditions {
@@ -72,44 +61,61 @@ impl Watch {
                 world.model().account(node.address).told.insert(subject.clone(), clock::now());
             }
         }
+        let unknown = unknown_lease(world, node).await;
         let earlier = self.suspicion.take();
-        self.suspicion = self.concealed(world, node, &conditions);
+        self.suspicion = concealed(world, node, &conditions).or(unknown);
         if self.suspicion == earlier
             && let Some(fault) = earlier
         {
             violate("status_is_true", format!("{} does not warn that {fault}", node.host.name));
         }
     }
+}
 
-    fn concealed(&self, world: &World, node: &Node, conditions: &[Condition]) -> Option<String> {
-        let (model, now) = (world.model(), clock::now());
-        let warnings = || conditions.iter().filter(|it| it.severity > Severity::Note);
-        if now > self.chain_at + NOTICE
-            && !warnings().any(|it| it.subject.is_empty() && it.incident_at.is_none())
-        {
-            return Some("it sees no new blocks".to_owned());
-        }
-        let account = &model.accounts[&node.address];
-        let warns_of = |name: &str| {
-            !name.is_empty() && warnings().any(|it| it.subject == name || it.what.contains(name))
-        };
-        for (id, _) in
-            world.ledger().leases.iter().filter(|(_, lease)| lease.buyer == node.address && !account.resells)
-        {
-            let wishes = &model.leases[id];
-            if (now - wishes.fine_at).min(account.well_for()) > NOTICE_MACHINE
-                && !model.is_released(wishes)
-                && ![&id.to_string(), &wishes.name, deployment_of(&wishes.name)].into_iter().any(warns_of)
-            {
-                return Some(format!("{} ({}) is down", short(*id), wishes.name));
-            }
-        }
-        let mut own = model
-            .deployments
-            .iter()
-            .filter(|(_, it)| it.owner == node.address && !it.destroyed && !account.restored);
-        let (name, _) =
-            own.find(|(name, it)| (now - it.fine_at).min(account.well_for()) > NOTICE && !warns_of(name))?;
-        Some(format!("{name} does not have the machines that its plan promised"))
+fn concealed(world: &World, node: &Node, conditions: &[Condition]) -> Option<String> {
+    let (model, now) = (world.model(), clock::now());
+    let warnings = || conditions.iter().filter(|it| it.severity > Severity::Note);
+    if now > model.accounts[&node.address].chain_at + NOTICE
+        && !warnings().any(|it| it.subject.is_empty() && it.incident_at.is_none())
+    {
+        return Some("it sees no new blocks".to_owned());
     }
+    let account = &model.accounts[&node.address];
+    let warns_of =
+        |name: &str| !name.is_empty() && warnings().any(|it| it.subject == name || it.what.contains(name));
+    for (id, _) in
+        world.ledger().leases.iter().filter(|(_, lease)| lease.buyer == node.address && !account.resells)
+    {
+        let wishes = &model.leases[id];
+        if (now - wishes.fine_at).min(account.well_for()) > NOTICE_MACHINE
+            && !model.is_released(wishes)
+            && ![&id.to_string(), &wishes.name, deployment_of(&wishes.name)].into_iter().any(warns_of)
+        {
+            return Some(format!("{} ({}) is down", short(*id), wishes.name));
+        }
+    }
+    let mut own = model
+        .deployments
+        .iter()
+        .filter(|(_, it)| it.owner == node.address && !it.destroyed && !account.restored);
+    let (name, _) =
+        own.find(|(name, it)| (now - it.fine_at).min(account.well_for()) > NOTICE && !warns_of(name))?;
+    Some(format!("{name} does not have the machines that its plan promised"))
+}
+
+/// A restored node must adopt the leases that its backup lacks.
+async fn unknown_lease(world: &World, node: &Node) -> Option<String> {
+    world
+        .model()
+        .accounts
+        .get(&node.address)
+        .filter(|account| account.restored && account.well_for() > NOTICE_MACHINE)?;
+    let bids: Vec<BidInfo> = node.get("bids?phase=leased").await.ok()?;
+    let ledger = world.ledger();
+    let mut paid = ledger
+        .leases
+        .iter()
+        .filter(|(_, lease)| lease.buyer == node.address && lease.is_active(clock::now()));
+    paid.find(|(id, _)| bids.iter().all(|bid| bid.id != **id))
+        .map(|(id, _)| format!("it pays for {}, which it does not know", short(*id)))
 }

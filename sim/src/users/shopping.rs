@@ -70,7 +70,7 @@ impl<'a> Shopper<'a> {
     async fn rent(&mut self) -> anyhow::Result<B256> {
         self.rented += 1;
         let usual = json!({
-            "duration": 60 * dice::between(5..=12), "top_up_budget": (RATE * 300 * dice::between(0..=2)).to_string(),
+            "duration": 60 * dice::between(5..=20), "top_up_budget": (RATE * 300 * dice::between(0..=2)).to_string(),
             "on_failure": dice::pick(["end", "rebid"]), "allow_evacuation": dice::chance(50),
         });
         let options = self.features.iter().filter(|_| dice::chance(50)).fold(usual, super::merged);

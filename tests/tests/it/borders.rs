@@ -20,7 +20,7 @@ const FLOORS: [&[&str]; 11] = [
     &["sublet-api"],
     &["sublet-daemon"],
     &["sublet"],
-    &["sublet-tests", "sublet-moto", "sublet-fuzz"],
+    &["sublet-tests", "sublet-moto", "sublet-fuzz", "sublet-sim"],
 ];
 
 /// Steps on one floor: who uses whom.
@@ -158,7 +158,7 @@ fn only_the_lists_that_users_ask_for_read_a_whole_archive() {
 #[test]
 fn the_command_line_is_known_to_the_binary_and_the_tests_alone() {
     for (name, used) in workspace() {
-        let may = ["sublet", "sublet-tests", "sublet-fuzz"].contains(&name.as_str());
+        let may = ["sublet", "sublet-tests", "sublet-fuzz", "sublet-sim"].contains(&name.as_str());
         assert!(may || !used.iter().any(|used| used == "clap"), "{name} must not use clap");
     }
 }

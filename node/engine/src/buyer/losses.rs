@@ -10,6 +10,8 @@ use crate::{
     incidents::{MACHINE_DOWN, MACHINE_LOST, MIGRATION_FAILED},
 };
 
+const RAN_OUT: &str = "its funds ran out before this node could renew them";
+
 /// The kind of incident that the end of a lease is, and its cause; `None` for an end that its owner ordered or expected.
 fn loss(purchase: &Purchase, reason: EndReason, is_deployed: bool) -> Option<(&'static str, String)> {
     let never_arrived = purchase.manifest.migrate_from.is_some() && !purchase.reached;
@@ -23,9 +25,7 @@ fn loss(purchase: &Purchase, reason: EndReason, is_deployed: bool) -> Option<(&'
         (None, EndReason::Aborted | EndReason::ProviderClosed) => {
             (MACHINE_DOWN, format!("the provider gave up its lease ({reason})"))
         }
-        (None, EndReason::Finished) if was_to_be_renewed => {
-            (MACHINE_LOST, "its funds ran out before this node could renew them".to_owned())
-        }
+        (None, EndReason::Finished) if was_to_be_renewed => (MACHINE_LOST, RAN_OUT.to_owned()),
         _ => return None,
     };
     Some(if never_arrived {
@@ -36,6 +36,13 @@ fn loss(purchase: &Purchase, reason: EndReason, is_deployed: bool) -> Option<(&'
 }
 
 impl Buyer {
+    /// Closes a lease whose funds ran out unintentionally, so that its disk can be rented again before the hold period is over.
+    pub(crate) fn close_run_out(&self, purchase: &Purchase) -> Result<(), EngineError> {
+        let (id, what) = (purchase.id, format!("{}: {RAN_OUT}", purchase.called()));
+        self.core.raise(MACHINE_LOST, id, what, format!("sublet lease show {id}"))?;
+        self.release(id)
+    }
+
     /// Raises an incident for a lease that has ended, unless its owner ordered or expected that.
     pub(super) fn report_loss(&self, id: B256) -> Result<(), EngineError> {
         let (store, purchase) = (&self.core.store, self.purchase_of(id)?);

@@ -3,6 +3,7 @@
 
 use alloy_primitives::B256;
 use sublet_infra::Group;
+use sublet_market::LeaseState;
 use sublet_store::{ChainLease, DeployedMachine, Deployment, Purchase};
 
 use super::{
@@ -57,7 +58,15 @@ impl Deployments {
         let why = match purchase.disk_kept_until(&lease) {
             _ if !is_current(machine.revision, group) => "its group has changed",
             _ if known.iter().any(must_avoid) => "a policy keeps it away from its provider",
-            None if lease.end.is_none() && now < ended_by => return Ok(Disk::Undecided),
+            None if lease.end.is_none() && now < ended_by => {
+                if purchase.ending.is_none()
+                    && lease.view.state == LeaseState::Active
+                    && !lease.view.is_paid(now)
+                {
+                    self.buyer.close_run_out(&purchase)?;
+                }
+                return Ok(Disk::Undecided);
+            }
             Some(until) if now < until => {
                 return Ok(Disk::Kept { lease: loss.lease, bond: purchase.bid.order.min_bond });
             }

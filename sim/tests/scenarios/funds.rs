@@ -1,0 +1,63 @@
+//! Budgets, and the end of a lease's funds.
+
+use futures::future::join;
+use serde_json::json;
+use sublet_market::EndReason;
+use sublet_sim::{RATE, now, sleep};
+
+use crate::{answering, id_of, rented, scenario, status};
+
+#[test]
+fn a_disk_is_reported_and_can_be_revived_as_soon_as_the_funds_end() {
+    scenario(async |world| {
+        world.provider("ada", "").await?;
+        let (buyer, lease) = rented(world, json!({ "duration": 300 })).await?;
+        let disk = answering(world)[0].data();
+        sleep(310).await;
+        assert!(world.lease(lease).end.is_none() && answering(world).is_empty());
+        assert_eq!(status(&buyer.node).await, ["disk_kept"]);
+        let refusal = buyer.order(lease, "power", json!({ "power": "start" })).await.unwrap_err();
+        assert!(refusal.to_string().contains("sublet lease revive"), "{refusal}");
+        world.until_running(id_of(&buyer.order(lease, "revive", json!({ "duration": 300 })).await?)).await?;
+        assert_eq!((answering(world)[0].data(), answering(world)[0].name()), (disk, "web"));
+        assert_eq!(world.lease(lease).cost, i128::from(RATE) * 300);
+        assert_eq!(status(&buyer.node).await, [""; 0]);
+        Ok(())
+    });
+}
+
+#[test]
+fn of_two_simultaneous_top_ups_only_one_gets_the_rest_of_the_budget() {
+    scenario(async |world| {
+        world.provider("ada", "").await?;
+        let (buyer, web) = rented(world, json!({})).await?;
+        let db = buyer.rent("db", json!({})).await?;
+        world.until_running(db).await?;
+        let top_up = |lease| buyer.order(lease, "top-up", json!({ "seconds": 700 }));
+        for (budget, other) in [(2, db), (3, web)] {
+            buyer.set_budget(budget).await?;
+            let (first, second) = join(top_up(web), top_up(other)).await;
+            assert_ne!(first.is_ok(), second.is_ok(), "{first:?} {second:?}");
+        }
+        Ok(())
+    });
+}
+
+#[test]
+fn a_machine_stops_at_the_end_of_its_funds_without_the_chain_and_is_paid_afterwards() {
+    scenario(async |world| {
+        let provider = world.provider("ada", "").await?;
+        let (_, lease) = rented(world, json!({ "duration": 300 })).await?;
+        provider.node.host.state().rpc_down = true;
+        sleep(world.lease(lease).funded_until - now() - 2).await;
+        assert_eq!(answering(world).len(), 1);
+        sleep(6).await;
+        assert_eq!(answering(world).len(), 0);
+        provider.node.host.state().rpc_down = false;
+        world
+            .until("the end", 700, || matches!(world.lease(lease).end, Some((_, EndReason::Finished))))
+            .await?;
+        assert_eq!(world.lease(lease).income, i128::from(RATE) * 297);
+        Ok(())
+    });
+}

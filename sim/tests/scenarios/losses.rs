@@ -1,0 +1,60 @@
+//! Nodes that sleep, die or lose their newest records.
+
+use serde_json::{Value, json};
+use sublet_market::EndReason;
+use sublet_sim::{Power, sleep};
+
+use crate::{answering, id_of, rented, scenario, status};
+
+#[test]
+fn a_deployment_whose_node_slept_gets_its_disk_back_and_says_so_until_acknowledged() {
+    scenario(async |world| {
+        world.provider("ada", "").await?;
+        let buyer = world.buyer("kim", "").await?;
+        let web = json!({ "type": "sublet.nodes.Machine", "properties": { "max_price": "4 CTK/h", "lease": "5m" } });
+        buyer.apply("shop", json!({ "node_templates": { "web": web }, "policies": [] }), None).await?;
+        sleep(40).await;
+        let disk = answering(world)[0].data();
+        buyer.node.host.state().power = Power::Asleep;
+        sleep(400).await;
+        assert_eq!(answering(world).len(), 0);
+        buyer.node.host.state().power = Power::On;
+        sleep(60).await;
+        assert_eq!(answering(world).first().and_then(|machine| machine.data()), disk);
+        assert_eq!(status(&buyer.node).await, ["machine_lost"]);
+        buyer.node.post("conditions/acknowledge", json!({})).await?;
+        assert_eq!(status(&buyer.node).await, [""; 0]);
+        Ok(())
+    });
+}
+
+#[test]
+fn a_dead_host_is_rejected_and_another_provider_gets_the_rest_of_the_time() {
+    scenario(async |world| {
+        let dead = world.provider("ada", "").await?;
+        let (buyer, lease) = rented(world, json!({ "duration": 3_600, "on_failure": "rebid" })).await?;
+        let other = world.provider("ben", "").await?;
+        world.cut_power(&dead.node);
+        sleep(200).await;
+        let (old, new) = (world.lease(lease), world.lease(answering(world)[0].order.lease));
+        assert_eq!((old.end.unwrap().1, new.provider), (EndReason::Rejected, other.node.address));
+        assert!((3_300..3_480).contains(&(new.funded_until - new.started_at.unwrap())), "{new:?}");
+        assert_eq!(status(&buyer.node).await, ["disk_kept", "machine_lost"]);
+        Ok(())
+    });
+}
+
+#[test]
+fn a_restored_provider_starts_no_machine_for_a_lease_that_has_ended() {
+    scenario(async |world| {
+        let provider = world.provider("ada", "").await?;
+        let (buyer, lease) = rented(world, json!({})).await?;
+        let backup = provider.node.backup();
+        buyer.order(lease, "close", Value::Null).await?;
+        world.until_running(id_of(&buyer.order(lease, "revive", json!({ "duration": 300 })).await?)).await?;
+        provider.node.restore(backup)?;
+        sleep(30).await;
+        assert!(world.machine(lease).is_none() && answering(world).len() == 1);
+        Ok(())
+    });
+}

@@ -1,0 +1,27 @@
+//! Uptime promises with real validators.
+
+use serde_json::{Value, json};
+use sublet_sim::{RATE, sleep, uptime};
+
+use crate::{rented, scenario};
+
+#[test]
+fn a_stop_earns_no_credit_and_a_hung_machine_does() {
+    scenario(async |world| {
+        world.validators().await?;
+        let providers = [world.provider("ada", "").await?];
+        let (buyer, lease) = rented(world, uptime(&providers, "99.5/1h/1m/3of5/5000ms/1%/10").await?).await?;
+        sleep(1_150).await;
+        buyer.order(lease, "power", json!({ "power": "stop" })).await?;
+        sleep(130).await;
+        buyer.order(lease, "power", json!({ "power": "start" })).await?;
+        sleep(300).await;
+        assert_eq!(world.lease(lease).credits, 0);
+        world.sabotage(lease);
+        world.until("the credit", 200, || world.lease(lease).credits > 0).await?;
+        assert_eq!(world.lease(lease).credits, i128::from(RATE) * 60);
+        let bill: Value = buyer.node.get(&format!("bills/{}", sublet_sim::MONTH)).await?;
+        assert_eq!(bill["compensations"].as_array().unwrap().len(), 1);
+        Ok(())
+    });
+}
