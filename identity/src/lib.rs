@@ -11,6 +11,14 @@
 //! Unix seconds and come as arguments; so do lists of what was revoked.
 //!
 //! [VC-JOSE-COSE]: https://www.w3.org/TR/vc-jose-cose/
+//!
+//! ```
+//! use sublet_identity::Claim;
+//!
+//! let claim: Claim = "certification=iso27001".parse()?;
+//! assert_eq!(claim.name, "certification");
+//! # Ok::<(), Box<dyn std::error::Error>>(())
+//! ```
 
 mod claims;
 mod credential;

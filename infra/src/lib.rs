@@ -5,6 +5,21 @@
 //! Out: a checked [`Template`], its canonical text ([`Template::to_yaml`]), what changes from one to the next
 //! ([`Template::changes`]), how much money may still be promised ([`budget`]), how many machines a group should have
 //! ([`scaling`]). Nothing here reads a file, asks a clock or knows of leases.
+//!
+//! ```
+//! use sublet_infra::{Inputs, Template};
+//!
+//! let document = "
+//! tosca_definitions_version: tosca_simple_yaml_1_3
+//! imports: [ sublet_types.yaml ]
+//! topology_template:
+//!   node_templates:
+//!     web: { type: sublet.nodes.Machine, properties: { max_price: 12 CTK/h } }
+//! ";
+//! let template = Template::read(document, Some("shop"), &Inputs::default())?;
+//! assert_eq!(template.host_name("web", 1), "shop-web-1");
+//! # Ok::<(), Box<dyn std::error::Error>>(())
+//! ```
 
 #![cfg_attr(not(test), deny(clippy::arithmetic_side_effects))]
 

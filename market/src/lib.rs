@@ -8,6 +8,14 @@
 //!
 //! Amounts are base units (10^-18 of a token), rates base units per second, times Unix seconds of chain time,
 //! durations seconds.
+//!
+//! ```
+//! use sublet_market::amount::{format_amount, parse_duration, parse_rate};
+//!
+//! let cost = u128::from(parse_rate("3.6 CTK/h")?) * u128::from(parse_duration("10m")?);
+//! assert_eq!(format_amount(cost), "0.6 CTK");
+//! # Ok::<(), Box<dyn std::error::Error>>(())
+//! ```
 
 #![deny(clippy::arithmetic_side_effects)]
 #![cfg_attr(test, allow(clippy::arithmetic_side_effects, reason = "a test that overflows fails"))]

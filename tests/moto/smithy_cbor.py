@@ -18,7 +18,11 @@ def typed(value, shape):
     """A JSON value with the types of AWS's model: CBOR tells times, floats and integers apart."""
     match shape.type_name:
         case "structure":
-            return {name: typed(value[name], member) for name, member in shape.members.items() if value.get(name) is not None}
+            return {
+                name: typed(value[name], member)
+                for name, member in shape.members.items()
+                if value.get(name) is not None
+            }
         case "list":
             return [typed(item, shape.member) for item in value]
         case "timestamp":

@@ -2,6 +2,16 @@
 //!
 //! Inputs: settings of a configuration file ([`Access`]) and a service's own limits ([`Limits`]). Outputs:
 //! the SDK's configuration ([`sdk_config`]), from which each service makes its client.
+//!
+//! ```no_run
+//! use sublet_cloud_aws::{Access, alarm_value};
+//!
+//! # async fn example() -> Result<(), Box<dyn std::error::Error>> {
+//! let access = Access { region: "eu-north-1".into(), ..Access::default() };
+//! println!("{:?}", alarm_value(&access, "web-load").await?);
+//! # Ok(())
+//! # }
+//! ```
 
 mod alarm;
 mod spot;

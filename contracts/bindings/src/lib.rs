@@ -6,6 +6,14 @@
 //! [`lease_state`] and [`end_reason`] for the two enums that an ABI only knows as numbers, and
 //! [`decode_revert`], which turns the bytes of a revert into the name of the failing rule and a line for
 //! people.
+//!
+//! ```
+//! use alloy::{primitives::B256, sol_types::SolCall as _};
+//! use sublet_contracts::Market;
+//!
+//! let calldata = Market::closeCall { id: B256::ZERO }.abi_encode();
+//! assert_eq!(calldata.len(), 4 + 32);
+//! ```
 
 mod convert;
 mod enums;

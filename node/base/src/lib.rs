@@ -13,6 +13,12 @@
 //! - [`phase`]: where a trade stands on either side, as store, engines and API name it;
 //! - [`history`]: what was seen of partners, in the same words;
 //! - [`failpoint`]: places where tests end the process.
+//!
+//! ```
+//! use sublet_base::home::Home;
+//!
+//! assert!(Home::new("/var/lib/sublet").config().ends_with("node.toml"));
+//! ```
 
 pub mod certificate;
 pub mod child;

@@ -18,7 +18,7 @@ use super::{
     sender::{Journal, SendOptions, Sender, TxRequest, Unwritten},
     time::{ChainTime, HeadClock, SeenHead},
     verify::verify,
-    watcher::Tempo,
+    watcher::tempo::Tempo,
 };
 use crate::{call::report, history_cut::Reach, last_receipt::LastReceipt, transport::RpcTransport};
 

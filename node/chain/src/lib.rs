@@ -6,6 +6,16 @@
 //! intent before [`Chain::execute`] carries them out, one at a time, simulated first. What happens on the chain
 //! comes in through [`watch()`]: ordered, at least once, with reorganisations told. Deadlines are in chain time
 //! ([`ChainTime`]), which heads set and the monotonic clock carries on.
+//!
+//! ```no_run
+//! use sublet_chain::{Chain, Deployment};
+//!
+//! # async fn example(wallet: sublet_keys::WalletSigner) -> Result<(), Box<dyn std::error::Error>> {
+//! let chain = Chain::connect("http://127.0.0.1:8545", Deployment::read("deployment.json".as_ref())?, wallet).await?;
+//! println!("{} base units are free", chain.maker(chain.address()).await?.free);
+//! # Ok(())
+//! # }
+//! ```
 
 mod access;
 mod agreement;

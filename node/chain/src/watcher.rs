@@ -18,7 +18,7 @@
 mod config;
 mod control;
 mod heads;
-mod tempo;
+pub(crate) mod tempo;
 
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -44,7 +44,6 @@ use super::{
 };
 
 pub use self::config::{Finality, WatchConfig};
-pub(crate) use self::tempo::Tempo;
 
 /// Events that wait for a slow consumer; then the watcher waits too.
 const CHANNEL: usize = 64;

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use sublet_engine::deployments::Alarms;
+use sublet_engine::services::deployments::Alarms;
 
 use crate::config::Config;
 

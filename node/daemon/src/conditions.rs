@@ -5,16 +5,13 @@ use sublet_api::types::{Amount, Condition, Severity};
 use sublet_engine::{
     EngineError,
     buyer::{Shortfall, fund::ending_in},
-    deployments::{MachineState, Status},
     provider::{MARKET_V1, Provider, TRIAL_BOOT, TRIAL_BOOT_FAILED},
+    services::deployments::{MachineState, Status},
 };
 use sublet_market::{LeaseState, REMADE};
 use sublet_store::{ChainLease, Incident, Promise, Purchase, StoreError};
 
-use crate::{
-    http::{ApiState, leases::Records},
-    text::time,
-};
+use crate::{http::leases::Records, state::ApiState, text::time};
 
 /// A chain that has shown no new block for so long is down, seconds.
 const CHAIN_DOWN_AFTER: u64 = 120;
@@ -50,11 +47,11 @@ pub fn of_incident(Incident { kind, subject, at, what, remedy }: Incident) -> Co
 pub(crate) fn of_node(state: &ApiState) -> Result<Vec<Condition>, EngineError> {
     let mut all = of_records(&state.records())?;
     all.extend(of_chain(state));
-    all.extend(state.core.unfit_host().map(|what| {
+    all.extend(state.services.applications.unfit_host().map(|what| {
         let remedy = "have the document corrected, or correct this host and restart its node";
         condition(Severity::Problem, ("host_unfit", ""), what, remedy)
     }));
-    all.extend(state.core.host_notice().map(|what| {
+    all.extend(state.services.applications.host_notice().map(|what| {
         condition(
             Severity::Warning,
             ("host_notice", ""),
@@ -62,7 +59,7 @@ pub(crate) fn of_node(state: &ApiState) -> Result<Vec<Condition>, EngineError> {
             "to leave before that: sublet infra leave APPLICATION",
         )
     }));
-    all.extend(state.core.validator_trouble().map(|what| {
+    all.extend(state.services.uptime.validator_trouble().map(|what| {
         condition(
             Severity::Warning,
             ("validator_trouble", ""),
@@ -70,7 +67,7 @@ pub(crate) fn of_node(state: &ApiState) -> Result<Vec<Condition>, EngineError> {
             "see docs/trust.md, \"Being a validator\"",
         )
     }));
-    all.extend(state.core.deposit_trouble().map(|why| {
+    all.extend(state.services.uptime.deposit_trouble().map(|why| {
         let what = format!("no uptime promise is checked: {why}");
         condition(
             Severity::Warning,

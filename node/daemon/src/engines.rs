@@ -6,14 +6,17 @@ use sublet_adapter::backend::Backend;
 use sublet_base::home::Home;
 use sublet_chain::{self as chain, Chain, Cursor, WatchConfig};
 use sublet_engine::{
-    Core, Ports, anchors,
-    buyer::Buyer,
+    Core, Ports,
     counters::Counters,
-    deployments::Deployments,
     dispatch, follower,
-    orchestrator::WorkerWatch,
-    provider::Provider,
-    sla::{self, Validator},
+    services::{
+        Services,
+        applications::WorkerWatch,
+        credentials::Credentials,
+        deployments::Deployments,
+        uptime::{self, Validator},
+        usage::anchors,
+    },
     ssh_client::SshClient,
     stall,
 };
@@ -24,7 +27,7 @@ use sublet_store::Store;
 use tokio::{sync::mpsc, task::JoinSet};
 use tokio_util::sync::CancellationToken;
 
-use crate::{alarms, config::Config, error::NodeError, http::ApiState};
+use crate::{alarms, config::Config, error::NodeError, state::ApiState};
 
 /// What the engines are built from.
 pub struct Parts {
@@ -63,13 +66,7 @@ pub async fn start<F: Future<Output = Result<(P2p, mpsc::Receiver<Inbound>), P2p
     }));
     let peers = p2p_config(home, config, &chain, Arc::clone(&shared))?;
     let (p2p, inbound) = join(peers).await?;
-    let core = Core::new(
-        Ports { chain, p2p, store, ssh },
-        shared,
-        (wallet, config.wallet.maker),
-        counters,
-        config.identity.issuers(),
-    );
+    let core = Core::new(Ports { chain, p2p, store, ssh }, shared, (wallet, config.wallet.maker), counters);
     core.refresh_maker(core.account.maker()).await?;
     if !core.chain.signs_for(core.account.maker(), core.account.key()).await? {
         tracing::warn!(
@@ -79,80 +76,74 @@ pub async fn start<F: Future<Output = Result<(P2p, mpsc::Receiver<Inbound>), P2p
              then nothing is bought or sold"
         );
     }
-    let engines = Engines::new(&core, home, config, backend, stop);
-    let tasks = engines.spawn(&core, home, config, inbound, stop)?;
-    let Engines { buyer, provider, deployments } = engines;
+    let state = assemble(core, home, config, backend, stop);
+    let tasks = spawn(&state, inbound)?;
+    Ok((state, tasks))
+}
+
+fn assemble(
+    core: Arc<Core>,
+    home: &Home,
+    config: &Config,
+    backend: Option<Arc<dyn Backend>>,
+    stop: &CancellationToken,
+) -> ApiState {
+    let section = config.provider.as_ref();
+    let required = section.map(|section| section.require.clone()).unwrap_or_default();
+    let credentials = Credentials::new(
+        Arc::clone(&core),
+        config.identity.issuers(),
+        config.buyer.disclose.clone(),
+        required,
+    );
+    let selling = backend.zip(section.map(|section| config.selling(section, home)));
+    let services = Services::new(&core, home, credentials, &config.buying(), selling, stop);
+    let (buyer, provider) = (Arc::clone(&services.buyer), services.provider.clone());
+    let deployments = Deployments::new(
+        Arc::clone(&core),
+        Arc::clone(&buyer),
+        home.clone(),
+        alarms::alarms(config),
+        stop.clone(),
+    );
     let (home, config, stop) = (home.clone(), Arc::new(config.clone()), stop.clone());
-    Ok((ApiState { core, buyer, deployments, provider, home, config, stop }, tasks))
+    ApiState { core, buyer, deployments, provider, services, home, config, stop }
 }
 
-/// The two sides of a trade.
-struct Engines {
-    buyer: Arc<Buyer>,
-    provider: Option<Arc<Provider>>,
-    deployments: Arc<Deployments>,
-}
-
-impl Engines {
-    fn new(
-        core: &Arc<Core>,
-        home: &Home,
-        config: &Config,
-        adapter: Option<Arc<dyn Backend>>,
-        stop: &CancellationToken,
-    ) -> Self {
-        let buyer = Buyer::new(Arc::clone(core), home.clone(), &config.buying(), stop.clone());
-        let provider = config.provider.as_ref().zip(adapter).map(|(section, adapter)| {
-            let (core, buyer) = (Arc::clone(core), Arc::clone(&buyer));
-            Provider::new(core, buyer, &adapter, config.selling(section, home), stop.clone())
-        });
-        let (machines, numbers) = (Arc::clone(&buyer), alarms::alarms(config));
-        let deployments = Deployments::new(Arc::clone(core), machines, home.clone(), numbers, stop.clone());
-        Self { buyer, provider, deployments }
+fn spawn(state: &ApiState, inbound: mpsc::Receiver<Inbound>) -> Result<JoinSet<()>, NodeError> {
+    let ApiState { core, buyer, deployments, provider, services, home, config, stop } = state;
+    let cursor: Option<Cursor> = core.store.meta(follower::CURSOR_KEY)?;
+    let events = chain::watch(core.chain.clone(), cursor, watch_config(home, config), stop.clone());
+    let mut tasks = JoinSet::new();
+    tasks.spawn(follower::run(Arc::clone(core), events, stop.clone()));
+    tasks.spawn(dispatch::run(Arc::clone(core), Arc::clone(services), inbound, stop.clone()));
+    tasks.spawn(Arc::clone(buyer).run(stop.clone()));
+    tasks.spawn(Arc::clone(deployments).run(stop.clone()));
+    tasks.spawn(stall::watch(Arc::clone(core), stop.clone()));
+    if !config.usage.anchor_every.is_zero() {
+        tasks.spawn(anchors::run(Arc::clone(&services.anchors), config.usage.anchor_every, stop.clone()));
     }
-
-    fn spawn(
-        &self,
-        core: &Arc<Core>,
-        home: &Home,
-        config: &Config,
-        inbound: mpsc::Receiver<Inbound>,
-        stop: &CancellationToken,
-    ) -> Result<JoinSet<()>, NodeError> {
-        let cursor: Option<Cursor> = core.store.meta(follower::CURSOR_KEY)?;
-        let events = chain::watch(core.chain.clone(), cursor, watch_config(home, config), stop.clone());
-        let mut tasks = JoinSet::new();
-        tasks.spawn(follower::run(Arc::clone(core), events, stop.clone()));
-        let (buyer, provider) = (Arc::clone(&self.buyer), self.provider.clone());
-        tasks.spawn(dispatch::run(Arc::clone(core), buyer, provider, inbound, stop.clone()));
-        tasks.spawn(Arc::clone(&self.buyer).run(stop.clone()));
-        tasks.spawn(Arc::clone(&self.deployments).run(stop.clone()));
-        tasks.spawn(stall::watch(Arc::clone(core), stop.clone()));
-        if !config.usage.anchor_every.is_zero() {
-            tasks.spawn(anchors::run(Arc::clone(core), config.usage.anchor_every, stop.clone()));
+    tasks.spawn(Arc::clone(services).run_usage(stop.clone()));
+    tasks.spawn(uptime::run_claims(Arc::clone(&services.uptime), stop.clone()));
+    if let Some(section) = &config.validator {
+        let (uptime, buyer) = (Arc::clone(&services.uptime), Arc::clone(buyer));
+        if section.stay {
+            let watch = WorkerWatch::new(Arc::clone(&uptime), Arc::clone(&buyer), stop.clone());
+            tasks.spawn(watch.run(stop.clone()));
         }
-        tasks.spawn(sla::run_claims(Arc::clone(core), stop.clone()));
-        if let Some(section) = &config.validator {
-            let (core, buyer) = (Arc::clone(core), Arc::clone(&self.buyer));
-            if section.stay {
-                let watch = WorkerWatch::new(Arc::clone(&core), Arc::clone(&buyer), stop.clone());
-                tasks.spawn(watch.run(stop.clone()));
-            }
-            tasks.spawn(Validator::new(core, buyer, section.staking(), stop.clone()).run(stop.clone()));
-        }
-        if let Some(provider) = &self.provider {
-            tasks.spawn(Arc::clone(provider).run(stop.clone()));
-            if config.provider.as_ref().is_some_and(|section| section.answer_bids) {
-                tasks.spawn(Arc::clone(provider).run_quotes(stop.clone()));
-            }
-            #[cfg(feature = "aws")]
-            if let Some(instance) = config.provider.as_ref().and_then(|it| it.spot_host.as_ref()?.instance())
-            {
-                tasks.spawn(crate::spot_host::watch(instance, Arc::clone(provider), stop.clone()));
-            }
-        }
-        Ok(tasks)
+        tasks.spawn(Validator::new(uptime, buyer, section.staking(), stop.clone()).run(stop.clone()));
     }
+    if let Some(provider) = provider {
+        tasks.spawn(Arc::clone(provider).run(stop.clone()));
+        if config.provider.as_ref().is_some_and(|section| section.answer_bids) {
+            tasks.spawn(Arc::clone(provider).run_quotes(stop.clone()));
+        }
+        #[cfg(feature = "aws")]
+        if let Some(instance) = config.provider.as_ref().and_then(|it| it.spot_host.as_ref()?.instance()) {
+            tasks.spawn(crate::spot_host::watch(instance, Arc::clone(provider), stop.clone()));
+        }
+    }
+    Ok(tasks)
 }
 
 fn p2p_config(

@@ -37,6 +37,7 @@ pub mod notify;
 pub mod precautions;
 #[cfg(feature = "aws")]
 pub mod spot_host;
+mod state;
 pub mod text;
 mod tls;
 mod waiting;

@@ -8,8 +8,9 @@ use tokio_util::sync::CancellationToken;
 use crate::{
     config::Config,
     error::NodeError,
-    http::{self as api, ApiState, Doors, listener, visitors::Visitors, waiting::Memory},
+    http::{self as api, Doors, listener, visitors::Visitors, waiting::Memory},
     metrics::{self, Metrics, disk::Places},
+    state::ApiState,
 };
 
 /// Where others ask over HTTP.

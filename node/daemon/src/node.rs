@@ -6,7 +6,7 @@ use std::{sync::Arc, time::Duration};
 use sublet_adapter::{Owner, backend::Backend};
 use sublet_base::home::Home;
 use sublet_engine::{
-    orchestrator::{Orchestrator, OrchestratorSettings},
+    services::applications::{Orchestrator, OrchestratorSettings},
     ssh_client::OpenSsh,
 };
 use sublet_keys::WalletSigner;
@@ -19,12 +19,12 @@ use crate::{
     backend,
     config::{Config, OrchestratorConfig},
     engines::{self, Parts},
-    http::ApiState,
     identity, ingress, integrity,
     listeners::Listeners,
     metrics::Metrics,
     notify::{self, Channels},
     precautions,
+    state::ApiState,
     waiting::Dark,
 };
 
@@ -100,7 +100,8 @@ pub async fn run(
     let core = &state.core;
     if let Some((section, workers)) = config.orchestrator.as_ref().zip(workers) {
         let settings = orchestrating(section, &config);
-        let engine = Orchestrator::new(Arc::clone(core), workers, settings, home.clone(), inner.clone());
+        let engine =
+            Orchestrator::new(&state.services.applications, workers, settings, home.clone(), inner.clone());
         tasks.spawn(engine.run(inner.clone()));
     }
     if let Some((ingress, provider)) = ingress.zip(state.provider.clone()) {

@@ -20,15 +20,13 @@ use sublet_p2p::{
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 use tokio_util::sync::CancellationToken;
 
-use super::{
+use crate::{
     Core,
     admit::{self, NotAdmitted},
-    buyer::Buyer,
-    moves,
-    provider::Provider,
-    sla, strangers, twin,
+    move_requests, moves,
+    services::{Services, uptime::judge},
+    strangers, twin,
 };
-use crate::move_requests;
 
 /// Batches out of peers' books that may be in work at once, each of 512 orders at most: more than the network has under
 /// way.
@@ -41,25 +39,20 @@ const BATCH_WIDTH: usize = 512;
 /// Takes messages in until `stop`.
 pub async fn run(
     core: Arc<Core>,
-    buyer: Arc<Buyer>,
-    provider: Option<Arc<Provider>>,
+    services: Arc<Services>,
     inbound: mpsc::Receiver<Inbound>,
     stop: CancellationToken,
 ) {
-    tokio::join!(
-        strangers::run(Arc::clone(&core), stop.clone()),
-        take_in(core, buyer, provider, inbound, stop)
-    );
+    tokio::join!(strangers::run(Arc::clone(&core), stop.clone()), take_in(core, services, inbound, stop));
 }
 
 async fn take_in(
     core: Arc<Core>,
-    buyer: Arc<Buyer>,
-    provider: Option<Arc<Provider>>,
+    services: Arc<Services>,
     mut inbound: mpsc::Receiver<Inbound>,
     stop: CancellationToken,
 ) {
-    let lanes = Lanes::default();
+    let (lanes, Services { buyer, provider, .. }) = (Lanes::default(), &*services);
     loop {
         match stop.run_until_cancelled(inbound.recv()).await.flatten() {
             None => return,
@@ -81,14 +74,14 @@ async fn take_in(
                 }
             }
             Some(Inbound::Attestation(attestation)) => {
-                let (core, peer) = (Arc::clone(&core), key_of(&attestation.from));
-                lanes.attestations.spawn(peer, &stop, async move { sla::judge(&core, *attestation).await });
+                let (uptime, peer) = (Arc::clone(&services.uptime), key_of(&attestation.from));
+                lanes.attestations.spawn(peer, &stop, async move { judge(&uptime, *attestation).await });
             }
             Some(Inbound::Trade(trade)) => {
-                let (core, buyer, provider) = (Arc::clone(&core), Arc::clone(&buyer), provider.clone());
+                let (core, services) = (Arc::clone(&core), Arc::clone(&services));
                 let lane = lanes.of(&trade.request);
                 lane.spawn(trade.node, &stop, async move {
-                    answer(&core, &buyer, provider.as_deref(), trade).await;
+                    answer(&core, &services, trade).await;
                 });
             }
             Some(Inbound::Tunnel(tunnel)) => {
@@ -98,7 +91,7 @@ async fn take_in(
                 lanes.streams.spawn(node, &stop, async move { provider.take_stream(node, stream).await });
             }
             Some(Inbound::Migration(migration)) => {
-                let (buyer, provider) = (Arc::clone(&buyer), provider.clone());
+                let (buyer, provider) = (Arc::clone(buyer), provider.clone());
                 let InboundTunnel { node, mut stream } = *migration;
                 let (moving, going) = (lanes.moves.clone(), stop.clone());
                 // Who opens a stream and says nothing takes no place from those whose machines move.
@@ -298,7 +291,8 @@ fn verdict_of(refusal: &NotAdmitted) -> Verdict {
     }
 }
 
-async fn answer(core: &Core, buyer: &Buyer, provider: Option<&Provider>, trade: Box<InboundTrade>) {
+async fn answer(core: &Core, services: &Services, trade: Box<InboundTrade>) {
+    let Services { buyer, provider, credentials, receipts, .. } = services;
     let InboundTrade { node, request, reply } = *trade;
     let response = match (provider, request) {
         (_, TradeRequest::Quote { bid, offer, rate }) => {
@@ -307,7 +301,7 @@ async fn answer(core: &Core, buyer: &Buyer, provider: Option<&Provider>, trade: 
             taken.map_or_else(TradeResponse::Declined, |()| TradeResponse::Noted)
         }
         (_, TradeRequest::Usage(signed)) => {
-            let answered = buyer.take_usage(node, signed).await;
+            let answered = receipts.take_usage(node, signed).await;
             answered.map_or_else(TradeResponse::Declined, TradeResponse::Receipt)
         }
         (_, TradeRequest::Granted { lease, voucher, action }) => {
@@ -321,7 +315,7 @@ async fn answer(core: &Core, buyer: &Buyer, provider: Option<&Provider>, trade: 
             let offer = mandate.order.offer;
             answer_to_ask(core, provider.ask(node, bid, spec, offer, &manifest, Some(*mandate)).await)
         }
-        (Some(provider), TradeRequest::Present(jwt)) => provider
+        (Some(_), TradeRequest::Present(jwt)) => credentials
             .take_presentation(node, &jwt)
             .await
             .map_or_else(TradeResponse::Declined, |()| TradeResponse::Noted),

@@ -17,30 +17,39 @@
 //! ([`sublet_runtime::Jobs`]). Events only wake a pass early: a pass that runs on time alone comes to the same end, and so
 //! does one after a crash between any two steps.
 //!
+//! Further features are [`services`], which depend on these two and join their decisions through hooks.
+//!
 //! What is reserved of the balance is counted in one place (`reservations`); what happened is counted in [`counters`].
+//!
+//! ```no_run
+//! use sublet_engine::buyer::Buyer;
+//!
+//! # async fn example(buyer: &Buyer, lease: alloy_primitives::B256) -> Result<(), Box<dyn std::error::Error>> {
+//! let report = buyer.top_up(lease, 3_600).await?;
+//! println!("paid for another hour in {}", report.hash);
+//! # Ok(())
+//! # }
+//! ```
 
 pub mod account;
 pub mod admit;
-pub mod anchors;
 pub mod buyer;
+mod carried;
 pub mod chain_view;
 mod counted;
 pub mod counters;
-pub mod credentials;
-pub mod deployments;
 pub mod dispatch;
 mod ending;
 mod errands;
 pub mod follower;
 mod gap;
 pub mod incidents;
-pub mod issuers;
+mod key_exchange;
 mod local_ssh;
 pub mod market_view;
 mod meters;
 mod move_requests;
 mod moves;
-pub mod orchestrator;
 pub mod pace;
 pub mod partners;
 pub mod prices;
@@ -49,14 +58,13 @@ mod register;
 mod reservations;
 #[cfg(test)]
 pub(crate) mod samples;
-pub mod sla;
+pub mod services;
 pub mod ssh_client;
 pub mod stall;
 pub mod strangers;
 pub mod streams;
 pub mod transfer;
 mod twin;
-pub mod usage;
 mod vouchers;
 
 use std::{sync::Arc, time::Duration};
@@ -183,18 +191,8 @@ pub struct Core {
     pub prices: Prices,
     /// Who is asked about because peers named them.
     pub strangers: Strangers,
-    /// The keys of issuers that are named by a web address.
-    pub issuers: issuers::Issuers,
     /// Who may reserve of the balance now.
     pub(crate) turns: Turns,
-    /// What validators find, and who they are.
-    pub(crate) sla: sla::ServiceLevels,
-    /// What is known of the workers of an application that this node is a host of.
-    pub(crate) workers: orchestrator::Workers,
-    /// One anchor of usage records at a time.
-    pub(crate) anchoring: tokio::sync::Mutex<()>,
-    /// One place in the status list is given or revoked at a time.
-    pub(crate) issuing: tokio::sync::Mutex<()>,
 }
 
 /// One bell for each loop of the engines.
@@ -206,8 +204,6 @@ pub struct Wake {
     pub buyer: Notify,
     /// That of the provider's answers to bids: it does not ring with the others.
     pub quotes: Notify,
-    /// That of claims for service levels: a machine was found down.
-    pub claims: Notify,
 }
 
 impl Wake {
@@ -225,7 +221,6 @@ impl Core {
         shared: Arc<SharedBook>,
         (wallet, maker): (WalletSigner, Option<Address>),
         counters: Arc<Counters>,
-        issuers: issuers::Issuers,
     ) -> Arc<Self> {
         let maker = maker.unwrap_or(chain.address());
         let node = p2p.node();
@@ -247,12 +242,7 @@ impl Core {
             market: MarketView::new(shared),
             prices,
             strangers: Strangers::default(),
-            issuers,
             turns: Turns::default(),
-            sla: sla::ServiceLevels::default(),
-            workers: orchestrator::Workers::default(),
-            anchoring: tokio::sync::Mutex::new(()),
-            issuing: tokio::sync::Mutex::new(()),
         })
     }
 

@@ -1,17 +1,15 @@
 //! Routes other nodes' migration requests to the buyer or provider engine.
 
 use alloy_primitives::B256;
-use serde::Serialize;
 use sublet_market::{
     MoveAnswer, MoveRequest,
     inquiry::{Inquiry, Reply},
 };
 use sublet_p2p::TunnelStream;
-use tokio::{io::AsyncWriteExt as _, time::timeout};
 
 use crate::{
     buyer::{Buyer, Evacuation},
-    moves::{ANSWER_LIMIT, Request, write_message},
+    moves::{Request, answer_with},
     provider::Provider,
 };
 
@@ -57,13 +55,4 @@ async fn take_inquiry(
             answer_with(&mut stream, &Reply::Refused("this node runs no machines".to_owned())).await
         }
     }
-}
-
-/// Says an answer behind which nothing follows. Who does not hear it asks again.
-pub(crate) async fn answer_with(stream: &mut TunnelStream, answer: &(impl Serialize + Sync)) {
-    let said = async {
-        write_message(stream, answer).await?;
-        stream.shutdown().await
-    };
-    let _ = timeout(ANSWER_LIMIT, said).await;
 }

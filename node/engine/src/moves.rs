@@ -123,6 +123,15 @@ async fn exchange<A: DeserializeOwned>(
     Ok((answer.map_err(|error| lost(&error))?, stream))
 }
 
+/// Says an answer behind which nothing follows. Who does not hear it asks again.
+pub(crate) async fn answer_with(stream: &mut TunnelStream, answer: &(impl Serialize + Sync)) {
+    let said = async {
+        write_message(stream, answer).await?;
+        stream.shutdown().await
+    };
+    let _ = timeout(ANSWER_LIMIT, said).await;
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

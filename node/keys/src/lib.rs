@@ -8,6 +8,14 @@
 //!
 //! A home has one of the two files, or its configuration names a key in KMS. [`Stored`] says which,
 //! [`Stored::open`] makes a [`WalletSigner`] of it, and [`NewWallet`] makes the file of a new home.
+//!
+//! ```no_run
+//! use sublet_keys::{WalletSigner, read_wallet_key};
+//!
+//! let wallet = WalletSigner::from(read_wallet_key("wallet.key".as_ref())?);
+//! println!("signing as {}", wallet.address());
+//! # Ok::<(), Box<dyn std::error::Error>>(())
+//! ```
 
 mod config;
 mod error;

@@ -18,6 +18,18 @@
 //! An order names who signed it: its maker, or an operator. Another's signature is a forgery by the message
 //! alone; whether the maker approves the operator depends on the chain, so that the engine judges it and no
 //! forwarder is blamed.
+//!
+//! ```no_run
+//! use libp2p::identity::Keypair;
+//! use sublet_p2p::{P2pConfig, spawn};
+//! use tokio_util::sync::CancellationToken;
+//!
+//! # async fn example(domain: sublet_market::Domain) -> Result<(), Box<dyn std::error::Error>> {
+//! let (p2p, mut inbound) = spawn(P2pConfig::new(Keypair::generate_ed25519(), domain), CancellationToken::new()).await?;
+//! println!("{} received {:?}", p2p.peer_id(), inbound.recv().await);
+//! # Ok(())
+//! # }
+//! ```
 
 mod address;
 mod attestations;

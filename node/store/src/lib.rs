@@ -3,6 +3,15 @@
 //! Every write is one durable transaction: when `put` has returned, the record survives a power cut. Values are
 //! JSON, so that a field can be added without a rewrite. The file has a version: an older file is brought to this
 //! binary's version when it is opened (the module `migrate`), a newer one is refused.
+//!
+//! ```
+//! use sublet_store::{Purchase, Store};
+//!
+//! let folder = tempfile::tempdir()?;
+//! let store = Store::open(&folder.path().join("sublet.redb"))?;
+//! assert!(store.all::<Purchase>()?.is_empty());
+//! # Ok::<(), Box<dyn std::error::Error>>(())
+//! ```
 
 mod attested;
 mod audit;
@@ -372,7 +381,7 @@ fn decode<V: DeserializeOwned>(table: &'static str, bytes: &[u8]) -> Result<V, S
 mod tests {
     use super::*;
 
-    #[derive(Debug, PartialEq, serde::Serialize, serde::Deserialize)]
+    #[derive(Debug, Clone, PartialEq, serde::Serialize, serde::Deserialize)]
     pub(crate) struct Note {
         id: u8,
         text: String,

@@ -14,6 +14,18 @@
 //! instance is not seen yet, and other processes. For that a repetition must ask for exactly the same, so the
 //! host key is not random: it is derived from the lease and a secret in `state_dir`
 //! ([`AwsConfig::state_dir`]).
+//!
+//! ```no_run
+//! use sublet_adapter::{Owner, backend::Backend as _};
+//! use sublet_adapter_aws::{Aws, AwsConfig};
+//!
+//! # async fn example(config: AwsConfig, owner: Owner) -> Result<(), Box<dyn std::error::Error>> {
+//! let backend = Aws::new(config, owner)?;
+//! backend.check().await?;
+//! println!("{} machines", backend.list().await?.len());
+//! # Ok(())
+//! # }
+//! ```
 
 mod adapter;
 mod address;

@@ -6,12 +6,19 @@ mod build;
 mod import;
 mod untrusted;
 
-use std::collections::BTreeMap;
-use std::fs::{self, File};
-use std::io::{self, Read};
-use std::path::{Path, PathBuf};
+use std::{
+    collections::BTreeMap,
+    fs::{self, File},
+    io,
+    path::{Path, PathBuf},
+};
 
-use ring::digest::{Context, SHA256};
+use sublet_market::manifest::check_image;
+
+use crate::{
+    image::{self, DESCRIPTION, Image},
+    image_digest::{digest, sha256},
+};
 
 pub(crate) use self::import::DRAFT;
 pub(crate) use self::untrusted::inspect;
@@ -20,8 +27,6 @@ pub use self::{
     import::{Import, import},
     untrusted::MOST_DISK_GIB,
 };
-use crate::image::{self, DESCRIPTION, Image};
-use sublet_market::manifest::check_image;
 
 /// What is wrong with an image, or with what is to become one.
 #[derive(Debug, thiserror::Error)]
@@ -166,24 +171,6 @@ fn sums(dir: &Path, files: &[&str]) -> Result<BTreeMap<String, String>, ImageErr
         Ok(((*file).to_owned(), sum))
     };
     files.iter().map(sum).collect()
-}
-
-/// The digest of an image: that of its files' sums, as `sha256sum FILE… | sha256sum` has it, with `sha256:` before it.
-pub(crate) fn digest(sums: &BTreeMap<String, String>) -> String {
-    let lines: String = sums.iter().map(|(file, sum)| format!("{sum}  {file}\n")).collect();
-    format!("sha256:{}", hex::encode(ring::digest::digest(&SHA256, lines.as_bytes())))
-}
-
-/// In hexadecimal.
-pub(crate) fn sha256(mut from: impl Read) -> io::Result<String> {
-    let mut context = Context::new(&SHA256);
-    let mut buffer = vec![0; 1 << 20];
-    loop {
-        match from.read(&mut buffer)? {
-            0 => return Ok(hex::encode(context.finish())),
-            read => context.update(&buffer[..read]),
-        }
-    }
 }
 
 #[cfg(test)]

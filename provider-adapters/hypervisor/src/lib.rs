@@ -15,6 +15,18 @@
 //! uplink.rs), held to what was sold (limits.rs). What it uses is counted outside (meter.rs). Connections to its ports are
 //! made inside of that namespace (reach.rs). Where a host allows no namespaces, machines have no network, and QEMU's seccomp
 //! filter is what keeps them.
+//!
+//! ```no_run
+//! use sublet_adapter::{Owner, backend::Backend as _};
+//! use sublet_adapter_hypervisor::{Hypervisor, HypervisorConfig};
+//!
+//! # async fn example(config: HypervisorConfig, owner: Owner) -> Result<(), Box<dyn std::error::Error>> {
+//! let backend = Hypervisor::new(config, owner)?;
+//! backend.check().await?;
+//! println!("{} machines", backend.list().await?.len());
+//! # Ok(())
+//! # }
+//! ```
 
 mod accel;
 mod adapter;
@@ -38,6 +50,7 @@ mod gpu;
 mod greeting;
 mod host;
 mod image;
+mod image_digest;
 pub mod images;
 mod keeper;
 mod launch;

@@ -28,7 +28,7 @@ use crate::{
     control,
     folder::{self, DISK, HOST_KEY},
     image::Image,
-    images,
+    image_digest,
     shared::Shared,
     space,
     state::{ReadyBy, Record, StateDir, Wanted, remove_file, write_private},
@@ -83,7 +83,7 @@ fn first_lines(dir: &Path, record: &Record) -> io::Result<Vec<u8>> {
 }
 
 fn sha256(from: impl io::Read) -> io::Result<B256> {
-    images::sha256(from)?.parse().map_err(io::Error::other)
+    image_digest::sha256(from)?.parse().map_err(io::Error::other)
 }
 
 #[async_trait]

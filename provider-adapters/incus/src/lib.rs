@@ -12,6 +12,18 @@
 //! An instance is named after its lease, so that the server itself sees to it that a lease has one. Which member of a
 //! cluster runs it is the cluster's to decide, and its operator's (relocate.rs). Machines are virtual machines or
 //! unprivileged system containers, as the images are; offers tell which (`isolation=vm|container`).
+//!
+//! ```no_run
+//! use sublet_adapter::{Owner, backend::Backend as _};
+//! use sublet_adapter_incus::{Incus, IncusConfig};
+//!
+//! # async fn example(config: IncusConfig, owner: Owner) -> Result<(), Box<dyn std::error::Error>> {
+//! let backend = Incus::new(config, owner)?;
+//! backend.check().await?;
+//! println!("{} machines", backend.list().await?.len());
+//! # Ok(())
+//! # }
+//! ```
 
 mod adapter;
 mod address;

@@ -10,6 +10,16 @@
 //! is never sent.
 //!
 //! A crate of its own, so that nothing but the node's binary waits for the SDK.
+//!
+//! ```no_run
+//! use sublet_signer_kms::{KmsAccess, KmsKey};
+//!
+//! # async fn example(access: KmsAccess) -> Result<(), Box<dyn std::error::Error>> {
+//! let key = KmsKey::open("alias/sublet", &access).await?;
+//! println!("signing as {}", key.address());
+//! # Ok(())
+//! # }
+//! ```
 
 mod client;
 mod error;

@@ -75,7 +75,7 @@ impl FakeBackend {
             return Ok(());
         }
         let used = self.own(false, |machine| instance(machine).total);
-        check_room(&self.capacity, used.into_iter(), order, &order.total().unwrap_or_default(), "wait")?;
+        check_room(&self.capacity, used, order, &order.total().unwrap_or_default(), "wait")?;
         let kept = self.own(true, |machine| machine.order.lease);
         let from = kept.contains(&order.lease).then_some(order.lease).or(order.manifest.disk_of);
         if from.is_some_and(|lease| !kept.contains(&lease)) {

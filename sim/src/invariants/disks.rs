@@ -3,7 +3,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use alloy::primitives::B256;
-use sublet_market::EndReason;
 
 use crate::{
     clock,
@@ -93,7 +92,9 @@ fn is_broken(world: &World, id: B256) -> bool {
 fn check_successor(world: &World, old: &Machine, new: &Machine) {
     let (lease, model) = (world.lease(old.order.lease), world.model());
     let wishes = &model.leases[&old.order.lease];
-    if matches!(lease.end, Some((_, EndReason::Finished)))
+    let ended_at = lease.end.map_or(clock::now(), |(at, _)| at);
+    if lease.started_at.is_some()
+        && ended_at >= lease.funded_until
         && old.host.number == new.host.number
         && !old.fenced
         && !wishes.sabotaged

@@ -1,16 +1,16 @@
 //! What must hold in every history.
 
-use std::collections::BTreeSet;
-
-use alloy::primitives::B256;
-
-use crate::{clock, model::deployment_of, world::World};
-
 mod disks;
 mod end;
 mod money;
 mod service;
 mod status;
+
+use std::collections::BTreeSet;
+
+use alloy::primitives::B256;
+
+use crate::{clock, model::deployment_of, world::World};
 
 pub(crate) use self::{end::check_end, status::watch_statuses};
 

@@ -57,7 +57,8 @@ impl Watch {
                 history::count(format!("condition.{kind}"));
             }
             self.shown.insert(key);
-            if !subject.is_empty() {
+            // That a lease ends soon says nothing about its disk.
+            if !subject.is_empty() && kind != "lease_ends_soon" {
                 world.model().account(node.address).told.insert(subject.clone(), clock::now());
             }
         }

@@ -1,15 +1,15 @@
 //! Simulated users. They act only through their node's API, and record in the model what they have ordered.
 
+pub(crate) mod buyer;
+pub(crate) mod deployments;
+pub(crate) mod provider;
+pub(crate) mod shopping;
+
 use std::fmt::Display;
 
 use serde_json::Value;
 
 use crate::{history, node::Node};
-
-pub(crate) mod buyer;
-pub(crate) mod deployments;
-pub(crate) mod provider;
-pub(crate) mod shopping;
 
 /// Runs a request, and records it with its outcome.
 async fn act(

@@ -150,6 +150,23 @@ fn the_command_line_uses_the_typed_client_outside_its_offline_module() {
 }
 
 #[test]
+fn the_core_names_no_service_and_touches_none_of_their_tables() {
+    let names = [
+        "services::",
+        "DeployedMachine",
+        "<Deployment>",
+        "HeldCredential",
+        "Attested",
+        "UsageLog",
+        "UsageAnchor",
+    ];
+    let mut found = files_with("engine", &names);
+    found.retain(|file| !file.starts_with("services/"));
+    // It routes peers' requests to all of them.
+    assert_eq!(found, ["dispatch.rs"], "add a hook instead");
+}
+
+#[test]
 fn only_the_lists_that_users_ask_for_read_a_whole_archive() {
     let found = ["engine", "daemon"].map(|name| files_with(name, &["all_and_past"]));
     assert_eq!(found.concat(), ["http/bids.rs", "http/leases.rs"], "give the store an index instead");

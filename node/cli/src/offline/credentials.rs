@@ -2,7 +2,7 @@
 
 use sublet_chain::Chain;
 use sublet_daemon::config::{Config, IdentityConfig};
-use sublet_engine::credentials::check_status;
+use sublet_engine::services::credentials::check_status;
 use sublet_identity::{Credential, Did, Refusal, WebKeys, web_issuers};
 
 use crate::{context::Context, errors::Refused};

@@ -8,7 +8,7 @@ use sublet_daemon::{
     conditions,
     http::leases::{Records, info, no_such_lease},
 };
-use sublet_engine::{anchors, usage};
+use sublet_engine::services::usage::{self, anchors};
 use sublet_market::{
     MarketEvent,
     usage::{UsageChain, UsageProof},

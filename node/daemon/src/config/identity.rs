@@ -3,7 +3,7 @@
 use async_trait::async_trait;
 use serde::{Deserialize, Serialize};
 use sublet_adapter_hypervisor::{Subnet, fetch_document};
-use sublet_engine::issuers::{Documents, Issuers};
+use sublet_engine::services::credentials::{Documents, Issuers};
 use sublet_identity::MAX_DOCUMENT_BYTES;
 
 /// Where the documents of `did:web` issuers may be fetched from.

@@ -21,7 +21,6 @@ impl Config {
             claim_at_least: section.claim_at_least,
             backoff: section.backoff,
             min_buyer_points: section.min_buyer_points,
-            require: section.require.clone(),
             unknown_buyers_percent: section.unknown_buyers_percent,
             settle_for_unknown: section.settle_for_unknown,
             trials: section.trials,
@@ -43,7 +42,6 @@ impl Config {
             give_up_after: self.buyer.give_up_after,
             collect_for: self.buyer.collect_for,
             private_machines: self.buyer.private_machines,
-            disclose: self.buyer.disclose.clone(),
         }
     }
 }

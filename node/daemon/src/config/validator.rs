@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Deserializer, Serialize, de::Error as _};
 use sublet_chain::Version;
-use sublet_engine::sla::Staking;
+use sublet_engine::services::uptime::Staking;
 
 /// `[validator]`
 #[derive(Debug, Clone, Serialize, Deserialize)]

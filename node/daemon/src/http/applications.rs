@@ -11,8 +11,8 @@ use sublet_api::{
 };
 use sublet_chain::{Application, Proposal};
 
-use super::{ApiError, ApiState, wallet::transactions};
-use crate::applications;
+use super::{ApiError, wallet::transactions};
+use crate::{applications, state::ApiState};
 
 pub(super) async fn list(State(state): State<ApiState>) -> Result<Json<Vec<ApplicationInfo>>, ApiError> {
     let chain = &state.core.chain;

@@ -7,18 +7,20 @@ use axum::{
     http::Uri,
     response::Response,
 };
+use sublet_api::{
+    extras::{FullBid, FullBidCheck},
+    types::{
+        Amount, BidCheck, BidInfo, BidRequest, BidsWanted, CancelledBid, DeclineInfo, Explained, FailedRule,
+    },
+};
 use sublet_base::phase::BuyerPhase;
 use sublet_engine::buyer::{BidCosts, NewBid};
 use sublet_infra::user_data;
 use sublet_market::Explanation;
 use sublet_store::{Decline, Purchase};
 
-use sublet_api::extras::{FullBid, FullBidCheck};
-use sublet_api::types::{
-    Amount, BidCheck, BidInfo, BidRequest, BidsWanted, CancelledBid, DeclineInfo, Explained, FailedRule,
-};
-
-use super::{ApiError, ApiState, legacy::BidBody, parts::part};
+use super::{ApiError, legacy::BidBody, parts::part};
+use crate::state::ApiState;
 
 pub(super) async fn list(
     State(state): State<ApiState>,

@@ -12,8 +12,11 @@ use sublet_api::{
 };
 use sublet_market::budget::Budget;
 
-use super::{ApiError, ApiState};
-use crate::bill::{self, Currency, Month};
+use super::ApiError;
+use crate::{
+    bill::{self, Currency, Month},
+    state::ApiState,
+};
 
 pub(super) async fn show(
     State(state): State<ApiState>,

@@ -1,11 +1,10 @@
 //! The book as a whole: what two nodes compare to see whether they know the same orders, and what became of them.
 
 use axum::{Json, extract::State};
-
 use sublet_api::types::{Amount, BookDigest, PriceInfo};
 use sublet_engine::prices::Price;
 
-use super::ApiState;
+use crate::state::ApiState;
 
 pub(super) async fn digest(State(state): State<ApiState>) -> Json<BookDigest> {
     let book = state.core.market.book();

@@ -3,8 +3,8 @@
 use axum::{Json, extract::State};
 use sublet_api::types::{Acknowledge, Condition};
 
-use super::{ApiError, ApiState};
-use crate::conditions;
+use super::ApiError;
+use crate::{conditions, state::ApiState};
 
 pub(super) async fn list(State(state): State<ApiState>) -> Result<Json<Vec<Condition>>, ApiError> {
     Ok(Json(conditions::of_node(&state)?))

@@ -12,11 +12,12 @@ use sublet_api::{
         Revoked,
     },
 };
-use sublet_engine::{EngineError, credentials::NewCredential};
+use sublet_engine::{EngineError, services::credentials::NewCredential};
 use sublet_identity::{Credential, Did, Reference, WebKeys, issuer_name};
 use sublet_store::HeldCredential;
 
-use super::{ApiError, ApiState, routes::Routes};
+use super::{ApiError, routes::Routes};
+use crate::state::ApiState;
 
 pub(super) fn routes() -> Routes<ApiState> {
     Routes::new()
@@ -31,10 +32,10 @@ pub(super) fn routes() -> Routes<ApiState> {
 
 async fn identity(State(state): State<ApiState>) -> Result<Json<Identity>, ApiError> {
     let core = &state.core;
-    let (account, node) = (core.did_of(core.account.maker()), Did::Node(core.node));
+    let (account, node) = (state.services.credentials.did_of(core.account.maker()), Did::Node(core.node));
     let named = |did: Did, also| NamedParty { did: did.to_string(), document: did.document(&[also]) };
     let key = state.home.node_identity().map_err(|error| ApiError::internal(&error))?;
-    let vouchers = core.vouch_both_ways(&key).await?.to_vec();
+    let vouchers = state.services.credentials.vouch_both_ways(&key).await?.to_vec();
     Ok(Json(Identity { account: named(account, node), node: named(node, account), vouchers }))
 }
 
@@ -49,23 +50,30 @@ async fn issue(
     State(state): State<ApiState>,
     Json(body): Json<IssueCredential>,
 ) -> Result<Json<CredentialInfo>, ApiError> {
-    let by_address = || body.subject.parse::<Address>().ok().map(|address| state.core.did_of(address));
+    let by_address =
+        || body.subject.parse::<Address>().ok().map(|address| state.services.credentials.did_of(address));
     let subject = body.subject.parse::<Did>();
     let subject = subject.or_else(|error| by_address().ok_or(error));
     let subject = subject.map_err(|error| ApiError::invalid(&error.to_string()))?;
     let IssueCredential { kind, claims, valid_for, private, .. } = body;
-    shown(state.core.issue_credential(NewCredential { subject, kind, claims, valid_for, private }).await?)
+    shown(
+        state
+            .services
+            .credentials
+            .issue_credential(NewCredential { subject, kind, claims, valid_for, private })
+            .await?,
+    )
 }
 
 async fn add(
     State(state): State<ApiState>,
     Json(body): Json<AddCredential>,
 ) -> Result<Json<CredentialInfo>, ApiError> {
-    shown(state.core.add_credential(body.jwt).await?)
+    shown(state.services.credentials.add_credential(body.jwt).await?)
 }
 
 async fn show(State(state): State<ApiState>, Path(id): Path<B256>) -> Result<Json<CredentialInfo>, ApiError> {
-    shown(state.core.credential(id)?)
+    shown(state.services.credentials.credential(id)?)
 }
 
 async fn present(
@@ -74,12 +82,12 @@ async fn present(
     Json(body): Json<PresentCredential>,
 ) -> Result<Json<Presented>, ApiError> {
     let PresentCredential { audience, nonce, disclose } = body;
-    let jwt = state.core.present_credential(id, &audience, &nonce, &disclose).await?;
+    let jwt = state.services.credentials.present_credential(id, &audience, &nonce, &disclose).await?;
     Ok(Json(Presented { jwt }))
 }
 
 async fn revoke(State(state): State<ApiState>, Path(id): Path<B256>) -> Result<Json<Revoked>, ApiError> {
-    Ok(Json(Revoked { id, tx: state.core.revoke_credential(id).await? }))
+    Ok(Json(Revoked { id, tx: state.services.credentials.revoke_credential(id).await? }))
 }
 
 fn shown(held: HeldCredential) -> Result<Json<CredentialInfo>, ApiError> {

@@ -14,12 +14,12 @@ use sublet_api::{
     extras::{FullDeployment, FullPlan, LostDisk},
     types::{Amount, Scope},
 };
-use sublet_engine::deployments::{MachineState, Plan, Planned, ShownMachine, Status};
+use sublet_engine::services::deployments::{MachineState, Plan, Planned, ShownMachine, Status};
 use sublet_infra::{Change, ReadOptions, Reading, Template};
 use sublet_store::Note;
 
-use super::{ApiError, ApiState, access::Caller};
-use crate::text::describe;
+use super::{ApiError, access::Caller};
+use crate::{state::ApiState, text::describe};
 
 pub(super) async fn list(
     State(state): State<ApiState>,

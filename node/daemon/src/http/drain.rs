@@ -6,7 +6,8 @@ use sublet_api::{
     types::{Drain, RemainingMachine},
 };
 
-use super::{ApiError, ApiState};
+use super::ApiError;
+use crate::state::ApiState;
 
 pub(super) async fn show(State(state): State<ApiState>) -> Result<Json<FullDrain>, ApiError> {
     let provider = state.require_provider()?;

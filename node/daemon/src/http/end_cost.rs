@@ -14,7 +14,8 @@ use sublet_market::{
 };
 use sublet_store::Ending;
 
-use super::{ApiError, ApiState};
+use super::ApiError;
+use crate::state::ApiState;
 
 pub(super) async fn close(state: State<ApiState>, id: Path<B256>) -> Result<Json<EndCost>, ApiError> {
     look(&state, *id, Ending::Close).await

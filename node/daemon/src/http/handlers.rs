@@ -4,10 +4,11 @@ use axum::{Json, extract::DefaultBodyLimit};
 use sublet_api::endpoints as api;
 
 use super::{
-    ApiError, ApiState, MAX_BODY_BYTES, MAX_DOCUMENT_BODY_BYTES, applications, bids, bills, book, conditions,
+    ApiError, MAX_BODY_BYTES, MAX_DOCUMENT_BODY_BYTES, applications, bids, bills, book, conditions,
     credentials, deployments, drain, end_cost, grants, health, leases, machine, nets, offers, openapi,
     operations, peers, ports, reach, routes::Routes, status, store, terminal, tunnel, usage, wallet,
 };
+use crate::state::ApiState;
 
 pub(super) fn all() -> Routes<ApiState> {
     credentials::routes()

@@ -7,8 +7,11 @@ use futures::future::join_all;
 use sublet_base::wall;
 use sublet_chain::{Deployment, look_at_endpoint};
 
-use super::{ApiError, ApiState, reach, status, wallet};
-use crate::doctor::{self, Finding, host};
+use super::{ApiError, reach, status, wallet};
+use crate::{
+    doctor::{self, Finding, host},
+    state::ApiState,
+};
 
 /// An endpoint that takes longer is no use for a trade.
 const ANSWER_WITHIN: Duration = Duration::from_secs(10);

@@ -7,21 +7,21 @@ use axum::{
     http::Uri,
     response::Response,
 };
+use sublet_api::types::{
+    Amount, AttestedUptime, BidInfo, Console, EndedLease, Isolation, LeaseEnded, LeaseInfo, LeaseUptime,
+    LeasesWanted, Revive, Role, SlotInfo, TopUp, Transaction,
+};
 use sublet_engine::{
     buyer::{Buyer, Ended, fund::ending_in},
-    sla::FoundSlot,
+    services::uptime::FoundSlot,
 };
 use sublet_market::{
     LeaseState, LoggedEvent, MarketEvent, Power, REMADE, Usage, given, shard::regions_of, sla::Uptime,
 };
 use sublet_store::{ChainLease, Ending, Promise, Purchase, Store, StoreError};
 
-use sublet_api::types::{
-    Amount, AttestedUptime, BidInfo, Console, EndedLease, Isolation, LeaseEnded, LeaseInfo, LeaseUptime,
-    LeasesWanted, Revive, Role, SlotInfo, TopUp, Transaction,
-};
-
-use super::{ApiError, ApiState, parts::part, wallet::transaction};
+use super::{ApiError, parts::part, wallet::transaction};
+use crate::state::ApiState;
 
 /// What a node remembers of its leases.
 pub struct Records<'a> {
@@ -151,7 +151,7 @@ pub(super) async fn uptime(
     State(state): State<ApiState>,
     Path(id): Path<B256>,
 ) -> Result<Json<LeaseUptime>, ApiError> {
-    let Some(found) = state.core.machine_uptime(id).await? else {
+    let Some(found) = state.services.uptime.machine_uptime(id).await? else {
         let uptime = AttestedUptime::default();
         return Ok(Json(LeaseUptime { terms: None, counts_from: 0, uptime, credited: 0, slots: Vec::new() }));
     };

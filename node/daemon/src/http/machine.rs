@@ -5,12 +5,15 @@ use axum::{
     Json,
     extract::{Path, Query, State},
 };
-use sublet_api::extras::MigrateOptions;
-use sublet_api::types::{BidInfo, LeaseInfo, Migrate, NewSnapshot, PowerOrder};
+use sublet_api::{
+    extras::MigrateOptions,
+    types::{BidInfo, LeaseInfo, Migrate, NewSnapshot, PowerOrder},
+};
 use sublet_engine::buyer::Destination;
 use sublet_market::{Snapshot, SnapshotAction};
 
-use super::{ApiError, ApiState, bids, leases};
+use super::{ApiError, bids, leases};
+use crate::state::ApiState;
 
 /// Answers when the machine is as it is wanted.
 pub(super) async fn power(

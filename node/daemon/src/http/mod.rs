@@ -54,13 +54,15 @@ use axum::{
 };
 use sublet_api::types::{BookSize, ErrorBody, Problem, Status};
 use sublet_base::home::{Home, HomeError, write_atomic};
-use sublet_engine::{Core, EngineError, buyer::Buyer, deployments::Deployments, provider::Provider};
+use sublet_engine::EngineError;
 use sublet_infra::MAX_DOCUMENT_BYTES;
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 
 use self::{access::Access, doors::OverTls, events::Feed, routes::Routes, visitors::Visitors};
-use crate::{config::Config, doctor, tls::TlsError};
+use crate::{doctor, tls::TlsError};
+
+pub use crate::state::ApiState;
 
 pub(crate) use self::access::shows;
 pub use self::doors::Doors;
@@ -73,25 +75,6 @@ const MAX_DOCUMENT_BODY_BYTES: usize = 4 * MAX_DOCUMENT_BYTES;
 
 /// The content type of errors.
 const PROBLEM: &str = "application/problem+json";
-
-/// What the handlers need.
-#[derive(Clone)]
-pub struct ApiState {
-    /// The shared parts of the node.
-    pub core: Arc<Core>,
-    /// The buyer engine.
-    pub buyer: Arc<Buyer>,
-    /// What keeps deployments.
-    pub deployments: Arc<Deployments>,
-    /// The provider engine, on nodes that sell.
-    pub provider: Option<Arc<Provider>>,
-    /// Where the node's files are.
-    pub home: Home,
-    /// The configuration that the node was started with.
-    pub config: Arc<Config>,
-    /// Stops the node as a signal does.
-    pub stop: CancellationToken,
-}
 
 /// What can keep the API from starting.
 #[derive(Debug, thiserror::Error)]
@@ -228,19 +211,6 @@ async fn status(State(state): State<ApiState>) -> Result<Json<Status>, ApiError>
     }))
 }
 
-impl ApiState {
-    fn require_provider(&self) -> Result<&Arc<Provider>, ApiError> {
-        self.provider.as_ref().ok_or_else(|| {
-            ApiError::new(
-                StatusCode::CONFLICT,
-                "invalid",
-                "this node is not a provider: add a [provider] section to node.toml (see docs/provider.md) and \
-                 restart it",
-            )
-        })
-    }
-}
-
 /// An error on its way to the client.
 pub struct ApiError {
     status: StatusCode,
@@ -248,7 +218,7 @@ pub struct ApiError {
 }
 
 impl ApiError {
-    fn new(status: StatusCode, code: &str, error: &str) -> Self {
+    pub(crate) fn new(status: StatusCode, code: &str, error: &str) -> Self {
         Self { status, body: ErrorBody { error: error.to_owned(), code: code.to_owned() } }
     }
 

@@ -8,7 +8,8 @@ use sublet_api::nets::{CreateNet, DeletedNet, NetInfo, NetMachine};
 use sublet_engine::buyer::Member;
 use sublet_store::Net;
 
-use super::{ApiError, ApiState};
+use super::ApiError;
+use crate::state::ApiState;
 
 pub(super) async fn list(State(state): State<ApiState>) -> Result<Json<Vec<NetInfo>>, ApiError> {
     let nets = state.buyer.all_nets()?;

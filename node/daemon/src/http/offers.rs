@@ -9,14 +9,14 @@ use axum::{
     http::Uri,
     response::Response,
 };
-use sublet_market::{Offer, OfferTerms, Resources, sla::Uptime};
-use sublet_store::OfferTemplate;
-
 use sublet_api::types::{
     AttestedUptime, CancelledOffer, ChangeOffer, OfferInfo, OffersWanted, PostOffer, Selling, TrialInfo,
 };
+use sublet_market::{Offer, OfferTerms, Resources, sla::Uptime};
+use sublet_store::OfferTemplate;
 
-use super::{ApiError, ApiState, parts::part};
+use super::{ApiError, parts::part};
+use crate::state::ApiState;
 
 pub(super) async fn list(
     State(state): State<ApiState>,
@@ -25,7 +25,7 @@ pub(super) async fn list(
 ) -> Result<Response, ApiError> {
     let core = &state.core;
     let mine = core.account.maker();
-    let uptimes = core.uptimes()?;
+    let uptimes = state.services.uptime.uptimes()?;
     let refusals = state.provider.as_ref().map(|p| p.refusals()).unwrap_or_default();
     let mut offers: Vec<OfferInfo> = {
         let book = core.market.book();

@@ -4,8 +4,11 @@ use axum::{Json, extract::State, http::StatusCode};
 use sublet_api::types::{AlertSent, FaucetGift, MoveTokens, Stopping};
 use sublet_chain::FAUCET_GAS_WEI;
 
-use super::{ApiError, ApiState};
-use crate::notify::{Alert, Channels, NotifyError};
+use super::ApiError;
+use crate::{
+    notify::{Alert, Channels, NotifyError},
+    state::ApiState,
+};
 
 /// The listener finishes this response before it closes.
 pub(super) async fn stop(State(state): State<ApiState>) -> Json<Stopping> {

@@ -4,7 +4,7 @@ use axum::{Json, extract::State};
 use sublet_api::types::PartnerInfo;
 use sublet_base::history::{Partner, Role};
 
-use super::ApiState;
+use crate::state::ApiState;
 
 pub(super) async fn history(State(state): State<ApiState>) -> Json<Vec<PartnerInfo>> {
     let (partners, now) = (&state.core.partners, state.core.now());

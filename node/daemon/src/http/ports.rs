@@ -9,7 +9,8 @@ use sublet_api::types::{NewTicket, PublishPort, TicketInfo};
 use sublet_market::{PortAction, PublishedPort};
 use sublet_store::GivenTicket;
 
-use super::{ApiError, ApiState};
+use super::ApiError;
+use crate::state::ApiState;
 
 fn info(given: GivenTicket) -> TicketInfo {
     let GivenTicket { number, port, guest, until, text, .. } = given;

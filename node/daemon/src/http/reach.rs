@@ -4,7 +4,8 @@ use axum::{Json, extract::State};
 use sublet_api::reach::{ReachReport, Reached, Router, Serves};
 use sublet_p2p::{Mapping, P2pStatus, Reachable};
 
-use super::{ApiError, ApiState};
+use super::ApiError;
+use crate::state::ApiState;
 
 pub(super) async fn show(State(state): State<ApiState>) -> Result<Json<ReachReport>, ApiError> {
     let status = state.core.p2p.status().await.map_err(|e| ApiError::internal(&e))?;

@@ -32,7 +32,8 @@ use tokio_tungstenite::{
     },
 };
 
-use super::{ApiError, ApiState};
+use super::ApiError;
+use crate::state::ApiState;
 
 /// Shells at a time: each is a process and three threads.
 const MOST: usize = 16;

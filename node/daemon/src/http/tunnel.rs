@@ -15,7 +15,8 @@ use sublet_engine::streams::BUFFER_BYTES;
 use sublet_market::{Ticket, TunnelTarget, ticket::NoTicket};
 use tokio::io::copy_bidirectional_with_sizes;
 
-use super::{ApiError, ApiState};
+use super::ApiError;
+use crate::state::ApiState;
 
 /// A TCP port.
 pub(super) async fn connect(

@@ -6,10 +6,11 @@ use axum::{
     extract::{Path, State},
 };
 use sublet_api::types::AnchorInfo;
-use sublet_engine::{anchors, usage};
+use sublet_engine::services::usage::{self, anchors};
 use sublet_market::usage::{UsageChain, UsageProof};
 
-use super::{ApiError, ApiState, leases::unknown};
+use super::{ApiError, leases::unknown};
+use crate::state::ApiState;
 
 pub(super) async fn records(
     State(state): State<ApiState>,
@@ -27,7 +28,7 @@ pub(super) async fn proof(
 }
 
 pub(super) async fn anchor(State(state): State<ApiState>) -> Result<Json<AnchorInfo>, ApiError> {
-    let anchored = state.core.anchor_usage().await?;
+    let anchored = state.services.anchors.anchor_usage().await?;
     let records = anchored.as_ref().map_or(0, |anchor| anchor.count);
     let root = anchored.as_ref().map(|anchor| anchor.root);
     Ok(Json(AnchorInfo { records, root, tx: anchored.and_then(|anchor| anchor.tx) }))

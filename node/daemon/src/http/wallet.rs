@@ -5,15 +5,15 @@ use axum::{
     Json,
     extract::{Path, State},
 };
+use sublet_api::{
+    extras::{FullPoints, FullWallet},
+    types::{Amount, InfraTransaction, MoveTokens, Operator, Points, SendTokens, Transaction, Wallet},
+};
 use sublet_chain::{Chain, ChainError, InfraOrder, InfraPart, TxReport};
 use sublet_engine::{EngineError, account::Account};
 
-use sublet_api::extras::{FullPoints, FullWallet};
-use sublet_api::types::{
-    Amount, InfraTransaction, MoveTokens, Operator, Points, SendTokens, Transaction, Wallet,
-};
-
-use super::{ApiError, ApiState};
+use super::ApiError;
+use crate::state::ApiState;
 
 pub(super) async fn show(State(state): State<ApiState>) -> Result<Json<FullWallet>, ApiError> {
     let wallet = wallet(&state.core.account, state.buyer.floor()).await?;

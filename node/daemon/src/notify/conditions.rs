@@ -11,7 +11,8 @@ use super::Alert;
 use crate::{
     conditions,
     doctor::{self, Finding, Verdict},
-    http::{ApiState, wallet},
+    http::wallet,
+    state::ApiState,
 };
 
 /// Money is looked at less often: it takes questions to the chain.

@@ -13,7 +13,7 @@ use sublet_runtime::Runner;
 use tokio_util::sync::CancellationToken;
 
 use self::{conditions::Watcher, memory::Memory};
-use crate::http::ApiState;
+use crate::state::ApiState;
 
 pub use self::channels::{Channels, NotifyError};
 

@@ -273,6 +273,11 @@ impl Buyer {
         }
     }
 
+    /// For how many seconds a machine has been gone by its provider's doing, and how that shows.
+    pub(crate) fn missed(&self, id: B256) -> Option<(u64, String)> {
+        self.machines.missed(&id)
+    }
+
     /// Whether a lease's machine is down for a migration.
     pub fn is_migrating(&self, id: B256) -> bool {
         self.machines.is_away(id)

@@ -10,7 +10,7 @@ use sublet_market::{
     limits::{MIN_DURATION_SECONDS, SSH_PORT},
     manifest::check_host_name,
 };
-use sublet_store::{ChainLease, DeployedMachine, Purchase};
+use sublet_store::{ChainLease, Purchase};
 
 use super::{Buyer, inspect};
 use crate::{EngineError, incidents::LEASE_ADOPTED};
@@ -105,7 +105,7 @@ impl Buyer {
             if purchase.adopted
                 && may_be_it
                 && purchase.ending.is_none()
-                && self.core.store.find::<DeployedMachine>(purchase.id.as_slice())?.is_none()
+                && self.manager.managed(purchase.id)?.is_none()
                 && self.core.is_unacknowledged(LEASE_ADOPTED, purchase.id)?
             {
                 return Ok(Some(purchase.id));

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use alloy_primitives::B256;
-use sublet_store::{DeployedMachine, Ending, Purchase, StoreError};
+use sublet_store::{Ending, Purchase, StoreError};
 use tokio::time::{Instant, sleep};
 
 use super::Buyer;
@@ -62,7 +62,7 @@ impl Buyer {
             }
             tracing::info!(lease = %old.id, "the machine runs at its new provider: the old lease is closed");
             // To its deployment that is no loss.
-            self.core.store.update::<DeployedMachine>(old.id.as_slice(), |old| old.released = true)?;
+            self.manager.has_moved(old.id)?;
             self.core.store.update::<Purchase>(old.id.as_slice(), |old| {
                 old.ending.get_or_insert(Ending::Close);
                 // The machine has come through it whole.

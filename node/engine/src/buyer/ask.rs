@@ -2,6 +2,9 @@
 
 use std::time::Duration;
 
+use alloy_primitives::B256;
+use futures::future::join_all;
+use sublet_infra::BidPolicy;
 use sublet_market::{Accept, DeclineCode, Quote, Rule, Signed, TradeRequest, TradeResponse, check_accept};
 use sublet_store::{DeclineReason, Purchase};
 
@@ -10,17 +13,51 @@ use crate::{EngineError, pace::SETTLE_MARGIN};
 
 /// A provider that accepts answers within milliseconds where its endpoint of the chain is near.
 const ASK_LIMIT: Duration = Duration::from_secs(8);
+/// Offers whose credentials are verified before there is a bid.
+const MAX_VERIFIED: usize = 32;
+/// How long that may take.
+const VERIFY_LIMIT: Duration = Duration::from_secs(5);
 
 /// What an ask came to.
-pub(super) enum Answer {
+pub(crate) enum Answer {
     Accepted(Box<Signed<Accept>>),
     Declined { code: DeclineReason, detail: String },
 }
 
 impl Buyer {
+    /// Those of the best offers whose credentials are verified in time; all of them if none are required.
+    pub(crate) async fn verified(&self, policy: &BidPolicy, quotes: Vec<Quote>) -> Vec<Quote> {
+        if policy.require.is_empty() {
+            return quotes;
+        }
+        let checks = quotes.into_iter().take(MAX_VERIFIED).map(|quote| async move {
+            let lacks = tokio::time::timeout(VERIFY_LIMIT, self.vet(policy, &quote)).await;
+            matches!(lacks, Ok(Ok(None))).then_some(quote)
+        });
+        join_all(checks).await.into_iter().flatten().collect()
+    }
+
+    async fn vet(&self, policy: &BidPolicy, quote: &Quote) -> Result<Option<Answer>, EngineError> {
+        for hook in &self.hooks {
+            if let Some(no) = hook.vet(policy, quote).await? {
+                return Ok(Some(no));
+            }
+        }
+        Ok(None)
+    }
+
+    async fn proof_for(&self, node: B256) -> Result<Option<String>, EngineError> {
+        for hook in &self.hooks {
+            if let Some(proof) = hook.proof_for(node).await? {
+                return Ok(Some(proof));
+            }
+        }
+        Ok(None)
+    }
+
     /// Asks the provider of an offer to accept the bid.
     pub(super) async fn ask(&self, purchase: &Purchase, quote: &Quote) -> Result<Answer, EngineError> {
-        if let Some(no) = self.lacks(&purchase.policy, quote).await? {
+        if let Some(no) = self.vet(&purchase.policy, quote).await? {
             return Ok(no);
         }
         let declined = |code, detail| Ok(Answer::Declined { code, detail });
@@ -36,7 +73,7 @@ impl Buyer {
         let request = at_once.unwrap_or(request);
         let mut answer = self.request(quote, request.clone()).await;
         if matches!(&answer, Ok(TradeResponse::Declined(no)) if no.code == DeclineCode::Rule(Rule::Credentials))
-            && let Some(jwt) = self.core.present_claims(quote.offer.order.node, &self.disclose).await?
+            && let Some(jwt) = self.proof_for(quote.offer.order.node).await?
         {
             answer = match self.request(quote, TradeRequest::Present(jwt)).await {
                 Ok(TradeResponse::Noted) => self.request(quote, request).await,

@@ -2,13 +2,13 @@
 
 use sublet_base::phase::BuyerPhase;
 use sublet_market::{
-    Bid, LeaseState, MarketEvent, TradeTerms,
+    Bid, LeaseState, MarketEvent, TradeTerms, Traits,
     budget::{Budget, Spending},
 };
 use sublet_store::{ChainLease, Purchase};
 
 use super::Buyer;
-use crate::{EngineError, sla::validators_deposit};
+use crate::EngineError;
 
 /// The store's key of the budget.
 const BUDGET_KEY: &str = "budget";
@@ -62,8 +62,13 @@ impl Buyer {
     /// Whether `count` bids on these terms fit the budget together.
     pub(crate) fn check_budget_of_terms(&self, terms: &TradeTerms, count: u32) -> Result<(), EngineError> {
         let bid = self.imagined(terms)?.0;
-        let deposit = validators_deposit(&terms.traits, bid.max_rate, None).saturating_mul(count.into());
+        let deposit = self.deposit(&terms.traits, bid.max_rate, None).saturating_mul(count.into());
         self.check_budget_of_bid(&Bid { max_rate: bid.max_rate.saturating_mul(count.into()), ..bid }, deposit)
+    }
+
+    /// What a bid sets aside beside its rent, in base units. A lease without a duration renews itself.
+    pub(super) fn deposit(&self, traits: &Traits, rate: u64, duration: Option<u32>) -> u128 {
+        self.hooks.iter().map(|hook| hook.deposit(traits, rate, duration)).fold(0, u128::saturating_add)
     }
 
     /// What a bid comes to at its top rate, whenever its machine starts.

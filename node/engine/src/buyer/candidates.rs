@@ -6,14 +6,9 @@ use sublet_infra::BidPolicy;
 use sublet_market::{
     Best, Bid, DeclineCode, Explanation, Offer, Order as _, Quote, Rule, Signed, Spec, TradeTerms,
 };
-use sublet_store::{Decline, DeclineReason, Purchase};
+use sublet_store::{Decline, DeclineReason, Purchase, is_sublet};
 
-use super::{
-    Buyer,
-    auction::merge,
-    credentials::{SECOND_HAND, is_refused_resale, may_meet, why_not},
-    source,
-};
+use super::{Buyer, auction::merge, source};
 use crate::EngineError;
 
 /// Offers of the book that are looked at. A funded maker may have sixteen, so that four dozen of them cannot hide the rest.
@@ -28,19 +23,36 @@ const MOST_GONE: usize = 16;
 /// Every so many places belong to a provider whose machine has worked for this node.
 const PROVEN_PLACE: usize = 3;
 
+/// Why an offer does not fit a bid that refuses such.
+const SECOND_HAND: &str = "its provider leases the machine from another one, and the bid refuses that";
+
+fn is_refused_resale(policy: &BidPolicy, offer: &Offer) -> bool {
+    policy.no_sublet && is_sublet(&offer.traits)
+}
+
 impl Buyer {
+    /// What the book says to a bid, with what is known of the providers' credentials.
+    pub fn explain(&self, purchase: &Purchase, at: u64) -> Explanation {
+        self.explain_bid((&purchase.bid.order, &purchase.spec), &purchase.policy, &purchase.declines, at)
+    }
+
+    /// Whether an offer passes all services' screens. An earlier decline does not keep it from being asked again.
+    fn screening(&self, policy: &BidPolicy) -> impl Fn(&Quote) -> bool {
+        let screens: Vec<_> = self.hooks.iter().filter_map(|hook| hook.screen(policy)).collect();
+        move |quote| screens.iter().all(|(_, why_not)| why_not(quote, &[]).is_none())
+    }
+
     /// The offer to ask next, as the `place`-th of a round that has asked `asked` already.
     pub(super) fn next_to_ask(&self, purchase: &Purchase, asked: &[Address], place: usize) -> Option<Quote> {
         let now = self.core.now();
-        let proved = self.attested(&purchase.policy);
+        let passes = self.screening(&purchase.policy);
         let open = |quote: &Quote| {
             let (provider, node) = (quote.offer.order.provider, quote.offer.order.node);
             purchase.only.is_none_or(|only| only == (provider, node))
                 && !purchase.avoid.contains(&provider)
                 && !asked.contains(&provider)
                 && suits(purchase, &quote.offer.order)
-                && may_meet(&purchase.policy, &quote.offer.order)
-                && proved.has(&provider)
+                && passes(quote)
                 && may_be_asked(purchase, quote, now)
         };
         let place_of_the_proven = place % PROVEN_PLACE == PROVEN_PLACE - 1;
@@ -69,10 +81,10 @@ impl Buyer {
     ) -> Result<Vec<Quote>, EngineError> {
         let (bid, spec) = self.imagined(terms)?;
         let mut quotes = self.core.market.book().search(&bid, &spec, self.core.now(), MOST_QUOTES).quotes;
-        let proved = self.attested(policy);
+        let passes = self.screening(policy);
         quotes.retain(|quote| {
             let offer = &quote.offer.order;
-            may_meet(policy, offer) && proved.has(&offer.provider) && !is_refused_resale(policy, offer)
+            passes(quote) && !is_refused_resale(policy, offer)
         });
         Ok(quotes)
     }
@@ -261,9 +273,9 @@ impl Buyer {
             let count = failing.count() + usize::from(first.is_some());
             explanation.take_out(rule, count, first);
         };
-        let proved = self.attested(policy);
-        take_out(Rule::Uptime, &|quote| proved.why_not(&quote.offer.order.provider));
-        take_out(Rule::Credentials, &|quote| why_not(policy, declines, quote));
+        for (rule, why_not) in self.hooks.iter().filter_map(|hook| hook.screen(policy)) {
+            take_out(rule, &|quote| why_not(quote, declines));
+        }
         take_out(Rule::Traits, &|quote| {
             is_refused_resale(policy, &quote.offer.order).then(|| SECOND_HAND.to_owned())
         });

@@ -8,7 +8,7 @@ use std::{collections::HashMap, time::Duration};
 use alloy_primitives::B256;
 use parking_lot::{Mutex, MutexGuard};
 use sublet_market::{LeaseState, MoveAnswer, limits::MIN_DURATION_SECONDS, traits::SPOT};
-use sublet_store::{ChainLease, DeployedMachine, Deployment, Ending, Purchase};
+use sublet_store::{ChainLease, Ending, Purchase};
 use tokio::time::Instant;
 
 use super::{Buyer, Destination, rebid::again};
@@ -77,16 +77,10 @@ impl Buyer {
         let Some((purchase, lease)) = store.get::<Purchase>(id.as_slice())?.zip(lease) else {
             return no("this node has leased no such machine from you");
         };
-        let deployed = store.get::<DeployedMachine>(id.as_slice())?;
-        if let (Some(machine), Evacuation::Move) = (&deployed, how)
-            && let Some(deployment) = store.get::<Deployment>(machine.deployment.as_bytes())?
-            && deployment.template.migrates(&machine.group)
-        {
-            // Its deployment bids, within its budget and where its policies allow.
-            store.update::<DeployedMachine>(id.as_slice(), |one| one.asked_to_leave = true)?;
+        if how == Evacuation::Move && self.manager.evacuate(id)? {
             return Ok(MoveAnswer::Noted);
         }
-        if !purchase.policy.allow_evacuation || deployed.is_some() {
+        if !purchase.policy.allow_evacuation || self.manager.managed(id)?.is_some() {
             return no("its buyer has not allowed that it is moved");
         }
         if how == Evacuation::Replace {
@@ -130,7 +124,7 @@ impl Buyer {
         for old in active.clone().filter(|old| is_spot(old)) {
             let Some(new) = active.clone().find(|new| takes_place_of(new, old)) else { continue };
             // A deployment ends its machines itself.
-            if self.core.store.get::<DeployedMachine>(old.id.as_slice())?.is_none() {
+            if self.manager.managed(old.id)?.is_none() {
                 tracing::info!(lease = %old.id, new = %new.id, "another machine has taken its place: the lease is closed");
                 let what =
                     format!("{}: its cloud took it back, and its successor has an empty disk", old.called());

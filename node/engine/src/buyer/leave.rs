@@ -3,7 +3,7 @@
 use alloy_primitives::B256;
 use sublet_chain::LeaseView;
 use sublet_market::lease::Params;
-use sublet_store::{ChainLease, DeployedMachine, Ending};
+use sublet_store::{ChainLease, Ending};
 
 use super::Buyer;
 use crate::EngineError;
@@ -23,6 +23,14 @@ fn refund_covers_reject(lease: &LeaseView, params: &Params, now: u64) -> bool {
 }
 
 impl Buyer {
+    async fn keep_until(&self, id: B256, since: u64) -> Result<Option<u64>, EngineError> {
+        let mut latest = None;
+        for hook in &self.hooks {
+            latest = latest.max(hook.keep_until(id, since).await?);
+        }
+        Ok(latest)
+    }
+
     /// Notes that the lease is to end, and why. A credit for the outage needs an active lease, so that comes first.
     pub(super) async fn leave(&self, id: B256) -> Result<(), EngineError> {
         let purchase = self.purchase_of(id)?;
@@ -30,13 +38,12 @@ impl Buyer {
         let Some(verdict) = verdict else { return Ok(()) };
         let gone_for = self.machines.missed(&id).filter(|_| purchase.reached && purchase.claim_by == 0);
         if let Some((seconds, _)) = gone_for
-            && let Some(claim_by) =
-                self.core.credit_due_by(id, self.core.now().saturating_sub(seconds)).await?
+            && let Some(claim_by) = self.keep_until(id, self.core.now().saturating_sub(seconds)).await?
         {
             tracing::info!(lease = %id, claim_by, "keeping the lease of a lost machine until its outage is credited");
             self.update(id, |p| p.claim_by = claim_by)?;
             // A deployment replaces its machine meanwhile. Any other is kept if it comes back.
-            if self.core.store.get::<DeployedMachine>(id.as_slice())?.is_none() {
+            if self.manager.managed(id)?.is_none() {
                 return Ok(());
             }
         }

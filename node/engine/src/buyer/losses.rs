@@ -2,7 +2,7 @@
 
 use alloy_primitives::B256;
 use sublet_market::EndReason;
-use sublet_store::{ChainLease, DeployedMachine, Purchase};
+use sublet_store::{ChainLease, Purchase};
 
 use super::Buyer;
 use crate::{
@@ -49,7 +49,7 @@ impl Buyer {
         let Some(end) = store.get::<ChainLease>(id.as_slice())?.and_then(|lease| lease.end) else {
             return Ok(());
         };
-        let is_deployed = store.find::<DeployedMachine>(id.as_slice())?.is_some();
+        let is_deployed = self.manager.managed(id)?.is_some();
         if let Some((kind, cause)) = loss(&purchase, end.reason, is_deployed) {
             let what = format!("{}: {cause}", purchase.called());
             self.core.raise(kind, id, what, format!("sublet lease show {id}"))?;

@@ -7,19 +7,18 @@ mod access;
 mod admit;
 mod adopt;
 mod arrival;
-mod ask;
-mod attested;
+pub(crate) mod ask;
 mod auction;
 mod budget;
 mod candidates;
 mod console;
-mod credentials;
 mod decide;
 mod end;
 mod evacuate;
 pub mod fund;
 pub(crate) mod gauge;
 mod grants;
+pub(crate) mod hooks;
 mod inside;
 pub(crate) mod inspect;
 pub(crate) mod leave;
@@ -46,7 +45,6 @@ mod stops;
 mod subleases;
 pub(crate) mod trial;
 mod tunnel;
-mod usage;
 
 use std::{sync::Arc, time::Duration};
 
@@ -64,12 +62,13 @@ use self::{
     auction::Auctions,
     decide::{Facts, Step, decide},
     grants::{Refusals, Uses},
+    hooks::{BuyerHook, Manager},
     machines::Machines,
     nets::Nets,
     partners::Probes,
     tunnel::Tunnels,
 };
-use super::{Core, EngineError, PASS_INTERVAL, ending::UnderWay, follower, usage::Carried};
+use crate::{Core, EngineError, PASS_INTERVAL, carried::Carried, ending::UnderWay, follower};
 
 pub use self::{
     console::fetch_console,
@@ -96,8 +95,6 @@ pub struct BuyerSettings {
     pub collect_for: Duration,
     /// Whether machines may be at private addresses whose providers are not.
     pub private_machines: bool,
-    /// The names of the claims that are proved to a provider that asks.
-    pub disclose: Vec<String>,
 }
 
 /// The buyer engine.
@@ -121,8 +118,6 @@ pub struct Buyer {
     probes: Probes,
     /// Whether machines may be at private addresses whose providers are not.
     private_machines: bool,
-    /// The names of the claims that are proved to a provider that asks.
-    disclose: Vec<String>,
     /// The warnings that were given.
     told: Mutex<fund::Told>,
     /// The way to machines through their providers' nodes.
@@ -130,13 +125,13 @@ pub struct Buyer {
     /// The private networks of machines.
     nets: Nets,
     /// Bytes that were exchanged with machines through their providers' nodes.
-    carried: Carried,
+    pub(crate) carried: Carried,
     /// Refusals that were noted in the audit log.
     refusals: Refusals,
     /// Uses of roles that were.
     uses: Uses,
-    /// One usage record at a time is answered.
-    records: tokio::sync::Mutex<()>,
+    hooks: Vec<Arc<dyn BuyerHook>>,
+    manager: Box<dyn Manager>,
     /// One move at a time is begun: a machine has one place to go to.
     moving: tokio::sync::Mutex<()>,
     /// Evacuations that cannot begin.
@@ -145,7 +140,14 @@ pub struct Buyer {
 
 impl Buyer {
     /// An engine; nothing happens before [`Buyer::run`].
-    pub fn new(core: Arc<Core>, home: Home, settings: &BuyerSettings, stop: CancellationToken) -> Arc<Self> {
+    pub(crate) fn new(
+        core: Arc<Core>,
+        home: Home,
+        settings: &BuyerSettings,
+        hooks: Vec<Arc<dyn BuyerHook>>,
+        manager: Box<dyn Manager>,
+        stop: CancellationToken,
+    ) -> Arc<Self> {
         core.counters.expect_steps("buyer", Step::ALL.map(Step::as_str));
         Arc::new(Self {
             tunnels: Tunnels::new(Arc::clone(&core)),
@@ -160,13 +162,13 @@ impl Buyer {
             auctions: Auctions::new(settings.collect_for),
             probes: Probes::default(),
             private_machines: settings.private_machines,
-            disclose: settings.disclose.clone(),
+            hooks,
+            manager,
             told: Mutex::default(),
             nets: Nets::default(),
             carried: Carried::default(),
             refusals: Refusals::default(),
             uses: Uses::default(),
-            records: tokio::sync::Mutex::new(()),
             moving: tokio::sync::Mutex::new(()),
             blocked: evacuate::Blocked::default(),
         })
@@ -181,7 +183,6 @@ impl Buyer {
         if let Err(error) = self.close_left_open() {
             tracing::warn!(%error, "cannot archive the records of ended leases; the next start tries again");
         }
-        self.forget_old_usage();
         let mut adopted_at = Instant::now();
         let mut runner = Runner::every(PASS_INTERVAL, stop)
             .woken_by(&self.core.wake.buyer)

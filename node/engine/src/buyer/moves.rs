@@ -14,9 +14,11 @@ use sublet_market::{
     traits::LIVE,
 };
 use sublet_runtime::JobEnd;
-use sublet_store::{ChainLease, DeployedMachine, Purchase, Source};
+use sublet_store::{ChainLease, Purchase, Source};
 
-use super::{Buyer, NewBid, adopt::require_terms, arrival::COMPLETE_WITHIN, rebid::like, source::fits};
+use super::{
+    Buyer, NewBid, adopt::require_terms, arrival::COMPLETE_WITHIN, hooks::Managed, rebid::like, source::fits,
+};
 use crate::{EngineError, moves::ask};
 
 /// For so many seconds after its new lease has ended, a machine may still be on its way back.
@@ -59,7 +61,7 @@ impl Buyer {
                 other.id
             )));
         }
-        if let Some(DeployedMachine { deployment, .. }) = self.core.store.get(id.as_slice())? {
+        if let Some(Managed { name: deployment, .. }) = self.manager.managed(id)? {
             return Err(EngineError::Invalid(format!(
                 "the deployment {deployment} decides where this machine runs, and would rent another one: give its group the \
                  policy sublet.policies.Migration"

@@ -1,5 +1,7 @@
 //! A new bid: checked against the balance, signed, stored, gossiped.
 
+use std::sync::Arc;
+
 use alloy_primitives::{Address, B256};
 use sublet_base::{failpoint, login_keys};
 use sublet_infra::BidPolicy;
@@ -7,15 +9,19 @@ use sublet_market::{
     Bid, Explanation, Ignored, MachineSpec, Manifest, Order as _, OrderMessage, Spec, Token, TradeTerms,
     amount::format_amount, labels::check_labels, limits::MAX_PORTS, sla::arbiter_of,
 };
-use sublet_store::{DeployedMachine, NetPlace, Purchase, Source, Sublease};
+use sublet_store::{NetPlace, Purchase, Source, Sublease};
 
-use super::{Buyer, fund::to_deposit, nets};
+use super::{
+    Buyer,
+    fund::to_deposit,
+    hooks::{Claim, Draft},
+    nets,
+};
 use crate::{
     EngineError,
     admit::{self, NotAdmitted},
     random,
     reservations::Means,
-    sla::validators_deposit,
 };
 
 /// What a bid says whose node has nothing to pay gas with.
@@ -48,8 +54,8 @@ pub struct NewBid {
     pub live_move: Option<bool>,
     /// The lease of this node that the machine is for, where it is sold on.
     pub serves: Option<Sublease>,
-    /// The place in a deployment that the machine is for; its lease is put in here.
-    pub deployed: Option<DeployedMachine>,
+    /// Set if a service manages the machine.
+    pub claim: Option<Arc<dyn Claim>>,
 }
 
 impl NewBid {
@@ -68,7 +74,7 @@ impl NewBid {
             net: None,
             live_move: None,
             serves: None,
-            deployed: None,
+            claim: None,
         }
     }
 }
@@ -106,8 +112,12 @@ impl Buyer {
         let Drafted { bid, means, spec, deposit, .. } = self.drafted(new).await?;
         let needed = bid.budget().max(self.floor).saturating_add(means.reserved);
         let needed = needed.saturating_add(self.renewal_reserve()?);
-        let mut warnings = self.core.doubts_about_promise(&spec.traits, bid.max_rate, deposit).await;
-        warnings.extend(self.core.doubt_about_deposit(deposit, means.account.free, needed).await?);
+        let draft =
+            Draft { traits: &spec.traits, max_rate: bid.max_rate, deposit, free: means.account.free, needed };
+        let mut warnings = Vec::new();
+        for hook in &self.hooks {
+            warnings.extend(hook.warnings(&draft).await?);
+        }
         Ok(BidCosts {
             missing: Token::adopted().payable(needed.saturating_sub(means.account.free)),
             validators_deposit: deposit,
@@ -127,15 +137,18 @@ impl Buyer {
         check_labels(&new.policy.labels).map_err(|e| invalid(&e))?;
         let manifest = manifest_of(new)?;
         let hash = manifest.hash().map_err(|e| invalid(&e))?;
-        let traits = self.core.want_service_levels(&terms.traits).await?;
+        let mut traits = terms.traits.clone();
+        for hook in &self.hooks {
+            traits = hook.bid_traits(traits).await?;
+        }
         let spec = Spec { unit: terms.unit, units: terms.units, traits, manifest: hash };
         let net = self.net_of(new.migrate_from, new.net.as_deref(), new.machine.name.is_some())?;
         let means = self.core.means().await?;
         let keeper = only.map(|(provider, _)| provider);
         let bid = self.draft(terms, terms.least_bond(), keeper, &spec, means.account.epoch)?;
         spec.check().map_err(|e| invalid(&e))?;
-        let is_renewed = new.policy.top_up_budget > 0 || new.deployed.is_some();
-        let deposit = validators_deposit(&spec.traits, bid.max_rate, (!is_renewed).then_some(bid.duration));
+        let is_renewed = new.policy.top_up_budget > 0 || new.claim.is_some();
+        let deposit = self.deposit(&spec.traits, bid.max_rate, (!is_renewed).then_some(bid.duration));
         self.check_budget_of_bid(&bid, deposit)?;
         Ok(Drafted { bid, spec, manifest, only, net, means, deposit })
     }
@@ -165,8 +178,8 @@ impl Buyer {
         };
         let explanation = self.explain(&purchase, self.core.now());
         // On disk before anybody hears of it: a peer may answer, and a provider hold capacity, at once.
-        if let Some(machine) = new.deployed {
-            self.core.store.put(&DeployedMachine { lease: id, ..machine })?;
+        if let Some(claim) = new.claim {
+            claim.record(&self.core.store, id)?;
             failpoint::reach(&["deploy.buy.noted"]);
         }
         self.auctions.open(id);
@@ -235,10 +248,9 @@ impl Buyer {
     fn check_name(&self, new: &NewBid) -> Result<(), EngineError> {
         // What is sold on has the name that its tenant gives it.
         let Some(name) = new.machine.name.as_ref().filter(|_| new.serves.is_none()) else { return Ok(()) };
-        let is_successor = new.deployed.is_some() || new.migrate_from.is_some();
+        let is_successor = new.claim.is_some() || new.migrate_from.is_some();
         for other in self.called(name)? {
-            let is_released =
-                self.core.store.get::<DeployedMachine>(other.id.as_slice())?.is_some_and(|one| one.released);
+            let is_released = self.manager.managed(other.id)?.is_some_and(|one| one.released);
             // A successor does not wait until its predecessor's lease has ended.
             let gives_way = is_successor && (other.ending.is_some() || is_released);
             if !gives_way && ![new.continues, new.disk_of, new.migrate_from].contains(&Some(other.id)) {
@@ -338,13 +350,13 @@ fn manifest_of(new: &NewBid) -> Result<Manifest, EngineError> {
     (manifest.disk_of, manifest.migrate_from) = (new.disk_of, new.migrate_from);
     let Manifest { ports, udp_ports, .. } = &mut manifest;
     // A deployment may grow, and the ports of a machine are fixed: it is ready for a network from the start.
-    let may_join = new.deployed.is_some() && ports.len().saturating_add(udp_ports.len()) < MAX_PORTS;
+    let may_join = new.claim.is_some() && ports.len().saturating_add(udp_ports.len()) < MAX_PORTS;
     if (new.net.is_some() || may_join)
         && let Err(at) = udp_ports.binary_search(&nets::PORT)
     {
         udp_ports.insert(at, nets::PORT);
     }
-    let is_stored = new.deployed.is_some() || new.continues.or(new.disk_of).or(new.migrate_from).is_some();
+    let is_stored = new.claim.is_some() || new.continues.or(new.disk_of).or(new.migrate_from).is_some();
     for (at, key) in (1..).zip(&manifest.ssh_authorized_keys) {
         match login_keys::check(key) {
             Ok(()) => {}

@@ -2,7 +2,7 @@
 
 use alloy_primitives::B256;
 use sublet_market::budget::Spending;
-use sublet_store::{ChainLease, DeployedMachine, Purchase};
+use sublet_store::{ChainLease, Purchase};
 
 use super::Buyer;
 use crate::EngineError;
@@ -64,7 +64,7 @@ impl Buyer {
         for purchase in store.all::<Purchase>()? {
             let key = purchase.id.as_slice();
             let Some(lease) = store.get::<ChainLease>(key)? else { continue };
-            let is_deployed = store.get::<DeployedMachine>(key)?.is_some_and(|machine| !machine.released);
+            let is_deployed = self.manager.managed(purchase.id)?.is_some_and(|machine| !machine.released);
             if let Some(time) = next_top_up(&purchase, &lease, is_deployed, self.core.now()) {
                 all.push(Renewal { lease: purchase.id, called: purchase.called(), time });
             }

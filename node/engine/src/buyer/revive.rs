@@ -2,7 +2,7 @@
 
 use alloy_primitives::{Address, B256};
 use sublet_market::{Explanation, LeaseState, limits::MIN_DURATION_SECONDS};
-use sublet_store::{ChainLease, DeployedMachine, Ending, Purchase};
+use sublet_store::{ChainLease, Ending, Purchase};
 
 use super::{
     Buyer, NewBid,
@@ -51,7 +51,7 @@ impl Buyer {
     /// does it for its own machines.
     pub(super) async fn restore_disk(&self, id: B256) -> Result<(), EngineError> {
         let (store, purchase) = (&self.core.store, self.purchase_of(id)?);
-        if !purchase.restore || store.find::<DeployedMachine>(id.as_slice())?.is_some() {
+        if !purchase.restore || self.manager.managed(id)?.is_some() {
             return Ok(());
         }
         // A crash may have come after the bid was stored.

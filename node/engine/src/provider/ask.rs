@@ -52,7 +52,9 @@ impl Provider {
         // What costs nothing to check comes first, the chain's word second, the turn for the capacity last.
         let request = self.check_request(node, bid, spec, offer, manifest)?;
         self.check_stranger(node, &request).await?;
-        self.check_presented(request.bid.order.buyer).await?;
+        for hook in &self.hooks {
+            hook.admit(request.bid.order.buyer).await?;
+        }
         // A lease that is seen too late does not start, and costs the bond.
         if !self.core.chain.keeps_up().await {
             return Err(decline(DeclineCode::Busy, "the provider is catching up with the chain"));

@@ -3,20 +3,20 @@
 use sublet_adapter::AdapterError;
 use sublet_market::{Decline, DeclineCode};
 
-pub(super) fn adapter_decline(error: &AdapterError) -> Decline {
+pub(crate) fn adapter_decline(error: &AdapterError) -> Decline {
     let code = if error.is_retryable() { DeclineCode::Busy } else { DeclineCode::Manifest };
     decline(code, &error.to_string())
 }
 
-pub(super) fn not_yours() -> Decline {
+pub(crate) fn not_yours() -> Decline {
     decline(DeclineCode::NotYours, "you have no lease with this id here")
 }
 
-pub(super) fn busy(error: &dyn std::fmt::Display) -> Decline {
+pub(crate) fn busy(error: &dyn std::fmt::Display) -> Decline {
     tracing::warn!(%error, "cannot answer an ask");
     decline(DeclineCode::Busy, "the provider cannot answer now: try again")
 }
 
-pub(super) fn decline(code: DeclineCode, detail: &str) -> Decline {
+pub(crate) fn decline(code: DeclineCode, detail: &str) -> Decline {
     Decline::new(code, detail)
 }

@@ -8,7 +8,7 @@ use std::{
 
 use alloy_primitives::{Address, B256};
 use futures::{StreamExt as _, stream};
-use sublet_market::{Roles, TunnelRefusal, TunnelRequest, Voucher, sla::EPOCH};
+use sublet_market::{Roles, TunnelRefusal, TunnelRequest, Voucher};
 use sublet_runtime::{Runner, changed};
 use tokio::{
     sync::{Notify, Semaphore, SemaphorePermit},
@@ -71,39 +71,19 @@ impl Provider {
         }
     }
 
-    /// The visitor for whom the peer `node` speaks, if that is a validator of the lease's present committee.
-    pub(super) async fn prober(
+    /// The account for which a service lets the peer `node` probe a lease's machine, or try units.
+    pub(super) async fn inspector(
         &self,
         node: B256,
         voucher: &Voucher,
-        lease: B256,
-    ) -> Result<Visitor, TunnelRefusal> {
-        let validator = self.validator(node, voucher).await?;
-        let is_drawn = async {
-            // The gate refuses a lease without terms.
-            let Some(terms) = self.core.terms_of_ours(lease).await? else { return Ok(true) };
-            self.core.is_drawn_now((lease, terms.slot), &terms, validator).await
-        };
-        match is_drawn.await {
-            Ok(true) => Ok(Visitor::Prober(validator)),
-            Ok(false) => Err(TunnelRefusal::NotGranted),
-            Err(error) => {
-                tracing::debug!(%node, %error, "cannot tell whether a validator is drawn");
-                Err(TunnelRefusal::Busy)
+        lease: Option<B256>,
+    ) -> Result<Address, TunnelRefusal> {
+        for hook in &self.hooks {
+            if let Some(account) = hook.inspector(node, voucher, lease).await? {
+                return Ok(account);
             }
         }
-    }
-
-    /// The validator for whom the peer `node` speaks.
-    pub(super) async fn validator(&self, node: B256, voucher: &Voucher) -> Result<Address, TunnelRefusal> {
-        let core = &self.core;
-        let signer = voucher.signer(node, &core.chain.domain()).ok().filter(|_| voucher.until >= core.now());
-        let signer = signer.ok_or(TunnelRefusal::NotGranted)?;
-        let is_validator = core.is_validator(signer, core.now() / EPOCH).await.map_err(|error| {
-            tracing::debug!(%node, %error, "cannot tell whether a visitor is a validator");
-            TunnelRefusal::Busy
-        })?;
-        is_validator.then_some(signer).ok_or(TunnelRefusal::NotGranted)
+        Err(TunnelRefusal::NotGranted)
     }
 
     /// Has the visitors looked at once more, now that one has his place.

@@ -15,7 +15,7 @@ use super::{
     Provider,
     moves::{never, not_now},
 };
-use crate::move_requests::answer_with;
+use crate::moves::answer_with;
 
 impl Provider {
     /// Answers the peer `node`.

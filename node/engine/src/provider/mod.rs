@@ -9,9 +9,8 @@ mod buyers;
 mod close;
 mod commitments;
 mod console;
-mod credentials;
 mod decide;
-mod declines;
+pub(crate) mod declines;
 mod disks;
 mod drain;
 mod early;
@@ -19,6 +18,7 @@ mod errands;
 mod given;
 mod granted;
 mod holds;
+pub(crate) mod hooks;
 mod ingress;
 mod inquiries;
 mod maintenance;
@@ -29,9 +29,7 @@ mod orphans;
 mod overflow;
 mod ports;
 mod power;
-mod presented;
 mod quotes;
-mod records;
 mod recovered;
 mod sales;
 mod snapshots;
@@ -52,8 +50,8 @@ use parking_lot::Mutex;
 use sublet_adapter::backend::{Backend, offer_traits};
 use sublet_market::{OfferTerms, Order as _, Resources, Shard, amount::format_amount, shard::regions_of};
 use sublet_runtime::{JobEnd, Jobs, Runner};
-use sublet_store::{ChainLease, OfferTemplate, Promise};
-use tokio::{sync::Notify, time::Instant};
+use sublet_store::{ChainLease, OfferTemplate, Promise, is_sublet};
+use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use self::{
@@ -62,6 +60,7 @@ use self::{
     drain::Drain,
     early::Young,
     granted::Granted,
+    hooks::ProviderHook,
     ingress::Ingress,
     moves::Moves,
     offers::Offers,
@@ -76,7 +75,7 @@ use self::{
     trial_boot::TrialBoots,
     tunnel::Tunnels,
 };
-use super::{Core, EngineError, PASS_INTERVAL, buyer::Buyer, ending::UnderWay, random, usage::Carried};
+use crate::{Core, EngineError, PASS_INTERVAL, buyer::Buyer, carried::Carried, ending::UnderWay, random};
 
 pub use drain::Remaining;
 pub use ingress::IngressSettings;
@@ -127,10 +126,7 @@ pub struct Provider {
     ingress: Ingress,
     /// Bytes of those streams, by lease.
     carried: Carried,
-    /// One usage record at a time follows from the one before.
-    records: tokio::sync::Mutex<()>,
-    /// There is a new one to send.
-    recorded: Notify,
+    hooks: Vec<Arc<dyn ProviderHook>>,
     /// Machines that leave for other providers, and come from them.
     moves: Moves,
     /// What buyers have said to the wish that their machines go.
@@ -139,8 +135,6 @@ pub struct Provider {
     trials: Trials,
     /// Which images work, unless they are sold untried.
     trial_boots: Option<TrialBoots>,
-    /// What buyers have proved of themselves a moment ago.
-    presented: presented::Presented,
     /// Machines of partners that this node lets.
     overflow: Arc<Overflow>,
 }
@@ -162,8 +156,6 @@ pub struct ProviderSettings {
     pub backoff: Duration,
     /// The points that a buyer needs.
     pub min_buyer_points: u64,
-    /// What a buyer's credentials must say.
-    pub require: sublet_identity::Requirements,
     /// How much of what is not leased unsettled accepts may hold for buyers that nothing speaks for, in percent.
     pub unknown_buyers_percent: u8,
     /// Whether this node settles by itself what it accepts of such buyers.
@@ -188,11 +180,12 @@ pub struct ProviderSettings {
 
 impl Provider {
     /// An engine over `adapter`; nothing happens before [`Provider::run`]. `buyer` leases what is sublet.
-    pub fn new(
+    pub(crate) fn new(
         core: Arc<Core>,
         buyer: Arc<Buyer>,
         adapter: &Arc<dyn Backend>,
         config: ProviderSettings,
+        hooks: Vec<Arc<dyn ProviderHook>>,
         stop: CancellationToken,
     ) -> Arc<Self> {
         core.counters.expect_steps("provider", Step::ALL.map(Step::as_str));
@@ -222,12 +215,10 @@ impl Provider {
             tunnels: Arc::default(),
             granted: Granted::default(),
             carried: Carried::default(),
-            records: tokio::sync::Mutex::new(()),
-            recorded: Notify::new(),
+            hooks,
             moves: Moves::default(),
             drain: Drain::new(stop),
             trials: Trials::default(),
-            presented: presented::Presented::default(),
             overflow,
         })
     }
@@ -245,7 +236,6 @@ impl Provider {
             self.keep_tunnels(&stop),
             self.keep_granted(&stop),
             self.keep_ingress(&stop),
-            self.keep_records(&stop),
             self.keep_looking_for_settlements(&stop)
         );
     }
@@ -364,14 +354,20 @@ impl Provider {
     pub async fn post_offer(&self, mut terms: OfferTerms) -> Result<OfferTemplate, EngineError> {
         self.core.chain.deployment().require_current()?;
         terms.check()?;
-        self.check_credentials(&terms.traits)?;
+        if is_sublet(&terms.traits) {
+            let text = "`sublet=yes` is said by this node itself, of machines that it leases from others: see provider.overflow in \
+                        docs/configuration.md";
+            return Err(EngineError::Invalid(text.to_owned()));
+        }
         let own = terms.traits.iter().map(ToOwned::to_owned);
         let largest = terms.unit.checked_mul(terms.units).unwrap_or(terms.unit);
         let traits =
             offer_traits(self.adapter.as_ref(), Some(&largest)).into_iter().chain(self.disks.offered());
         let traits = traits.chain(self.ingress.offered()).chain(self.maintenance_offered()).chain(own);
         terms.traits = offers::within_limit(traits)?;
-        terms.traits = self.core.offer_service_levels(&terms.traits).await?;
+        for hook in &self.hooks {
+            terms.traits = hook.offer_traits(terms.traits).await?;
+        }
         let series = u64::from_be_bytes(random()?);
         let template = OfferTemplate { series, terms, seq: 0, cancelled: false, live_until: 0, ware: false };
         self.check_template(&template).await?;

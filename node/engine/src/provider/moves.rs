@@ -28,7 +28,7 @@ use sublet_store::Promise;
 
 use self::{live::Going, progress::Board};
 use super::Provider;
-use crate::{EngineError, move_requests::answer_with};
+use crate::{EngineError, moves::answer_with};
 
 pub(super) use self::give::while_leaving;
 

@@ -165,7 +165,7 @@ fn no_such_offer(series: u64) -> EngineError {
 impl Provider {
     /// One pass over the templates. A template that is cancelled gets one last version with no units.
     pub(super) async fn announce(&self) -> Result<(), EngineError> {
-        self.show_credentials()?;
+        self.hooks.iter().try_for_each(|hook| hook.announcing())?;
         let capacity = self.adapter.capacity().await?;
         let commitments = Commitments::read(&self.core.store)?;
         let free = commitments::free(capacity, &commitments, &self.unexplained());

@@ -249,7 +249,7 @@ impl Provider {
             Err(error) => return self.stop_for(id, error).await,
         }
         // A machine without a last record is removed all the same.
-        if let Err(error) = self.record_usage(id, true).await {
+        if let Err(error) = self.checkpoint(id, true).await {
             tracing::warn!(lease = %id, %error, "cannot record what the machine has used at its end");
         }
         // The console is a courtesy to the buyer: a machine without one is removed all the same.

@@ -139,7 +139,7 @@ impl Provider {
     /// Validators may, and whoever has money enough to rent one.
     async fn may_try(&self, node: B256, voucher: &Voucher, offer: &Offer) -> Result<(), TunnelRefusal> {
         let _turn = self.granted.turn()?;
-        if self.validator(node, voucher).await.is_ok() {
+        if self.inspector(node, voucher, None).await.is_ok() {
             return Ok(());
         }
         self.core.check_voucher(node, voucher).await.map_err(|no| match no {

@@ -32,8 +32,8 @@ use tokio::{
 };
 use tokio_util::sync::CancellationToken;
 
-use super::{Provider, stop_times::stops_at};
-use crate::{orchestrator::Visit, sla::key_exchange, streams::tell, transfer};
+use super::{Provider, hooks::Shown, stop_times::stops_at};
+use crate::{key_exchange, streams::tell, transfer};
 
 pub(super) use self::visitor::Visitor;
 
@@ -239,11 +239,11 @@ impl Provider {
             self.core.counters.tunnels.began::<()>(&Err(TunnelRefusal::Malformed));
             return;
         };
-        if let Some(request) = &request
-            && let Some(visit) = self.visit_to_worker(node, request, &shown).await
-        {
-            // No machine of a lease: a validator tries a worker.
-            return visit.answer(&self.core, stream).await;
+        if let Some(request) = &request {
+            for hook in &self.hooks {
+                let Some(unclaimed) = hook.intercept(node, request, &shown, stream).await else { return };
+                stream = unclaimed;
+            }
         }
         if let (Some(TunnelRequest { lease, target: TunnelTarget::Trial }), Shown::Voucher(voucher)) =
             (&request, &shown)
@@ -252,7 +252,9 @@ impl Provider {
         }
         let visitor = match (request, shown) {
             (Some(request @ TunnelRequest { target: TunnelTarget::Probe, .. }), Shown::Voucher(voucher)) => {
-                self.prober(node, &voucher, request.lease).await.map(|visitor| (visitor, request))
+                self.inspector(node, &voucher, Some(request.lease))
+                    .await
+                    .map(|account| (Visitor::Prober(account), request))
             }
             (Some(TunnelRequest { target: TunnelTarget::Probe, .. }), _) => Err(TunnelRefusal::NotGranted),
             (Some(TunnelRequest { lease, target: TunnelTarget::Sealed }), Shown::Nothing) => {
@@ -279,23 +281,6 @@ impl Provider {
         if let Some((machine, place)) = tell(&mut stream, led).await {
             tokio::spawn(self.carry(stream, machine, place));
         }
-    }
-
-    /// The way to a worker of an application, if the request names one: anybody may try it while there is room, and a validator
-    /// of its committee always.
-    async fn visit_to_worker(&self, node: B256, request: &TunnelRequest, shown: &Shown) -> Option<Visit> {
-        let workers = &self.core.workers;
-        let drawn = match shown {
-            Shown::Nothing => None,
-            Shown::Pass(_) => return None,
-            Shown::Voucher(voucher) => {
-                let (slot, terms) = workers.committee_terms(request.lease)?;
-                let validator = self.validator(node, voucher).await.ok()?;
-                let is_drawn = self.core.is_drawn_now((request.lease, slot), &terms, validator).await.ok()?;
-                Some(is_drawn.then_some(validator)?)
-            }
-        };
-        workers.visit(request, drawn)
     }
 
     /// Connects a visitor to what it names, if it may, and counts how that went.
@@ -341,13 +326,6 @@ impl Provider {
         }
         self.tunnels.retain(|_, _| false);
     }
-}
-
-/// By what right somebody comes who does not say that the lease is his own node's.
-enum Shown {
-    Nothing,
-    Pass(Pass),
-    Voucher(Voucher),
 }
 
 /// What is said first on a stream, and what is shown with it; no request where this version knows none.

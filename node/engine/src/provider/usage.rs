@@ -1,12 +1,33 @@
 //! What the machines that run here have used, and what their provider does when one is abused.
 
 use alloy_primitives::B256;
+use async_trait::async_trait;
 use sublet_market::Usage;
 
-use super::Provider;
+use super::{Provider, hooks::Readings};
 use crate::EngineError;
 
+#[async_trait]
+impl Readings for Provider {
+    async fn usage(&self, lease: B256) -> Result<Usage, EngineError> {
+        self.usage_of(lease).await
+    }
+
+    fn take_tunnel_bytes(&self, lease: B256) -> u64 {
+        self.carried.take(lease)
+    }
+}
+
 impl Provider {
+    /// Lets services record a machine that is about to migrate or be removed. Returns the record's digest, or zero.
+    pub(super) async fn checkpoint(&self, lease: B256, is_last: bool) -> Result<B256, EngineError> {
+        let mut digest = None;
+        for hook in &self.hooks {
+            digest = hook.checkpoint(self, lease, is_last).await?.or(digest);
+        }
+        Ok(digest.unwrap_or_default())
+    }
+
     /// What the machine of a lease has used until now.
     ///
     /// # Errors

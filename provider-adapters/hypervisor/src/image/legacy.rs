@@ -3,18 +3,20 @@
 //! Such a folder is only read. Its digest is computed from its files, so it equals that of the same files in the current
 //! format.
 
-use std::collections::BTreeMap;
-use std::fs::File;
-use std::io;
-use std::os::unix::fs::MetadataExt as _;
-use std::path::{Path, PathBuf};
-use std::sync::{Mutex, PoisonError};
-use sublet_base::text_file;
+use std::{
+    collections::BTreeMap,
+    fs::File,
+    io,
+    os::unix::fs::MetadataExt as _,
+    path::{Path, PathBuf},
+    sync::{Mutex, PoisonError},
+};
 
 use serde::Deserialize;
+use sublet_base::text_file;
 
 use super::{Boot, DESCRIPTION, Format, INITRD, Image, KERNEL};
-use crate::images::{digest, sha256};
+use crate::image_digest::{digest, sha256};
 
 /// Maximum number of cached checksums: three files for each image, with room for replaced ones.
 const MAX_CACHED_SUMS: usize = 1_024;

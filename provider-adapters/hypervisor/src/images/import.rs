@@ -1,18 +1,20 @@
 //! Importing a disk that somebody else has made, as clouds' images are.
 
-use std::ffi::{OsStr, OsString};
-use std::fs::{self, File};
-use std::path::{Path, PathBuf};
-use std::process::Stdio;
-use std::time::Duration;
+use std::{
+    ffi::{OsStr, OsString},
+    fs::{self, File},
+    path::{Path, PathBuf},
+    process::Stdio,
+    time::Duration,
+};
 
 use sublet_base::child;
-use tokio::process::Command;
-use tokio::time::timeout;
+use tokio::{process::Command, time::timeout};
 
-use super::{ImageError, MOST_DISK_GIB, check_name, digest, sha256, sums, untrusted};
+use super::{ImageError, MOST_DISK_GIB, check_name, sums, untrusted};
 use crate::{
     image::{Boot, Format, Image},
+    image_digest::{digest, sha256},
     sandbox::{self, Writes},
 };
 

@@ -22,7 +22,8 @@ use sublet_runtime::Runner;
 use tokio_util::sync::CancellationToken;
 
 use self::{feed::Told, sight::Sight};
-use super::{ApiState, routes::Routes};
+use super::routes::Routes;
+use crate::state::ApiState;
 
 pub(super) use self::feed::Feed;
 

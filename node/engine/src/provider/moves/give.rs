@@ -210,7 +210,7 @@ impl Provider {
             return Ok(());
         }
         let now = self.core.now();
-        let performance = self.last_record(id).await?;
+        let performance = self.checkpoint(id, false).await?;
         self.note_departure(id, |departure| {
             departure.stopped_at = now;
             departure.performance = performance;

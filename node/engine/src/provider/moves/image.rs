@@ -21,8 +21,7 @@ use super::{
     take::{Fault, refused},
 };
 use crate::{
-    move_requests::answer_with,
-    moves::{inquire, write_message},
+    moves::{answer_with, inquire, write_message},
     provider::Provider,
 };
 

@@ -25,8 +25,7 @@ use tokio_util::sync::CancellationToken;
 use super::{never, not_now};
 use crate::{
     EngineError,
-    move_requests::answer_with,
-    moves::{ANSWER_LIMIT, write_message},
+    moves::{ANSWER_LIMIT, answer_with, write_message},
     provider::Provider,
 };
 
@@ -201,7 +200,7 @@ impl Provider {
         let Some((open, left)) = self.begin(node, order, &mut stream).await else { return };
         let sent = async {
             live.copied(lease).await?;
-            let performance = self.last_record(lease).await?;
+            let performance = self.checkpoint(lease, false).await?;
             self.note_departure(lease, |departure| departure.performance = performance)?;
             failpoint::reach(&["provider.serve.copied"]);
             Ok::<_, EngineError>(live.send_memory(lease, Box::new(stream)).await?)

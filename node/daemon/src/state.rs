@@ -1,0 +1,49 @@
+//! What the API, alerts and health checks see of a running node.
+
+use std::sync::Arc;
+
+use axum::http::StatusCode;
+use sublet_base::home::Home;
+use sublet_engine::{
+    Core,
+    buyer::Buyer,
+    provider::Provider,
+    services::{Services, deployments::Deployments},
+};
+use tokio_util::sync::CancellationToken;
+
+use crate::{config::Config, http::ApiError};
+
+/// What the handlers need.
+#[derive(Clone)]
+pub struct ApiState {
+    /// The shared parts of the node.
+    pub core: Arc<Core>,
+    /// The buyer engine.
+    pub buyer: Arc<Buyer>,
+    /// What keeps deployments.
+    pub deployments: Arc<Deployments>,
+    /// The provider engine, on nodes that sell.
+    pub provider: Option<Arc<Provider>>,
+    /// The other services.
+    pub services: Arc<Services>,
+    /// Where the node's files are.
+    pub home: Home,
+    /// The configuration that the node was started with.
+    pub config: Arc<Config>,
+    /// Stops the node as a signal does.
+    pub stop: CancellationToken,
+}
+
+impl ApiState {
+    pub(crate) fn require_provider(&self) -> Result<&Arc<Provider>, ApiError> {
+        self.provider.as_ref().ok_or_else(|| {
+            ApiError::new(
+                StatusCode::CONFLICT,
+                "invalid",
+                "this node is not a provider: add a [provider] section to node.toml (see docs/provider.md) and \
+                 restart it",
+            )
+        })
+    }
+}

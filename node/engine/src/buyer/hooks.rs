@@ -1,0 +1,90 @@
+//! How services take part in the buyer's decisions. The buyer names no service.
+
+use std::fmt::Debug;
+
+use alloy_primitives::B256;
+use async_trait::async_trait;
+use sublet_infra::BidPolicy;
+use sublet_market::{Quote, Rule, Traits};
+use sublet_store::{Decline, Store, StoreError};
+
+use super::ask::Answer;
+use crate::EngineError;
+
+/// The rule that a service applies to offers, and why an offer fails it, given a bid's declines so far.
+pub(crate) type Screen<'a> = (Rule, Box<dyn Fn(&Quote, &[Decline]) -> Option<String> + 'a>);
+
+/// A bid before it is posted. Amounts are base units.
+pub(crate) struct Draft<'a> {
+    pub(crate) traits: &'a Traits,
+    pub(crate) max_rate: u64,
+    pub(crate) deposit: u128,
+    /// The free balance, and how much of it the rent and other commitments need.
+    pub(crate) free: u128,
+    pub(crate) needed: u128,
+}
+
+/// Every hook is asked. By default it has nothing to add.
+#[async_trait]
+pub(crate) trait BuyerHook: Send + Sync {
+    /// Completes the traits that a bid requires.
+    async fn bid_traits(&self, traits: Traits) -> Result<Traits, EngineError> {
+        Ok(traits)
+    }
+
+    /// What a bid sets aside beside its rent. A lease without a duration renews itself.
+    fn deposit(&self, _traits: &Traits, _rate: u64, _duration: Option<u32>) -> u128 {
+        0
+    }
+
+    /// What the user should know before confirming a bid.
+    async fn warnings(&self, _draft: &Draft<'_>) -> Result<Vec<String>, EngineError> {
+        Ok(Vec::new())
+    }
+
+    /// Sorts out offers without asking anyone.
+    fn screen<'a>(&self, _policy: &'a BidPolicy) -> Option<Screen<'a>> {
+        None
+    }
+
+    /// Declines an offer just before its provider would be asked.
+    async fn vet(&self, _policy: &BidPolicy, _quote: &Quote) -> Result<Option<Answer>, EngineError> {
+        Ok(None)
+    }
+
+    /// What to present to a provider's node that wants proof about this buyer.
+    async fn proof_for(&self, _node: B256) -> Result<Option<String>, EngineError> {
+        Ok(None)
+    }
+
+    /// Until when the lease of a machine that was lost at `since` must stay active, in Unix seconds.
+    async fn keep_until(&self, _lease: B256, _since: u64) -> Result<Option<u64>, EngineError> {
+        Ok(None)
+    }
+}
+
+/// A machine that a service renews and replaces, so that the buyer does not.
+pub(crate) struct Managed {
+    /// The name under which the service manages it.
+    pub(crate) name: String,
+    /// The service no longer wants it.
+    pub(crate) released: bool,
+}
+
+/// The service that rents machines on the user's behalf.
+pub(crate) trait Manager: Send + Sync {
+    /// Whether it manages a lease, or did so.
+    fn managed(&self, lease: B256) -> Result<Option<Managed>, StoreError>;
+
+    /// The machine runs under another lease now.
+    fn has_moved(&self, lease: B256) -> Result<(), StoreError>;
+
+    /// The provider wants the machine to leave. Returns whether the service will migrate it.
+    fn evacuate(&self, lease: B256) -> Result<bool, StoreError>;
+}
+
+/// Makes a new bid the manager's.
+pub trait Claim: Debug + Send + Sync {
+    /// Called before the bid is stored, so that no crash leaves it without its manager.
+    fn record(&self, store: &Store, bid: B256) -> Result<(), StoreError>;
+}

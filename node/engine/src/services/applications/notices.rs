@@ -1,0 +1,59 @@
+//! What an application's managers have announced to its hosts, who can leave before it takes effect.
+
+use std::time::Duration;
+
+use sublet_chain::Application;
+use sublet_market::amount::{format_amount, format_duration};
+use tokio::time::Instant;
+
+use super::{Applications, Orchestrator};
+use crate::EngineError;
+
+/// Announcements wait for a day at least.
+const LOOK_EVERY: Duration = Duration::from_secs(30);
+
+impl Orchestrator {
+    /// Reads the announcements, unless that was done a moment ago.
+    pub(super) async fn read_notices(
+        &self,
+        application: &Application,
+        is_host: bool,
+    ) -> Result<(), EngineError> {
+        if self.lock().noticed_at.is_some_and(|at| at.elapsed() < LOOK_EVERY) {
+            return Ok(());
+        }
+        let token = self.core.chain.deployment().unit();
+        // In whole hours, so that the text does not change with each look.
+        let until = |due_at: u64| format_duration(due_at.saturating_sub(self.core.now()) / 3_600 * 3_600);
+        let mut notices = Vec::new();
+        if is_host && let Some((settings, due_at)) = application.announced().await? {
+            notices.push(format!(
+                "in {}, a worker earns {}, an epoch lasts {} s, and {} misses burn a seat's stake",
+                until(due_at),
+                format_amount(token.base_units(settings.pay.to())),
+                settings.epochSeconds,
+                settings.mostMisses
+            ));
+        }
+        if is_host && let Some((amount, due_at)) = application.forfeit(self.core.chain.address()).await? {
+            notices.insert(0, format!(
+                "this host is expelled, and {} of its stake are burned unless the stake is free within {}",
+                format_amount(amount),
+                until(due_at)
+            ));
+        }
+        *self.workers.notices() = notices;
+        self.lock().noticed_at = Some(Instant::now());
+        Ok(())
+    }
+}
+
+impl Applications {
+    /// What this node's application has announced, for its owner.
+    #[must_use]
+    pub fn host_notice(&self) -> Option<String> {
+        let notices = self.workers.notices();
+        (!notices.is_empty())
+            .then(|| format!("this node's application has announced: {}", notices.join("; ")))
+    }
+}

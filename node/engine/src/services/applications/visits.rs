@@ -1,0 +1,55 @@
+//! Lets validators test the workers that run on this host.
+
+use std::sync::Arc;
+
+use alloy_primitives::B256;
+use async_trait::async_trait;
+use sublet_market::TunnelRequest;
+use sublet_p2p::TunnelStream;
+
+use super::known::{Visit, Workers};
+use crate::{
+    provider::hooks::{ProviderHook, Shown},
+    services::uptime::UptimeService,
+};
+
+/// The applications service. On a host, an [`Orchestrator`](super::Orchestrator) keeps its workers.
+pub struct Applications {
+    pub(crate) uptime: Arc<UptimeService>,
+    pub(crate) workers: Arc<Workers>,
+}
+
+#[async_trait]
+impl ProviderHook for Applications {
+    async fn intercept(
+        &self,
+        node: B256,
+        request: &TunnelRequest,
+        shown: &Shown,
+        stream: TunnelStream,
+    ) -> Option<TunnelStream> {
+        let Some(visit) = self.visit_to_worker(node, request, shown).await else { return Some(stream) };
+        visit.answer(&self.uptime.core, stream).await;
+        None
+    }
+}
+
+impl Applications {
+    /// The way to a worker of an application, if the request names one: anybody may try it while there is room, and a validator
+    /// of its committee always.
+    async fn visit_to_worker(&self, node: B256, request: &TunnelRequest, shown: &Shown) -> Option<Visit> {
+        let workers = &self.workers;
+        let drawn = match shown {
+            Shown::Nothing => None,
+            Shown::Pass(_) => return None,
+            Shown::Voucher(voucher) => {
+                let (slot, terms) = workers.committee_terms(request.lease)?;
+                let validator = self.uptime.validator(node, voucher).await.ok()?;
+                let is_drawn =
+                    self.uptime.is_drawn_now((request.lease, slot), &terms, validator).await.ok()?;
+                Some(is_drawn.then_some(validator)?)
+            }
+        };
+        workers.visit(request, drawn)
+    }
+}

@@ -1,0 +1,85 @@
+//! Features beyond the life of a lease. Each has its own state and tables. They call the buyer and the provider, which reach them
+//! only through hooks.
+
+pub mod applications;
+pub mod credentials;
+pub mod deployments;
+pub mod uptime;
+pub mod usage;
+
+use std::sync::Arc;
+
+use sublet_adapter::backend::Backend;
+use sublet_base::home::Home;
+use tokio_util::sync::CancellationToken;
+
+use self::{
+    applications::{Applications, Workers},
+    credentials::Credentials,
+    deployments::manager::DeployedMachines,
+    uptime::UptimeService,
+    usage::{anchors::Anchors, receipts::Receipts, recorder::Recorder},
+};
+use crate::{
+    Core,
+    buyer::{Buyer, BuyerSettings, hooks::BuyerHook},
+    provider::{Provider, ProviderSettings, hooks::ProviderHook},
+};
+
+/// A node's buyer and provider, and the services that are hooked into them.
+pub struct Services {
+    /// Rents machines.
+    pub buyer: Arc<Buyer>,
+    /// Sells machines, on a node with a backend.
+    pub provider: Option<Arc<Provider>>,
+    /// Applications on chain.
+    pub applications: Arc<Applications>,
+    /// Verifiable credentials.
+    pub credentials: Arc<Credentials>,
+    /// Uptime promises.
+    pub uptime: Arc<UptimeService>,
+    /// Anchors of usage records.
+    pub anchors: Arc<Anchors>,
+    pub(crate) receipts: Receipts,
+    recorder: Arc<Recorder>,
+}
+
+impl Services {
+    /// Connects the parts, and starts none of them.
+    pub fn new(
+        core: &Arc<Core>,
+        home: &Home,
+        credentials: Credentials,
+        buying: &BuyerSettings,
+        selling: Option<(Arc<dyn Backend>, ProviderSettings)>,
+        stop: &CancellationToken,
+    ) -> Arc<Self> {
+        let (workers, credentials) = (Arc::<Workers>::default(), Arc::new(credentials));
+        let listener = Arc::clone(&workers);
+        let uptime =
+            Arc::new(UptimeService::new(Arc::clone(core), move |attestation| listener.hear(attestation)));
+        let applications = Arc::new(Applications { uptime: Arc::clone(&uptime), workers });
+        let recorder = Arc::new(Recorder::new(Arc::clone(core)));
+        let hooks: Vec<Arc<dyn BuyerHook>> = vec![uptime.clone(), credentials.clone()];
+        let manager = Box::new(DeployedMachines(core.store.clone()));
+        let buyer = Buyer::new(Arc::clone(core), home.clone(), buying, hooks, manager, stop.clone());
+        let provider = selling.map(|(backend, settings)| {
+            // Credentials come first: they may refuse an offer for which the uptime service would send a transaction.
+            let hooks: Vec<Arc<dyn ProviderHook>> =
+                vec![credentials.clone(), uptime.clone(), applications.clone(), recorder.clone()];
+            Provider::new(Arc::clone(core), Arc::clone(&buyer), &backend, settings, hooks, stop.clone())
+        });
+        let (anchors, receipts) =
+            (Arc::new(Anchors::new(Arc::clone(core))), Receipts::new(Arc::clone(core), Arc::clone(&buyer)));
+        Arc::new(Self { buyer, provider, applications, credentials, uptime, anchors, receipts, recorder })
+    }
+
+    /// Keeps usage records until `stop`.
+    pub async fn run_usage(self: Arc<Self>, stop: CancellationToken) {
+        self.receipts.forget_old_usage();
+        match &self.provider {
+            Some(provider) => self.recorder.run(&**provider, &stop).await,
+            None => stop.cancelled().await,
+        }
+    }
+}
