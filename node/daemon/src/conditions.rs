@@ -190,7 +190,7 @@ fn of_purchase(records: &Records<'_>, lease: &ChainLease, purchase: &Purchase) -
     let show = format!("lease show {called}");
     let is_announced = purchase.maintenance.covers(now);
     if purchase.ending.is_none() {
-        let down = records.buyer.and_then(|buyer| buyer.machine_warning(id));
+        let down = records.services.and_then(|services| services.buyer.machine_warning(id));
         if is_announced {
             let until = time(purchase.maintenance.until);
             let (severity, state) =
@@ -204,7 +204,7 @@ fn of_purchase(records: &Records<'_>, lease: &ChainLease, purchase: &Purchase) -
         } else if let Some(text) = down {
             add(Severity::Warning, "machine_down", &text, &show);
         }
-        if let Some(why) = records.buyer.and_then(|buyer| buyer.evacuation_trouble(id)) {
+        if let Some(why) = records.services.and_then(|services| services.migrations.evacuation_trouble(id)) {
             let what = format!("its provider wants it to go, and it cannot: {why}");
             add(Severity::Warning, "evacuation_blocked", &what, &format!("lease migrate {called}"));
         }
@@ -216,7 +216,7 @@ fn of_purchase(records: &Records<'_>, lease: &ChainLease, purchase: &Purchase) -
             let start = format!("start {called}");
             add(Severity::Warning, "machine_stopped", "the machine is stopped, and billed", &start);
         }
-        if records.buyer.is_some_and(|buyer| buyer.is_migrating(id)) {
+        if records.services.is_some_and(|services| services.buyer.is_migrating(id)) {
             add(Severity::Warning, "machine_migrating", "it is down until its migration ends", "bid list");
         }
         if purchase.remade {

@@ -27,7 +27,12 @@ use sublet_store::Store;
 use tokio::{sync::mpsc, task::JoinSet};
 use tokio_util::sync::CancellationToken;
 
-use crate::{alarms, config::Config, error::NodeError, state::ApiState};
+use crate::{
+    alarms,
+    config::{Config, OverflowConfig},
+    error::NodeError,
+    state::ApiState,
+};
 
 /// What the engines are built from.
 pub struct Parts {
@@ -96,7 +101,9 @@ fn assemble(
         config.buyer.disclose.clone(),
         required,
     );
-    let selling = backend.zip(section.map(|section| config.selling(section, home)));
+    let selling = backend.zip(section).map(|(backend, section)| {
+        (backend, config.selling(section, home), section.overflow.as_ref().and_then(OverflowConfig::settings))
+    });
     let services = Services::new(&core, home, credentials, &config.buying(), selling, stop);
     let (buyer, provider) = (Arc::clone(&services.buyer), services.provider.clone());
     let deployments = Deployments::new(

@@ -12,7 +12,7 @@ use sublet_engine::{
 };
 use tokio_util::sync::CancellationToken;
 
-use crate::{config::Config, http::ApiError};
+use crate::{config::Config, http::error::ApiError};
 
 /// What the handlers need.
 #[derive(Clone)]

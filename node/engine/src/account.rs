@@ -9,13 +9,11 @@ use std::{sync::Arc, time::Duration};
 use alloy_primitives::{Address, B256};
 use sublet_chain::{Balances, Call, Chain, ChainError, TxReport};
 use sublet_keys::WalletSigner;
-use sublet_market::{
-    Order, OrderSignature, Signed, Token,
-    amount::{format_amount, plain},
-};
+use sublet_market::{Order, OrderSignature, Signed, Token};
 use tokio::sync::Mutex;
 
 use super::{EngineError, counters::Counters};
+use crate::error::WalletError;
 
 /// How long the permit of a deposit holds: a transaction may wait for a quieter time.
 const PERMIT_LIFE: Duration = Duration::from_secs(3_600);
@@ -99,10 +97,7 @@ impl Account {
             return Ok(());
         }
         let address = self.key();
-        Err(EngineError::Gas(format!(
-            "the key {address} has no gas money: send some of the native currency of chain {} to it",
-            self.chain.deployment().chain_id
-        )))
+        Err(WalletError::NoGas { address, chain_id: self.chain.deployment().chain_id }.into())
     }
 
     /// The key that signs, if it is not the maker's own.
@@ -140,12 +135,7 @@ impl Account {
         self.require_payable(amount, "deposit")?;
         let there = self.chain.balances(self.maker).await?.wallet;
         if there < amount {
-            return Err(EngineError::Funds(format!(
-                "the wallet {} holds {}, not {}: get more first",
-                self.maker,
-                format_amount(there),
-                format_amount(amount)
-            )));
+            return Err(WalletError::DepositUnfunded { wallet: self.maker, there, amount }.into());
         }
         let _turn = self.deposits.lock().await;
         let mut tries = DEPOSIT_TRIES;
@@ -196,12 +186,7 @@ impl Account {
         self.require_payable(amount, "withdraw")?;
         let free = self.chain.balances(self.maker).await?.free;
         if free < amount {
-            return Err(EngineError::Funds(format!(
-                "{} is free in the Market, not {}: wait until running leases end, which frees their escrow \
-                 and bonds",
-                format_amount(free),
-                format_amount(amount)
-            )));
+            return Err(WalletError::WithdrawalUnfunded { free, amount }.into());
         }
         Ok(vec![self.execute(Call::Withdraw { amount }).await?])
     }
@@ -215,19 +200,11 @@ impl Account {
         self.require_payable(amount, "send")?;
         let deployment = self.chain.deployment();
         if [Address::ZERO, deployment.token, deployment.market, self.maker].contains(&to) {
-            return Err(EngineError::Invalid(format!(
-                "{to} is no other wallet, and what is sent there may be lost: `sublet wallet deposit` moves tokens into the \
-                 Market"
-            )));
+            return Err(WalletError::NotAWallet { to }.into());
         }
         let there = self.chain.balances(self.maker).await?.wallet;
         if there < amount {
-            return Err(EngineError::Funds(format!(
-                "the wallet {} holds {}, not {}: `sublet wallet withdraw` takes free tokens out of the Market first",
-                self.maker,
-                format_amount(there),
-                format_amount(amount)
-            )));
+            return Err(WalletError::TransferUnfunded { wallet: self.maker, there, amount }.into());
         }
         Ok(vec![self.execute(Call::Transfer { to, amount }).await?])
     }
@@ -239,10 +216,7 @@ impl Account {
     pub async fn set_operator(&self, key: Address, approved: bool) -> Result<Vec<TxReport>, EngineError> {
         self.require_own_key("operator approve|revoke")?;
         if key == self.maker || key == Address::ZERO {
-            return Err(EngineError::Invalid(format!(
-                "{key} cannot be an operator: give the address that `sublet wallet address` prints in the \
-                 operator's home"
-            )));
+            return Err(WalletError::InvalidOperator { key }.into());
         }
         if self.chain.is_operator(self.maker, key).await? == approved {
             return Ok(Vec::new());
@@ -265,24 +239,22 @@ impl Account {
         if amount > 0 && whole == amount {
             return Ok(());
         }
-        Err(EngineError::Invalid(match amount {
-            0 => format!("nothing to {what}: give an amount, for example 10"),
-            _ => format!(
-                "cannot {what} {}: the token has {} decimals; {what} {} instead",
-                format_amount(amount),
-                token.decimals,
-                plain(whole.max(token.coin()))
-            ),
-        }))
+        let what = what.to_owned();
+        Err(match amount {
+            0 => WalletError::ZeroAmount { what },
+            _ => WalletError::TooPrecise {
+                what,
+                amount,
+                decimals: token.decimals,
+                nearest: whole.max(token.coin()),
+            },
+        }
+        .into())
     }
 
     fn require_own_key(&self, command: &str) -> Result<(), EngineError> {
         let Some(key) = self.operator() else { return Ok(()) };
-        Err(EngineError::Invalid(format!(
-            "this node signs with the operator key {key}, which may not move the tokens of its maker {}: run \
-             `sublet wallet {command}` in the home that has the maker's key",
-            self.maker
-        )))
+        Err(WalletError::OperatorCannotPay { key, maker: self.maker, command: command.to_owned() }.into())
     }
 
     /// Sends, and counts how that ended.

@@ -23,7 +23,7 @@ use tokio_util::sync::CancellationToken;
 use crate::{
     Core,
     admit::{self, NotAdmitted},
-    move_requests, moves,
+    moves,
     services::{Services, uptime::judge},
     strangers, twin,
 };
@@ -52,7 +52,7 @@ async fn take_in(
     mut inbound: mpsc::Receiver<Inbound>,
     stop: CancellationToken,
 ) {
-    let (lanes, Services { buyer, provider, .. }) = (Lanes::default(), &*services);
+    let (lanes, provider) = (Lanes::default(), &services.provider);
     loop {
         match stop.run_until_cancelled(inbound.recv()).await.flatten() {
             None => return,
@@ -91,15 +91,15 @@ async fn take_in(
                 lanes.streams.spawn(node, &stop, async move { provider.take_stream(node, stream).await });
             }
             Some(Inbound::Migration(migration)) => {
-                let (buyer, provider) = (Arc::clone(buyer), provider.clone());
+                let services = Arc::clone(&services);
                 let InboundTunnel { node, mut stream } = *migration;
                 let (moving, going) = (lanes.moves.clone(), stop.clone());
                 // Who opens a stream and says nothing takes no place from those whose machines move.
                 lanes.begun.spawn(node, &stop, async move {
                     let Some(request) = moves::request_on(&mut stream).await else { return };
                     moving.spawn(node, &going, async move {
-                        Box::pin(move_requests::take(&buyer, provider.as_deref(), node, request, stream))
-                            .await;
+                        let provider = services.provider.as_deref();
+                        Box::pin(services.migrations.take(provider, node, request, stream)).await;
                     });
                 });
             }

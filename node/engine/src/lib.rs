@@ -41,6 +41,7 @@ pub mod counters;
 pub mod dispatch;
 mod ending;
 mod errands;
+pub mod error;
 pub mod follower;
 mod gap;
 pub mod incidents;
@@ -48,8 +49,8 @@ mod key_exchange;
 mod local_ssh;
 pub mod market_view;
 mod meters;
-mod move_requests;
 mod moves;
+mod node_key;
 pub mod pace;
 pub mod partners;
 pub mod prices;
@@ -70,84 +71,23 @@ mod vouchers;
 use std::{sync::Arc, time::Duration};
 
 use alloy_primitives::{Address, B256};
-use sublet_adapter::AdapterError;
 use sublet_chain::{Chain, ChainError};
 use sublet_keys::WalletSigner;
-use sublet_market::{Maker, OutOfBounds};
+use sublet_market::Maker;
 use sublet_p2p::{P2p, SharedBook};
-use sublet_store::{Store, StoreError};
+use sublet_store::Store;
 use tokio::sync::Notify;
 
 use self::{
     account::Account, chain_view::ChainView, counters::Counters, market_view::MarketView, pace::Pace,
     partners::Partners, prices::Prices, reservations::Turns, strangers::Strangers,
 };
+use crate::error::LocalError;
+
+pub use self::error::EngineError;
 
 /// How often an engine looks at everything without being woken.
 pub const PASS_INTERVAL: Duration = Duration::from_millis(500);
-
-/// What can stop a step of an engine.
-#[derive(Debug, thiserror::Error)]
-pub enum EngineError {
-    /// The chain said no or did not answer.
-    #[error(transparent)]
-    Chain(#[from] ChainError),
-    /// The disk failed.
-    #[error(transparent)]
-    Store(#[from] StoreError),
-    /// The adapter failed.
-    #[error(transparent)]
-    Adapter(#[from] AdapterError),
-    /// The request makes no sense as it stands; the text says what would.
-    #[error("{0}")]
-    Invalid(String),
-    /// Not enough money for what was asked; the text names what is needed and what is there.
-    #[error("{0}")]
-    Funds(String),
-    /// No native currency to pay gas with; the text says where to send it.
-    #[error("{0}")]
-    Gas(String),
-    /// There is no such thing here.
-    #[error("{0}")]
-    NotFound(String),
-    /// The other side could not be asked, or did not say.
-    #[error("{0}")]
-    Unavailable(String),
-}
-
-impl From<OutOfBounds> for EngineError {
-    fn from(error: OutOfBounds) -> Self {
-        Self::Invalid(error.to_string())
-    }
-}
-
-impl EngineError {
-    /// Whether the same may succeed in a moment without anybody's doing.
-    #[must_use]
-    pub fn is_passing(&self) -> bool {
-        match self {
-            Self::Chain(error) => error.is_retryable() || error.is_unclear(),
-            Self::Store(_) | Self::Unavailable(_) => true,
-            _ => false,
-        }
-    }
-
-    /// The stable code that docs/api.md lists.
-    #[must_use]
-    pub fn code(&self) -> &'static str {
-        match self {
-            Self::Invalid(_) => "invalid",
-            Self::Funds(_) => "funds",
-            Self::NotFound(_) | Self::Chain(ChainError::NoApplication(_)) => "not_found",
-            Self::Unavailable(_) => "unavailable",
-            Self::Gas(_) | Self::Chain(ChainError::GasMoney { .. } | ChainError::NotSentFor { .. }) => "gas",
-            Self::Chain(ChainError::MarketV1 { .. }) => "refused",
-            Self::Chain(error) if error.revert_name().is_some() => "refused",
-            Self::Chain(_) => "chain",
-            Self::Store(_) | Self::Adapter(_) => "internal",
-        }
-    }
-}
 
 /// The engines' connections to the outside. Each can run over a simulator's stand-in.
 pub struct Ports {
@@ -262,7 +202,6 @@ impl Core {
 /// Bytes of the system's random number generator.
 fn random<const N: usize>() -> Result<[u8; N], EngineError> {
     let mut bytes = [0; N];
-    getrandom::fill(&mut bytes)
-        .map_err(|_| EngineError::Invalid("the system's random number generator failed".into()))?;
+    getrandom::fill(&mut bytes).map_err(|_| LocalError::Random)?;
     Ok(bytes)
 }

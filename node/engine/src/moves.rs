@@ -17,7 +17,7 @@ use tokio::{
     time::timeout,
 };
 
-use crate::{Core, EngineError};
+use crate::{Core, EngineError, error::AccessError};
 
 /// For the first message of a stream: whoever opens one has something to say.
 const BEGIN_LIMIT: Duration = Duration::from_secs(5);
@@ -98,9 +98,7 @@ async fn exchange<A: DeserializeOwned>(
     request: &(impl Serialize + Sync),
 ) -> Result<(A, TunnelStream), EngineError> {
     let lost = |why: &dyn std::fmt::Display| {
-        EngineError::Unavailable(format!(
-            "the other node cannot be asked about the machine that moves: {why}"
-        ))
+        EngineError::from(AccessError::PeerUnreachable { why: why.to_string() })
     };
     let opened = match core.p2p.open_migration(node).await {
         Err(RequestError::Unreachable(_)) => {
@@ -130,6 +128,16 @@ pub(crate) async fn answer_with(stream: &mut TunnelStream, answer: &(impl Serial
         stream.shutdown().await
     };
     let _ = timeout(ANSWER_LIMIT, said).await;
+}
+
+/// An answer to what cannot be judged now.
+pub(crate) fn not_now(error: &dyn std::fmt::Display) -> MoveAnswer {
+    tracing::warn!(%error, "cannot answer about a machine that moves");
+    MoveAnswer::NotNow("the provider cannot answer now: try again".to_owned())
+}
+
+pub(crate) fn never(why: &str) -> MoveAnswer {
+    MoveAnswer::Refused(why.to_owned())
 }
 
 #[cfg(test)]

@@ -15,6 +15,7 @@ use sublet_market::{LeaseState, Maker, amount::format_amount};
 use sublet_store::{ChainLease, Promise, Purchase, Store, StoreError};
 
 use super::{Core, EngineError};
+use crate::error::WalletError;
 
 /// Trades that were settled, and what the chain says of them.
 #[derive(Debug, Clone)]
@@ -191,14 +192,8 @@ impl Core {
         if amount <= means.left() || amount > means.account.free {
             return Ok(());
         }
-        Err(EngineError::Funds(format!(
-            "{} of the {} free in the Market is reserved for bids and accepts that are not settled yet, or \
-             for a lease that has just ended: withdraw at most {}, cancel the bids (`sublet bid cancel`), or \
-             wait a little",
-            format_amount(means.reserved),
-            format_amount(means.account.free),
-            format_amount(means.left())
-        )))
+        Err(WalletError::Reserved { reserved: means.reserved, free: means.account.free, left: means.left() }
+            .into())
     }
 
     /// What is promised of our free balance, as far as the store knows: nobody is asked.

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use alloy_primitives::B256;
 use sublet_chain::Deployment;
 use sublet_daemon::config::Config;
-use sublet_engine::{EngineError, buyer::fetch_console};
+use sublet_engine::{buyer::fetch_console, error::Kind};
 use sublet_p2p::{self as p2p, P2pConfig};
 use tokio_util::sync::CancellationToken;
 
@@ -42,7 +42,9 @@ pub(crate) async fn ask_provider(
     loop {
         match fetch_console(&p2p, id, provider).await {
             // The peers that know the way are met first.
-            Err(EngineError::Unavailable(_)) if Instant::now() < deadline => tokio::time::sleep(PAUSE).await,
+            Err(error) if error.kind() == Kind::Unavailable && Instant::now() < deadline => {
+                tokio::time::sleep(PAUSE).await
+            }
             said => return Ok(said?),
         }
     }

@@ -104,7 +104,7 @@ impl StoredLeases {
 
     /// Uses this host's clock, because chain time is unknown here.
     fn records(&self) -> Records<'_> {
-        Records { store: &self.store, maker: self.maker, buyer: None, now: wall::unix_seconds() }
+        Records { store: &self.store, maker: self.maker, services: None, now: wall::unix_seconds() }
     }
 }
 

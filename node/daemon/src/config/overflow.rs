@@ -1,7 +1,7 @@
 //! `[provider.overflow]`: machines of other providers that this node lets once its own host is full.
 
 use serde::{Deserialize, Serialize};
-use sublet_engine::provider::OverflowSettings;
+use sublet_engine::services::resale::ResaleSettings;
 use sublet_market::Traits;
 
 use super::problem::{Problem, number, wrong};
@@ -43,8 +43,8 @@ impl OverflowConfig {
         }
     }
 
-    pub(super) fn settings(&self) -> Option<OverflowSettings> {
+    pub(crate) fn settings(&self) -> Option<ResaleSettings> {
         let allow = Traits::new(self.allow.clone()).ok().filter(|_| self.enabled)?;
-        Some(OverflowSettings { margin_percent: self.margin_percent, max_share: self.max_share, allow })
+        Some(ResaleSettings { margin_percent: self.margin_percent, max_share: self.max_share, allow })
     }
 }

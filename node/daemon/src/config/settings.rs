@@ -7,7 +7,7 @@ use sublet_engine::{
     provider::{ProviderSettings, TrialBootSettings},
 };
 
-use super::{Config, OverflowConfig, ProviderConfig, ingress::IngressConfig};
+use super::{Config, ProviderConfig, ingress::IngressConfig};
 
 impl Config {
     /// What the provider engine of a node with this section is to do.
@@ -30,7 +30,6 @@ impl Config {
             keep_disk_for: section.keep_disk_for,
             maintenance: section.maintenance,
             ingress: section.ingress.as_ref().and_then(IngressConfig::settings),
-            overflow: section.overflow.as_ref().and_then(OverflowConfig::settings),
         }
     }
 

@@ -11,7 +11,7 @@ use sublet_api::{
 };
 use sublet_chain::{Application, Proposal};
 
-use super::{ApiError, wallet::transactions};
+use super::{error::ApiError, wallet::transactions};
 use crate::{applications, state::ApiState};
 
 pub(super) async fn list(State(state): State<ApiState>) -> Result<Json<Vec<ApplicationInfo>>, ApiError> {

@@ -19,7 +19,7 @@ use sublet_infra::user_data;
 use sublet_market::Explanation;
 use sublet_store::{Decline, Purchase};
 
-use super::{ApiError, legacy::BidBody, parts::part};
+use super::{error::ApiError, legacy::BidBody, parts::part};
 use crate::state::ApiState;
 
 pub(super) async fn list(

@@ -12,7 +12,7 @@ use sublet_api::{
 };
 use sublet_market::budget::Budget;
 
-use super::ApiError;
+use super::error::ApiError;
 use crate::{
     bill::{self, Currency, Month},
     state::ApiState,

@@ -3,7 +3,7 @@
 use axum::{Json, extract::State};
 use sublet_api::types::{Acknowledge, Condition};
 
-use super::ApiError;
+use super::error::ApiError;
 use crate::{conditions, state::ApiState};
 
 pub(super) async fn list(State(state): State<ApiState>) -> Result<Json<Vec<Condition>>, ApiError> {

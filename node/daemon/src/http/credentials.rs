@@ -12,11 +12,14 @@ use sublet_api::{
         Revoked,
     },
 };
-use sublet_engine::{EngineError, services::credentials::NewCredential};
+use sublet_engine::{
+    EngineError,
+    services::credentials::{NewCredential, error::CredentialError},
+};
 use sublet_identity::{Credential, Did, Reference, WebKeys, issuer_name};
 use sublet_store::HeldCredential;
 
-use super::{ApiError, routes::Routes};
+use super::{error::ApiError, routes::Routes};
 use crate::state::ApiState;
 
 pub(super) fn routes() -> Routes<ApiState> {
@@ -91,7 +94,7 @@ async fn revoke(State(state): State<ApiState>, Path(id): Path<B256>) -> Result<J
 }
 
 fn shown(held: HeldCredential) -> Result<Json<CredentialInfo>, ApiError> {
-    let damaged = || EngineError::Invalid("the credential in the store is damaged: add it again".into());
+    let damaged = || EngineError::from(CredentialError::Damaged);
     Ok(Json(info(held).ok_or_else(damaged)?))
 }
 

@@ -18,7 +18,7 @@ use sublet_engine::services::deployments::{MachineState, Plan, Planned, ShownMac
 use sublet_infra::{Change, ReadOptions, Reading, Template};
 use sublet_store::Note;
 
-use super::{ApiError, access::Caller};
+use super::{access::Caller, error::ApiError};
 use crate::{state::ApiState, text::describe};
 
 pub(super) async fn list(

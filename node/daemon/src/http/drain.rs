@@ -6,7 +6,7 @@ use sublet_api::{
     types::{Drain, RemainingMachine},
 };
 
-use super::ApiError;
+use super::error::ApiError;
 use crate::state::ApiState;
 
 pub(super) async fn show(State(state): State<ApiState>) -> Result<Json<FullDrain>, ApiError> {

@@ -7,14 +7,14 @@ use axum::{
 };
 use sublet_api::types::{Amount, EndCost, Role};
 use sublet_chain::{LeaseView, is_market_v1};
-use sublet_engine::EngineError;
+use sublet_engine::{EngineError, error::LeaseError};
 use sublet_market::{
     LeaseState,
     lease::{self, Action, Lease, Params, Party},
 };
 use sublet_store::Ending;
 
-use super::ApiError;
+use super::error::ApiError;
 use crate::state::ApiState;
 
 pub(super) async fn close(state: State<ApiState>, id: Path<B256>) -> Result<Json<EndCost>, ApiError> {
@@ -44,7 +44,7 @@ pub fn cost(
     now: u64,
     params: &Params,
 ) -> Result<EndCost, EngineError> {
-    let over = || EngineError::Invalid("the lease is over, or never was: nothing to end".into());
+    let over = || EngineError::from(LeaseError::NothingToEnd);
     let lease = view.lease().ok_or_else(over)?;
     let is_opened = matches!(lease.state, lease::State::Opened { .. });
     let (call, action, party) = match (role, ending) {
@@ -58,9 +58,7 @@ pub fn cost(
         (Role::Buyer, Ending::Close) => ("close", Action::Close, Party::Buyer),
         (Role::Buyer, Ending::Reject) => ("reject", Action::Reject, Party::Buyer),
         (Role::Provider, Ending::Reject) => {
-            return Err(EngineError::Invalid(
-                "only the buyer can reject a lease; give it up with `sublet lease close`".into(),
-            ));
+            return Err(LeaseError::OnlyBuyerRejects.into());
         }
         (Role::Provider, Ending::Close) if is_opened => ("abort", Action::Abort, Party::Provider),
         (Role::Provider, Ending::Close) => ("providerClose", Action::ProviderClose, Party::Provider),
@@ -76,8 +74,7 @@ fn moved(
     now: u64,
     params: &Params,
 ) -> Result<EndCost, EngineError> {
-    let (_, mut flows) =
-        lease.apply(action, party, now, params).map_err(|no| EngineError::Invalid(no.to_string()))?;
+    let (_, mut flows) = lease.apply(action, party, now, params).map_err(EngineError::input)?;
     let paid = flows.to_provider.saturating_add(flows.to_payout_bucket).saturating_add(flows.fee);
     if party == Party::Provider && is_market_v1(params) {
         // That Market burns nothing here: the buyer gets the whole bond, and the pay that is on hold.

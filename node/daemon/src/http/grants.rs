@@ -13,7 +13,7 @@ use sublet_chain::{Grant, GrantLog, Holding};
 use sublet_market::Login;
 use sublet_store::ChainLease;
 
-use super::{ApiError, leases};
+use super::{error::ApiError, leases};
 use crate::state::ApiState;
 
 /// Lines of the audit log in one answer: half a KiB each.

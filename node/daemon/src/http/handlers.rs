@@ -4,8 +4,8 @@ use axum::{Json, extract::DefaultBodyLimit};
 use sublet_api::endpoints as api;
 
 use super::{
-    ApiError, MAX_BODY_BYTES, MAX_DOCUMENT_BODY_BYTES, applications, bids, bills, book, conditions,
-    credentials, deployments, drain, end_cost, grants, health, leases, machine, nets, offers, openapi,
+    MAX_BODY_BYTES, MAX_DOCUMENT_BODY_BYTES, applications, bids, bills, book, conditions, credentials,
+    deployments, drain, end_cost, error::ApiError, grants, health, leases, machine, nets, offers, openapi,
     operations, peers, ports, reach, routes::Routes, status, store, terminal, tunnel, usage, wallet,
 };
 use crate::state::ApiState;

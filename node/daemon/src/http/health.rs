@@ -7,7 +7,7 @@ use futures::future::join_all;
 use sublet_base::wall;
 use sublet_chain::{Deployment, look_at_endpoint};
 
-use super::{ApiError, reach, status, wallet};
+use super::{error::ApiError, reach, status, wallet};
 use crate::{
     doctor::{self, Finding, host},
     state::ApiState,

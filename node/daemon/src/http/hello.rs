@@ -21,6 +21,6 @@ pub(super) fn routes(token: &str, address: SocketAddr) -> Router {
 fn answer(prover: &Prover, Query(question): Query<Question>) -> Response {
     match prover.answer(&question) {
         Ok(answer) => Json(answer).into_response(),
-        Err(body) => super::problem(StatusCode::BAD_REQUEST, body),
+        Err(body) => super::error::problem(StatusCode::BAD_REQUEST, body),
     }
 }

@@ -12,15 +12,15 @@ use sublet_api::types::{
     LeasesWanted, Revive, Role, SlotInfo, TopUp, Transaction,
 };
 use sublet_engine::{
-    buyer::{Buyer, Ended, fund::ending_in},
-    services::uptime::FoundSlot,
+    buyer::{Ended, fund::ending_in},
+    services::{Services, uptime::FoundSlot},
 };
 use sublet_market::{
     LeaseState, LoggedEvent, MarketEvent, Power, REMADE, Usage, given, shard::regions_of, sla::Uptime,
 };
 use sublet_store::{ChainLease, Ending, Promise, Purchase, Store, StoreError};
 
-use super::{ApiError, parts::part, wallet::transaction};
+use super::{error::ApiError, parts::part, wallet::transaction};
 use crate::state::ApiState;
 
 /// What a node remembers of its leases.
@@ -30,7 +30,7 @@ pub struct Records<'a> {
     /// Whose they are.
     pub maker: Address,
     /// Who looks after the machines, where a node runs.
-    pub buyer: Option<&'a Buyer>,
+    pub services: Option<&'a Services>,
     /// Chain time, Unix seconds.
     pub now: u64,
 }
@@ -56,7 +56,7 @@ impl ApiState {
         Records {
             store: &core.store,
             maker: core.account.maker(),
-            buyer: Some(&*self.buyer),
+            services: Some(&*self.services),
             now: core.now(),
         }
     }
@@ -350,7 +350,7 @@ fn warning(records: &Records<'_>, lease: &ChainLease, purchase: &Purchase) -> Op
     let left = ending_in(&lease.view, purchase.bid.order.duration, records.now);
     let funds = left
         .map(|left| format!("the funds end in {left} s: run `sublet lease top-up {} --for 10m`", lease.id));
-    let machine = records.buyer.and_then(|buyer| buyer.machine_warning(lease.id));
+    let machine = records.services.and_then(|services| services.buyer.machine_warning(lease.id));
     let stopped = purchase.stopped.then(|| {
         let id = lease.id;
         format!(

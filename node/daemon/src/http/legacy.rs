@@ -18,7 +18,10 @@ use sublet_api::{hello, types::BidRequest};
 use sublet_infra::BidPolicy;
 use sublet_market::{MachineSpec, TradeTerms, given, limits::MAX_BOND_SECONDS};
 
-use super::{ApiError, MAX_DOCUMENT_BODY_BYTES, PROBLEM};
+use super::{
+    MAX_DOCUMENT_BODY_BYTES,
+    error::{ApiError, PROBLEM},
+};
 
 const MIN_BOND_SECONDS: &str = "min_bond_seconds";
 

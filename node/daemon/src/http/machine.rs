@@ -9,10 +9,10 @@ use sublet_api::{
     extras::MigrateOptions,
     types::{BidInfo, LeaseInfo, Migrate, NewSnapshot, PowerOrder},
 };
-use sublet_engine::buyer::Destination;
+use sublet_engine::services::migration::MigrationTerms;
 use sublet_market::{Snapshot, SnapshotAction};
 
-use super::{ApiError, bids, leases};
+use super::{bids, error::ApiError, leases};
 use crate::state::ApiState;
 
 /// Answers when the machine is as it is wanted.
@@ -37,8 +37,9 @@ pub(super) async fn migrate(
     Json(body): Json<Migrate>,
 ) -> Result<Json<BidInfo>, ApiError> {
     let Migrate { provider, traits, max_rate, live } = body;
-    let to = Destination { provider, traits, max_rate, live, now: true, keeps_ports: !options.without_ports };
-    let (purchase, explanation) = state.buyer.migrate(id, to).await?;
+    let to =
+        MigrationTerms { provider, traits, max_rate, live, now: true, keeps_ports: !options.without_ports };
+    let (purchase, explanation) = state.services.migrations.migrate(id, to).await?;
     Ok(Json(bids::info(purchase, Some(&explanation))))
 }
 

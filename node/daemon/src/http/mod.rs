@@ -15,6 +15,7 @@ mod deployments;
 mod doors;
 mod drain;
 pub mod end_cost;
+pub(crate) mod error;
 mod events;
 mod grants;
 mod handlers;
@@ -48,18 +49,19 @@ use std::{net::SocketAddr, sync::Arc};
 use axum::{
     Extension, Json, Router,
     extract::{Request, State},
-    http::{HeaderValue, StatusCode, header},
+    http::{HeaderValue, header},
     middleware::{self, Next, map_response},
-    response::{IntoResponse, Response},
+    response::Response,
 };
-use sublet_api::types::{BookSize, ErrorBody, Problem, Status};
+use sublet_api::types::{BookSize, Status};
 use sublet_base::home::{Home, HomeError, write_atomic};
-use sublet_engine::EngineError;
 use sublet_infra::MAX_DOCUMENT_BYTES;
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 
-use self::{access::Access, doors::OverTls, events::Feed, routes::Routes, visitors::Visitors};
+use self::{
+    access::Access, doors::OverTls, error::ApiError, events::Feed, routes::Routes, visitors::Visitors,
+};
 use crate::{doctor, tls::TlsError};
 
 pub use crate::state::ApiState;
@@ -72,9 +74,6 @@ const MAX_BODY_BYTES: usize = 64 * 1024;
 
 /// A document is a JSON text in its request, in which some characters take two bytes or more.
 const MAX_DOCUMENT_BODY_BYTES: usize = 4 * MAX_DOCUMENT_BYTES;
-
-/// The content type of errors.
-const PROBLEM: &str = "application/problem+json";
 
 /// What can keep the API from starting.
 #[derive(Debug, thiserror::Error)]
@@ -209,56 +208,4 @@ async fn status(State(state): State<ApiState>) -> Result<Json<Status>, ApiError>
         book,
         gossip: serde_json::to_value(p2p.counters).map_err(|e| ApiError::internal(&e))?,
     }))
-}
-
-/// An error on its way to the client.
-pub struct ApiError {
-    status: StatusCode,
-    body: ErrorBody,
-}
-
-impl ApiError {
-    pub(crate) fn new(status: StatusCode, code: &str, error: &str) -> Self {
-        Self { status, body: ErrorBody { error: error.to_owned(), code: code.to_owned() } }
-    }
-
-    fn internal(error: &dyn std::fmt::Display) -> Self {
-        Self::new(StatusCode::INTERNAL_SERVER_ERROR, "internal", &error.to_string())
-    }
-
-    fn invalid(error: &str) -> Self {
-        Self::new(StatusCode::BAD_REQUEST, "invalid", error)
-    }
-
-    fn not_found(error: &str) -> Self {
-        Self::new(StatusCode::NOT_FOUND, "not_found", error)
-    }
-}
-
-impl<E: Into<EngineError>> From<E> for ApiError {
-    fn from(error: E) -> Self {
-        let error = error.into();
-        let status = match error.code() {
-            "invalid" => StatusCode::BAD_REQUEST,
-            "funds" | "gas" => StatusCode::PAYMENT_REQUIRED,
-            "not_found" => StatusCode::NOT_FOUND,
-            "refused" => StatusCode::CONFLICT,
-            "chain" | "unavailable" => StatusCode::BAD_GATEWAY,
-            _ => StatusCode::INTERNAL_SERVER_ERROR,
-        };
-        Self::new(status, error.code(), &error.to_string())
-    }
-}
-
-impl IntoResponse for ApiError {
-    fn into_response(self) -> Response {
-        problem(self.status, self.body)
-    }
-}
-
-/// An error as RFC 9457 has it.
-fn problem(status: StatusCode, body: ErrorBody) -> Response {
-    let title = status.canonical_reason().unwrap_or_default().to_owned();
-    let problem = Problem { r#type: "about:blank".into(), title, status: status.as_u16(), body };
-    (status, [(header::CONTENT_TYPE, PROBLEM)], Json(problem)).into_response()
 }

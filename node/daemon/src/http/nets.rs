@@ -8,7 +8,7 @@ use sublet_api::nets::{CreateNet, DeletedNet, NetInfo, NetMachine};
 use sublet_engine::buyer::Member;
 use sublet_store::Net;
 
-use super::ApiError;
+use super::error::ApiError;
 use crate::state::ApiState;
 
 pub(super) async fn list(State(state): State<ApiState>) -> Result<Json<Vec<NetInfo>>, ApiError> {

@@ -15,7 +15,7 @@ use sublet_api::types::{
 use sublet_market::{Offer, OfferTerms, Resources, sla::Uptime};
 use sublet_store::OfferTemplate;
 
-use super::{ApiError, parts::part};
+use super::{error::ApiError, parts::part};
 use crate::state::ApiState;
 
 pub(super) async fn list(

@@ -16,7 +16,7 @@ use axum::{
 use parking_lot::Mutex;
 use tokio::sync::OnceCell;
 
-use super::{ApiError, MAX_DOCUMENT_BODY_BYTES, access::Caller};
+use super::{MAX_DOCUMENT_BODY_BYTES, access::Caller, error::ApiError};
 
 /// The header, as draft-ietf-httpapi-idempotency-key-header has it.
 const HEADER: &str = "idempotency-key";

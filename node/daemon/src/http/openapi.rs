@@ -9,7 +9,7 @@ use sublet_api::{
     types::Problem,
 };
 
-use super::PROBLEM;
+use super::error::PROBLEM;
 
 /// Released with status 200 in its description, and generated clients keep that.
 const UPGRADE_DESCRIBED_AS_OK: &str = "/v1/tickets/{ticket}/connect";

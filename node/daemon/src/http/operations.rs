@@ -4,7 +4,7 @@ use axum::{Json, extract::State, http::StatusCode};
 use sublet_api::types::{AlertSent, FaucetGift, MoveTokens, Stopping};
 use sublet_chain::FAUCET_GAS_WEI;
 
-use super::ApiError;
+use super::error::ApiError;
 use crate::{
     notify::{Alert, Channels, NotifyError},
     state::ApiState,

@@ -9,7 +9,7 @@ use sublet_api::types::{NewTicket, PublishPort, TicketInfo};
 use sublet_market::{PortAction, PublishedPort};
 use sublet_store::GivenTicket;
 
-use super::ApiError;
+use super::error::ApiError;
 use crate::state::ApiState;
 
 fn info(given: GivenTicket) -> TicketInfo {

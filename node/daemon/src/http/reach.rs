@@ -4,7 +4,7 @@ use axum::{Json, extract::State};
 use sublet_api::reach::{ReachReport, Reached, Router, Serves};
 use sublet_p2p::{Mapping, P2pStatus, Reachable};
 
-use super::ApiError;
+use super::error::ApiError;
 use crate::state::ApiState;
 
 pub(super) async fn show(State(state): State<ApiState>) -> Result<Json<ReachReport>, ApiError> {

@@ -24,7 +24,8 @@ pub(super) async fn in_json(request: Request, next: Next) -> Response {
     } else {
         next.run(request).await
     };
-    let is_problem = response.headers().get(header::CONTENT_TYPE).is_some_and(|kind| kind == super::PROBLEM);
+    let is_problem =
+        response.headers().get(header::CONTENT_TYPE).is_some_and(|kind| kind == super::error::PROBLEM);
     if is_problem || !response.status().is_client_error() {
         return response;
     }
@@ -44,7 +45,7 @@ pub(super) async fn in_json(request: Request, next: Next) -> Response {
     };
     parts.headers.remove(header::CONTENT_TYPE);
     parts.headers.remove(header::CONTENT_LENGTH);
-    let mut answer = super::problem(parts.status, ErrorBody { error, code: "invalid".into() });
+    let mut answer = super::error::problem(parts.status, ErrorBody { error, code: "invalid".into() });
     answer.headers_mut().extend(parts.headers);
     answer
 }

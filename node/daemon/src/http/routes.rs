@@ -12,7 +12,7 @@ use axum::{
 use sublet_api::endpoints::{Description, Endpoint};
 use tower::{Layer, Service};
 
-use super::ApiError;
+use super::error::ApiError;
 
 /// Endpoints with their handlers.
 pub(super) struct Routes<S = ()> {

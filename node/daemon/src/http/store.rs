@@ -7,7 +7,7 @@ use sublet_api::types::StoreCopy;
 use sublet_base::home::Home;
 use sublet_store::Store;
 
-use super::ApiError;
+use super::error::ApiError;
 use crate::state::ApiState;
 
 pub(super) async fn copy(State(state): State<ApiState>) -> Result<Json<StoreCopy>, ApiError> {

@@ -32,7 +32,7 @@ use tokio_tungstenite::{
     },
 };
 
-use super::ApiError;
+use super::error::ApiError;
 use crate::state::ApiState;
 
 /// Shells at a time: each is a process and three threads.

@@ -15,7 +15,7 @@ use sublet_engine::streams::BUFFER_BYTES;
 use sublet_market::{Ticket, TunnelTarget, ticket::NoTicket};
 use tokio::io::copy_bidirectional_with_sizes;
 
-use super::ApiError;
+use super::error::ApiError;
 use crate::state::ApiState;
 
 /// A TCP port.

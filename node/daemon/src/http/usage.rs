@@ -9,7 +9,7 @@ use sublet_api::types::AnchorInfo;
 use sublet_engine::services::usage::{self, anchors};
 use sublet_market::usage::{UsageChain, UsageProof};
 
-use super::{ApiError, leases::unknown};
+use super::{error::ApiError, leases::unknown};
 use crate::state::ApiState;
 
 pub(super) async fn records(

@@ -14,7 +14,7 @@ use axum::{
     response::{IntoResponse as _, Response},
 };
 
-use super::ApiError;
+use super::error::ApiError;
 use crate::metrics::requests::RequestCounters;
 
 /// The names of a listener, and what came to it.

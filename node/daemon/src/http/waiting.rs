@@ -20,7 +20,8 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use super::{
-    ApiError, Doors, ServeError,
+    Doors, ServeError,
+    error::ApiError,
     leases::{Records, no_such_lease},
     routes::Routes,
     serve_routes, store,
@@ -62,7 +63,7 @@ pub fn serve(
 impl Memory {
     /// By this host's clock: nobody tells the chain's.
     fn records(&self) -> Records<'_> {
-        Records { store: &self.store, maker: self.maker, buyer: None, now: wall::unix_seconds() }
+        Records { store: &self.store, maker: self.maker, services: None, now: wall::unix_seconds() }
     }
 
     fn trouble(&self) -> String {

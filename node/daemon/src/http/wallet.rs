@@ -12,7 +12,7 @@ use sublet_api::{
 use sublet_chain::{Chain, ChainError, InfraOrder, InfraPart, TxReport};
 use sublet_engine::{EngineError, account::Account};
 
-use super::ApiError;
+use super::error::ApiError;
 use crate::state::ApiState;
 
 pub(super) async fn show(State(state): State<ApiState>) -> Result<Json<FullWallet>, ApiError> {

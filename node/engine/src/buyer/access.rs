@@ -20,7 +20,7 @@ use super::{
     machines::{FIRST_PAUSE, Known, Trouble},
     power::trouble_of_stopped,
 };
-use crate::{EngineError, ssh_client::SshClient};
+use crate::{EngineError, error::Kind, ssh_client::SshClient};
 
 /// How long a machine may take to greet.
 const GREETING_LIMIT: Duration = Duration::from_secs(5);
@@ -56,7 +56,10 @@ impl Buyer {
         let (Some(lease), Some(node)) = (lease, node) else { return Ok(JobEnd::Later(FIRST_PAUSE)) };
         let purchase = self.purchase_of(id)?;
         let word = self.checked(node, &lease, self.ask_state(&purchase, node).await).await?;
-        if !matches!(word, Word::Runs(_)) && ((word.has_left() && self.recall(id)?) || self.is_moving(id)?) {
+        if !matches!(word, Word::Runs(_))
+            && ((word.has_left() && self.handovers.recall(self, id)?)
+                || self.handovers.is_moving(self, id)?)
+        {
             // Where it is, is the other lease's matter.
             self.machines.note_away(id);
             return Ok(JobEnd::Later(FIRST_PAUSE));
@@ -100,9 +103,7 @@ impl Buyer {
         if let Some(access) = access.filter(|_| purchase.adopted && purchase.manifest.hostname.is_none()) {
             self.learn_name(id, &access).await?;
         }
-        if purchase.source.as_ref().is_some_and(|source| !source.publish.is_empty()) {
-            Box::pin(self.republish(&purchase)).await?;
-        }
+        self.handovers.on_healthy(self, &purchase).await?;
         Ok(JobEnd::Done)
     }
 
@@ -144,7 +145,7 @@ impl Buyer {
         if (has_arrived || is_first_boot_with_set_up(purchase)) && self.machines.is_unseen(purchase.id) {
             return Ok(Some("the machine is still booting"));
         }
-        self.migration_waits_for(purchase)
+        self.handovers.waits_for(self, purchase)
     }
 
     /// The word of a provider, as far as the host of a machine that it sublets bears it out. Fails by this node's own faults.
@@ -152,8 +153,10 @@ impl Buyer {
         let Word::Runs(access) = &word else { return Ok(word) };
         match Box::pin(self.tunnels.check_access(node, lease, access)).await {
             Ok(()) => Ok(word),
-            Err(EngineError::Invalid(why)) => Ok(Word::DoesNotRun(why)),
-            Err(EngineError::Unavailable(why)) => Ok(Word::None { why, answered: true }),
+            Err(error) if error.kind() == Kind::Invalid => Ok(Word::DoesNotRun(error.to_string())),
+            Err(error) if error.kind() == Kind::Unavailable => {
+                Ok(Word::None { why: error.to_string(), answered: true })
+            }
             Err(error) => Err(error),
         }
     }
@@ -241,7 +244,7 @@ impl Buyer {
     }
 
     /// What the provider says of the machine.
-    pub(super) async fn ask_state(&self, purchase: &Purchase, node: B256) -> Word {
+    pub(crate) async fn ask_state(&self, purchase: &Purchase, node: B256) -> Word {
         let question = TradeRequest::Access { lease: purchase.id };
         match self.core.p2p.request(node, Vec::new(), question).await {
             Ok(TradeResponse::Access(AccessState::Ready(access))) => Word::Runs(access),

@@ -13,7 +13,7 @@ use sublet_market::{
 use sublet_store::{ChainLease, Purchase};
 
 use super::{Buyer, inspect};
-use crate::{EngineError, incidents::LEASE_ADOPTED};
+use crate::{EngineError, error::LeaseError, incidents::LEASE_ADOPTED};
 
 /// Has the form of a signature and is nobody's: the rebuilt bid is never sent.
 const NO_SIGNATURE: [u8; 65] = [27; 65];
@@ -66,8 +66,7 @@ impl Buyer {
             epoch: 0,
             salt: 0,
         };
-        let signature = OrderSignature::from_bytes(NO_SIGNATURE)
-            .map_err(|error| EngineError::Invalid(error.to_string()))?;
+        let signature = OrderSignature::from_bytes(NO_SIGNATURE).map_err(EngineError::input)?;
         let spec =
             Spec { unit: Resources::default(), units: 1, traits: Traits::default(), manifest: B256::ZERO };
         let own_key = std::fs::read_to_string(self.home.ssh_public_key()).map(|key| key.trim().to_owned());
@@ -116,13 +115,9 @@ impl Buyer {
 }
 
 /// Refuses what needs the terms of the original bid.
-pub(super) fn require_terms(purchase: &Purchase) -> Result<(), EngineError> {
+pub(crate) fn require_terms(purchase: &Purchase) -> Result<(), EngineError> {
     if !purchase.adopted {
         return Ok(());
     }
-    Err(EngineError::Invalid(format!(
-        "the lease {} was adopted from the chain, so its image and size are not known: move its disk with `sublet snapshot \
-         download` and `sublet bid post --from-snapshot` while it runs",
-        purchase.id
-    )))
+    Err(LeaseError::TermsUnknown { id: purchase.id }.into())
 }

@@ -66,7 +66,7 @@ impl Buyer {
             bid: purchase.bid.clone(),
             spec: purchase.spec.clone(),
             offer: quote.digest,
-            manifest: manifest.map_err(|e| EngineError::Invalid(e.to_string()))?,
+            manifest: manifest.map_err(EngineError::input)?,
         };
         // Who cannot pay for a settlement asks only for what its provider settles.
         let at_once = if purchase.without_gas { self.buy(purchase, quote).await? } else { None };

@@ -8,7 +8,10 @@ use sublet_market::{
 use sublet_store::{ChainLease, Purchase};
 
 use super::Buyer;
-use crate::EngineError;
+use crate::{
+    EngineError,
+    error::{BidError, WalletError},
+};
 
 /// The store's key of the budget.
 const BUDGET_KEY: &str = "budget";
@@ -42,7 +45,7 @@ impl Buyer {
         let Some(budget) = self.core.store.meta::<Option<Budget>>(BUDGET_KEY)?.flatten() else {
             return Ok(());
         };
-        budget.check(&self.spendings()?, new).map_err(|over| EngineError::Funds(over.to_string()))
+        budget.check(&self.spendings()?, new).map_err(|over| EngineError::from(WalletError::OverBudget(over)))
     }
 
     /// Whether a bid and its deposit for validators fit the budget, beside the top-ups that running machines need soon.
@@ -52,11 +55,11 @@ impl Buyer {
         };
         let (mut others, rent) = (self.spendings()?, self.spending_of(bid));
         others.extend(self.kept_for_renewals()?);
-        budget.check(&others, &rent).map_err(|over| EngineError::Funds(over.to_string()))?;
+        budget.check(&others, &rent).map_err(WalletError::OverBudget)?;
         others.push(rent);
-        budget.check(&others, &today(deposit, self.core.now())).map_err(|over| {
-            EngineError::Funds(format!("the uptime promise needs a deposit for validators: {over}"))
-        })
+        budget
+            .check(&others, &today(deposit, self.core.now()))
+            .map_err(|over| EngineError::from(BidError::DepositOverBudget { over }))
     }
 
     /// Whether `count` bids on these terms fit the budget together.

@@ -8,7 +8,7 @@ use sublet_market::{
 };
 use sublet_store::{Decline, DeclineReason, Purchase, is_sublet};
 
-use super::{Buyer, auction::merge, source};
+use super::{Buyer, auction::merge, successor};
 use crate::EngineError;
 
 /// Offers of the book that are looked at. A funded maker may have sixteen, so that four dozen of them cannot hide the rest.
@@ -153,7 +153,7 @@ impl Buyer {
 /// Whether an offer is of the kind that this node wants, beyond what its bid says.
 fn suits(purchase: &Purchase, offer: &Offer) -> bool {
     !is_refused_resale(&purchase.policy, offer)
-        && purchase.source.as_ref().is_none_or(|source| source::fits(source, offer))
+        && purchase.source.as_ref().is_none_or(|source| successor::fits(source, offer))
         && purchase.serves.is_none_or(|serves| offer.max_duration >= serves.longest)
 }
 

@@ -6,7 +6,7 @@ use sublet_p2p::P2p;
 use sublet_store::{ChainLease, Purchase};
 
 use super::Buyer;
-use crate::EngineError;
+use crate::{EngineError, error::AccessError};
 
 impl Buyer {
     /// The last console lines of a lease of ours: the kept ones after its end, the provider's before.
@@ -39,14 +39,8 @@ impl Buyer {
 /// # Errors
 /// The provider's node is not known, does not answer, or says no.
 pub async fn fetch_console(p2p: &P2p, id: B256, provider: Option<B256>) -> Result<Vec<String>, EngineError> {
-    let node = provider.ok_or_else(|| {
-        EngineError::NotFound(format!(
-            "the console of the lease {id} cannot be fetched: its provider's node is not known"
-        ))
-    })?;
-    let unavailable = |why: &str| {
-        EngineError::Unavailable(format!("cannot fetch the machine's console from the provider: {why}"))
-    };
+    let node = provider.ok_or(AccessError::ConsoleProviderUnknown { id })?;
+    let unavailable = |why: &str| EngineError::from(AccessError::Console { why: why.to_owned() });
     match p2p.request(node, Vec::new(), TradeRequest::Console { lease: id }).await {
         Ok(TradeResponse::Console(lines)) => Ok(lines),
         Ok(TradeResponse::Declined(no)) => Err(unavailable(&no.to_string())),

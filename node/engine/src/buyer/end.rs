@@ -10,7 +10,11 @@ use super::{
     Buyer,
     mandates::{cancel_mandated, mandated_until},
 };
-use crate::{EngineError, follower};
+use crate::{
+    EngineError,
+    error::{BidError, LeaseError},
+    follower,
+};
 
 /// What a request to end a lease came to.
 #[derive(Debug)]
@@ -54,19 +58,13 @@ impl Buyer {
                 return Ok(Ended::Queued);
             }
             (LeaseState::Opened, Ending::Close) => {
-                return Err(EngineError::Invalid(format!(
-                    "the machine has not started yet, and this node has lost its record of the bid: nothing is billed; \
-                     run `sublet lease close {id}` again once `sublet lease show {id}` says that it is active"
-                )));
+                return Err(LeaseError::NotStartedAndUnrecorded { id }.into());
             }
             (LeaseState::Opened, Ending::Reject) => {
-                return Err(EngineError::Invalid(format!(
-                    "the machine has not started yet and nothing is billed: `sublet lease close {id}` ends the lease as \
-                     soon as it can"
-                )));
+                return Err(LeaseError::NotStarted { id }.into());
             }
             (LeaseState::None | LeaseState::Ended, _) => {
-                return Err(EngineError::Invalid(format!("the lease {id} is over: nothing to end")));
+                return Err(LeaseError::AlreadyOver { id }.into());
             }
         }
         let note = |wanted: bool| self.note_ending(id, wanted.then_some(ending));
@@ -133,7 +131,7 @@ impl Buyer {
         if self.core.store.get::<Purchase>(id.as_slice())?.is_none()
             && self.core.store.find::<Purchase>(id.as_slice())?.is_some()
         {
-            return Err(EngineError::Invalid(format!("the bid {id} is over: nothing to cancel")));
+            return Err(BidError::Over { id }.into());
         }
         let (mut cancelled, mut until) = (false, None);
         let now = self.core.now();
@@ -154,10 +152,7 @@ impl Buyer {
             return Ok(until);
         }
         if !cancelled {
-            return Err(EngineError::Invalid(format!(
-                "a provider has accepted this bid: end its lease with `sublet lease close {id}`, also before the machine \
-                 has started"
-            )));
+            return Err(BidError::Accepted { id }.into());
         }
         self.core.market.book().remove_bid(id);
         self.conclude(id, BuyerPhase::Cancelled)?;

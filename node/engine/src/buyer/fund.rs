@@ -5,15 +5,11 @@ use std::collections::{HashMap, HashSet};
 use alloy_primitives::B256;
 use sublet_base::phase::BuyerPhase;
 use sublet_chain::{Call, LeaseView, TxReport};
-use sublet_market::{
-    LeaseState, Token,
-    amount::{format_amount, plain},
-    budget::Spending,
-};
+use sublet_market::{LeaseState, amount::format_amount, budget::Spending};
 use sublet_store::{ChainLease, Purchase};
 
 use super::Buyer;
-use crate::{EngineError, follower};
+use crate::{EngineError, error::LeaseError, follower};
 
 /// The buyer is warned at a tenth of the time that was paid for, and at so many seconds at the latest.
 const LEAST_WARNING: u64 = 60;
@@ -78,32 +74,18 @@ pub fn check_top_up(
     beside: &str,
 ) -> Result<(), EngineError> {
     if !lease.is_paid(now) {
-        return Err(EngineError::Invalid(format!(
-            "the lease {id} is not running: only a running lease can be topped up"
-        )));
+        return Err(LeaseError::TopUpNotRunning { id }.into());
     }
     let most = lease.max_end.saturating_sub(lease.funded_until);
     if secs > most {
-        return Err(EngineError::Invalid(format!(
-            "{secs} s are more than the {most} s that the provider's terms still allow: top up by less, or rent again \
-             later"
-        )));
+        return Err(LeaseError::TopUpTooLong { secs, max: most }.into());
     }
     let cost = u128::from(lease.rate) * u128::from(secs);
     if free >= cost {
         return Ok(());
     }
-    Err(EngineError::Funds(format!(
-        "{secs} s cost {}, and {} is free in the Market{beside}: run `sublet wallet deposit {}` first",
-        format_amount(cost),
-        format_amount(free),
-        to_deposit(cost - free)
-    )))
-}
-
-/// What is missing as `sublet wallet deposit` takes it.
-pub(super) fn to_deposit(missing: u128) -> String {
-    plain(Token::adopted().payable(missing))
+    Err(LeaseError::TopUpUnfunded { secs, cost, free, beside: beside.to_owned(), missing: cost - free }
+        .into())
 }
 
 impl Buyer {
@@ -177,11 +159,11 @@ impl Buyer {
             if wanted == 0 {
                 return Ok(());
             }
-            return Err(EngineError::Funds(format!(
-                "cannot top up the lease, too little is free in the Market{}: run `sublet wallet deposit {}`",
-                means.beside(),
-                to_deposit(u128::from(lease.rate) * u128::from(wanted))
-            )));
+            return Err(LeaseError::RenewalUnfunded {
+                beside: means.beside(),
+                missing: u128::from(lease.rate) * u128::from(wanted),
+            }
+            .into());
         }
         let _sending = self.count_top_up(id, &lease, secs).await?;
         let cost = u128::from(lease.rate) * u128::from(secs);

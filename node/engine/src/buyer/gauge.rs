@@ -10,7 +10,7 @@ use sublet_market::{Access, limits::SSH_PORT};
 use tokio::{io::AsyncReadExt as _, process::Command};
 
 use super::Buyer;
-use crate::EngineError;
+use crate::{EngineError, error::AccessError};
 
 /// What runs in the machine: the kernel's counters every few seconds, each time with a dot behind them. Any user may read
 /// them, on the smallest Linux too.
@@ -70,8 +70,7 @@ impl Buyer {
     /// # Errors
     /// It cannot be logged in to, or says something else.
     pub(crate) async fn gauge(&self, lease: B256, mut take: impl FnMut(Reading)) -> Result<(), EngineError> {
-        let unavailable =
-            |why: String| EngineError::Unavailable(format!("the machine does not tell its load: {why}"));
+        let unavailable = |why: String| EngineError::from(AccessError::Load { why });
         let access = self.purchase_of(lease)?.access;
         let access = access.ok_or_else(|| unavailable("it cannot be logged in to yet".to_owned()))?;
         let door = self.tunnels.door(lease, SSH_PORT).await?;

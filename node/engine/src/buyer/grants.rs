@@ -16,7 +16,7 @@ use sublet_store::{AuditEvent, AuditNote, ChainLease, Purchase};
 use tokio_util::sync::CancellationToken;
 
 use super::Buyer;
-use crate::{EngineError, follower::applied_block, vouchers::NoRole};
+use crate::{EngineError, error::AccessError, follower::applied_block, vouchers::NoRole};
 
 /// How often the chain is read for the audit log.
 const READ_EVERY: Duration = Duration::from_secs(5);
@@ -120,9 +120,9 @@ impl Buyer {
         // It belongs to the key that has sent the transaction.
         let made = self.core.chain.organisations_of(self.core.account.key()).await?;
         let found = made.into_iter().find(|(_, tx)| *tx == report.hash);
-        found.map(|(organisation, _)| organisation).ok_or_else(|| {
-            EngineError::Unavailable("the organisation is made; see `sublet org list` for its address".into())
-        })
+        found
+            .map(|(organisation, _)| organisation)
+            .ok_or_else(|| EngineError::from(AccessError::OrganisationUnseen))
     }
 
     /// Makes an organisation whose members are those to whom `needed` of `signers` agree, and gives its address.

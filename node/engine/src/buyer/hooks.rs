@@ -1,14 +1,14 @@
 //! How services take part in the buyer's decisions. The buyer names no service.
 
-use std::fmt::Debug;
+use std::{fmt::Debug, sync::Arc};
 
 use alloy_primitives::B256;
 use async_trait::async_trait;
 use sublet_infra::BidPolicy;
 use sublet_market::{Quote, Rule, Traits};
-use sublet_store::{Decline, Store, StoreError};
+use sublet_store::{ChainLease, Decline, Purchase, Store, StoreError};
 
-use super::ask::Answer;
+use super::{Buyer, ask::Answer};
 use crate::EngineError;
 
 /// The rule that a service applies to offers, and why an offer fails it, given a bid's declines so far.
@@ -87,4 +87,29 @@ pub(crate) trait Manager: Send + Sync {
 pub trait Claim: Debug + Send + Sync {
     /// Called before the bid is stored, so that no crash leaves it without its manager.
     fn record(&self, store: &Store, bid: B256) -> Result<(), StoreError>;
+}
+
+/// The service that carries a machine from one lease to the next.
+#[async_trait]
+pub(crate) trait Handovers: Send + Sync {
+    /// Called in every pass, with the open purchases and their leases.
+    fn tend(&self, buyer: &Arc<Buyer>, open: &[(Purchase, Option<ChainLease>)]) -> Result<(), EngineError>;
+
+    /// Whether the machine may be on its way to another provider, or back.
+    fn is_moving(&self, buyer: &Buyer, lease: B256) -> Result<bool, EngineError>;
+
+    /// Whether an open bid or lease is to receive the machine.
+    fn has_destination(&self, buyer: &Buyer, lease: B256) -> Result<bool, EngineError>;
+
+    /// The provider says that the machine has left. Returns whether its destination has failed since, so that this lease ends.
+    fn recall(&self, buyer: &Buyer, lease: B256) -> Result<bool, EngineError>;
+
+    /// What is left to do before a migration into this lease is complete.
+    fn waits_for(&self, buyer: &Buyer, purchase: &Purchase) -> Result<Option<&'static str>, EngineError>;
+
+    /// Called after each poll that finds the machine well.
+    async fn on_healthy(&self, buyer: &Buyer, purchase: &Purchase) -> Result<(), EngineError>;
+
+    /// Waits until the machine may be stopped.
+    async fn before_stop(&self, buyer: &Buyer, lease: B256) -> Result<(), EngineError>;
 }

@@ -7,7 +7,7 @@ use sublet_market::{Usage, limits::SSH_PORT};
 use tokio::sync::Semaphore;
 
 use super::{Buyer, inspect};
-use crate::EngineError;
+use crate::{EngineError, error::AccessError};
 
 /// Machines that are looked at, at a time: each look is a process of ssh.
 const MOST: usize = 8;
@@ -31,18 +31,14 @@ impl Buyer {
     pub async fn counters_of(&self, lease: B256) -> Result<Usage, EngineError> {
         let purchase = self.purchase_of(lease)?;
         if !ssh::may_log_in(&self.home, &purchase.manifest) {
-            return Err(EngineError::Invalid(
-                "this node cannot log in to the machine to look: rent it with the home's own ssh key".into(),
-            ));
+            return Err(AccessError::NoLoginKey.into());
         }
-        let access = purchase.access.ok_or_else(|| {
-            EngineError::Unavailable("the machine cannot be logged in to now: try again in a moment".into())
-        })?;
+        let access = purchase.access.ok_or(AccessError::NoLoginNow)?;
         let _place = LOOKS.acquire().await;
         let door = self.tunnels.door(lease, SSH_PORT).await?;
         let said = inspect::run(&*self.core.ssh, lease, &access, door.place, QUESTION).await;
-        read(&said.map_err(EngineError::Unavailable)?)
-            .ok_or_else(|| EngineError::Unavailable("the machine does not say what it uses".into()))
+        read(&said.map_err(|output| AccessError::Command { output })?)
+            .ok_or_else(|| EngineError::from(AccessError::NoUsage))
     }
 }
 

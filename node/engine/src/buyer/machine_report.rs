@@ -4,7 +4,7 @@ use sublet_market::{Access, MOVING};
 
 /// What a provider says of a machine.
 #[derive(Debug)]
-pub(super) enum Word {
+pub(crate) enum Word {
     /// It runs, and is reached there.
     Runs(Access),
     /// It does not run, and why.
@@ -20,7 +20,7 @@ pub(super) enum Word {
 
 impl Word {
     /// Whether the machine has stopped for a migration, or has migrated.
-    pub(super) fn has_left(&self) -> bool {
+    pub(crate) fn has_left(&self) -> bool {
         matches!(self, Self::DoesNotRun(why) if why.contains(MOVING))
     }
 }

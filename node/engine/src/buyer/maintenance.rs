@@ -1,6 +1,6 @@
 //! Takes a provider's maintenance notice: the machine is not given up while the notice lasts.
 
-use alloy_primitives::{B256, B512};
+use alloy_primitives::B256;
 use ring::signature::{ED25519, UnparsedPublicKey};
 use sublet_market::{
     inquiry::Reply,
@@ -9,7 +9,6 @@ use sublet_market::{
 };
 
 use super::Buyer;
-use crate::EngineError;
 
 impl Buyer {
     /// Answers the notice that the peer `node` has sent.
@@ -38,13 +37,5 @@ impl Buyer {
                 Reply::NotNow("the buyer's node cannot record it now".to_owned())
             }
         }
-    }
-
-    /// Signs with this node's key.
-    pub(crate) fn sign_as_node(&self, bytes: &[u8]) -> Result<B512, EngineError> {
-        let invalid = |error: &dyn std::fmt::Display| EngineError::Invalid(error.to_string());
-        let key = self.home.node_identity().map_err(|error| invalid(&error))?;
-        let signed = key.sign(bytes).map_err(|error| invalid(&error))?;
-        signed.as_slice().try_into().map_err(|error| invalid(&error))
     }
 }

@@ -28,8 +28,7 @@ impl Buyer {
         if bid.settler != self.core.account.key() || purchase.serves.is_some() {
             return Ok(None);
         }
-        let manifest =
-            purchase.manifest.canonical_bytes().map_err(|e| EngineError::Invalid(e.to_string()))?;
+        let manifest = purchase.manifest.canonical_bytes().map_err(EngineError::input)?;
         let settle_by = self.core.now().saturating_add(self.core.pace.settlement_time());
         let offer = (&quote.offer.order, quote.digest);
         let accept = Accept::of((bid, id), offer, quote.rate, settle_by.min(bid.valid_until));

@@ -5,8 +5,7 @@
 
 mod access;
 mod admit;
-mod adopt;
-mod arrival;
+pub(crate) mod adopt;
 pub(crate) mod ask;
 mod auction;
 mod budget;
@@ -14,7 +13,6 @@ mod candidates;
 mod console;
 mod decide;
 mod end;
-mod evacuate;
 pub mod fund;
 pub(crate) mod gauge;
 mod grants;
@@ -27,7 +25,6 @@ mod machine_report;
 mod machines;
 mod maintenance;
 mod mandates;
-mod moves;
 mod nets;
 mod others;
 mod partners;
@@ -35,14 +32,13 @@ mod place;
 mod ports;
 mod post;
 mod power;
-mod rebid;
+pub(crate) mod rebid;
 mod renewals;
 mod revive;
 mod sealed;
 mod seek;
-mod source;
 mod stops;
-mod subleases;
+pub(crate) mod successor;
 pub(crate) mod trial;
 mod tunnel;
 
@@ -62,24 +58,25 @@ use self::{
     auction::Auctions,
     decide::{Facts, Step, decide},
     grants::{Refusals, Uses},
-    hooks::{BuyerHook, Manager},
+    hooks::{BuyerHook, Handovers, Manager},
     machines::Machines,
     nets::Nets,
     partners::Probes,
     tunnel::Tunnels,
 };
-use crate::{Core, EngineError, PASS_INTERVAL, carried::Carried, ending::UnderWay, follower};
+use crate::{
+    Core, EngineError, PASS_INTERVAL, carried::Carried, ending::UnderWay, error::BidError, follower,
+};
 
+pub(crate) use self::nets::PORT as NET_PORT;
 pub use self::{
     console::fetch_console,
     end::Ended,
-    moves::Destination,
     nets::Member,
     post::{BidCosts, NewBid},
     renewals::Shortfall,
     trial::{Tried, try_unit},
 };
-pub(crate) use self::{evacuate::Evacuation, nets::PORT as NET_PORT};
 
 /// How often the store's leases are searched for those without a purchase.
 const ADOPT_EVERY: Duration = Duration::from_secs(3);
@@ -132,10 +129,7 @@ pub struct Buyer {
     uses: Uses,
     hooks: Vec<Arc<dyn BuyerHook>>,
     manager: Box<dyn Manager>,
-    /// One move at a time is begun: a machine has one place to go to.
-    moving: tokio::sync::Mutex<()>,
-    /// Evacuations that cannot begin.
-    blocked: evacuate::Blocked,
+    handovers: Box<dyn Handovers>,
 }
 
 impl Buyer {
@@ -146,6 +140,7 @@ impl Buyer {
         settings: &BuyerSettings,
         hooks: Vec<Arc<dyn BuyerHook>>,
         manager: Box<dyn Manager>,
+        handovers: Box<dyn Handovers>,
         stop: CancellationToken,
     ) -> Arc<Self> {
         core.counters.expect_steps("buyer", Step::ALL.map(Step::as_str));
@@ -169,9 +164,30 @@ impl Buyer {
             carried: Carried::default(),
             refusals: Refusals::default(),
             uses: Uses::default(),
-            moving: tokio::sync::Mutex::new(()),
-            blocked: evacuate::Blocked::default(),
+            handovers,
         })
+    }
+
+    pub(crate) fn core(&self) -> &Core {
+        &self.core
+    }
+
+    pub(crate) fn home(&self) -> &Home {
+        &self.home
+    }
+
+    pub(crate) fn manager(&self) -> &dyn Manager {
+        &*self.manager
+    }
+
+    /// Whether the machine refuses this node's login.
+    pub(crate) fn is_locked_out(&self, lease: B256) -> bool {
+        self.machines.is_locked(lease)
+    }
+
+    /// Starts a service's step, unless another step of the lease is under way.
+    pub(crate) fn start_job(&self, lease: B256, step: impl Future<Output = JobEnd> + Send + 'static) {
+        self.jobs.start(lease, step);
     }
 
     /// Passes until `stop`.
@@ -215,7 +231,7 @@ impl Buyer {
         self.warn_of_ends(&open);
         self.warn_of_machines();
         self.probe_the_silent();
-        if let Err(error) = self.tend_moves(&open).and(self.close_replaced(&open)) {
+        if let Err(error) = self.handovers.tend(self, &open) {
             tracing::warn!(%error, "cannot close the lease of a machine that was replaced; trying again");
         }
         let chain_age = self.core.chain.newest().age();
@@ -410,15 +426,13 @@ impl Buyer {
         })
     }
 
-    fn purchase_of(&self, id: B256) -> Result<Purchase, EngineError> {
+    pub(crate) fn purchase_of(&self, id: B256) -> Result<Purchase, EngineError> {
         let purchase = self.core.store.get::<Purchase>(id.as_slice())?;
-        purchase.ok_or_else(|| EngineError::NotFound(format!("this node has no bid {id}")))
+        purchase.ok_or_else(|| EngineError::from(BidError::Unknown { id }))
     }
 
-    fn update(&self, id: B256, change: impl FnOnce(&mut Purchase)) -> Result<(), EngineError> {
+    pub(crate) fn update(&self, id: B256, change: impl FnOnce(&mut Purchase)) -> Result<(), EngineError> {
         let changed = self.core.store.update(id.as_slice(), change)?;
-        changed
-            .map(|_: Purchase| ())
-            .ok_or_else(|| EngineError::NotFound(format!("this node has no bid {id}")))
+        changed.map(|_: Purchase| ()).ok_or_else(|| EngineError::from(BidError::Unknown { id }))
     }
 }

@@ -13,7 +13,10 @@ use sublet_market::{
 use sublet_store::ChainLease;
 
 use super::Buyer;
-use crate::{Core, EngineError};
+use crate::{
+    Core, EngineError,
+    error::{AccessError, LeaseError, LocalError},
+};
 
 /// Leases of others that are remembered: 2 KiB each.
 const MOST_KNOWN: usize = 256;
@@ -58,11 +61,7 @@ impl Others {
                 LeaseState::None => Ok(None),
                 // Ours, and not deep enough in the chain yet.
                 _ if [view.buyer, view.provider].contains(&maker) => Ok(None),
-                _ => Err(EngineError::NotFound(format!(
-                    "the lease {id} is another account's, which has granted this one no role, or none any more: ask its buyer \
-                     {} for `sublet grant add`",
-                    view.buyer
-                ))),
+                _ => Err(AccessError::NotGranted { id, buyer: view.buyer }.into()),
             };
         }
         let known = self.known().get(&id).cloned();
@@ -88,7 +87,7 @@ impl Others {
 }
 
 pub(super) fn no_lease(id: B256) -> EngineError {
-    EngineError::NotFound(format!("this node has no lease {id} that has started: see `sublet lease list`"))
+    LeaseError::NoneStarted { id }.into()
 }
 
 impl Buyer {
@@ -108,15 +107,11 @@ impl Buyer {
         let request = TradeRequest::Granted { lease: id, voucher: others.voucher().await?, action };
         match self.core.p2p.request(node, Vec::new(), request).await {
             Ok(TradeResponse::Declined(no)) if no.code == DeclineCode::Busy => {
-                Err(EngineError::Unavailable(format!("the buyer's node cannot do this now: {}", no.detail)))
+                Err(AccessError::BuyerBusy { why: no.detail }.into())
             }
-            Ok(TradeResponse::Declined(no)) => {
-                Err(EngineError::Invalid(format!("the buyer's node refuses: {no}")))
-            }
+            Ok(TradeResponse::Declined(no)) => Err(AccessError::BuyerRefuses { no }.into()),
             Ok(answer) => Ok(answer),
-            Err(error) => Err(EngineError::Unavailable(format!(
-                "cannot reach the node of the lease's buyer, which lets others in: {error}"
-            ))),
+            Err(error) => Err(AccessError::BuyerUnreachable { error }.into()),
         }
     }
 
@@ -128,7 +123,7 @@ impl Buyer {
         let path = self.home.ssh_public_key();
         let key = std::fs::read_to_string(&path)
             .map_err(|source| HomeError::Io { action: "read", path, source })
-            .map_err(|error| EngineError::Invalid(error.to_string()))?;
+            .map_err(LocalError::Home)?;
         match self.ask_buyer(id, GrantedAction::LogIn(key.trim().to_owned())).await? {
             TradeResponse::Login(login) => Ok(*login),
             _ => Err(invalid()),
@@ -167,5 +162,5 @@ impl Buyer {
 }
 
 fn invalid() -> EngineError {
-    EngineError::Unavailable("the answer of the buyer's node is invalid: it may run another version".into())
+    AccessError::BuyerAnswerInvalid.into()
 }

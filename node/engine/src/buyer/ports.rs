@@ -9,7 +9,7 @@ use sublet_p2p::peer_id;
 use sublet_store::{GivenTicket, Purchase};
 
 use super::{Buyer, power::Told};
-use crate::{EngineError, random};
+use crate::{EngineError, error::AccessError, node_key, random};
 
 /// Tickets of one lease that hold at a time.
 const MOST_TICKETS: usize = 64;
@@ -29,22 +29,16 @@ impl Buyer {
     ) -> Result<GivenTicket, EngineError> {
         let (purchase, provider) = self.started(id).await?;
         if port != SSH_PORT && !purchase.manifest.ports.contains(&port) {
-            return Err(EngineError::Invalid(format!(
-                "port {port} of the machine is not open: name it with --port when you rent the machine"
-            )));
+            return Err(AccessError::PortClosed { port }.into());
         }
-        let invalid = |error: &dyn std::fmt::Display| EngineError::Invalid(error.to_string());
-        peer_id(guest).map_err(|error| invalid(&error))?;
+        peer_id(guest).map_err(EngineError::input)?;
         if [self.core.node, provider].contains(&guest) {
-            return Err(EngineError::Invalid("this node reaches the machine without a ticket".into()));
+            return Err(AccessError::NeedsNoTicket.into());
         }
         let now = self.core.now();
         let number = u64::from_be_bytes(random()?);
         let until = seconds.map_or(0, |seconds| now.saturating_add(u64::from(seconds)));
-        let key = self.home.node_identity().map_err(|error| invalid(&error))?;
-        let signed =
-            key.sign(&Pass::signed(number, until, id, port, guest)).map_err(|error| invalid(&error))?;
-        let signature = signed.try_into().map_err(|_| invalid(&"the node's key is not of ed25519"))?;
+        let signature = node_key::sign(&self.home, &Pass::signed(number, until, id, port, guest))?.0;
         let ticket = Ticket { lease: id, provider, port, pass: Pass { number, until, signature } };
         let given = GivenTicket::new(&ticket, guest);
         let mut has_room = false;
@@ -58,9 +52,7 @@ impl Buyer {
         if has_room {
             return Ok(given);
         }
-        Err(EngineError::Invalid(format!(
-            "{MOST_TICKETS} tickets of this lease hold already: withdraw one with `sublet lease unshare`"
-        )))
+        Err(AccessError::TooManyTickets { max: MOST_TICKETS }.into())
     }
 
     /// The tickets to a lease's machine that hold.
@@ -80,9 +72,7 @@ impl Buyer {
     pub async fn unshare(&self, id: B256, number: u64) -> Result<(), EngineError> {
         let (purchase, provider) = self.running(id)?;
         if !purchase.tickets.iter().any(|one| one.number == number) {
-            return Err(EngineError::NotFound(format!(
-                "this lease has no ticket {number:016x}: see `sublet lease shares {id}`"
-            )));
+            return Err(AccessError::NoTicket { number, id }.into());
         }
         self.update(id, |purchase| {
             purchase
@@ -91,11 +81,9 @@ impl Buyer {
                 .filter(|one| one.number == number)
                 .for_each(|one| one.withdrawn = true);
         })?;
-        self.tell_withdrawn(id, provider, number).await.map_err(|why| {
-            EngineError::Unavailable(format!(
-                "the provider cannot be told now: {why}; the ticket holds until this node has told it, which it goes on trying"
-            ))
-        })
+        self.tell_withdrawn(id, provider, number)
+            .await
+            .map_err(|why| EngineError::from(AccessError::WithdrawalPending { why }))
     }
 
     async fn tell_withdrawn(&self, lease: B256, provider: B256, number: u64) -> Result<(), String> {
@@ -129,12 +117,10 @@ impl Buyer {
         match self.tell(provider, TradeRequest::Ports { lease: id, action }).await {
             Told::Taken(answer) => match *answer {
                 TradeResponse::Ports(all) => Ok(all),
-                _ => Err(EngineError::Unavailable("the provider's answer is invalid".into())),
+                _ => Err(AccessError::ProviderAnswerInvalid.into()),
             },
-            Told::Refused(why) => Err(EngineError::Invalid(format!("the provider refuses: {why}"))),
-            Told::NotNow(why) => {
-                Err(EngineError::Unavailable(format!("the provider cannot do this now: {why}")))
-            }
+            Told::Refused(why) => Err(AccessError::ProviderRefuses { why }.into()),
+            Told::NotNow(why) => Err(AccessError::ProviderBusy { why }.into()),
         }
     }
 }

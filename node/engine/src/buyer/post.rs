@@ -7,19 +7,19 @@ use sublet_base::{failpoint, login_keys};
 use sublet_infra::BidPolicy;
 use sublet_market::{
     Bid, Explanation, Ignored, MachineSpec, Manifest, Order as _, OrderMessage, Spec, Token, TradeTerms,
-    amount::format_amount, labels::check_labels, limits::MAX_PORTS, sla::arbiter_of,
+    labels::check_labels, limits::MAX_PORTS, sla::arbiter_of,
 };
 use sublet_store::{NetPlace, Purchase, Source, Sublease};
 
 use super::{
     Buyer,
-    fund::to_deposit,
     hooks::{Claim, Draft},
     nets,
 };
 use crate::{
     EngineError,
     admit::{self, NotAdmitted},
+    error::{BidError, Unfunded},
     random,
     reservations::Means,
 };
@@ -50,7 +50,7 @@ pub struct NewBid {
     pub avoid: Vec<Address>,
     /// The private network that the machine is to be in.
     pub net: Option<String>,
-    /// How the machine of `migrate_from` comes: see [`Destination::live`](super::Destination::live).
+    /// Whether the machine of `migrate_from` comes live. By default it does where that works.
     pub live_move: Option<bool>,
     /// The lease of this node that the machine is for, where it is sold on.
     pub serves: Option<Sublease>,
@@ -128,15 +128,14 @@ impl Buyer {
     /// Makes a bid of what somebody asks for, and refuses what no provider would take and no budget allows.
     async fn drafted(&self, new: &NewBid) -> Result<Drafted, EngineError> {
         self.core.chain.deployment().require_current()?;
-        let invalid = |e: &dyn std::fmt::Display| EngineError::Invalid(e.to_string());
         let terms = &new.terms;
         terms.check()?;
-        new.policy.require.check().map_err(|e| invalid(&e))?;
+        new.policy.require.check().map_err(EngineError::input)?;
         let only = new.disk_of.map(|old| self.keeper_of(old)).transpose()?;
         self.check_name(new)?;
-        check_labels(&new.policy.labels).map_err(|e| invalid(&e))?;
+        check_labels(&new.policy.labels).map_err(EngineError::input)?;
         let manifest = manifest_of(new)?;
-        let hash = manifest.hash().map_err(|e| invalid(&e))?;
+        let hash = manifest.hash().map_err(EngineError::input)?;
         let mut traits = terms.traits.clone();
         for hook in &self.hooks {
             traits = hook.bid_traits(traits).await?;
@@ -146,7 +145,7 @@ impl Buyer {
         let means = self.core.means().await?;
         let keeper = only.map(|(provider, _)| provider);
         let bid = self.draft(terms, terms.least_bond(), keeper, &spec, means.account.epoch)?;
-        spec.check().map_err(|e| invalid(&e))?;
+        spec.check().map_err(EngineError::input)?;
         let is_renewed = new.policy.top_up_budget > 0 || new.claim.is_some();
         let deposit = self.deposit(&spec.traits, bid.max_rate, (!is_renewed).then_some(bid.duration));
         self.check_budget_of_bid(&bid, deposit)?;
@@ -190,7 +189,7 @@ impl Buyer {
             Err(NotAdmitted::Ignored(reason)) => {
                 self.auctions.close(&id);
                 self.core.store.remove::<Purchase>(id.as_slice())?;
-                return Err(EngineError::Invalid(format!("the bid breaks the market's rules: {reason}")));
+                return Err(BidError::NotAdmitted { reason: reason.to_string() }.into());
             }
             // The engine announces it as soon as the chain answers.
             Err(error) => tracing::warn!(bid = %id, %error, "the bid is not announced yet"),
@@ -240,7 +239,7 @@ impl Buyer {
             epoch,
             salt: u64::from_be_bytes(salt),
         };
-        bid.check().map_err(|error| EngineError::Invalid(error.to_string()))?;
+        bid.check().map_err(EngineError::input)?;
         Ok(bid)
     }
 
@@ -254,10 +253,7 @@ impl Buyer {
             // A successor does not wait until its predecessor's lease has ended.
             let gives_way = is_successor && (other.ending.is_some() || is_released);
             if !gives_way && ![new.continues, new.disk_of, new.migrate_from].contains(&Some(other.id)) {
-                return Err(EngineError::Invalid(format!(
-                    "the machine of {} is called {name} already: choose another name",
-                    other.id
-                )));
+                return Err(BidError::NameTaken { other: other.id, name: name.clone() }.into());
             }
         }
         Ok(())
@@ -314,33 +310,19 @@ impl Buyer {
         }
         let wallet = self.core.chain.balances(self.core.account.maker()).await?.wallet;
         let missing = needed.saturating_add(promised).saturating_add(renewals).saturating_sub(free);
-        let remedy = if wallet >= missing {
-            format!("run `sublet wallet deposit {}`", to_deposit(missing))
-        } else {
-            format!(
-                "get {} more into the wallet {}, then run `sublet wallet deposit {}`",
-                format_amount(missing - wallet),
-                self.core.account.maker(),
-                to_deposit(missing)
-            )
-        };
-        let why = if bid.budget() < self.floor {
-            "orders of makers with less do not count; its budget, top rate × duration, is smaller"
-        } else {
-            "top rate × duration"
-        };
-        let first = match renewals {
-            0 => String::new(),
-            kept => format!(", and running machines are paid first with {}", format_amount(kept)),
-        };
-        Err(EngineError::Funds(format!(
-            "this bid needs {} free in the Market{} ({why}){first}; there is {} free in the Market \
-             and {} in the wallet: {remedy}",
-            format_amount(needed),
-            means.beside(),
-            format_amount(free),
-            format_amount(wallet)
-        )))
+        let (maker, beside, by_floor) =
+            (self.core.account.maker(), means.beside(), bid.budget() < self.floor);
+        Err(BidError::Unfunded(Box::new(Unfunded {
+            needed,
+            missing,
+            free,
+            renewals,
+            wallet,
+            maker,
+            beside,
+            by_floor,
+        }))
+        .into())
     }
 }
 
@@ -362,9 +344,9 @@ fn manifest_of(new: &NewBid) -> Result<Manifest, EngineError> {
             Ok(()) => {}
             // Releases took such a line, and its first key works: a machine that has it can still move or be replaced.
             Err(login_keys::LoginKeyError::Several) if is_stored => {}
-            Err(error) => return Err(EngineError::Invalid(format!("ssh key {at} cannot be used: {error}"))),
+            Err(error) => return Err(BidError::SshKey { at, error }.into()),
         }
     }
-    manifest.check().map_err(|error| EngineError::Invalid(error.to_string()))?;
+    manifest.check().map_err(EngineError::input)?;
     Ok(manifest)
 }

@@ -14,8 +14,11 @@ use sublet_market::{
 use sublet_store::{ChainLease, Purchase};
 use tokio::time::{Instant, sleep};
 
-use super::{Buyer, arrival::COMPLETE_WITHIN, machine_report::Word, machines::Trouble};
-use crate::EngineError;
+use super::{Buyer, machine_report::Word, machines::Trouble};
+use crate::{
+    EngineError,
+    error::{AccessError, LeaseError},
+};
 
 /// How long a machine may take to stop or to start while somebody waits for it.
 const DONE_WITHIN: Duration = Duration::from_secs(300);
@@ -40,7 +43,7 @@ impl Buyer {
     /// reached now, a stop or a start is carried out once it can.
     pub async fn set_power(&self, id: B256, power: Power) -> Result<(), EngineError> {
         if power == Power::Stop {
-            self.until_arrived(id, COMPLETE_WITHIN).await?;
+            self.handovers.before_stop(self, id).await?;
         }
         let (before, node) = self.started(id).await?;
         self.want_stopped(id, power == Power::Stop)?;
@@ -50,18 +53,14 @@ impl Buyer {
             Told::Refused(why) => {
                 self.want_stopped(id, before.stopped)?;
                 Box::pin(self.send_stop_notice(id, node)).await?;
-                return Err(EngineError::Invalid(format!(
-                    "the provider does not {power} the machine: {why}"
-                )));
+                return Err(AccessError::PowerRefused { power, why }.into());
             }
             Told::NotNow(why) => {
                 let then = match power {
                     Power::Reboot => "try again in a moment",
                     _ => "this node tells it again until it is done: see `sublet lease show`",
                 };
-                return Err(EngineError::Unavailable(format!(
-                    "the provider cannot {power} the machine now: {why}; {then}"
-                )));
+                return Err(AccessError::PowerDeferred { power, why, then }.into());
             }
         }
         self.until_done(id, node, power).await
@@ -73,7 +72,7 @@ impl Buyer {
     /// # Errors
     /// When there is no such machine, or its provider does not do it.
     pub async fn snapshots(&self, id: B256, action: SnapshotAction) -> Result<Vec<Snapshot>, EngineError> {
-        action.check().map_err(|error| EngineError::Invalid(error.to_string()))?;
+        action.check().map_err(EngineError::input)?;
         let (purchase, node) = self.started(id).await?;
         let restores = matches!(action, SnapshotAction::Restore(_));
         if restores && !purchase.stopped {
@@ -83,11 +82,11 @@ impl Buyer {
         let all = match self.tell(node, TradeRequest::Snapshots { lease: id, action }).await {
             Told::Taken(answer) => match *answer {
                 TradeResponse::Snapshots(all) => all,
-                _ => return Err(EngineError::Unavailable("the provider's answer is invalid".into())),
+                _ => return Err(AccessError::ProviderAnswerInvalid.into()),
             },
-            Told::Refused(why) => return Err(EngineError::Invalid(format!("the provider refuses: {why}"))),
+            Told::Refused(why) => return Err(AccessError::ProviderRefuses { why }.into()),
             Told::NotNow(why) => {
-                return Err(EngineError::Unavailable(format!("the provider cannot do this now: {why}")));
+                return Err(AccessError::ProviderBusy { why }.into());
             }
         };
         if restores && !purchase.stopped {
@@ -98,7 +97,7 @@ impl Buyer {
     }
 
     /// [`Buyer::running`] for a lease that begins just now: its machine can be reached a moment before it is billed.
-    pub(super) async fn started(&self, id: B256) -> Result<(Purchase, B256), EngineError> {
+    pub(crate) async fn started(&self, id: B256) -> Result<(Purchase, B256), EngineError> {
         self.until_billed(id).await?;
         self.running(id)
     }
@@ -119,25 +118,19 @@ impl Buyer {
     }
 
     /// A lease of ours whose machine is paid for, and its provider's node.
-    pub(super) fn running(&self, id: B256) -> Result<(Purchase, B256), EngineError> {
+    pub(crate) fn running(&self, id: B256) -> Result<(Purchase, B256), EngineError> {
         let lease = self.core.store.find::<ChainLease>(id.as_slice())?;
-        let lease = lease.filter(|lease| lease.view.buyer == self.core.account.maker()).ok_or_else(|| {
-            EngineError::NotFound(format!("this node has bought no lease {id}: see `sublet lease list`"))
-        })?;
+        let lease = lease
+            .filter(|lease| lease.view.buyer == self.core.account.maker())
+            .ok_or(LeaseError::NotBought { id })?;
         if lease.view.state != LeaseState::Active {
             let state = lease.view.state;
-            return Err(EngineError::Invalid(format!(
-                "the lease {id} is {state}: it has no machine that runs"
-            )));
+            return Err(LeaseError::NoMachine { id, state: state.to_string() }.into());
         }
         if !lease.view.is_paid(self.core.now()) {
-            return Err(EngineError::Invalid(format!(
-                "the funds of the lease {id} have ended, and its machine with them: `sublet lease revive {id}` rents a kept disk again"
-            )));
+            return Err(LeaseError::FundsEnded { id }.into());
         }
-        let node = lease.provider_node().ok_or_else(|| {
-            EngineError::NotFound(format!("the node that provides the lease {id} is not known"))
-        })?;
+        let node = lease.provider_node().ok_or(LeaseError::ProviderUnknown { id })?;
         Ok((self.purchase_of(id)?, node))
     }
 
@@ -174,7 +167,7 @@ impl Buyer {
         loop {
             let (purchase, _) = self.running(id)?;
             if purchase.stopped != (power == Power::Stop) {
-                return Err(EngineError::Invalid(format!("a later command has overridden the {power}")));
+                return Err(AccessError::PowerOverridden { power }.into());
             }
             let why = match (power, self.ask_state(&purchase, node).await) {
                 (Power::Stop, Word::DoesNotRun(why)) if why.contains(STOPPED) => break,
@@ -184,9 +177,7 @@ impl Buyer {
             };
             if Instant::now() >= deadline {
                 let after = DONE_WITHIN.as_secs();
-                return Err(EngineError::Unavailable(format!(
-                    "the provider has not done it after {after} s: {why}; it goes on, see `sublet lease show {id}`"
-                )));
+                return Err(AccessError::PowerTimedOut { after, why, id }.into());
             }
             sleep(ASK_EVERY).await;
         }

@@ -53,7 +53,7 @@ impl Buyer {
     }
 
     /// Whether a bid was posted in the place of a lease.
-    pub(super) fn is_replaced(&self, id: B256) -> Result<bool, EngineError> {
+    pub(crate) fn is_replaced(&self, id: B256) -> Result<bool, EngineError> {
         Ok(self.core.store.successors(id)?.iter().any(|purchase| purchase.continues == Some(id)))
     }
 
@@ -62,7 +62,7 @@ impl Buyer {
         let old = purchase.manifest.migrate_from;
         let old = old.map(|old| self.core.store.find::<Purchase>(old.as_slice())).transpose()?.flatten();
         let has_stayed = old.is_some_and(|old| (old.is_open() && old.ending.is_none()) || old.restore);
-        Ok(has_stayed || self.goes_on_in(purchase.id)?.is_some())
+        Ok(has_stayed || self.handovers.has_destination(self, purchase.id)?)
     }
 }
 
@@ -89,14 +89,14 @@ pub(super) fn time_left(purchase: &Purchase, lease: &ChainLease) -> u32 {
 }
 
 /// A bid in the place of a lease, with another provider.
-pub(super) fn again(purchase: &Purchase, lease: &ChainLease, duration: u32) -> NewBid {
+pub(crate) fn again(purchase: &Purchase, lease: &ChainLease, duration: u32) -> NewBid {
     let mut avoid = purchase.avoid.clone();
     avoid.push(lease.view.provider);
     NewBid { continues: Some(purchase.id), avoid, ..like(purchase, duration) }
 }
 
 /// A bid on the terms of an earlier one, with a new disk.
-pub(super) fn like(purchase: &Purchase, duration: u32) -> NewBid {
+pub(crate) fn like(purchase: &Purchase, duration: u32) -> NewBid {
     let bid = &purchase.bid.order;
     let terms = TradeTerms {
         unit: purchase.spec.unit,

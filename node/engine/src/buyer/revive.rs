@@ -9,7 +9,7 @@ use super::{
     adopt::require_terms,
     rebid::{like, time_left},
 };
-use crate::{EngineError, incidents::DISK_NOT_RESTORED};
+use crate::{EngineError, error::LeaseError, incidents::DISK_NOT_RESTORED};
 
 impl Buyer {
     /// Bids for a machine as the lease `id` had it, with its disk, at its top rate or another.
@@ -19,11 +19,7 @@ impl Buyer {
         duration: u32,
         max_rate: Option<u64>,
     ) -> Result<(Purchase, Explanation), EngineError> {
-        let old = self.core.store.find::<Purchase>(id.as_slice())?.ok_or_else(|| {
-            EngineError::NotFound(format!(
-                "the bid of the lease {id} is not known here, so neither are its terms: post a new bid"
-            ))
-        })?;
+        let old = self.core.store.find::<Purchase>(id.as_slice())?.ok_or(LeaseError::BidUnknown { id })?;
         require_terms(&old)?;
         if old.is_open() {
             // Its funds may have run out. Nobody else can end it before the hold period is over.
@@ -70,17 +66,13 @@ impl Buyer {
     /// The provider of a lease of ours that is over, and its node: nobody else has the disk.
     pub(super) fn keeper_of(&self, id: B256) -> Result<(Address, B256), EngineError> {
         let lease = self.core.store.find::<ChainLease>(id.as_slice())?;
-        let lease = lease.filter(|lease| lease.view.buyer == self.core.account.maker()).ok_or_else(|| {
-            EngineError::NotFound(format!("this node has bought no lease {id}: see `sublet lease list`"))
-        })?;
+        let lease = lease
+            .filter(|lease| lease.view.buyer == self.core.account.maker())
+            .ok_or(LeaseError::NotBought { id })?;
         if lease.view.state != LeaseState::Ended {
-            return Err(EngineError::Invalid(format!(
-                "the lease {id} is not over: more time costs less than a new lease, `sublet lease top-up {id}`"
-            )));
+            return Err(LeaseError::NotOver { id }.into());
         }
-        let node = lease.provider_node().ok_or_else(|| {
-            EngineError::NotFound(format!("the node that provided the lease {id} is not known"))
-        })?;
+        let node = lease.provider_node().ok_or(LeaseError::FormerProviderUnknown { id })?;
         Ok((lease.view.provider, node))
     }
 }

@@ -18,7 +18,7 @@ use super::{
     mandates::offer_of,
     tunnel::{Tunnels, ask_on},
 };
-use crate::EngineError;
+use crate::{EngineError, error::AccessError};
 
 /// For the handshake and what the host says: two round trips through the provider.
 const SEALED_WITHIN: Duration = Duration::from_secs(15);
@@ -35,14 +35,14 @@ fn bought_by(provider: Address, events: &[MarketEvent]) -> Option<Host> {
 }
 
 fn cheated(how: &str) -> EngineError {
-    EngineError::Invalid(format!("the machine is sublet, and its provider {how}"))
+    AccessError::DishonestReseller { how: how.to_owned() }.into()
 }
 
 impl Tunnels {
     /// Where the machine of a lease of ours runs, if it is sublet.
     ///
     /// # Errors
-    /// The chain does not answer; or [`EngineError::Invalid`]: it names no host.
+    /// The chain does not answer, or names no host.
     pub(super) async fn host_of(&self, lease: &ChainLease) -> Result<Option<(Host, Purchase)>, EngineError> {
         let Some(purchase) = self.core.store.find::<Purchase>(lease.id.as_slice())? else { return Ok(None) };
         let partner = lease.provider_node().filter(|_| purchase.serves.is_some());
@@ -69,13 +69,9 @@ impl Tunnels {
         target: TunnelTarget,
     ) -> Result<Connection, EngineError> {
         let (mut stream, _) = self.reach_host(provider, host, purchase).await?;
-        ask_on(&mut stream, &TunnelRequest { lease: host.lease, target }.to_bytes()).await?.ok_or_else(
-            || {
-                EngineError::Unavailable(
-                    "the machine's host closes the stream without an answer: try again".to_owned(),
-                )
-            },
-        )?;
+        ask_on(&mut stream, &TunnelRequest { lease: host.lease, target }.to_bytes())
+            .await?
+            .ok_or_else(|| EngineError::from(AccessError::HostClosedStream))?;
         Ok(stream)
     }
 
@@ -123,9 +119,8 @@ impl Tunnels {
             Ok::<_, io::Error>((Box::new(stream), said))
         };
         let greeted = timeout(SEALED_WITHIN, greeted).await.unwrap_or_else(|late| Err(late.into()));
-        let (stream, said) = greeted.map_err(|error| {
-            EngineError::Unavailable(format!("cannot reach the machine's host through its provider: {error}"))
-        })?;
+        let (stream, said) =
+            greeted.map_err(|error| AccessError::HostUnreachable { error: error.to_string() })?;
         // A host that has lost its store has said it before.
         let is_forgotten = said.manifest.is_zero() && purchase.reached;
         if !is_forgotten && said.manifest != expected("", purchase)?.manifest {
@@ -136,7 +131,7 @@ impl Tunnels {
 }
 
 fn expected(host_key: &str, purchase: &Purchase) -> Result<Hosted, EngineError> {
-    Hosted::of(host_key, &purchase.manifest).map_err(|error| EngineError::Invalid(error.to_string()))
+    Hosted::of(host_key, &purchase.manifest).map_err(EngineError::input)
 }
 
 #[cfg(test)]

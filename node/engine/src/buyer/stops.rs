@@ -11,7 +11,7 @@ use sublet_store::{ChainLease, Purchase};
 use tokio::time::timeout;
 
 use super::Buyer;
-use crate::{EngineError, moves::inquire};
+use crate::{EngineError, moves::inquire, node_key};
 
 /// How long a provider may take to accept a notice.
 const ANSWER_LIMIT: Duration = Duration::from_secs(5);
@@ -26,14 +26,17 @@ impl Buyer {
         let (store, key) = (&self.core.store, lease.as_slice());
         let purchase = store.get::<Purchase>(key)?.filter(|one| !one.bid.order.arbiter.is_zero());
         let Some((purchase, known)) = purchase.zip(store.get::<ChainLease>(key)?) else { return Ok(None) };
-        let migrating =
-            if self.is_moving(lease)? { self.core.now().saturating_add(WHILE_MIGRATING) } else { 0 };
+        let migrating = if self.handovers.is_moving(self, lease)? {
+            self.core.now().saturating_add(WHILE_MIGRATING)
+        } else {
+            0
+        };
         let until = purchase.downtimes.until().max(purchase.maintenance.until).max(migrating);
         let until = until.min(known.view.funded_until.into());
         Ok(Some(StopNotice {
             lease,
             until,
-            signature: self.sign_as_node(&StopNotice::signed(lease, until))?,
+            signature: node_key::sign(&self.home, &StopNotice::signed(lease, until))?,
         }))
     }
 

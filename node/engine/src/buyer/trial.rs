@@ -19,7 +19,11 @@ use tokio::{
 };
 
 use super::Buyer;
-use crate::{EngineError, random};
+use crate::{
+    EngineError,
+    error::{AccessError, TrialError},
+    random,
+};
 
 /// What every hash is salted with; `guest/prove` has the same.
 pub(crate) const SALT: &str = "sublet-trial";
@@ -105,23 +109,16 @@ impl Buyer {
     /// The offer is not known, its provider lets nobody try it now, or the unit does not answer.
     pub async fn try_offer(&self, offer: B256) -> Result<Tried, EngineError> {
         let known = self.core.market.book().offer(&offer);
-        let order = known
-            .ok_or_else(|| {
-                EngineError::NotFound(format!("there is no offer {offer}: see `sublet offer list`"))
-            })?
-            .order;
+        let order = known.ok_or(TrialError::UnknownOffer { offer })?.order;
         let open = |lease| {
             self.tunnels.open_vouched(order.node, TunnelRequest { lease, target: TunnelTarget::Trial })
         };
         let stream = match open(offer).await {
             // A provider that has restarted knows only the version that it has signed since.
-            Err(EngineError::Invalid(why)) if why == TunnelRefusal::NotYours.to_string() => {
-                let newer = timeout(NEXT_VERSION_WITHIN, self.next_version(&order)).await.map_err(|_| {
-                    EngineError::Unavailable(
-                        "the provider no longer knows this version of its offer, and no newer one has arrived: try again in a minute"
-                            .to_owned(),
-                    )
-                })?;
+            Err(EngineError::Access(AccessError::TunnelRefused(TunnelRefusal::NotYours))) => {
+                let newer = timeout(NEXT_VERSION_WITHIN, self.next_version(&order))
+                    .await
+                    .map_err(|_| TrialError::StaleOffer)?;
                 open(newer).await?
             }
             opened => opened?,
@@ -210,7 +207,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Unit<S> {
         let answer = answer.map_err(|error| silent(&error))?;
         match answer.strip_suffix('\n') {
             Some(line) => match line.strip_prefix("sorry ") {
-                Some(why) => Err(EngineError::Unavailable(format!("the provider cannot boot a unit: {why}"))),
+                Some(why) => Err(TrialError::NoBoot { why: why.to_owned() }.into()),
                 None => Ok(line.to_owned()),
             },
             None => Err(silent(&"any more: it has ended, as one does that lacks memory")),
@@ -281,8 +278,9 @@ pub(crate) async fn solve(secret: String, mib: u32, lanes: u32) -> Result<String
 }
 
 async fn hash(secret: String, kib: u32, lanes: u32) -> Result<String, EngineError> {
-    let failed =
-        |error: &dyn std::fmt::Display| EngineError::Invalid(format!("the work cannot be checked: {error}"));
+    let failed = |error: &dyn std::fmt::Display| {
+        EngineError::from(TrialError::Uncheckable { error: error.to_string() })
+    };
     let parameters = Params::new(kib, 1, lanes, Some(32)).map_err(|error| failed(&error))?;
     let argon2 = Argon2::new(Algorithm::Argon2id, Version::V0x13, parameters);
     let work = move || {
@@ -299,9 +297,9 @@ fn may_check(mib: u32) -> Result<(), EngineError> {
     let free = told.lines().find_map(|line| line.strip_prefix("MemAvailable:"));
     let free = free.and_then(|kib| kib.trim().trim_end_matches(" kB").parse::<u64>().ok());
     match free.map(|kib| kib / 1024) {
-        Some(free) if free < u64::from(mib).saturating_mul(5) / 4 => Err(EngineError::Invalid(format!(
-            "checking a unit with {mib} MiB takes as much here, and {free} MiB are free: try it from a larger host, or a smaller unit"
-        ))),
+        Some(free) if free < u64::from(mib).saturating_mul(5) / 4 => {
+            Err(TrialError::TooLargeToCheck { mib, free }.into())
+        }
         _ => Ok(()),
     }
 }
@@ -337,11 +335,11 @@ fn slower(vcpus: u32, times: &Times) -> Option<String> {
 }
 
 fn silent(why: &dyn std::fmt::Display) -> EngineError {
-    EngineError::Unavailable(format!("the unit does not answer {why}"))
+    TrialError::NoAnswer { why: why.to_string() }.into()
 }
 
 fn unclear(answer: &str) -> EngineError {
-    EngineError::Unavailable(format!("the unit has not done its work: it answers '{answer}'"))
+    TrialError::WrongAnswer { answer: answer.to_owned() }.into()
 }
 
 #[cfg(test)]

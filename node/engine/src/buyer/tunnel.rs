@@ -25,7 +25,10 @@ use super::{
     Buyer,
     others::{Others, no_lease},
 };
-use crate::{Core, EngineError};
+use crate::{
+    Core, EngineError,
+    error::{AccessError, Kind, LeaseError},
+};
 
 /// Streams that are being opened at a time: half of what a provider's node takes of one peer.
 const MOST_OPENING: usize = 16;
@@ -57,11 +60,7 @@ impl Tunnels {
         let Some(record) = self.core.store.find::<ChainLease>(lease.as_slice())? else {
             return Ok(Box::new(self.open_by_grant(lease, target).await?));
         };
-        let node = record.provider_node().ok_or_else(|| {
-            EngineError::NotFound(format!(
-                "this node has no lease {lease} that has started: see `sublet lease list`"
-            ))
-        })?;
+        let node = record.provider_node().ok_or(LeaseError::NoneStarted { id: lease })?;
         if let Some(sublet) = Box::pin(self.host_of(&record)).await? {
             return Box::pin(self.open_sealed(node, &sublet, target)).await;
         }
@@ -102,7 +101,7 @@ impl Tunnels {
             }
             tokio::time::sleep(PAUSE * attempt).await;
         }
-        Err(unavailable("the provider's node closes the connection without an answer: try again in a moment"))
+        Err(AccessError::TunnelClosed.into())
     }
 
     /// Nothing where the stream ended before there was an answer.
@@ -113,10 +112,8 @@ impl Tunnels {
         request: &[u8],
     ) -> Result<Option<TunnelStream>, EngineError> {
         let mut stream = self.stream(node, lease).await.map_err(|error| match error {
-            RequestError::Unsupported => {
-                unavailable("the provider's node has no tunnels: it runs an older version")
-            }
-            error => unavailable(&format!("cannot reach the machine through its provider: {error}")),
+            RequestError::Unsupported => AccessError::TunnelsUnsupported,
+            error => AccessError::TunnelFailed { error },
         })?;
         Ok(ask_on(&mut stream, request).await?.map(|()| stream))
     }
@@ -136,8 +133,7 @@ impl Tunnels {
     pub(super) async fn door(self: &Arc<Self>, lease: B256, port: u16) -> Result<Door, EngineError> {
         let target = TunnelTarget::Port(port);
         let first = self.open(lease, target).await?;
-        let failed =
-            |error: io::Error| unavailable(&format!("cannot listen on this host's loopback: {error}"));
+        let failed = |error: io::Error| AccessError::CannotListen { error };
         let (place, mut visitors) = self.core.ssh.listen().await.map_err(failed)?;
         let stop = CancellationToken::new();
         let tunnels = Arc::clone(self);
@@ -181,10 +177,10 @@ pub(super) async fn ask_on(stream: &mut impl ByteStream, request: &[u8]) -> Resu
     match timeout(ANSWER_LIMIT, exchange).await {
         Ok(Ok(answer)) => match read_tunnel_answer(answer) {
             Some(answer) => answer.map(Some).map_err(refused),
-            None => Err(unavailable("the provider's answer is invalid: it may run another version")),
+            None => Err(AccessError::TunnelAnswerInvalid.into()),
         },
         Ok(Err(_)) => Ok(None),
-        Err(_) => Err(unavailable(&format!("no answer within {} s", ANSWER_LIMIT.as_secs()))),
+        Err(_) => Err(AccessError::TunnelTimedOut { seconds: ANSWER_LIMIT.as_secs() }.into()),
     }
 }
 
@@ -194,9 +190,9 @@ fn refused(refusal: TunnelRefusal) -> EngineError {
         Busy, Closed, Ended, Malformed, NoAnswer, NoConsole, NotGranted, NotReady, NotYours, Ticket,
     };
     match refusal {
-        NotReady | NoAnswer | NoConsole | Busy => EngineError::Unavailable(refusal.to_string()),
+        NotReady | NoAnswer | NoConsole | Busy => AccessError::TunnelNotReady(refusal).into(),
         Malformed | NotYours | Ended | Closed | Ticket | NotGranted => {
-            EngineError::Invalid(refusal.to_string())
+            AccessError::TunnelRefused(refusal).into()
         }
     }
 }
@@ -204,10 +200,6 @@ fn refused(refusal: TunnelRefusal) -> EngineError {
 /// Whether the other side sends something first, as an ssh server does. It stays unread.
 async fn speaks_within(stream: &TcpStream, limit: Duration) -> bool {
     matches!(timeout(limit, stream.peek(&mut [0])).await, Ok(Ok(1)))
-}
-
-fn unavailable(why: &str) -> EngineError {
-    EngineError::Unavailable(why.to_owned())
 }
 
 impl Buyer {
@@ -244,7 +236,7 @@ impl Buyer {
         match self.tunnels.open(lease, TunnelTarget::Port(port)).await {
             Ok(stream) => Ok(self.carried.meter(lease, stream)),
             // A refusal holds for every way.
-            Err(error) if !matches!(error, EngineError::Unavailable(_)) => Err(error),
+            Err(error) if error.kind() != Kind::Unavailable => Err(error),
             Err(error) if has_own => Ok(Box::new(silent.ok_or(error)?)),
             Err(error) => match self.connect_directly(lease, access.as_ref()).await {
                 Some(stream) => Ok(Box::new(stream)),
@@ -295,7 +287,7 @@ impl Buyer {
         let request = TunnelRequest { lease: worker, target };
         // Hosts of 34d856f3 take no voucher here, so it is shown only where others have taken all open places.
         match self.tunnels.open_with(host, worker, &request.to_bytes()).await {
-            Err(EngineError::Invalid(_)) => self.tunnels.open_vouched(host, request).await,
+            Err(error) if error.kind() == Kind::Invalid => self.tunnels.open_vouched(host, request).await,
             opened => opened,
         }
     }
@@ -318,9 +310,7 @@ impl Tunnels {
     ) -> Result<TunnelStream, EngineError> {
         let (lease, _) = self.others.lease(id).await?.ok_or_else(|| no_lease(id))?;
         if !matches!(target, TunnelTarget::Port(_)) {
-            return Err(EngineError::Invalid(
-                "a grant leads to the TCP ports of a machine, and to nothing else: ask its buyer".into(),
-            ));
+            return Err(AccessError::GrantIsForTcp.into());
         }
         let node = lease.provider_node().ok_or_else(|| no_lease(id))?;
         self.open_vouched(node, TunnelRequest { lease: id, target }).await

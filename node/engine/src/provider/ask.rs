@@ -25,12 +25,12 @@ const GAS_OF_A_LEASE: u64 = 320_000;
 const BYTES_OF_A_LEASE: usize = 1_600;
 
 /// A request that passed every check which needs no money and no capacity.
-pub(super) struct Request {
-    pub(super) id: B256,
-    pub(super) bid: Signed<Bid>,
-    pub(super) spec: Spec,
-    pub(super) manifest: Manifest,
-    pub(super) offer: LiveOffer,
+pub(crate) struct Request {
+    pub(crate) id: B256,
+    pub(crate) bid: Signed<Bid>,
+    pub(crate) spec: Spec,
+    pub(crate) manifest: Manifest,
+    pub(crate) offer: LiveOffer,
     pub(super) offer_digest: B256,
     signer: Address,
 }
@@ -60,13 +60,13 @@ impl Provider {
             return Err(decline(DeclineCode::Busy, "the provider is catching up with the chain"));
         }
         if is_sublet(&request.offer.signed.order.traits) {
-            return Box::pin(self.sublet(request, mandate)).await;
+            return self.reseller.sell(self, request, mandate).await;
         }
         self.take_bid(request, mandate).await
     }
 
     /// The part of an answer that needs money and capacity.
-    pub(super) async fn take_bid(
+    pub(crate) async fn take_bid(
         &self,
         request: Request,
         mandate: Option<Signed<Accept>>,
@@ -89,7 +89,7 @@ impl Provider {
             ));
         }
         if is_sublet(&request.offer.signed.order.traits) {
-            self.check_share(&request, &commitments).await?;
+            self.reseller.check_share(self, &request, &commitments).await?;
         } else {
             self.check_capacity(&request, &commitments, unknown).await?;
             self.check_settler(&request.bid.order, unknown, mandate.as_ref())?;
@@ -296,7 +296,7 @@ impl Provider {
         self.adapter.validate(&sold, &request.manifest).await.map_err(|e| adapter_decline(&e))
     }
 
-    pub(super) async fn accept_for(
+    pub(crate) async fn accept_for(
         &self,
         request: &Request,
         mandate: Option<&Signed<Accept>>,

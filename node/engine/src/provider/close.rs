@@ -10,7 +10,7 @@ use sublet_store::{ChainLease, Promise};
 use tokio::time::{sleep, timeout};
 
 use super::{Provider, Step};
-use crate::{EngineError, follower, moves::ask};
+use crate::{EngineError, error::ProviderError, follower, moves::ask};
 
 /// How long a command waits for a machine to be removed.
 const GONE_WITHIN: Duration = Duration::from_secs(60);
@@ -32,9 +32,7 @@ impl Provider {
                 self.closing.send(&self.core, Call::ProviderClose { id }, id, note).await
             }
             LeaseState::None | LeaseState::Ended => {
-                return Err(EngineError::NotFound(format!(
-                    "the lease {id} is over, or never was: nothing to give up"
-                )));
+                return Err(ProviderError::NothingToGiveUp { id }.into());
             }
         };
         self.core.wake.provider.notify_one();
@@ -70,12 +68,7 @@ impl Provider {
                 sleep(LOOK_EVERY).await;
             }
         };
-        timeout(GONE_WITHIN, gone).await.unwrap_or_else(|_| {
-            let why = format!(
-                "the machine of the lease {id} is still being removed: the lease is given up after that"
-            );
-            Err(EngineError::Unavailable(why))
-        })
+        timeout(GONE_WITHIN, gone).await.unwrap_or_else(|_| Err(ProviderError::StillRemoving { id }.into()))
     }
 
     /// Sees to the leases whose machines the backend is about to take away, while they still run.

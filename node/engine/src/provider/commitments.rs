@@ -26,7 +26,7 @@ pub(super) struct Want {
 }
 
 /// The promises that are not over, as of one moment.
-pub(super) struct Commitments {
+pub(crate) struct Commitments {
     promises: Vec<Promise>,
     /// What the chain shows of those that hold capacity.
     shown: BTreeMap<B256, LeaseState>,
@@ -34,7 +34,7 @@ pub(super) struct Commitments {
 
 impl Commitments {
     /// What is on disk now.
-    pub(super) fn read(store: &Store) -> Result<Self, StoreError> {
+    pub(crate) fn read(store: &Store) -> Result<Self, StoreError> {
         let promises = store.all::<Promise>()?;
         let mut shown = BTreeMap::new();
         for promise in promises.iter().filter(|promise| promise.holds_capacity()) {
@@ -54,7 +54,7 @@ impl Commitments {
     }
 
     /// What machines have together that are let here and run at partners'. `None` if that fits no integer.
-    pub(super) fn sublet(&self) -> Option<Resources> {
+    pub(crate) fn sublet(&self) -> Option<Resources> {
         let sublet = self.holding().filter(|promise| promise.is_sublet());
         sublet.map(Promise::machine).try_fold(Resources::default(), |sum, one| sum.checked_add(&one))
     }
@@ -70,7 +70,7 @@ impl Commitments {
     }
 
     /// Units of a series that promises hold.
-    pub(super) fn units_held(&self, series: u64) -> u32 {
+    pub(crate) fn units_held(&self, series: u64) -> u32 {
         let of_series = self.holding().filter(|promise| promise.series == series);
         of_series.fold(0, |sum, promise| sum.saturating_add(promise.spec.units))
     }
@@ -127,7 +127,7 @@ impl Commitments {
 }
 
 /// What is left of `capacity` beside what is held and what `unexplained` machines take.
-pub(super) fn free(capacity: Resources, commitments: &Commitments, unexplained: &Resources) -> Resources {
+pub(crate) fn free(capacity: Resources, commitments: &Commitments, unexplained: &Resources) -> Resources {
     let taken = commitments.held().and_then(|held| held.checked_add(unexplained));
     taken.and_then(|taken| capacity.checked_sub(&taken)).unwrap_or_default()
 }

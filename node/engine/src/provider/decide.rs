@@ -35,10 +35,7 @@ use sublet_market::{
 };
 use sublet_store::Promise;
 
-use super::{
-    moves::{comes_until, while_leaving},
-    step::Step,
-};
+use super::step::Step;
 use crate::pace::SETTLE_MARGIN;
 
 /// All that a decision stands on. Times are chain time in seconds.
@@ -65,8 +62,8 @@ pub(super) struct Facts<'a> {
     pub(super) worth: Worth,
     /// Seconds for which a lapsed promise is kept at hand.
     pub(super) lapsed_for: u64,
-    /// The machine is leaving at this moment, and runs until it has left.
-    pub(super) is_going: bool,
+    /// The next step of its migration, if the machine is leaving.
+    pub(super) leaving: Option<Step>,
 }
 
 /// What a claim must bring to be worth its gas.
@@ -190,8 +187,7 @@ fn while_active(facts: &Facts<'_>, lease: &LeaseView) -> Step {
         return if facts.instance.is_some_and(InstanceState::is_up) { Step::Pause } else { Step::Wait };
     }
     let claims = if facts.worth.is_met(lease, facts.now, facts.params) { Step::Claim } else { Step::Wait };
-    if let Some(departure) = facts.promise.departure.as_ref().filter(|_| !facts.promise.closing) {
-        let step = while_leaving(departure, facts.instance, facts.is_going, facts.now);
+    if let Some(step) = facts.leaving.filter(|_| !facts.promise.closing) {
         return if step == Step::Wait { claims } else { step };
     }
     match facts.instance {
@@ -206,6 +202,18 @@ fn while_active(facts: &Facts<'_>, lease: &LeaseView) -> Step {
         _ => return Step::Provision,
     }
     claims
+}
+
+/// How long before its lease can begin no more a machine that has not come is given up, seconds: who gives up in time loses a
+/// notice of its bond, who does not all of it.
+const IN_TIME: u64 = 60;
+
+/// Until when a machine may come here for a lease that has to begin by `activate_by`. Without its buyer's word from where, it is
+/// waited for half as long.
+pub(crate) fn comes_until(promise: &Promise, activate_by: u32) -> u64 {
+    let within = u64::from(promise.accept.order.activate_within);
+    let rest = if promise.arrival.is_some() { (within / 4).min(IN_TIME) } else { within / 2 };
+    u64::from(activate_by).saturating_sub(rest)
 }
 
 #[cfg(test)]

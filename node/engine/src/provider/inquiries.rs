@@ -11,20 +11,13 @@ use sublet_market::{
 use sublet_p2p::TunnelStream;
 use sublet_store::Promise;
 
-use super::{
-    Provider,
-    moves::{never, not_now},
-};
-use crate::moves::answer_with;
+use super::Provider;
+use crate::moves::{answer_with, never, not_now};
 
 impl Provider {
     /// Answers the peer `node`.
     pub(crate) async fn take_inquiry(&self, node: B256, inquiry: Inquiry, mut stream: TunnelStream) {
         let reply = match inquiry {
-            Inquiry::ImageFiles { order, digest } => {
-                return self.serve_image(node, &order, &digest, stream).await;
-            }
-            Inquiry::Image { lease } => self.image_of(node, lease).await,
             Inquiry::Stopped(notice) => self.keep_stop_notice(node, notice),
             Inquiry::StopNotice { lease } => self.stop_notice(lease),
             _ => Err(never("that is asked of a buyer's node")),
@@ -36,17 +29,10 @@ impl Provider {
     }
 
     /// The promise of a lease that the peer `node` has bought.
-    fn bought_by(&self, node: B256, lease: B256) -> Result<Promise, MoveAnswer> {
+    pub(crate) fn bought_by(&self, node: B256, lease: B256) -> Result<Promise, MoveAnswer> {
         let promise = self.core.store.get::<Promise>(lease.as_slice()).map_err(|e| not_now(&e))?;
         let promise = promise.filter(|promise| promise.bid.order.node == node);
         promise.ok_or_else(|| never("no machine of yours runs here under this lease"))
-    }
-
-    async fn image_of(&self, node: B256, lease: B256) -> Result<Reply, MoveAnswer> {
-        if self.bought_by(node, lease)?.is_sublet() {
-            return Err(never("the machine runs at another provider's"));
-        }
-        Ok(Reply::Image(self.mover()?.stands_on(lease).await.map_err(|e| not_now(&e))?.image))
     }
 
     fn keep_stop_notice(&self, node: B256, notice: StopNotice) -> Result<Reply, MoveAnswer> {

@@ -8,7 +8,7 @@ use sublet_market::{
 use sublet_store::Promise;
 
 use super::Provider;
-use crate::{EngineError, moves::inquire};
+use crate::{EngineError, error::ProviderError, moves::inquire, node_key};
 
 /// The store's key of whether the operator has announced maintenance.
 const ANNOUNCED: &str = "maintenance_announced";
@@ -35,11 +35,11 @@ impl Provider {
             return Ok(None);
         };
         let (lease, until) = (promise.id, self.core.now().saturating_add(seconds));
-        let signature = self.buyer.sign_as_node(&MaintenanceNotice::signed(lease, until))?;
+        let signature = node_key::sign(&self.home, &MaintenanceNotice::signed(lease, until))?;
         let notice = Inquiry::Maintenance(MaintenanceNotice { lease, until, signature });
         match inquire(&self.core, promise.bid.order.node, lease, &notice).await?.0 {
             Reply::Noted => Ok(Some(until)),
-            no => Err(EngineError::Unavailable(no.to_string())),
+            no => Err(ProviderError::NoticeRefused(Box::new(no)).into()),
         }
     }
 }

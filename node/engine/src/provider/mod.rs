@@ -4,12 +4,12 @@
 //! (adapter), and starts the next step of each. A step that fails is tried again after a pause; a restart in
 //! the middle of any step comes to the same end.
 
-mod ask;
+pub(crate) mod ask;
 mod buyers;
 mod close;
-mod commitments;
+pub(crate) mod commitments;
 mod console;
-mod decide;
+pub(crate) mod decide;
 pub(crate) mod declines;
 mod disks;
 mod drain;
@@ -22,19 +22,17 @@ pub(crate) mod hooks;
 mod ingress;
 mod inquiries;
 mod maintenance;
-mod moves;
 mod offers;
 mod offline_guard;
 mod orphans;
-mod overflow;
 mod ports;
 mod power;
 mod quotes;
 mod recovered;
 mod sales;
 mod snapshots;
-mod step;
-mod steps;
+pub(crate) mod step;
+pub(crate) mod steps;
 mod stop_times;
 mod timed;
 mod trial;
@@ -47,8 +45,12 @@ use std::{sync::Arc, time::Duration};
 
 use alloy_primitives::B256;
 use parking_lot::Mutex;
-use sublet_adapter::backend::{Backend, offer_traits};
-use sublet_market::{OfferTerms, Order as _, Resources, Shard, amount::format_amount, shard::regions_of};
+use sublet_adapter::{
+    LeaseOrder,
+    backend::{Backend, offer_traits},
+};
+use sublet_base::home::Home;
+use sublet_market::{MoveProgress, OfferTerms, Order as _, Resources, Shard, shard::regions_of};
 use sublet_runtime::{JobEnd, Jobs, Runner};
 use sublet_store::{ChainLease, OfferTemplate, Promise, is_sublet};
 use tokio::time::Instant;
@@ -60,12 +62,10 @@ use self::{
     drain::Drain,
     early::Young,
     granted::Granted,
-    hooks::ProviderHook,
+    hooks::{Hooks, ProviderHook, Reseller, Transfers},
     ingress::Ingress,
-    moves::Moves,
     offers::Offers,
     orphans::Orphans,
-    overflow::Overflow,
     quotes::Quotes,
     recovered::Look,
     step::Step,
@@ -75,13 +75,14 @@ use self::{
     trial_boot::TrialBoots,
     tunnel::Tunnels,
 };
-use crate::{Core, EngineError, PASS_INTERVAL, buyer::Buyer, carried::Carried, ending::UnderWay, random};
+use crate::{
+    Core, EngineError, PASS_INTERVAL, carried::Carried, ending::UnderWay, error::ProviderError, random,
+};
 
 pub use drain::Remaining;
 pub use ingress::IngressSettings;
 pub use offers::{LiveOffer, MARKET_V1};
 pub use offline_guard::OfflineGuard;
-pub use overflow::OverflowSettings;
 pub use trial::{PORT as TRIAL_PORT, trial_of};
 pub use trial_boot::{TRIAL_BOOT, TRIAL_BOOT_FAILED, TrialBootSettings};
 
@@ -93,7 +94,7 @@ const LONGEST_OFFLINE: u64 = 120;
 /// The provider engine.
 pub struct Provider {
     core: Arc<Core>,
-    buyer: Arc<Buyer>,
+    home: Home,
     adapter: Arc<dyn Backend>,
     config: ProviderSettings,
     /// Steps that wait for the chain, and those that only write something down.
@@ -128,7 +129,7 @@ pub struct Provider {
     carried: Carried,
     hooks: Vec<Arc<dyn ProviderHook>>,
     /// Machines that leave for other providers, and come from them.
-    moves: Moves,
+    transfers: Box<dyn Transfers>,
     /// What buyers have said to the wish that their machines go.
     drain: Drain,
     /// Units that somebody tries before they are let.
@@ -136,7 +137,7 @@ pub struct Provider {
     /// Which images work, unless they are sold untried.
     trial_boots: Option<TrialBoots>,
     /// Machines of partners that this node lets.
-    overflow: Arc<Overflow>,
+    reseller: Arc<dyn Reseller>,
 }
 
 /// What the operator of a selling node has decided.
@@ -174,30 +175,27 @@ pub struct ProviderSettings {
     pub maintenance: Duration,
     /// The public ports and names that machines may have, if any.
     pub ingress: Option<IngressSettings>,
-    /// Whether machines of others are let once this host is full.
-    pub overflow: Option<OverflowSettings>,
 }
 
 impl Provider {
-    /// An engine over `adapter`; nothing happens before [`Provider::run`]. `buyer` leases what is sublet.
+    /// An engine over `adapter`; nothing happens before [`Provider::run`].
     pub(crate) fn new(
         core: Arc<Core>,
-        buyer: Arc<Buyer>,
-        adapter: &Arc<dyn Backend>,
+        home: Home,
+        adapter: Arc<dyn Backend>,
         config: ProviderSettings,
-        hooks: Vec<Arc<dyn ProviderHook>>,
+        Hooks { hooks, transfers, reseller }: Hooks,
         stop: CancellationToken,
     ) -> Arc<Self> {
         core.counters.expect_steps("provider", Step::ALL.map(Step::as_str));
-        let overflow = Overflow::new(&core, Arc::clone(&buyer), adapter, config.overflow.clone());
-        let adapter = Timed::over(overflow.backend());
+        let adapter = Timed::over(adapter);
         let disks = Disks::new(Arc::clone(&adapter), core.store.clone(), config.keep_disk_for);
         // Nothing is sold on a version 1 Market.
         let trial_boot = config.trial_boot.clone().filter(|_| !core.chain.deployment().is_market_v1());
         Arc::new(Self {
             trial_boots: trial_boot.map(|settings| TrialBoots::new(&core, &adapter, settings)),
             core,
-            buyer,
+            home,
             adapter,
             ingress: Ingress::new(config.ingress.clone()),
             config,
@@ -216,11 +214,34 @@ impl Provider {
             granted: Granted::default(),
             carried: Carried::default(),
             hooks,
-            moves: Moves::default(),
+            transfers,
             drain: Drain::new(stop),
             trials: Trials::default(),
-            overflow,
+            reseller,
         })
+    }
+
+    pub(crate) fn core(&self) -> &Core {
+        &self.core
+    }
+
+    pub(crate) fn backend(&self) -> &dyn Backend {
+        &*self.adapter
+    }
+
+    /// Starts a service's step, unless a transaction of the lease is under way.
+    pub(crate) fn start_job(&self, lease: B256, step: impl Future<Output = JobEnd> + Send + 'static) {
+        self.jobs.start(lease, step);
+    }
+
+    /// Makes room among the kept disks for a machine.
+    pub(crate) async fn make_room(&self, order: &LeaseOrder) -> Result<(), EngineError> {
+        self.disks.make_room(order, self.unexplained().disk_gib).await
+    }
+
+    /// How far the machine of a lease is, while it is copied from here or to here.
+    pub fn move_progress(&self, lease: B256) -> Option<MoveProgress> {
+        self.transfers.progress(lease)
     }
 
     /// Passes until `stop`.
@@ -287,11 +308,12 @@ impl Provider {
         let offline = self.core.chain.silence() > self.config.max_offline;
         for promise in open.iter().filter(|promise| !unknown.contains(&promise.id)) {
             let lease = self.core.store.get::<ChainLease>(promise.id.as_slice())?;
+            let instance = machines.get(&promise.id).map(|machine| &machine.state);
             let step = decide(&Facts {
                 promise,
                 lease: lease.as_ref().map(|lease| &lease.view),
                 ended: lease.as_ref().is_some_and(|lease| lease.end.is_some()),
-                instance: machines.get(&promise.id).map(|machine| &machine.state),
+                instance,
                 young: self.young.wants(&promise.id),
                 now: self.core.now(),
                 watched_until: self.core.seen.watched_until(),
@@ -299,14 +321,15 @@ impl Provider {
                 params: self.core.chain.params(),
                 worth: self.claim_worth(),
                 lapsed_for: holds::LAPSED_FOR,
-                is_going: self.moves.is_going(&promise.id),
+                leaving: self.transfers.while_leaving(promise, instance, self.core.now()),
             });
             if step != Step::Wait && !self.is_under_way(step, promise.id) {
                 self.start(step, promise.id);
             }
         }
         // None of these may keep an unpaid machine from being stopped below.
-        if let Err(error) = self.tend_records(&open).and(self.tend_drain(&open)).and(self.tend_bought()) {
+        let tended = self.transfers.tend(self, &open).and(self.tend_drain(&open));
+        if let Err(error) = tended.and(Arc::clone(&self.reseller).tend(self)) {
             tracing::warn!(%error, "cannot look after migrations and resold machines; trying again");
         }
         if sweep && self.core.store.check_writable().is_err() {
@@ -355,9 +378,7 @@ impl Provider {
         self.core.chain.deployment().require_current()?;
         terms.check()?;
         if is_sublet(&terms.traits) {
-            let text = "`sublet=yes` is said by this node itself, of machines that it leases from others: see provider.overflow in \
-                        docs/configuration.md";
-            return Err(EngineError::Invalid(text.to_owned()));
+            return Err(ProviderError::ReservedTrait.into());
         }
         let own = terms.traits.iter().map(ToOwned::to_owned);
         let largest = terms.unit.checked_mul(terms.units).unwrap_or(terms.unit);
@@ -384,37 +405,26 @@ impl Provider {
             template.terms.units,
             now.saturating_add(self.config.offer_lifetime.as_secs()),
         );
-        offer.check().map_err(|e| EngineError::Invalid(e.to_string()))?;
+        offer.check().map_err(EngineError::input)?;
         let unheard = |region: &&str| !self.core.p2p.follows(Shard::of_region(region));
         if let Some(region) = regions_of(&template.terms.traits).find(unheard) {
-            return Err(EngineError::Invalid(format!(
-                "this node does not receive the bids for the region {region}: add it to p2p.shards in \
-                 node.toml, or leave the list empty to follow all"
-            )));
+            return Err(ProviderError::RegionNotFollowed { region: region.to_owned() }.into());
         }
         self.core.account.require_gas().await?;
         let capacity = self.adapter.capacity().await?;
         let (units, most) = (template.terms.units, capacity.units_of(&template.terms.unit));
         if units > most {
-            let what = match most {
-                0 => "one unit is larger than the whole capacity".to_owned(),
-                most => format!("{units} units are more than the capacity holds, which is {most}"),
-            };
-            return Err(EngineError::Invalid(format!(
-                "{what} ({} vCPU, {} MiB, {} GiB disk): offer less, or raise provider.hypervisor.capacity in node.toml",
-                capacity.vcpus, capacity.memory_mib, capacity.disk_gib
-            )));
+            return Err(match most {
+                0 => ProviderError::UnitTooLarge { capacity },
+                max => ProviderError::TooManyUnits { units, max, capacity },
+            }
+            .into());
         }
         let bond = u128::from(template.terms.price_per_second) * u128::from(template.terms.bond_seconds);
         let needed = bond.max(self.config.floor);
         let free = self.core.refresh_maker(self.core.account.maker()).await?.free;
         if free < needed {
-            return Err(EngineError::Funds(format!(
-                "an offer counts only while the bond of one unit is covered: needed {}, free in the Market {}; \
-                 run `sublet wallet deposit` first",
-                format_amount(needed),
-                format_amount(free)
-            )));
+            return Err(ProviderError::BondUnfunded { needed, free }.into());
         }
         Ok(())
     }

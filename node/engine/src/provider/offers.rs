@@ -28,6 +28,7 @@ use super::{
 use crate::{
     EngineError,
     admit::{self, NotAdmitted},
+    error::ProviderError,
 };
 
 /// Versions of one offer that can be asked for; the oldest go first.
@@ -155,11 +156,11 @@ pub(super) fn within_limit(traits: impl Iterator<Item = String>) -> Result<Trait
             traits.retain(|one| !one.starts_with(&optional));
         }
     }
-    Traits::new(traits).map_err(|error| EngineError::Invalid(error.to_string()))
+    Traits::new(traits).map_err(EngineError::input)
 }
 
 fn no_such_offer(series: u64) -> EngineError {
-    EngineError::NotFound(format!("this node has no offer of series {series:016x}"))
+    ProviderError::UnknownSeries { series }.into()
 }
 
 impl Provider {
@@ -359,7 +360,7 @@ impl Provider {
     }
 
     /// Units of a series that no promise holds; none on a host that is to be empty, or before the trial boots.
-    pub(super) fn units_left(&self, series: u64, commitments: &Commitments) -> Result<u32, EngineError> {
+    pub(crate) fn units_left(&self, series: u64, commitments: &Commitments) -> Result<u32, EngineError> {
         if self.is_draining()? || self.trial_boots.as_ref().is_some_and(|boots| !boots.sells(series)) {
             return Ok(0);
         }

@@ -10,8 +10,10 @@ use alloy_primitives::B256;
 use sublet_adapter::backend::Backend;
 use sublet_base::wall;
 use sublet_market::LeaseState;
+use sublet_runtime::Runner;
 use sublet_store::{ChainLease, Store};
 use tokio::time::Instant;
+use tokio_util::sync::CancellationToken;
 
 use super::timed::Timed;
 use crate::{EngineError, follower::LAST_SEEN_KEY};
@@ -40,11 +42,12 @@ impl OfflineGuard {
 
     /// Watches for ever. A look that fails is tried again.
     pub async fn keep(&self) {
-        loop {
+        let never = CancellationToken::new();
+        let mut runner = Runner::every(LOOK_EVERY, &never);
+        while runner.next().await {
             if let Err(error) = self.look().await {
                 tracing::warn!(%error, "cannot check the machines; trying again");
             }
-            tokio::time::sleep(LOOK_EVERY).await;
         }
     }
 

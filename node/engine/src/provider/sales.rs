@@ -8,6 +8,7 @@
 
 use alloy_primitives::{Address, B256};
 use sublet_base::failpoint;
+use sublet_chain::Call;
 use sublet_market::{Accept, Bid, Decline, DeclineCode, LeaseState, Signed};
 use sublet_store::Promise;
 
@@ -22,7 +23,7 @@ const OF_BUYERS: [&str; 2] = ["BuyerFunds", "EpochMismatch"];
 
 impl Provider {
     /// Whether a bid lets this node settle with its own word.
-    pub(super) fn may_settle(&self, settler: Address) -> bool {
+    pub(crate) fn may_settle(&self, settler: Address) -> bool {
         settler.is_zero() || [self.core.account.key(), self.core.account.maker()].contains(&settler)
     }
 
@@ -92,13 +93,18 @@ impl Provider {
             LeaseState::Opened | LeaseState::Active | LeaseState::Ended => return self.note_settled(id),
         }
         let is_sublet = promise.is_sublet();
-        let Some(call) = self.settlement_of(promise, mandate)? else { return self.note_partner_failed(id) };
+        let call = if is_sublet {
+            self.reseller.settlement_of(promise, mandate)?
+        } else {
+            Some(Call::Settle { bid: promise.bid, accept: mandate })
+        };
+        let Some(call) = call else { return self.note_partner_failed(id) };
         match self.core.account.execute(call).await {
             Ok(report) => {
                 let (tx, gas) = (report.hash, report.gas_used);
                 tracing::info!(lease = %id, %tx, gas, "settled what its buyer has ordered");
                 failpoint::reach(&["provider.settle.mined"]);
-                self.note_bought(id, tx)?;
+                self.reseller.note_bought(id, tx)?;
                 self.note_settled(id)
             }
             // It may be in a block to come: the watcher will tell, or the deadline.
@@ -115,6 +121,17 @@ impl Provider {
             }
             Err(error) => Err(error.into()),
         }
+    }
+
+    /// The partner has not kept its word: nothing was sold, and its buyer is not to blame.
+    fn note_partner_failed(&self, lease: B256) -> Result<(), EngineError> {
+        self.reseller.release(lease)?;
+        let now = self.core.now();
+        self.update_if_there(lease, |promise| {
+            promise.mandate = None;
+            promise.refused = true;
+            promise.settled_at = now;
+        })
     }
 
     fn note_settled(&self, id: B256) -> Result<(), EngineError> {

@@ -2,7 +2,7 @@
 
 /// The next step for a promise.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Step {
+pub(crate) enum Step {
     /// Nothing now.
     Wait,
     /// The buyer never settled: free the capacity.

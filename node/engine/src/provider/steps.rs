@@ -11,7 +11,7 @@ use sublet_runtime::JobEnd;
 use sublet_store::{ChainLease, Promise};
 
 use super::{Provider, Step, console::CONSOLE_LINES, decide::Worth};
-use crate::{EngineError, follower, incidents::BOND_LOST};
+use crate::{EngineError, error::ProviderError, follower, incidents::BOND_LOST};
 
 /// Leases in one claim: far from what a block holds.
 const MOST_CLAIMED: usize = 100;
@@ -20,7 +20,7 @@ const MOST_CLAIMED: usize = 100;
 const LAST_LOOK: Duration = Duration::from_secs(1);
 
 /// What the adapter is asked for by a promise.
-pub(super) fn order_of(promise: Promise) -> LeaseOrder {
+pub(crate) fn order_of(promise: Promise) -> LeaseOrder {
     let accept = &promise.accept.order;
     LeaseOrder {
         lease: promise.id,
@@ -81,9 +81,9 @@ impl Provider {
             Step::Pause => self.pause(id).await,
             Step::SwitchOff => self.switch_off(id).await,
             Step::Reboot => self.reboot(id).await,
-            Step::Fetch => Box::pin(self.fetch(id)).await,
-            Step::Pack => self.pack(id).await,
-            Step::TakeBack => self.take_back(id).await,
+            Step::Fetch => self.transfers.fetch(self, id).await,
+            Step::Pack => self.transfers.pack(self, id).await,
+            Step::TakeBack => self.transfers.take_back(self, id).await,
             Step::Activate => self.activate(id).await,
             Step::Abort => self.transact(Call::Abort { id }, id).await,
             Step::Claim => self.claim(id).await,
@@ -92,6 +92,13 @@ impl Provider {
             Step::Remove => self.remove(id).await,
             Step::Conclude => self.conclude(id).await,
             Step::Retire => Ok(self.core.store.archive::<Promise>(id.as_slice())?),
+        }
+    }
+
+    async fn activate(&self, id: B256) -> Result<(), EngineError> {
+        match self.core.store.get::<Promise>(id.as_slice())? {
+            Some(promise) if promise.arrival.is_some() => self.transfers.activate(self, id).await,
+            _ => self.transact(Call::Activate { id }, id).await,
         }
     }
 
@@ -160,7 +167,7 @@ impl Provider {
             return self.resume_found(id).await;
         };
         if promise.arrival.is_some() && promise.instance.is_none() {
-            self.ready_to_start(id).await?;
+            self.transfers.ready_to_start(self, id).await?;
         }
         // A partner's machine that is gone is not made anew.
         let had_one = promise.instance.is_some() && !promise.is_sublet();
@@ -173,7 +180,7 @@ impl Provider {
         }
         let order = order_of(promise);
         let exists = self.exists_on_market_v1(id, had_one).await?;
-        self.disks.make_room(&order, self.unexplained().disk_gib).await?;
+        self.make_room(&order).await?;
         let remade = had_one && self.adapter.describe(id).await?.is_none() && !self.disks.keeps(id).await?;
         if remade {
             // On disk before another one is there: its buyer is told, whatever happens.
@@ -202,12 +209,12 @@ impl Provider {
         let exists = self.adapter.describe(id).await?.is_some();
         if !exists && had_one && self.adapter.kind() == "aws" {
             // A second instance would hide the tenant's disk, and the first would be billed for ever.
-            return Err(EngineError::Invalid(format!(
-                "the EC2 instance of lease {id} is not found, as it may lack the tags that name its owner: tag it with \
-                 sublet:market={} and sublet:node={}",
-                self.core.chain.domain().separator(),
-                self.core.node
-            )));
+            return Err(ProviderError::UntaggedInstance {
+                id,
+                market: self.core.chain.domain().separator(),
+                node: self.core.node,
+            }
+            .into());
         }
         Ok(exists)
     }
@@ -229,8 +236,7 @@ impl Provider {
         // What cannot be undone is done on the newest state: a top-up may be in a block not yet deep enough. But what
         // is known to be unpaid stops now, whether the chain answers or not; its disk waits.
         let look = tokio::time::timeout(LAST_LOOK, follower::refresh_lease(&self.core, id)).await;
-        let late =
-            || EngineError::Unavailable("the chain did not answer in time whether it is paid for".into());
+        let late = || EngineError::from(ProviderError::PaymentUnknown);
         if let Err(error) = look.unwrap_or_else(|_| Err(late())) {
             return self.stop_for(id, error).await;
         }
@@ -297,7 +303,7 @@ impl Provider {
     }
 
     /// Sends a transaction about a lease. A revert means that the chain is ahead of what we knew: read again.
-    pub(super) async fn transact(&self, call: Call, id: B256) -> Result<(), EngineError> {
+    pub(crate) async fn transact(&self, call: Call, id: B256) -> Result<(), EngineError> {
         // Why a lease is given up stays readable after its end.
         let gives_up = matches!(call, Call::Abort { .. } | Call::ProviderClose { .. });
         let sent = self.core.account.execute(call).await;
@@ -329,7 +335,7 @@ impl Provider {
     }
 
     /// Changes a promise; one that was lost with the store has nothing to change.
-    pub(super) fn update_if_there(
+    pub(crate) fn update_if_there(
         &self,
         id: B256,
         change: impl FnOnce(&mut Promise),
@@ -339,8 +345,6 @@ impl Provider {
 
     fn update(&self, id: B256, change: impl FnOnce(&mut Promise)) -> Result<(), EngineError> {
         let changed = self.core.store.update(id.as_slice(), change)?;
-        changed
-            .map(|_: Promise| ())
-            .ok_or_else(|| EngineError::NotFound(format!("no reservation for lease {id}")))
+        changed.map(|_: Promise| ()).ok_or_else(|| EngineError::from(ProviderError::NoReservation { id }))
     }
 }

@@ -20,7 +20,7 @@ impl Readings for Provider {
 
 impl Provider {
     /// Lets services record a machine that is about to migrate or be removed. Returns the record's digest, or zero.
-    pub(super) async fn checkpoint(&self, lease: B256, is_last: bool) -> Result<B256, EngineError> {
+    pub(crate) async fn checkpoint(&self, lease: B256, is_last: bool) -> Result<B256, EngineError> {
         let mut digest = None;
         for hook in &self.hooks {
             digest = hook.checkpoint(self, lease, is_last).await?.or(digest);

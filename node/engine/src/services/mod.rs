@@ -4,6 +4,8 @@
 pub mod applications;
 pub mod credentials;
 pub mod deployments;
+pub mod migration;
+pub mod resale;
 pub mod uptime;
 pub mod usage;
 
@@ -17,13 +19,18 @@ use self::{
     applications::{Applications, Workers},
     credentials::Credentials,
     deployments::manager::DeployedMachines,
+    migration::{Migrations, host::Host, tenant::Tenant},
+    resale::{Resale, ResaleSettings},
     uptime::UptimeService,
     usage::{anchors::Anchors, receipts::Receipts, recorder::Recorder},
 };
 use crate::{
     Core,
     buyer::{Buyer, BuyerSettings, hooks::BuyerHook},
-    provider::{Provider, ProviderSettings, hooks::ProviderHook},
+    provider::{
+        Provider, ProviderSettings,
+        hooks::{Hooks, ProviderHook},
+    },
 };
 
 /// A node's buyer and provider, and the services that are hooked into them.
@@ -36,6 +43,8 @@ pub struct Services {
     pub applications: Arc<Applications>,
     /// Verifiable credentials.
     pub credentials: Arc<Credentials>,
+    /// Migrations.
+    pub migrations: Migrations,
     /// Uptime promises.
     pub uptime: Arc<UptimeService>,
     /// Anchors of usage records.
@@ -51,7 +60,7 @@ impl Services {
         home: &Home,
         credentials: Credentials,
         buying: &BuyerSettings,
-        selling: Option<(Arc<dyn Backend>, ProviderSettings)>,
+        selling: Option<(Arc<dyn Backend>, ProviderSettings, Option<ResaleSettings>)>,
         stop: &CancellationToken,
     ) -> Arc<Self> {
         let (workers, credentials) = (Arc::<Workers>::default(), Arc::new(credentials));
@@ -62,16 +71,38 @@ impl Services {
         let recorder = Arc::new(Recorder::new(Arc::clone(core)));
         let hooks: Vec<Arc<dyn BuyerHook>> = vec![uptime.clone(), credentials.clone()];
         let manager = Box::new(DeployedMachines(core.store.clone()));
-        let buyer = Buyer::new(Arc::clone(core), home.clone(), buying, hooks, manager, stop.clone());
-        let provider = selling.map(|(backend, settings)| {
+        let buyer = Buyer::new(
+            Arc::clone(core),
+            home.clone(),
+            buying,
+            hooks,
+            manager,
+            Box::new(Tenant),
+            stop.clone(),
+        );
+        let host = Host::default();
+        let migrations = Migrations::new(Arc::clone(core), Arc::clone(&buyer), host.clone());
+        let provider = selling.map(|(backend, settings, resale)| {
             // Credentials come first: they may refuse an offer for which the uptime service would send a transaction.
             let hooks: Vec<Arc<dyn ProviderHook>> =
                 vec![credentials.clone(), uptime.clone(), applications.clone(), recorder.clone()];
-            Provider::new(Arc::clone(core), Arc::clone(&buyer), &backend, settings, hooks, stop.clone())
+            let resale = Resale::new(core, Arc::clone(&buyer), &backend, resale);
+            let hooks = Hooks { hooks, transfers: Box::new(host), reseller: resale.clone() };
+            Provider::new(Arc::clone(core), home.clone(), resale.backend(), settings, hooks, stop.clone())
         });
         let (anchors, receipts) =
             (Arc::new(Anchors::new(Arc::clone(core))), Receipts::new(Arc::clone(core), Arc::clone(&buyer)));
-        Arc::new(Self { buyer, provider, applications, credentials, uptime, anchors, receipts, recorder })
+        Arc::new(Self {
+            buyer,
+            provider,
+            applications,
+            credentials,
+            migrations,
+            uptime,
+            anchors,
+            receipts,
+            recorder,
+        })
     }
 
     /// Keeps usage records until `stop`.

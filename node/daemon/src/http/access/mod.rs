@@ -25,7 +25,7 @@ use sublet_api::{
 use sublet_base::home::{Home, HomeError};
 
 use self::{sessions::Sessions, tokens::Tokens};
-use super::{ApiError, routes::Routes};
+use super::{error::ApiError, routes::Routes};
 
 /// Where the page of a session says its half of it.
 const PAGE_HEADER: &str = "x-sublet-page";

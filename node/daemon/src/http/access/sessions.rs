@@ -20,7 +20,7 @@ use sublet_api::{
 use sublet_base::{home, wall};
 
 use super::{Access, PAGE_HEADER, PAGE_PROTOCOL, digest};
-use crate::http::{ApiError, doors::OverTls, routes::Routes};
+use crate::http::{doors::OverTls, error::ApiError, routes::Routes};
 
 /// A link is opened as soon as it is printed, or copied by hand.
 const LINK_SECONDS: u64 = 300;

@@ -20,7 +20,7 @@ use sublet_base::{
 };
 
 use super::{Access, digest};
-use crate::http::{ApiError, routes::Routes};
+use crate::http::{error::ApiError, routes::Routes};
 
 /// Tokens at a time: one for each program, with room.
 const MOST: usize = 100;

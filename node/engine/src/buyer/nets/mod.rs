@@ -32,8 +32,11 @@ use tokio::{
 use tokio_util::sync::CancellationToken;
 
 use self::{setup::Known, switch::Switch};
-use super::{Buyer, arrival::is_another, inspect};
-use crate::EngineError;
+use super::{Buyer, inspect, successor::is_another};
+use crate::{
+    EngineError,
+    error::{AccessError, NetError},
+};
 
 /// The UDP port of WireGuard in each machine.
 pub(crate) const PORT: u16 = 51_820;
@@ -147,18 +150,14 @@ impl Buyer {
     pub fn create_net(&self, name: &str) -> Result<Net, EngineError> {
         let starts_well = name.starts_with(|first: char| first.is_ascii_lowercase());
         if !starts_well || name.len() > MOST_NAME_BYTES || check_host_name(name).is_err() {
-            return Err(EngineError::Invalid(format!(
-                "{name:?} cannot name a network: write 1 to {MOST_NAME_BYTES} of a-z, 0-9 and -, a letter first, like shop"
-            )));
+            return Err(NetError::InvalidName { name: name.to_owned(), max: MOST_NAME_BYTES }.into());
         }
         let nets = self.core.store.all::<Net>()?;
         if nets.iter().any(|net| net.name == name) {
-            return Err(EngineError::Invalid(format!("there is a network {name} already")));
+            return Err(NetError::Exists { name: name.to_owned() }.into());
         }
         let number = (1..=u8::MAX).find(|number| nets.iter().all(|net| net.number != *number));
-        let number = number.filter(|_| nets.len() < MOST_NETS).ok_or_else(|| {
-            EngineError::Invalid(format!("there are {MOST_NETS} networks: delete one that is not used"))
-        })?;
+        let number = number.filter(|_| nets.len() < MOST_NETS).ok_or(NetError::TooMany { max: MOST_NETS })?;
         let net = Net { name: name.to_owned(), number };
         self.core.store.put(&net)?;
         Ok(net)
@@ -171,10 +170,12 @@ impl Buyer {
     pub fn delete_net(&self, name: &str) -> Result<(), EngineError> {
         self.net(name)?;
         if let Some(member) = self.members(name)?.first() {
-            return Err(EngineError::Invalid(format!(
-                "the machine {} is in the network {name}: end its lease first, `sublet lease close {}`",
-                member.name, member.lease
-            )));
+            return Err(NetError::InUse {
+                machine: member.name.clone(),
+                name: name.to_owned(),
+                lease: member.lease,
+            }
+            .into());
         }
         self.nets.switches.lock().remove(name);
         Ok(self.core.store.remove::<Net>(name.as_bytes())?)
@@ -191,11 +192,7 @@ impl Buyer {
 
     fn net(&self, name: &str) -> Result<Net, EngineError> {
         let net = self.core.store.get::<Net>(name.as_bytes())?;
-        net.ok_or_else(|| {
-            EngineError::NotFound(format!(
-                "there is no network {name}: make it with `sublet net create {name}`"
-            ))
-        })
+        net.ok_or_else(|| EngineError::from(NetError::Unknown { name: name.to_owned() }))
     }
 
     /// Those whose bids and leases are not over, by address.
@@ -236,16 +233,12 @@ impl Buyer {
         let Some(name) = name else { return Ok(None) };
         let net = self.net(name)?;
         if !is_named {
-            return Err(EngineError::Invalid(format!(
-                "a machine in the network {name} needs a name, by which the others reach it: add --name web1"
-            )));
+            return Err(NetError::MachineNeedsName { name: name.to_owned() }.into());
         }
         let taken = self.members(name)?;
         let mut free = (NODE + 1..=NODE + MOST_MACHINES).map(|host| net.address(host));
         let free = free.find(|address| taken.iter().all(|member| member.address != *address));
-        let address = free.ok_or_else(|| {
-            EngineError::Invalid(format!("the network {name} is full: it has {MOST_MACHINES} machines"))
-        })?;
+        let address = free.ok_or_else(|| NetError::Full { name: name.to_owned(), max: MOST_MACHINES })?;
         Ok(Some(NetPlace { net: name.to_owned(), address }))
     }
 
@@ -305,9 +298,9 @@ impl Buyer {
         tokio::select! {
             ended = switch.carry(member.address, stream, knows_others) => {
                 let why = ended.err().map(|error| error.to_string()).unwrap_or_default();
-                Err(EngineError::Unavailable(format!("the WireGuard of the machine does not answer: {why}")))
+                Err(NetError::NoHandshake { why }.into())
             }
-            () = renamed => Err(EngineError::Unavailable("the network is gone".to_owned())),
+            () = renamed => Err(NetError::Gone.into()),
         }
     }
 
@@ -315,20 +308,14 @@ impl Buyer {
     async fn set_up(&self, net: &Net, member: &Member, known: &[Known]) -> Result<(), EngineError> {
         let purchase = self.purchase_of(member.lease)?;
         if !ssh::may_log_in(&self.home, &purchase.manifest) {
-            return Err(EngineError::Invalid(
-                "this node cannot log in to the machine to set it up: rent it with the home's own ssh key"
-                    .into(),
-            ));
+            return Err(NetError::NoLoginKey.into());
         }
-        let access = purchase.access.ok_or_else(|| {
-            EngineError::Unavailable("the machine cannot be logged in to yet: try again in a moment".into())
-        })?;
+        let access = purchase.access.ok_or(NetError::NoLoginYet)?;
         let script = setup::script(&net.name, member.address, known);
         let door = self.tunnels.door(member.lease, SSH_PORT).await?;
         let said = inspect::run(&*self.core.ssh, member.lease, &access, door.place, &script).await;
-        let key = setup::public_key(&said.map_err(EngineError::Unavailable)?);
-        let key =
-            key.ok_or_else(|| EngineError::Unavailable("the machine says no key of WireGuard".into()))?;
+        let key = setup::public_key(&said.map_err(|output| AccessError::Command { output })?);
+        let key = key.ok_or(NetError::NoWireGuardKey)?;
         self.nets.keys.lock().insert(member.address, key);
         Ok(())
     }

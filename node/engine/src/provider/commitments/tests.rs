@@ -272,7 +272,7 @@ impl World {
             ended: lease.as_ref().is_some_and(|lease| lease.end.is_some()),
             worth: Worth { seconds: u64::MAX, amount: 0 },
             lapsed_for: LAPSED_FOR,
-            is_going: false,
+            leaving: None,
         })
     }
 

@@ -51,7 +51,7 @@ fn facts<'a>(promise: &'a Promise, lease: Option<&'a LeaseView>, now: u64) -> Fa
         ended: false,
         worth: WORTH,
         lapsed_for: 300,
-        is_going: false,
+        leaving: None,
     }
 }
 

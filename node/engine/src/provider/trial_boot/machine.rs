@@ -50,7 +50,7 @@ impl TrialMachine<'_> {
             ssh_authorized_keys: vec![key.trim().to_owned()],
             ..Manifest::default()
         };
-        let hash = manifest.hash().map_err(|error| EngineError::Invalid(error.to_string()))?;
+        let hash = manifest.hash().map_err(EngineError::input)?;
         let mut spec = Spec { unit: terms.unit, units: 1, traits: terms.traits.clone(), manifest: hash };
         while let Err(error) = self.adapter.validate(&spec, &manifest).await {
             if error.is_retryable() || spec.units >= terms.units {

@@ -38,7 +38,7 @@ impl Provider {
 
     /// Joins a stream of a lease's buyer with one to the partner who hosts its machine.
     async fn pass_on(&self, lease: B256, mut stream: TunnelStream, place: Place) {
-        let host = self.overflow.open_host(lease).await.map_err(|error| {
+        let host = self.reseller.open_host(lease).await.map_err(|error| {
             tracing::debug!(%lease, %error, "cannot reach the host of a machine that is sublet");
             TunnelRefusal::NoAnswer
         });
@@ -81,6 +81,6 @@ impl Provider {
             return Ok(Hosted { host_key, manifest: B256::ZERO });
         };
         let host_key = promise.access.map(|access| access.host_key).unwrap_or_default();
-        Hosted::of(&host_key, &promise.manifest).map_err(|error| EngineError::Invalid(error.to_string()))
+        Hosted::of(&host_key, &promise.manifest).map_err(EngineError::input)
     }
 }

@@ -25,6 +25,7 @@ use crate::{
     Core, EngineError,
     buyer::{inspect, trial},
     local_ssh,
+    services::applications::error::ApplicationError,
     ssh_client::OpenSsh,
 };
 
@@ -205,7 +206,7 @@ pub(super) async fn secret(core: &Core, worker: B256, slot: u64) -> Result<B256,
         }
         sleep(Duration::from_secs(1)).await;
     }
-    Err(EngineError::Unavailable(format!("there is no block since {slot}")))
+    Err(ApplicationError::NoBlock { slot }.into())
 }
 
 /// Asks a host's node for the test with this number, as a validator; gives what is wrong, if anything is.

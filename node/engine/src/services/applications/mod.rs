@@ -12,6 +12,7 @@
 //! nothing that the next pass does not find. The machines have an owner of their own: the provider engine never sees them.
 
 mod decide;
+mod error;
 mod findings;
 mod inside;
 mod known;
@@ -46,7 +47,7 @@ use self::{
     plan::Plan,
 };
 use super::uptime::UptimeService;
-use crate::{Core, EngineError};
+use crate::{Core, EngineError, error::LocalError, services::applications::error::ApplicationError};
 
 pub(crate) use self::known::Workers;
 pub use self::visits::Applications;
@@ -213,9 +214,7 @@ impl Orchestrator {
     fn follow(&self, epoch: &IApplication::Epoch) -> Result<(), EngineError> {
         let mut state = self.lock();
         if epoch.number < state.newest {
-            let problem =
-                format!("the endpoint is behind: it tells of epoch {} after {}", epoch.number, state.newest);
-            return Err(EngineError::Unavailable(problem));
+            return Err(ApplicationError::EndpointBehind { epoch: epoch.number, newest: state.newest }.into());
         }
         state.newest = epoch.number;
         Ok(())
@@ -234,7 +233,7 @@ impl Orchestrator {
             return Ok(plan);
         }
         let key = std::fs::read_to_string(self.home.ssh_public_key())
-            .map_err(|error| EngineError::Invalid(format!("cannot read the home's ssh key: {error}")))?;
+            .map_err(|error| LocalError::SshKey { error })?;
         let settings = application.ask(Contract::settingsCall {}).await?;
         let made = Plan { release, ..Plan::none(epoch, &settings) };
         let Some(specification) = application.specification(epoch.version).await? else {

@@ -13,7 +13,7 @@ use sublet_infra::{
 use sublet_market::Manifest;
 
 use super::OrchestratorSettings;
-use crate::EngineError;
+use crate::{EngineError, services::applications::error::ApplicationError};
 
 /// The workers of an epoch that fall to this node.
 #[derive(Debug)]
@@ -77,8 +77,7 @@ pub(super) struct Context<'a> {
 impl Context<'_> {
     pub(super) fn seat(&self, worker: &Worker) -> Result<Seat, EngineError> {
         let group = self.specification.groups.get(usize::from(worker.group));
-        let group = group
-            .ok_or_else(|| EngineError::Invalid("the allotment names a group that is not there".into()))?;
+        let group = group.ok_or(ApplicationError::UnknownGroup)?;
         let image = self.image(group)?;
         let machine = &group.machine;
         let name = group.host_name(worker.instance, worker.worker);
@@ -117,11 +116,8 @@ impl Context<'_> {
     fn image(&self, group: &WorkerGroup) -> Result<String, EngineError> {
         let released = self.artifacts.iter().find(|one| one.name == group.artifact.name);
         let artifact = released.unwrap_or(&group.artifact);
-        artifact.image(self.settings.ipfs_gateway.as_deref()).ok_or_else(|| {
-            EngineError::Invalid(format!(
-                "{} is on IPFS: set orchestrator.ipfs_gateway, for example \"https://ipfs.example.org\"",
-                artifact.uri
-            ))
-        })
+        artifact
+            .image(self.settings.ipfs_gateway.as_deref())
+            .ok_or_else(|| EngineError::from(ApplicationError::NoIpfsGateway { uri: artifact.uri.clone() }))
     }
 }

@@ -13,7 +13,7 @@ use super::{
     decide::Step,
     plan::{Plan, Seat},
 };
-use crate::EngineError;
+use crate::{EngineError, services::applications::error::ApplicationError};
 
 /// Every host may close and open epochs: they take turns, so that one does it and the others see that it is done.
 const TURN: Duration = Duration::from_millis(400);
@@ -42,10 +42,7 @@ impl Orchestrator {
             },
             Step::Remove(id) => {
                 if !application.is_confirmed(epoch).await? {
-                    return Err(EngineError::Unavailable(format!(
-                        "no other endpoint bears out epoch {}: nothing is removed on the word of one",
-                        epoch.number
-                    )));
+                    return Err(ApplicationError::EpochUnconfirmed { epoch: epoch.number }.into());
                 }
                 tracing::info!(worker = %id, "this worker is another host's now, or none's: it is removed here");
                 failpoint::reach(&["infra.remove"]);
@@ -82,10 +79,9 @@ impl Orchestrator {
         let mut has = offer_traits(self.adapter.as_ref(), None);
         has.extend(self.settings.traits.iter().map(ToOwned::to_owned));
         if let Some(lacks) = seat.order.traits.iter().find(|one| !has.iter().any(|own| own == one)) {
-            return Err(EngineError::Invalid(format!(
-                "the worker {} needs a host with {lacks}: add that to orchestrator.traits if it is so, or leave with `sublet infra leave`",
-                seat.name
-            )));
+            return Err(
+                ApplicationError::HostLacks { worker: seat.name.clone(), lacks: lacks.to_owned() }.into()
+            );
         }
         if let Some(capacity) = &self.settings.capacity {
             let mut others =
@@ -93,10 +89,7 @@ impl Orchestrator {
             let all = others.try_fold(seat.order.unit, |sum, machine| sum.checked_add(&machine.total));
             if !all.is_some_and(|all| capacity.covers(&all)) {
                 self.lock().no_room.insert(seat.id);
-                return Err(EngineError::Unavailable(format!(
-                    "the worker {} does not fit: raise orchestrator.capacity, or take fewer seats",
-                    seat.name
-                )));
+                return Err(ApplicationError::NoRoom { worker: seat.name.clone() }.into());
             }
         }
         failpoint::reach(&["infra.run"]);
@@ -127,9 +120,9 @@ impl Orchestrator {
             places.insert(machine.lease, access.unwrap_or(machine.id));
         }
         let report = |seat: &Seat| {
-            let place = places.get(&seat.id).ok_or_else(|| {
-                EngineError::Unavailable(format!("the worker {} has gone just now", seat.name))
-            })?;
+            let place = places
+                .get(&seat.id)
+                .ok_or_else(|| ApplicationError::WorkerGone { worker: seat.name.clone() })?;
             Ok(IApplication::Report {
                 seat: seat.number,
                 addressHash: keccak256(place),

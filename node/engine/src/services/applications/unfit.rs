@@ -6,7 +6,7 @@ use sublet_chain::Application;
 use sublet_contracts::{Application as Contract, IApplication, Treasury};
 
 use super::{Applications, Orchestrator};
-use crate::EngineError;
+use crate::{EngineError, error::Kind};
 
 /// A host's last report puts it into this round and the next, so it can still be missed twice.
 const ROUNDS_LEFT: u32 = 2;
@@ -28,7 +28,7 @@ fn is_at_risk(misses: u32, most_misses: u8) -> bool {
 /// Whether trying again cannot help.
 fn is_lasting(error: &EngineError) -> bool {
     match error {
-        EngineError::Invalid(_) => true,
+        _ if error.kind() == Kind::Invalid => true,
         EngineError::Adapter(error) => {
             matches!(error.kind(), ErrorKind::Permanent | ErrorKind::Configuration)
         }

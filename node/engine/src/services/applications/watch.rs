@@ -30,7 +30,10 @@ use super::{
 use crate::{
     Core, EngineError,
     buyer::Buyer,
-    services::uptime::{UptimeService, committee_of, epoch_of},
+    services::{
+        applications::error::ApplicationError,
+        uptime::{UptimeService, committee_of, epoch_of},
+    },
 };
 
 /// How often it is looked for workers whose turn it is.
@@ -313,8 +316,7 @@ impl WorkerWatch {
         let tried = timeout(LOOK_LIMIT, self.try_all(node, worker, slot, secret)).await;
         let failed = tried.unwrap_or_else(|_| Ok(Some("no answer in time".to_owned())))?;
         if failed.is_some() && has_work && inside::secret(&self.core, worker.id, slot).await? != secret {
-            let problem = "the chain has replaced the block that the work began with";
-            return Err(EngineError::Unavailable(problem.to_owned()));
+            return Err(ApplicationError::BlockReplaced.into());
         }
         Ok(failed)
     }

@@ -17,7 +17,7 @@ use sublet_identity::{
 use sublet_store::HeldCredential;
 
 use super::Credentials;
-use crate::{EngineError, random};
+use crate::{EngineError, random, services::credentials::error::CredentialError};
 
 /// How long the word of an account and its node for each other holds, seconds: it is asked for anew.
 const VOUCHED_FOR: u64 = 86_400;
@@ -60,11 +60,8 @@ impl Credentials {
         let contract = self.core.chain.deployment().credentials()?;
         let taken = self.places_given(&self.did_of(issuer))?;
         let start = u32::from_be_bytes(random()?);
-        let index = self.status_list(issuer).await?.free(start, &taken).ok_or_else(|| {
-            EngineError::Invalid(
-                "this key has no place left in its status list: issue with another one".into(),
-            )
-        })?;
+        let index =
+            self.status_list(issuer).await?.free(start, &taken).ok_or(CredentialError::StatusListFull)?;
         let list = Status::list_on_chain(self.core.chain.deployment().chain_id, contract, issuer);
         let credential = Credential {
             issuer: self.did_of(issuer),
@@ -86,7 +83,8 @@ impl Credentials {
     /// # Errors
     /// It is about somebody else, forged, expired or revoked.
     pub async fn add_credential(&self, jwt: String) -> Result<HeldCredential, EngineError> {
-        let keys = self.issuers.keys_for(&jwt, &[]).await.map_err(EngineError::Invalid)?;
+        let keys =
+            self.issuers.keys_for(&jwt, &[]).await.map_err(|why| CredentialError::IssuerKeys { why })?;
         let credential = Credential::read_with(&jwt, &keys).map_err(refused)?;
         let subject = Some(self.did_of(self.core.account.maker()));
         credential.check(&Expected { issuers: &[], subject, now: self.core.now() }).map_err(refused)?;
@@ -103,10 +101,7 @@ impl Credentials {
         let credential = Credential::read_with(&held.jwt, &WebKeys::checked_before()).map_err(refused)?;
         let issuer = self.core.account.key();
         let Some(status) = credential.status.filter(|_| credential.issuer == self.did_of(issuer)) else {
-            return Err(EngineError::Invalid(format!(
-                "{} has issued this credential, and nobody else can revoke it",
-                credential.issuer
-            )));
+            return Err(CredentialError::OtherIssuer { issuer: credential.issuer.to_string() }.into());
         };
         let _turn = self.issuing.lock().await;
         // First, so that the next list has it too, whatever becomes of this one.
@@ -141,9 +136,11 @@ impl Credentials {
         let subject = Credential::read_with(&held.jwt, &WebKeys::checked_before()).map_err(refused)?.subject;
         let holder = self.did_of(self.core.account.key());
         if subject != holder {
-            return Err(EngineError::Invalid(format!(
-                "the credential is about {subject}: only that account's own key can present it, and this node's is {holder}"
-            )));
+            return Err(CredentialError::OtherSubject {
+                subject: subject.to_string(),
+                holder: holder.to_string(),
+            }
+            .into());
         }
         self.present(&[disclose(&held.jwt, disclosed).map_err(refused)?], audience, nonce).await
     }
@@ -196,7 +193,7 @@ impl Credentials {
         let by_key = says(self.did_of(self.core.account.key()), node, "nodeOf", account);
         let by_node = says(node, account, "node", node).to_sign().map_err(refused)?;
         let signature = node_key.sign(by_node.bytes()).ok().and_then(|bytes| bytes.try_into().ok());
-        let signature = signature.ok_or_else(|| EngineError::Invalid("the node's key cannot sign".into()))?;
+        let signature = signature.ok_or(CredentialError::CannotSign)?;
         Ok([self.sign_jwt(by_key.to_sign().map_err(refused)?).await?, by_node.signed(&signature)])
     }
 
@@ -205,11 +202,10 @@ impl Credentials {
     /// # Errors
     /// It is not there.
     pub fn credential(&self, id: B256) -> Result<HeldCredential, EngineError> {
-        self.core.store.get::<HeldCredential>(id.as_slice())?.ok_or_else(|| {
-            EngineError::NotFound(format!(
-                "this node has no credential {id}: see `sublet credential list`, or add it with `sublet credential add`"
-            ))
-        })
+        self.core
+            .store
+            .get::<HeldCredential>(id.as_slice())?
+            .ok_or_else(|| EngineError::from(CredentialError::Unknown { id }))
     }
 
     fn keep(&self, jwt: String) -> Result<HeldCredential, EngineError> {
@@ -261,7 +257,7 @@ fn telling_only(jwt: &str, names: &[String], expected: &Expected<'_>) -> Option<
 }
 
 fn refused(refusal: Refusal) -> EngineError {
-    EngineError::Invalid(format!("{refusal} ({})", refusal.code()))
+    CredentialError::Refused(refusal).into()
 }
 
 /// Whether the issuer of a credential has revoked it, by its list on the chain. What cannot be revoked was not.

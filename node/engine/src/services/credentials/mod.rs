@@ -1,5 +1,6 @@
 //! Verifiable credentials: those that this node issues and holds, and those that it requires of others.
 
+pub mod error;
 mod held;
 mod issuers;
 mod of_buyers;

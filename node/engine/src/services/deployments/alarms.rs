@@ -3,7 +3,7 @@
 use async_trait::async_trait;
 
 use super::Deployments;
-use crate::EngineError;
+use crate::{EngineError, services::deployments::error::DeploymentError};
 
 /// Who knows the numbers behind the alarms of a cloud.
 #[async_trait]
@@ -19,9 +19,11 @@ impl Deployments {
     /// Asks for the number behind an alarm.
     pub(super) async fn ask_alarm(&self, region: &str, alarm: &str) -> Result<Option<f64>, EngineError> {
         let no = |why: String| {
-            EngineError::Unavailable(format!(
-                "cannot ask cloudwatch://{region}/{alarm} for its metric: {why}"
-            ))
+            EngineError::from(DeploymentError::Alarm {
+                region: region.to_owned(),
+                alarm: alarm.to_owned(),
+                why,
+            })
         };
         let alarms =
             self.alarms.as_ref().ok_or_else(|| no("this program was built without AWS".to_owned()))?;

@@ -26,7 +26,10 @@ use super::{
 use crate::{
     EngineError,
     buyer::{NewBid, leave::price_of_reject},
-    services::uptime::validators_deposit,
+    error::LocalError,
+    services::{
+        deployments::error::DeploymentError, migration::tracker::Tracker, uptime::validators_deposit,
+    },
 };
 
 /// Seconds that a bid stands. Whoever serves it is found within seconds, or the next bid finds others.
@@ -117,7 +120,7 @@ impl Deployments {
         let spending = self.spending_without(deployment, known, None)?;
         let seconds = self
             .affordable(template, &spending, &new.terms)
-            .map_err(|error| EngineError::Funds(format!("no machine for {host}: {error}")))?;
+            .map_err(|error| DeploymentError::OverBudget { host: host.clone(), error })?;
         new.terms.duration = u32::try_from(seconds).unwrap_or(u32::MAX);
         let price = format_hourly(new.terms.max_rate);
         let (purchase, _) = self.buyer.post_bid(new).await?;
@@ -139,14 +142,11 @@ impl Deployments {
             return Ok(false);
         }
         if let Some(why) = deployment.losses.get(host).and_then(|loss| held_back(host, loss, now)) {
-            return Err(EngineError::Unavailable(why));
+            return Err(DeploymentError::BackingOff { why }.into());
         }
         match self.buyer.unaccounted_for(host)? {
             None => Ok(true),
-            Some(lease) => Err(EngineError::Unavailable(format!(
-                "no machine is rented for {host} while the adopted lease {lease} may be that machine: close it, or run \
-                 `sublet status --acknowledge`"
-            ))),
+            Some(lease) => Err(DeploymentError::MayBeAdopted { host: host.to_owned(), lease }.into()),
         }
     }
 
@@ -163,13 +163,13 @@ impl Deployments {
             // The disk takes its time.
             new.terms.max_activate_within = MAX_ACTIVATE_WITHIN_SECONDS;
             new.migrate_from = Some(old.machine.lease);
-            new.source = Some(self.buyer.source_of(old.machine.lease, new).await?);
+            new.source = Some(Tracker::new(&self.buyer).source_of(old.machine.lease, new).await?);
         }
         let place = self.place(deployment, known, (wish.group, group), new, moves).await?;
         let terms = &mut new.terms;
         if let Some(more) = &place.more {
             terms.traits =
-                Traits::new(terms.traits.iter().chain([more.as_str()])).map_err(|error| invalid(&error))?;
+                Traits::new(terms.traits.iter().chain([more.as_str()])).map_err(EngineError::input)?;
         }
         terms.provider = place.provider;
         new.avoid = place.avoid;
@@ -180,7 +180,7 @@ impl Deployments {
     fn machine_of(&self, group: &Group, host: &str) -> Result<MachineSpec, EngineError> {
         let machine = &group.machine;
         let own = std::fs::read_to_string(self.home.ssh_public_key())
-            .map_err(|error| EngineError::Invalid(format!("cannot read the home's ssh key: {error}")))?;
+            .map_err(|error| LocalError::SshKey { error })?;
         let keys = std::iter::once(own.trim().to_owned()).chain(machine.ssh_keys.iter().cloned());
         let mut spec = MachineSpec::new(machine.image.clone(), keys.collect());
         spec.name = Some(host.to_owned());
@@ -215,7 +215,7 @@ impl Deployments {
     /// The providers that a machine does not move to: its own, and those that have failed to take it.
     pub(super) fn no_takers(&self, moves: Option<&Known>) -> Result<Vec<Address>, EngineError> {
         let Some(old) = moves else { return Ok(Vec::new()) };
-        let mut providers = self.buyer.have_not_taken(old.machine.lease)?;
+        let mut providers = Tracker::new(&self.buyer).have_not_taken(old.machine.lease)?;
         providers.extend(provider_of(&old.purchase));
         Ok(providers)
     }
@@ -261,8 +261,7 @@ pub(super) fn terms_of(group: &Group) -> Result<TradeTerms, EngineError> {
     Ok(TradeTerms {
         unit: machine.unit,
         units: 1,
-        traits: Traits::new(machine.traits.iter().chain([image.as_str()]))
-            .map_err(|error| invalid(&error))?,
+        traits: Traits::new(machine.traits.iter().chain([image.as_str()])).map_err(EngineError::input)?,
         max_rate: group.max_rate,
         min_bond: None,
         min_points: group.min_points,
@@ -301,14 +300,10 @@ fn moving<'a>(
         // Its host key is what tells it from another one in its new place.
         Some(old) if old.purchase.stopped || old.purchase.access.is_none() => {
             let host = template.host_name(wish.group, wish.number);
-            Err(invalid(&format!("{host} is to move, and does not run: run `sublet lease start {host}`")))
+            Err(DeploymentError::Stopped { host }.into())
         }
         moves => Ok(moves),
     }
-}
-
-fn invalid(error: &dyn std::fmt::Display) -> EngineError {
-    EngineError::Invalid(error.to_string())
 }
 
 /// What the first machine of another group says of itself.

@@ -9,7 +9,7 @@ use super::{
     Deployments,
     sight::{Known, promised},
 };
-use crate::EngineError;
+use crate::{EngineError, services::deployments::error::DeploymentError};
 
 /// The shortest top-up that is worth a transaction, seconds.
 const LEAST_TOP_UP: u64 = 60;
@@ -37,11 +37,12 @@ impl Deployments {
         let budget = &deployment.template.budget;
         let Some(secs) = fitting.find(|more| budget.check(&spending, &extended(*more)).is_ok()) else {
             let why = budget.check(&spending, &extended(least)).err().map(|error| error.to_string());
-            return Err(EngineError::Funds(format!(
-                "{} {otherwise}: {}",
-                one.purchase.manifest.hostname.as_deref().unwrap_or_default(),
-                why.unwrap_or_default()
-            )));
+            return Err(DeploymentError::RenewalOverBudget {
+                host: one.purchase.manifest.hostname.as_deref().unwrap_or_default().to_owned(),
+                otherwise: otherwise.to_owned(),
+                why: why.unwrap_or_default(),
+            }
+            .into());
         };
         let ahead = deployment.extras.paid_ahead_of(&one.machine.group);
         self.buyer.grant(lease, u128::from(view.rate).saturating_mul(u128::from(secs)), ahead)

@@ -12,7 +12,7 @@ use sublet_market::{Traits, manifest::image_trait};
 use sublet_store::{DeployedMachine, Deployment, Purchase};
 
 use super::{Deployments, decide::revision};
-use crate::EngineError;
+use crate::{EngineError, services::deployments::error::DeploymentError};
 
 impl Deployments {
     /// Takes over running leases, each as a group of one machine, into a new deployment or one that is there.
@@ -29,16 +29,13 @@ impl Deployments {
             let purchase = store.get::<Purchase>(id.as_slice())?;
             let runs = |one: &Purchase| one.phase == BuyerPhase::Leased && one.ending.is_none();
             let Some(purchase) = purchase.filter(runs) else {
-                return Err(EngineError::Invalid(format!(
-                    "the lease {id} does not run: see `sublet lease list`"
-                )));
+                return Err(DeploymentError::NotRunning { id: *id }.into());
             };
             if let Some(other) = store.get::<DeployedMachine>(id.as_slice())? {
-                let text = format!("the lease {id} belongs to the deployment {} already", other.deployment);
-                return Err(EngineError::Invalid(text));
+                return Err(DeploymentError::AlreadyManaged { id: *id, deployment: other.deployment }.into());
             }
             if template.groups.len() >= MOST_GROUPS {
-                return Err(EngineError::Invalid(format!("a deployment has at most {MOST_GROUPS} groups")));
+                return Err(DeploymentError::TooManyGroups { max: MOST_GROUPS }.into());
             }
             let group = group_name(&template, purchase.manifest.hostname.as_deref());
             template.groups.insert(group.clone(), self.group_of(&purchase)?);
@@ -47,7 +44,7 @@ impl Deployments {
         }
         // What would not be read from a file is not taken from here either.
         let template = Template::read(&template.to_yaml(), None, &Default::default())
-            .map_err(|error| EngineError::Invalid(format!("these machines cannot be described: {error}")))?;
+            .map_err(|error| DeploymentError::Indescribable { error: error.to_string() })?;
         for (group, purchase) in taken {
             let Some(found) = template.groups.get(&group) else { continue };
             store.put(&DeployedMachine {
@@ -77,7 +74,7 @@ impl Deployments {
             let machine = Machine {
                 unit: spec.unit.checked_mul(spec.units).unwrap_or(spec.unit),
                 image: purchase.source.as_ref().map_or(&manifest.image, |source| &source.image).clone(),
-                traits: Traits::new(traits).map_err(|error| EngineError::Invalid(error.to_string()))?,
+                traits: Traits::new(traits).map_err(EngineError::input)?,
                 user_data: manifest.user_data.as_deref().map(Text::from),
                 environment: manifest
                     .env
@@ -104,9 +101,7 @@ impl Deployments {
                 migrates: false,
             });
         }
-        let text =
-            "the machine was given files, which a deployment cannot describe: let its user data fetch them";
-        Err(EngineError::Invalid(text.to_owned()))
+        Err(DeploymentError::HasFiles.into())
     }
 }
 

@@ -16,6 +16,7 @@ mod alarms;
 mod back_off;
 mod buy;
 mod decide;
+mod error;
 mod fund;
 mod import;
 pub(super) mod manager;
@@ -43,7 +44,10 @@ use self::{
     decide::{Fate, Seen, State, Step, applied, decide, fate, has_net},
     sight::Known,
 };
-use crate::{Core, EngineError, PASS_INTERVAL, buyer::Buyer, incidents::MACHINE_LOST};
+use crate::{
+    Core, EngineError, PASS_INTERVAL, buyer::Buyer, incidents::MACHINE_LOST,
+    services::deployments::error::DeploymentError,
+};
 
 pub use self::alarms::Alarms;
 pub use self::plan::{LostDisk, Plan, Planned};
@@ -250,9 +254,7 @@ impl Deployments {
         let (store, now, name) = (&self.core.store, self.core.now(), template.name.clone());
         let before = store.get::<Deployment>(name.as_bytes())?;
         if before.is_none() && store.all::<Deployment>()?.len() >= MOST_DEPLOYMENTS {
-            return Err(EngineError::Invalid(format!(
-                "there are {MOST_DEPLOYMENTS} deployments: destroy one that is not needed, `sublet deploy destroy NAME`"
-            )));
+            return Err(DeploymentError::TooMany { max: MOST_DEPLOYMENTS }.into());
         }
         let lacks_net = has_net(&template) && store.get::<Net>(name.as_bytes())?.is_none();
         if lacks_net {
@@ -291,5 +293,5 @@ impl Deployments {
 }
 
 fn unknown(name: &str) -> EngineError {
-    EngineError::NotFound(format!("there is no deployment {name:?}: see `sublet deploy show`"))
+    DeploymentError::Unknown { name: name.to_owned() }.into()
 }

@@ -18,7 +18,7 @@ use super::{
     Deployments,
     decide::{Seen, State, wanted},
 };
-use crate::{EngineError, buyer::gauge::Reading};
+use crate::{EngineError, buyer::gauge::Reading, services::deployments::error::DeploymentError};
 
 /// Before a machine that tells nothing of its load is asked again.
 const PAUSE: Duration = Duration::from_secs(10);
@@ -246,7 +246,7 @@ impl Deployments {
             Ok(Err(error)) => error.to_string(),
             Err(_) => format!("no answer within {} s", QUERY_LIMIT.as_secs()),
         };
-        Err(EngineError::Unavailable(format!("cannot ask http://{group}:{port} for its metric: {why}")))
+        Err(DeploymentError::Metric { group: group.to_owned(), port, why }.into())
     }
 }
 

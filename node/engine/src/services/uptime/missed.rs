@@ -7,7 +7,7 @@ use parking_lot::Mutex;
 use tokio::time::timeout;
 
 use super::{Judged, UptimeService, contain, totals::LATE};
-use crate::EngineError;
+use crate::{EngineError, error::LocalError};
 
 /// How old a slot may be, seconds.
 const OLDEST: u64 = 86_400;
@@ -71,8 +71,7 @@ impl UptimeService {
 
     /// Whether anybody has answered.
     async fn ask_for(&self, lease: B256, from: u64, newest: u64) -> Result<bool, EngineError> {
-        let status =
-            self.core.p2p.status().await.map_err(|error| EngineError::Unavailable(error.to_string()))?;
+        let status = self.core.p2p.status().await.map_err(LocalError::Network)?;
         let mut peers: Vec<B256> = status.peers.iter().filter_map(|peer| peer.node).collect();
         // Others each time.
         peers.sort_by_key(|peer| {

@@ -7,6 +7,7 @@
 
 mod claims;
 mod deposit;
+mod error;
 mod excuse;
 mod facts;
 mod hooks;
@@ -32,7 +33,7 @@ use sublet_market::{
 };
 use tokio::sync::Notify;
 
-use crate::{Core, EngineError};
+use crate::{Core, EngineError, error::LocalError, services::uptime::error::UptimeError};
 
 pub use self::{
     claims::run as run_claims,
@@ -120,7 +121,7 @@ impl UptimeService {
             return Ok(Arc::clone(found));
         }
         let found = self.core.chain.committees(version, epoch).await?;
-        let found = found.ok_or_else(|| EngineError::Unavailable(format!("epoch {epoch} has not begun")))?;
+        let found = found.ok_or(UptimeError::EpochNotBegun { epoch })?;
         let found = Arc::new(found);
         let mut epochs = known();
         epochs.insert((epoch, version), Arc::clone(&found));
@@ -188,7 +189,7 @@ impl UptimeService {
         let signed = SignedAttestation { attestation, signature };
         // It may be of a lease of ours; gossip does not bring it back.
         self.take_attestation(&signed, judge::NEWS).await?;
-        self.core.p2p.attest(&signed).await.map_err(|error| EngineError::Unavailable(error.to_string()))
+        self.core.p2p.attest(&signed).await.map_err(|error| EngineError::from(LocalError::Publish(error)))
     }
 
     fn note_signed(&self, slot: u64) -> Result<(), EngineError> {
@@ -239,15 +240,15 @@ impl UptimeService {
         let former = arbiter_of(traits);
         let is_same = self.terms_of(former).await?.is_some_and(|judged| judged.terms == terms);
         let kept = traits.iter().filter(|one| !is_same || *one != arbiter_trait(former));
-        with_arbiter(&Traits::new(kept).map_err(|error| EngineError::Invalid(error.to_string()))?, arbiter)
+        with_arbiter(&Traits::new(kept).map_err(EngineError::input)?, arbiter)
     }
 
     async fn arbiter_for(&self, traits: &Traits) -> Result<Option<(SlaTerms, Address)>, EngineError> {
-        let terms = SlaTerms::of(traits).map_err(|error| EngineError::Invalid(error.to_string()))?;
+        let terms = SlaTerms::of(traits).map_err(EngineError::input)?;
         let Some(terms) = terms else { return Ok(None) };
         match self.core.chain.arbiter_of(&terms).await {
             Ok(arbiter) => Ok(Some((terms, arbiter))),
-            Err(error @ ChainError::NoCompanion { .. }) => Err(EngineError::Invalid(error.to_string())),
+            Err(error @ ChainError::NoCompanion { .. }) => Err(UptimeError::NoArbiter(error).into()),
             Err(error) => Err(error.into()),
         }
     }
@@ -261,7 +262,7 @@ fn contain<T>(lease: B256, what: &str, done: Result<T, EngineError>) -> Option<T
 fn with_arbiter(traits: &Traits, arbiter: Address) -> Result<Traits, EngineError> {
     let wanted = arbiter_trait(arbiter);
     let all = traits.iter().chain([wanted.as_str()]);
-    Traits::new(all).map_err(|error| EngineError::Invalid(error.to_string()))
+    Traits::new(all).map_err(EngineError::input)
 }
 
 /// The committee of a slot: its seats, and who has each.

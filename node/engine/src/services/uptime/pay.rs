@@ -17,7 +17,7 @@ use super::{
     facts::Facts,
     quorum::{finding, majority},
 };
-use crate::EngineError;
+use crate::{EngineError, services::uptime::error::UptimeError};
 
 /// Seconds between the first of a committee that may have all paid, and the next: two would pay gas for one.
 const TURN: u64 = 30;
@@ -127,13 +127,7 @@ impl UptimeService {
             let more = token.payable(missing - wallet);
             let left = self.core.means().await?.left();
             if left < more || self.core.account.operator().is_some() {
-                return Err(EngineError::Funds(format!(
-                    "validators look at this node's machines only while {} more are there for them: the wallet {key} holds {}, and \
-                     {} are free in the Market",
-                    format_amount(missing),
-                    format_amount(wallet),
-                    format_amount(left)
-                )));
+                return Err(UptimeError::DepositUnfunded { missing, key, wallet, left }.into());
             }
             self.core.account.withdraw(more).await?;
         }

@@ -7,7 +7,7 @@ use sublet_chain::{Duty, HashChain, TrustCall, Version};
 use sublet_market::amount::format_amount;
 
 use super::{UptimeService, epoch_of};
-use crate::{Core, EngineError};
+use crate::{Core, EngineError, error::LocalError, services::uptime::error::UptimeError};
 
 /// Where a node is to be a validator.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -91,10 +91,7 @@ impl Stakes {
         let newest = chain.deployment().newest();
         if let Staking::In(versions) = &self.wanted {
             return match versions.iter().find(|version| **version > newest) {
-                Some(missing) => Err(EngineError::Invalid(format!(
-                    "this market has no validators of version {}: run `sublet chain extend`, or change validator.versions",
-                    missing.number()
-                ))),
+                Some(missing) => Err(UptimeError::NoValidators { version: missing.number() }.into()),
                 None => Ok(versions.clone()),
             };
         }
@@ -128,19 +125,12 @@ impl Stakes {
     async fn joining(&mut self, version: Version, coins: U256) -> Result<Vec<TrustCall>, EngineError> {
         let (core, key) = (Arc::clone(&self.core), self.core.account.key());
         if core.chain.slashed(version).await?.contains(&key) {
-            return Err(EngineError::Invalid(format!(
-                "the stake of {key} was burned for a contradiction, and it cannot join again: remove [validator] from node.toml"
-            )));
+            return Err(UptimeError::StakeBurned { key }.into());
         }
         let stake = core.chain.deployment().unit().base_units(coins.saturating_to());
         let wallet = core.chain.balances(key).await?.wallet;
         if wallet < stake {
-            return Err(EngineError::Funds(format!(
-                "a validator locks {} in version {} of the contracts, the wallet {key} holds {}: get more, or change [validator] in node.toml",
-                format_amount(stake),
-                version.number(),
-                format_amount(wallet)
-            )));
+            return Err(UptimeError::StakeUnfunded { stake, version: version.number(), key, wallet }.into());
         }
         let join = match version {
             Version::First => TrustCall::Join,
@@ -182,7 +172,7 @@ impl Stakes {
             None => {
                 let secret = self.secret_of(stake).await?;
                 let made = tokio::task::spawn_blocking(move || HashChain::new(secret)).await;
-                made.map_err(|error| EngineError::Unavailable(error.to_string()))?
+                made.map_err(LocalError::Task)?
             }
         };
         Ok(&self.chain.insert((stake, chain)).1)

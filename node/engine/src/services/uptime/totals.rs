@@ -14,7 +14,7 @@ use super::{
     Judged, UptimeService, committee_of, contain, epoch_of,
     quorum::{agreed, down_share},
 };
-use crate::EngineError;
+use crate::{EngineError, error::LeaseError};
 
 /// How long after its slot the last word may come, seconds.
 pub(super) const LATE: u64 = 60;
@@ -144,9 +144,7 @@ impl UptimeService {
     /// # Errors
     /// There is no such lease, or the chain does not answer.
     pub async fn machine_uptime(&self, id: B256) -> Result<Option<MachineUptime>, EngineError> {
-        let lease = self.core.store.find::<ChainLease>(id.as_slice())?.ok_or_else(|| {
-            EngineError::NotFound(format!("this node has no lease {id}: see `sublet lease list`"))
-        })?;
+        let lease = self.core.store.find::<ChainLease>(id.as_slice())?.ok_or(LeaseError::Unknown { id })?;
         let Some(terms) = self.terms_of_ours(id).await? else { return Ok(None) };
         let length = u64::from(terms.slot);
         let end = match lease.view.state {

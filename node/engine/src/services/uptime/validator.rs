@@ -27,7 +27,10 @@ use super::{
     excuse::Parties,
     stake::{Stakes, Staking},
 };
-use crate::{Core, EngineError, buyer::Buyer, follower::applied_block, key_exchange};
+use crate::{
+    Core, EngineError, buyer::Buyer, follower::applied_block, key_exchange,
+    services::uptime::error::UptimeError,
+};
 
 /// How often leases are looked at.
 const PASS: Duration = Duration::from_secs(2);
@@ -286,11 +289,9 @@ impl Validator {
             let mut stream = self.buyer.open_probe(nodes.provider, lease).await?;
             key_exchange::exchange(&mut stream)
                 .await
-                .map_err(|error| EngineError::Unavailable(error.to_string()))
+                .map_err(|error| EngineError::from(UptimeError::KeyExchange(error)))
         };
-        let found = timeout(limit, visit)
-            .await
-            .unwrap_or_else(|_| Err(EngineError::Unavailable("no answer in time".into())));
+        let found = timeout(limit, visit).await.unwrap_or_else(|_| Err(UptimeError::ProbeTimedOut.into()));
         let up = match &found {
             Ok(key) => self.keys.lock().entry(lease).or_insert_with(|| key.clone()) == key,
             Err(_) => false,

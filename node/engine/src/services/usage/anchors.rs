@@ -13,7 +13,7 @@ use sublet_runtime::Runner;
 use sublet_store::{ChainLease, Store, StoreError, UsageAnchor, UsageLog};
 use tokio_util::sync::CancellationToken;
 
-use crate::{Core, EngineError};
+use crate::{Core, EngineError, services::usage::error::UsageError};
 
 /// How often it is looked whether it is time.
 const LOOK_EVERY: Duration = Duration::from_secs(10);
@@ -142,9 +142,7 @@ pub fn prove(
 ) -> Result<UsageProof, EngineError> {
     let known = store.find::<ChainLease>(lease.as_slice())?;
     let (Some(entry), Some(ChainLease { view, .. })) = (store.usage_entry(lease, number)?, known) else {
-        return Err(EngineError::NotFound(format!(
-            "this node has no usage record {number} of lease {lease}: see `sublet usage show {lease}`"
-        )));
+        return Err(UsageError::NoRecord { number, lease }.into());
     };
     let covers = |anchor: &UsageAnchor| {
         anchor.leases.iter().any(|(id, first, end)| *id == lease && (*first..*end).contains(&number))
@@ -152,9 +150,7 @@ pub fn prove(
     let anchors = store.all::<UsageAnchor>()?.into_iter().filter(covers);
     let found = anchors.filter_map(|anchor| anchor.tx.map(|tx| (anchor, tx))).next();
     let Some((anchor, tx)) = found else {
-        return Err(EngineError::Invalid(format!(
-            "usage record {number} of lease {lease} is not anchored yet: run `sublet usage anchor` first"
-        )));
+        return Err(UsageError::NotAnchored { number, lease }.into());
     };
     let domain = deployment.domain();
     let digests = digests(store, &domain, &anchor.leases)?;

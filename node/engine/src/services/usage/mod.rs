@@ -3,6 +3,7 @@
 //! A provider reads a machine's counters every five minutes. The buyer compares them with what it saw. Both keep both signatures.
 
 pub mod anchors;
+mod error;
 pub(crate) mod receipts;
 pub(super) mod recorder;
 

@@ -1,0 +1,64 @@
+//! Errors as the API returns them.
+
+use axum::{
+    Json,
+    http::{StatusCode, header},
+    response::{IntoResponse, Response},
+};
+use sublet_api::types::{ErrorBody, Problem};
+use sublet_engine::{EngineError, error::Kind};
+
+/// The content type of errors.
+pub(super) const PROBLEM: &str = "application/problem+json";
+
+/// An error on its way to the client.
+pub(crate) struct ApiError {
+    status: StatusCode,
+    body: ErrorBody,
+}
+
+impl ApiError {
+    pub(crate) fn new(status: StatusCode, code: &str, error: &str) -> Self {
+        Self { status, body: ErrorBody { error: error.to_owned(), code: code.to_owned() } }
+    }
+
+    pub(crate) fn internal(error: &dyn std::fmt::Display) -> Self {
+        Self::new(StatusCode::INTERNAL_SERVER_ERROR, "internal", &error.to_string())
+    }
+
+    pub(crate) fn invalid(error: &str) -> Self {
+        Self::new(StatusCode::BAD_REQUEST, "invalid", error)
+    }
+
+    pub(crate) fn not_found(error: &str) -> Self {
+        Self::new(StatusCode::NOT_FOUND, "not_found", error)
+    }
+}
+
+impl<E: Into<EngineError>> From<E> for ApiError {
+    fn from(error: E) -> Self {
+        let error = error.into();
+        let status = match error.kind() {
+            Kind::Invalid => StatusCode::BAD_REQUEST,
+            Kind::Funds | Kind::Gas => StatusCode::PAYMENT_REQUIRED,
+            Kind::NotFound => StatusCode::NOT_FOUND,
+            Kind::Refused => StatusCode::CONFLICT,
+            Kind::Chain | Kind::Unavailable => StatusCode::BAD_GATEWAY,
+            Kind::Internal => StatusCode::INTERNAL_SERVER_ERROR,
+        };
+        Self::new(status, error.code(), &error.to_string())
+    }
+}
+
+impl IntoResponse for ApiError {
+    fn into_response(self) -> Response {
+        problem(self.status, self.body)
+    }
+}
+
+/// An error as RFC 9457 has it.
+pub(super) fn problem(status: StatusCode, body: ErrorBody) -> Response {
+    let title = status.canonical_reason().unwrap_or_default().to_owned();
+    let problem = Problem { r#type: "about:blank".into(), title, status: status.as_u16(), body };
+    (status, [(header::CONTENT_TYPE, PROBLEM)], Json(problem)).into_response()
+}

@@ -1,0 +1,76 @@
+//! [`MigrationError`].
+
+use alloy_primitives::B256;
+
+use crate::error::{Kind, ServiceError};
+
+/// Why a machine does not migrate.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum MigrationError {
+    #[error(
+        "the machine has not answered since its last migration, and its earlier lease is still open and paid: try again when \
+         it answers, or first run `sublet lease close {old}`"
+    )]
+    Incomplete { old: B256 },
+    #[error("the machine is moving already: see `sublet bid show {bid}`")]
+    UnderWay { bid: B256 },
+    #[error(
+        "the deployment {deployment} decides where this machine runs, and would rent another one: give its group the policy \
+         sublet.policies.Migration"
+    )]
+    Managed { deployment: String },
+    #[error("the machine is stopped: run `sublet lease start {id}` first")]
+    Stopped { id: B256 },
+    #[error(
+        "the lease is paid for {left} s more, and the shortest one has {min} s: run `sublet lease top-up {id} --for 1h` first"
+    )]
+    TooLittleTime { left: u32, min: u32, id: B256 },
+    #[error("the machine is with this provider already")]
+    SameProvider,
+    #[error("the machine stays where it is: {why}")]
+    NoDestination { why: &'static str },
+    #[error("the new provider says: {no}")]
+    DestinationSays { no: String },
+    #[error("the machine was lost at the destination of its last migration: it is restored first")]
+    BeingRestored,
+    #[error("the lease's activation is not deep enough in the chain yet")]
+    ActivationUnconfirmed,
+    #[error("it has not left in time")]
+    LeftLate,
+    #[error("the machine's giver has not signed yet")]
+    Unsigned,
+    #[error("the machine was cut off on its way: {error}")]
+    CutOff { error: String },
+    #[error("the machine that comes cannot be written: {error}")]
+    CannotWrite { error: String },
+    #[error("the machine was not here in time")]
+    ArrivedLate,
+    #[error("{why}")]
+    SignatureDeferred { why: String },
+    #[error("{why}")]
+    SourceBusy { why: String },
+}
+
+impl ServiceError for MigrationError {
+    fn kind(&self) -> Kind {
+        match self {
+            Self::Incomplete { .. }
+            | Self::UnderWay { .. }
+            | Self::Managed { .. }
+            | Self::Stopped { .. }
+            | Self::TooLittleTime { .. }
+            | Self::SameProvider
+            | Self::NoDestination { .. }
+            | Self::BeingRestored => Kind::Invalid,
+            Self::DestinationSays { .. }
+            | Self::ActivationUnconfirmed
+            | Self::LeftLate
+            | Self::Unsigned
+            | Self::CutOff { .. }
+            | Self::CannotWrite { .. }
+            | Self::ArrivedLate
+            | Self::SignatureDeferred { .. }
+            | Self::SourceBusy { .. } => Kind::Unavailable,
+        }
+    }
+}

@@ -1,0 +1,53 @@
+//! How far the machines are that are copied at this moment. It is told to people, and decides nothing.
+
+use std::{collections::HashMap, convert::Infallible, time::Duration};
+
+use alloy_primitives::B256;
+use parking_lot::Mutex;
+use sublet_market::MoveProgress;
+use tokio::time::sleep;
+
+/// Often enough for somebody who looks on.
+const LOOK_EVERY: Duration = Duration::from_secs(1);
+
+/// By the lease that a machine has here.
+#[derive(Default)]
+pub(crate) struct Board(Mutex<HashMap<B256, MoveProgress>>);
+
+/// One machine's line on it, until this is dropped.
+pub(crate) struct Line<'a>(&'a Board, B256);
+
+impl Board {
+    pub(crate) fn of(&self, lease: B256) -> Option<MoveProgress> {
+        self.0.lock().get(&lease).copied()
+    }
+
+    pub(crate) fn line(&self, lease: B256) -> Line<'_> {
+        Line(self, lease)
+    }
+}
+
+impl Line<'_> {
+    pub(crate) fn note(&self, progress: MoveProgress) {
+        self.0.0.lock().insert(self.1, progress);
+    }
+
+    /// Notes what `look` finds, again and again.
+    pub(crate) async fn follow<F: Future<Output = Option<MoveProgress>>>(
+        self,
+        look: impl Fn() -> F,
+    ) -> Infallible {
+        loop {
+            if let Some(progress) = look().await {
+                self.note(progress);
+            }
+            sleep(LOOK_EVERY).await;
+        }
+    }
+}
+
+impl Drop for Line<'_> {
+    fn drop(&mut self) {
+        self.0.0.lock().remove(&self.1);
+    }
+}
