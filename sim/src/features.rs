@@ -41,7 +41,7 @@ pub async fn uptime(providers: &[Provider<'_>], terms: &str) -> anyhow::Result<V
 }
 
 /// The issuer certifies the providers.
-pub(crate) async fn credentials(issuer: &Buyer<'_>, providers: &[Provider<'_>]) -> anyhow::Result<Value> {
+pub async fn credentials(issuer: &Buyer<'_>, providers: &[Provider<'_>]) -> anyhow::Result<Value> {
     for provider in providers {
         let request = json!({ "subject": provider.node.address, "kind": "ProviderCredential", "claims": { "audit": "passed" }, "valid_for": 86_400 });
         let issued = issuer.node.post("credentials", request).await?;

@@ -33,7 +33,7 @@ mod world;
 pub use self::{
     clock::{MONTH, elapsed, now, sleep},
     fake::machines::{Disk, Machine, Machines},
-    features::uptime,
+    features::{credentials, uptime},
     history::{History, Violation},
     host::{Host, Power, State},
     ledger::Lease,

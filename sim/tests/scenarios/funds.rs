@@ -61,3 +61,18 @@ fn a_machine_stops_at_the_end_of_its_funds_without_the_chain_and_is_paid_afterwa
         Ok(())
     });
 }
+
+#[test]
+fn a_lease_renews_itself_until_its_budget_is_spent_and_its_provider_claims_meanwhile() {
+    scenario(async |world| {
+        world.provider("ada", "claim_every = '2m'\nclaim_at_least = '0'").await?;
+        let (_, id) =
+            rented(world, json!({ "duration": 300, "top_up_budget": (RATE * 600).to_string() })).await?;
+        sleep(880).await;
+        let lease = world.lease(id);
+        assert_eq!(lease.funded_until - lease.started_at.unwrap(), 900);
+        // The last ten minutes are held back.
+        assert!((200..=290).contains(&(lease.income / i128::from(RATE))), "{lease:?}");
+        Ok(())
+    });
+}

@@ -1,10 +1,12 @@
 //! Scripted histories. Every invariant is checked during each. They need a process each, so run them with nextest.
 #![allow(clippy::unwrap_used)]
 
+mod credentials;
 mod funds;
 mod losses;
 mod migration;
 mod power;
+mod sales;
 mod uptime;
 
 use alloy::primitives::B256;

@@ -1,10 +1,10 @@
-//! Commands that overtake each other.
+//! Stops, starts and reboots.
 
 use futures::future::join;
 use serde_json::{Value, json};
 use sublet_sim::{now, sleep};
 
-use crate::{rented, scenario};
+use crate::{answering, rented, scenario};
 
 #[test]
 fn a_reboot_returns_when_another_command_overtakes_it() {
@@ -25,6 +25,25 @@ fn a_reboot_returns_when_another_command_overtakes_it() {
             let refusal = rebooted.unwrap_err().to_string();
             assert!(refusal.contains(expected) && now() < began + 20, "{refusal}");
         }
+        Ok(())
+    });
+}
+
+#[test]
+fn a_stopped_machine_stays_stopped_across_restarts_and_keeps_its_lease_and_disk() {
+    scenario(async |world| {
+        let provider = world.provider("ada", "").await?;
+        let (buyer, lease) = rented(world, json!({})).await?;
+        let disk = answering(world)[0].data();
+        buyer.order(lease, "power", json!({ "power": "stop" })).await?;
+        for node in [&provider.node, &buyer.node] {
+            node.kill();
+            node.start()?;
+        }
+        sleep(300).await;
+        assert!(answering(world).is_empty() && world.lease(lease).is_active(now()));
+        buyer.order(lease, "power", json!({ "power": "start" })).await?;
+        assert_eq!(answering(world)[0].data(), disk);
         Ok(())
     });
 }

@@ -1,0 +1,58 @@
+//! How a bid becomes a lease, and how its provider is paid.
+
+use serde_json::{Value, json};
+use sublet_market::EndReason;
+use sublet_sim::{Power, RATE, sleep};
+
+use crate::{answering, rented, scenario};
+
+#[test]
+fn the_cheapest_provider_wins_unless_it_is_silent() {
+    scenario(async |world| {
+        let (dear, cheap) = (world.provider("ada", "").await?, world.provider("ben", "").await?);
+        cheap.offer(json!({ "price_per_second": (RATE / 2).to_string() })).await?;
+        let (buyer, first) = rented(world, json!({})).await?;
+        assert_eq!((world.lease(first).provider, world.lease(first).rate), (cheap.node.address, RATE / 2));
+        assert_eq!(dear.node.get::<Vec<Value>>("leases").await?.len(), 0);
+        cheap.node.host.state().power = Power::Asleep;
+        let second = buyer.rent("db", json!({})).await?;
+        world.until_running(second).await?;
+        assert_eq!((world.lease(second).provider, world.lease(second).rate), (dear.node.address, RATE));
+        Ok(())
+    });
+}
+
+#[test]
+fn a_provider_that_crashes_after_its_settlement_starts_one_machine() {
+    scenario(async |world| {
+        let (provider, buyer) = (world.provider("ada", "").await?, world.buyer("kim", "").await?);
+        provider.node.host.state().crash_at = Some(("provider.settle.mined".to_owned(), 1));
+        let lease = buyer.rent("web", json!({})).await?;
+        world.until("the crash", 60, || provider.node.host.state().power == Power::Off).await?;
+        provider.node.host.state().crash_at = None;
+        provider.node.start()?;
+        world.until_running(lease).await?;
+        assert_eq!((answering(world).len(), provider.node.get::<Vec<Value>>("leases").await?.len()), (1, 1));
+        Ok(())
+    });
+}
+
+#[test]
+fn a_resold_machine_has_a_margin_and_ends_with_its_buyers_lease() {
+    scenario(async |world| {
+        let (host, reseller) = (world.provider("ada", "").await?, world.reseller("ben").await?);
+        let options = json!({ "provider": reseller.node.address, "max_rate": (RATE * 2).to_string() });
+        let (buyer, _) = rented(world, options.clone()).await?;
+        let sold = buyer.rent("db", options).await?;
+        world.until("the resale", 180, || world.lease(sold).started_at.is_some()).await?;
+        let bought = answering(world).iter().find(|machine| machine.name() == "db").unwrap().order.lease;
+        assert_eq!(
+            (world.lease(bought).provider, world.lease(sold).rate),
+            (host.node.address, RATE / 10 * 11)
+        );
+        buyer.order(sold, "close", Value::Null).await?;
+        sleep(40).await;
+        assert_eq!((world.lease(bought).end.unwrap().1, answering(world).len()), (EndReason::Closed, 1));
+        Ok(())
+    });
+}
