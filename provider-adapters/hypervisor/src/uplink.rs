@@ -190,7 +190,7 @@ async fn ask(dir: &Path, question: &Value) -> io::Result<Value> {
 
 /// The ports of a machine's namespace, each with the guest's port behind it: ssh's, then those that its manifest opens.
 pub(crate) fn inner_ports(open: &[u16]) -> impl Iterator<Item = (u16, u16)> {
-    (SSH_PORT..).zip(std::iter::once(SSH_PORT).chain(open.iter().copied()))
+    (SSH_PORT..).zip(std::iter::once(sublet_market::limits::SSH_PORT).chain(open.iter().copied()))
 }
 
 /// The same for UDP, which has no port of its own.
