@@ -68,9 +68,11 @@ pub(super) struct Bids {
 }
 
 impl Bids {
-    pub(super) fn insert(&mut self, entry: BidEntry, maker: u32, makers: &mut Makers) {
+    pub(super) fn insert(&mut self, mut entry: BidEntry, maker: u32, makers: &mut Makers) {
         let id = self.ids.take();
         let set = self.sets.take(&entry.spec.traits);
+        // Equal sets share their texts.
+        entry.spec.traits = self.sets.traits(set);
         self.by_digest.insert(entry.digest, id);
         self.timers.insert((entry.bid.order.valid_until, id));
         self.slots.set(id, Some(Slot { entry, set, maker }));
