@@ -60,5 +60,5 @@ pub(crate) async fn private_network(buyers: &[Buyer<'_>]) -> anyhow::Result<Valu
 }
 
 pub(crate) fn resale(reseller: &Provider<'_>) -> Value {
-    json!({ "provider": reseller.node.address, "max_rate": (RATE * 3 / 2).to_string() })
+    json!({ "provider": reseller.node.address, "max_activate_within": 600, "max_rate": (RATE * 3 / 2).to_string() })
 }

@@ -27,6 +27,9 @@ pub struct Settings {
     /// Simulated minutes of random actions and faults
     #[arg(long, default_value_t = 25)]
     minutes: u64,
+    /// So many more providers, and as many more buyers
+    #[arg(long, default_value_t = 0, value_parser = clap::value_parser!(u8).range(..=100))]
+    more: u8,
     /// Only these actions, beside renting
     #[arg(long, value_delimiter = ',', num_args = 0..)]
     actions: Option<Vec<Action>>,
@@ -45,6 +48,7 @@ fn subset<T: ValueEnum>(percent: u64) -> Vec<T> {
 async fn populate<'a>(
     world: &'a World,
     wanted: &[Feature],
+    more: u8,
 ) -> anyhow::Result<(Vec<Provider<'a>>, Vec<Shopper<'a>>)> {
     if wanted.contains(&Feature::Uptime) {
         world.validators().await?;
@@ -59,6 +63,10 @@ async fn populate<'a>(
             buyer.set_budget(dice::between(2..=8)).await?;
         }
         buyers.push(buyer);
+    }
+    for number in 0..more {
+        providers.push(world.provider(&format!("p{number:02}"), "claim_every = '5m'").await?);
+        buyers.push(world.buyer(&format!("b{number:02}"), "").await?);
     }
     for feature in wanted {
         history::count(format!("feature.{feature:?}"));
@@ -81,7 +89,7 @@ pub async fn random_market(world: &World, settings: Settings) -> anyhow::Result<
         (settings.actions.unwrap_or_else(|| subset(50)), settings.faults.unwrap_or_else(|| subset(22)));
     let features = settings.features.unwrap_or_else(|| subset(12));
     history::note("seed", format!("{actions:?} {faults:?} {features:?}"));
-    let (providers, mut shoppers) = populate(world, &features).await?;
+    let (providers, mut shoppers) = populate(world, &features, settings.more).await?;
     let (until, nodes) = (clock::now() + 60 * settings.minutes, world.nodes());
     let torments = nodes.iter().map(|node| {
         torment(world, node, providers.iter().find(|it| it.node.address == node.address), &faults, until)
@@ -89,7 +97,8 @@ pub async fn random_market(world: &World, settings: Settings) -> anyhow::Result<
     join(try_join_all(torments), join_all(shoppers.iter_mut().map(|shopper| shopper.shop(&actions, until))))
         .await
         .0?;
-    history::note("seed", "the faults are over");
+    let largest = nodes.iter().map(|node| node.backup().len()).max().unwrap_or(0);
+    history::note("seed", format!("the faults are over; the largest store has {} KiB", largest / 1024));
     sleep(CALM).await;
     for _ in 0..20 {
         if try_join_all(shoppers.iter().map(Shopper::end_everything)).await?.iter().all(|count| *count == 0) {

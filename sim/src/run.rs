@@ -42,7 +42,7 @@ pub fn simulate(seed: u64, script: impl AsyncFnOnce(&World) -> anyhow::Result<()
 }
 
 fn run(script: impl AsyncFnOnce(&World) -> anyhow::Result<()>) -> anyhow::Result<()> {
-    ensure!(cfg!(debug_assertions), "release builds have no failpoints: use the dev or the fuzz profile");
+    ensure!(cfg!(debug_assertions), "release builds have no failpoints: run `make sim` or `make sim-long`");
     let (world, mut checker) = (World::new()?, Checker::default());
     let mut script = pin!(async {
         world.deploy_contracts().await?;

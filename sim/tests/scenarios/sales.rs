@@ -41,7 +41,7 @@ fn a_provider_that_crashes_after_its_settlement_starts_one_machine() {
 fn a_resold_machine_has_a_margin_and_ends_with_its_buyers_lease() {
     scenario(async |world| {
         let (host, reseller) = (world.provider("ada", "").await?, world.reseller("ben").await?);
-        let options = json!({ "provider": reseller.node.address, "max_rate": (RATE * 2).to_string() });
+        let options = json!({ "provider": reseller.node.address, "max_activate_within": 600, "max_rate": (RATE * 2).to_string() });
         let (buyer, _) = rented(world, options.clone()).await?;
         let sold = buyer.rent("db", options).await?;
         world.until("the resale", 180, || world.lease(sold).started_at.is_some()).await?;
