@@ -119,13 +119,13 @@ fn manifest(keys: usize, key_bytes: usize) -> Manifest {
         },
         ssh_authorized_keys: (0..keys).map(line).collect(),
         disk_of: (keys > 1).then_some(B256::repeat_byte(9)),
-        migrate_from: None,
         hostname: (keys > 1).then(|| "web1".into()),
         user_data: (keys > 1).then(|| "#!/bin/sh\n".into()),
         ports: (80..).take(keys - 1).collect(),
         env: (1..keys).map(|n| (format!("A{n:02}"), "#'\"".repeat(n))).collect(),
         files: (1..keys).map(|n| (format!("/etc/{n:02}"), file(n))).collect(),
         udp_ports: (53..).take(keys / 2).collect(),
+        ..Manifest::default()
     }
 }
 

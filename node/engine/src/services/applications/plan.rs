@@ -90,14 +90,12 @@ impl Context<'_> {
             salt: id,
             image: image.clone(),
             ssh_authorized_keys: keys.collect(),
-            disk_of: None,
-            migrate_from: None,
             hostname: Some(name.clone()),
             user_data: machine.user_data.as_ref().map(plain),
             ports: machine.ports.clone(),
             env: machine.environment.iter().map(|(key, text)| (key.clone(), plain(text))).collect(),
-            files: Default::default(),
             udp_ports: machine.udp_ports.clone(),
+            ..Manifest::default()
         };
         let order = LeaseOrder {
             lease: id,

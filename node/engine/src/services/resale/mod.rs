@@ -9,7 +9,7 @@
 //!     its own streams, sealed ──────────────────▶ passes them on ────────────────────────────────────────▶ opens the seal
 //! ```
 //!
-//! To the engine this is a backend ([`backend`]): a machine runs when the partner's does, and is removed by closing the lease that
+//! To the engine this is a backend: a machine runs when the partner's does, and is removed by closing the lease that
 //! it stands in. So each step of a promise is as with machines of this host. Nothing is remembered but the purchase, which names
 //! the lease that it serves ([`Sublease`](sublet_store::Sublease)).
 //!
