@@ -145,6 +145,7 @@ impl Node {
         self.kill();
         history::note(&self.host.name, "is restored from its backup");
         *self.installed.disk.bytes.lock() = backup;
+        fs::write(self.installed.home.restored_marker(), "")?;
         self.start()
     }
 

@@ -138,6 +138,11 @@ impl Home {
         self.0.join("sublet.redb")
     }
 
+    /// An empty file that exists from a restore until the node's next start.
+    pub fn restored_marker(&self) -> PathBuf {
+        self.0.join("restored")
+    }
+
     /// The peers that were met.
     pub fn peers(&self) -> PathBuf {
         self.0.join("peers.json")

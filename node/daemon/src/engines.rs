@@ -82,6 +82,7 @@ pub async fn start<F: Future<Output = Result<(P2p, mpsc::Receiver<Inbound>), P2p
         );
     }
     let state = assemble(core, home, config, backend, stop);
+    state.buyer.note_restore()?;
     let tasks = spawn(&state, inbound)?;
     Ok((state, tasks))
 }

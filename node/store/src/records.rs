@@ -298,6 +298,9 @@ pub struct Purchase {
     /// Until when the lease is funded once its top-ups are mined, Unix seconds. The budget counts them before that.
     #[serde(default)]
     pub topped_up_to: u64,
+    /// The record is from a backup, and later top-ups are not deducted from its top-up budget yet.
+    #[serde(default)]
+    pub from_backup: bool,
     /// What its provider has announced.
     #[serde(default)]
     pub maintenance: Maintenance,
@@ -360,6 +363,7 @@ impl Purchase {
             host: None,
             paid_ahead: 0,
             topped_up_to: 0,
+            from_backup: false,
             maintenance: Maintenance::default(),
             source: None,
             restore: false,

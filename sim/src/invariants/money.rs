@@ -33,8 +33,7 @@ pub(super) fn check_spending(world: &World) {
         })
     };
     for (id, lease) in automatic() {
-        // A backup also brings back the top-up budget that was spent since.
-        if let Some(quote) = model.leases[id].quote.filter(|_| !model.accounts[&lease.buyer].restored) {
+        if let Some(quote) = model.leases[id].quote {
             check("within_quote", &|| short(*id), lease.cost, quote);
         }
     }

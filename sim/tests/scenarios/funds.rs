@@ -65,7 +65,7 @@ fn a_machine_stops_at_the_end_of_its_funds_without_the_chain_and_is_paid_afterwa
 #[test]
 fn a_lease_renews_itself_until_its_budget_is_spent_and_its_provider_claims_meanwhile() {
     scenario(async |world| {
-        world.provider("ada", "claim_every = '2m'\nclaim_at_least = '0'").await?;
+        world.provider("ada", "claim_every = '2m'\nclaim_at_least = '0 CTK'").await?;
         let (_, id) =
             rented(world, json!({ "duration": 300, "top_up_budget": (RATE * 600).to_string() })).await?;
         sleep(880).await;
@@ -73,6 +73,21 @@ fn a_lease_renews_itself_until_its_budget_is_spent_and_its_provider_claims_meanw
         assert_eq!(lease.funded_until - lease.started_at.unwrap(), 900);
         // The last ten minutes are held back.
         assert!((200..=290).contains(&(lease.income / i128::from(RATE))), "{lease:?}");
+        Ok(())
+    });
+}
+
+#[test]
+fn a_restored_backup_spends_only_what_is_left_of_a_top_up_budget() {
+    scenario(async |world| {
+        world.provider("ada", "").await?;
+        let (buyer, id) =
+            rented(world, json!({ "duration": 300, "top_up_budget": (RATE * 400).to_string() })).await?;
+        let (backup, first_end) = (buyer.node.backup(), world.lease(id).funded_until);
+        world.until("the top-up", 300, || world.lease(id).funded_until == first_end + 300).await?;
+        buyer.node.restore(backup)?;
+        sleep(first_end + 400 - now()).await;
+        assert_eq!(world.lease(id).funded_until, first_end + 400);
         Ok(())
     });
 }

@@ -142,6 +142,7 @@ pub fn restore(home: &Home, passphrase: &Passphrase, from: &Path) -> Result<Vec<
         path: from.into(),
         problem: "there is no node.toml in it".to_owned(),
     })?;
+    File::create(Home::new(partial.path()).restored_marker()).map_err(failed("write to", above))?;
     fs::rename(partial.path(), &path).map_err(failed("create", &path))?;
     Ok(names)
 }

@@ -145,6 +145,7 @@ impl Buyer {
     /// budget, never more money than the budget.
     pub(super) async fn top_up_by_itself(&self, id: B256) -> Result<(), EngineError> {
         let lease = self.core.chain.lease(id).await?;
+        self.deduct_forgotten_top_ups(id, &lease)?;
         let means = self.core.means().await?;
         let purchase = self.purchase_of(id)?;
         let wanted = due_top_up(&purchase, &lease, self.core.now());
@@ -195,6 +196,7 @@ impl Buyer {
     pub async fn top_up(&self, id: B256, secs: u32) -> Result<TxReport, EngineError> {
         self.until_billed(id).await?;
         let lease = self.core.chain.lease(id).await?;
+        self.deduct_forgotten_top_ups(id, &lease)?;
         let means = self.core.means().await?;
         check_top_up(id, &lease, secs, self.core.now(), means.left(), &means.beside())?;
         let _sending = self.count_top_up(id, &lease, secs).await?;

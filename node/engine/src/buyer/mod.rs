@@ -34,6 +34,7 @@ mod post;
 mod power;
 pub(crate) mod rebid;
 mod renewals;
+mod restored;
 mod revive;
 mod sealed;
 mod seek;
