@@ -54,8 +54,10 @@ async fn populate<'a>(
         world.validators().await?;
     }
     let (mut providers, mut buyers, mut bids) = (Vec::new(), Vec::new(), Vec::new());
+    // A reseller settles both leases itself, so its hosts must let it.
+    let selling = format!("claim_every = '5m'\nsettle_for_unknown = {}", !wanted.contains(&Feature::Resale));
     for name in &PROVIDERS[usize::from(dice::chance(50))..] {
-        providers.push(world.provider(name, "claim_every = '5m'").await?);
+        providers.push(world.provider(name, &selling).await?);
     }
     for name in &BUYERS[usize::from(dice::chance(50))..] {
         let buyer = world.buyer(name, "").await?;
@@ -65,7 +67,7 @@ async fn populate<'a>(
         buyers.push(buyer);
     }
     for number in 0..more {
-        providers.push(world.provider(&format!("p{number:02}"), "claim_every = '5m'").await?);
+        providers.push(world.provider(&format!("p{number:02}"), &selling).await?);
         buyers.push(world.buyer(&format!("b{number:02}"), "").await?);
     }
     for feature in wanted {

@@ -3,7 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use alloy::primitives::B256;
+use sublet_market::EndReason;
 
+use super::service::UNUSED;
 use crate::{
     clock,
     fake::machines::Machine,
@@ -118,7 +120,13 @@ fn check_loss(world: &World, data: u64, last: &Use) {
     let wishes = &model.leases[&last.lease];
     let mut leases = model.leases.iter().filter(|(_, it)| it.data == Some(data)).map(|(id, _)| *id);
     let Some(owner) = model.accounts.get(&lease.buyer).filter(|owner| !owner.resells) else { return };
-    if model.is_released(wishes) || leases.clone().all(|id| world.lease(id).started_at.is_none()) {
+    let is_unused = |id| {
+        let lease = world.lease(id);
+        lease
+            .started_at
+            .is_none_or(|start| matches!(lease.end, Some((end, EndReason::Closed)) if end < start + UNUSED))
+    };
+    if model.is_released(wishes) || leases.clone().all(is_unused) {
         return;
     }
     let knows =

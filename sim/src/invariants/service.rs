@@ -16,7 +16,7 @@ const REACTION: u64 = 420;
 /// Seconds for which both leases of a migration may be billed.
 const HANDOVER: u64 = 120;
 /// A lease that is closed so soon after its start was given up before it had a disk.
-const UNUSED: u64 = 20;
+pub(super) const UNUSED: u64 = 20;
 
 pub(super) fn check_machines(world: &World) {
     let (model, ledger, now) = (world.model(), world.ledger(), clock::now());

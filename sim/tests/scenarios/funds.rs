@@ -71,8 +71,8 @@ fn a_lease_renews_itself_until_its_budget_is_spent_and_its_provider_claims_meanw
         sleep(880).await;
         let lease = world.lease(id);
         assert_eq!(lease.funded_until - lease.started_at.unwrap(), 900);
-        // The last ten minutes are held back.
-        assert!((200..=290).contains(&(lease.income / i128::from(RATE))), "{lease:?}");
+        // The last ten minutes are held back, and the bond of 1,800 s is still locked.
+        assert!((200..=290).contains(&(lease.income / i128::from(RATE) + 1_800)), "{lease:?}");
         Ok(())
     });
 }

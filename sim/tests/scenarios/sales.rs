@@ -40,7 +40,8 @@ fn a_provider_that_crashes_after_its_settlement_starts_one_machine() {
 #[test]
 fn a_resold_machine_has_a_margin_and_ends_with_its_buyers_lease() {
     scenario(async |world| {
-        let (host, reseller) = (world.provider("ada", "").await?, world.reseller("ben").await?);
+        let (host, reseller) =
+            (world.provider("ada", "settle_for_unknown = false").await?, world.reseller("ben").await?);
         let options = json!({ "provider": reseller.node.address, "max_activate_within": 600, "max_rate": (RATE * 2).to_string() });
         let (buyer, _) = rented(world, options.clone()).await?;
         let sold = buyer.rent("db", options).await?;
