@@ -10,7 +10,7 @@ pub const MAX_SNAPSHOTS: usize = 64;
 /// What is wrong with a trade answer from the other side.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum TradeError {
-    /// A field of [`Access`] is not usable.
+    /// A field of [`Access`](crate::Access) is not usable.
     #[error(
         "access with an unusable {0}: the provider's adapter must send a plain user, host, port and public key"
     )]
