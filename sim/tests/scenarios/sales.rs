@@ -51,6 +51,8 @@ fn a_resold_machine_has_a_margin_and_ends_with_its_buyers_lease() {
             (world.lease(bought).provider, world.lease(sold).rate),
             (host.node.address, RATE / 10 * 11)
         );
+        let refusal = buyer.order(sold, "migrate", json!({})).await.unwrap_err();
+        assert!(refusal.to_string().contains("a resold machine cannot migrate"), "{refusal}");
         buyer.order(sold, "close", Value::Null).await?;
         sleep(40).await;
         assert_eq!((world.lease(bought).end.unwrap().1, answering(world).len()), (EndReason::Closed, 1));

@@ -264,6 +264,8 @@ impl Buyer {
         jobs.start(id, async move {
             let end = match engine.perform(step, id).await {
                 Ok(end) => end,
+                // It was withdrawn during the step.
+                Err(EngineError::Bid(BidError::Unknown { id: gone })) if gone == id => JobEnd::Done,
                 Err(error) => {
                     tracing::warn!(bid = %id, ?step, %error, "a step failed");
                     let noted = engine.update(id, |p| p.trouble = Some(error.to_string()));

@@ -27,6 +27,8 @@ pub(crate) enum MigrationError {
     TooLittleTime { left: u32, min: u32, id: B256 },
     #[error("the machine is with this provider already")]
     SameProvider,
+    #[error("a resold machine cannot migrate: rent another one with --no-sublet, and copy your data to it")]
+    Resold,
     #[error("the machine stays where it is: {why}")]
     NoDestination { why: &'static str },
     #[error("the new provider says: {no}")]
@@ -60,6 +62,7 @@ impl ServiceError for MigrationError {
             | Self::Stopped { .. }
             | Self::TooLittleTime { .. }
             | Self::SameProvider
+            | Self::Resold
             | Self::NoDestination { .. }
             | Self::BeingRestored => Kind::Invalid,
             Self::DestinationSays { .. }

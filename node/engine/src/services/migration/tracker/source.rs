@@ -8,7 +8,7 @@ use sublet_market::{
     inquiry::{Inquiry, Reply},
     manifest::{check_image, image_id, split_image},
 };
-use sublet_store::{ChainLease, Ending, Purchase, Source};
+use sublet_store::{ChainLease, Ending, Purchase, Source, is_sublet};
 use tokio::time::timeout;
 
 use super::Tracker;
@@ -37,6 +37,12 @@ impl Tracker<'_> {
     /// A provider that does not answer leaves the image and the ports unknown.
     pub(crate) async fn source_of(&self, id: B256, new: &mut NewBid) -> Result<Source, EngineError> {
         let (purchase, node) = self.buyer.running(id)?;
+        // Its source would refuse only after the settlement, which costs the destination bond.
+        if purchase.host.is_some()
+            || purchase.offer.as_ref().is_some_and(|offer| is_sublet(&offer.order.traits))
+        {
+            return Err(MigrationError::Resold.into());
+        }
         let image = new.machine.image.clone();
         // The machine has the unit that was sold, which may be larger than the one that was asked for.
         let sold_gib = purchase.offer.as_ref().map_or(0, |offer| offer.order.unit.disk_gib);
