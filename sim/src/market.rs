@@ -24,7 +24,7 @@ const CALM: u64 = 480;
 /// What a seed does not choose.
 #[derive(Debug, clap::Args)]
 pub struct Settings {
-    /// Simulated minutes of random actions and faults
+    /// Simulated minutes of random actions and faults; recovery and clean-up follow
     #[arg(long, default_value_t = 25)]
     minutes: u64,
     /// So many more providers, and as many more buyers
@@ -33,16 +33,21 @@ pub struct Settings {
     /// Only these actions, beside renting
     #[arg(long, value_delimiter = ',', num_args = 0..)]
     actions: Option<Vec<Action>>,
-    /// Only these features
+    /// Only these features; none without a value
     #[arg(long, value_delimiter = ',', num_args = 0..)]
     features: Option<Vec<Feature>>,
-    /// Only these faults
+    /// Only these faults; none without a value
     #[arg(long, value_delimiter = ',', num_args = 0..)]
     faults: Option<Vec<Fault>>,
 }
 
 fn subset<T: ValueEnum>(percent: u64) -> Vec<T> {
     T::value_variants().iter().filter(|_| dice::chance(percent)).cloned().collect()
+}
+
+fn names(choices: &[impl ValueEnum]) -> String {
+    let names = choices.iter().filter_map(|choice| Some(choice.to_possible_value()?.get_name().to_owned()));
+    names.collect::<Vec<_>>().join(",")
 }
 
 async fn populate<'a>(
@@ -90,7 +95,10 @@ pub async fn random_market(world: &World, settings: Settings) -> anyhow::Result<
     let (actions, faults) =
         (settings.actions.unwrap_or_else(|| subset(50)), settings.faults.unwrap_or_else(|| subset(22)));
     let features = settings.features.unwrap_or_else(|| subset(12));
-    history::note("seed", format!("{actions:?} {faults:?} {features:?}"));
+    history::note(
+        "seed",
+        format!("--actions {} --faults {} --features {}", names(&actions), names(&faults), names(&features)),
+    );
     let (providers, mut shoppers) = populate(world, &features, settings.more).await?;
     let (until, nodes) = (clock::now() + 60 * settings.minutes, world.nodes());
     let torments = nodes.iter().map(|node| {
