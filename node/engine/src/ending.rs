@@ -1,27 +1,33 @@
 //! Ends of leases that their owners ask for.
 
-use std::collections::HashSet;
-
 use alloy_primitives::B256;
 use parking_lot::Mutex;
 use sublet_chain::{Call, TxReport};
 
 use super::{Core, EngineError, follower};
 
-/// The leases that a command is ending at this moment: the engine leaves them to it.
+/// The leases that commands are working on, once for each command.
 #[derive(Default)]
-pub(super) struct UnderWay(Mutex<HashSet<B256>>);
+pub(super) struct UnderWay(Mutex<Vec<B256>>);
 
 impl UnderWay {
     pub(super) fn contains(&self, id: &B256) -> bool {
         self.0.lock().contains(id)
     }
 
-    /// Takes the place of a lease until the entry is dropped, unless somebody has it.
-    pub(super) fn enter(&self, id: B256) -> Option<Entry<'_>> {
-        // No entry is made in vain: dropping it would take the lock again, and the other's place.
-        let is_free = self.0.lock().insert(id);
-        is_free.then(|| Entry(self, id))
+    /// Marks a lease until this entry, and every other for it, is dropped.
+    pub(super) fn enter(&self, id: B256) -> Entry<'_> {
+        self.0.lock().push(id);
+        Entry(self, id)
+    }
+
+    /// The same, unless the lease is marked already.
+    pub(super) fn enter_alone(&self, id: B256) -> Option<Entry<'_>> {
+        let mut leases = self.0.lock();
+        (!leases.contains(&id)).then(|| {
+            leases.push(id);
+            Entry(self, id)
+        })
     }
 
     /// Sends the transaction that ends a lease. `note` writes down that the end is wanted, before, and that
@@ -34,7 +40,7 @@ impl UnderWay {
         id: B256,
         note: impl Fn(bool) -> Result<(), EngineError>,
     ) -> Result<TxReport, EngineError> {
-        let _entry = Entry::new(self, id);
+        let _entry = self.enter(id);
         note(true)?;
         match core.execute_about(call, id).await {
             Ok(report) => {
@@ -53,16 +59,12 @@ impl UnderWay {
 /// Gone with the command, also with one that nobody waits for any more.
 pub(super) struct Entry<'a>(&'a UnderWay, B256);
 
-impl<'a> Entry<'a> {
-    fn new(under_way: &'a UnderWay, id: B256) -> Self {
-        under_way.0.lock().insert(id);
-        Self(under_way, id)
-    }
-}
-
 impl Drop for Entry<'_> {
     fn drop(&mut self) {
-        self.0.0.lock().remove(&self.1);
+        let mut leases = self.0.0.lock();
+        if let Some(index) = leases.iter().position(|id| *id == self.1) {
+            leases.swap_remove(index);
+        }
     }
 }
 
@@ -71,11 +73,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_command_that_is_dropped_is_under_way_no_more() {
+    fn a_lease_is_marked_until_its_last_command_is_dropped() {
         let (under_way, id) = (UnderWay::default(), B256::repeat_byte(1));
-        let entry = Entry::new(&under_way, id);
-        assert!(under_way.enter(id).is_none() && under_way.contains(&id));
-        drop(entry);
+        let (first, second) = (under_way.enter_alone(id).unwrap(), under_way.enter(id));
+        drop(first);
+        assert!(under_way.enter_alone(id).is_none() && under_way.contains(&id));
+        drop(second);
         assert!(!under_way.contains(&id));
     }
 }

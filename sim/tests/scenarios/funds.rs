@@ -91,3 +91,23 @@ fn a_restored_backup_spends_only_what_is_left_of_a_top_up_budget() {
         Ok(())
     });
 }
+
+#[test]
+fn after_a_restore_a_successor_inherits_only_what_is_left_of_a_top_up_budget() {
+    scenario(async |world| {
+        world.provider("ada", "").await?;
+        let (buyer, old) =
+            rented(world, json!({ "duration": 400, "top_up_budget": (RATE * 500).to_string() })).await?;
+        let (backup, first_end) = (buyer.node.backup(), world.lease(old).funded_until);
+        world.until("the top-up", 400, || world.lease(old).funded_until == first_end + 400).await?;
+        buyer.node.restore(backup)?;
+        world.provider("ben", "").await?;
+        sleep(30).await;
+        let new = id_of(&buyer.order(old, "migrate", json!({})).await?);
+        world.until_running(new).await?;
+        let end = world.lease(new).funded_until;
+        sleep(end + 100 - now()).await;
+        assert_eq!(world.lease(new).funded_until, end + 100);
+        Ok(())
+    });
+}

@@ -153,8 +153,9 @@ impl Buyer {
     }
 
     /// Signs a bid, keeps it, gossips it and starts asking. Refuses at once what cannot be paid for.
-    pub async fn post_bid(&self, new: NewBid) -> Result<(Purchase, Explanation), EngineError> {
+    pub async fn post_bid(&self, mut new: NewBid) -> Result<(Purchase, Explanation), EngineError> {
         self.core.chain.wake().await;
+        self.limit_inherited_budget(&mut new).await?;
         let _turn = self.core.turns.next().await;
         let Drafted { bid, spec, manifest, only, net, means, deposit } = self.drafted(&new).await?;
         self.check_funds(&bid, &means).await?;

@@ -106,7 +106,7 @@ impl Reseller for Resale {
         if request.manifest.disk_of.is_some() || request.manifest.migrate_from.is_some() {
             return no(DeclineCode::Manifest, "a machine that is sublet begins with a new disk");
         }
-        let turn = self.selling.enter(request.id);
+        let turn = self.selling.enter_alone(request.id);
         let known = self.core.store.get::<Promise>(request.id.as_slice()).map_err(|e| busy(&e))?;
         if turn.is_none() || known.is_some_and(|promise| promise.holds_capacity()) {
             return no(DeclineCode::Busy, UNDER_WAY);
