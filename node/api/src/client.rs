@@ -96,6 +96,8 @@ impl ApiClient {
         let address = address.ok_or_else(|| ClientError::NotRunning { home: name.clone() })?;
         let http = reqwest::Client::builder()
             .no_proxy()
+            // It speaks plain HTTP, and reading the system's certificates takes longer than most requests.
+            .tls_certs_only([])
             .user_agent(concat!("sublet/", env!("CARGO_PKG_VERSION")))
             .redirect(reqwest::redirect::Policy::none())
             .build()

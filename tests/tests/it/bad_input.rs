@@ -270,6 +270,18 @@ async fn a_second_node_on_the_same_home_is_refused() {
     net.down().await.unwrap();
 }
 
+#[tokio::test]
+async fn a_command_reaches_its_node_without_the_systems_certificates() {
+    let (_dir, mut net) = devnet().await;
+    let node = net.add_node("only", 0, None).await.unwrap();
+    let mut ps = tokio::process::Command::new(sublet_binary().unwrap());
+    ps.arg("--home").arg(node.home().path()).arg("ps");
+    ps.env("SSL_CERT_FILE", "/dev/null").env_remove("SSL_CERT_DIR");
+    let outcome = sublet_tests::command::run(ps).await.unwrap();
+    assert_eq!((outcome.code, outcome.stderr.as_str()), (Some(0), ""));
+    net.down().await.unwrap();
+}
+
 /// A bid that looks for a provider holds its budget of 1.5 CTK of the 10 that are free.
 async fn what_is_reserved_is_not_withdrawn(home: &Path) {
     let bid = ["--output", "json", "bid", "post", "--max-rate", "0.0025 CTK/s", "--for", "10m"];
