@@ -80,7 +80,7 @@ pub(crate) enum Lease {
         undo: bool,
     },
     /// Move the machine to another provider, for the rest of its time: with its disk, host key, name and private address. The
-    /// old lease is closed once the machine runs there.
+    /// old lease is closed once the machine runs there. Snapshots stay behind, so download those that you need first.
     Migrate(Migrate),
     /// Rent again with the disk of an ended lease, from the same provider, while it keeps the disk.
     Revive {
