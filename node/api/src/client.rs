@@ -96,7 +96,7 @@ impl ApiClient {
         let address = address.ok_or_else(|| ClientError::NotRunning { home: name.clone() })?;
         let http = reqwest::Client::builder()
             .no_proxy()
-            // It speaks plain HTTP, and reading the system's certificates takes longer than most requests.
+            // It speaks plain HTTP, so it must work on a host without CA certificates.
             .tls_certs_only([])
             .user_agent(concat!("sublet/", env!("CARGO_PKG_VERSION")))
             .redirect(reqwest::redirect::Policy::none())

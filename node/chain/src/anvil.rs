@@ -175,7 +175,7 @@ impl Anvil {
         })?;
         let (pid, exited) = keep(command(binary, config, port, history.path()), binary)?;
         let url = format!("http://127.0.0.1:{port}");
-        let http = reqwest::Client::builder().no_proxy().timeout(START_TIMEOUT).build();
+        let http = reqwest::Client::builder().no_proxy().tls_certs_only([]).timeout(START_TIMEOUT).build();
         let http = http.map_err(|e| AnvilError::NotUp(e.to_string()))?;
         let parsed = url.parse::<reqwest::Url>().map_err(|e| AnvilError::NotUp(e.to_string()))?;
         let client = alloy::rpc::client::RpcClient::builder().http_with_client(http, parsed);

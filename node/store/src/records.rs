@@ -298,7 +298,7 @@ pub struct Purchase {
     /// Until when the lease is funded once its top-ups are mined, Unix seconds. The budget counts them before that.
     #[serde(default)]
     pub topped_up_to: u64,
-    /// The record is from a backup, and later top-ups are not deducted from its top-up budget yet.
+    /// The record is from a backup, so the chain may show top-ups that its top-up budget does not count.
     #[serde(default)]
     pub from_backup: bool,
     /// What its provider has announced.

@@ -111,3 +111,20 @@ fn after_a_restore_a_successor_inherits_only_what_is_left_of_a_top_up_budget() {
         Ok(())
     });
 }
+
+#[test]
+fn a_restored_node_reports_no_loss_for_a_lease_that_spent_its_top_up_budget() {
+    scenario(async |world| {
+        world.provider("ada", "").await?;
+        let (buyer, id) =
+            rented(world, json!({ "duration": 300, "top_up_budget": (RATE * 100).to_string() })).await?;
+        let (backup, first_end) = (buyer.node.backup(), world.lease(id).funded_until);
+        sleep(first_end + 110 - now()).await;
+        assert_eq!(world.lease(id).funded_until, first_end + 100);
+        buyer.node.restore(backup)?;
+        world.until("the end of the lease", 900, || world.lease(id).end.is_some()).await?;
+        sleep(30).await;
+        assert_eq!(status(&buyer.node).await, [""; 0]);
+        Ok(())
+    });
+}

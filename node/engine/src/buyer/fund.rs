@@ -130,7 +130,9 @@ impl Buyer {
         // What is counted and not being sent was interrupted, and this top-up takes its place.
         let until = if self.topping_up.contains(&id) { counted } else { funded } + u64::from(secs);
         self.check_budget(&Spending::between(lease.rate, counted.min(until), until))?;
-        self.core.store.update::<Purchase>(id.as_slice(), |purchase| purchase.topped_up_to = until)?;
+        self.core
+            .store
+            .update::<Purchase>(id.as_slice(), |p| (p.topped_up_to, p.from_backup) = (until, false))?;
         Ok(self.topping_up.enter(id))
     }
 

@@ -224,6 +224,12 @@ impl Buyer {
         let mut open = Vec::new();
         for purchase in self.core.store.all::<Purchase>()? {
             let lease = self.core.store.get::<ChainLease>(purchase.id.as_slice())?;
+            if let Some(lease) =
+                lease.as_ref().filter(|lease| purchase.from_backup && lease.started_at().is_some())
+                && let Err(error) = self.deduct_forgotten_top_ups(purchase.id, &lease.view)
+            {
+                tracing::warn!(lease = %purchase.id, %error, "cannot update the top-up budget; trying again");
+            }
             open.push((purchase, lease));
         }
         if !open.is_empty() {

@@ -77,6 +77,11 @@ impl NewBid {
             claim: None,
         }
     }
+
+    /// The lease whose machine or disk this bid takes over.
+    pub(super) fn predecessor(&self) -> Option<B256> {
+        self.continues.or(self.migrate_from).or(self.disk_of)
+    }
 }
 
 /// What a bid needs beside its rent.
@@ -339,7 +344,7 @@ fn manifest_of(new: &NewBid) -> Result<Manifest, EngineError> {
     {
         udp_ports.insert(at, nets::PORT);
     }
-    let is_stored = new.claim.is_some() || new.continues.or(new.disk_of).or(new.migrate_from).is_some();
+    let is_stored = new.claim.is_some() || new.predecessor().is_some();
     for (at, key) in (1..).zip(&manifest.ssh_authorized_keys) {
         match login_keys::check(key) {
             Ok(()) => {}

@@ -31,37 +31,40 @@ impl Buyer {
             .map_err(|source| LocalError::Home(HomeError::Io { action: "remove", path, source }).into())
     }
 
-    /// Deducts all top-ups since the backup, once.
+    /// Deducts the top-ups since the backup that `lease` shows, each once. The chain does not tell which were made by hand.
     pub(super) fn deduct_forgotten_top_ups(&self, id: B256, lease: &LeaseView) -> Result<(), EngineError> {
-        if !self.core.store.get::<Purchase>(id.as_slice())?.is_some_and(|purchase| purchase.from_backup) {
+        let (store, key) = (&self.core.store, id.as_slice());
+        // Until its first claim, a lease is paid up to its start.
+        let started_at = store
+            .get::<ChainLease>(key)?
+            .and_then(|lease| lease.started_at())
+            .unwrap_or(lease.paid_until.into());
+        let forgotten = |p: &Purchase| {
+            let known = p.topped_up_to.max(started_at.saturating_add(p.bid.order.duration.into()));
+            u64::from(lease.funded_until).checked_sub(known).filter(|seconds| p.from_backup && *seconds > 0)
+        };
+        if store.get::<Purchase>(key)?.as_ref().and_then(forgotten).is_none() {
             return Ok(());
         }
-        let record = self.core.store.get::<ChainLease>(id.as_slice())?;
         self.update(id, |p| {
-            if std::mem::take(&mut p.from_backup) {
-                p.policy.top_up_budget = budget_left(p, lease, record.as_ref());
+            if let Some(seconds) = forgotten(p) {
+                let cost = u128::from(seconds) * u128::from(lease.rate);
+                p.policy.top_up_budget = p.policy.top_up_budget.saturating_sub(cost);
+                p.topped_up_to = lease.funded_until.into();
             }
         })
     }
 
-    /// Limits the top-up budget of a bid that continues a restored purchase to what that has really left.
+    /// Limits the top-up budget of a bid to what its predecessor has left by now. A service sets the budgets of its own bids.
     pub(super) async fn limit_inherited_budget(&self, new: &mut NewBid) -> Result<(), EngineError> {
-        let Some(id) = new.continues.or(new.migrate_from).or(new.disk_of) else { return Ok(()) };
-        if let Some(old) = self.core.store.find::<Purchase>(id.as_slice())?.filter(|old| old.from_backup) {
-            let lease = self.core.chain.lease(id).await?;
-            let record = self.core.store.find::<ChainLease>(id.as_slice())?;
-            new.policy.top_up_budget =
-                new.policy.top_up_budget.min(budget_left(&old, &lease, record.as_ref()));
+        let Some(id) = new.predecessor().filter(|_| new.claim.is_none()) else { return Ok(()) };
+        if self.core.store.get::<Purchase>(id.as_slice())?.is_some_and(|old| old.from_backup) {
+            // The store may still be behind the chain.
+            self.deduct_forgotten_top_ups(id, &self.core.chain.lease(id).await?)?;
+        }
+        if let Some(old) = self.core.store.find::<Purchase>(id.as_slice())? {
+            new.policy.top_up_budget = new.policy.top_up_budget.min(old.policy.top_up_budget);
         }
         Ok(())
     }
-}
-
-/// The budget of a restored purchase, less all top-ups since the backup: the chain does not tell which were made by hand.
-fn budget_left(purchase: &Purchase, lease: &LeaseView, record: Option<&ChainLease>) -> u128 {
-    // Until its first claim, a lease is paid up to its start.
-    let started_at = record.and_then(ChainLease::started_at).unwrap_or(lease.paid_until.into());
-    let known = purchase.topped_up_to.max(started_at.saturating_add(purchase.bid.order.duration.into()));
-    let cost = u128::from(u64::from(lease.funded_until).saturating_sub(known)) * u128::from(lease.rate);
-    purchase.policy.top_up_budget.saturating_sub(cost)
 }

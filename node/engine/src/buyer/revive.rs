@@ -40,7 +40,7 @@ impl Buyer {
         if let Some(max_rate) = max_rate {
             new.terms.max_rate = max_rate;
         }
-        self.post_bid(new).await
+        Box::pin(self.post_bid(new)).await
     }
 
     /// Rents the disk of an ended lease again for the time that was left, where a failed migration asks for that. A deployment
