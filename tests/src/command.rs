@@ -67,12 +67,14 @@ pub async fn until<T, F>(what: &str, limit: Duration, mut look: impl FnMut() -> 
 where
     F: Future<Output = anyhow::Result<Option<T>>>,
 {
-    let deadline = tokio::time::Instant::now() + limit;
+    let started = tokio::time::Instant::now();
     loop {
         if let Some(found) = look().await? {
             return Ok(found);
         }
-        anyhow::ensure!(tokio::time::Instant::now() < deadline, "{what}: not within {} s", limit.as_secs());
-        tokio::time::sleep(Duration::from_millis(100)).await;
+        anyhow::ensure!(started.elapsed() < limit, "{what}: not within {} s", limit.as_secs());
+        // Most looks start a process, which competes for the CPU with what they wait for.
+        let pause = (started.elapsed() / 10).clamp(Duration::from_millis(100), Duration::from_millis(500));
+        tokio::time::sleep(pause).await;
     }
 }
