@@ -25,7 +25,7 @@ FIXED_TIME=1700000000
 FIXED_UUID=5b1e7000-0000-4000-8000-000000000001
 umask 022
 # tool:package that has it
-TOOLS="apt-get:apt dpkg-deb:dpkg cpio:cpio gzip:gzip lz4:lz4 xz:xz-utils modprobe:kmod depmod:kmod qemu-img:qemu-utils
+TOOLS="apt-get:apt dpkg-deb:dpkg cpio:cpio lz4:lz4 xz:xz-utils modprobe:kmod depmod:kmod qemu-img:qemu-utils
        mkfs.ext4:e2fsprogs sha256sum:coreutils flock:util-linux awk:mawk grep:grep"
 
 # The versioned package behind linux-image-cloud-amd64, without "linux-image-".
@@ -153,7 +153,8 @@ make_initrd() {
   echo '127.0.0.1 localhost' >"$root/etc/hosts"
   printf '%s\n' '::ctrlaltdel:/bin/poweroff -f' '::shutdown:/bin/sync' >"$root/etc/inittab"
   find "$root" -exec touch -h -d "@$FIXED_TIME" {} +
-  (cd "$root" && find . -print0 | sort -z | cpio -0 -o -H newc -R 0:0 --reproducible --quiet | gzip -6n) >"$work/out/initrd"
+  # The kernel unpacks LZ4 faster than gzip, and reads only its legacy format.
+  (cd "$root" && find . -print0 | sort -z | cpio -0 -o -H newc -R 0:0 --reproducible --quiet | lz4 -l -9 -c) >"$work/out/initrd"
 }
 
 make_disk() {
@@ -181,8 +182,8 @@ name = "tiny"
 version = "linux $KERNEL_VERSION"
 format = "qcow2"
 boot = "kernel"
-# The kernel's tests of its own ciphers take a sixth of a boot under emulation.
-cmdline = "cryptomgr.notests console=ttyS0 quiet panic=5"
+# Under emulation, the kernel's tests of its own ciphers take a sixth of a boot, and patching itself for one processor a tenth.
+cmdline = "cryptomgr.notests noreplace-smp console=ttyS0 quiet panic=5"
 user = "root"
 min_memory_mib = 96
 min_disk_gib = 1

@@ -103,7 +103,7 @@ async fn serve(client: Client, root: PathBuf, id: String, address: IpAddr) {
 /// The programs of the tests' guest, and what cloud-init would make of the settings.
 async fn install(root: &Path, config: &Value, script: &str) {
     fs::create_dir_all(root).unwrap();
-    let unpack = format!("gzip -dc {}/tiny/initrd | cpio -idm --quiet", images().unwrap().display());
+    let unpack = format!("lz4 -dc {}/tiny/initrd | cpio -idm --quiet", images().unwrap().display());
     let unpacked = Command::new("sh").args(["-c", &unpack]).current_dir(root).status().await.unwrap();
     assert!(unpacked.success());
     let private = config["ssh_keys"]["ed25519_private"].as_str().unwrap();
