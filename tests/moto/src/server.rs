@@ -19,7 +19,7 @@ use crate::{ACCESS_KEY, Fault, MotoError, MotoOptions, SECRET_KEY, environment};
 const START_TIMEOUT: Duration = Duration::from_secs(60);
 /// The server's program, given to the interpreter as text: there is no file to lose. The second part runs the server.
 const PROGRAM: &str = concat!(
-    // Loading moto makes millions of objects and little garbage.
+    // Loading moto makes many objects and little garbage.
     "import gc; gc.set_threshold(1_000_000)\n",
     include_str!("../smithy_cbor.py"),
     include_str!("../strict_kms.py"),
