@@ -222,11 +222,11 @@ impl Buyer {
 
     fn pass(self: &Arc<Self>) -> Result<(), EngineError> {
         let mut open = Vec::new();
-        for purchase in self.core.store.all::<Purchase>()? {
+        for mut purchase in self.core.store.all::<Purchase>()? {
             let lease = self.core.store.get::<ChainLease>(purchase.id.as_slice())?;
-            if let Some(lease) =
-                lease.as_ref().filter(|lease| purchase.from_backup && lease.started_at().is_some())
-                && let Err(error) = self.deduct_forgotten_top_ups(purchase.id, &lease.view)
+            if let Some(lease) = &lease
+                && let Some(started_at) = lease.started_at()
+                && let Err(error) = self.deduct_from(&mut purchase, &lease.view, started_at)
             {
                 tracing::warn!(lease = %purchase.id, %error, "cannot update the top-up budget; trying again");
             }
