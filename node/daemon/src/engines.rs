@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use sublet_adapter::backend::Backend;
 use sublet_base::home::Home;
-use sublet_chain::{self as chain, Chain, Cursor, WatchConfig};
+use sublet_chain::{self as chain, Chain, WatchConfig};
 use sublet_engine::{
     Core, Ports,
     counters::Counters,
@@ -120,7 +120,7 @@ fn assemble(
 
 fn spawn(state: &ApiState, inbound: mpsc::Receiver<Inbound>) -> Result<JoinSet<()>, NodeError> {
     let ApiState { core, buyer, deployments, provider, services, home, config, stop } = state;
-    let cursor: Option<Cursor> = core.store.meta(follower::CURSOR_KEY)?;
+    let cursor = core.store.cursor()?;
     let events = chain::watch(core.chain.clone(), cursor, watch_config(home, config), stop.clone());
     let mut tasks = JoinSet::new();
     tasks.spawn(follower::run(Arc::clone(core), events, stop.clone()));

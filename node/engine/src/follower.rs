@@ -28,8 +28,6 @@ const NOTE_SIGHT: Duration = Duration::from_secs(15);
 /// Leases read in one call.
 const LEASES_AT_ONCE: usize = 100;
 
-/// The store's key of the watcher's cursor.
-pub const CURSOR_KEY: &str = "watcher_cursor";
 /// The store's key of the time of a new block, noted every few seconds: a node that starts while no RPC
 /// answers counts its being offline from it.
 pub const LAST_SEEN_KEY: &str = "chain_seen_at";
@@ -77,7 +75,7 @@ pub async fn run(core: Arc<Core>, mut events: mpsc::Receiver<ChainEvent>, stop: 
 
 /// The newest confirmed block whose events are in the store.
 pub(crate) fn applied_block(core: &Core) -> Result<u64, EngineError> {
-    Ok(core.store.meta::<Cursor>(CURSOR_KEY)?.map_or(0, |cursor| cursor.next().saturating_sub(1)))
+    Ok(core.store.cursor()?.map_or(0, |cursor| cursor.next().saturating_sub(1)))
 }
 
 /// Only a node that starts offline reads it: a disk that is full holds up nothing else.
@@ -205,7 +203,7 @@ async fn apply_batch(core: &Core, events: &[LoggedEvent], cursor: &Cursor) -> Re
     if !events.is_empty() {
         failpoint::reach(&["follower.noted"]);
     }
-    core.store.put_meta(CURSOR_KEY, cursor)?;
+    core.store.put_cursor(cursor)?;
     if !events.is_empty() {
         failpoint::reach(&["follower.moved"]);
     }

@@ -17,6 +17,7 @@ mod attested;
 mod audit;
 mod copy;
 mod credentials;
+mod cursor;
 mod decoded;
 mod deployments;
 mod downtimes;
@@ -267,7 +268,7 @@ impl Store {
         })
     }
 
-    /// A single value, such as the watcher's cursor.
+    /// A single value, such as the store's version.
     pub fn meta<V: DeserializeOwned>(&self, key: &str) -> Result<Option<V>, StoreError> {
         self.0.read(|database| {
             let tx = database.begin_read()?;
