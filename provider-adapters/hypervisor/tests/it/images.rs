@@ -124,7 +124,7 @@ async fn a_container_image_is_a_machine_that_runs_its_program() {
     if !busybox.exists() {
         // The guest's own, which needs no libraries.
         let initrd = bench.config.images_dir.join(IMAGE).join("initrd");
-        let unpack = "zcat \"$0\" | cpio -i --quiet --to-stdout usr/bin/busybox >\"$1.$$\" && chmod 755 \"$1.$$\" && mv \"$1.$$\" \"$1\"";
+        let unpack = "lz4 -dc \"$0\" | cpio -i --quiet --to-stdout usr/bin/busybox >\"$1.$$\" && chmod 755 \"$1.$$\" && mv \"$1.$$\" \"$1\"";
         let done = Command::new("sh").args(["-c", unpack]).args([&initrd, &busybox]).status().unwrap();
         assert!(done.success());
     }
