@@ -317,12 +317,7 @@ fn label(url: &reqwest::Url) -> String {
 /// A proxy from the environment cannot know what listens on our loopback.
 pub(crate) fn http_client(url: &reqwest::Url) -> reqwest::ClientBuilder {
     let http = reqwest::Client::builder();
-    match (is_loopback(url), url.scheme()) {
-        // A development chain needs no CA certificates, and reading them takes longer than most requests.
-        (true, "http") => http.no_proxy().tls_certs_only([]),
-        (true, _) => http.no_proxy(),
-        (false, _) => http,
-    }
+    if is_loopback(url) { http.no_proxy() } else { http }
 }
 
 fn is_loopback(url: &reqwest::Url) -> bool {
