@@ -96,8 +96,12 @@ console: ## Build the web console into console/dist, which the binary embeds
 clients: ## The API's clients for TypeScript and Python, into build/clients
 	@scripts/clients >/dev/null && ls build/clients
 
+.PHONY: console-check
+console-check: ## Type-check the console, and compare console/dist with what its sources make
+	@scripts/console-build --check
+
 .PHONY: console-test
-console-test: tools guest build ## The console in a real browser over a devnet: reports/console.json (SCREENSHOTS=1: the pictures of the manual)
+console-test: tools guest build console-check ## The console in a real browser over a devnet: reports/console.json (SCREENSHOTS=1: the pictures of the manual)
 	@scripts/console-test $(BIN)/sublet
 
 .PHONY: reach-test
