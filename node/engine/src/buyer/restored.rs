@@ -33,7 +33,8 @@ impl Buyer {
 
     /// Brings the stored budget of a restored purchase up to `lease`, which may be newer than the store's.
     pub(super) fn deduct_forgotten_top_ups(&self, id: B256, lease: &LeaseView) -> Result<(), EngineError> {
-        let restored = self.core.store.get::<Purchase>(id.as_slice())?.filter(|purchase| purchase.from_backup);
+        let restored =
+            self.core.store.get::<Purchase>(id.as_slice())?.filter(|purchase| purchase.from_backup);
         let Some(mut purchase) = restored else { return Ok(()) };
         self.deduct_from(&mut purchase, lease, self.started_at(id, lease)?)
     }
