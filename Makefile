@@ -189,7 +189,7 @@ examples-test: tools guest build ## The examples of the README and the manual, a
 	@$(NEXTEST) --ignore-default-filter -E 'binary_id(sublet-tests::it) & test(/^examples::/) - test(/guides::incus_/)'
 
 .PHONY: long-test
-long-test: tools guest build ## The end-to-end tests that make test leaves out, but for those of Debian, Incus and RPC profiles (ONLY=moves:: chooses by name)
+long-test: tools guest build ## The tests that make test leaves out, but for those of Debian, Incus and RPC profiles (ONLY=moves:: chooses by name)
 	@$(NEXTEST) --ignore-default-filter $(ONLY) \
 	  -E 'all() - default() - binary_id(sublet-adapter-incus::it) - test(/^(debian|machines::packages|chains::profiles::each)::|guides::incus_/)'
 
