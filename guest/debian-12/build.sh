@@ -20,8 +20,12 @@ ROOT_SIZE=1900M
 # tool:package that has it
 TOOLS="mmdebstrap:mmdebstrap newuidmap:uidmap qemu-img:qemu-utils mkfs.ext4:e2fsprogs debugfs:e2fsprogs lz4:lz4
        sha256sum:coreutils flock:util-linux unshare:util-linux tar:tar grep:grep"
-# guest/debian-13/build.sh sets the version.
+# guest/debian-13/build.sh and guest/docker/build.sh set the version.
 VERSION=${SUBLET_DEBIAN_VERSION:-12}
+NAME=debian-$VERSION MIN_MEMORY_MIB=256 MIN_DISK_GIB=2
+if [ "$VERSION" = docker ]; then
+  NAME=docker VERSION=13 MIN_MEMORY_MIB=512 MIN_DISK_GIB=3 PACKAGES=$PACKAGES,docker.io,docker-cli,docker-compose,docker-buildx
+fi
 case $VERSION in
   12) SUITE=bookworm RELEASED=1686355200 ;;
   13) SUITE=trixie RELEASED=1754697600 PACKAGES=$PACKAGES,login TOOLS="$TOOLS zstd:zstd" ;;
@@ -93,21 +97,21 @@ main() {
   check_tools
   check_subuids
   export SOURCE_DATE_EPOCH=${SOURCE_DATE_EPOCH:-$RELEASED}
-  begin "$here/debian-12/build.sh" "$here/debian-12/customize.sh" <(echo "$VERSION")
+  begin "$here/debian-12/build.sh" "$here/debian-12/customize.sh" <(echo "$NAME")
   trap 'as_root rm -rf "$work"' EXIT
   echo "building $out: this takes a minute or two" >&2
   install_packages
   make_disk
   unpack_kernel "$work/vmlinuz"
   finish <<TOML
-name = "debian-$VERSION"
+name = "$NAME"
 version = "$(sed -n 's/^base-files //p' "$work/packages.txt")"
 format = "qcow2"
 boot = "kernel"
 cmdline = "root=/dev/vda rw rootflags=discard console=ttyS0 quiet panic=5"
 user = "root"
-min_memory_mib = 256
-min_disk_gib = 2
+min_memory_mib = $MIN_MEMORY_MIB
+min_disk_gib = $MIN_DISK_GIB
 cloud_init = true
 ready_line = "Debian GNU/Linux $VERSION"
 source = "$MIRROR/debian $SUITE, packages.txt"

@@ -1,5 +1,5 @@
 #!/bin/sh
-# Makes a machine's root of the packages of debian-12 or debian-13: customize.sh ROOT, run as root by mmdebstrap.
+# Makes a machine's root of the packages of debian-12, debian-13 or docker: customize.sh ROOT, run as root by mmdebstrap.
 set -e
 root=$1
 write() { mkdir -p "$(dirname "$root$1")" && cat >"$root$1"; }
@@ -80,6 +80,12 @@ write /etc/systemd/journald.conf.d/size.conf <<F
 [Journal]
 SystemMaxUse=32M
 F
+if [ -x "$root/usr/sbin/dockerd" ]; then
+  # Docker's default log driver fills the disk; this one keeps 100 MB for each container.
+  write /etc/docker/daemon.json <<F
+{ "log-driver": "local" }
+F
+fi
 
 # Only what a QEMU guest needs, and fast to unpack under emulation.
 printf 'virtio_pci\nvirtio_blk\next4\n' >>"$root/etc/initramfs-tools/modules"

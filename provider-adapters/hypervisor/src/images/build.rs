@@ -11,12 +11,12 @@ use super::{ImageError, check_name};
 use crate::image::DESCRIPTION;
 
 /// The images that have a recipe.
-pub const BUILDABLE: &[&str] = &["debian-12", "debian-13", "tiny"];
+pub const BUILDABLE: &[&str] = &["debian-12", "debian-13", "docker", "tiny"];
 /// Two of [`BUILDABLE`]. The length is part of this constant's type, so it cannot grow.
 pub const BUILT: [&str; 2] = ["debian-12", "tiny"];
 
 /// All files of the recipes, by their place under `guest/`.
-const RECIPES: [(&str, &str); 11] = [
+const RECIPES: [(&str, &str); 12] = [
     ("lib.sh", include_str!("../../../../guest/lib.sh")),
     ("build.sh", include_str!("../../../../guest/build.sh")),
     ("container.sh", include_str!("../../../../guest/container.sh")),
@@ -28,6 +28,7 @@ const RECIPES: [(&str, &str); 11] = [
     ("debian-12/build.sh", include_str!("../../../../guest/debian-12/build.sh")),
     ("debian-12/customize.sh", include_str!("../../../../guest/debian-12/customize.sh")),
     ("debian-13/build.sh", include_str!("../../../../guest/debian-13/build.sh")),
+    ("docker/build.sh", include_str!("../../../../guest/docker/build.sh")),
 ];
 
 /// Environment variables that tell a recipe how to reach its package mirror or container registry.
@@ -53,6 +54,7 @@ pub fn build(images_dir: &Path, name: &str) -> Result<(), ImageError> {
     let script = match name {
         "debian-12" => "debian-12/build.sh",
         "debian-13" => "debian-13/build.sh",
+        "docker" => "docker/build.sh",
         "tiny" => "build.sh",
         _ => return Err(ImageError::NoRecipe(name.to_owned())),
     };
