@@ -13,6 +13,7 @@ mod market;
 mod money;
 mod node;
 mod parameter;
+mod workloads;
 
 pub use self::{
     access::*,
@@ -23,6 +24,7 @@ pub use self::{
     market::*,
     money::*,
     node::*,
+    workloads::*,
 };
 
 /// Every endpoint, in the order of the manual.
@@ -34,6 +36,7 @@ pub fn all() -> impl Iterator<Item = Description> {
         machines::all(),
         money::all(),
         deployments::all(),
+        workloads::all(),
         access::all(),
     ]
     .into_iter()

@@ -28,3 +28,4 @@ pub mod nets;
 pub mod reach;
 pub mod schema;
 pub mod types;
+pub mod workloads;

@@ -275,6 +275,11 @@ impl Home {
         self.0.join("cache")
     }
 
+    /// The folder for the bundles of containers.
+    pub fn workloads(&self) -> PathBuf {
+        self.0.join("workloads")
+    }
+
     /// The folders above get the usual mode, the home itself is closed to others from its first moment.
     fn create_dir(&self) -> Result<(), HomeError> {
         if self.0.is_dir() {

@@ -10,6 +10,11 @@ pub(crate) struct Refused(pub(crate) String);
 #[error("{0}")]
 pub(crate) struct Shown(pub(crate) String);
 
+/// A container ended with this exit code, which becomes the command's. Nothing more is printed.
+#[derive(Debug, thiserror::Error)]
+#[error("the container exited with code {0}")]
+pub(crate) struct Exited(pub(crate) u8);
+
 /// A signal ended the command while something goes on without it. The text says what, and how to end that.
 #[derive(Debug, thiserror::Error)]
 #[error("interrupted: {0}")]

@@ -11,6 +11,7 @@ const EXAMPLES: &[(&[&str], &[Example])] = &[
         &[],
         &[
             ("sublet up --network https://example.org/network.json", "join a market, ready to rent"),
+            ("sublet run -d -p 80 nginx:1.27", "a container; prints its address"),
             ("sublet rent --name web1 --for 2h", "a machine; says the price and asks first"),
             ("sublet ssh web1", "log in"),
             ("sublet close web1", "end it; what was not used comes back"),
@@ -40,6 +41,25 @@ const EXAMPLES: &[(&[&str], &[Example])] = &[
             ("sublet rent --name web1 --memory 1G --for 2h", "the cheapest that fits"),
             ("sublet rent --image debian-12 --port 80 --for 30d --max-rate 9/month", "a web server"),
             ("sublet rent --trait region=eu-north-1 --yes", "without a question, for scripts"),
+        ],
+    ),
+    (
+        &["run"],
+        &[
+            ("sublet run -d --name shop -p 80 nginx:1.27", "a web server; prints its address"),
+            ("sublet run -it debian:13 bash", "a shell; the lease ends with it"),
+            (
+                "sublet run -y --cpus 4 -m 8g -v ./data:/data:ro my/job:1 --epochs 3",
+                "a job, with its output and exit code",
+            ),
+        ],
+    ),
+    (
+        &["compose"],
+        &[
+            ("sublet compose up -d", "start the project in this folder, or update it"),
+            ("sublet compose logs -f web", "what a service prints"),
+            ("sublet compose down", "end its machine, with the volumes"),
         ],
     ),
     (

@@ -21,7 +21,7 @@ use sublet_market::{
 };
 
 use crate::{
-    errors::{Interrupted, Refused, Shown},
+    errors::{Exited, Interrupted, Refused, Shown},
     offline::error_code,
 };
 
@@ -65,6 +65,9 @@ impl Output {
 
     /// One line on stderr, and in JSON an object on stdout as well.
     pub fn print_error(self, error: &anyhow::Error) {
+        if error.is::<Exited>() {
+            return;
+        }
         let text = one_line(error);
         note(format_args!("error: {text}"));
         if self != Self::Text && error.downcast_ref::<Shown>().is_none() {
@@ -148,6 +151,9 @@ pub fn one_line(error: &anyhow::Error) -> String {
 
 /// The documented exit code of an error.
 pub fn exit_code(error: &anyhow::Error) -> ExitCode {
+    if let Some(Exited(code)) = error.downcast_ref() {
+        return ExitCode::from(*code);
+    }
     match code(error) {
         "not_running" => ExitCode::from(3),
         "funds" | "gas" | "refused" => ExitCode::from(4),

@@ -7,8 +7,9 @@ use sublet_base::home::Home;
 
 use crate::{
     commands::{
-        about, audit, bid, budget, console, credential, deploy, events, everyday, grant, lease, leases, net,
-        offer, org, peer, power, provider, rent, ssh_config, status, token, top, usage, wallet,
+        about, audit, bid, budget, console, containers::Containers, credential, deploy, events, everyday,
+        grant, lease, leases, net, offer, org, peer, power, provider, rent, ssh_config, status, token, top,
+        usage, wallet,
     },
     context::{Context, default_home},
     examples, legacy,
@@ -56,6 +57,8 @@ enum Command {
     /// Rent a machine in one step: estimate the price, ask to confirm, deposit, bid, wait, print the ssh
     /// command.
     Rent(Box<rent::Rent>),
+    #[command(flatten)]
+    Containers(Containers),
     /// List the machines that run, and what they cost.
     Ps(leases::Ps),
     #[command(flatten)]
@@ -189,6 +192,7 @@ impl Cli {
                 Command::Status(options) => status::run(&context, options).await,
                 Command::Top(command) => command.run(&context).await,
                 Command::Rent(command) => command.run(&context).await,
+                Command::Containers(command) => Box::pin(command.run(&context)).await,
                 Command::Ps(command) => command.run(&context).await,
                 Command::Everyday(command) => command.run(&context).await,
                 Command::Wallet(command) => command.run(&context).await,

@@ -9,7 +9,7 @@ use sublet_engine::{
     services::deployments::{MachineState, Status},
 };
 use sublet_market::{LeaseState, REMADE};
-use sublet_store::{ChainLease, Incident, Promise, Purchase, StoreError};
+use sublet_store::{ChainLease, Incident, Promise, Purchase, StoreError, Workload};
 
 use crate::{http::leases::Records, state::ApiState, text::time};
 
@@ -81,6 +81,7 @@ pub(crate) fn of_node(state: &ApiState) -> Result<Vec<Condition>, EngineError> {
         all.push(condition(Severity::Note, ("draining", ""), what, "sublet provider resume"));
     }
     all.extend(state.deployments.all()?.iter().filter_map(of_deployment));
+    all.extend(state.workloads.all()?.into_iter().filter_map(of_workload));
     all.extend(state.buyer.shortfalls()?.into_iter().map(of_shortfall));
     all.extend(state.provider.iter().flat_map(|provider| of_offers(provider)));
     all.sort_by_key(|one| std::cmp::Reverse(one.severity));
@@ -269,6 +270,12 @@ fn of_deployment(status: &Status) -> Option<Condition> {
             format!("the deployment {name} has {up} of its {wanted} machines up as its file describes them");
         condition(Severity::Note, ("deployment_changing", name), what, show)
     })
+}
+
+fn of_workload(Workload { name, observed, .. }: Workload) -> Option<Condition> {
+    let what = format!("{name}: {}", observed.problem?);
+    let remedy = format!("sublet container show {name}");
+    Some(condition(Severity::Problem, ("container_problem", name), what, remedy))
 }
 
 fn of_shortfall(Shortfall { lease, called, funded_until, missing }: Shortfall) -> Condition {

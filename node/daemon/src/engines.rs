@@ -16,6 +16,7 @@ use sublet_engine::{
         deployments::Deployments,
         uptime::{self, Validator},
         usage::anchors,
+        workloads::Workloads,
     },
     ssh_client::SshClient,
     stall,
@@ -114,12 +115,14 @@ fn assemble(
         alarms::alarms(config),
         stop.clone(),
     );
+    let workloads =
+        Workloads::new(Arc::clone(&core), Arc::clone(&buyer), Arc::clone(&deployments), home, stop.clone());
     let (home, config, stop) = (home.clone(), Arc::new(config.clone()), stop.clone());
-    ApiState { core, buyer, deployments, provider, services, home, config, stop }
+    ApiState { core, buyer, deployments, workloads, provider, services, home, config, stop }
 }
 
 fn spawn(state: &ApiState, inbound: mpsc::Receiver<Inbound>) -> Result<JoinSet<()>, NodeError> {
-    let ApiState { core, buyer, deployments, provider, services, home, config, stop } = state;
+    let ApiState { core, buyer, deployments, workloads, provider, services, home, config, stop } = state;
     let cursor = core.store.cursor()?;
     let events = chain::watch(core.chain.clone(), cursor, watch_config(home, config), stop.clone());
     let mut tasks = JoinSet::new();
@@ -127,6 +130,7 @@ fn spawn(state: &ApiState, inbound: mpsc::Receiver<Inbound>) -> Result<JoinSet<(
     tasks.spawn(dispatch::run(Arc::clone(core), Arc::clone(services), inbound, stop.clone()));
     tasks.spawn(Arc::clone(buyer).run(stop.clone()));
     tasks.spawn(Arc::clone(deployments).run(stop.clone()));
+    tasks.spawn(Arc::clone(workloads).run(stop.clone()));
     tasks.spawn(stall::watch(Arc::clone(core), stop.clone()));
     if !config.usage.anchor_every.is_zero() {
         tasks.spawn(anchors::run(Arc::clone(&services.anchors), config.usage.anchor_every, stop.clone()));

@@ -8,7 +8,7 @@ use sublet_engine::{
     Core,
     buyer::Buyer,
     provider::Provider,
-    services::{Services, deployments::Deployments},
+    services::{Services, deployments::Deployments, workloads::Workloads},
 };
 use tokio_util::sync::CancellationToken;
 
@@ -23,6 +23,8 @@ pub struct ApiState {
     pub buyer: Arc<Buyer>,
     /// What keeps deployments.
     pub deployments: Arc<Deployments>,
+    /// What keeps containers running.
+    pub workloads: Arc<Workloads>,
     /// The provider engine, on nodes that sell.
     pub provider: Option<Arc<Provider>>,
     /// The other services.

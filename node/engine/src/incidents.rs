@@ -15,6 +15,8 @@ pub const MIGRATION_FAILED: &str = "migration_failed";
 pub const DISK_NOT_RESTORED: &str = "disk_not_restored";
 /// A migration changed or ended the public addresses of a machine.
 pub const PORTS_CHANGED: &str = "ports_changed";
+/// A container in the background exited with an error, and its machine was given up.
+pub const CONTAINER_EXITED: &str = "container_exited";
 /// The chain shows a lease of this node that its store did not have.
 pub const LEASE_ADOPTED: &str = "lease_adopted";
 /// A lease that this node served cost some of its bond.

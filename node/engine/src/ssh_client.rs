@@ -3,6 +3,7 @@
 use std::{
     io,
     net::{Ipv4Addr, SocketAddr},
+    path::Path,
     process::Stdio,
     time::Duration,
 };
@@ -16,13 +17,15 @@ use sublet_adapter::Connection;
 use sublet_base::{child, home::Home, ssh};
 use sublet_market::Access;
 use tokio::{
-    io::{AsyncReadExt as _, AsyncWriteExt as _},
+    io::{AsyncRead, AsyncReadExt as _},
     net::{TcpListener, TcpStream},
     process::Command,
 };
 
 /// A login takes seconds where the CPU is emulated.
 const LIMIT: Duration = Duration::from_secs(30);
+/// An upload that is slower has stalled, bytes a second.
+const MIN_UPLOAD_RATE: u64 = 32 * 1024;
 /// The answer has a line for each disk and partition.
 const MOST_ANSWERED: u64 = 16 * 1024;
 
@@ -36,8 +39,8 @@ pub enum SshError {
     #[error("ssh: {0}")]
     Failed(String),
     /// It took too long.
-    #[error("no answer within {} s", LIMIT.as_secs())]
-    Timeout,
+    #[error("no answer within {} s", .0.as_secs())]
+    Timeout(Duration),
 }
 
 /// An ssh client with the home's key, and the sockets that it uses.
@@ -58,12 +61,31 @@ pub trait SshClient: Send + Sync {
         input: &[u8],
     ) -> Result<String, SshError>;
 
+    /// Runs a command with a file as its input.
+    async fn upload(
+        &self,
+        known_hosts: &str,
+        access: &Access,
+        command: &str,
+        file: &Path,
+    ) -> Result<(), SshError>;
+
     /// The host key that the server presents, of the same kind as the expected one.
     async fn host_key(&self, access: &Access) -> Option<String>;
 }
 
 /// The system's `ssh` and `ssh-keyscan`.
 pub struct OpenSsh(pub Home);
+
+impl OpenSsh {
+    fn command(&self, known_hosts: &str, access: &Access, command: &str) -> Result<Command, SshError> {
+        let program =
+            ssh::command(&self.0, known_hosts, access).map_err(|error| SshError::Local(error.to_string()))?;
+        let mut program = Command::from(program);
+        program.args(["-oBatchMode=yes", "-T", command]);
+        Ok(program)
+    }
+}
 
 #[async_trait]
 impl SshClient for OpenSsh {
@@ -88,39 +110,65 @@ impl SshClient for OpenSsh {
         command: &str,
         input: &[u8],
     ) -> Result<String, SshError> {
-        let program =
-            ssh::command(&self.0, known_hosts, access).map_err(|error| SshError::Local(error.to_string()))?;
-        let mut program = Command::from(program);
-        program.args(["-oBatchMode=yes", "-T", command]);
-        match tokio::time::timeout(LIMIT, answer(program, input)).await {
-            Ok(Ok((true, output, _))) => Ok(output),
-            Ok(Ok((false, _, errors))) => Err(SshError::Failed(errors.trim().to_owned())),
-            Ok(Err(error)) => Err(SshError::Local(format!("{}: {error}", ssh::MISSING))),
-            Err(_) => Err(SshError::Timeout),
-        }
+        output(self.command(known_hosts, access, command)?, input, LIMIT).await
+    }
+
+    async fn upload(
+        &self,
+        known_hosts: &str,
+        access: &Access,
+        command: &str,
+        file: &Path,
+    ) -> Result<(), SshError> {
+        let unreadable = |error| SshError::Local(format!("cannot read {}: {error}", file.display()));
+        let input = tokio::fs::File::open(file).await.map_err(unreadable)?;
+        let limit =
+            LIMIT + Duration::from_secs(input.metadata().await.map_err(unreadable)?.len() / MIN_UPLOAD_RATE);
+        output(self.command(known_hosts, access, command)?, input, limit).await.map(drop)
     }
 
     async fn host_key(&self, access: &Access) -> Option<String> {
         let kind = access.host_key.split(' ').next()?;
         let mut program = Command::from(child::command("ssh-keyscan"));
         program.args(["-T5", "-t", kind, "-p"]).arg(access.port.to_string()).arg(&access.host);
-        let (_, said, _) = tokio::time::timeout(LIMIT, answer(program, &[])).await.ok()?.ok()?;
+        let (_, said, _) =
+            tokio::time::timeout(LIMIT, answer(program, tokio::io::empty())).await.ok()?.ok()?;
         let key = said.lines().find(|line| !line.starts_with('#'))?.split_once(' ')?.1;
         let shown = Access { host_key: key.trim().to_owned(), ..access.clone() };
         shown.check().ok().map(|()| shown.host_key)
     }
 }
 
-/// Whether the program succeeded, its output and its errors. The input is short: a pipe takes it at once.
-async fn answer(mut program: Command, input: &[u8]) -> io::Result<(bool, String, String)> {
+async fn output(
+    program: Command,
+    input: impl AsyncRead + Unpin,
+    limit: Duration,
+) -> Result<String, SshError> {
+    match tokio::time::timeout(limit, answer(program, input)).await {
+        Ok(Ok((true, output, _))) => Ok(output),
+        Ok(Ok((false, _, errors))) => Err(SshError::Failed(errors.trim().to_owned())),
+        Ok(Err(error)) => Err(SshError::Local(format!("{}: {error}", ssh::MISSING))),
+        Err(_) => Err(SshError::Timeout(limit)),
+    }
+}
+
+/// Whether the program succeeded, its output and its errors.
+async fn answer(
+    mut program: Command,
+    mut input: impl AsyncRead + Unpin,
+) -> io::Result<(bool, String, String)> {
     program.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).kill_on_drop(true);
     // The node's own environment may hold passphrases.
     program.env_clear().envs(std::env::var_os("PATH").map(|path| ("PATH", path)));
     let mut child = program.spawn()?;
-    if let Some(mut stdin) = child.stdin.take() {
-        // Who ends before it is read says why.
-        let _ = stdin.write_all(input).await;
-    }
+    let stdin = child.stdin.take();
+    let write = async {
+        if let Some(mut stdin) = stdin {
+            // Who ends before it is read says why.
+            let _ = tokio::io::copy(&mut input, &mut stdin).await;
+        }
+        Ok(())
+    };
     let (mut said, mut complained) = (Vec::new(), Vec::new());
     let (out, errors) = (child.stdout.take(), child.stderr.take());
     // A machine that talks for ever is cut off, and ssh ends as its pipe is closed.
@@ -136,7 +184,7 @@ async fn answer(mut program: Command, input: &[u8]) -> io::Result<(bool, String,
         }
         Ok::<_, io::Error>(())
     };
-    tokio::try_join!(read_out, read_errors)?;
+    tokio::try_join!(write, read_out, read_errors)?;
     let ended = child.wait().await?;
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
     Ok((ended.success(), text(&said), text(&complained)))

@@ -38,6 +38,7 @@ mod sublets;
 mod uptime;
 mod usage;
 mod verified;
+mod workloads;
 
 use std::{path::Path, sync::Arc};
 
@@ -64,6 +65,7 @@ pub use self::records::{ChainLease, Decline, Ending, LeaseEnd, OfferTemplate, Pr
 pub use self::sublets::{Host, SUBLET, Sublease, is_sublet};
 pub use self::uptime::WeightedTime;
 pub use self::usage::{UsageAnchor, UsageLog};
+pub use self::workloads::{Workload, WorkloadKind, WorkloadObservation, WorkloadPhase};
 
 /// The version of the tables and records below; what each one changed is told in the module `migrate`.
 pub const SCHEMA_VERSION: u64 = 2;

@@ -86,6 +86,10 @@ impl SshClient for FakeSsh {
         }
     }
 
+    async fn upload(&self, _: &str, _: &Access, _: &str, _: &std::path::Path) -> Result<(), SshError> {
+        Err(SshError::Failed("simulated machines take no files".into()))
+    }
+
     async fn host_key(&self, access: &Access) -> Option<String> {
         Some(self.log_in(access, "true").await.ok()?.0)
     }

@@ -1,5 +1,7 @@
 //! `sublet ssh-config`
 
+use std::path::PathBuf;
+
 use clap::Args;
 use serde_json::json;
 use sublet_api::types::{LeaseInfo, Role};
@@ -18,12 +20,7 @@ impl SshConfig {
     // Taken whole, as all commands are.
     #[allow(clippy::unused_self)]
     pub(crate) async fn run(self, context: &Context) -> anyhow::Result<()> {
-        let leases = Leases::open(context).await?.all().await?;
-        let machines: Vec<Machine> = leases.into_iter().filter_map(machine).collect();
-        // ssh may be started anywhere.
-        let home = Home::new(std::path::absolute(context.home.path())?);
-        ssh_config::write(&home, &std::env::current_exe()?, &machines)?;
-        let file = home.ssh_config();
+        let (file, machines) = write(context).await?;
         let hosts: Vec<String> = machines.iter().map(Machine::host).collect();
         context.output.print(&json!({ "file": file, "hosts": hosts }), |_| {
             let known = if hosts.is_empty() {
@@ -34,6 +31,16 @@ impl SshConfig {
             format!("once, at the top of ~/.ssh/config:\n  Include \"{}\"\n\n{known}", file.display())
         })
     }
+}
+
+/// Writes the home's file for ssh, and returns it with the machines in it.
+pub(super) async fn write(context: &Context) -> anyhow::Result<(PathBuf, Vec<Machine>)> {
+    let leases = Leases::open(context).await?.all().await?;
+    let machines: Vec<Machine> = leases.into_iter().filter_map(machine).collect();
+    // ssh may be started anywhere.
+    let home = Home::new(std::path::absolute(context.home.path())?);
+    ssh_config::write(&home, &std::env::current_exe()?, &machines)?;
+    Ok((home.ssh_config(), machines))
 }
 
 fn machine(lease: LeaseInfo) -> Option<Machine> {

@@ -44,7 +44,7 @@ enum Action {
     List,
     /// Build an image from Debian packages; takes a minute or two, and nothing when it is there.
     Build {
-        /// `debian-12`, `debian-13`, or `tiny`, which is small and boots in two seconds.
+        /// `debian-12`, `debian-13`, `docker` for `sublet run` and `sublet compose`, or `tiny`, which is small and boots in two seconds.
         #[arg(value_name = "NAME")]
         name: String,
     },

@@ -112,7 +112,7 @@ pub(super) async fn destroy(
 }
 
 /// Off the threads that serve others: a document may take a part of a second.
-async fn read(body: Document) -> Result<Reading, ApiError> {
+pub(super) async fn read(body: Document) -> Result<Reading, ApiError> {
     let options = ReadOptions::new(body.name.as_deref(), &body.inputs);
     let read = tokio::task::spawn_blocking(move || Reading::of(&body.document, &options)).await;
     let read = read.map_err(|error| ApiError::invalid(&format!("the document cannot be read: {error}")))?;

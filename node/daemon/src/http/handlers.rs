@@ -7,6 +7,7 @@ use super::{
     MAX_BODY_BYTES, MAX_DOCUMENT_BODY_BYTES, applications, bids, bills, book, conditions, credentials,
     deployments, drain, end_cost, error::ApiError, grants, health, leases, machine, nets, offers, openapi,
     operations, peers, ports, reach, routes::Routes, status, store, terminal, tunnel, usage, wallet,
+    workloads,
 };
 use crate::state::ApiState;
 
@@ -131,6 +132,10 @@ fn of_deployments() -> Routes<ApiState> {
         .serve(api::deployment(), deployments::show)
         .serve(api::destroy_deployment(), deployments::destroy)
         .serve(api::import_machines(), deployments::take_over)
+        .serve(api::workloads(), workloads::list)
+        .serve(api::apply_workload(), workloads::apply)
+        .serve(api::workload(), workloads::show)
+        .serve(api::remove_workload(), workloads::remove)
 }
 
 fn of_access() -> Routes<ApiState> {

@@ -43,6 +43,7 @@ mod usage;
 pub mod visitors;
 pub mod waiting;
 pub mod wallet;
+mod workloads;
 
 use std::{net::SocketAddr, sync::Arc};
 

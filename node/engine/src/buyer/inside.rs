@@ -2,15 +2,11 @@
 //! kernel's counters. Who pays need not believe the provider's meters.
 
 use alloy_primitives::B256;
-use sublet_base::ssh;
-use sublet_market::{Usage, limits::SSH_PORT};
-use tokio::sync::Semaphore;
+use sublet_market::Usage;
 
-use super::{Buyer, inspect};
+use super::Buyer;
 use crate::{EngineError, error::AccessError};
 
-/// Machines that are looked at, at a time: each look is a process of ssh.
-const MOST: usize = 8;
 /// What runs in the machine. All of it works for any user and on the smallest Linux.
 const QUESTION: &str = "grep '^cpu ' /proc/stat; grep -E '^Mem(Total|Available):' /proc/meminfo; \
                         cat /proc/diskstats /proc/net/dev";
@@ -21,24 +17,13 @@ const SECTOR_BYTES: u64 = 512;
 /// Disks that are parts of others, or none.
 const NO_DISKS: [&str; 6] = ["loop", "ram", "zram", "sr", "fd", "dm-"];
 
-static LOOKS: Semaphore = Semaphore::const_new(MOST);
-
 impl Buyer {
     /// What the machine of a lease of ours has used since it was started last.
     ///
     /// # Errors
     /// When this node cannot log in to the machine, or it says nothing that makes sense.
     pub async fn counters_of(&self, lease: B256) -> Result<Usage, EngineError> {
-        let purchase = self.purchase_of(lease)?;
-        if !ssh::may_log_in(&self.home, &purchase.manifest) {
-            return Err(AccessError::NoLoginKey.into());
-        }
-        let access = purchase.access.ok_or(AccessError::NoLoginNow)?;
-        let _place = LOOKS.acquire().await;
-        let door = self.tunnels.door(lease, SSH_PORT).await?;
-        let said = inspect::run(&*self.core.ssh, lease, &access, door.place, QUESTION).await;
-        read(&said.map_err(|output| AccessError::Command { output })?)
-            .ok_or_else(|| EngineError::from(AccessError::NoUsage))
+        read(&self.run_script(lease, QUESTION).await?).ok_or_else(|| EngineError::from(AccessError::NoUsage))
     }
 }
 

@@ -38,6 +38,7 @@ mod restored;
 mod revive;
 mod sealed;
 mod seek;
+mod shell;
 mod stops;
 pub(crate) mod successor;
 pub(crate) mod trial;

@@ -8,6 +8,7 @@ pub mod migration;
 pub mod resale;
 pub mod uptime;
 pub mod usage;
+pub mod workloads;
 
 use std::sync::Arc;
 

@@ -1,0 +1,28 @@
+//! Endpoints for containers and Compose projects.
+
+use super::declare::endpoints;
+use crate::workloads::{WorkloadInfo, WorkloadRequest};
+
+endpoints! {
+    /// Containers and Compose projects that have not ended
+    /// - response: list of Workload: `{"name","kind","state","lease","addresses","problem","exit_code","log","log_lines"}`
+    /// - command: `sublet container ls`
+    workloads(): GET "/v1/workloads", needs Read => Json Vec<WorkloadInfo>;
+
+    /// Start a container, or start or update a Compose project
+    /// - request: `{"document":"tosca_definitions_version: …","kind":"compose","bundle":"upload-1","http_ports":[80]}`; see
+    ///   [bundles](design/containers.md#bundles)
+    /// - response: the Workload, which the node keeps running from now on
+    /// - command: `sublet run`, `sublet compose up`
+    apply_workload(): POST "/v1/workloads", needs Trade, body WorkloadRequest => Json WorkloadInfo;
+
+    /// A container or Compose project, even one that has ended
+    /// - response: Workload
+    /// - command: `sublet container show`
+    workload(name: &str): GET "/v1/workloads/{name}", needs Read => Json WorkloadInfo;
+
+    /// End a container or Compose project, with its machine and volumes
+    /// - response: the Workload
+    /// - command: `sublet container rm`, `sublet compose down`
+    remove_workload(name: &str): DELETE "/v1/workloads/{name}", needs Trade => Json WorkloadInfo;
+}

@@ -1,0 +1,85 @@
+//! Workloads: a container or a Compose project on the one machine of a deployment.
+
+use alloy_primitives::B256;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::schema;
+
+/// `POST /v1/workloads`
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct WorkloadRequest {
+    /// A deployment document with one machine that has Docker. The workload gets its name.
+    pub document: String,
+    /// What it consists of.
+    pub kind: WorkloadKind,
+    /// The name of a tar archive in the home's folder `workloads`, beginning with `upload-`. The node takes it over.
+    pub bundle: String,
+    /// The machine's ports that get a public HTTP address.
+    #[serde(default)]
+    pub http_ports: Vec<u16>,
+    /// Whether an update may replace the machine, which deletes its volumes.
+    #[serde(default)]
+    pub replace_machine: bool,
+}
+
+/// What a workload consists of.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum WorkloadKind {
+    /// A container in the background. The machine ends with it.
+    #[default]
+    Container,
+    /// The same, but a client starts it and reads its output.
+    AttachedContainer,
+    /// A Compose project. The machine stays until its owner ends it.
+    Compose,
+}
+
+/// How far a workload is.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum WorkloadState {
+    /// It has no provider.
+    #[default]
+    Renting,
+    /// Its machine does not answer yet.
+    Booting,
+    /// Its files are being sent, or its images pulled and built.
+    Starting,
+    /// Its containers have been started.
+    Running,
+    /// It could not be started, and its machine is still rented.
+    Failed,
+    /// Its machine has been given up.
+    Ended,
+}
+
+/// A container or a Compose project.
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
+#[non_exhaustive]
+pub struct WorkloadInfo {
+    /// Also the name of its deployment.
+    pub name: String,
+    /// What it consists of.
+    pub kind: WorkloadKind,
+    /// How far it is.
+    pub state: WorkloadState,
+    /// The lease of the machine that it was last seen on.
+    #[schemars(with = "Option<schema::B256>")]
+    pub lease: Option<B256>,
+    /// The public URLs of its HTTP ports.
+    pub addresses: Vec<String>,
+    /// What is wrong, with the remedy.
+    pub problem: Option<String>,
+    /// Of a container that has exited.
+    pub exit_code: Option<u8>,
+    /// The last lines of pulling, building and starting, and of an exited container. Empty with the `read` scope.
+    pub log: Vec<String>,
+    /// The number of the last line in `log`.
+    pub log_lines: u64,
+}

@@ -1,0 +1,242 @@
+//! Writes a bundle: the tar archive with all that a workload's machine gets from this host.
+
+use std::{
+    collections::BTreeSet,
+    fs::{self, File},
+    io::{self, BufWriter, Seek as _},
+    path::{Component, Path, PathBuf},
+    process::{Command, Stdio},
+};
+
+use anyhow::Context as _;
+use sublet_base::home::Home;
+use tempfile::NamedTempFile;
+
+use super::dockerignore::DockerIgnore;
+
+/// Where the machine unpacks the bundle.
+pub(super) const ON_MACHINE: &str = "/var/lib/sublet/bundle";
+/// Where it keeps the bundle's `files`.
+const MOUNTS: &str = "/srv/sublet";
+/// Bind mounts of these paths mean the machine's own.
+const MACHINE_PATHS: [&str; 6] =
+    ["/", "/tmp", "/etc/localtime", "/etc/timezone", "/etc/machine-id", "/etc/hostname"];
+/// So do those of all in these folders.
+const MACHINE_FOLDERS: [&str; 8] =
+    ["/dev", "/proc", "/sys", "/run", "/var/run", "/var/log", "/var/lib/docker", "/lib/modules"];
+
+pub(super) struct Bundle {
+    /// Its file has no name, so a command that is killed leaves nothing behind.
+    archive: tar::Builder<BufWriter<File>>,
+    /// It has the wallet's key, so no file of it is ever added.
+    home: PathBuf,
+    /// The project's folder.
+    base: PathBuf,
+    mounted: Vec<PathBuf>,
+    disclosed: BTreeSet<String>,
+}
+
+/// A finished bundle.
+pub(super) struct Packed {
+    file: File,
+    pub(super) bytes: u64,
+    /// What the provider could read, in words.
+    pub(super) disclosed: BTreeSet<String>,
+}
+
+impl Packed {
+    /// Puts it where the node takes it from. The file is deleted with the result unless the node has taken it.
+    pub(super) fn upload(mut self, home: &Home) -> anyhow::Result<NamedTempFile> {
+        let mut copy = || {
+            let mut upload = NamedTempFile::with_prefix_in("upload-", home.workloads())?;
+            self.file.rewind()?;
+            io::copy(&mut self.file, upload.as_file_mut()).map(|_| upload)
+        };
+        copy().with_context(|| format!("cannot write in {}", home.workloads().display()))
+    }
+}
+
+impl Bundle {
+    pub(super) fn new(home: &Home, base: &Path) -> anyhow::Result<Self> {
+        let folder = home.workloads();
+        let file =
+            fs::create_dir_all(&folder).and_then(|()| tempfile::tempfile_in(&folder));
+        let file = file.with_context(|| format!("cannot write in {}", folder.display()))?;
+        let mut archive = tar::Builder::new(BufWriter::new(file));
+        archive.follow_symlinks(false);
+        let (home, base) = (home.path().canonicalize()?, normalized(&std::path::absolute(base)?));
+        Ok(Self { archive, home, base, mounted: Vec::new(), disclosed: BTreeSet::new() })
+    }
+
+    pub(super) fn disclose(&mut self, what: String) {
+        self.disclosed.insert(what);
+    }
+
+    pub(super) fn add_bytes(&mut self, name: &str, bytes: &[u8], mode: u32) -> anyhow::Result<()> {
+        self.add_data(name, bytes, bytes.len().try_into()?, mode)
+    }
+
+    /// Adds what a command prints.
+    pub(super) fn add_output(&mut self, name: &str, command: &mut Command) -> anyhow::Result<()> {
+        // A tar header needs the size first.
+        let mut file = tempfile::tempfile_in(&self.home)?;
+        let done = command.stdin(Stdio::null()).stdout(file.try_clone()?).stderr(Stdio::piped()).output()?;
+        anyhow::ensure!(done.status.success(), "{}", String::from_utf8_lossy(&done.stderr).trim());
+        file.rewind()?;
+        self.add_data(name, &file, file.metadata()?.len(), 0o600)
+    }
+
+    fn add_data(&mut self, name: &str, data: impl io::Read, bytes: u64, mode: u32) -> anyhow::Result<()> {
+        let mut header = tar::Header::new_gnu();
+        header.set_size(bytes);
+        header.set_mode(mode);
+        header.set_uid(0);
+        header.set_gid(0);
+        header.set_mtime(sublet_base::wall::unix_seconds());
+        self.archive.append_data(&mut header, name, data).context("cannot write the bundle")
+    }
+
+    /// Adds a generated file that containers mount, and returns its path on the machine.
+    pub(super) fn mount_bytes(&mut self, name: &str, bytes: &[u8]) -> anyhow::Result<String> {
+        self.add_bytes(&format!("files/generated/{name}"), bytes, 0o444)?;
+        Ok(format!("{MOUNTS}/generated/{name}"))
+    }
+
+    /// Adds the source of a bind mount if it exists, and returns its path on the machine.
+    pub(super) fn mount(&mut self, source: &Path) -> anyhow::Result<String> {
+        let source = normalized(&self.base.join(source));
+        let is_in = |folder: &&str| source.starts_with(folder) && !self.base.starts_with(folder);
+        if MACHINE_PATHS.iter().any(|path| source == Path::new(path)) || MACHINE_FOLDERS.iter().any(is_in) {
+            return Ok(source.display().to_string());
+        }
+        let name = normalized(&match source.strip_prefix(&self.base) {
+            Ok(inside) => Path::new("project").join(inside),
+            Err(_) => Path::new("outside").join(source.strip_prefix("/")?),
+        });
+        let exists = source.try_exists().with_context(|| format!("cannot read {}", source.display()))?;
+        if exists && !self.mounted.iter().any(|other| source.starts_with(other)) {
+            self.add_tree(&source, &Path::new("files").join(&name), None)?;
+            self.disclose_path(&source);
+            self.mounted.push(source);
+        }
+        Ok(format!("{MOUNTS}/{}", name.display()))
+    }
+
+    pub(super) fn disclose_path(&mut self, path: &Path) {
+        let shown = path
+            .strip_prefix(&self.base)
+            .map_or_else(|_| path.to_owned(), |inside| Path::new(".").join(inside));
+        self.disclose(shown.display().to_string());
+    }
+
+    /// Adds a file, or a folder without what `ignore` excludes. Links in it stay links, and sockets and devices are left out.
+    pub(super) fn add_tree(
+        &mut self,
+        source: &Path,
+        name: &Path,
+        ignore: Option<&DockerIgnore>,
+    ) -> anyhow::Result<()> {
+        let root = source.canonicalize().with_context(|| format!("cannot read {}", source.display()))?;
+        anyhow::ensure!(
+            !root.starts_with(&self.home),
+            "{} is in Sublet's home, which has your keys and is never sent: move it elsewhere",
+            source.display()
+        );
+        let mut pending = vec![root.clone()];
+        while let Some(path) = pending.pop() {
+            let inside = path.strip_prefix(&root)?;
+            let is_excluded = path != root && ignore.is_some_and(|ignore| ignore.excludes(inside));
+            if path == self.home || (is_excluded && !ignore.is_some_and(DockerIgnore::has_exceptions)) {
+                continue;
+            }
+            let name = (!is_excluded).then(|| normalized(&name.join(inside)));
+            let below =
+                self.add_entry(&path, name).with_context(|| format!("cannot send {}", path.display()))?;
+            pending.extend(below);
+        }
+        Ok(())
+    }
+
+    /// Returns what is in it.
+    fn add_entry(&mut self, path: &Path, name: Option<PathBuf>) -> io::Result<Vec<PathBuf>> {
+        let kind = path.symlink_metadata()?.file_type();
+        let below = || fs::read_dir(path)?.map(|entry| Ok(entry?.path())).collect::<io::Result<_>>();
+        match name {
+            Some(name) if kind.is_file() || kind.is_dir() || kind.is_symlink() => {
+                self.archive.append_path_with_name(path, name)?;
+                if kind.is_dir() { below() } else { Ok(Vec::new()) }
+            }
+            // An excluded folder may be unreadable.
+            None if kind.is_dir() => Ok(below().unwrap_or_default()),
+            _ => Ok(Vec::new()),
+        }
+    }
+
+    pub(super) fn finish(self) -> anyhow::Result<Packed> {
+        let file = self.archive.into_inner().and_then(|file| Ok(file.into_inner()?));
+        let file = file.context("cannot write the bundle")?;
+        Ok(Packed { bytes: file.metadata()?.len(), file, disclosed: self.disclosed })
+    }
+}
+
+/// Without `.`, `..` and a final slash.
+fn normalized(path: &Path) -> PathBuf {
+    path.components().fold(PathBuf::new(), |mut path, part| {
+        if part == Component::ParentDir {
+            path.pop();
+        } else {
+            path.push(part);
+        }
+        path
+    })
+}
+
+#[cfg(test)]
+pub(super) mod tests {
+    use std::{collections::BTreeMap, io::Read as _};
+
+    use super::*;
+
+    /// A folder with these files, and a bundle for its folder `app`. The home is `app/home`.
+    pub(in super::super) fn project(files: &[(&str, &str)]) -> (tempfile::TempDir, Bundle) {
+        let dir = tempfile::tempdir().unwrap();
+        for (name, text) in files.iter().chain(&[("app/home/wallet.key", "secret")]) {
+            let path = dir.path().join(name);
+            fs::create_dir_all(path.parent().unwrap()).and_then(|()| fs::write(path, text)).unwrap();
+        }
+        let bundle = Bundle::new(&Home::new(dir.path().join("app/home")), &dir.path().join("app")).unwrap();
+        (dir, bundle)
+    }
+
+    /// The texts of its regular files.
+    pub(in super::super) fn files(bundle: Bundle) -> BTreeMap<String, String> {
+        let home = Home::new(&bundle.home);
+        let mut archive = tar::Archive::new(bundle.finish().unwrap().upload(&home).unwrap().reopen().unwrap());
+        let entries = archive.entries().unwrap().map(Result::unwrap);
+        let files = entries.filter(|entry| entry.header().entry_type().is_file()).map(|mut entry| {
+            let mut text = String::new();
+            entry.read_to_string(&mut text).unwrap();
+            (entry.path().unwrap().display().to_string(), text)
+        });
+        files.collect()
+    }
+
+    #[test]
+    fn neither_the_home_nor_the_system_is_sent() {
+        let (dir, mut bundle) = project(&[("app/site/index.html", "hello"), ("shared/a", "b")]);
+        std::os::unix::fs::symlink("../home/wallet.key", dir.path().join("app/site/link")).unwrap();
+        let mut mount = |path: &str| bundle.mount(path.as_ref()).map_err(|error| error.to_string());
+        for path in ["home", "home/wallet.key", "site/link"] {
+            assert!(mount(path).unwrap_err().contains("never sent"), "{path}");
+        }
+        for path in ["/", "/var/run/docker.sock", "/proc", "/etc/localtime"] {
+            assert_eq!(mount(path).unwrap(), path);
+        }
+        assert_eq!(mount(".").unwrap(), "/srv/sublet/project");
+        assert_eq!(mount("./missing/../new/").unwrap(), "/srv/sublet/project/new");
+        let outside = format!("outside{}/shared", dir.path().display());
+        assert_eq!(mount("../shared").unwrap(), format!("/srv/sublet/{outside}"));
+        let names: Vec<String> = files(bundle).into_keys().collect();
+        assert_eq!(names, [format!("files/{outside}/a"), "files/project/site/index.html".into()]);
+    }
+}

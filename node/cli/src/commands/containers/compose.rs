@@ -1,0 +1,204 @@
+//! `sublet compose`
+
+use std::{
+    io::{self, IsTerminal as _},
+    os::unix::process::CommandExt as _,
+};
+
+use anyhow::{Context as _, bail};
+use clap::{Args, Subcommand};
+use serde_json::Value;
+use sublet_api::workloads::{WorkloadInfo, WorkloadKind};
+
+use super::{
+    bundle::Bundle,
+    compose_files::ComposeFiles,
+    launch::Launch,
+    manage, progress,
+    project::text,
+    remote,
+    terms::{self, MarketArgs},
+    workload_name,
+};
+use crate::{context::Context, errors::Refused, output::note, values};
+
+#[derive(Debug, Args)]
+pub(crate) struct Compose {
+    #[command(flatten)]
+    files: ComposeFiles,
+    #[command(subcommand)]
+    action: Action,
+}
+
+#[derive(Debug, Subcommand)]
+enum Action {
+    /// Rent a machine unless the project has one, send its files, build its images and start its services.
+    Up(Box<Up>),
+    /// End the project's machine, which deletes its volumes.
+    Down {
+        /// Accepted and not needed: the volumes always end with the machine.
+        #[arg(long, short)]
+        volumes: bool,
+        /// Skip the confirmation.
+        #[arg(long, short)]
+        yes: bool,
+    },
+    /// List the containers, as `docker compose ps` does.
+    Ps(Arguments),
+    /// Show the containers' output, as `docker compose logs` does.
+    Logs(Arguments),
+    /// Run a command in a service, as `docker compose exec` does.
+    Exec(Arguments),
+    /// Restart services, as `docker compose restart` does.
+    Restart(Arguments),
+    /// Print the resolved project, as `docker compose config` does. Needs no machine.
+    Config(Arguments),
+}
+
+#[derive(Debug, Args)]
+struct Arguments {
+    /// Compose's own options and arguments.
+    #[arg(trailing_var_arg = true, allow_hyphen_values = true, value_name = "ARGUMENTS")]
+    all: Vec<String>,
+}
+
+#[derive(Debug, Args)]
+struct Up {
+    /// Return once the services run. Without it, their output is followed until Ctrl-C, which leaves them running.
+    #[arg(long, short)]
+    detach: bool,
+    /// Return once the services are healthy.
+    #[arg(long)]
+    wait: bool,
+    /// Accepted and not needed: images are always built.
+    #[arg(long)]
+    build: bool,
+    /// Accepted and not needed: containers of removed services are always removed.
+    #[arg(long)]
+    remove_orphans: bool,
+    /// Recreate containers even if their configuration is unchanged.
+    #[arg(long)]
+    force_recreate: bool,
+    /// When the machine pulls images.
+    #[arg(long, value_parser = ["always", "missing"], value_name = "WHEN")]
+    pull: Option<String>,
+    /// CPUs of the machine; by default the sum of what the services state, or 1.
+    #[arg(long, value_parser = terms::cpus, value_name = "N", help_heading = "Machine")]
+    cpus: Option<f64>,
+    /// Memory of the machine; by default what the services state and 384MiB more, or 1GiB.
+    #[arg(long, value_parser = values::memory, value_name = "SIZE", help_heading = "Machine")]
+    memory: Option<u32>,
+    /// If the project's machine lacks the size, a trait or a port, rent another. This deletes the volumes.
+    #[arg(long, help_heading = "Machine")]
+    replace_machine: bool,
+    #[command(flatten)]
+    market: MarketArgs,
+}
+
+impl Compose {
+    pub(super) async fn run(self, context: &Context) -> anyhow::Result<()> {
+        let has_terminal = io::stdin().is_terminal() && io::stdout().is_terminal();
+        let (verb, Arguments { all }) = match self.action {
+            Action::Up(up) => return up.run(context, &self.files).await,
+            Action::Down { yes, .. } => {
+                return manage::remove(context, &find(context, &self.files).await?, yes).await;
+            }
+            Action::Config(arguments) => return Err(self.files.config()?.args(arguments.all).exec().into()),
+            Action::Ps(arguments) => ("ps", arguments),
+            Action::Logs(arguments) => ("logs", arguments),
+            Action::Exec(arguments) => ("exec", arguments),
+            Action::Restart(arguments) => ("restart", arguments),
+        };
+        let format = (verb == "ps" && context.output != crate::Output::Text).then_some("--format=json");
+        let words: Vec<&str> =
+            [verb].into_iter().chain(format).chain(all.iter().map(String::as_str)).collect();
+        remote::exec(context, &find(context, &self.files).await?, &remote::compose(&words), has_terminal)
+            .await
+    }
+}
+
+async fn find(context: &Context, files: &ComposeFiles) -> anyhow::Result<WorkloadInfo> {
+    let project = files.name()?;
+    let (name, all) = (workload_name(&project), context.client()?.workloads().await?);
+    let found = all.into_iter().find(|one| one.name == name && one.kind == WorkloadKind::Compose);
+    Ok(found
+        .ok_or_else(|| Refused(format!("the project {project} is not up: run `sublet compose up -d`")))?)
+}
+
+impl Up {
+    async fn run(mut self, context: &Context, files: &ComposeFiles) -> anyhow::Result<()> {
+        context.running().await?;
+        let mut project = files.resolve()?;
+        self.take_defaults(&project.0["x-sublet"])?;
+        let name = workload_name(project.name());
+        let mut needs = project.needs()?;
+        needs.vcpus = self.cpus.map(terms::round_up).or(needs.vcpus);
+        needs.memory_mib = self.memory.or(needs.memory_mib);
+        let mut bundle = Bundle::new(&context.home, &files.directory()?)?;
+        let variables = files.variables(&project.secret_variables())?;
+        let images = project.pack(&variables, &mut bundle)?;
+        bundle.add_bytes("start", self.script().as_bytes(), 0o600)?;
+        let Self { market, replace_machine, detach, wait, .. } = self;
+        let launch =
+            Launch { name: name.clone(), kind: WorkloadKind::Compose, market, needs, replace_machine };
+        progress::start_detached(context, &name, &launch.confirm(context, &images, bundle).await?).await?;
+        if detach || wait {
+            return Ok(());
+        }
+        note("following its output; Ctrl-C leaves it running");
+        let workload = context.client()?.workload(&name).await?;
+        remote::exec(context, &workload, &remote::compose(&["logs", "--follow"]), false).await
+    }
+
+    /// After a reboot it only starts what is there.
+    fn script(&self) -> String {
+        let mut up = vec!["--progress=plain", "up", "--detach"];
+        let again = remote::compose(&up);
+        up.extend(["--build", "--remove-orphans"]);
+        up.extend(self.wait.then_some("--wait"));
+        up.extend(self.force_recreate.then_some("--force-recreate"));
+        up.extend(self.pull.iter().flat_map(|when| ["--pull", when]));
+        format!("[ ! -e started ] || exec {again}\n{}\ntouch started\n", remote::compose(&up))
+    }
+
+    /// Takes from `x-sublet` what no flag says.
+    fn take_defaults(&mut self, section: &Value) -> anyhow::Result<()> {
+        anyhow::ensure!(
+            section.is_null() || section.is_object(),
+            "x-sublet must be a mapping, such as {{ memory: 2GiB }}"
+        );
+        for (key, value) in section.as_object().into_iter().flatten() {
+            self.take_default(key, value).with_context(|| format!("x-sublet.{key} is wrong"))?;
+        }
+        Ok(())
+    }
+
+    fn take_default(&mut self, key: &str, value: &Value) -> anyhow::Result<()> {
+        fn parsed<T>(value: &Value, parse: fn(&str) -> Result<T, String>) -> anyhow::Result<T> {
+            parse(&text(value).unwrap_or_else(|| value.to_string())).map_err(anyhow::Error::msg)
+        }
+        let market = &mut self.market;
+        match key {
+            "cpus" => self.cpus = self.cpus.or(Some(parsed(value, terms::cpus)?)),
+            "memory" => self.memory = self.memory.or(Some(parsed(value, values::memory)?)),
+            "disk" => market.disk = market.disk.or(Some(parsed(value, values::disk)?)),
+            "max_rate" => market.max_rate = market.max_rate.or(Some(parsed(value, values::rate)?)),
+            "paid_ahead" => {
+                market.paid_ahead = market.paid_ahead.or(Some(parsed(value, values::lease_duration)?))
+            }
+            "budget" => market.budget = market.budget.or(Some(parsed(value, values::some_amount)?)),
+            "daily_budget" => {
+                market.daily_budget = market.daily_budget.or(Some(parsed(value, values::some_amount)?))
+            }
+            "traits" => {
+                for one in value.as_array().context("write a list, such as [region=eu-north-1]")? {
+                    market.traits.push(parsed(one, values::one_trait)?);
+                }
+            }
+            _ => bail!(
+                "the keys are cpus, memory, disk, traits, max_rate, paid_ahead, budget and daily_budget"
+            ),
+        }
+        Ok(())
+    }
+}

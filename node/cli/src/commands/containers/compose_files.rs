@@ -1,0 +1,117 @@
+//! Finds and resolves the user's Compose files, with the user's own Compose.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    path::{Path, PathBuf},
+    process::{Command, Stdio},
+};
+
+use anyhow::Context as _;
+use clap::Args;
+use serde_json::{Value, json};
+
+use super::{
+    docker,
+    project::{Project, text},
+};
+use crate::errors::Refused;
+
+/// The files that Compose looks for, in the current folder and those above it.
+const FILE_NAMES: [&str; 4] = ["compose.yaml", "compose.yml", "docker-compose.yaml", "docker-compose.yml"];
+
+/// The options of `docker compose` that choose a project.
+#[derive(Debug, Args)]
+pub(super) struct ComposeFiles {
+    /// Compose file; may be given several times. By default compose.yaml with its override file.
+    #[arg(long, short, value_name = "FILE")]
+    file: Vec<PathBuf>,
+    /// Name of the project; by default that in the file, or the folder's.
+    #[arg(long, short, value_name = "NAME")]
+    project_name: Option<String>,
+    /// Profile to enable; may be given several times.
+    #[arg(long, value_name = "NAME")]
+    profile: Vec<String>,
+    /// File with the variables to interpolate, in place of .env; may be given several times.
+    #[arg(long, value_name = "FILE")]
+    env_file: Vec<PathBuf>,
+    /// Folder that relative paths start from; by default that of the first file.
+    #[arg(long, value_name = "DIR")]
+    project_directory: Option<PathBuf>,
+}
+
+impl ComposeFiles {
+    /// The project's name. With `--project-name`, no file is needed.
+    pub(super) fn name(&self) -> anyhow::Result<String> {
+        self.project_name.clone().map_or_else(|| Ok(self.resolve()?.name().to_owned()), Ok)
+    }
+
+    /// `docker compose config`
+    pub(super) fn config(&self) -> anyhow::Result<Command> {
+        let mut command = self.compose()?;
+        command.args(self.file.iter().flat_map(|file| ["--file".as_ref(), file.as_os_str()]));
+        command.args(self.profile.iter().flat_map(|profile| ["--profile", profile]));
+        command.args(self.project_name.iter().flat_map(|name| ["--project-name", name]));
+        command.args(
+            self.project_directory.iter().flat_map(|dir| ["--project-directory".as_ref(), dir.as_os_str()]),
+        );
+        command.arg("config");
+        Ok(command)
+    }
+
+    /// Compose prints its own warnings and errors.
+    pub(super) fn resolve(&self) -> anyhow::Result<Project> {
+        let mut config = self.config()?;
+        let done =
+            config.args(["--format", "json"]).stdin(Stdio::inherit()).stderr(Stdio::inherit()).output()?;
+        anyhow::ensure!(done.status.success(), "Compose cannot read the project: the lines above say why");
+        Ok(Project(
+            serde_json::from_slice(&done.stdout).context("Compose's answer is invalid: update Compose")?,
+        ))
+    }
+
+    /// The values of those variables that are set, in the environment or in `.env`.
+    pub(super) fn variables(&self, names: &BTreeSet<&str>) -> anyhow::Result<BTreeMap<String, String>> {
+        if names.is_empty() {
+            return Ok(BTreeMap::new());
+        }
+        let wanted: BTreeMap<&str, Value> = names.iter().map(|name| (*name, Value::Null)).collect();
+        let model =
+            json!({ "name": "probe", "services": { "probe": { "image": "probe", "environment": wanted } } });
+        let mut command = self.compose()?;
+        command
+            .arg("--project-directory")
+            .arg(self.directory()?)
+            .args(["--file", "-", "config", "--format", "json"]);
+        let resolved: Value = serde_json::from_slice(&docker::output(&mut command, &model.to_string())?)?;
+        let all = resolved["services"]["probe"]["environment"].as_object().into_iter().flatten();
+        Ok(all.filter_map(|(name, value)| Some((name.clone(), text(value)?))).collect())
+    }
+
+    pub(super) fn directory(&self) -> anyhow::Result<PathBuf> {
+        let current = std::env::current_dir()?;
+        let named = || std::env::split_paths(&std::env::var_os("COMPOSE_FILE")?).next();
+        let of_file = || Some(self.file.first().cloned().or_else(named)?.parent()?.to_owned());
+        let has_file = |dir: &&Path| FILE_NAMES.iter().any(|name| dir.join(name).is_file());
+        let found = || current.ancestors().find(has_file).map(Path::to_owned);
+        Ok(current.join(self.project_directory.clone().or_else(of_file).or_else(found).unwrap_or_default()))
+    }
+
+    /// The plugin, or else the standalone program. Neither needs a Docker daemon for this.
+    fn compose(&self) -> Result<Command, Refused> {
+        let candidate = |words: &[&str]| {
+            let mut command = docker::program(words[0]);
+            command.args(&words[1..]);
+            command
+        };
+        let works = |words: &&[&str]| {
+            let version = docker::output(candidate(words).args(["version", "--short"]), "");
+            version.is_ok_and(|version| !version.starts_with(b"1."))
+        };
+        let words = [&["docker", "compose"][..], &["docker-compose"]].into_iter().find(works).ok_or_else(|| {
+            Refused("Compose reads the project on this host: install Docker Compose 2 or later; it needs no daemon".into())
+        })?;
+        let mut command = candidate(words);
+        command.args(self.env_file.iter().flat_map(|file| ["--env-file".as_ref(), file.as_os_str()]));
+        Ok(command)
+    }
+}

@@ -1,0 +1,268 @@
+//! What `run` and `compose up` share: check, quote, confirm, and hand the workload to the node.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::{Duration, Instant},
+};
+
+use anyhow::Context as _;
+use sublet_api::{
+    client::ApiClient,
+    deployments::{DeploymentState, Document},
+    types::{Amount, BidRequest},
+    workloads::{WorkloadKind, WorkloadRequest},
+};
+use sublet_infra::{BidPolicy, Extras, Group, ReadOptions, Reading, Restart, model::Machine};
+use sublet_market::{
+    MachineSpec, Traits,
+    amount::{format_duration, format_mib},
+};
+use tempfile::NamedTempFile;
+
+use super::{
+    bundle::{Bundle, Packed},
+    images::Images,
+    terms::{self, DOCKER, INGRESS, INTERNET, MarketArgs, Needs},
+};
+use crate::{
+    ask::confirm,
+    commands::{
+        fitting::{Estimate, Wish},
+        quote,
+    },
+    context::Context,
+    errors::Refused,
+    output::note,
+    values,
+};
+
+/// How long the machine of an earlier workload of the same name may take to end.
+const ENDING_LIMIT: Duration = Duration::from_secs(120);
+const POLL: Duration = Duration::from_millis(250);
+
+/// A workload that is about to be started or updated.
+pub(super) struct Launch {
+    pub(super) name: String,
+    pub(super) kind: WorkloadKind,
+    pub(super) market: MarketArgs,
+    pub(super) needs: Needs,
+    /// Whether a machine that lacks something may be replaced.
+    pub(super) replace_machine: bool,
+}
+
+/// A launch that its user has confirmed.
+pub(super) struct Confirmed {
+    pub(super) request: WorkloadRequest,
+    /// Whether no machine had this name before.
+    pub(super) is_new: bool,
+    /// Kept until the node has taken it.
+    _upload: NamedTempFile,
+}
+
+impl Launch {
+    /// Everything up to the request to the node. It moves no money before the user has agreed.
+    pub(super) async fn confirm(
+        mut self,
+        context: &Context,
+        images: &BTreeSet<String>,
+        mut bundle: Bundle,
+    ) -> anyhow::Result<Confirmed> {
+        let client = context.running().await?;
+        context.deployment()?.require_current()?;
+        let before = self.existing(&client).await?;
+        let provider = Images::new(self.market.platform(), self.market.send_images);
+        self.needs.pulls = provider.provide(images, &mut bundle).await?;
+        let packed = bundle.finish()?;
+        self.needs.bundle_bytes = packed.bytes;
+        let is_new = before.is_none();
+        let (mut reading, is_kept) = self.deployment(before)?;
+        self.market.update(&mut reading);
+        let missing = if is_kept { 0 } else { self.quote(context, &client, &mut reading).await? };
+        let document = reading.template.to_yaml_with(&reading.extras);
+        let plan = client
+            .plan(&Document { document: document.clone(), name: None, inputs: BTreeMap::new() })
+            .await?;
+        let mut request = WorkloadRequest::default();
+        (request.document, request.kind, request.replace_machine) = (document, self.kind, self.replace_machine);
+        if group(&mut reading)?.machine.traits.contains(INGRESS) {
+            request.http_ports.extend(&self.needs.ports.http);
+        }
+        if is_kept {
+            note(format_args!("{} keeps its machine and volumes", self.name));
+            plan.changes.iter().for_each(|change| note(format_args!("  {change}")));
+        }
+        self.tell(&reading, &request, &packed);
+        plan.warnings.iter().for_each(|warning| note(format_args!("  warning: {warning}")));
+        for lost in &plan.extras.lost_disks {
+            note(format_args!("  DELETES THE VOLUMES on {}", lost.host_name));
+        }
+        confirm(self.market.yes || plan.changes.is_empty())?;
+        if missing > 0 {
+            quote::deposit(&client, Amount(missing)).await?;
+        }
+        let upload = packed.upload(&context.home)?;
+        request.bundle = upload.path().file_name().unwrap_or_default().display().to_string();
+        Ok(Confirmed { request, is_new, _upload: upload })
+    }
+
+    /// The deployment of a Compose project that is up already.
+    async fn existing(&self, client: &ApiClient) -> anyhow::Result<Option<Reading>> {
+        let (name, deadline) = (&self.name, Instant::now() + ENDING_LIMIT);
+        let deployment = loop {
+            match client.deployments().await?.into_iter().find(|one| one.name == *name) {
+                None => return Ok(None),
+                Some(found) if found.state != DeploymentState::Ending => break found,
+                Some(_) => anyhow::ensure!(
+                    Instant::now() < deadline,
+                    "{name} is still ending: see `sublet deploy show`"
+                ),
+            }
+            tokio::time::sleep(POLL).await;
+        };
+        let remedy = match client.workloads().await?.into_iter().find(|one| one.name == *name) {
+            Some(found) if [found.kind, self.kind] == [WorkloadKind::Compose; 2] => {
+                return read(&deployment.document).map(Some);
+            }
+            Some(_) => "container rm",
+            None => "deploy destroy",
+        };
+        Err(Refused(format!(
+            "the name {name} is in use: choose another, or end that one with `sublet {remedy} {name}`"
+        ))
+        .into())
+    }
+
+    /// The deployment to apply, and whether it keeps the machine of the one before.
+    fn deployment(&self, before: Option<Reading>) -> anyhow::Result<(Reading, bool)> {
+        let Some(mut reading) = before else {
+            let restart = if self.kind == WorkloadKind::AttachedContainer {
+                Restart::Never
+            } else {
+                Restart::OnFailure
+            };
+            let template = terms::template(&self.name, self.market.new_machine(&self.needs)?, restart);
+            return Ok((read(&template.to_yaml_with(&Extras::default()))?, false));
+        };
+        let machine = &mut group(&mut reading)?.machine;
+        let lacks = self.market.lacks(&self.needs, machine)?;
+        if lacks.is_empty() {
+            return Ok((reading, true));
+        }
+        if !self.replace_machine {
+            return Err(Refused(format!(
+                "the machine of {} lacks {}: pass --replace-machine to rent another, which deletes the project's volumes",
+                self.name,
+                lacks.join(", ")
+            ))
+            .into());
+        }
+        *machine = self.market.new_machine(&self.needs)?;
+        Ok((reading, false))
+    }
+
+    /// Sets the new machine's traits and top price by the offers, and prints its cost. Returns what is to be deposited.
+    async fn quote(
+        &self,
+        context: &Context,
+        client: &ApiClient,
+        reading: &mut Reading,
+    ) -> anyhow::Result<u128> {
+        let policy = reading.extras.providers_of(DOCKER);
+        let ahead = reading.extras.paid_ahead_of(DOCKER);
+        let group = group(reading)?;
+        let (wish, estimate) = self.choose(client, &group.machine, &policy, group.lease_seconds).await?;
+        (group.machine.traits, group.max_rate) = (wish.traits.clone(), estimate.top);
+        let machine = MachineSpec::new(DOCKER.into(), values::public_keys(&[context.home.ssh_public_key()])?);
+        let mut terms = quote::terms(&wish, &estimate)?;
+        terms.duration = terms.duration.max(ahead);
+        let paid = format_duration(terms.duration.into());
+        let check = quote::check(context, client, &BidRequest::new(terms, machine, policy)).await?;
+        let until =
+            if self.kind == WorkloadKind::Compose { "`sublet compose down`" } else { "the container ends" };
+        note(format_args!(
+            "{}: {}\n{}\n  {paid} is paid in advance, and renewed from your Market balance until {until}; what is not used comes \
+             back",
+            self.name,
+            values::describe(&wish.unit),
+            quote::prices(&estimate)
+        ));
+        if check.missing.0 > 0 {
+            note(format_args!(
+                "  moves {} from the wallet into the Market first; renewals need more: `sublet wallet deposit AMOUNT`",
+                check.missing
+            ));
+        }
+        quote::print_extras(&check);
+        Ok(check.missing.0)
+    }
+
+    /// Prefers ingress for HTTP ports, and then a machine that reaches the internet.
+    async fn choose(
+        &self,
+        client: &ApiClient,
+        machine: &Machine,
+        policy: &BidPolicy,
+        duration: u32,
+    ) -> anyhow::Result<(Wish, Estimate)> {
+        let (mut offers, peers) = quote::heard(client).await?;
+        quote::retain_acceptable(&mut offers, policy);
+        let wish = |more: &[&str]| {
+            let traits =
+                Traits::new(machine.traits.iter().chain(more.iter().copied()).collect::<BTreeSet<_>>())?;
+            anyhow::Ok(Wish { unit: machine.unit, traits, image: DOCKER.into(), duration })
+        };
+        let preferences: [&[&str]; 3] = [&[INGRESS, INTERNET], &[INGRESS], &[INTERNET]];
+        for more in
+            preferences.iter().filter(|more| !self.needs.ports.http.is_empty() || !more.contains(&INGRESS))
+        {
+            let wish = wish(more)?;
+            if let Ok(estimate) = quote::estimate(&wish, &offers, peers, self.market.max_rate) {
+                return Ok((wish, estimate));
+            }
+        }
+        let wish = wish(&[])?;
+        let estimate = quote::estimate(&wish, &offers, peers, self.market.max_rate).map_err(|Refused(why)| {
+            let is_offline = self.needs.pulls.any && !offers.iter().any(|offer| offer.terms.traits.contains(INTERNET));
+            let remedy = "; no machine here can pull images: `docker pull` them on this host, and pass --send-images";
+            Refused(if is_offline { why + remedy } else { why })
+        })?;
+        Ok((wish, estimate))
+    }
+
+    /// Prints the budget, and what others get to see.
+    fn tell(&self, reading: &Reading, request: &WorkloadRequest, packed: &Packed) {
+        let budget = &reading.template.budget;
+        for (amount, period) in [(budget.total, "in all"), (budget.per_day, "a day")] {
+            amount.inspect(|amount| note(format_args!("  budget: {} {period}", Amount(*amount))));
+        }
+        for port in &self.needs.ports.tcp {
+            let reach = format!("`sublet lease forward {}-{DOCKER}-1 {port}`", self.name);
+            note(match (request.http_ports.contains(port), self.needs.ports.http.contains(port)) {
+                (true, _) => format!("  port {port} gets a public address"),
+                (false, true) => {
+                    format!("  warning: the provider has no ingress, so only you reach port {port}: {reach}")
+                }
+                (false, false) => format!("  only you reach port {port}: {reach}"),
+            });
+        }
+        if !packed.disclosed.is_empty() {
+            let size = format_mib(packed.bytes.div_ceil(1 << 20).try_into().unwrap_or(u32::MAX));
+            let all: Vec<&str> = packed.disclosed.iter().map(String::as_str).collect();
+            note(format_args!("  sends {size}, which the provider could read: {}", all.join(", ")));
+        }
+    }
+}
+
+fn read(document: &str) -> anyhow::Result<Reading> {
+    Reading::of(document, &ReadOptions::new(None, &BTreeMap::new())).map_err(|errors| {
+        let all: Vec<String> = errors.iter().map(ToString::to_string).collect();
+        Refused(format!("no machine can be rented for this: {}", all.join("; "))).into()
+    })
+}
+
+fn group(reading: &mut Reading) -> anyhow::Result<&mut Group> {
+    let found = reading.template.groups.get_mut(DOCKER);
+    found.with_context(|| {
+        format!("its deployment has no group {DOCKER} any more: end it with `sublet container rm`")
+    })
+}

@@ -1,0 +1,108 @@
+//! `sublet container`
+
+use clap::Subcommand;
+use sublet_api::workloads::{WorkloadInfo, WorkloadKind, WorkloadState};
+
+use super::{remote, terms::DOCKER, workload_name};
+use crate::{
+    ask::confirm,
+    context::Context,
+    output::{facts, note, table},
+};
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum Manage {
+    /// List the containers and Compose projects that have a machine, or wait for one.
+    #[command(visible_alias = "list")]
+    Ls,
+    /// Show one, even if it has ended.
+    Show {
+        /// The container or Compose project.
+        name: String,
+    },
+    /// Show its output. Of one that has ended, the last 40 lines are kept.
+    Logs {
+        /// The container or Compose project.
+        name: String,
+        /// Go on until Ctrl-C.
+        #[arg(long, short)]
+        follow: bool,
+    },
+    /// End it with its machine, which deletes its volumes.
+    Rm {
+        /// The container or Compose project.
+        name: String,
+        /// Skip the confirmation.
+        #[arg(long, short)]
+        yes: bool,
+    },
+}
+
+impl Manage {
+    pub(super) async fn run(self, context: &Context) -> anyhow::Result<()> {
+        let client = context.client()?;
+        let find = async |name: &str| client.workload(&workload_name(name)).await;
+        match self {
+            Self::Ls => context.output.print(&client.workloads().await?, |all| listed(all)),
+            Self::Show { name } => context.output.print(&find(&name).await?, shown),
+            Self::Logs { name, follow } => logs(context, &find(&name).await?, follow).await,
+            Self::Rm { name, yes } => remove(context, &find(&name).await?, yes).await,
+        }
+    }
+}
+
+pub(super) async fn remove(context: &Context, workload: &WorkloadInfo, yes: bool) -> anyhow::Result<()> {
+    let name = &workload.name;
+    if workload.state == WorkloadState::Ended {
+        return context.output.print(workload, |_| format!("{name} has ended already"));
+    }
+    note(format_args!("ends the machine of {name}, and deletes its volumes"));
+    confirm(yes)?;
+    let ended = context.client()?.remove_workload(name).await?;
+    context.output.print(&ended, |_| format!("the lease of {name} ends; what was not used comes back"))
+}
+
+async fn logs(context: &Context, workload: &WorkloadInfo, follow: bool) -> anyhow::Result<()> {
+    if workload.state == WorkloadState::Ended {
+        return context.output.print(&workload.log, |lines| lines.join("\n"));
+    }
+    let words: Vec<&str> = ["logs"].into_iter().chain(follow.then_some("--follow")).collect();
+    let script = match workload.kind {
+        WorkloadKind::Compose => remote::compose(&words),
+        _ => format!("docker {} {}", words.join(" "), workload.name),
+    };
+    remote::exec(context, workload, &script, false).await
+}
+
+fn kind(workload: &WorkloadInfo) -> String {
+    if workload.kind == WorkloadKind::Compose { "Compose project" } else { "container" }.to_owned()
+}
+
+fn state(workload: &WorkloadInfo) -> String {
+    let state = format!("{:?}", workload.state).to_lowercase();
+    workload.exit_code.map_or(state, |code| format!("exited with code {code}"))
+}
+
+fn listed(all: &[WorkloadInfo]) -> String {
+    if all.is_empty() {
+        return "no containers: start one with `sublet run IMAGE` or `sublet compose up`".into();
+    }
+    let rows = all.iter().map(|one| vec![one.name.clone(), kind(one), state(one), one.addresses.join(" ")]);
+    let problems = all.iter().filter_map(|one| Some(format!("\n{}: {}", one.name, one.problem.as_ref()?)));
+    table(&["name", "kind", "state", "addresses"], rows) + &problems.collect::<String>()
+}
+
+fn shown(workload: &WorkloadInfo) -> String {
+    let name = &workload.name;
+    let mut rows = vec![("name", name.clone()), ("kind", kind(workload)), ("state", state(workload))];
+    rows.extend(workload.addresses.iter().map(|address| ("address", address.clone())));
+    rows.extend(workload.problem.clone().map(|problem| ("problem", problem)));
+    rows.extend(workload.lease.map(|lease| ("lease", lease.to_string())));
+    if workload.state != WorkloadState::Ended {
+        rows.extend([
+            ("machine", format!("{name}-{DOCKER}-1")),
+            ("costs", format!("see `sublet deploy show {name}`")),
+        ]);
+    }
+    format!("{}\n\n{}", facts(&rows), workload.log.join("\n"))
+}

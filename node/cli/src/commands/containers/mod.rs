@@ -1,0 +1,97 @@
+//! Containers: `sublet run`, `compose`, `container` and `docker-context`. See docs/design/containers.md.
+
+mod attach;
+mod bundle;
+mod compose;
+mod compose_files;
+mod docker;
+mod docker_config;
+mod docker_context;
+mod dockerignore;
+mod images;
+mod launch;
+mod manage;
+mod ports;
+mod progress;
+mod project;
+mod reference;
+mod registry;
+mod remote;
+mod run;
+mod terms;
+
+use alloy_primitives::{hex, keccak256};
+use clap::Subcommand;
+use sublet_infra::model::MAX_NAME_BYTES;
+
+use crate::context::Context;
+
+/// Hexadecimal digits that tell shortened names apart.
+const HASH_DIGITS: usize = 5;
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum Containers {
+    /// Run a container image on a rented machine, as `docker run` does. The lease ends with the container.
+    Run(Box<run::Run>),
+    /// Run a Compose project on a rented machine.
+    Compose(Box<compose::Compose>),
+    /// List, inspect and end what `run` and `compose` have started.
+    #[command(subcommand)]
+    Container(manage::Manage),
+    /// Let your own `docker` work on a rented machine.
+    DockerContext(docker_context::DockerContext),
+}
+
+impl Containers {
+    pub(crate) async fn run(self, context: &Context) -> anyhow::Result<()> {
+        match self {
+            Self::Run(command) => command.run(context).await,
+            Self::Compose(command) => command.run(context).await,
+            Self::Container(command) => command.run(context).await,
+            Self::DockerContext(command) => command.run(context).await,
+        }
+    }
+}
+
+/// The name of a container or project as a deployment can have it. One that does not fit is shortened and gets a hash.
+fn workload_name(given: &str) -> String {
+    let is_plain = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
+    let fits = given.len() <= MAX_NAME_BYTES && !given.ends_with('-') && given.chars().all(is_plain);
+    if fits && given.starts_with(|first: char| first.is_ascii_lowercase()) {
+        return given.to_owned();
+    }
+    let lower = given.to_ascii_lowercase();
+    let letters = lower.chars().skip_while(|c| !c.is_ascii_lowercase()).filter(char::is_ascii_alphanumeric);
+    let stem: String = letters.take(MAX_NAME_BYTES - HASH_DIGITS - 1).collect();
+    let stem = if stem.is_empty() { "app" } else { &stem };
+    format!("{stem}-{}", &hex::encode(keccak256(given))[..HASH_DIGITS])
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::*;
+
+    #[test]
+    fn every_name_becomes_a_deployment_name_of_its_own() {
+        let given = [
+            "shop",
+            "my-app",
+            "my_app",
+            "My-App",
+            "a-very-long-project",
+            "a-very-long-other",
+            "2048",
+            "ä",
+            "",
+            "a-",
+        ];
+        let names: BTreeSet<String> = given.into_iter().map(workload_name).collect();
+        assert_eq!(names.len(), given.len());
+        assert!(names.contains("shop") && names.contains("my-app"));
+        for name in names {
+            assert_eq!(workload_name(&name), name, "the printed name must name it too");
+        }
+    }
+}

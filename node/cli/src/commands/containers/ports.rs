@@ -1,0 +1,128 @@
+//! Which of the containers' ports the machine opens, and which of those become public.
+
+use std::{collections::BTreeSet, net::IpAddr};
+
+use sublet_market::limits::SSH_PORT;
+
+use crate::errors::Refused;
+
+/// Container ports that are taken for HTTP unless they say otherwise.
+const HTTP_PORTS: [u16; 10] = [80, 3000, 4000, 5000, 5173, 7860, 8000, 8080, 8501, 8888];
+
+/// A published port of a container.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct Mapping {
+    /// The machine's address that it is bound to.
+    pub(super) address: Option<IpAddr>,
+    /// The machine's port, if it is named.
+    pub(super) published: Option<u16>,
+    pub(super) target: u16,
+    pub(super) is_udp: bool,
+    /// If it is stated.
+    pub(super) is_http: Option<bool>,
+}
+
+impl Mapping {
+    /// `[[ADDRESS:]MACHINE:]CONTAINER[/tcp|/udp|/http]`
+    pub(super) fn parse(text: &str) -> Result<Self, String> {
+        let parse = || {
+            let (ports, is_udp, is_http) = match text.rsplit_once('/') {
+                None => (text, false, None),
+                Some((ports, "tcp")) => (ports, false, None),
+                Some((ports, "udp")) => (ports, true, None),
+                Some((ports, "http")) => (ports, false, Some(true)),
+                Some((ports, "private")) => (ports, false, Some(false)),
+                Some(_) => return None,
+            };
+            let port = |text: &str| text.parse().ok().filter(|port: &u16| *port > 0);
+            let mut parts = ports.rsplitn(3, ':');
+            let target = port(parts.next()?)?;
+            let published = parts
+                .next()
+                .filter(|part| !part.is_empty())
+                .map_or(Some(None), |part| port(part).map(Some))?;
+            let address = parts.next().map(|part| part.trim_matches(['[', ']']).parse()).transpose().ok()?;
+            Some(Self { address, published, target, is_udp, is_http })
+        };
+        parse()
+            .ok_or_else(|| "expected one port as 80, 8080:80, 9000/http, 3000/private or 53/udp".to_owned())
+    }
+
+    /// As `docker run --publish` takes it, with the machine's port.
+    pub(super) fn flag(&self, port: u16) -> String {
+        let address = if self.is_loopback() { "127.0.0.1:" } else { "" };
+        format!("{address}{port}:{}/{}", self.target, if self.is_udp { "udp" } else { "tcp" })
+    }
+
+    pub(super) fn is_loopback(&self) -> bool {
+        self.address.is_some_and(|address| address.is_loopback())
+    }
+}
+
+/// The ports of a machine.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub(super) struct Ports {
+    pub(super) tcp: BTreeSet<u16>,
+    pub(super) udp: BTreeSet<u16>,
+    /// Those that get a public address.
+    pub(super) http: BTreeSet<u16>,
+}
+
+impl Ports {
+    /// Also returns the machine's port for each mapping. One that names none gets its container's, or the next free one.
+    pub(super) fn assign(mappings: &[Mapping]) -> Result<(Self, Vec<u16>), Refused> {
+        let mut taken = BTreeSet::from([(SSH_PORT, false)]);
+        for (port, is_udp) in mappings.iter().filter_map(|one| Some((one.published?, one.is_udp))) {
+            if !taken.insert((port, is_udp)) {
+                let user = if port == SSH_PORT { "its ssh server" } else { "another container port" };
+                return Err(Refused(format!(
+                    "port {port} of the machine is used by {user}: publish another one"
+                )));
+            }
+        }
+        let (mut ports, mut assigned) = (Self::default(), Vec::new());
+        for one in mappings {
+            let free = || {
+                (one.target..=u16::MAX).chain(1024..one.target).find(|port| taken.insert((*port, one.is_udp)))
+            };
+            let port = one.published.or_else(free).unwrap_or(one.target);
+            assigned.push(port);
+            if one.is_loopback() {
+                continue;
+            }
+            if one.is_udp { &mut ports.udp } else { &mut ports.tcp }.insert(port);
+            if !one.is_udp && one.is_http.unwrap_or(HTTP_PORTS.contains(&one.target)) {
+                ports.http.insert(port);
+            }
+        }
+        Ok((ports, assigned))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn assign(text: &str) -> Result<(Ports, Vec<u16>), Refused> {
+        Ports::assign(&text.split(' ').map(|one| Mapping::parse(one).unwrap()).collect::<Vec<_>>())
+    }
+
+    #[test]
+    fn only_http_ports_become_public() {
+        let (ports, assigned) =
+            assign("80 80:8000 5432:5432 9000/http 3000/private 127.0.0.1:8080:8080 [::1]::5000 80/udp 22")
+                .unwrap();
+        assert_eq!(assigned, [81, 80, 5432, 9000, 3000, 8080, 5000, 80, 23]);
+        assert_eq!((ports.tcp, ports.udp), ([23, 80, 81, 3000, 5432, 9000].into(), [80].into()));
+        assert_eq!(ports.http, [80, 81, 9000].into());
+    }
+
+    #[test]
+    fn wrong_and_conflicting_ports_are_refused() {
+        for wrong in ["", "0", "80:", "65536", "80/sctp", "8000-8010", "host:80:80", "x:80"] {
+            assert!(Mapping::parse(wrong).unwrap_err().contains("8080:80"), "{wrong}");
+        }
+        assert!(assign("22:22").unwrap_err().0.contains("ssh server"));
+        assert!(assign("80:80 80:81").unwrap_err().0.contains("another container port"));
+    }
+}

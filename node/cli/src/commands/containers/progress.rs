@@ -1,0 +1,104 @@
+//! Follows a workload until it has started.
+
+use std::time::{Duration, Instant};
+
+use sublet_api::{
+    client::ApiClient,
+    workloads::{WorkloadInfo, WorkloadState},
+};
+
+use super::launch::Confirmed;
+use crate::{
+    commands::follow::Signals,
+    context::Context,
+    errors::{Exited, Interrupted, Refused},
+    output::note,
+};
+
+const POLL: Duration = Duration::from_millis(200);
+/// A new workload that has no provider for so long is given up. One bid of a deployment stands for two minutes.
+const RENTING_LIMIT: Duration = Duration::from_secs(150);
+
+/// Starts a workload in the background, and prints its addresses once it runs. A signal leaves it running.
+pub(super) async fn start_detached(context: &Context, name: &str, launch: &Confirmed) -> anyhow::Result<()> {
+    let (client, mut signals) = (context.client()?, Signals::new()?);
+    let end = context.command(&format!("container rm {name}"));
+    let workload = tokio::select! {
+        started = start(&client, launch) => started?,
+        _ = signals.next() => {
+            return Err(Interrupted(format!("{name} goes on in the background; end it with `{end}`")).into());
+        }
+    };
+    context.output.print(&workload, |workload| match &workload.addresses[..] {
+        [] => workload.name.clone(),
+        addresses => addresses.join("\n"),
+    })?;
+    match workload.exit_code {
+        None => note(format_args!("{name} runs; end it with `{end}`")),
+        Some(0) => note(format_args!("{name} has finished, and its lease ends")),
+        Some(code) => return Err(Exited(code).into()),
+    }
+    Ok(())
+}
+
+/// Hands a workload to the node, and returns once it runs or its container has exited.
+pub(super) async fn start(client: &ApiClient, launch: &Confirmed) -> anyhow::Result<WorkloadInfo> {
+    let mut workload = client.apply_workload(&launch.request).await?;
+    let (name, mut printed, mut renting_since) = (workload.name.clone(), Printed::default(), Instant::now());
+    loop {
+        printed.log(&workload);
+        let problem = workload.problem.as_deref();
+        let (stage, problem) = match workload.state {
+            WorkloadState::Failed => anyhow::bail!(
+                "{}; the machine is still rented: correct this and try again, or end it with `sublet container rm {name}`",
+                problem.unwrap_or("it did not start")
+            ),
+            WorkloadState::Ended if workload.exit_code.is_none() => {
+                anyhow::bail!("{}; the lease ends", problem.unwrap_or("it was ended before it had started"));
+            }
+            WorkloadState::Running | WorkloadState::Ended => {
+                problem.inspect(|problem| note(format_args!("warning: {problem}")));
+                return Ok(workload);
+            }
+            WorkloadState::Renting => ("asking providers", client.deployment(&name).await?.base.trouble),
+            WorkloadState::Booting => ("the provider is starting the machine", None),
+            _ => ("starting the containers", workload.problem.clone()),
+        };
+        let stage = problem.map_or_else(|| stage.to_owned(), |problem| format!("{stage}: {problem}"));
+        if workload.state != WorkloadState::Renting {
+            renting_since = Instant::now();
+        } else if launch.is_new && renting_since.elapsed() > RENTING_LIMIT {
+            client.remove_workload(&name).await?;
+            return Err(
+                Refused(format!("no machine was found while {stage}; see `sublet offer list`")).into()
+            );
+        }
+        printed.stage(stage);
+        tokio::time::sleep(POLL).await;
+        workload = client.workload(&name).await?;
+    }
+}
+
+/// What the user has seen.
+#[derive(Default)]
+struct Printed {
+    stage: String,
+    log_lines: u64,
+}
+
+impl Printed {
+    fn stage(&mut self, stage: String) {
+        if stage != self.stage {
+            note(&stage);
+            self.stage = stage;
+        }
+    }
+
+    fn log(&mut self, workload: &WorkloadInfo) {
+        // A shorter log is another machine's.
+        let new = workload.log_lines.checked_sub(self.log_lines).unwrap_or(workload.log_lines);
+        let known = workload.log.len().saturating_sub(new.try_into().unwrap_or(usize::MAX));
+        workload.log.iter().skip(known).for_each(|line| note(format_args!("  {line}")));
+        self.log_lines = workload.log_lines;
+    }
+}

@@ -1,0 +1,330 @@
+//! A Compose project as `docker compose config` has resolved it, and its translation for the machine.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    io,
+    path::{Path, PathBuf},
+};
+
+use anyhow::Context as _;
+use serde_json::{Map, Value};
+use sublet_base::text_file;
+
+use super::{
+    bundle::{Bundle, ON_MACHINE},
+    dockerignore::DockerIgnore,
+    ports::{Mapping, Ports},
+    terms::{self, Needs, SYSTEM_MEMORY_MIB},
+};
+
+/// What a service that states no memory is assumed to need beside those that do.
+const UNSTATED_MEMORY_MIB: u32 = 256;
+
+/// The model. In its texts, `$$` stands for `$`.
+pub(super) struct Project(pub(super) Value);
+
+impl Project {
+    pub(super) fn name(&self) -> &str {
+        self.0["name"].as_str().unwrap_or_default()
+    }
+
+    fn services(&self) -> impl Iterator<Item = &Value> {
+        self.0["services"].as_object().into_iter().flat_map(Map::values)
+    }
+
+    /// The variables that secrets and configs take their content from.
+    pub(super) fn secret_variables(&self) -> BTreeSet<&str> {
+        let all = ["secrets", "configs"].into_iter().filter_map(|kind| self.0[kind].as_object());
+        all.flat_map(Map::values).filter_map(|one| one["environment"].as_str()).collect()
+    }
+
+    /// The size that the services state, and their ports. Each published port is given its number on the machine.
+    pub(super) fn needs(&mut self) -> anyhow::Result<Needs> {
+        anyhow::ensure!(
+            self.services().next().is_some(),
+            "the project has no service: choose some with --profile"
+        );
+        let stated = |paths: [&str; 4]| -> Vec<Option<f64>> {
+            let largest =
+                |service: &Value| paths.iter().filter_map(|at| number(service.pointer(at)?)).reduce(f64::max);
+            self.services().map(|service| Some(largest(service)? * replicas(service))).collect()
+        };
+        let cpus = stated([
+            "/cpus",
+            "/cpu_count",
+            "/deploy/resources/limits/cpus",
+            "/deploy/resources/reservations/cpus",
+        ]);
+        let memory = stated([
+            "/mem_limit",
+            "/mem_reservation",
+            "/deploy/resources/limits/memory",
+            "/deploy/resources/reservations/memory",
+        ]);
+        let vcpus = cpus.into_iter().flatten().reduce(|sum, one| sum + one).map(terms::round_up);
+        let mib = |bytes: &Option<f64>| {
+            bytes.map_or(UNSTATED_MEMORY_MIB, |bytes| terms::round_up(bytes / 1_048_576.0))
+        };
+        let memory_mib = memory
+            .iter()
+            .any(Option::is_some)
+            .then(|| memory.iter().map(mib).fold(SYSTEM_MEMORY_MIB, u32::saturating_add));
+        Ok(Needs { vcpus, memory_mib, ports: self.assign_ports()?, ..Needs::default() })
+    }
+
+    fn assign_ports(&mut self) -> anyhow::Result<Ports> {
+        // Docker chooses the ports of replicas.
+        let single = entries(&mut self.0, "services").filter(|(_, service)| replicas(service) <= 1.0);
+        let mut all: Vec<&mut Value> = single.flat_map(|(_, service)| items(service, "ports")).collect();
+        let mappings =
+            all.iter().map(|port| mapping(port).with_context(|| format!("cannot open the port {port}")));
+        let mappings = mappings.collect::<anyhow::Result<Vec<_>>>()?;
+        let (ports, assigned) = Ports::assign(&mappings)?;
+        for ((port, mapping), number) in all.iter_mut().zip(&mappings).zip(assigned) {
+            port["published"] = number.to_string().into();
+            // The machine does not have this host's addresses.
+            port["host_ip"] = if mapping.is_loopback() { "127.0.0.1" } else { "0.0.0.0" }.into();
+        }
+        Ok(ports)
+    }
+
+    /// Adds the project's files and its model to the bundle, and returns the images that are not built there.
+    pub(super) fn pack(
+        mut self,
+        variables: &BTreeMap<String, String>,
+        bundle: &mut Bundle,
+    ) -> anyhow::Result<BTreeSet<String>> {
+        let (mut used, mut built) = (BTreeSet::new(), BTreeSet::new());
+        let project = self.name().to_owned();
+        for (name, service) in entries(&mut self.0, "services") {
+            // The model has only the services of active profiles.
+            service.as_object_mut().map(|service| service.remove("profiles"));
+            for volume in items(service, "volumes").filter(|volume| volume["type"] == "bind") {
+                mount(&mut volume["source"], bundle)?;
+            }
+            let image = text(&service["image"]);
+            let Some(build) = service.get_mut("build") else {
+                used.extend(image);
+                continue;
+            };
+            used.extend(
+                pack_build(name, build, bundle)
+                    .with_context(|| format!("cannot send the build of {name}"))?,
+            );
+            let image = image.unwrap_or_else(|| format!("{project}-{name}"));
+            built.extend([format!("{image}:latest"), image]);
+        }
+        for kind in ["secrets", "configs"] {
+            for (name, one) in entries(&mut self.0, kind) {
+                pack_secret(&format!("{kind}/{name}"), one, variables, bundle)?;
+            }
+        }
+        bundle.add_bytes("compose.json", self.0.to_string().as_bytes(), 0o600)?;
+        Ok(&used - &built)
+    }
+}
+
+fn entries<'a>(
+    value: &'a mut Value,
+    key: &str,
+) -> impl Iterator<Item = (&'a String, &'a mut Value)> + use<'a> {
+    value.get_mut(key).and_then(Value::as_object_mut).into_iter().flatten().filter(|(_, one)| one.is_object())
+}
+
+fn items<'a>(value: &'a mut Value, key: &str) -> impl Iterator<Item = &'a mut Value> + use<'a> {
+    value.get_mut(key).and_then(Value::as_array_mut).into_iter().flatten().filter(|one| one.is_object())
+}
+
+pub(super) fn text(value: &Value) -> Option<String> {
+    Some(value.as_str()?.replace("$$", "$"))
+}
+
+fn literal(text: &str) -> Value {
+    text.replace('$', "$$").into()
+}
+
+/// Compose writes some numbers as texts.
+fn number(value: &Value) -> Option<f64> {
+    value.as_f64().or_else(|| value.as_str()?.parse().ok())
+}
+
+fn replicas(service: &Value) -> f64 {
+    number(&service["deploy"]["replicas"]).or_else(|| number(&service["scale"])).unwrap_or(1.0)
+}
+
+fn mapping(port: &Value) -> Option<Mapping> {
+    // Any port of a range will do.
+    let published = port["published"].as_str().and_then(|range| range.split('-').next()?.parse().ok());
+    Some(Mapping {
+        address: port["host_ip"].as_str().and_then(|address| address.parse().ok()),
+        published: published.filter(|port| *port > 0),
+        target: port["target"].as_u64()?.try_into().ok()?,
+        is_udp: port["protocol"] == "udp",
+        is_http: port["app_protocol"].as_str().map(|protocol| protocol.eq_ignore_ascii_case("http")),
+    })
+}
+
+fn mount(path: &mut Value, bundle: &mut Bundle) -> anyhow::Result<()> {
+    let local = text(path).context("a bind mount has no source")?;
+    *path = literal(&bundle.mount(local.as_ref())?);
+    Ok(())
+}
+
+fn pack_secret(
+    name: &str,
+    secret: &mut Value,
+    variables: &BTreeMap<String, String>,
+    bundle: &mut Bundle,
+) -> anyhow::Result<()> {
+    if let Some(file) = text(&secret["file"]) {
+        anyhow::ensure!(Path::new(&file).exists(), "{name} needs the file {file}: create it");
+        return mount(&mut secret["file"], bundle);
+    }
+    if let Some(Value::String(variable)) =
+        secret.as_object_mut().and_then(|secret| secret.remove("environment"))
+    {
+        let value = variables
+            .get(&variable)
+            .with_context(|| format!("{name} needs the variable {variable}: set it"))?;
+        secret["file"] = literal(&bundle.mount_bytes(name, value.as_bytes())?);
+        bundle.disclose(format!("${variable}"));
+    }
+    Ok(())
+}
+
+/// Returns the images that the build starts from.
+fn pack_build(service: &str, build: &mut Value, bundle: &mut Bundle) -> anyhow::Result<Vec<String>> {
+    let mut named = Vec::new();
+    let more = build.get_mut("additional_contexts").and_then(Value::as_object_mut).into_iter().flatten();
+    for (number, (name, context)) in more.enumerate() {
+        named.push(name.clone());
+        pack_context(context, &format!("build/{service}/{number}"), None, bundle)?;
+    }
+    // The others are URLs, which the machine fetches.
+    let Some(context) = local_path(&build["context"]) else { return Ok(Vec::new()) };
+    let (mut dockerfile, mut own_rules) = (text(&build["dockerfile_inline"]), None);
+    if dockerfile.is_none() {
+        // It may be outside the context, or excluded from it.
+        let file = context.join(text(&build["dockerfile"]).unwrap_or_else(|| "Dockerfile".into()));
+        let name = format!("build/{service}/Dockerfile");
+        dockerfile = Some(read(&file)?.with_context(|| format!("there is no {}", file.display()))?);
+        bundle.add_tree(&file, name.as_ref(), None)?;
+        own_rules = read(Path::new(&format!("{}.dockerignore", file.display())))?;
+        if let Some(rules) = &own_rules {
+            bundle.add_bytes(&format!("{name}.dockerignore"), rules.as_bytes(), 0o644)?;
+        }
+        build["dockerfile"] = format!("{ON_MACHINE}/{name}").into();
+    }
+    pack_context(&mut build["context"], &format!("build/{service}/context"), own_rules, bundle)?;
+    Ok(base_images(&dockerfile.unwrap_or_default(), named))
+}
+
+/// `rules` replace the context's `.dockerignore`.
+fn pack_context(
+    context: &mut Value,
+    name: &str,
+    rules: Option<String>,
+    bundle: &mut Bundle,
+) -> anyhow::Result<()> {
+    let Some(folder) = local_path(context) else { return Ok(()) };
+    let rules = rules.map_or_else(|| read(&folder.join(".dockerignore")), |rules| Ok(Some(rules)))?;
+    let ignore = DockerIgnore::parse(&rules.unwrap_or_default()).context("correct its .dockerignore")?;
+    bundle.add_tree(&folder, name.as_ref(), Some(&ignore))?;
+    bundle.disclose_path(&folder);
+    *context = format!("{ON_MACHINE}/{name}").into();
+    Ok(())
+}
+
+fn local_path(value: &Value) -> Option<PathBuf> {
+    text(value).map(PathBuf::from).filter(|path| path.is_absolute())
+}
+
+fn read(file: &Path) -> anyhow::Result<Option<String>> {
+    match text_file::read(file, text_file::USUAL_LIMIT) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+        text => text.map(Some).with_context(|| format!("cannot read {}", file.display())),
+    }
+}
+
+/// The images in `FROM` lines, but for stages, named contexts and names with variables.
+fn base_images(dockerfile: &str, mut stages: Vec<String>) -> Vec<String> {
+    let mut images = Vec::new();
+    for line in dockerfile.lines() {
+        let words: Vec<&str> = line.split_whitespace().filter(|word| !word.starts_with("--")).collect();
+        // Other lines that begin with the word are text in a here-document, such as Python or SQL.
+        let (image, stage) = match words[..] {
+            [from, image] if from.eq_ignore_ascii_case("from") => (image, None),
+            [from, image, as_, stage] if [from, as_].join(" ").eq_ignore_ascii_case("from as") => {
+                (image, Some(stage))
+            }
+            _ => continue,
+        };
+        let is_stage = stages.iter().any(|stage| stage.eq_ignore_ascii_case(image));
+        if !(is_stage || image == "scratch" || image.contains(['$', '\\', ';'])) {
+            images.push(image.to_owned());
+        }
+        stages.extend(stage.map(str::to_owned));
+    }
+    images
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::{
+        super::bundle::tests::{files, project},
+        *,
+    };
+
+    #[test]
+    fn the_machine_fits_all_replicas_and_the_system() {
+        let size = |services: Value| {
+            let needs = Project(json!({ "services": services })).needs().unwrap();
+            (needs.vcpus, needs.memory_mib)
+        };
+        assert_eq!(size(json!({ "a": {} })), (None, None));
+        let resources =
+            json!({ "limits": { "memory": "104857600" }, "reservations": { "memory": "1", "cpus": "0.75" } });
+        let services =
+            json!({ "a": { "deploy": { "replicas": 2, "resources": resources } }, "b": { "cpus": 1 } });
+        assert_eq!(size(services), (Some(3), Some(2 * 100 + UNSTATED_MEMORY_MIB + SYSTEM_MEMORY_MIB)));
+    }
+
+    #[test]
+    fn the_model_names_the_machines_copies_and_ignored_files_stay_here() {
+        let (dir, mut bundle) = project(&[
+            (
+                "app/web/Dockerfile",
+                "FROM --platform=linux/amd64 base:1 AS one\nfrom one\nFROM $X\nfrom a import b",
+            ),
+            ("app/web/.dockerignore", "*\n!src/*.py"),
+            ("app/web/.env", "secret"),
+            ("app/web/src/a.py", "a"),
+            ("app/web/src/a.key", "secret"),
+            ("app/$site/index.html", "hello"),
+        ]);
+        let at = |name: &str| dir.path().join("app").join(name);
+        let model = json!({
+            "name": "shop",
+            "services": {
+                "web": { "build": { "context": at("web") }, "profiles": ["p"] },
+                "worker": { "image": "shop-web" },
+                "proxy": { "image": "nginx", "volumes": [{ "type": "bind", "source": at("$$site") }] },
+            },
+            "secrets": { "token": { "environment": "TOKEN" } },
+        });
+        let images = Project(model).pack(&[("TOKEN".into(), "t$".into())].into(), &mut bundle).unwrap();
+        assert_eq!(images, ["base:1".to_owned(), "nginx".into()].into());
+        let mut files = files(bundle);
+        let model: Value = serde_json::from_str(&files.remove("compose.json").unwrap()).unwrap();
+        let (context, dockerfile) = ("build/web/context", "build/web/Dockerfile");
+        let build = json!({ "context": format!("{ON_MACHINE}/{context}"), "dockerfile": format!("{ON_MACHINE}/{dockerfile}") });
+        assert_eq!(model["services"]["web"], json!({ "build": build }));
+        assert_eq!(model["services"]["proxy"]["volumes"][0]["source"], "/srv/sublet/project/$$site");
+        assert_eq!(model["secrets"]["token"], json!({ "file": "/srv/sublet/generated/secrets/token" }));
+        assert_eq!(files.remove("files/generated/secrets/token").unwrap(), "t$");
+        let names: Vec<String> = files.into_keys().collect();
+        assert_eq!(names, [dockerfile, "build/web/context/src/a.py", "files/project/$site/index.html"]);
+    }
+}

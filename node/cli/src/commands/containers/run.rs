@@ -1,0 +1,245 @@
+//! `sublet run`
+
+use std::{
+    io::IsTerminal as _,
+    path::{Path, PathBuf},
+};
+
+use alloy_primitives::hex;
+use anyhow::{Context as _, ensure};
+use clap::Args;
+use sublet_api::workloads::WorkloadKind;
+use sublet_base::{home, text_file};
+
+use super::{
+    attach::{self, Streams},
+    bundle::Bundle,
+    launch::Launch,
+    ports::{Mapping, Ports},
+    progress,
+    remote::shell_words,
+    terms::{self, MarketArgs, Needs, SYSTEM_MEMORY_MIB},
+    workload_name,
+};
+use crate::{context::Context, output::note, values};
+
+/// The smallest limit that Docker accepts.
+const MIN_MEMORY_MIB: u32 = 6;
+
+#[derive(Debug, Args)]
+pub(crate) struct Run {
+    /// Run in the background, and print the public addresses.
+    #[arg(long, short)]
+    detach: bool,
+    /// Pass standard input to the container.
+    #[arg(long, short)]
+    interactive: bool,
+    /// Give the container a terminal.
+    #[arg(long, short)]
+    tty: bool,
+    /// Accepted and not needed: the container is always removed with its machine.
+    #[arg(long)]
+    rm: bool,
+    /// What the container is called; by default a random name.
+    #[arg(long, value_name = "NAME")]
+    name: Option<String>,
+    /// Environment variable; `NAME` alone takes the value that it has here. May be given several times.
+    #[arg(long, short, value_name = "NAME=VALUE")]
+    env: Vec<String>,
+    /// File with one such variable on each line; may be given several times.
+    #[arg(long, value_name = "FILE")]
+    env_file: Vec<PathBuf>,
+    /// Port to open: 80, 8080:80 or 53/udp. Usual HTTP ports and 9000/http get a public address, 3000/private does not.
+    #[arg(long, short, value_parser = Mapping::parse, value_name = "PORT")]
+    publish: Vec<Mapping>,
+    /// A volume of the machine, data:/data, or a copy of a local path, ./site:/srv:ro. May be given several times.
+    #[arg(long, short, value_name = "SOURCE:TARGET")]
+    volume: Vec<String>,
+    /// Working directory in the container.
+    #[arg(long, short, value_name = "DIR")]
+    workdir: Option<String>,
+    /// User in the container.
+    #[arg(long, short, value_name = "USER[:GROUP]")]
+    user: Option<String>,
+    /// Program to run in place of the image's.
+    #[arg(long, value_name = "PROGRAM")]
+    entrypoint: Option<String>,
+    /// When Docker restarts the container: no, on-failure[:N], always or unless-stopped.
+    #[arg(long, value_parser = restart_policy, value_name = "POLICY", requires = "detach")]
+    restart: Option<String>,
+    /// CPUs of the container; the machine gets the next whole number.
+    #[arg(long, value_parser = terms::cpus, value_name = "N", help_heading = "Machine")]
+    cpus: Option<f64>,
+    /// Memory of the container; the machine gets 384MiB more. By default the machine has 1GiB.
+    #[arg(long, short, value_parser = values::memory, value_name = "SIZE", help_heading = "Machine")]
+    memory: Option<u32>,
+    #[command(flatten)]
+    market: MarketArgs,
+    /// The image, and the command to run in place of its own.
+    #[arg(required = true, trailing_var_arg = true, value_names = ["IMAGE", "COMMAND"], num_args = 1..)]
+    image_and_command: Vec<String>,
+}
+
+impl Run {
+    pub(super) async fn run(self, context: &Context) -> anyhow::Result<()> {
+        let streams = Streams { interactive: self.interactive, tty: self.tty };
+        ensure!(
+            self.detach || !(self.interactive && self.tty) || std::io::stdin().is_terminal(),
+            "standard input is no terminal: leave out -t"
+        );
+        ensure!(
+            self.memory.is_none_or(|mib| mib >= MIN_MEMORY_MIB),
+            "--memory must be at least {MIN_MEMORY_MIB}MiB"
+        );
+        context.running().await?;
+        let name = match &self.name {
+            Some(name) => workload_name(name),
+            None => format!("run-{}", hex::encode(&home::random()?[..4])),
+        };
+        let mut bundle = Bundle::new(&context.home, Path::new("."))?;
+        let (ports, assigned) = Ports::assign(&self.publish)?;
+        let create = shell_words(&self.arguments(&assigned, &mut bundle)?);
+        let start = if self.detach { format!("docker start {name} >/dev/null\n") } else { String::new() };
+        // It runs again at each boot.
+        let script = format!(
+            "docker container inspect {name} >/dev/null 2>&1 || docker create --name {name} {create} >/dev/null\n{start}"
+        );
+        bundle.add_bytes("start", script.as_bytes(), 0o600)?;
+        let memory_mib = self.memory.map(|mib| mib.saturating_add(SYSTEM_MEMORY_MIB));
+        let launch = Launch {
+            name: name.clone(),
+            kind: if self.detach { WorkloadKind::Container } else { WorkloadKind::AttachedContainer },
+            market: self.market,
+            needs: Needs { vcpus: self.cpus.map(terms::round_up), memory_mib, ports, ..Needs::default() },
+            replace_machine: false,
+        };
+        let images = self.image_and_command.into_iter().take(1).collect();
+        let confirmed = launch.confirm(context, &images, bundle).await?;
+        if self.detach {
+            progress::start_detached(context, &name, &confirmed).await
+        } else {
+            attach::run(context, &name, &confirmed, streams).await
+        }
+    }
+
+    /// The arguments of `docker create`. `ports` are the machine's, for each published one.
+    fn arguments(&self, ports: &[u16], bundle: &mut Bundle) -> anyhow::Result<Vec<String>> {
+        let switches = [("--interactive", self.interactive), ("--tty", self.tty)];
+        let mut all: Vec<String> =
+            switches.iter().filter(|(_, is_on)| *is_on).map(|(flag, _)| (*flag).into()).collect();
+        let options = [
+            ("workdir", self.workdir.clone()),
+            ("user", self.user.clone()),
+            ("entrypoint", self.entrypoint.clone()),
+            ("restart", self.restart.clone()),
+            ("cpus", self.cpus.map(|cpus| cpus.to_string())),
+            ("memory", self.memory.map(|mib| format!("{mib}m"))),
+        ];
+        all.extend(options.into_iter().filter_map(|(flag, value)| Some(format!("--{flag}={}", value?))));
+        all.extend(self.variables()?.iter().map(|variable| format!("--env={variable}")));
+        all.extend(
+            self.publish.iter().zip(ports).map(|(one, port)| format!("--publish={}", one.flag(*port))),
+        );
+        for given in &self.volume {
+            all.push(format!("--volume={}", volume(given, bundle)?));
+        }
+        all.push("--".into());
+        all.extend(self.image_and_command.iter().cloned());
+        Ok(all)
+    }
+
+    /// As `NAME=VALUE`, those of the files first. A name that has no value here either is left out, as Docker does.
+    fn variables(&self) -> anyhow::Result<Vec<String>> {
+        let mut given = Vec::new();
+        for file in &self.env_file {
+            let text = text_file::read(file, text_file::USUAL_LIMIT);
+            let text = text.with_context(|| format!("cannot read {}", file.display()))?;
+            let lines =
+                text.lines().map(str::trim_start).filter(|line| !line.is_empty() && !line.starts_with('#'));
+            given.extend(lines.map(str::to_owned));
+        }
+        let mut all = Vec::new();
+        for variable in given.iter().chain(&self.env) {
+            let name = variable.split('=').next().unwrap_or_default();
+            ensure!(
+                !name.is_empty() && !name.contains(char::is_whitespace),
+                "{name:?} cannot name a variable: write NAME=VALUE, without spaces in the name"
+            );
+            let inherited = || std::env::var(name).ok().map(|value| format!("{name}={value}"));
+            all.extend(if name == variable { inherited() } else { Some(variable.clone()) });
+        }
+        Ok(all)
+    }
+}
+
+/// A value of `--volume` as the machine is to get it.
+fn volume(given: &str, bundle: &mut Bundle) -> anyhow::Result<String> {
+    let (source, rest) = given.split_once(':').unwrap_or(("", given));
+    let is_path = source.starts_with(['/', '.']);
+    ensure!(
+        rest.starts_with('/') && (is_path || !source.contains(['/', '~'])),
+        "--volume {given}: write it as NAME:/TARGET, or as ./PATH:/TARGET for a local path"
+    );
+    if !is_path {
+        return Ok(given.to_owned());
+    }
+    let copy = bundle.mount(source.as_ref())?;
+    let is_read_only = rest.split([':', ',']).skip(1).any(|option| option == "ro");
+    if copy != source && !is_read_only {
+        note(format_args!(
+            "warning: the container gets a copy of {source}; what it writes there does not come back"
+        ));
+    }
+    Ok(format!("{copy}:{rest}"))
+}
+
+fn restart_policy(text: &str) -> Result<String, String> {
+    let is_limited = text.strip_prefix("on-failure:").is_some_and(|count| count.parse::<u32>().is_ok());
+    if is_limited || ["no", "on-failure", "always", "unless-stopped"].contains(&text) {
+        return Ok(text.to_owned());
+    }
+    Err("expected no, on-failure, on-failure:N, always or unless-stopped".into())
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::FromArgMatches as _;
+
+    use super::{super::bundle::tests::project, *};
+
+    fn arguments(line: &str) -> Result<String, String> {
+        let (dir, mut bundle) =
+            project(&[("app/site/a", ""), ("vars", "\u{feff}# no\r\n A=1 \r\n\r\nUNSET_HERE\r\n")]);
+        let line = line.replace("VARS", &dir.path().join("vars").display().to_string());
+        let command = Run::augment_args(clap::Command::new("run").no_binary_name(true));
+        let matches = command.try_get_matches_from(line.split(' ')).map_err(|error| error.to_string())?;
+        let all = Run::from_arg_matches(&matches).unwrap().arguments(&[81], &mut bundle);
+        all.map(|all| all.join("|")).map_err(|error| error.to_string())
+    }
+
+    #[test]
+    fn flags_before_the_image_are_dockers_and_those_after_it_the_commands() {
+        assert_eq!(
+            arguments(
+                "-it --rm -m 64m -e B=2 --env-file VARS -p 80 -v ./site:/srv:ro -v data:/d img ls -d --name x"
+            )
+            .unwrap(),
+            "--interactive|--tty|--memory=64m|--env=A=1 |--env=B=2|--publish=81:80/tcp|\
+             --volume=/srv/sublet/project/site:/srv:ro|--volume=data:/d|--|img|ls|-d|--name|x"
+        );
+    }
+
+    #[test]
+    fn what_docker_would_refuse_is_refused_before_a_machine_is_rented() {
+        for (line, remedy) in [
+            ("-v site/a:/srv img", "./PATH:/TARGET"),
+            ("-v ./site img", "./PATH:/TARGET"),
+            ("-e =1 img", "NAME=VALUE"),
+            ("-d --restart often img", "unless-stopped"),
+            ("--cpus NaN img", "0.5"),
+            ("--network host img", "--network"),
+        ] {
+            assert!(arguments(line).unwrap_err().contains(remedy), "{line}");
+        }
+    }
+}

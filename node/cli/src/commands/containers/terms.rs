@@ -1,0 +1,261 @@
+//! The machine that a workload gets, and the terms on which its deployment rents it.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use clap::Args;
+use sublet_infra::{BidPolicy, Budget, Group, Instances, Prefer, Reading, Restart, Template, model::Machine};
+use sublet_market::{Resources, TraitError, Traits, sla::SlaTerms};
+
+use super::{images::Pulls, ports::Ports};
+use crate::{commands::credential::RequireArgs, errors::Refused, values};
+
+/// The stock image with Docker, and the name of the deployment's only group.
+pub(super) const DOCKER: &str = "docker";
+pub(super) const INTERNET: &str = "net=internet";
+pub(super) const INGRESS: &str = "ingress=http";
+/// What the system and Docker take of a machine's memory.
+pub(super) const SYSTEM_MEMORY_MIB: u32 = 384;
+/// The smallest machine that boots the image.
+const MIN_UNIT: Resources =
+    Resources { vcpus: 1, memory_mib: 512, disk_gib: 3, gpus: 0, disk_iops: 0, net_mbps: 0 };
+const DEFAULT_MEMORY_MIB: u32 = 1024;
+const DEFAULT_DISK_GIB: u32 = 4;
+/// What the image takes of the disk, rounded down.
+const SYSTEM_DISK_GIB: u32 = 1;
+/// Images are assumed to take this many times their transferred size, while they are unpacked too.
+const UNPACKED_FACTOR: u64 = 3;
+const DEFAULT_PREPAID_SECONDS: u32 = 3600;
+
+/// The flags that `run` and `compose up` share.
+#[derive(Debug, Args)]
+pub(super) struct MarketArgs {
+    /// Disk of the machine; by default 4GiB, or more for large images.
+    #[arg(long, value_parser = values::disk, value_name = "SIZE", help_heading = "Machine")]
+    pub(super) disk: Option<u32>,
+    /// A trait that the offer must have; may be given several times.
+    #[arg(long = "trait", value_parser = values::one_trait, value_name = "KEY=VALUE", help_heading = "Machine")]
+    pub(super) traits: Vec<String>,
+    /// Uptime that the provider must promise, in percent of each day, in the words of its offer.
+    #[arg(long, value_name = "PERCENT", help_heading = "Machine")]
+    uptime: Option<SlaTerms>,
+    /// Uptime that validators must have found of the provider's machines in thirty days, in percent.
+    #[arg(long, value_parser = values::percent, value_name = "PERCENT", help_heading = "Machine")]
+    min_uptime: Option<u16>,
+    #[command(flatten)]
+    require: RequireArgs,
+    /// Refuse machines that their provider resells.
+    #[arg(long, help_heading = "Machine")]
+    no_sublet: bool,
+    /// The most to pay, for example 9/h; by default as for `sublet rent`.
+    #[arg(long, value_parser = values::rate, value_name = "PRICE", help_heading = "Price and funds")]
+    pub(super) max_rate: Option<u64>,
+    /// Keep the machine paid this far ahead, so that it outlasts a sleeping node; by default it is paid hour by hour.
+    #[arg(long, value_parser = values::lease_duration, value_name = "DURATION", help_heading = "Price and funds")]
+    pub(super) paid_ahead: Option<u32>,
+    /// The most to spend in all. The machine ends when it is used up.
+    #[arg(long, value_parser = values::some_amount, value_name = "AMOUNT", help_heading = "Price and funds")]
+    pub(super) budget: Option<u128>,
+    /// The most to spend on one day (UTC).
+    #[arg(long, value_parser = values::some_amount, value_name = "AMOUNT", help_heading = "Price and funds")]
+    pub(super) daily_budget: Option<u128>,
+    /// Send all images from this host's Docker, so that the machine pulls none and gets no registry login.
+    #[arg(long, help_heading = "Behaviour")]
+    pub(super) send_images: bool,
+    /// Skip the confirmation.
+    #[arg(long, short, help_heading = "Behaviour")]
+    pub(super) yes: bool,
+}
+
+/// What the containers need of their machine.
+#[derive(Debug, Default)]
+pub(super) struct Needs {
+    pub(super) vcpus: Option<u32>,
+    pub(super) memory_mib: Option<u32>,
+    pub(super) ports: Ports,
+    pub(super) pulls: Pulls,
+    pub(super) bundle_bytes: u64,
+}
+
+impl MarketArgs {
+    /// The images' platform.
+    pub(super) fn platform(&self) -> &'static str {
+        if self.traits.iter().any(|one| one == "arch=aarch64") { "linux/arm64" } else { "linux/amd64" }
+    }
+
+    /// The traits that the machine cannot do without.
+    pub(super) fn required_traits(&self, needs: &Needs) -> Result<Traits, TraitError> {
+        let mut all: BTreeSet<String> = self.traits.iter().cloned().collect();
+        if !all.iter().any(|one| one.starts_with("arch=")) {
+            all.insert("arch=x86_64".into());
+        }
+        all.extend(needs.pulls.any.then(|| INTERNET.into()));
+        values::with_uptime(all.into_iter().collect(), self.uptime)
+    }
+
+    /// The smallest machine that will do.
+    pub(super) fn minimum_unit(&self, needs: &Needs) -> Result<Resources, Refused> {
+        let disk_gib = gib(needs.transferred()).saturating_add(SYSTEM_DISK_GIB).max(MIN_UNIT.disk_gib);
+        if self.disk.is_some_and(|disk| disk < disk_gib) {
+            return Err(Refused(format!(
+                "the system, the images and the files need more disk: pass --disk {}GiB, or leave it out",
+                needs.usual_disk_gib()
+            )));
+        }
+        Ok(Resources {
+            vcpus: needs.vcpus.unwrap_or_default().max(MIN_UNIT.vcpus),
+            memory_mib: needs.memory_mib.unwrap_or_default().max(MIN_UNIT.memory_mib),
+            disk_gib: self.disk.unwrap_or(disk_gib),
+            ..MIN_UNIT
+        })
+    }
+
+    /// The machine to rent, without the traits that are only preferred.
+    pub(super) fn new_machine(&self, needs: &Needs) -> anyhow::Result<Machine> {
+        let minimum = self.minimum_unit(needs)?;
+        let memory_mib = needs.memory_mib.map_or(DEFAULT_MEMORY_MIB, |_| minimum.memory_mib);
+        Ok(Machine {
+            unit: Resources {
+                memory_mib,
+                disk_gib: self.disk.unwrap_or_else(|| needs.usual_disk_gib()),
+                ..minimum
+            },
+            image: DOCKER.into(),
+            traits: self.required_traits(needs)?,
+            user_data: None,
+            environment: BTreeMap::new(),
+            ports: needs.ports.tcp.iter().copied().collect(),
+            udp_ports: needs.ports.udp.iter().copied().collect(),
+            ssh_keys: Vec::new(),
+        })
+    }
+
+    /// What a running machine lacks, in words.
+    pub(super) fn lacks(&self, needs: &Needs, machine: &Machine) -> anyhow::Result<Vec<String>> {
+        let (unit, traits) = (self.minimum_unit(needs)?, self.required_traits(needs)?);
+        let size = (!machine.unit.covers(&unit)).then(|| format!("the size {}", values::describe(&unit)));
+        let traits =
+            traits.iter().filter(|one| !machine.traits.contains(one)).map(|one| format!("the trait {one}"));
+        let tcp = needs
+            .ports
+            .tcp
+            .iter()
+            .filter(|port| !machine.ports.contains(port))
+            .map(|port| format!("port {port}"));
+        let udp = needs.ports.udp.iter().filter(|port| !machine.udp_ports.contains(port));
+        Ok(size
+            .into_iter()
+            .chain(traits)
+            .chain(tcp)
+            .chain(udp.map(|port| format!("port {port}/udp")))
+            .collect())
+    }
+
+    /// Puts the flags that were given into a deployment. The rest stays as it is.
+    pub(super) fn update(&self, Reading { template, extras, .. }: &mut Reading) {
+        let budget = &mut template.budget;
+        (budget.total, budget.per_day) = (self.budget.or(budget.total), self.daily_budget.or(budget.per_day));
+        for (name, group) in &mut template.groups {
+            group.max_rate = self.max_rate.unwrap_or(group.max_rate);
+            extras.paid_ahead.extend(self.paid_ahead.map(|seconds| (name.clone(), seconds)));
+            extras.set_providers(name, &self.policy(extras.providers_of(name)));
+        }
+    }
+
+    /// The criteria for providers, on top of earlier ones.
+    pub(super) fn policy(&self, mut policy: BidPolicy) -> BidPolicy {
+        let require = self.require.requirements();
+        if !require.is_empty() {
+            policy.require = require;
+        }
+        policy.min_uptime_bps = self.min_uptime.unwrap_or(policy.min_uptime_bps);
+        policy.no_sublet |= self.no_sublet;
+        policy
+    }
+}
+
+impl Needs {
+    fn transferred(&self) -> u64 {
+        self.pulls.bytes.saturating_add(self.bundle_bytes)
+    }
+
+    fn usual_disk_gib(&self) -> u32 {
+        let images = gib(self.transferred().saturating_mul(UNPACKED_FACTOR));
+        images.saturating_add(2 * SYSTEM_DISK_GIB).max(DEFAULT_DISK_GIB)
+    }
+}
+
+/// Rounded up.
+fn gib(bytes: u64) -> u32 {
+    bytes.div_ceil(1 << 30).try_into().unwrap_or(u32::MAX)
+}
+
+/// A deployment of one machine that keeps its disk when it changes provider. Its price is still to be set.
+pub(super) fn template(name: &str, machine: Machine, restart: Restart) -> Template {
+    let group = Group {
+        machine,
+        instances: Instances { min: 1, max: 1, start: 1 },
+        max_rate: 1,
+        lease_seconds: DEFAULT_PREPAID_SECONDS,
+        min_points: 0,
+        restart,
+        after: BTreeSet::new(),
+        spread: None,
+        prefer: Prefer::Cheapest,
+        scaling: None,
+        at_once: 1,
+        saving_percent: None,
+        migrates: true,
+    };
+    Template {
+        name: name.to_owned(),
+        description: String::new(),
+        groups: [(DOCKER.to_owned(), group)].into(),
+        budget: Budget::default(),
+        apart: Vec::new(),
+        outputs: BTreeMap::new(),
+    }
+}
+
+/// `--cpus 1.5`
+pub(super) fn cpus(text: &str) -> Result<f64, String> {
+    let cpus = text.parse().ok().filter(|cpus| (0.01..=4096.0).contains(cpus));
+    cpus.ok_or_else(|| "expected a number of CPUs, for example 2 or 0.5".to_owned())
+}
+
+#[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "the cast saturates")]
+pub(super) fn round_up(number: f64) -> u32 {
+    number.ceil() as u32
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::FromArgMatches as _;
+
+    use super::*;
+
+    fn args(line: &str) -> MarketArgs {
+        let command = MarketArgs::augment_args(clap::Command::new("run").no_binary_name(true));
+        MarketArgs::from_arg_matches(&command.get_matches_from(line.split_whitespace())).unwrap()
+    }
+
+    #[test]
+    fn the_disk_grows_with_the_images_and_one_that_is_too_small_is_refused() {
+        let needs = |gib: u64| Needs { pulls: Pulls { any: true, bytes: gib << 30 }, ..Needs::default() };
+        let disk = |line, gib| args(line).new_machine(&needs(gib)).map(|machine| machine.unit.disk_gib);
+        assert_eq!([disk("", 0), disk("", 5), disk("--disk 6G", 5)].map(Result::unwrap), [4, 17, 6]);
+        assert!(disk("--disk 5G", 5).unwrap_err().to_string().contains("--disk 17GiB"));
+    }
+
+    #[test]
+    fn a_machine_is_kept_unless_it_lacks_what_is_asked_for() {
+        let ports = |tcp: &[u16]| Ports { tcp: tcp.iter().copied().collect(), ..Ports::default() };
+        let first = Needs { memory_mib: Some(512), ports: ports(&[80, 81]), ..Needs::default() };
+        let machine = args("--trait region=a --disk 3G").new_machine(&first).unwrap();
+        assert!(
+            args("").lacks(&Needs { ports: ports(&[80]), ..Needs::default() }, &machine).unwrap().is_empty()
+        );
+        let more = Needs { vcpus: Some(2), ports: ports(&[82]), ..Needs::default() };
+        let lacks = args("--trait region=b").lacks(&more, &machine).unwrap();
+        assert!(lacks[0].contains("2 vCPU") && lacks[1..] == ["the trait region=b", "port 82"], "{lacks:?}");
+    }
+}

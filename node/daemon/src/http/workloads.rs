@@ -1,0 +1,87 @@
+//! Containers and Compose projects.
+
+use std::collections::BTreeMap;
+
+use axum::{
+    Extension, Json,
+    extract::{Path, State},
+};
+use sublet_api::{
+    deployments::Document,
+    types::Scope,
+    workloads::{self as api, WorkloadInfo, WorkloadRequest, WorkloadState},
+};
+use sublet_engine::services::workloads::NewWorkload;
+use sublet_infra::Reading;
+use sublet_store::{Workload, WorkloadKind, WorkloadPhase};
+
+use super::{access::Caller, deployments, error::ApiError};
+use crate::state::ApiState;
+
+pub(super) async fn list(
+    State(state): State<ApiState>,
+    Extension(caller): Extension<Caller>,
+) -> Result<Json<Vec<WorkloadInfo>>, ApiError> {
+    Ok(Json(state.workloads.all()?.into_iter().map(|workload| info(workload, caller)).collect()))
+}
+
+pub(super) async fn show(
+    State(state): State<ApiState>,
+    Extension(caller): Extension<Caller>,
+    Path(name): Path<String>,
+) -> Result<Json<WorkloadInfo>, ApiError> {
+    Ok(Json(info(state.workloads.one(&name)?, caller)))
+}
+
+pub(super) async fn apply(
+    State(state): State<ApiState>,
+    Extension(caller): Extension<Caller>,
+    Json(body): Json<WorkloadRequest>,
+) -> Result<Json<WorkloadInfo>, ApiError> {
+    let WorkloadRequest { document, kind, bundle, http_ports, replace_machine, .. } = body;
+    let document = Document { document, name: None, inputs: BTreeMap::new() };
+    let Reading { template, extras, .. } = deployments::read(document).await?;
+    let kind = match kind {
+        api::WorkloadKind::Compose => WorkloadKind::Compose,
+        api::WorkloadKind::AttachedContainer => WorkloadKind::AttachedContainer,
+        _ => WorkloadKind::Container,
+    };
+    let new = NewWorkload { template, extras, kind, bundle, http_ports, replace_machine };
+    // Syncing a large bundle takes seconds.
+    let applied = tokio::task::spawn_blocking(move || state.workloads.apply(new)).await;
+    Ok(Json(info(applied.map_err(|error| ApiError::internal(&error))??, caller)))
+}
+
+pub(super) async fn remove(
+    State(state): State<ApiState>,
+    Extension(caller): Extension<Caller>,
+    Path(name): Path<String>,
+) -> Result<Json<WorkloadInfo>, ApiError> {
+    Ok(Json(info(state.workloads.remove(&name)?, caller)))
+}
+
+fn info(Workload { name, kind, observed, .. }: Workload, caller: Caller) -> WorkloadInfo {
+    let mut info = WorkloadInfo::default();
+    info.name = name;
+    info.kind = match kind {
+        WorkloadKind::Container => api::WorkloadKind::Container,
+        WorkloadKind::AttachedContainer => api::WorkloadKind::AttachedContainer,
+        WorkloadKind::Compose => api::WorkloadKind::Compose,
+    };
+    info.state = match observed.phase {
+        WorkloadPhase::Renting => WorkloadState::Renting,
+        WorkloadPhase::Booting => WorkloadState::Booting,
+        WorkloadPhase::Starting => WorkloadState::Starting,
+        WorkloadPhase::Running => WorkloadState::Running,
+        WorkloadPhase::Failed => WorkloadState::Failed,
+        WorkloadPhase::Ended => WorkloadState::Ended,
+    };
+    (info.lease, info.problem, info.exit_code) = (observed.lease, observed.problem, observed.exit_code);
+    info.addresses = observed.addresses.into_iter().map(|one| one.at).collect();
+    // Builds and containers print secrets.
+    if caller.scope != Scope::Read {
+        info.log_lines = observed.log.last().map_or(0, |(number, _)| *number);
+        info.log = observed.log.into_iter().map(|(_, line)| line).collect();
+    }
+    info
+}

@@ -1,0 +1,115 @@
+#!/bin/bash
+# Runs as root in a workload's machine: agent.sh install REVISION [CONTAINER] | job | prepare
+#
+# `install` activates the bundle in `incoming`, and has systemd run `job` now and at each boot. The machine ends with CONTAINER.
+# docs/design/containers.md describes bundles.
+set -euo pipefail
+export LC_ALL=C HOME=/root DOCKER_CONFIG=/var/lib/sublet/bundle/docker
+readonly STATE=/run/sublet-state LIVE=/srv/sublet UNIT=sublet-workload.service
+# Seconds for which a created container waits for the client that starts it.
+readonly ATTACH_LIMIT=300
+
+install() {
+  cd /var/lib/sublet
+  systemctl stop $UNIT 2>/dev/null || true
+  rm -rf bundle revision exit log $STATE
+  mv incoming bundle
+  echo "${2:-}" >container
+  cat >/etc/systemd/system/$UNIT <<F
+[Unit]
+Description=Containers of Sublet
+Wants=docker.service
+After=docker.service
+[Service]
+ExecStart=/bin/bash /var/lib/sublet/agent.sh job
+OOMScoreAdjust=-500
+OOMPolicy=continue
+[Install]
+WantedBy=multi-user.target
+F
+  systemctl --quiet enable $UNIT
+  sync
+  systemctl start --no-block $UNIT
+  # Last: without it, the node sends the bundle again.
+  echo "$1" >revision
+}
+
+# The checksums of the regular files among the paths on stdin. Each record has 34 bytes before its path.
+checksums() { xargs -0r sh -c 'find "$@" -maxdepth 0 -type f -exec md5sum -z {} + 2>/dev/null; :' - | sort -z; }
+
+paths() { cut -z -c35- | sort -zu; }
+
+# Applies what has changed in `files` since the last bundle to the bind mounts. What only containers have changed stays.
+synchronise() {
+  local new=$1 live=$2 sent=$3 conflicts=$4
+  mkdir -p "$new" "$live" && touch "$sent"
+  (cd "$new" && find . -print0 | checksums && find . -mindepth 1 -printf '%32m  %p\0') | sort -z >"$sent.new"
+  # Links have no checksum.
+  { comm -z -13 "$sent" "$sent.new"; (cd "$new" && find . -type l -printf '%34s%p\0'); } | paths >"$sent.changed"
+  (cd "$live" && checksums <"$sent.changed" | comm -z -23 - <(sort -z "$sent" "$sent.new") | paths) >"$sent.conflicts"
+  if [[ -s $sent.conflicts ]]; then
+    mkdir -p "$conflicts"
+    (cd "$live" && xargs -0 cp -a --parents -t "$conflicts" <"$sent.conflicts")
+    echo "warning: files were changed on both sides; the machine's versions are kept in $conflicts"
+  fi
+  # In place, because a bind mount of a file follows its inode.
+  tar -C "$new" --null --no-recursion -T "$sent.changed" -cf - | tar -C "$live" --overwrite --numeric-owner -xpf -
+  comm -z -23 <(paths <"$sent") <(paths <"$sent.new") |
+    (cd "$live" && checksums | comm -z -12 - "$sent" | paths | xargs -0r rm -f)
+  mv "$sent.new" "$sent"
+}
+
+prepare() {
+  [[ ! -e bundle/prepared ]] || return 0
+  if [[ -d bundle/certs.d ]]; then mkdir -p /etc/docker && cp -r bundle/certs.d /etc/docker/; fi
+  if [[ -e bundle/images.tar ]]; then
+    docker load --quiet --input bundle/images.tar
+    rm bundle/images.tar
+  fi
+  synchronise "$PWD/bundle/files" $LIVE "$PWD/sent" "$PWD/conflicts/$(date +%F-%H%M%S)"
+  sync && touch bundle/prepared
+  rm -rf bundle/files
+}
+
+# Empty for a container that was removed. A daemon that does not answer says nothing about it.
+state_of() { docker ps --all --filter "name=^$1\$" --format '{{.State}}' 2>/dev/null || echo unknown; }
+
+has_ended() { [[ $(state_of "$1") =~ ^(exited|dead|)$ ]]; }
+
+# Returns when the container has ended for good. A shutdown stops this script before Docker, so it is no such end.
+watch() {
+  local began=$SECONDS
+  # Twice, because `docker restart` passes through `exited`.
+  until has_ended "$1" && sleep 2 && has_ended "$1"; do
+    echo ready >$STATE
+    if ((SECONDS - began > ATTACH_LIMIT)) && [[ $(state_of "$1") == created ]]; then
+      echo "no client has attached to the container"
+      return 1
+    fi
+    docker wait "$1" >/dev/null 2>&1 || true
+    sleep 1
+  done
+  # An attached client holds the lock until it has all output.
+  flock /run/sublet-attached true
+  docker logs --tail 40 "$1" || true
+  echo "exited $(docker inspect --format '{{.State.ExitCode}} {{.State.OOMKilled}}' "$1" || echo 137 false)" >exit.new
+  mv exit.new exit
+}
+
+job() {
+  local container
+  cd /var/lib/sublet
+  container=$(<container)
+  [[ ! -e exit ]] || return 0
+  exec >log 2>&1
+  # In shells of their own, because a condition turns `set -e` off.
+  if ! { bash agent.sh prepare && (cd bundle && bash -e start); }; then
+    echo failed >$STATE
+  elif [[ -z $container ]]; then
+    echo ready >$STATE
+  else
+    watch "$container" || echo failed >$STATE
+  fi
+}
+
+"$@"

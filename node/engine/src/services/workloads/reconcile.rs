@@ -1,0 +1,190 @@
+//! One step for one workload: ask its machine, send what is missing, record what was seen.
+
+use std::{sync::Arc, time::Duration};
+
+use alloy_primitives::B256;
+use sublet_market::PortAction;
+use sublet_runtime::JobEnd;
+use sublet_store::{Workload, WorkloadKind, WorkloadObservation, WorkloadPhase};
+use tokio_util::sync::CancellationToken;
+
+use super::{
+    Workloads,
+    report::{self, Job, Report},
+};
+use crate::{
+    EngineError,
+    incidents::CONTAINER_EXITED,
+    services::deployments::{MachineState, Status},
+};
+
+const AGENT: &str = include_str!("agent.sh");
+/// Unpacks a bundle from stdin.
+const UNPACK: &str = "sh -c 'mkdir -p -m 700 /var/lib/sublet && cd /var/lib/sublet && rm -rf incoming && mkdir incoming && \
+                      exec tar -xpf - --numeric-owner -C incoming'";
+/// Between two steps of a workload that is starting. Each is a login.
+const STARTING_PAUSE: Duration = Duration::from_secs(2);
+/// Between two steps of one that has started or failed.
+const SETTLED_PAUSE: Duration = Duration::from_secs(15);
+
+impl Workloads {
+    /// A failure becomes the workload's problem, and is tried again.
+    pub(super) async fn reconcile(self: Arc<Self>, workload: Workload, stop: CancellationToken) -> JobEnd {
+        let mut seen = workload.observed.clone();
+        let Some(done) = stop.run_until_cancelled(self.observe(&workload, &mut seen)).await else {
+            return JobEnd::Done;
+        };
+        if let Err(error) = &done {
+            seen.problem = Some(format!("cannot reach its machine: {error}"));
+        }
+        let phase = seen.phase;
+        if let Err(error) = self.record(&workload, seen) {
+            tracing::warn!(workload = workload.name, %error, "cannot record what was seen of a workload");
+            return JobEnd::Failed;
+        }
+        match phase {
+            _ if done.is_err() => JobEnd::Failed,
+            WorkloadPhase::Renting | WorkloadPhase::Booting | WorkloadPhase::Ended => JobEnd::Done,
+            WorkloadPhase::Starting => JobEnd::Later(STARTING_PAUSE),
+            WorkloadPhase::Running | WorkloadPhase::Failed => {
+                stop.run_until_cancelled(self.until_updated(&workload)).await;
+                JobEnd::Done
+            }
+        }
+    }
+
+    /// Waits for a new revision, for [`SETTLED_PAUSE`] at most.
+    async fn until_updated(&self, workload: &Workload) {
+        let updated = self.updated.notified();
+        if self.one(&workload.name).is_ok_and(|now| now.revision == workload.revision) {
+            let _ = tokio::time::timeout(SETTLED_PAUSE, updated).await;
+        }
+    }
+
+    /// Discards what was seen of a revision that is outdated by now.
+    fn record(&self, workload: &Workload, seen: WorkloadObservation) -> Result<(), EngineError> {
+        if seen == workload.observed {
+            return Ok(());
+        }
+        let name = &workload.name;
+        let has_crashed =
+            workload.kind == WorkloadKind::Container && seen.exit_code.is_some_and(|code| code != 0);
+        if let (true, Some(problem), Some(lease)) = (has_crashed, &seen.problem, seen.lease) {
+            let what = format!("{name}: {problem}; its machine was given up");
+            self.core.raise(CONTAINER_EXITED, lease, what, format!("sublet container logs {name}"))?;
+        }
+        self.core.store.update::<Workload>(name.as_bytes(), |stored| {
+            if stored.revision == workload.revision {
+                stored.observed = seen;
+            }
+        })?;
+        Ok(())
+    }
+
+    async fn observe(&self, workload: &Workload, seen: &mut WorkloadObservation) -> Result<(), EngineError> {
+        let Some(status) = self.deployment(&workload.name)? else { return Ok(()) };
+        let lease = match machine_of(&status) {
+            Ok(lease) => lease,
+            Err(phase) => {
+                (seen.phase, seen.problem) = (phase, None);
+                return Ok(());
+            }
+        };
+        if seen.lease != Some(lease) {
+            let phase = WorkloadPhase::Starting;
+            // A migrated machine has its disk.
+            let has_run = seen.has_run;
+            *seen =
+                WorkloadObservation { phase, lease: Some(lease), has_run, ..WorkloadObservation::default() };
+        }
+        let report = Report::parse(&self.buyer.run_script(lease, report::SCRIPT).await?);
+        if report.revision != Some(workload.revision) {
+            return self.deliver(workload, lease, seen).await;
+        }
+        (seen.problem, seen.log) = (report.problem(), report.log);
+        match report.job {
+            Job::Starting => seen.phase = WorkloadPhase::Starting,
+            Job::Failed => seen.phase = failed(workload, seen),
+            Job::Exited { code, .. } if workload.kind != WorkloadKind::Compose => {
+                (seen.phase, seen.exit_code) = (WorkloadPhase::Ended, Some(code));
+            }
+            Job::Ready | Job::Exited { .. } => {
+                (seen.phase, seen.has_run) = (WorkloadPhase::Running, true);
+                if let Err(error) = self.publish(workload, lease, seen).await {
+                    seen.problem = Some(format!("a port has no public address: {error}"));
+                }
+            }
+        }
+        Ok(())
+    }
+
+    async fn deliver(
+        &self,
+        workload: &Workload,
+        lease: B256,
+        seen: &mut WorkloadObservation,
+    ) -> Result<(), EngineError> {
+        // Sending it again would fail in the same way.
+        if seen.phase == WorkloadPhase::Failed {
+            return Ok(());
+        }
+        (seen.phase, seen.problem) = (WorkloadPhase::Starting, None);
+        let bundle = self.bundles.path(workload.revision);
+        if !bundle.is_file() {
+            let problem = "its files are not in this home, as after a restore from backup: start it again";
+            (seen.phase, seen.problem) = (WorkloadPhase::Failed, Some(problem.to_owned()));
+            return Ok(());
+        }
+        if let Err(error) = self.buyer.upload(lease, UNPACK, &bundle).await {
+            let Some(cause) = report::full_disk(&error.to_string()) else { return Err(error) };
+            (seen.phase, seen.problem) = (failed(workload, seen), Some(cause.to_owned()));
+            return Ok(());
+        }
+        let container = if workload.kind == WorkloadKind::Compose { "" } else { &workload.name };
+        let install = format!(
+            "set -e; cd /var/lib/sublet; cat >agent.new <<'AGENT'\n{AGENT}AGENT\nmv agent.new agent.sh\n\
+             exec bash agent.sh install {} {container} </dev/null\n",
+            workload.revision
+        );
+        self.buyer.run_script(lease, &install).await.map(drop)
+    }
+
+    /// Publishes the wanted ports, and withdraws those of earlier revisions. What its owner has published stays.
+    async fn publish(
+        &self,
+        workload: &Workload,
+        lease: B256,
+        seen: &mut WorkloadObservation,
+    ) -> Result<(), EngineError> {
+        while let Some(old) = seen.addresses.iter().position(|one| !workload.http_ports.contains(&one.port)) {
+            self.buyer.publish(lease, PortAction::Unpublish(seen.addresses[old].port)).await?;
+            seen.addresses.remove(old);
+        }
+        for &port in &workload.http_ports {
+            if seen.addresses.iter().all(|one| one.port != port) {
+                let all = self.buyer.publish(lease, PortAction::Publish { port, by_name: true }).await?;
+                seen.addresses.extend(all.into_iter().find(|one| one.port == port && one.at.contains("://")));
+            }
+        }
+        Ok(())
+    }
+}
+
+/// The machine stays if its disk may have data, or if its owner can correct the project in place.
+fn failed(workload: &Workload, seen: &WorkloadObservation) -> WorkloadPhase {
+    match workload.kind {
+        WorkloadKind::Compose => WorkloadPhase::Failed,
+        WorkloadKind::Container if seen.has_run => WorkloadPhase::Failed,
+        WorkloadKind::Container | WorkloadKind::AttachedContainer => WorkloadPhase::Ended,
+    }
+}
+
+/// The lease of the machine that serves, or what the workload waits for. Two are up only at the end of a migration.
+fn machine_of(status: &Status) -> Result<B256, WorkloadPhase> {
+    let current = |state| status.machines.iter().filter(move |one| one.is_current && one.state == state);
+    match current(MachineState::Up).collect::<Vec<_>>()[..] {
+        [machine] => Ok(machine.lease),
+        [] if current(MachineState::Starting).next().is_none() => Err(WorkloadPhase::Renting),
+        _ => Err(WorkloadPhase::Booting),
+    }
+}

@@ -1,0 +1,188 @@
+//! What a machine reports of its workload, and which problem that shows. The provider can forge all of it.
+
+use alloy_primitives::B256;
+use sublet_market::text::clean;
+
+/// Runs in the machine.
+pub(super) const SCRIPT: &str = include_str!("report.sh");
+/// A container that Docker has restarted this often, and is restarting again, is in a crash loop.
+const CRASH_LOOP_RESTARTS: u32 = 3;
+const FULL_DISK: &str = "the machine's disk is full: rent a larger one with --disk";
+const OUT_OF_MEMORY: &str = "ran out of memory: give it more with --memory, or in deploy.resources";
+
+/// Phrases in Docker's output, and what they mean. The first match counts.
+const CAUSES: [(&[&str], &str); 6] = [
+    (&["no space left on device"], FULL_DISK),
+    (
+        &["no matching manifest", "exec format error"],
+        "the image is built for another architecture: use an image for linux/amd64",
+    ),
+    (
+        &["unauthorized", "access denied", "no basic auth credentials", "authentication required"],
+        "the registry refused the login, or has no such image: check the name, and run `docker login REGISTRY`",
+    ),
+    (&["manifest unknown", "name unknown"], "the registry has no such image: check its name and tag"),
+    (
+        &["x509:"],
+        "the machine does not trust the registry's certificate: put its authority in ~/.docker/certs.d/REGISTRY/ca.crt",
+    ),
+    (
+        &["dial tcp", "no such host", "i/o timeout"],
+        "the machine cannot reach the registry: use a public one, or pull the image here and pass --send-images",
+    ),
+];
+
+/// How far the machine's job is.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(super) enum Job {
+    #[default]
+    Starting,
+    Ready,
+    Failed,
+    Exited {
+        code: u8,
+        out_of_memory: bool,
+    },
+}
+
+/// The answer to [`SCRIPT`].
+#[derive(Debug, Default, PartialEq, Eq)]
+pub(super) struct Report {
+    /// The bundle that the machine has.
+    pub(super) revision: Option<B256>,
+    pub(super) job: Job,
+    pub(super) log: Vec<(u64, String)>,
+    container_problem: Option<String>,
+}
+
+impl Report {
+    /// Ignores lines that make no sense.
+    pub(super) fn parse(output: &str) -> Self {
+        let mut report = Self::default();
+        for (kind, rest) in output.lines().filter_map(|line| line.split_once(' ')) {
+            match kind {
+                "revision" => report.revision = rest.parse().ok(),
+                "state" => report.job = job(rest),
+                "container" => {
+                    report.container_problem = report.container_problem.or_else(|| container_problem(rest));
+                }
+                "log" => report.log.extend(
+                    rest.split_once(':').and_then(|(number, line)| Some((number.parse().ok()?, clean(line)))),
+                ),
+                _ => {}
+            }
+        }
+        report
+    }
+
+    /// What is wrong, with the remedy.
+    pub(super) fn problem(&self) -> Option<String> {
+        let log: Vec<&str> = self.log.iter().map(|(_, line)| line.as_str()).collect();
+        match self.job {
+            Job::Starting | Job::Exited { code: 0, .. } => None,
+            Job::Ready => self.container_problem.clone(),
+            Job::Failed => Some(known_cause(&log.join("\n")).map_or_else(
+                || format!("the containers did not start: {}", log.last().unwrap_or(&"no output")),
+                str::to_owned,
+            )),
+            Job::Exited { out_of_memory: true, .. } => Some(format!("the container {OUT_OF_MEMORY}")),
+            // The rest is the container's own output, in which Docker's phrases mean something else.
+            Job::Exited { code, .. } => Some(
+                log.last()
+                    .filter(|line| line.starts_with("exec "))
+                    .and_then(|line| known_cause(line))
+                    .map_or_else(|| format!("the container exited with code {code}"), str::to_owned),
+            ),
+        }
+    }
+}
+
+/// The cause and its remedy, if the output reports a full disk.
+pub(super) fn full_disk(output: &str) -> Option<&'static str> {
+    known_cause(output).filter(|cause| *cause == FULL_DISK)
+}
+
+/// The cause and its remedy, if Docker's output names a known one.
+fn known_cause(output: &str) -> Option<&'static str> {
+    let output = output.to_lowercase();
+    let found = CAUSES.iter().find(|(phrases, _)| phrases.iter().any(|phrase| output.contains(phrase)));
+    found.map(|(_, cause)| *cause)
+}
+
+fn job(state: &str) -> Job {
+    match state.split(' ').collect::<Vec<_>>()[..] {
+        ["ready"] => Job::Ready,
+        ["failed"] => Job::Failed,
+        ["exited", code, out_of_memory] => {
+            Job::Exited { code: code.parse().unwrap_or(u8::MAX), out_of_memory: out_of_memory == "true" }
+        }
+        _ => Job::Starting,
+    }
+}
+
+fn container_problem(line: &str) -> Option<String> {
+    let [status, out_of_memory, restarts, health, code, name] = line.split(' ').collect::<Vec<_>>()[..]
+    else {
+        return None;
+    };
+    let restarts: u32 = restarts.parse().ok()?;
+    let what = match (status, health) {
+        ("exited" | "restarting", _) if out_of_memory == "true" => OUT_OF_MEMORY.to_owned(),
+        ("restarting", _) if restarts >= CRASH_LOOP_RESTARTS => {
+            format!("is in a crash loop (exit code {code}): see its log")
+        }
+        ("exited", _) if code != "0" => format!("exited with code {code}: see its log"),
+        ("running", "unhealthy") => "fails its health check: see its log".to_owned(),
+        _ => return None,
+    };
+    Some(clean(&format!("the container {} {what}", name.trim_start_matches('/'))))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn problem(output: &str) -> String {
+        Report::parse(output).problem().unwrap_or_default()
+    }
+
+    #[test]
+    fn each_failure_is_named_with_its_remedy() {
+        for (output, expected) in [
+            ("state failed\nlog 1:write /var/lib/docker/x: no space left on device", "--disk"),
+            ("state failed\nlog 1:no matching manifest for linux/amd64 in the manifest list", "architecture"),
+            ("state failed\nlog 1:Head \"https://r/v2/\": no basic auth credentials", "docker login"),
+            ("state failed\nlog 1:manifest for r/a:2 not found: manifest unknown", "name and tag"),
+            ("state failed\nlog 1:one\nlog 2:port is already allocated", "start: port is already allocated"),
+            ("state exited 137 true", "--memory"),
+            ("state exited 255 false\nlog 1:exec /app: exec format error", "architecture"),
+            ("state exited 3 false\nlog 1:401 Unauthorized", "exited with code 3"),
+            (
+                "state ready\ncontainer running false 0 - 0 /a\ncontainer restarting false 3 - 1 /b",
+                "b is in a crash loop",
+            ),
+            ("state ready\ncontainer restarting true 1 - 137 /db", "db ran out of memory"),
+            ("state ready\ncontainer running false 0 unhealthy 0 /db", "db fails its health check"),
+        ] {
+            assert!(problem(output).contains(expected), "{output}: {}", problem(output));
+        }
+    }
+
+    #[test]
+    fn a_finished_job_or_a_single_restart_is_no_problem() {
+        for output in [
+            "state exited 0 false",
+            "state ready\ncontainer exited false 0 - 0 /migrate",
+            "state ready\ncontainer restarting false 1 - 1 /web",
+            "state \nlog 1:unauthorized",
+        ] {
+            assert_eq!(problem(output), "", "{output}");
+        }
+    }
+
+    #[test]
+    fn nonsense_is_ignored_and_control_characters_are_removed() {
+        assert_eq!(Report::parse("revision x\nstate exited\ncontainer a\nlog b:c\n\n?"), Report::default());
+        assert!(!Report::parse("log 7:\u{1b}[2Jhello").log[0].1.contains('\u{1b}'));
+    }
+}

@@ -1,0 +1,12 @@
+#!/bin/sh
+# Prints how a workload stands in its machine; report.rs reads it. The node takes 16 KiB at most.
+cd /var/lib/sublet 2>/dev/null && [ -s revision ] || exit 0
+state=$(cat exit /run/sublet-state 2>/dev/null | head -n 1)
+echo "revision $(cat revision)"
+echo "state $state"
+if [ "$state" = ready ]; then
+  format='{{.State.Status}} {{.State.OOMKilled}} {{.RestartCount}} {{if .State.Health}}{{.State.Health.Status}}{{else}}-{{end}}'
+  timeout 8 docker ps --all --quiet | head -n 30 |
+    xargs -r timeout 8 docker inspect --format "container $format {{.State.ExitCode}} {{.Name}}" | cut -b 1-110
+fi 2>/dev/null
+grep -an '' log 2>/dev/null | tail -n 40 | cut -b 1-300 | sed 's/^/log /'

@@ -1,0 +1,81 @@
+//! Containers that this node keeps running on the machine of a deployment.
+
+use alloy_primitives::B256;
+use serde::{Deserialize, Serialize};
+use sublet_market::PublishedPort;
+
+use crate::Row;
+
+/// One container or one Compose project. Its files and secrets are in a bundle in the home, not here.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Workload {
+    /// Also the name of its deployment.
+    pub name: String,
+    /// What it consists of.
+    pub kind: WorkloadKind,
+    /// Names its current bundle.
+    pub revision: B256,
+    /// The machine's ports that get a public HTTP address.
+    pub http_ports: Vec<u16>,
+    /// What was last seen of it.
+    pub observed: WorkloadObservation,
+}
+
+/// What a workload consists of.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum WorkloadKind {
+    /// A container in the background. The machine ends with it.
+    Container,
+    /// The same, but a client starts it and reads its output.
+    AttachedContainer,
+    /// A Compose project. The machine stays until its owner ends it.
+    Compose,
+}
+
+/// How far a workload is.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum WorkloadPhase {
+    /// It has no provider.
+    #[default]
+    Renting,
+    /// Its machine does not answer yet.
+    Booting,
+    /// Its bundle is being sent, or its start script runs.
+    Starting,
+    /// Its start script has succeeded.
+    Running,
+    /// It could not be started, and its machine is still rented.
+    Failed,
+    /// Its machine has been given up.
+    Ended,
+}
+
+/// What was last seen of a workload.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct WorkloadObservation {
+    /// How far it is.
+    pub phase: WorkloadPhase,
+    /// The lease of the machine that it was seen on.
+    pub lease: Option<B256>,
+    /// Whether it has ever been started.
+    pub has_run: bool,
+    /// The public addresses on that lease.
+    pub addresses: Vec<PublishedPort>,
+    /// The end of the start script's output, and of an exited container's, by line number.
+    pub log: Vec<(u64, String)>,
+    /// What is wrong, with the remedy.
+    pub problem: Option<String>,
+    /// Of a container that has exited.
+    pub exit_code: Option<u8>,
+}
+
+impl Row for Workload {
+    const TABLE: &'static str = "workloads";
+    const PAST_TABLE: &'static str = "past_workloads";
+    fn key(&self) -> Vec<u8> {
+        self.name.as_bytes().to_vec()
+    }
+}
