@@ -162,8 +162,9 @@ async fn unsettled(stage: &mut Stage<'_>, case: &Case) -> anyhow::Result<String>
     }
     let id = stage.post_bid(GOOD_RATE).await?;
     stage.until("the buyer is gone", SOON, async |stage| Ok(stage.is_down(Who::Buyer))).await?;
-    // Beyond settle_by; then beyond the pause in which the buyer may not ask again.
-    stage.advance(200).await?;
+    // Beyond settle_by, which is up to five minutes away once such leaps have made the blocks look slow; then beyond the pause
+    // in which the buyer may not ask again.
+    stage.advance(400).await?;
     stage.until_free().await?;
     stage.advance(3_700).await?;
     stage.bring_back(Who::Buyer)?;
