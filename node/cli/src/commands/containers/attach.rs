@@ -92,7 +92,10 @@ async fn outcome(client: &ApiClient, name: &str) -> anyhow::Result<u8> {
                 workload.problem.inspect(|problem| note(format_args!("error: {problem}")));
                 return Ok(code);
             }
-            anyhow::ensure!(workload.state != WorkloadState::Ended, "the machine of {name} has ended before the container");
+            anyhow::ensure!(
+                workload.state != WorkloadState::Ended,
+                "the machine of {name} has ended before the container"
+            );
             tokio::time::sleep(POLL).await;
         }
     };

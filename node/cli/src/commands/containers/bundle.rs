@@ -59,8 +59,7 @@ impl Packed {
 impl Bundle {
     pub(super) fn new(home: &Home, base: &Path) -> anyhow::Result<Self> {
         let folder = home.workloads();
-        let file =
-            fs::create_dir_all(&folder).and_then(|()| tempfile::tempfile_in(&folder));
+        let file = fs::create_dir_all(&folder).and_then(|()| tempfile::tempfile_in(&folder));
         let file = file.with_context(|| format!("cannot write in {}", folder.display()))?;
         let mut archive = tar::Builder::new(BufWriter::new(file));
         archive.follow_symlinks(false);
@@ -211,7 +210,8 @@ pub(super) mod tests {
     /// The texts of its regular files.
     pub(in super::super) fn files(bundle: Bundle) -> BTreeMap<String, String> {
         let home = Home::new(&bundle.home);
-        let mut archive = tar::Archive::new(bundle.finish().unwrap().upload(&home).unwrap().reopen().unwrap());
+        let mut archive =
+            tar::Archive::new(bundle.finish().unwrap().upload(&home).unwrap().reopen().unwrap());
         let entries = archive.entries().unwrap().map(Result::unwrap);
         let files = entries.filter(|entry| entry.header().entry_type().is_file()).map(|mut entry| {
             let mut text = String::new();

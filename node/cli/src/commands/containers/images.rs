@@ -85,7 +85,8 @@ impl<'a> Images<'a> {
         bundle.add_bytes("docker/config.json", json!({ "auths": logins }).to_string().as_bytes(), 0o600)?;
         if !self.sent.is_empty() {
             note(format_args!("saving {}…", self.sent.join(", ")));
-            let saved = bundle.add_output("images.tar", docker::program("docker").arg("save").args(&self.sent));
+            let saved =
+                bundle.add_output("images.tar", docker::program("docker").arg("save").args(&self.sent));
             saved.context("cannot save the images")?;
             self.sent.iter().for_each(|name| bundle.disclose(format!("the image {name}")));
         }

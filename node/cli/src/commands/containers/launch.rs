@@ -83,7 +83,8 @@ impl Launch {
             .plan(&Document { document: document.clone(), name: None, inputs: BTreeMap::new() })
             .await?;
         let mut request = WorkloadRequest::default();
-        (request.document, request.kind, request.replace_machine) = (document, self.kind, self.replace_machine);
+        (request.document, request.kind, request.replace_machine) =
+            (document, self.kind, self.replace_machine);
         if group(&mut reading)?.machine.traits.contains(INGRESS) {
             request.http_ports.extend(&self.needs.ports.http);
         }
@@ -92,7 +93,9 @@ impl Launch {
             plan.changes.iter().for_each(|change| note(format_args!("  {change}")));
         }
         self.tell(&reading, &request, &packed);
-        plan.warnings.iter().for_each(|warning| note(format_args!("  warning: {warning}")));
+        // The plan does not know of the deposit that follows.
+        let warnings = plan.warnings.iter().filter(|warning| missing == 0 || !warning.contains("no offer fits"));
+        warnings.for_each(|warning| note(format_args!("  warning: {warning}")));
         for lost in &plan.extras.lost_disks {
             note(format_args!("  DELETES THE VOLUMES on {}", lost.host_name));
         }

@@ -11,6 +11,9 @@ readonly ATTACH_LIMIT=300
 
 install() {
   cd /var/lib/sublet
+  # The node repeats a delivery that has taken too long, although it may still be running.
+  exec 9>/run/sublet-delivery && flock 9
+  if [[ $(cat revision 2>/dev/null) == "$1" ]]; then exec rm -rf incoming; fi
   systemctl stop $UNIT 2>/dev/null || true
   rm -rf bundle revision exit log $STATE
   mv incoming bundle
@@ -24,10 +27,9 @@ After=docker.service
 ExecStart=/bin/bash /var/lib/sublet/agent.sh job
 OOMScoreAdjust=-500
 OOMPolicy=continue
-[Install]
-WantedBy=multi-user.target
 F
-  systemctl --quiet enable $UNIT
+  # `systemctl enable` would reload systemd, which is slow.
+  ln -sf ../$UNIT /etc/systemd/system/multi-user.target.wants/
   sync
   systemctl start --no-block $UNIT
   # Last: without it, the node sends the bundle again.

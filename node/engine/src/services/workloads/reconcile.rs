@@ -20,7 +20,7 @@ use crate::{
 
 const AGENT: &str = include_str!("agent.sh");
 /// Unpacks a bundle from stdin.
-const UNPACK: &str = "sh -c 'mkdir -p -m 700 /var/lib/sublet && cd /var/lib/sublet && rm -rf incoming && mkdir incoming && \
+const UNPACK: &str = "flock /run/sublet-delivery sh -c 'mkdir -p -m 700 /var/lib/sublet && cd /var/lib/sublet && rm -rf incoming && mkdir incoming && \
                       exec tar -xpf - --numeric-owner -C incoming'";
 /// Between two steps of a workload that is starting. Each is a login.
 const STARTING_PAUSE: Duration = Duration::from_secs(2);

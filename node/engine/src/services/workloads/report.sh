@@ -6,7 +6,7 @@ echo "revision $(cat revision)"
 echo "state $state"
 if [ "$state" = ready ]; then
   format='{{.State.Status}} {{.State.OOMKilled}} {{.RestartCount}} {{if .State.Health}}{{.State.Health.Status}}{{else}}-{{end}}'
-  timeout 8 docker ps --all --quiet | head -n 30 |
-    xargs -r timeout 8 docker inspect --format "container $format {{.State.ExitCode}} {{.Name}}" | cut -b 1-110
+  find /var/lib/docker/containers -mindepth 1 -maxdepth 1 -printf '%f\n' | head -n 30 |
+    xargs -r timeout 20 docker inspect --type container --format "container $format {{.State.ExitCode}} {{.Name}}" | cut -b 1-110
 fi 2>/dev/null
 grep -an '' log 2>/dev/null | tail -n 40 | cut -b 1-300 | sed 's/^/log /'
