@@ -30,6 +30,11 @@ const REQUEST_BYTES: u32 = 256 << 10;
 /// How much translated code of the guest is kept under software emulation, MiB. QEMU's own choice is up to a gigabyte.
 const TRANSLATED_MIB: u32 = 64;
 
+/// What a guest that is large enough for a whole Debian gets beyond that, MiB. Its code would overflow the cache again and again.
+pub(crate) fn extra_translated_mib(memory_mib: u64) -> u32 {
+    if memory_mib >= 512 { 192 } else { 0 }
+}
+
 /// What an emulated machine has more of memory, KiB. Where that is a multiple of 64 pages, QEMU 7.2 collects written pages in a
 /// way that misses later writes, and a machine that moves while it runs loses them (docs/design/migration-and-resale.md).
 const ODD_KIB: u64 = 8;
@@ -157,7 +162,10 @@ pub(crate) fn base_arguments(
     // Under KVM the real processor is the fastest.
     let (accel, cpu) = match accel {
         Accel::Kvm => ("kvm".to_owned(), "host"),
-        Accel::Tcg => (format!("tcg,tb-size={TRANSLATED_MIB}"), arch.emulated()),
+        Accel::Tcg => (
+            format!("tcg,tb-size={}", TRANSLATED_MIB + extra_translated_mib(memory_kib >> 10)),
+            arch.emulated(),
+        ),
     };
     let mut arguments: Vec<OsString> = ["-nodefaults", "-no-user-config"].map(OsString::from).to_vec();
     let pairs = [
@@ -265,7 +273,7 @@ mod tests {
             "|-m|786440K|",
             "|restrict=on,",
             "iops-total=500,throttling.iops-size=262144",
-            "|tcg,tb-size=64|",
+            "|tcg,tb-size=256|",
             "qemu64,+rdrand",
         ] {
             assert!(line.replace("id=net0,", "|").contains(part), "{part} in {line}");

@@ -16,8 +16,9 @@ use sublet_market::Resources;
 use tokio::{process::Command, time::timeout};
 
 use crate::{
+    arguments::extra_translated_mib,
     bridge::Bridge,
-    config::HypervisorConfig,
+    config::{Accel, HypervisorConfig},
     console,
     egress::{Egress, Network},
     folder::DISK,
@@ -81,6 +82,9 @@ impl Shared {
         }
         // It may have more of an earlier configuration.
         let kept = space::count(&self.state.lease_dir(record.lease).join(DISK));
+        let is_emulated = self.accel.get() != Some(&Accel::Kvm);
+        let extra_mib = if is_emulated { extra_translated_mib(total.memory_mib.into()) } else { 0 };
+        let total = Resources { memory_mib: total.memory_mib.saturating_add(extra_mib), ..total };
         let limits = Limits::of(&total, &record.cpus, self.config.snapshots.max(kept));
         Plan { limits, egress, place }
     }
