@@ -85,6 +85,8 @@ if [ -x "$root/usr/sbin/dockerd" ]; then
   write /etc/docker/daemon.json <<F
 { "log-driver": "local" }
 F
+  # The buyer's node logs in every few seconds, and each login would start root's service manager anew.
+  write /var/lib/systemd/linger/root </dev/null
 fi
 
 # Only what a QEMU guest needs, and fast to unpack under emulation.
