@@ -13,6 +13,7 @@ use sublet_base::home::Home;
 use tempfile::NamedTempFile;
 
 use super::dockerignore::DockerIgnore;
+use crate::output::note;
 
 /// Where the machine unpacks the bundle.
 pub(super) const ON_MACHINE: &str = "/var/lib/sublet/bundle";
@@ -113,7 +114,12 @@ impl Bundle {
             Err(_) => Path::new("outside").join(source.strip_prefix("/")?),
         });
         let exists = source.try_exists().with_context(|| format!("cannot read {}", source.display()))?;
-        if exists && !self.mounted.iter().any(|other| source.starts_with(other)) {
+        if !exists {
+            note(format_args!(
+                "warning: {} does not exist here, so Docker makes a folder in its place",
+                source.display()
+            ));
+        } else if !self.mounted.iter().any(|other| source.starts_with(other)) {
             self.add_tree(&source, &Path::new("files").join(&name), None)?;
             self.disclose_path(&source);
             self.mounted.push(source);

@@ -118,7 +118,7 @@ impl Compose {
 }
 
 async fn find(context: &Context, files: &ComposeFiles) -> anyhow::Result<WorkloadInfo> {
-    let project = files.name()?;
+    let project = files.name().context("name the project with -p, or use `sublet container`")?;
     let (name, all) = (workload_name(&project), context.client()?.workloads().await?);
     let found = all.into_iter().find(|one| one.name == name && one.kind == WorkloadKind::Compose);
     Ok(found
@@ -131,16 +131,26 @@ impl Up {
         let mut project = files.resolve()?;
         self.take_defaults(&project.0["x-sublet"])?;
         let name = workload_name(project.name());
+        files.check_sections()?;
+        project.check()?;
         let mut needs = project.needs()?;
         needs.vcpus = self.cpus.map(terms::round_up).or(needs.vcpus);
         needs.memory_mib = self.memory.or(needs.memory_mib);
-        let mut bundle = Bundle::new(&context.home, &files.directory()?)?;
+        let directory = files.directory()?;
+        let origin = format!("the Compose project in {}", directory.canonicalize()?.display());
+        let mut bundle = Bundle::new(&context.home, &directory)?;
         let variables = files.variables(&project.secret_variables())?;
         let images = project.pack(&variables, &mut bundle)?;
         bundle.add_bytes("start", self.script().as_bytes(), 0o600)?;
         let Self { market, replace_machine, detach, wait, .. } = self;
-        let launch =
-            Launch { name: name.clone(), kind: WorkloadKind::Compose, market, needs, replace_machine };
+        let launch = Launch {
+            name: name.clone(),
+            kind: WorkloadKind::Compose,
+            market,
+            needs,
+            origin,
+            replace_machine,
+        };
         progress::start_detached(context, &name, &launch.confirm(context, &images, bundle).await?).await?;
         if detach || wait {
             return Ok(());
@@ -188,7 +198,7 @@ impl Up {
             }
             "budget" => market.budget = market.budget.or(Some(parsed(value, values::some_amount)?)),
             "daily_budget" => {
-                market.daily_budget = market.daily_budget.or(Some(parsed(value, values::some_amount)?))
+                market.daily_budget = market.daily_budget.or(Some(parsed(value, terms::daily_amount)?))
             }
             "traits" => {
                 for one in value.as_array().context("write a list, such as [region=eu-north-1]")? {

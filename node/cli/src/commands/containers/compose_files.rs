@@ -62,11 +62,22 @@ impl ComposeFiles {
     pub(super) fn resolve(&self) -> anyhow::Result<Project> {
         let mut config = self.config()?;
         let done =
-            config.args(["--format", "json"]).stdin(Stdio::inherit()).stderr(Stdio::inherit()).output()?;
+            config.args(["--format", "json"]).stdin(Stdio::null()).stderr(Stdio::inherit()).output()?;
         anyhow::ensure!(done.status.success(), "Compose cannot read the project: the lines above say why");
         Ok(Project(
             serde_json::from_slice(&done.stdout).context("Compose's answer is invalid: update Compose")?,
         ))
+    }
+
+    /// Refuses an `x-sublet` in a service, whose budget would be ignored. Compose keeps it only in YAML.
+    pub(super) fn check_sections(&self) -> anyhow::Result<()> {
+        let yaml = docker::output(&mut self.config()?, "")?;
+        let is_misplaced = String::from_utf8_lossy(&yaml).lines().any(|line| line == "    x-sublet:");
+        anyhow::ensure!(
+            !is_misplaced,
+            "x-sublet is for the whole project: move it to the top level of the file"
+        );
+        Ok(())
     }
 
     /// The values of those variables that are set, in the environment or in `.env`.

@@ -23,7 +23,7 @@ impl DockerContext {
         let (file, machines) = ssh_config::write(context).await?;
         let machine = machines.iter().find(|machine| Some(machine.lease) == lease);
         let host = machine
-            .ok_or_else(|| Refused(format!("{} has no machine now: see `sublet ps`", self.name)))?
+            .ok_or_else(|| Refused(format!("{} has no running machine: see `sublet ps`", self.name)))?
             .host();
         let docker_context = format!("sublet-{name}");
         let docker = |action: &str, more: &[&str]| {

@@ -12,7 +12,7 @@ use sublet_api::{
     types::{Amount, BidRequest},
     workloads::{WorkloadKind, WorkloadRequest},
 };
-use sublet_infra::{BidPolicy, Extras, Group, ReadOptions, Reading, Restart, model::Machine};
+use sublet_infra::{BidPolicy, Extras, Group, ReadOptions, Reading, Restart, Template, model::Machine};
 use sublet_market::{
     MachineSpec, Traits,
     amount::{format_duration, format_mib},
@@ -46,6 +46,8 @@ pub(super) struct Launch {
     pub(super) kind: WorkloadKind,
     pub(super) market: MarketArgs,
     pub(super) needs: Needs,
+    /// Where it comes from, as its deployment's description. A change needs a confirmation.
+    pub(super) origin: String,
     /// Whether a machine that lacks something may be replaced.
     pub(super) replace_machine: bool,
 }
@@ -77,6 +79,12 @@ impl Launch {
         let is_new = before.is_none();
         let (mut reading, is_kept) = self.deployment(before)?;
         self.market.update(&mut reading);
+        let origin = std::mem::replace(&mut reading.template.description, self.origin.clone());
+        if !is_new && origin != self.origin {
+            note(format_args!(
+                "warning: this replaces {origin}; give this one another name with -p to keep both"
+            ));
+        }
         let missing = if is_kept { 0 } else { self.quote(context, &client, &mut reading).await? };
         let document = reading.template.to_yaml_with(&reading.extras);
         let plan = client
@@ -94,7 +102,8 @@ impl Launch {
         }
         self.tell(&reading, &request, &packed);
         // The plan does not know of the deposit that follows.
-        let warnings = plan.warnings.iter().filter(|warning| missing == 0 || !warning.contains("no offer fits"));
+        let warnings =
+            plan.warnings.iter().filter(|warning| missing == 0 || !warning.contains("no offer fits"));
         warnings.for_each(|warning| note(format_args!("  warning: {warning}")));
         for lost in &plan.extras.lost_disks {
             note(format_args!("  DELETES THE VOLUMES on {}", lost.host_name));
@@ -111,6 +120,7 @@ impl Launch {
     /// The deployment of a Compose project that is up already.
     async fn existing(&self, client: &ApiClient) -> anyhow::Result<Option<Reading>> {
         let (name, deadline) = (&self.name, Instant::now() + ENDING_LIMIT);
+        let mut has_waited = false;
         let deployment = loop {
             match client.deployments().await?.into_iter().find(|one| one.name == *name) {
                 None => return Ok(None),
@@ -119,6 +129,9 @@ impl Launch {
                     Instant::now() < deadline,
                     "{name} is still ending: see `sublet deploy show`"
                 ),
+            }
+            if !std::mem::replace(&mut has_waited, true) {
+                note(format_args!("waiting for the last machine of {name} to end…"));
             }
             tokio::time::sleep(POLL).await;
         };
@@ -172,12 +185,13 @@ impl Launch {
     ) -> anyhow::Result<u128> {
         let policy = reading.extras.providers_of(DOCKER);
         let ahead = reading.extras.paid_ahead_of(DOCKER);
+        let budget = reading.template.budget;
         let group = group(reading)?;
         let (wish, estimate) = self.choose(client, &group.machine, &policy, group.lease_seconds).await?;
         (group.machine.traits, group.max_rate) = (wish.traits.clone(), estimate.top);
         let machine = MachineSpec::new(DOCKER.into(), values::public_keys(&[context.home.ssh_public_key()])?);
         let mut terms = quote::terms(&wish, &estimate)?;
-        terms.duration = terms.duration.max(ahead);
+        terms.duration = terms::affordable(terms.duration.max(ahead), budget, estimate.top)?;
         let paid = format_duration(terms.duration.into());
         let check = quote::check(context, client, &BidRequest::new(terms, machine, policy)).await?;
         let until =
@@ -234,9 +248,18 @@ impl Launch {
 
     /// Prints the budget, and what others get to see.
     fn tell(&self, reading: &Reading, request: &WorkloadRequest, packed: &Packed) {
-        let budget = &reading.template.budget;
+        let Template { budget, groups, .. } = &reading.template;
+        let rate = groups.get(DOCKER).map_or(1, |group| group.max_rate);
         for (amount, period) in [(budget.total, "in all"), (budget.per_day, "a day")] {
-            amount.inspect(|amount| note(format_args!("  budget: {} {period}", Amount(*amount))));
+            let Some(amount) = amount else { continue };
+            let time = format_duration(u64::from(terms::seconds_for(amount, rate)) / 60 * 60);
+            note(format_args!("  budget: {} {period}, which pays for about {time}", Amount(amount)));
+        }
+        for port in &self.needs.ports.udp {
+            note(format_args!(
+                "  only you reach port {port}/udp: `sublet lease forward {}-{DOCKER}-1 udp/{port}`",
+                self.name
+            ));
         }
         for port in &self.needs.ports.tcp {
             let reach = format!("`sublet lease forward {}-{DOCKER}-1 {port}`", self.name);

@@ -59,6 +59,11 @@ pub(super) async fn remove(context: &Context, workload: &WorkloadInfo, yes: bool
     note(format_args!("ends the machine of {name}, and deletes its volumes"));
     confirm(yes)?;
     let ended = context.client()?.remove_workload(name).await?;
+    if matches!(workload.state, WorkloadState::Renting | WorkloadState::Booting) {
+        note(
+            "a machine that is starting can be closed only once it runs: keep the node running until `sublet ps` no longer lists it",
+        );
+    }
     context.output.print(&ended, |_| format!("the lease of {name} ends; what was not used comes back"))
 }
 

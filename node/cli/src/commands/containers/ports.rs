@@ -91,7 +91,9 @@ impl Ports {
                 continue;
             }
             if one.is_udp { &mut ports.udp } else { &mut ports.tcp }.insert(port);
-            if !one.is_udp && one.is_http.unwrap_or(HTTP_PORTS.contains(&one.target)) {
+            // A port that is bound to one address was meant for that network.
+            let is_for_everybody = one.address.is_none_or(|address| address.is_unspecified());
+            if !one.is_udp && one.is_http.unwrap_or(is_for_everybody && HTTP_PORTS.contains(&one.target)) {
                 ports.http.insert(port);
             }
         }
@@ -115,6 +117,12 @@ mod tests {
         assert_eq!(assigned, [81, 80, 5432, 9000, 3000, 8080, 5000, 80, 23]);
         assert_eq!((ports.tcp, ports.udp), ([23, 80, 81, 3000, 5432, 9000].into(), [80].into()));
         assert_eq!(ports.http, [80, 81, 9000].into());
+    }
+
+    #[test]
+    fn a_port_for_one_network_stays_private() {
+        let (ports, _) = assign("192.168.1.5:8000:8000 0.0.0.0:80:80").unwrap();
+        assert_eq!((ports.tcp, ports.http), ([80, 8000].into(), [80].into()));
     }
 
     #[test]

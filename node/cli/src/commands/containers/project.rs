@@ -14,8 +14,9 @@ use super::{
     bundle::{Bundle, ON_MACHINE},
     dockerignore::DockerIgnore,
     ports::{Mapping, Ports},
-    terms::{self, Needs, SYSTEM_MEMORY_MIB},
+    terms::{self, NO_GPU, Needs, SYSTEM_MEMORY_MIB},
 };
+use crate::output::note;
 
 /// What a service that states no memory is assumed to need beside those that do.
 const UNSTATED_MEMORY_MIB: u32 = 256;
@@ -36,6 +37,35 @@ impl Project {
     pub(super) fn secret_variables(&self) -> BTreeSet<&str> {
         let all = ["secrets", "configs"].into_iter().filter_map(|kind| self.0[kind].as_object());
         all.flat_map(Map::values).filter_map(|one| one["environment"].as_str()).collect()
+    }
+
+    /// Refuses what cannot work on a rented machine, and warns of what a new one lacks.
+    pub(super) fn check(&self) -> anyhow::Result<()> {
+        let all = |kind: &str| self.0[kind].as_object().into_iter().flatten();
+        for (name, service) in all("services") {
+            let devices = &service["deploy"]["resources"]["reservations"]["devices"];
+            anyhow::ensure!(
+                devices.is_null() && service["gpus"].is_null(),
+                "{name} asks for a GPU: {NO_GPU}"
+            );
+            let mut published = service["ports"]
+                .as_array()
+                .into_iter()
+                .flatten()
+                .filter_map(|port| port["published"].as_str());
+            anyhow::ensure!(
+                replicas(service) <= 1.0 || published.all(|ports| ports.contains('-')),
+                "the replicas of {name} cannot share a published port: put a proxy in front of them"
+            );
+        }
+        for (name, one) in all("networks").chain(all("volumes")) {
+            if one["external"] == true || local_path(&one["driver_opts"]["device"]).is_some() {
+                note(format_args!(
+                    "warning: {name} must exist on the machine, and a new machine does not have it"
+                ));
+            }
+        }
+        Ok(())
     }
 
     /// The size that the services state, and their ports. Each published port is given its number on the machine.
@@ -289,6 +319,19 @@ mod tests {
         let services =
             json!({ "a": { "deploy": { "replicas": 2, "resources": resources } }, "b": { "cpus": 1 } });
         assert_eq!(size(services), (Some(3), Some(2 * 100 + UNSTATED_MEMORY_MIB + SYSTEM_MEMORY_MIB)));
+    }
+
+    #[test]
+    fn what_no_machine_can_run_is_refused() {
+        let check = |service: Value| {
+            Project(json!({ "services": { "a": service } })).check().map_err(|error| error.to_string())
+        };
+        let gpu = json!({ "deploy": { "resources": { "reservations": { "devices": [{ "count": 1 }] } } } });
+        assert!(check(gpu).unwrap_err().contains("GPU"));
+        assert!(
+            check(json!({ "scale": 2, "ports": [{ "published": "80" }] })).unwrap_err().contains("proxy")
+        );
+        check(json!({ "scale": 2, "ports": [{ "published": "80-81" }, { "target": 90 }] })).unwrap();
     }
 
     #[test]

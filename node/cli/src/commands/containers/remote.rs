@@ -20,7 +20,9 @@ pub(super) fn shell_words<T: AsRef<str>>(words: &[T]) -> String {
 
 /// The shell command that runs Compose on the machine's project.
 pub(super) fn compose<T: AsRef<str>>(arguments: &[T]) -> String {
-    format!("docker compose --file {ON_MACHINE}/compose.json {}", shell_words(arguments))
+    // Left to itself, Compose 2.26 writes escape sequences into pipes.
+    let ansi = "--ansi $([ -t 1 ] && echo auto || echo never)";
+    format!("docker compose {ansi} --file {ON_MACHINE}/compose.json {}", shell_words(arguments))
 }
 
 /// The `ssh` that runs a script as root on the workload's machine.
@@ -34,8 +36,9 @@ pub(super) async fn command(
         matches!(workload.state, WorkloadState::Starting | WorkloadState::Running | WorkloadState::Failed);
     let name = &workload.name;
     let lease = workload.lease.filter(|_| is_up);
-    let lease = lease
-        .ok_or_else(|| Refused(format!("{name} has no machine now: see `sublet container show {name}`")))?;
+    let lease = lease.ok_or_else(|| {
+        Refused(format!("{name} has no running machine: see `sublet container show {name}`"))
+    })?;
     let mut ssh = ssh_command(context, &lease.to_string()).await?;
     ssh.arg(if has_terminal { "-tt" } else { "-T" });
     ssh.arg(format!("exec $([ \"$(id -u)\" = 0 ] || echo sudo -n) sh -c {}", quoted(script)));

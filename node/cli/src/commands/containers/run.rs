@@ -18,7 +18,7 @@ use super::{
     ports::{Mapping, Ports},
     progress,
     remote::shell_words,
-    terms::{self, MarketArgs, Needs, SYSTEM_MEMORY_MIB},
+    terms::{self, MarketArgs, NO_GPU, Needs, SYSTEM_MEMORY_MIB},
     workload_name,
 };
 use crate::{context::Context, output::note, values};
@@ -56,7 +56,7 @@ pub(crate) struct Run {
     #[arg(long, short, value_name = "SOURCE:TARGET")]
     volume: Vec<String>,
     /// Working directory in the container.
-    #[arg(long, short, value_name = "DIR")]
+    #[arg(long, short, value_parser = absolute_path, value_name = "DIR")]
     workdir: Option<String>,
     /// User in the container.
     #[arg(long, short, value_name = "USER[:GROUP]")]
@@ -73,6 +73,8 @@ pub(crate) struct Run {
     /// Memory of the container; the machine gets 384MiB more. By default the machine has 1GiB.
     #[arg(long, short, value_parser = values::memory, value_name = "SIZE", help_heading = "Machine")]
     memory: Option<u32>,
+    #[arg(long, hide = true, value_parser = |_: &str| Err::<String, _>(NO_GPU))]
+    gpus: Option<String>,
     #[command(flatten)]
     market: MarketArgs,
     /// The image, and the command to run in place of its own.
@@ -111,6 +113,7 @@ impl Run {
             kind: if self.detach { WorkloadKind::Container } else { WorkloadKind::AttachedContainer },
             market: self.market,
             needs: Needs { vcpus: self.cpus.map(terms::round_up), memory_mib, ports, ..Needs::default() },
+            origin: format!("the container {name}"),
             replace_machine: false,
         };
         let images = self.image_and_command.into_iter().take(1).collect();
@@ -163,7 +166,7 @@ impl Run {
             let name = variable.split('=').next().unwrap_or_default();
             ensure!(
                 !name.is_empty() && !name.contains(char::is_whitespace),
-                "{name:?} cannot name a variable: write NAME=VALUE, without spaces in the name"
+                "{name:?} cannot name a variable of --env or --env-file: write NAME=VALUE, without spaces in the name"
             );
             let inherited = || std::env::var(name).ok().map(|value| format!("{name}={value}"));
             all.extend(if name == variable { inherited() } else { Some(variable.clone()) });
@@ -185,12 +188,20 @@ fn volume(given: &str, bundle: &mut Bundle) -> anyhow::Result<String> {
     }
     let copy = bundle.mount(source.as_ref())?;
     let is_read_only = rest.split([':', ',']).skip(1).any(|option| option == "ro");
-    if copy != source && !is_read_only {
+    if copy != source && !is_read_only && Path::new(source).exists() {
         note(format_args!(
             "warning: the container gets a copy of {source}; what it writes there does not come back"
         ));
     }
     Ok(format!("{copy}:{rest}"))
+}
+
+fn absolute_path(text: &str) -> Result<String, &'static str> {
+    if text.starts_with('/') {
+        Ok(text.to_owned())
+    } else {
+        Err("expected an absolute path, for example /app")
+    }
 }
 
 fn restart_policy(text: &str) -> Result<String, String> {
@@ -237,6 +248,8 @@ mod tests {
             ("-e =1 img", "NAME=VALUE"),
             ("-d --restart often img", "unless-stopped"),
             ("--cpus NaN img", "0.5"),
+            ("--gpus all img", "no GPU driver"),
+            ("-w app img", "absolute"),
             ("--network host img", "--network"),
         ] {
             assert!(arguments(line).unwrap_err().contains(remedy), "{line}");

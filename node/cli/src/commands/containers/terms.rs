@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use clap::Args;
 use sublet_infra::{BidPolicy, Budget, Group, Instances, Prefer, Reading, Restart, Template, model::Machine};
-use sublet_market::{Resources, TraitError, Traits, sla::SlaTerms};
+use sublet_market::{Resources, TraitError, Traits, limits::MIN_DURATION_SECONDS, sla::SlaTerms};
 
 use super::{images::Pulls, ports::Ports};
 use crate::{commands::credential::RequireArgs, errors::Refused, values};
@@ -13,6 +13,8 @@ use crate::{commands::credential::RequireArgs, errors::Refused, values};
 pub(super) const DOCKER: &str = "docker";
 pub(super) const INTERNET: &str = "net=internet";
 pub(super) const INGRESS: &str = "ingress=http";
+pub(super) const NO_GPU: &str =
+    "the image docker has no GPU driver; rent a machine with `sublet rent --gpus 1`";
 /// What the system and Docker take of a machine's memory.
 pub(super) const SYSTEM_MEMORY_MIB: u32 = 384;
 /// The smallest machine that boots the image.
@@ -56,7 +58,7 @@ pub(super) struct MarketArgs {
     #[arg(long, value_parser = values::some_amount, value_name = "AMOUNT", help_heading = "Price and funds")]
     pub(super) budget: Option<u128>,
     /// The most to spend on one day (UTC).
-    #[arg(long, value_parser = values::some_amount, value_name = "AMOUNT", help_heading = "Price and funds")]
+    #[arg(long, value_parser = daily_amount, value_name = "AMOUNT", help_heading = "Price and funds")]
     pub(super) daily_budget: Option<u128>,
     /// Send all images from this host's Docker, so that the machine pulls none and gets no registry login.
     #[arg(long, help_heading = "Behaviour")]
@@ -189,6 +191,27 @@ fn gib(bytes: u64) -> u32 {
     bytes.div_ceil(1 << 30).try_into().unwrap_or(u32::MAX)
 }
 
+/// How long an amount lasts at a rate.
+pub(super) fn seconds_for(amount: u128, rate: u64) -> u32 {
+    amount.checked_div(rate.into()).and_then(|seconds| seconds.try_into().ok()).unwrap_or(u32::MAX)
+}
+
+/// As many of the seconds as the budget pays for.
+pub(super) fn affordable(seconds: u32, budget: Budget, rate: u64) -> Result<u32, Refused> {
+    let limits = budget.total.into_iter().chain(budget.per_day).map(|amount| seconds_for(amount, rate));
+    if limits.min().is_some_and(|limit| limit < MIN_DURATION_SECONDS) {
+        return Err(Refused(
+            "the budget does not pay for the shortest lease: raise --budget or --daily-budget".into(),
+        ));
+    }
+    Ok(budget.total.map_or(seconds, |total| seconds.min(seconds_for(total, rate))))
+}
+
+/// `20`, or `20/day` as `sublet budget set` takes it.
+pub(super) fn daily_amount(text: &str) -> Result<u128, String> {
+    values::some_amount(text.strip_suffix("/day").unwrap_or(text))
+}
+
 /// A deployment of one machine that keeps its disk when it changes provider. Its price is still to be set.
 pub(super) fn template(name: &str, machine: Machine, restart: Restart) -> Template {
     let group = Group {
@@ -244,6 +267,15 @@ mod tests {
         let disk = |line, gib| args(line).new_machine(&needs(gib)).map(|machine| machine.unit.disk_gib);
         assert_eq!([disk("", 0), disk("", 5), disk("--disk 6G", 5)].map(Result::unwrap), [4, 17, 6]);
         assert!(disk("--disk 5G", 5).unwrap_err().to_string().contains("--disk 17GiB"));
+    }
+
+    #[test]
+    fn no_more_is_deposited_than_the_budget_allows() {
+        let total = |total| affordable(3600, Budget { total, per_day: None }, 2).ok();
+        assert_eq!(
+            [None, Some(1 << 100), Some(1200), Some(599)].map(total),
+            [Some(3600), Some(3600), Some(600), None]
+        );
     }
 
     #[test]

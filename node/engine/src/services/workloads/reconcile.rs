@@ -6,6 +6,7 @@ use alloy_primitives::B256;
 use sublet_market::PortAction;
 use sublet_runtime::JobEnd;
 use sublet_store::{Workload, WorkloadKind, WorkloadObservation, WorkloadPhase};
+use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use super::{
@@ -24,13 +25,15 @@ const UNPACK: &str = "flock /run/sublet-delivery sh -c 'mkdir -p -m 700 /var/lib
                       exec tar -xpf - --numeric-owner -C incoming'";
 /// Between two steps of a workload that is starting. Each is a login.
 const STARTING_PAUSE: Duration = Duration::from_secs(2);
+/// Logins take at most a fraction of a slow machine's time: the pause is this many times the last step.
+const PAUSE_PER_STEP: u32 = 4;
 /// Between two steps of one that has started or failed.
 const SETTLED_PAUSE: Duration = Duration::from_secs(15);
 
 impl Workloads {
     /// A failure becomes the workload's problem, and is tried again.
     pub(super) async fn reconcile(self: Arc<Self>, workload: Workload, stop: CancellationToken) -> JobEnd {
-        let mut seen = workload.observed.clone();
+        let (mut seen, began) = (workload.observed.clone(), Instant::now());
         let Some(done) = stop.run_until_cancelled(self.observe(&workload, &mut seen)).await else {
             return JobEnd::Done;
         };
@@ -45,7 +48,9 @@ impl Workloads {
         match phase {
             _ if done.is_err() => JobEnd::Failed,
             WorkloadPhase::Renting | WorkloadPhase::Booting | WorkloadPhase::Ended => JobEnd::Done,
-            WorkloadPhase::Starting => JobEnd::Later(STARTING_PAUSE),
+            WorkloadPhase::Starting => {
+                JobEnd::Later((began.elapsed() * PAUSE_PER_STEP).clamp(STARTING_PAUSE, SETTLED_PAUSE))
+            }
             WorkloadPhase::Running | WorkloadPhase::Failed => {
                 stop.run_until_cancelled(self.until_updated(&workload)).await;
                 JobEnd::Done
