@@ -33,6 +33,13 @@ debian-test: tools build ## Build Debian 12 and 13, boot them as tenants get the
 	@$(NEXTEST) --ignore-default-filter --test-threads 1 --success-output final \
 	  -E 'test(/^debian::/) | test(/^machines::packages::/)'
 
+.PHONY: containers-test
+containers-test: tools guest build ## sublet run and sublet compose, with Docker in real machines and a private registry: reports/containers.json (ONLY=compose:: chooses by name)
+	@guest/docker/build.sh $(SUBLET_IMAGES)/docker && scripts/container-fixtures $(CACHE)/container-fixtures
+	@scripts/docker-up debian:bookworm-slim && rm -rf reports/containers
+	@export SUBLET_CONTAINER_FIXTURES=$(CACHE)/container-fixtures && \
+	  $(NEXTEST) --ignore-default-filter $(ONLY) -E 'test(/^containers::/)' && scripts/report-rows containers
+
 .PHONY: qemu-10-test
 qemu-10-test: tools guest build ## The tests of the QEMU adapter on QEMU 10, from Debian's backports; needs root
 	@runner=$$($(RUNNER)) && scripts/with-qemu-10 $$runner nextest run --locked --workspace --profile report \
@@ -182,16 +189,16 @@ test-all: ## The same, then every other suite; needs root
 .PHONY: stress-test
 stress-test: tools guest build ## Each end-to-end test 20 times beside two busy loops, to find races; many hours (TIMES=3; ONLY=moves:: chooses by name)
 	@runner=$$($(RUNNER)) && scripts/under-load $(or $(TIMES),20) $$runner nextest run --locked --workspace --profile report \
-	  --ignore-default-filter $(ONLY) -E 'binary_id(sublet-tests::it) - test(/^machines::packages::|guides::incus_/)'
+	  --ignore-default-filter $(ONLY) -E 'binary_id(sublet-tests::it) - test(/^(machines::packages|containers)::|guides::incus_/)'
 
 .PHONY: examples-test
 examples-test: tools guest build ## The examples of the README and the manual, as typed, on sublet devnet
 	@$(NEXTEST) --ignore-default-filter -E 'binary_id(sublet-tests::it) & test(/^examples::/) - test(/guides::incus_/)'
 
 .PHONY: long-test
-long-test: tools guest build ## The tests that make test leaves out, but for those of Debian, Incus and RPC profiles (ONLY=moves:: chooses by name)
+long-test: tools guest build ## The tests that make test leaves out, but for those of Debian, Docker, Incus and RPC profiles (ONLY=moves:: chooses by name)
 	@$(NEXTEST) --ignore-default-filter $(ONLY) \
-	  -E 'all() - default() - binary_id(sublet-adapter-incus::it) - test(/^(debian|machines::packages|chains::profiles::each)::|guides::incus_/)'
+	  -E 'all() - default() - binary_id(sublet-adapter-incus::it) - test(/^(debian|containers|machines::packages|chains::profiles::each)::|guides::incus_/)'
 
 .PHONY: install-test
 install-test: tools ## cargo install --git of the last commit, then a machine on sublet devnet, outside the checkout

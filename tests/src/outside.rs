@@ -178,10 +178,18 @@ impl Internet {
         fs::create_dir(&folder)?;
         let made = Command::new("sh").args(["-c", PACKAGE]).current_dir(&folder).output()?;
         ensure!(made.status.success(), "no package: {}", String::from_utf8_lossy(&made.stderr));
+        let server = ["python3", "-m", "http.server", PACKAGES_PORT, "--directory"].map(OsStr::new);
+        self.serve(server.into_iter().chain([folder.as_os_str()]))
+    }
+
+    /// Runs a server outside.
+    ///
+    /// # Errors
+    /// It cannot be started.
+    pub fn serve(&mut self, command: impl IntoIterator<Item = impl AsRef<OsStr>>) -> anyhow::Result<()> {
         let target = self.servers.first().context("nobody is outside")?.id().to_string();
         let mut server = Command::new("setpriv");
-        server.args(["--pdeathsig", "KILL", "nsenter", "--target", &target, "--net"]);
-        server.args(["python3", "-m", "http.server", PACKAGES_PORT, "--directory"]).arg(folder);
+        server.args(["--pdeathsig", "KILL", "nsenter", "--target", &target, "--net"]).args(command);
         self.servers.push(server.stdout(Stdio::null()).stderr(Stdio::null()).spawn()?);
         Ok(())
     }

@@ -15,6 +15,7 @@ mod chaos;
 mod claims;
 #[cfg(feature = "cloud")]
 mod cloud;
+mod containers;
 mod dark_start;
 #[cfg(feature = "cloud")]
 mod demo;

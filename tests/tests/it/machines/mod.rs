@@ -29,7 +29,7 @@ pub(crate) const MEMORY_MIB: u32 = 256;
 pub(crate) const AT_MOST: Duration = Duration::from_secs(600);
 
 /// Whether this is a provider's host on an internet of its own. If not, runs the test there, and fails as it does.
-fn is_host(test: &str) -> bool {
+pub(crate) fn is_host(test: &str) -> bool {
     let Some(mut again) = on_host(["--exact", test, "--nocapture"]).unwrap() else { return true };
     let done = again.status().unwrap();
     assert!(done.success(), "{test} failed as a provider's host, see above; it needs user namespaces");

@@ -1,0 +1,42 @@
+//! How a machine applies a bundle's files to its bind mounts, with this host's folders in place of the machine's.
+
+use std::{fs, os::unix::fs::MetadataExt as _, path::Path, process::Command};
+
+const AGENT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../node/engine/src/services/workloads/agent.sh");
+
+fn shell(dir: &Path, script: &str) -> String {
+    let done =
+        Command::new("bash").args(["-ec", script]).current_dir(dir).env("AGENT", AGENT).output().unwrap();
+    assert!(done.status.success() && done.stderr.is_empty(), "{done:?}");
+    String::from_utf8(done.stdout).unwrap()
+}
+
+#[test]
+fn an_update_loses_nothing_that_containers_have_written() {
+    let dir = tempfile::tempdir().unwrap();
+    let synchronise = r#"bash "$AGENT" synchronise "$PWD/new" "$PWD/live" "$PWD/sent" "$PWD/conflicts""#;
+    let prepare = r"mkdir -p new/data; cd new; ln -s same link
+        for name in same edited removed both data/db data/kept $'-odd \\ \n name'; do echo old >./$name; done";
+    shell(dir.path(), &format!("IFS=; {prepare}"));
+    assert_eq!(shell(dir.path(), synchronise), "");
+    let inode = || fs::metadata(dir.path().join("live/edited")).unwrap().ino();
+    let before = inode();
+
+    shell(
+        dir.path(),
+        "cd live; chmod 700 data; for name in both data/db data/kept data/own; do echo theirs >$name; done",
+    );
+    shell(
+        dir.path(),
+        "cd new; echo new | tee edited both added; rm removed data/kept ./-odd*; ln -sf added link; touch data/db",
+    );
+    assert!(shell(dir.path(), synchronise).contains("changed on both sides"));
+    assert_eq!(shell(dir.path(), synchronise), "", "the same bundle again changes nothing");
+    let all = shell(dir.path(), "grep -R '' live conflicts | LC_ALL=C sort | xargs; stat -c %a live/data");
+    assert_eq!(
+        all,
+        "conflicts/both:theirs live/added:new live/both:new live/data/db:theirs live/data/kept:theirs live/data/own:theirs \
+         live/edited:new live/link:new live/same:old\n700\n"
+    );
+    assert_eq!(inode(), before, "a bind mount of the file must see the change");
+}

@@ -1,0 +1,130 @@
+//! A project of three services through its whole life.
+
+use super::market::{Market, passed};
+use crate::machines::is_host;
+
+const PROJECT: &str = r#"
+x-sublet: { daily_budget: 500 }
+services:
+  proxy:
+    image: $R/nginx:1
+    ports: ["8080:80"]
+    volumes: ["./locations:/etc/nginx/locations:ro"]
+    depends_on: { app: { condition: service_started } }
+  app:
+    build: app
+    environment: { GREETING: $GREETING }
+    secrets: [token]
+    depends_on: { db: { condition: service_healthy } }
+  db:
+    image: $R/redis:1
+    command: redis-server --appendonly yes --appendfsync always --protected-mode no
+    volumes: ["data:/data"]
+    healthcheck: { test: "echo PING | nc localhost 6379 | grep PONG", interval: 30s, start_period: 5m, start_interval: 3s }
+  broken:
+    image: $R/busybox:1
+    command: "false"
+    restart: always
+    profiles: [broken]
+secrets: { token: { environment: TOKEN } }
+volumes: { data: }
+"#;
+
+fn write_project(market: &Market) {
+    market.write("compose.yaml", PROJECT);
+    market.write(".env", "GREETING='hello $1'\nTOKEN=t0ken\n");
+    market.write("locations/app", "location / { proxy_pass http://app:8000; }\n");
+    let dockerfile = "FROM registry.example:5000/busybox:1\nCOPY . /www\nCMD [\"httpd\", \"-f\", \"-p8000\", \"-h/www\"]\nSTOPSIGNAL KILL\n";
+    market.write("app/Dockerfile", dockerfile);
+    market.write("app/.dockerignore", "*.key\n");
+    market.write("app/private.key", "stays here");
+    write_page(market, "first");
+}
+
+fn write_page(market: &Market, version: &str) {
+    let page =
+        "$GREETING $(cat /run/secrets/token) $(echo GET stock | nc db 6379 | tail -n 1 | tr -d '\\r$')";
+    market.write("app/cgi-bin/page", &format!("#!/bin/sh\necho; echo {version} {page}\n"));
+}
+
+fn lease(market: &Market) -> String {
+    market.json("container show shop")["lease"].as_str().unwrap().to_owned()
+}
+
+fn start_and_update(market: &Market) {
+    market.shell("sublet compose up -dy");
+    market.shell("echo SET stock 7 | sublet compose exec -T app nc db 6379");
+    market.until_page("shop", "/cgi-bin/page", "first hello $1 t0ken 7");
+    assert_eq!(
+        market.shell("sublet exec shop-docker-1 -- find /var/lib/sublet /srv -name '*.key' -o -name .env"),
+        ""
+    );
+    assert!(market.shell("sublet compose ps db").contains("(healthy)"));
+    passed("compose: three services with a build, a health check, a secret and a volume answer over HTTPS");
+
+    let first = lease(market);
+    write_page(market, "second");
+    market.shell("sublet compose --profile broken up -d");
+    market.until_page("shop", "/cgi-bin/page", "second hello $1 t0ken 7");
+    assert_eq!(lease(market), first);
+    passed("compose: a second up keeps the machine and the volume");
+
+    market.until("sublet status | grep 'shop-broken-1 is in a crash loop'");
+    passed("compose: a crash loop is named");
+
+    market.write("compose.override.yaml", "services: { db: { ports: ['6379:6379'] } }");
+    let refused = market.try_shell("sublet compose up -dy");
+    assert!(refused.stderr.contains("lacks port 6379: pass --replace-machine"), "{}", refused.stderr);
+    market.write("compose.override.yaml", "services: { app: { entrypoint: /missing } }");
+    let failed = market.try_shell("sublet compose up -d");
+    assert!(failed.code == Some(1) && failed.stderr.contains("still rented"), "{}", failed.stderr);
+    market.shell("rm compose.override.yaml && sublet compose up -d && sublet compose restart proxy");
+    market.until_page("shop", "/cgi-bin/page", "second hello $1 t0ken 7");
+    assert_eq!(lease(market), first);
+    passed("compose: an update that is refused or fails keeps the machine and the volume");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_project_is_started_updated_migrated_replaced_and_taken_down() {
+    if !is_host("containers::compose::a_project_is_started_updated_migrated_replaced_and_taken_down") {
+        return;
+    }
+    let market = Market::start(&["ada", "ben"]).await;
+    write_project(&market);
+    start_and_update(&market);
+
+    let provider = |lease: &str| {
+        let address: alloy::primitives::Address =
+            market.json(&format!("lease show {lease}"))["provider"].as_str().unwrap().parse().unwrap();
+        let is_it = |node: &&sublet::devnet::NodeProcess| node.address().is_ok_and(|own| own == address);
+        market.net.nodes().iter().find(is_it).unwrap().home().path().display().to_string()
+    };
+    let until_moved = |from: &str| {
+        market.until(&format!(
+            "sublet -o json container show shop | jq -e '.lease != \"{from}\" and .state == \"running\"'"
+        ))
+    };
+    let first = lease(&market);
+    let source = provider(&first);
+    market.shell(&format!(
+        "sublet --home {source} provider drain --wait && sublet --home {source} provider resume"
+    ));
+    until_moved(&first);
+    market.until_page("shop", "/cgi-bin/page", "second hello $1 t0ken 7");
+    passed("compose: a migration keeps the volume, and the project gets an address at its new provider");
+
+    let second = lease(&market);
+    market.shell(&format!("rm -r app && sublet --home {} close -y {second}", provider(&second)));
+    until_moved(&second);
+    market.until_page("shop", "/cgi-bin/page", "second hello $1 t0ken -1");
+    passed("compose: a lost machine is replaced, and the node starts the project on it");
+
+    assert_eq!(
+        market.try_shell("sublet compose down").code,
+        Some(4),
+        "it must ask before it deletes volumes"
+    );
+    market.shell("sublet compose down -y");
+    market.finish().await;
+    passed("compose: down ends the lease");
+}

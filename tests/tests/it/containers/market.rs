@@ -1,0 +1,206 @@
+//! A market whose machines have Docker, on an internet of its own with a private registry.
+
+use std::{
+    fs,
+    io::Write as _,
+    os::unix::fs::PermissionsExt as _,
+    path::{Path, PathBuf},
+    process::{Command, Stdio},
+    time::{Duration, Instant},
+};
+
+use serde_json::{Value, json};
+use sublet::{
+    devnet::{
+        Devnet, NodeProcess,
+        market::{BUYER_FUNDS, SELLER_FUNDS, deposit, offer_of},
+    },
+    offline::setup::Backend,
+};
+use sublet_adapter_hypervisor::Network;
+use sublet_base::port::free_port;
+use sublet_market::Resources;
+use sublet_tests::{
+    command::{Outcome, until},
+    images,
+    outside::{Internet, SERVER},
+};
+use tempfile::TempDir;
+
+use crate::support::{devnet_with_blocks, host, post_offer, reconfigured, until_offers};
+
+/// Every name leads to the server outside.
+pub(super) const REGISTRY: &str = "registry.example:5000";
+pub(super) const PASSWORD: &str = "pw-of-the-registry";
+/// Of the user `u` with that password, in bcrypt.
+const HTPASSWD: &str = "u:$2b$04$Xpo5PWAGyIqaYcAOte7gaO7FT0AGgyvHE9uwC2vI9YV0iOm1Tkdxa";
+const INGRESS_CERTIFICATE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/fixtures/ingress/certificate.pem");
+const INGRESS_KEY: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/fixtures/ingress/key.pem");
+/// A Debian boots and starts Docker under emulation, beside other tests.
+const LIMIT: Duration = Duration::from_secs(1500);
+
+pub(super) struct Market {
+    pub(super) net: Devnet,
+    pub(super) buyer: NodeProcess,
+    _internet: Internet,
+    /// The user's home folder, with `bin`, `.docker` and the working folder `shop`.
+    user: TempDir,
+    _root: TempDir,
+}
+
+fn fixtures() -> PathBuf {
+    std::env::var_os("SUBLET_CONTAINER_FIXTURES").expect("run `make containers-test`").into()
+}
+
+impl Market {
+    pub(super) async fn start(providers: &[&str]) -> Self {
+        assert!(images().unwrap().join("docker/image.toml").exists(), "run `make containers-test`");
+        let (mut internet, user) = (Internet::connect().unwrap(), tempfile::tempdir().unwrap());
+        let (root, mut net) = devnet_with_blocks(Duration::from_secs(1)).await;
+        for name in providers {
+            add_provider(&mut net, name).await;
+        }
+        net.add_node("buyer", BUYER_FUNDS, None).await.unwrap();
+        // A reboot under emulation can take longer than the default.
+        let buyer =
+            reconfigured(&mut net, "buyer", |text| text + "\n[buyer]\ngive_up_after = \"9m\"\n").await;
+        fs::create_dir_all(user.path().join("shop")).unwrap();
+        serve_registry(&mut internet, user.path()).await;
+        until_offers(&buyer, providers.len()).await;
+        let market = Self { net, buyer, _internet: internet, user, _root: root };
+        market
+            .write("../bin/sublet", &format!("#!/bin/sh\nexec {} \"$@\"\n", market.buyer.binary().display()));
+        market.write(
+            "../bin/docker-credential-test",
+            &format!("#!/bin/sh\necho '{}'\n", json!({ "Username": "u", "Secret": PASSWORD })),
+        );
+        let config = json!({ "credHelpers": { REGISTRY: "test" }, "auths": { "other.example": { "auth": "b3RoZXI6eA==" } } });
+        market.write("../.docker/config.json", &config.to_string());
+        market
+    }
+
+    /// An executable file in the working folder.
+    pub(super) fn write(&self, name: &str, text: &str) {
+        let path = self.user.path().join("shop").join(name);
+        fs::create_dir_all(path.parent().unwrap()).and_then(|()| fs::write(&path, text)).unwrap();
+        fs::set_permissions(path, fs::Permissions::from_mode(0o755)).unwrap();
+    }
+
+    /// Types a line into the user's shell, in which `$R` is the registry.
+    pub(super) fn try_shell(&self, line: &str) -> Outcome {
+        let (home, began) = (self.user.path(), Instant::now());
+        let mut shell = Command::new("timeout");
+        shell.args([&LIMIT.as_secs().to_string(), "bash", "-c", line]).current_dir(home.join("shop"));
+        shell.env("PATH", format!("{}/bin:{}", home.display(), std::env::var("PATH").unwrap()));
+        shell.env("HOME", home).env("SUBLET_HOME", self.buyer.home().path());
+        shell.env("R", REGISTRY).env("FIXTURES", fixtures()).env("no_proxy", "*");
+        let done = shell.stdin(Stdio::null()).output().unwrap();
+        let [stdout, stderr] =
+            [done.stdout, done.stderr].map(|bytes| String::from_utf8_lossy(&bytes).into_owned());
+        let shown = &stdout[..stdout.floor_char_boundary(2000)];
+        println!("$ {line}\n{stderr}{shown}[{}, {:.1?}]", done.status, began.elapsed());
+        Outcome { code: done.status.code(), stdout, stderr }
+    }
+
+    /// What a line prints that must succeed.
+    pub(super) fn shell(&self, line: &str) -> String {
+        let Outcome { code, stdout, stderr } = self.try_shell(line);
+        assert_eq!(code, Some(0), "{line}: {stderr}\n{}", self.buyer.log_tail());
+        stdout.trim().to_owned()
+    }
+
+    pub(super) fn json(&self, arguments: &str) -> Value {
+        serde_json::from_str(&self.shell(&format!("sublet -o json {arguments}"))).unwrap()
+    }
+
+    /// Waits until a line succeeds, and returns what it prints.
+    pub(super) fn until(&self, line: &str) -> String {
+        self.shell(&format!("until out=$({line} 2>&1); do sleep 2; done; echo \"$out\""))
+    }
+
+    /// Waits until the workload's public HTTPS address answers with this text.
+    pub(super) fn until_page(&self, name: &str, path: &str, text: &str) {
+        self.until(&format!(
+            "url=$(sublet -o json container show {name} | jq -er '.addresses[0]') && [[ $url == https://{name}-* ]] && \
+             curl -fsS -m 20 --cacert {INGRESS_CERTIFICATE} --connect-to ::127.0.0.1: $url{path} | grep -Fx '{text}'"
+        ));
+    }
+
+    /// Nothing is rented any more, and no bundle is left.
+    pub(super) async fn finish(self) {
+        self.until("sublet -o json deploy show | jq -e 'length == 0'");
+        assert_eq!(self.json("container ls"), json!([]));
+        assert_eq!(self.json("ps"), json!([]));
+        assert_eq!(fs::read_dir(self.buyer.home().workloads()).unwrap().count(), 0);
+        self.net.down().await.unwrap();
+    }
+}
+
+/// Adds a row to `reports/containers.json` for a case whose assertions have held.
+pub(super) fn passed(name: &str) {
+    let file: String = name.chars().filter(|c| c.is_alphanumeric() || *c == ' ').collect();
+    sublet_tests::record("containers", &file, &json!({ "name": name, "verdict": "passed" })).unwrap();
+}
+
+async fn add_provider(net: &mut Devnet, name: &str) {
+    let mut setup = host(2, 2048, 32);
+    if let Backend::Hypervisor { network, .. } = &mut setup.backend {
+        *network = Network::Internet;
+    }
+    let node = net.add_node(name, SELLER_FUNDS, Some(setup)).await.unwrap();
+    deposit(&node, SELLER_FUNDS).await.unwrap();
+    let section = format!(
+        "\n[provider.ingress]\nhost = \"127.0.0.1\"\nlisten = \"127.0.0.1\"\nports = \"30000-30999\"\n\
+         [provider.ingress.http]\ndomain = \"apps.test\"\nlisten = \"127.0.0.1:{}\"\n\
+         certificate = \"{INGRESS_CERTIFICATE}\"\nkey = \"{INGRESS_KEY}\"\n",
+        free_port().unwrap()
+    );
+    let node = reconfigured(net, name, |text| {
+        let table = "[provider.hypervisor]\n";
+        text.replace(table, &format!("{table}boot_timeout = \"9m\"\nallowed_networks = [\"{SERVER}/32\"]\n"))
+            + &section
+    })
+    .await;
+    let unit = Resources { vcpus: 1, memory_mib: 1024, disk_gib: 4, ..Resources::default() };
+    let mut offer = offer_of(unit, 1_000_000_000_000_000, false);
+    (offer.terms.units, offer.terms.activate_within) = (2, 600);
+    post_offer(&node, &offer).await;
+}
+
+/// Debian's `docker-registry` with TLS and a password, filled with the fixtures' images. The user's Docker trusts it.
+async fn serve_registry(internet: &mut Internet, user: &Path) {
+    let (dir, trusted) = (user.join("registry"), user.join(".docker/certs.d").join(REGISTRY));
+    fs::create_dir_all(&dir).and_then(|()| fs::create_dir_all(&trusted)).unwrap();
+    let run = |script: &str| {
+        let mut shell = Command::new("sh");
+        let mut shell =
+            shell.arg("-e").current_dir(&dir).env("no_proxy", "*").stdin(Stdio::piped()).spawn().unwrap();
+        shell.stdin.take().unwrap().write_all(script.as_bytes()).unwrap();
+        assert!(shell.wait().unwrap().success(), "{script}");
+    };
+    run(&format!(
+        "key='-newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 2'
+        openssl req -x509 $key -keyout ca.key -out {trusted}/ca.crt -subj /CN=authority 2>/dev/null
+        openssl req -x509 $key -keyout key.pem -out cert.pem -subj /CN=registry.example -CA {trusted}/ca.crt -CAkey ca.key \
+          -addext subjectAltName=DNS:registry.example -addext basicConstraints=CA:FALSE 2>/dev/null
+        echo '{HTPASSWD}' >htpasswd",
+        trusted = trusted.display()
+    ));
+    let config = json!({
+        "version": "0.1",
+        "storage": { "filesystem": { "rootdirectory": dir.join("data") } },
+        "http": { "addr": ":5000", "tls": { "certificate": dir.join("cert.pem"), "key": dir.join("key.pem") } },
+        "auth": { "htpasswd": { "realm": "test", "path": dir.join("htpasswd") } },
+    });
+    fs::write(dir.join("config.yml"), config.to_string()).unwrap();
+    internet.serve([fixtures().join("docker-registry"), "serve".into(), dir.join("config.yml")]).unwrap();
+    let listens = async || Ok(std::net::TcpStream::connect(REGISTRY).ok());
+    until("the registry does not listen", LIMIT, listens).await.unwrap();
+    run(&format!(
+        "for tag in busybox nginx redis arm64; do
+          skopeo --insecure-policy copy -q --dest-cert-dir {} --dest-creds u:{PASSWORD} oci:{}/images:$tag docker://{REGISTRY}/$tag:1
+        done",
+        trusted.display(),
+        fixtures().display()
+    ));
+}

@@ -1,0 +1,6 @@
+//! `sublet run` and `sublet compose`, with Docker in real machines. `make containers-test` runs all but [`agent`].
+
+mod agent;
+mod compose;
+mod market;
+mod run;
