@@ -150,7 +150,11 @@ impl Deploy {
                 let client = context.client()?;
                 let found: FullDeployment = client.deployment(&name).await?;
                 let machines: usize = found.groups.iter().map(|group| group.machines.len()).sum();
-                note(format!("ends {machines} machines of {name}, with all that is on their disks"));
+                let (machines, disks) = match machines {
+                    1 => ("the machine".to_owned(), "its disk"),
+                    count => (format!("{count} machines"), "their disks"),
+                };
+                note(format!("ends {machines} of {name}, with all that is on {disks}"));
                 confirm(yes)?;
                 let ending: FullDeployment = client.destroy_deployment(&name).await?;
                 let ending = if watch { follow(&client, ending, |_| false).await? } else { ending };

@@ -98,18 +98,21 @@ struct Up {
 impl Compose {
     pub(super) async fn run(self, context: &Context) -> anyhow::Result<()> {
         let has_terminal = io::stdin().is_terminal() && io::stdout().is_terminal();
+        let json = (context.output != crate::Output::Text).then_some("--format=json");
         let (verb, Arguments { all }) = match self.action {
             Action::Up(up) => return up.run(context, &self.files).await,
             Action::Down { yes, .. } => {
                 return manage::remove(context, &find(context, &self.files).await?, yes).await;
             }
-            Action::Config(arguments) => return Err(self.files.config()?.args(arguments.all).exec().into()),
+            Action::Config(arguments) => {
+                return Err(self.files.config()?.args(json).args(arguments.all).exec().into());
+            }
             Action::Ps(arguments) => ("ps", arguments),
             Action::Logs(arguments) => ("logs", arguments),
             Action::Exec(arguments) => ("exec", arguments),
             Action::Restart(arguments) => ("restart", arguments),
         };
-        let format = (verb == "ps" && context.output != crate::Output::Text).then_some("--format=json");
+        let format = json.filter(|_| verb == "ps");
         let words: Vec<&str> =
             [verb].into_iter().chain(format).chain(all.iter().map(String::as_str)).collect();
         remote::exec(context, &find(context, &self.files).await?, &remote::compose(&words), has_terminal)

@@ -276,15 +276,22 @@ fn read(file: &Path) -> anyhow::Result<Option<String>> {
     }
 }
 
-/// The images in `FROM` lines, but for stages, named contexts and names with variables.
+/// The images in `FROM` lines and in `COPY --from`, but for stages, named contexts and names with variables.
 fn base_images(dockerfile: &str, mut stages: Vec<String>) -> Vec<String> {
     let mut images = Vec::new();
     for line in dockerfile.lines() {
-        let words: Vec<&str> = line.split_whitespace().filter(|word| !word.starts_with("--")).collect();
+        let (flags, words): (Vec<&str>, Vec<&str>) =
+            line.split_whitespace().partition(|word| word.starts_with("--"));
+        // A number is a stage too.
+        let source = flags
+            .iter()
+            .find_map(|flag| flag.strip_prefix("--from="))
+            .filter(|it| it.parse::<u32>().is_err());
         // Other lines that begin with the word are text in a here-document, such as Python or SQL.
-        let (image, stage) = match words[..] {
-            [from, image] if from.eq_ignore_ascii_case("from") => (image, None),
-            [from, image, as_, stage] if [from, as_].join(" ").eq_ignore_ascii_case("from as") => {
+        let (image, stage) = match (&words[..], source) {
+            (&[copy, ..], Some(image)) if copy.eq_ignore_ascii_case("copy") => (image, None),
+            (&[from, image], _) if from.eq_ignore_ascii_case("from") => (image, None),
+            (&[from, image, as_, stage], _) if [from, as_].join(" ").eq_ignore_ascii_case("from as") => {
                 (image, Some(stage))
             }
             _ => continue,
@@ -306,6 +313,12 @@ mod tests {
         super::bundle::tests::{files, project},
         *,
     };
+
+    #[test]
+    fn an_image_that_is_only_copied_from_is_needed_too() {
+        let dockerfile = "FROM a AS build\nFROM b\nCOPY --from=build / /\nCOPY --from=0 / /\ncopy --link --from=c:1 /x /x\n";
+        assert_eq!(base_images(dockerfile, Vec::new()), ["a", "b", "c:1"]);
+    }
 
     #[test]
     fn the_machine_fits_all_replicas_and_the_system() {

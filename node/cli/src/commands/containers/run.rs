@@ -143,7 +143,13 @@ impl Run {
         all.extend(
             self.publish.iter().zip(ports).map(|(one, port)| format!("--publish={}", one.flag(*port))),
         );
+        let mut targets = std::collections::BTreeSet::new();
         for given in &self.volume {
+            let target = given.split(':').nth(1).unwrap_or(given);
+            ensure!(
+                targets.insert(Path::new(target)),
+                "--volume names {target} twice: give each mount its own target"
+            );
             all.push(format!("--volume={}", volume(given, bundle)?));
         }
         all.push("--".into());
