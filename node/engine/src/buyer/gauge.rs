@@ -6,7 +6,7 @@ use std::process::Stdio;
 
 use alloy_primitives::B256;
 use sublet_base::ssh;
-use sublet_market::{Access, limits::SSH_PORT};
+use sublet_market::limits::SSH_PORT;
 use tokio::{io::AsyncReadExt as _, process::Command};
 
 use super::Buyer;
@@ -74,7 +74,7 @@ impl Buyer {
         let access = self.purchase_of(lease)?.access;
         let access = access.ok_or_else(|| unavailable("it cannot be logged in to yet".to_owned()))?;
         let door = self.tunnels.door(lease, SSH_PORT).await?;
-        let way = Access { host: door.place.ip().to_string(), port: door.place.port(), ..access };
+        let way = super::inspect::at(&access, door.place);
         let program = ssh::command(&self.home, &ssh::known_hosts(lease), &way)
             .map_err(|error| unavailable(error.to_string()))?;
         let mut program = Command::from(program);

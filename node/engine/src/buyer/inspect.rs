@@ -48,7 +48,7 @@ pub(crate) async fn inspect(
     place: SocketAddr,
     paid: &Resources,
 ) -> Finding {
-    let access = &Access { host: place.ip().to_string(), port: place.port(), ..named.clone() };
+    let access = &at(named, place);
     let why = match client.run(&ssh::known_hosts(lease), access, QUESTION, &[]).await {
         Ok(said) => return judge(&said, paid),
         Err(SshError::Local(why)) => return Finding::Unknown(why),
@@ -77,14 +77,22 @@ pub(crate) async fn run(
     place: SocketAddr,
     script: &str,
 ) -> Result<String, String> {
-    let access = &Access { host: place.ip().to_string(), port: place.port(), ..named.clone() };
-    let shell = if access.user == "root" { "sh" } else { "sudo -n sh" };
-    client.run(&ssh::known_hosts(lease), access, shell, script.as_bytes()).await.map_err(
+    let access = &at(named, place);
+    client.run(&ssh::known_hosts(lease), access, &as_root(access, "sh"), script.as_bytes()).await.map_err(
         |error| match error {
             SshError::Failed(why) => clean_text(why.lines().last().unwrap_or("it ended early")),
             error => error.to_string(),
         },
     )
+}
+
+/// The same login at the place that leads to the machine from here.
+pub(super) fn at(named: &Access, place: SocketAddr) -> Access {
+    Access { host: place.ip().to_string(), port: place.port(), ..named.clone() }
+}
+
+pub(super) fn as_root(access: &Access, command: &str) -> String {
+    if access.user == "root" { command.to_owned() } else { format!("sudo -n {command}") }
 }
 
 fn judge(said: &str, paid: &Resources) -> Finding {

@@ -31,8 +31,7 @@ impl Buyer {
     pub(crate) async fn upload(&self, lease: B256, command: &str, file: &Path) -> Result<(), EngineError> {
         let access = self.own_access(lease)?;
         let listener = self.tunnels.door(lease, SSH_PORT).await?;
-        let command = format!("{}{command}", if access.user == "root" { "" } else { "sudo -n " });
-        let access = Access { host: listener.place.ip().to_string(), port: listener.place.port(), ..access };
+        let (command, access) = (inspect::as_root(&access, command), inspect::at(&access, listener.place));
         self.core.ssh.upload(&ssh::known_hosts(lease), &access, &command, file).await.map_err(|error| {
             let lines: Vec<String> = error.to_string().lines().take(ERROR_LINES).map(clean).collect();
             AccessError::Command { output: lines.join("; ") }.into()
