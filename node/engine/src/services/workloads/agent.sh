@@ -105,7 +105,7 @@ job() {
   [[ ! -e exit ]] || return 0
   exec >log 2>&1
   # In shells of their own, because a condition turns `set -e` off.
-  if ! { bash agent.sh prepare && (cd bundle && bash -e start); }; then
+  if ! { bash agent.sh prepare && (cd bundle && bash -e start) && touch has_run && sync has_run; }; then
     echo failed >$STATE
   elif [[ -z $container ]]; then
     echo ready >$STATE

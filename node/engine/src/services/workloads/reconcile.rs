@@ -106,6 +106,7 @@ impl Workloads {
         if report.revision != Some(workload.revision) {
             return self.deliver(workload, lease, seen).await;
         }
+        seen.has_run |= report.has_run;
         (seen.problem, seen.log) = (report.problem(), report.log);
         match report.job {
             Job::Starting => seen.phase = WorkloadPhase::Starting,

@@ -51,6 +51,8 @@ pub(super) struct Report {
     /// The bundle that the machine has.
     pub(super) revision: Option<B256>,
     pub(super) job: Job,
+    /// Whether its containers have ever started on this disk.
+    pub(super) has_run: bool,
     pub(super) log: Vec<(u64, String)>,
     container_problem: Option<String>,
 }
@@ -62,6 +64,7 @@ impl Report {
         for (kind, rest) in output.lines().filter_map(|line| line.split_once(' ')) {
             match kind {
                 "revision" => report.revision = rest.parse().ok(),
+                "has_run" => report.has_run = rest == "true",
                 "state" => report.job = job(rest),
                 "container" => {
                     report.container_problem = report.container_problem.or_else(|| container_problem(rest));
@@ -81,10 +84,12 @@ impl Report {
         match self.job {
             Job::Starting | Job::Exited { code: 0, .. } => None,
             Job::Ready => self.container_problem.clone(),
-            Job::Failed => Some(known_cause(&log.join("\n")).map_or_else(
-                || format!("the containers did not start: {}", log.last().unwrap_or(&"no output")),
-                str::to_owned,
-            )),
+            // Not the log's own words: they may have secrets, and alerts and the scope `read` get this.
+            Job::Failed => Some(
+                known_cause(&log.join("\n"))
+                    .unwrap_or("the containers did not start: see the log")
+                    .to_owned(),
+            ),
             Job::Exited { out_of_memory: true, .. } => Some(format!("the container {OUT_OF_MEMORY}")),
             // The rest is the container's own output, in which Docker's phrases mean something else.
             Job::Exited { code, .. } => Some(
@@ -153,7 +158,7 @@ mod tests {
             ("state failed\nlog 1:no matching manifest for linux/amd64 in the manifest list", "architecture"),
             ("state failed\nlog 1:Head \"https://r/v2/\": no basic auth credentials", "docker login"),
             ("state failed\nlog 1:manifest for r/a:2 not found: manifest unknown", "name and tag"),
-            ("state failed\nlog 1:one\nlog 2:port is already allocated", "start: port is already allocated"),
+            ("state failed\nlog 1:one\nlog 2:port is already allocated", "did not start: see the log"),
             ("state exited 137 true", "--memory"),
             ("state exited 255 false\nlog 1:exec /app: exec format error", "architecture"),
             ("state exited 3 false\nlog 1:401 Unauthorized", "exited with code 3"),
@@ -166,6 +171,20 @@ mod tests {
         ] {
             assert!(problem(output).contains(expected), "{output}: {}", problem(output));
         }
+    }
+
+    #[test]
+    fn a_problem_quotes_no_output() {
+        for state in ["failed", "exited 1 false"] {
+            assert!(!problem(&format!("state {state}\nlog 1:exec TOKEN=secret")).contains("secret"));
+        }
+    }
+
+    #[test]
+    fn a_container_that_ran_while_the_node_slept_is_known_to_have_run() {
+        assert!(
+            Report::parse("state failed\nhas_run true").has_run && !Report::parse("state failed").has_run
+        );
     }
 
     #[test]

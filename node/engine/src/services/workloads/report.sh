@@ -4,6 +4,7 @@ cd /var/lib/sublet 2>/dev/null && [ -s revision ] || exit 0
 state=$(cat exit /run/sublet-state 2>/dev/null | head -n 1)
 echo "revision $(cat revision)"
 echo "state $state"
+[ ! -e has_run ] || echo "has_run true"
 if [ "$state" = ready ]; then
   format='{{.State.Status}} {{.State.OOMKilled}} {{.RestartCount}} {{if .State.Health}}{{.State.Health.Status}}{{else}}-{{end}}'
   find /var/lib/docker/containers -mindepth 1 -maxdepth 1 -printf '%f\n' | head -n 30 |
