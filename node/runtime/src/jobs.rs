@@ -39,6 +39,8 @@ pub struct Jobs {
 #[derive(Default)]
 struct JobState {
     running: bool,
+    /// Its pause is left out when it ends.
+    is_hurried: bool,
     failures: u32,
     not_before: Option<Instant>,
 }
@@ -79,6 +81,13 @@ impl Jobs {
         });
     }
 
+    /// Lets the next step for `id` start without a pause, also after one that is running now.
+    pub fn hurry(&self, id: B256) {
+        if let Some(job) = self.state.lock().get_mut(&id) {
+            (job.is_hurried, job.not_before) = (job.running, job.not_before.map(|_| Instant::now()));
+        }
+    }
+
     /// Notified when a step has ended, so that the next pass can follow at once.
     pub fn finished(&self) -> &Notify {
         &self.done
@@ -101,7 +110,7 @@ impl Jobs {
         let mut state = self.state.lock();
         let job = state.entry(id).or_default();
         job.running = false;
-        match end {
+        match if job.is_hurried { JobEnd::Done } else { end } {
             JobEnd::Done => {
                 state.remove(&id);
             }
@@ -147,5 +156,22 @@ mod tests {
         let jobs = Jobs::new(stop.clone());
         jobs.start(B256::ZERO, async { panic!("a bug") });
         stop.cancelled().await;
+    }
+
+    #[tokio::test]
+    async fn a_hurried_job_has_no_pause_whether_it_was_running_or_waiting() {
+        let (jobs, id) = (Jobs::new(CancellationToken::new()), B256::ZERO);
+        let starts = || {
+            jobs.start(id, async { JobEnd::Later(FORGET_AFTER) });
+            jobs.is_running(&id)
+        };
+        assert!(starts());
+        jobs.hurry(id);
+        jobs.finished().notified().await;
+        assert!(starts());
+        jobs.finished().notified().await;
+        assert!(!starts());
+        jobs.hurry(id);
+        assert!(starts());
     }
 }
