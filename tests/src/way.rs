@@ -119,7 +119,8 @@ impl Seen {
         let deep = self.deep.context("nobody saw the settlement")?;
         let up = self.up.context("nobody saw the machine boot")?;
         let between = |from: Instant, to: Instant| to.saturating_duration_since(from).as_millis();
-        let quotes = BuyerConfig::default().collect_for.as_millis().min(between(begun, accepted));
+        let quotes =
+            BuyerConfig::default().collect_for.unwrap_or_default().as_millis().min(between(begun, accepted));
         let total = between(begun, logged_in);
         let (blocks, boot, login) = (between(accepted, deep), between(deep, up), between(told, logged_in));
         let greetings = GREETINGS * greeting.as_millis();

@@ -252,9 +252,10 @@ pub struct BuyerConfig {
     /// How long a paid machine may be gone before its lease is ended.
     #[serde(with = "human")]
     pub give_up_after: Duration,
-    /// How long quotes for a new bid are collected before the best provider is asked; 0 to ask at once.
-    #[serde(with = "human")]
-    pub collect_for: Duration,
+    /// How long quotes for a new bid are collected before the best provider is asked. By default a second, and only
+    /// if no offer in the book fits.
+    #[serde(with = "human::optional", skip_serializing_if = "Option::is_none")]
+    pub collect_for: Option<Duration>,
     /// The names of the claims that are proved to a provider that asks.
     pub disclose: Vec<String>,
     /// Whether machines may be at private addresses although their providers' nodes are not.
@@ -343,7 +344,7 @@ impl Default for BuyerConfig {
         Self {
             give_up_after: Duration::from_secs(120),
             disclose: Vec::new(),
-            collect_for: Duration::from_secs(1),
+            collect_for: None,
             private_machines: false,
         }
     }

@@ -97,7 +97,7 @@ impl MarketConfig {
 impl BuyerConfig {
     fn check(&self) -> Result<(), Problem> {
         time("buyer.give_up_after", self.give_up_after, 10 * SECOND, LONGEST, 120 * SECOND)?;
-        time("buyer.collect_for", self.collect_for, Duration::ZERO, 30 * SECOND, SECOND)
+        time("buyer.collect_for", self.collect_for.unwrap_or_default(), Duration::ZERO, 30 * SECOND, SECOND)
     }
 }
 

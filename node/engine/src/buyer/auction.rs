@@ -25,6 +25,8 @@ const MOST_READ: usize = 128;
 const MOST_STRANGERS: usize = MOST_READ / 2;
 /// And for one node that quotes: it has one maker, or a few. It may name any number of them.
 const MOST_READ_FOR_ONE: usize = 4;
+/// How long quotes are collected by default when no offer in the book fits.
+const COLLECT_WITHOUT_OFFER: Duration = Duration::from_secs(1);
 
 /// The quotes for one bid.
 #[derive(Debug)]
@@ -74,12 +76,12 @@ impl Auction {
 /// The quotes for all bids of ours that are looking for a provider.
 pub(super) struct Auctions {
     open: Mutex<HashMap<B256, Auction>>,
-    collect_for: Duration,
+    collect_for: Option<Duration>,
 }
 
 impl Auctions {
     /// None yet; quotes for each bid will be collected for so long before anybody is asked.
-    pub(super) fn new(collect_for: Duration) -> Self {
+    pub(super) fn new(collect_for: Option<Duration>) -> Self {
         Self { open: Mutex::default(), collect_for }
     }
 
@@ -88,9 +90,17 @@ impl Auctions {
         self.with(bid, |_| ());
     }
 
-    /// How long to wait for quotes before anybody is asked.
-    pub(super) fn collecting(&self, bid: B256) -> Duration {
-        self.with(bid, |auction| auction.left(self.collect_for, Instant::now()))
+    /// How long to wait for quotes before anybody is asked. The first quote is no reason to hurry: a better one may follow.
+    pub(super) fn collecting(&self, bid: B256, has_candidate: impl FnOnce() -> bool) -> Duration {
+        let usual = || {
+            if self.quotes_for(bid).is_empty() && has_candidate() {
+                Duration::ZERO
+            } else {
+                COLLECT_WITHOUT_OFFER
+            }
+        };
+        let collect_for = self.collect_for.unwrap_or_else(usual);
+        self.with(bid, |auction| auction.left(collect_for, Instant::now()))
     }
 
     /// The quotes so far.
@@ -318,5 +328,16 @@ mod tests {
         assert_eq!(auction.left(second, now + second / 4), second * 3 / 4);
         assert_eq!(auction.left(second, now + 2 * second), Duration::ZERO);
         assert_eq!(auction.left(Duration::ZERO, now), Duration::ZERO, "off");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_fitting_offer_is_asked_at_once_unless_a_time_is_configured() {
+        let waits = |collect_for, has_candidate| {
+            Auctions::new(collect_for).collecting(B256::ZERO, || has_candidate).as_secs()
+        };
+        assert_eq!(
+            [waits(None, true), waits(None, false), waits(Some(Duration::from_secs(8)), true)],
+            [0, 1, 8]
+        );
     }
 }

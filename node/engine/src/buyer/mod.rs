@@ -90,8 +90,9 @@ pub struct BuyerSettings {
     pub floor: u128,
     /// How long a paid machine may be out of reach before its lease is ended.
     pub give_up_after: Duration,
-    /// How long quotes for a new bid are collected before the best provider is asked; 0 to ask at once.
-    pub collect_for: Duration,
+    /// How long quotes for a new bid are collected before the best provider is asked. Without it, they are waited
+    /// for only if no offer fits.
+    pub collect_for: Option<Duration>,
     /// Whether machines may be at private addresses whose providers are not.
     pub private_machines: bool,
 }

@@ -59,7 +59,7 @@ impl Buyer {
     /// One round of asking. Ends with the purchase accepted, or with new declines noted.
     pub(super) async fn seek(&self, id: B256) -> Result<JobEnd, EngineError> {
         let purchase = self.purchase_of(id)?;
-        let collecting = self.auctions.collecting(id);
+        let collecting = self.auctions.collecting(id, || self.next_to_ask(&purchase, &[], 0).is_some());
         // Whoever waits for what is sold on does not wait twice.
         if !collecting.is_zero() && purchase.serves.is_none() {
             tokio::time::sleep(collecting.min(COLLECT_NAP)).await;
