@@ -31,7 +31,7 @@ guest: tools ## Build the small image that tests and demo use, from Debian packa
 debian-test: tools build ## Build Debian 12 and 13, boot them as tenants get them, install packages: some minutes under emulation
 	@guest/debian-12/build.sh $(SUBLET_IMAGES)/debian-12 && guest/debian-13/build.sh $(SUBLET_IMAGES)/debian-13
 	@$(NEXTEST) --ignore-default-filter --test-threads 1 --success-output final \
-	  -E 'test(/^debian::/) | test(/^machines::packages::/)'
+	  -E 'test(/^(debian|warm)::/) | test(/^machines::packages::/)'
 
 .PHONY: containers-test
 containers-test: tools guest build ## sublet run and sublet compose, with Docker in real machines and a private registry: reports/containers.json (ONLY=compose:: chooses by name)
@@ -43,7 +43,7 @@ containers-test: tools guest build ## sublet run and sublet compose, with Docker
 .PHONY: qemu-10-test
 qemu-10-test: tools guest build ## The tests of the QEMU adapter on QEMU 10, from Debian's backports; needs root
 	@runner=$$($(RUNNER)) && scripts/with-qemu-10 $$runner nextest run --locked --workspace --profile report \
-	  --ignore-default-filter -E 'package(sublet-adapter-hypervisor) - test(/^debian::/)'
+	  --ignore-default-filter -E 'package(sublet-adapter-hypervisor) - test(/^(debian|warm)::/)'
 
 # With --examples cargo chooses the features that tests get: without, much would be compiled a second time for them.
 WORKSPACE := --workspace --bins --examples
@@ -154,7 +154,8 @@ soak: machine-test debian-test ## All that is tried of machines, also what is to
 
 .PHONY: bench
 bench: ## What the book, the checks of orders and the network cost: reports/bench.json, 15 minutes (QUICK=1: fewer; ONLY=tunnel: one part, no report)
-	@$(if $(filter infra sizes archive,$(ONLY)),$(MAKE) --no-print-directory guest build && $(BIN)/bench,$(MEASURE_WITH) --bin bench --) $(if $(QUICK),--quick) $(if $(ONLY),--only $(ONLY))
+	@$(if $(filter start,$(ONLY)),$(MAKE) --no-print-directory tools && guest/debian-12/build.sh $(SUBLET_IMAGES)/debian-12)
+	@$(if $(filter infra sizes archive start,$(ONLY)),$(MAKE) --no-print-directory guest build && $(BIN)/bench,$(MEASURE_WITH) --bin bench --) $(if $(QUICK),--quick) $(if $(ONLY),--only $(ONLY))
 
 .PHONY: scale
 scale: ## What one peer needs at 1,000 to 100,000 peers, as docs/scale.md says it (MEASURE=1: measures first, 15 minutes)
@@ -198,7 +199,7 @@ examples-test: tools guest build ## The examples of the README and the manual, a
 .PHONY: long-test
 long-test: tools guest build ## The tests that make test leaves out, but for those of Debian, Docker, Incus and RPC profiles (ONLY=moves:: chooses by name)
 	@$(NEXTEST) --ignore-default-filter $(ONLY) \
-	  -E 'all() - default() - binary_id(sublet-adapter-incus::it) - test(/^(debian|containers|machines::packages|chains::profiles::each)::|guides::incus_/)'
+	  -E 'all() - default() - binary_id(sublet-adapter-incus::it) - test(/^(debian|warm|containers|machines::packages|chains::profiles::each)::|guides::incus_/)'
 
 .PHONY: install-test
 install-test: tools ## cargo install --git of the last commit, then a machine on sublet devnet, outside the checkout

@@ -19,11 +19,14 @@ use crate::limits::{
     MAX_VARIABLE_BYTES, MAX_VARIABLES, SSH_PORT,
 };
 
+/// Begins the salt of a manifest that asks for a cold boot.
+const COLD_BOOT: &[u8; 8] = b"coldboot";
+
 /// What the machine runs and who may log in.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Manifest {
-    /// Random bytes, so that nobody can guess the content from the public hash.
+    /// Random bytes, so that nobody can guess the content from the public hash. See also [`Manifest::wants_cold_boot`].
     pub salt: B256,
     /// Name of a machine image that the offer advertises: a-z, 0-9, `.` and `-`. With `@sha256:` and 64 hexadecimal digits
     /// behind it, only the image of that digest will do. Or a disk of the buyer's own: its address, `http://…` or
@@ -182,6 +185,13 @@ impl Manifest {
             && ascend(&self.udp_ports)
             && !self.ports.contains(&SSH_PORT);
         if are_ports { Ok(()) } else { Err(ManifestError::Ports) }
+    }
+
+    /// Whether the machine must boot, and not start from a memory snapshot. The salt says so, because providers without warm
+    /// starts could not decode a further field, and boot anyway.
+    #[must_use]
+    pub fn wants_cold_boot(&self) -> bool {
+        self.salt.starts_with(COLD_BOOT)
     }
 
     /// What it has in keys, user data, variables and files.

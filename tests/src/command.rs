@@ -49,12 +49,17 @@ pub async fn json<T: DeserializeOwned>(binary: &Path, home: &Path, args: &[&str]
 }
 
 /// Runs any command within the time limit.
-pub async fn run(mut command: Command) -> anyhow::Result<Outcome> {
+pub async fn run(command: Command) -> anyhow::Result<Outcome> {
+    run_within(LIMIT, command).await
+}
+
+/// The same with a limit of the caller's.
+pub async fn run_within(limit: Duration, mut command: Command) -> anyhow::Result<Outcome> {
     // CI runs as root.
     command.env("SUBLET_ALLOW_ROOT", "1").stdin(Stdio::null()).kill_on_drop(true);
-    let output = tokio::time::timeout(LIMIT, command.output())
+    let output = tokio::time::timeout(limit, command.output())
         .await
-        .with_context(|| format!("no end within {} s", LIMIT.as_secs()))??;
+        .with_context(|| format!("no end within {} s", limit.as_secs()))??;
     Ok(Outcome {
         code: output.status.code(),
         stdout: String::from_utf8_lossy(&output.stdout).into_owned(),

@@ -30,6 +30,7 @@ pub mod samples;
 pub mod scale;
 pub mod shaper;
 pub mod sizes;
+pub mod start;
 pub mod story;
 pub mod sync;
 pub mod trial;

@@ -3,7 +3,7 @@
 use alloy_primitives::B256;
 use serde::{Deserialize, Serialize};
 
-use super::{Environment, Files, Manifest};
+use super::{COLD_BOOT, Environment, Files, Manifest};
 
 /// What a machine runs and who may reach it, independent of any one lease.
 ///
@@ -34,6 +34,9 @@ pub struct MachineSpec {
     /// Files that exist from the first start.
     #[serde(default, skip_serializing_if = "Files::is_empty")]
     pub files: Files,
+    /// Whether it must boot, and not start from a memory snapshot.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub cold_boot: bool,
 }
 
 impl MachineSpec {
@@ -45,9 +48,21 @@ impl MachineSpec {
 
     /// The manifest of this machine with a new disk.
     #[must_use]
-    pub fn into_manifest(self, salt: B256) -> Manifest {
-        let Self { image, ssh_authorized_keys, name: hostname, user_data, ports, udp_ports, env, files } =
-            self;
+    pub fn into_manifest(self, mut salt: B256) -> Manifest {
+        let Self {
+            image,
+            ssh_authorized_keys,
+            name: hostname,
+            user_data,
+            ports,
+            udp_ports,
+            env,
+            files,
+            cold_boot,
+        } = self;
+        if cold_boot {
+            salt[..COLD_BOOT.len()].copy_from_slice(COLD_BOOT);
+        }
         Manifest {
             salt,
             disk_of: None,
@@ -66,6 +81,7 @@ impl MachineSpec {
 
 impl From<Manifest> for MachineSpec {
     fn from(manifest: Manifest) -> Self {
+        let cold_boot = manifest.wants_cold_boot();
         // No `..`, so that a field cannot be dropped unnoticed.
         let Manifest {
             salt: _,
@@ -80,6 +96,22 @@ impl From<Manifest> for MachineSpec {
             env,
             files,
         } = manifest;
-        Self { image, ssh_authorized_keys, name, user_data, ports, udp_ports, env, files }
+        Self { image, ssh_authorized_keys, name, user_data, ports, udp_ports, env, files, cold_boot }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_cold_boot_is_asked_of_each_later_provider_with_a_new_salt() {
+        for cold_boot in [false, true] {
+            let first =
+                MachineSpec { cold_boot, ..MachineSpec::default() }.into_manifest(B256::repeat_byte(1));
+            let next = MachineSpec::from(first.clone()).into_manifest(B256::repeat_byte(2));
+            assert_eq!((first.wants_cold_boot(), next.wants_cold_boot()), (cold_boot, cold_boot));
+            assert_eq!(next.salt[8..], [2; 24]);
+        }
     }
 }

@@ -1,4 +1,4 @@
-//! Fields that answers have gained since 34d856f3.
+//! Fields that requests and answers have gained since 34d856f3.
 //!
 //! Programs construct and destructure the released types, so those get no new fields. On the wire the new ones stand beside the
 //! old: read an answer as the released type, or as [`Extended`] to get both.
@@ -213,4 +213,13 @@ pub struct MigrateOptions {
     /// Also to a provider that cannot publish the ports that are published now.
     #[serde(default)]
     pub without_ports: bool,
+}
+
+/// What a [`BidRequest`](crate::types::BidRequest) has beyond [`PostBid`](crate::types::PostBid).
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct PostBidExtras {
+    /// Whether the machine must boot, and not start from a memory snapshot.
+    pub cold_boot: bool,
 }

@@ -35,7 +35,9 @@ pub fn open(config: &ProviderConfig, owner: Owner) -> Result<Arc<dyn Backend>, A
         return Ok(Arc::new(Incus::new(incus.clone(), owner)?));
     }
     match &config.hypervisor {
-        Some(hypervisor) => Ok(Arc::new(Hypervisor::new(hypervisor.clone(), owner)?)),
+        Some(hypervisor) => {
+            Ok(Arc::new(Hypervisor::with_warm_starts(hypervisor.clone(), owner, config.warm_starts)?))
+        }
         None => Err(AdapterError::configuration(
             "the provider section names no backend",
             "add [provider.hypervisor], [provider.incus] or [provider.aws] to node.toml",
@@ -53,6 +55,7 @@ pub fn open_for_workers(config: &Config, owner: Owner) -> Result<Option<Arc<dyn 
         return Ok(None);
     };
     let mut provider = provider.clone();
+    provider.warm_starts = 0;
     if let Some(hypervisor) = &mut provider.hypervisor {
         hypervisor.state_dir.push("workers");
         hypervisor.capacity = section.capacity;

@@ -5,24 +5,19 @@
 
 mod capabilities;
 
-use std::{
-    future::Future,
-    sync::{Arc, Once},
-};
+use std::{future::Future, sync::Arc};
 
 use alloy_primitives::B256;
 use async_trait::async_trait;
 use sublet_adapter::{
     AdapterError, Connection, Instance, InstanceState, LeaseOrder, Owner,
     backend::{Backend, Capabilities},
-    support::LeaseLocks,
 };
 use sublet_base::failpoint;
 use sublet_market::{
     Manifest, Resources, Spec,
     manifest::{ANY_IMAGE, is_own},
 };
-use tokio::sync::{Mutex, OnceCell, Semaphore};
 
 use crate::{
     accel,
@@ -32,9 +27,9 @@ use crate::{
     gpu, host, image, keeper, limits, own,
     reach::Way,
     shared::{Shared, joined},
-    space::OnTheWay,
     state::{Record, StateDir, Wanted},
     transfer,
+    warm::Templates,
 };
 
 /// Runs one QEMU machine per lease on this host.
@@ -49,27 +44,28 @@ impl Hypervisor {
     /// # Errors
     /// [`AdapterError::Configuration`] when the settings cannot be right.
     pub fn new(config: HypervisorConfig, owner: Owner) -> Result<Self, AdapterError> {
+        Self::with_warm_starts(config, owner, 0)
+    }
+
+    /// The same, but new machines of stock images start from memory snapshots. It keeps up to `snapshots` of them, one for each
+    /// image and size, and makes them in the background.
+    ///
+    /// # Errors
+    /// As [`Hypervisor::new`].
+    pub fn with_warm_starts(
+        config: HypervisorConfig,
+        owner: Owner,
+        snapshots: usize,
+    ) -> Result<Self, AdapterError> {
         config.validate()?;
         let absolute = std::path::absolute(&config.state_dir).map_err(|error| {
             let problem = format!("state_dir {:?} is not a path: {error}", config.state_dir);
             AdapterError::configuration(problem, "for example state_dir = \"/var/lib/sublet/machines\"")
         })?;
+        let state = StateDir::new(absolute);
         let shared = Shared {
-            state: StateDir::new(absolute),
-            boots: Arc::new(Semaphore::new(config.concurrent_boots)),
-            locks: LeaseLocks::default(),
-            images: LeaseLocks::default(),
-            greetings: LeaseLocks::default(),
-            room: Mutex::default(),
-            accel: OnceCell::new(),
-            live_kind: OnceCell::new(),
-            host_identity: OnceCell::new(),
-            confines: OnceCell::new(),
-            owner,
-            claim: OnceCell::new(),
-            others_told: Once::new(),
-            on_the_way: OnTheWay::default(),
-            config,
+            templates: Templates::new(&state, snapshots, config.concurrent_boots),
+            ..Shared::new(config, owner, state)
         };
         Ok(Self { shared: Arc::new(shared) })
     }
@@ -244,7 +240,7 @@ impl Shared {
             transfer::sweep(&self.state.lease_dir(lease));
             self.renew_limits(lease).await?;
         }
-        Ok(())
+        self.tidy_templates().await
     }
 
     /// A machine of an earlier life of this node is held to what was sold, as before.
@@ -263,6 +259,15 @@ impl Shared {
         self.accel.get_or_try_init(|| accel::choose(&self.config)).await.copied()
     }
 
+    /// The record of an order's machine. A new one is started warm where that is possible.
+    async fn record_to_run(self: &Arc<Self>, order: &LeaseOrder) -> Result<Record, AdapterError> {
+        let (mut record, is_blank) = self.find_or_begin(order).await?;
+        if is_blank && !order.manifest.wants_cold_boot() {
+            self.start_warm(&mut record).await?;
+        }
+        Ok(record)
+    }
+
     async fn prepare(self: &Arc<Self>, order: LeaseOrder) -> Result<(), AdapterError> {
         // Without a namespace, QEMU itself opens the way in. And a kept disk stays where it is until it is paid for.
         if order.manifest.disk_of.is_some() || !self.confines().await? {
@@ -271,13 +276,13 @@ impl Shared {
         // Whoever is paid for comes first.
         let Ok(turn) = Arc::clone(&self.boots).try_acquire_owned() else { return Ok(()) };
         let _guard = self.locks.lock(order.lease).await;
-        let record = self.record_of(&order).await?;
+        let record = self.record_to_run(&order).await?;
         if record.ready { Ok(()) } else { self.boot_unseen(record, turn).await }
     }
 
-    async fn provision(&self, order: LeaseOrder) -> Result<Instance, AdapterError> {
+    async fn provision(self: &Arc<Self>, order: LeaseOrder) -> Result<Instance, AdapterError> {
         let _guard = self.locks.lock(order.lease).await;
-        let record = self.record_of(&order).await?;
+        let record = self.record_to_run(&order).await?;
         self.release_kept(&order).await?;
         let record = if record.arriving { self.go_on(record).await? } else { record };
         self.run(record).await

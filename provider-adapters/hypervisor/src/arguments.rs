@@ -205,7 +205,7 @@ pub(crate) struct Machine<'a> {
     pub(crate) sandbox: bool,
     /// Whether its folder has a [`SETUP`].
     pub(crate) has_setup: bool,
-    /// Whether it waits for a machine that comes from another host.
+    /// Whether it waits for the memory of a machine from another host, or of a template.
     pub(crate) arrives: bool,
 }
 

@@ -23,16 +23,21 @@ use crate::{
 impl Shared {
     /// The record of an order's machine, which is begun if it is new.
     pub(crate) async fn record_of(&self, order: &LeaseOrder) -> Result<Record, AdapterError> {
+        Ok(self.find_or_begin(order).await?.0)
+    }
+
+    /// The same, and whether this call has given the machine an empty disk over an image of this host.
+    pub(crate) async fn find_or_begin(&self, order: &LeaseOrder) -> Result<(Record, bool), AdapterError> {
         if let Some(record) = self.load(order.lease).await? {
-            return same_order(record, order);
+            return Ok((same_order(record, order)?, false));
         }
-        let record = self.begin(order).await?;
+        let begun = self.begin(order).await?;
         failpoint::reach(&["hypervisor.folder"]);
-        Ok(record)
+        Ok(begun)
     }
 
     /// Takes the room that an order needs, and puts on disk all that its machine is made of.
-    async fn begin(&self, order: &LeaseOrder) -> Result<Record, AdapterError> {
+    async fn begin(&self, order: &LeaseOrder) -> Result<(Record, bool), AdapterError> {
         let fit = capacity::fit(&self.config, &order.unit, order.units, &order.manifest)?;
         let disk_of = self.check_kept(order, fit.total.disk_gib).await?;
         self.blocking("prepare state_dir", |state| state.prepare()).await?;
@@ -71,8 +76,9 @@ impl Shared {
             fenced: false,
             arriving: false,
         };
+        let is_blank = matches!(base, Base::Image { .. }) && !is_own(&order.manifest.image);
         self.create_folder(&record, order, &key, fit, base).await?;
-        Ok(record)
+        Ok((record, is_blank))
     }
 
     async fn create_folder(

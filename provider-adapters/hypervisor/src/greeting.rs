@@ -79,14 +79,21 @@ async fn says_ready(dir: &Path) {
     let Some(line) = Image::read(dir).ok().and_then(|image| image.ready_line) else {
         return std::future::pending().await;
     };
-    let printed = || fs::read(dir.join(CONSOLE)).unwrap_or_default();
     // What earlier starts have printed is there still.
-    let before = printed().len();
+    prints(dir, &line, printed(dir).len()).await;
+}
+
+fn printed(dir: &Path) -> Vec<u8> {
+    fs::read(dir.join(CONSOLE)).unwrap_or_default()
+}
+
+/// Returns once a machine's console has `line` after its first `before` bytes.
+pub(crate) async fn prints(dir: &Path, line: &str, before: usize) {
     loop {
-        let all = printed();
+        let all = printed(dir);
         // One that was cut short has nothing of before.
         let new = all.get(before..).unwrap_or(&all);
-        if String::from_utf8_lossy(new).contains(&line) {
+        if String::from_utf8_lossy(new).contains(line) {
             return;
         }
         sleep(LOOK_EVERY).await;

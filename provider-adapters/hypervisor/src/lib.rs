@@ -84,6 +84,7 @@ mod trial;
 mod tun;
 mod uplink;
 mod video;
+mod warm;
 
 pub use adapter::Hypervisor;
 pub use bridge::Bridge;

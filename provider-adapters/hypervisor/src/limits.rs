@@ -8,7 +8,7 @@ use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
 
-use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+use rustix::process::{Pid, Resource, Rlimit, getrlimit, setpriority_pgrp, setrlimit};
 use serde::{Deserialize, Serialize};
 use sublet_adapter::AdapterError;
 use sublet_base::child;
@@ -52,6 +52,8 @@ const MOST_WEIGHT: u32 = 10_000;
 /// The most that the BFQ scheduler of disks takes.
 const MOST_BFQ_WEIGHT: u32 = 1_000;
 
+const LOWEST_PRIORITY: i32 = 19;
+
 const CGROUPS: &str = "/sys/fs/cgroup";
 /// The group that all machines' groups are in.
 const GROUP: &str = "sublet";
@@ -71,6 +73,9 @@ pub(crate) fn overhead_mib(machines: u32, vcpus: u32, memory_mib: u32) -> u64 {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Limits {
     memory_mib: u32,
+    /// What QEMU may take for translated code beyond [`OVERHEAD_MIB`].
+    #[serde(default)]
+    translated_mib: u32,
     vcpus: u32,
     /// The processors that are its own; empty where machines share all.
     cpus: Vec<u32>,
@@ -84,7 +89,18 @@ impl Limits {
         let disk_gib = u64::from(total.disk_gib).saturating_mul(u64::from(snapshots).saturating_add(1));
         // Its memory can be a file too, and a disk has tables of its own.
         let file_gib = [disk_gib, u64::from(total.memory_mib).div_ceil(1 << 10), 2].into_iter().sum();
-        Self { memory_mib: total.memory_mib, vcpus: total.vcpus, cpus: cpus.to_owned(), file_gib }
+        Self {
+            memory_mib: total.memory_mib,
+            translated_mib: 0,
+            vcpus: total.vcpus,
+            cpus: cpus.to_owned(),
+            file_gib,
+        }
+    }
+
+    /// With room for a larger cache of translated code.
+    pub(crate) fn with_translated(self, translated_mib: u32) -> Self {
+        Self { translated_mib, ..self }
     }
 
     /// Holds this process, and all that it starts or becomes, to them.
@@ -102,8 +118,13 @@ impl Limits {
     }
 
     fn rlimits(&self) -> [(Resource, u64); 5] {
-        let memory_mib =
-            [self.memory_mib, OVERHEAD_MIB, UNTOUCHED_MIB, UNTOUCHED_MIB_PER_VCPU.saturating_mul(self.vcpus)];
+        let memory_mib = [
+            self.memory_mib,
+            self.translated_mib,
+            OVERHEAD_MIB,
+            UNTOUCHED_MIB,
+            UNTOUCHED_MIB_PER_VCPU.saturating_mul(self.vcpus),
+        ];
         let memory_mib: u64 = memory_mib.into_iter().map(u64::from).sum();
         let connections = self.memory_mib.clamp(MIN_CONNECTIONS, MAX_CONNECTIONS);
         let buffers_kib = u64::from(connections) * CONNECTION_KIB;
@@ -174,7 +195,9 @@ impl Limits {
 
     /// Of both versions; each group has the files of its own.
     fn settings(&self) -> [(&'static str, String); 11] {
-        let memory_mib = u64::from(self.memory_mib) + overhead_mib(1, self.vcpus, self.memory_mib);
+        let memory_mib = u64::from(self.memory_mib)
+            + u64::from(self.translated_mib)
+            + overhead_mib(1, self.vcpus, self.memory_mib);
         let memory = (memory_mib << 20).to_string();
         let quota = u64::from(self.vcpus).saturating_mul(PERIOD_US).saturating_add(DEVICES_US);
         // Where processors are scarce, or the disk is busy, each machine gets its part by what was sold.
@@ -301,6 +324,17 @@ pub(crate) fn share(machine: i32, process: u32) {
     for folder in Groups::find().map(|groups| groups.folders).unwrap_or_default() {
         // Where machines have no groups, there is nothing to share.
         let _ = fs::write(folder.join(machine.to_string()).join("cgroup.procs"), process.to_string());
+    }
+}
+
+/// Leaves a machine only the processor time that other machines do not want. It must lead its process group by now.
+pub(crate) fn lower_priority(machine: i32) {
+    // Each works only on some hosts.
+    let _ = setpriority_pgrp(Pid::from_raw(machine), LOWEST_PRIORITY);
+    for folder in Groups::find().map(|groups| groups.folders).unwrap_or_default() {
+        for (file, least) in [("cpu.weight", "1"), ("cpu.shares", "2")] {
+            let _ = fs::write(folder.join(machine.to_string()).join(file), least);
+        }
     }
 }
 

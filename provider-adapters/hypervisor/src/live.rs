@@ -375,7 +375,7 @@ async fn progress(dir: &Path, memory: u64) -> Result<MoveProgress, QmpError> {
 }
 
 /// What QEMU says of a migration; nothing before there is one.
-async fn migration(qemu: &mut Control) -> Result<String, QmpError> {
+pub(crate) async fn migration(qemu: &mut Control) -> Result<String, QmpError> {
     let said = qemu.ask("query-migrate", json!({})).await?;
     Ok(said.get("status").and_then(Value::as_str).unwrap_or_default().to_owned())
 }

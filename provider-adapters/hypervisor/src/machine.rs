@@ -55,6 +55,7 @@ enum NotReady {
 impl Shared {
     /// Starts a lease's machine, or takes over one that is starting, and returns when ssh greets.
     pub(crate) async fn bring_up(&self, mut record: Record) -> Result<Record, AdapterError> {
+        self.abandon_warm_start(record.lease).await?;
         let patience = self.config.boot_timeout;
         // One that boots already needs no turn.
         let boots = self.process(record.lease).await?.is_some();
@@ -128,6 +129,15 @@ impl Shared {
 
     /// Starts QEMU. `None` when it has ended already.
     pub(crate) async fn launch(&self, record: &mut Record) -> Result<Option<Process>, AdapterError> {
+        self.spawn(record, record.arriving).await
+    }
+
+    /// The same, for a QEMU that boots or one that waits for a machine's memory.
+    pub(crate) async fn spawn(
+        &self,
+        record: &mut Record,
+        arrives: bool,
+    ) -> Result<Option<Process>, AdapterError> {
         if record.fenced {
             let problem = format!("the machine of lease {} has moved to another provider", record.lease);
             return Err(AdapterError::configuration(
@@ -175,7 +185,7 @@ impl Shared {
             link,
             sandbox: self.config.sandbox,
             has_setup,
-            arrives: record.arriving,
+            arrives,
         };
         let spawned = qemu::spawn(&self.config, &machine, &self.plan(record), &dir);
         let child = spawned.map_err(|error| {

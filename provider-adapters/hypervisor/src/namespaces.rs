@@ -84,8 +84,8 @@ impl Shared {
         let kept = space::count(&self.state.lease_dir(record.lease).join(DISK));
         let is_emulated = self.accel.get() != Some(&Accel::Kvm);
         let extra_mib = if is_emulated { extra_translated_mib(total.memory_mib.into()) } else { 0 };
-        let total = Resources { memory_mib: total.memory_mib.saturating_add(extra_mib), ..total };
-        let limits = Limits::of(&total, &record.cpus, self.config.snapshots.max(kept));
+        let limits =
+            Limits::of(&total, &record.cpus, self.config.snapshots.max(kept)).with_translated(extra_mib);
         Plan { limits, egress, place }
     }
 

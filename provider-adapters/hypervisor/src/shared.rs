@@ -13,6 +13,7 @@ use crate::{
     config::{Accel, HypervisorConfig},
     space::{OnTheWay, Space},
     state::StateDir,
+    warm::Templates,
 };
 
 /// One adapter's state; its steps are implemented beside what they are about.
@@ -43,9 +44,32 @@ pub(crate) struct Shared {
     pub(crate) confines: OnceCell<bool>,
     /// What snapshots that are on their way take of the disk.
     pub(crate) on_the_way: OnTheWay,
+    pub(crate) templates: Templates,
 }
 
 impl Shared {
+    /// Without warm starts.
+    pub(crate) fn new(config: HypervisorConfig, owner: Owner, state: StateDir) -> Self {
+        Self {
+            templates: Templates::new(&state, 0, 0),
+            state,
+            boots: Arc::new(Semaphore::new(config.concurrent_boots)),
+            locks: LeaseLocks::default(),
+            images: LeaseLocks::default(),
+            greetings: LeaseLocks::default(),
+            room: Mutex::default(),
+            accel: OnceCell::new(),
+            live_kind: OnceCell::new(),
+            host_identity: OnceCell::new(),
+            confines: OnceCell::new(),
+            owner,
+            claim: OnceCell::new(),
+            others_told: Once::new(),
+            on_the_way: OnTheWay::default(),
+            config,
+        }
+    }
+
     /// What the host's disk has for machines; `None` before there is a folder.
     pub(crate) async fn space(&self) -> Result<Option<Space>, AdapterError> {
         let space = self.blocking("look for free space", StateDir::space).await?;

@@ -16,6 +16,7 @@
 //!   .kept-<lease>/        what is left of a machine whose disk is kept: instance.json, disk.qcow2, the image's files
 //!   .new-<lease>/         a folder in the making: nothing was reserved or started yet
 //!   .gone-<lease>/        a folder being removed: nothing of it runs any more
+//!   .warm/                the templates of warm starts (warm/mod.rs)
 //!   accel.json            what the KVM probe found
 //! ```
 //!

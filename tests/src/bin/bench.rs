@@ -20,7 +20,7 @@ use sublet_tests::{
     network::{Ended, conclude, with_network},
     propagation, raise_descriptors,
     shaper::Shape,
-    sizes,
+    sizes, start,
     story::say,
     sync, tunnel, validation, write_report,
 };
@@ -64,6 +64,7 @@ enum Part {
     Committees,
     Sizes,
     Archive,
+    Start,
 }
 
 #[tokio::main]
@@ -113,6 +114,9 @@ async fn run() -> anyhow::Result<Ended> {
     }
     if arguments.only == Some(Part::Archive) {
         return Box::pin(with_network("archive", &mut archive::Bench)).await;
+    }
+    if arguments.only == Some(Part::Start) {
+        return Box::pin(with_network("start", &mut start::Bench)).await;
     }
     if arguments.only.is_some() {
         return Ok(Ended::Told);

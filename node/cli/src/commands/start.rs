@@ -59,6 +59,10 @@ pub(crate) struct StartArgs {
     /// `app.conf:/etc/app.conf:0600`. May be given several times; all together have room for 56 KiB.
     #[arg(long = "file", value_name = "LOCAL:REMOTE", help_heading = "Machine")]
     files: Vec<String>,
+    /// Boot the machine, instead of starting it from a memory snapshot of its image. Slower, but it then shares no address space
+    /// layout with other machines.
+    #[arg(long, help_heading = "Machine")]
+    cold_boot: bool,
     /// Private network that the machine is to be in, where others reach it by its name: see `sublet net create`.
     #[arg(long, requires = "name", value_name = "NAME", help_heading = "Machine")]
     net: Option<String>,
@@ -89,6 +93,7 @@ impl StartArgs {
         let mut machine = MachineSpec::new(image, keys);
         machine.name.clone_from(&self.name);
         machine.user_data = self.user_data()?;
+        machine.cold_boot = self.cold_boot;
         machine.env = self.env()?;
         machine.files = self.files()?;
         (machine.ports, machine.udp_ports) = values::ports(&self.ports);

@@ -65,6 +65,9 @@ pub struct ProviderConfig {
     /// How long announced maintenance may take a machine down, once a day; 0 for none. Offers state it.
     #[serde(default = "default_maintenance", with = "human")]
     pub maintenance: Duration,
+    /// How many memory snapshots of stock images a QEMU host keeps, from which new machines start; 0 for none.
+    #[serde(default = "default_warm_starts")]
+    pub warm_starts: usize,
     /// Ports and names by which everybody reaches machines whose buyers want that.
     #[serde(default)]
     pub ingress: Option<IngressConfig>,
@@ -137,6 +140,11 @@ fn default_settle_for_unknown() -> bool {
 
 fn default_trial_boot() -> bool {
     true
+}
+
+/// Two images in three sizes, at some hundred MiB each.
+fn default_warm_starts() -> usize {
+    6
 }
 
 fn default_trials() -> bool {

@@ -56,6 +56,7 @@ fn with_extras(schemas: &mut SchemaGenerator) -> Map<String, Value> {
         ("Drain", extras::DrainExtras::json_schema(schemas)),
         ("PlanInfo", extras::PlanExtras::json_schema(schemas)),
         ("Points", extras::PointsExtras::json_schema(schemas)),
+        ("PostBid", extras::PostBidExtras::json_schema(schemas)),
         ("Wallet", extras::WalletExtras::json_schema(schemas)),
     ];
     for (name, more) in extras {

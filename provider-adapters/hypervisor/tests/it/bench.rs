@@ -21,6 +21,7 @@ pub(crate) const IMAGE: &str = "tiny";
 pub(crate) struct HypervisorBench {
     dir: TempDir,
     pub(crate) config: HypervisorConfig,
+    pub(crate) warm_starts: usize,
 }
 
 impl HypervisorBench {
@@ -31,7 +32,7 @@ impl HypervisorBench {
         config.keeper_binary = env!("CARGO_BIN_EXE_machine-keeper").into();
         // Other tests may use every core at the same time.
         config.boot_timeout = std::time::Duration::from_secs(120);
-        Self { dir, config }
+        Self { dir, config, warm_starts: 0 }
     }
 
     pub(crate) fn lease_dir(&self, lease: B256) -> PathBuf {
@@ -156,7 +157,7 @@ impl Drop for HypervisorBench {
 #[async_trait]
 impl Bench for HypervisorBench {
     fn open_as(&self, owner: Owner) -> Arc<dyn Adapter> {
-        Arc::new(Hypervisor::new(self.config.clone(), owner).unwrap())
+        Arc::new(Hypervisor::with_warm_starts(self.config.clone(), owner, self.warm_starts).unwrap())
     }
 
     async fn crash(&self, lease: B256) {

@@ -17,8 +17,11 @@ const USER_DATA: &str =
 /// In ssh logins, services and cron's jobs, whatever is in it.
 const VALUE: &str = "it's 50% of \"#1\" \\ $HOME";
 
+pub(crate) const UNIT: Resources =
+    Resources { vcpus: 2, memory_mib: 512, disk_gib: 4, gpus: 0, disk_iops: 0, net_mbps: 0 };
+
 /// Says how long it takes.
-async fn boot(adapter: &dyn Adapter, order: &LeaseOrder) -> Access {
+pub(crate) async fn boot(adapter: &dyn Adapter, order: &LeaseOrder) -> Access {
     let begun = Instant::now();
     let access = adapter.provision(order).await.unwrap().access.unwrap();
     let _ = writeln!(io::stderr(), "{} greets after {} s", order.manifest.image, begun.elapsed().as_secs());
@@ -41,15 +44,17 @@ async fn runs_cloud_init_only_with_work_for_it(
 
 #[tokio::test]
 async fn debian_12_is_its_tenants_own_and_stays_so() {
-    is_its_tenants_own("debian-12").await;
+    let bench = bench("debian-12");
+    is_its_tenants_own(&bench, &*bench.open(), "debian-12").await;
 }
 
 #[tokio::test]
 async fn debian_13_is_its_tenants_own_and_stays_so() {
-    is_its_tenants_own("debian-13").await;
+    let bench = bench("debian-13");
+    is_its_tenants_own(&bench, &*bench.open(), "debian-13").await;
 }
 
-async fn is_its_tenants_own(name: &str) {
+pub(crate) fn bench(name: &str) -> HypervisorBench {
     let mut bench = HypervisorBench::new();
     let image = bench.config.images_dir.join(name);
     assert!(
@@ -57,11 +62,13 @@ async fn is_its_tenants_own(name: &str) {
         "there is no image at {0}: `make debian-test` builds it",
         image.display()
     );
-    let unit = Resources { vcpus: 2, memory_mib: 512, disk_gib: 4, ..Resources::default() };
-    bench.config.capacity = unit;
+    bench.config.capacity = UNIT;
     // All other tests may run beside it.
     bench.config.boot_timeout = Duration::from_secs(500);
-    let adapter = bench.open();
+    bench
+}
+
+pub(crate) async fn is_its_tenants_own(bench: &HypervisorBench, adapter: &dyn Adapter, name: &str) {
     let order = bench.order("debian").await;
     let manifest = Manifest {
         image: name.to_owned(),
@@ -72,8 +79,8 @@ async fn is_its_tenants_own(name: &str) {
             .into(),
         ..order.manifest
     };
-    let order = LeaseOrder { unit, manifest, ..order };
-    let access = boot(&*adapter, &order).await;
+    let order = LeaseOrder { unit: UNIT, manifest, ..order };
+    let access = boot(adapter, &order).await;
 
     // It fails where cloud-init did; `--wait` is for all that starts with the machine.
     let state = "timeout 200 cloud-init status --wait >/dev/null && systemctl is-system-running --wait";
@@ -97,11 +104,11 @@ async fn is_its_tenants_own(name: &str) {
     // Whatever ends the machine, its root is there again, and it is not set up anew.
     bench.ssh(&access, "sync").await.unwrap();
     bench.crash(order.lease).await;
-    let access = boot(&*adapter, &order).await;
+    let access = boot(adapter, &order).await;
     let again = "test -s /root/sent && cat /root/started && printf %s \"$API_KEY\"";
     let expected = format!("started as web1 {VALUE} port = 80\n{VALUE}");
     assert_eq!(bench.ssh(&access, again).await.unwrap(), expected);
     assert_eq!(bench.ssh(&access, state).await.unwrap(), "running");
-    runs_cloud_init_only_with_work_for_it(&bench, &*adapter, &order, &access).await;
+    runs_cloud_init_only_with_work_for_it(bench, adapter, &order, &access).await;
     adapter.deprovision(order.lease).await.unwrap();
 }

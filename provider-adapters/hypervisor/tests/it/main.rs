@@ -17,3 +17,4 @@ mod power;
 mod prepare;
 mod transfers;
 mod uefi;
+mod warm;
