@@ -38,7 +38,7 @@ containers-test: tools guest build ## sublet run and sublet compose, with Docker
 	@guest/docker/build.sh $(SUBLET_IMAGES)/docker && scripts/container-fixtures $(CACHE)/container-fixtures
 	@scripts/docker-up debian:bookworm-slim && rm -rf reports/containers
 	@export SUBLET_CONTAINER_FIXTURES=$(CACHE)/container-fixtures && \
-	  $(NEXTEST) --ignore-default-filter $(ONLY) -E 'test(/^containers::/)' && scripts/report-rows containers
+	  $(NEXTEST) --ignore-default-filter $(ONLY) -E 'test(/^(containers|addresses)::/)' && scripts/report-rows containers
 
 .PHONY: qemu-10-test
 qemu-10-test: tools guest build ## The tests of the QEMU adapter on QEMU 10, from Debian's backports; needs root

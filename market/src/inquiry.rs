@@ -5,6 +5,7 @@
 //!   a provider    ── Maintenance ▶ the buyer       the machine may be down for a while
 //!   the buyer     ── Image ──────▶ its provider    before a bid for a migration: the machine's build of its image
 //!                 ── Stopped ────▶                 the machine is down by its buyer's wish
+//!                 ── Route ──────▶ an ingress      serve this name for my machine; RemoveRoute ends that
 //!   a destination ── ImageFiles ─▶ the source      that build, if the destination has another
 //!   a validator   ── StopNotice ─▶ both parties
 //! ```
@@ -12,7 +13,12 @@
 use alloy_primitives::B256;
 use serde::{Deserialize, Serialize};
 
-use crate::{MoveOrder, maintenance::MaintenanceNotice, stop::StopNotice};
+use crate::{
+    MoveOrder,
+    maintenance::MaintenanceNotice,
+    route::{Route, RouteStatus},
+    stop::StopNotice,
+};
 
 /// What is asked for.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -40,6 +46,13 @@ pub enum Inquiry {
         /// The lease.
         lease: B256,
     },
+    /// To an ingress, by a buyer: serve this route, in place of the buyer's earlier one with its label.
+    Route(Route),
+    /// To an ingress, by a buyer: stop serving a route.
+    RemoveRoute {
+        /// The route's label.
+        label: String,
+    },
 }
 
 /// The answer to an [`Inquiry`]. The variants that [`MoveAnswer`](crate::MoveAnswer) has too are written as there.
@@ -60,6 +73,8 @@ pub enum Reply {
     },
     /// The buyer's newest stop notice.
     Stopped(StopNotice),
+    /// The route is taken.
+    Route(RouteStatus),
     /// Not now, and why.
     NotNow(String),
     /// Never, and why.

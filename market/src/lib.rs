@@ -52,6 +52,7 @@ pub mod on_failure;
 pub mod orders;
 pub mod ports;
 pub mod resources;
+pub mod route;
 pub mod rule;
 #[cfg(any(test, feature = "test-support"))]
 pub mod samples;

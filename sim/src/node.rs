@@ -187,7 +187,8 @@ impl Installation {
             })
         });
         let (ssh, counters) = (Arc::new(FakeSsh::new(host, &outside.machines)), Metrics::new()?.counters());
-        let parts = Parts { wallet: wallet.clone().into(), chain, store, backend, ssh, counters };
+        let parts =
+            Parts { wallet: wallet.clone().into(), chain, store, backend, ssh, domains: None, counters };
         let join = |peers| outside.network.clone().join(host.clone(), peers);
         let (state, mut tasks) =
             engines::start(home, &config, parts, join, &CancellationToken::new()).await?;

@@ -4,6 +4,7 @@
 //! answers in JSON also gets a method of the same name on [`ApiClient`](crate::client::ApiClient).
 
 mod access;
+mod addresses;
 mod declare;
 mod deployments;
 mod description;
@@ -17,6 +18,7 @@ mod workloads;
 
 pub use self::{
     access::*,
+    addresses::*,
     deployments::*,
     description::{Description, Endpoint, Format, Needs, Shape},
     leases::*,
@@ -34,6 +36,7 @@ pub fn all() -> impl Iterator<Item = Description> {
         market::all(),
         leases::all(),
         machines::all(),
+        addresses::all(),
         money::all(),
         deployments::all(),
         workloads::all(),

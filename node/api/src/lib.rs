@@ -16,6 +16,7 @@
 //! # }
 //! ```
 
+pub mod addresses;
 mod amount;
 pub mod client;
 pub mod deployments;

@@ -20,9 +20,30 @@ pub struct WorkloadRequest {
     /// The machine's ports that get a public HTTP address.
     #[serde(default)]
     pub http_ports: Vec<u16>,
+    /// Domains of your own, each for one of `http_ports`.
+    #[serde(default)]
+    pub domains: Vec<WorkloadDomain>,
+    /// The node whose ingress serves the addresses. By default, the machine's provider.
+    #[serde(default)]
+    #[schemars(with = "Option<schema::B256>")]
+    pub via: Option<B256>,
     /// Whether an update may replace the machine, which deletes its volumes.
     #[serde(default)]
     pub replace_machine: bool,
+}
+
+/// A domain under which a port of a workload is served.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct WorkloadDomain {
+    /// The domain, in lower case.
+    pub name: String,
+    /// The machine's port.
+    pub port: u16,
+    /// Whether the machine terminates TLS itself.
+    #[serde(default)]
+    pub passthrough: bool,
 }
 
 /// What a workload consists of.
@@ -74,6 +95,11 @@ pub struct WorkloadInfo {
     pub lease: Option<B256>,
     /// The public URLs of its HTTP ports.
     pub addresses: Vec<String>,
+    /// As they were asked for.
+    pub domains: Vec<WorkloadDomain>,
+    /// As it was asked for.
+    #[schemars(with = "Option<schema::B256>")]
+    pub via: Option<B256>,
     /// What is wrong, with the remedy.
     pub problem: Option<String>,
     /// Of a container that has exited.

@@ -275,6 +275,11 @@ impl Home {
         self.0.join("cache")
     }
 
+    /// The folder for the certificates that the ingress gets by ACME, with their keys.
+    pub fn certificates(&self) -> PathBuf {
+        self.0.join("certificates")
+    }
+
     /// The folder for the bundles of containers.
     pub fn workloads(&self) -> PathBuf {
         self.0.join("workloads")

@@ -7,9 +7,9 @@ use sublet_base::home::Home;
 
 use crate::{
     commands::{
-        about, audit, bid, budget, console, containers::Containers, credential, deploy, events, everyday,
-        grant, lease, leases, net, offer, org, peer, power, provider, rent, ssh_config, status, token, top,
-        usage, wallet,
+        about, address, audit, bid, budget, console, containers::Containers, credential, deploy, events,
+        everyday, grant, lease, leases, net, offer, org, peer, power, provider, rent, ssh_config, status,
+        token, top, usage, wallet,
     },
     context::{Context, default_home},
     examples, legacy,
@@ -63,6 +63,9 @@ enum Command {
     Ps(leases::Ps),
     #[command(flatten)]
     Everyday(everyday::Everyday),
+    /// Public web addresses of machines, also under your own domain.
+    #[command(subcommand)]
+    Address(address::Address),
     /// Wallet: address, balances, passphrase, deposit, withdraw, operator keys.
     #[command(subcommand)]
     Wallet(wallet::Wallet),
@@ -195,7 +198,8 @@ impl Cli {
                 Command::Containers(command) => Box::pin(command.run(&context)).await,
                 Command::Ps(command) => command.run(&context).await,
                 Command::Everyday(command) => command.run(&context).await,
-                Command::Wallet(command) => command.run(&context).await,
+                Command::Address(command) => command.run(&context).await,
+                Command::Wallet(command) => Box::pin(command.run(&context)).await,
                 Command::Provider(command) => command.run(&context).await,
                 Command::Offer(command) => command.run(&context).await,
                 Command::Bid(command) => command.run(&context).await,

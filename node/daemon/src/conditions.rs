@@ -9,7 +9,7 @@ use sublet_engine::{
     services::deployments::{MachineState, Status},
 };
 use sublet_market::{LeaseState, REMADE};
-use sublet_store::{ChainLease, Incident, Promise, Purchase, StoreError, Workload};
+use sublet_store::{ChainLease, Incident, Promise, PublicAddress, Purchase, StoreError, Workload};
 
 use crate::{http::leases::Records, state::ApiState, text::time};
 
@@ -82,6 +82,7 @@ pub(crate) fn of_node(state: &ApiState) -> Result<Vec<Condition>, EngineError> {
     }
     all.extend(state.deployments.all()?.iter().filter_map(of_deployment));
     all.extend(state.workloads.all()?.into_iter().filter_map(of_workload));
+    all.extend(state.services.addresses.all()?.iter().filter_map(of_address));
     all.extend(state.buyer.shortfalls()?.into_iter().map(of_shortfall));
     all.extend(state.provider.iter().flat_map(|provider| of_offers(provider)));
     all.sort_by_key(|one| std::cmp::Reverse(one.severity));
@@ -276,6 +277,12 @@ fn of_workload(Workload { name, observed, .. }: Workload) -> Option<Condition> {
     let what = format!("{name}: {}", observed.problem?);
     let remedy = format!("sublet container show {name}");
     Some(condition(Severity::Problem, ("container_problem", name), what, remedy))
+}
+
+fn of_address(address: &PublicAddress) -> Option<Condition> {
+    let name = &address.route.label;
+    let what = format!("the address {name}: {}", address.problem().filter(|_| !address.ending)?);
+    Some(condition(Severity::Problem, ("address_problem", name), what, "sublet address ls"))
 }
 
 fn of_shortfall(Shortfall { lease, called, funded_until, missing }: Shortfall) -> Condition {

@@ -42,7 +42,7 @@ pub use self::cloudwatch::CloudWatchConfig;
 pub use self::{
     api::{ApiConfig, ApiTlsConfig},
     identity::IdentityConfig,
-    ingress::{HttpIngressConfig, IngressConfig},
+    ingress::{AcmeConfig, HttpIngressConfig, IngressConfig},
     notify::NotifySection,
     orchestrator::OrchestratorConfig,
     overflow::OverflowConfig,

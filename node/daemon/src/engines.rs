@@ -14,6 +14,7 @@ use sublet_engine::{
         applications::WorkerWatch,
         credentials::Credentials,
         deployments::Deployments,
+        routes::Domains,
         uptime::{self, Validator},
         usage::anchors,
         workloads::Workloads,
@@ -47,6 +48,8 @@ pub struct Parts {
     pub backend: Option<Arc<dyn Backend>>,
     /// Logs in to machines.
     pub ssh: Arc<dyn SshClient>,
+    /// DNS and certificates, for an ingress that serves buyers' domains.
+    pub domains: Option<Arc<dyn Domains>>,
     /// The engines' metrics.
     pub counters: Arc<Counters>,
 }
@@ -55,7 +58,7 @@ pub struct Parts {
 pub async fn start<F: Future<Output = Result<(P2p, mpsc::Receiver<Inbound>), P2pError>>>(
     home: &Home,
     config: &Config,
-    Parts { wallet, chain, store, backend, ssh, counters }: Parts,
+    Parts { wallet, chain, store, backend, ssh, domains, counters }: Parts,
     join: impl FnOnce(P2pConfig) -> F,
     stop: &CancellationToken,
 ) -> Result<(ApiState, JoinSet<()>), NodeError> {
@@ -82,7 +85,7 @@ pub async fn start<F: Future<Output = Result<(P2p, mpsc::Receiver<Inbound>), P2p
              then nothing is bought or sold"
         );
     }
-    let state = assemble(core, home, config, backend, stop);
+    let state = assemble(core, home, config, backend, domains, stop);
     state.buyer.note_restore()?;
     let tasks = spawn(&state, inbound)?;
     Ok((state, tasks))
@@ -93,6 +96,7 @@ fn assemble(
     home: &Home,
     config: &Config,
     backend: Option<Arc<dyn Backend>>,
+    domains: Option<Arc<dyn Domains>>,
     stop: &CancellationToken,
 ) -> ApiState {
     let section = config.provider.as_ref();
@@ -106,7 +110,8 @@ fn assemble(
     let selling = backend.zip(section).map(|(backend, section)| {
         (backend, config.selling(section, home), section.overflow.as_ref().and_then(OverflowConfig::settings))
     });
-    let services = Services::new(&core, home, credentials, &config.buying(), selling, stop);
+    let routes = section.and_then(|section| section.ingress.as_ref()?.routes(domains));
+    let services = Services::new(&core, home, credentials, &config.buying(), selling, routes, stop);
     let (buyer, provider) = (Arc::clone(&services.buyer), services.provider.clone());
     let deployments = Deployments::new(
         Arc::clone(&core),
@@ -116,7 +121,7 @@ fn assemble(
         stop.clone(),
     );
     let workloads =
-        Workloads::new(Arc::clone(&core), Arc::clone(&buyer), Arc::clone(&deployments), home, stop.clone());
+        Workloads::new(Arc::clone(&core), &services, Arc::clone(&deployments), home, stop.clone());
     let (home, config, stop) = (home.clone(), Arc::new(config.clone()), stop.clone());
     ApiState { core, buyer, deployments, workloads, provider, services, home, config, stop }
 }
@@ -131,6 +136,10 @@ fn spawn(state: &ApiState, inbound: mpsc::Receiver<Inbound>) -> Result<JoinSet<(
     tasks.spawn(Arc::clone(buyer).run(stop.clone()));
     tasks.spawn(Arc::clone(deployments).run(stop.clone()));
     tasks.spawn(Arc::clone(workloads).run(stop.clone()));
+    tasks.spawn(Arc::clone(&services.addresses).run(stop.clone()));
+    if let Some(routes) = &services.routes {
+        tasks.spawn(Arc::clone(routes).run(stop.clone()));
+    }
     tasks.spawn(stall::watch(Arc::clone(core), stop.clone()));
     if !config.usage.anchor_every.is_zero() {
         tasks.spawn(anchors::run(Arc::clone(&services.anchors), config.usage.anchor_every, stop.clone()));

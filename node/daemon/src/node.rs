@@ -74,7 +74,7 @@ pub async fn run(
     // second node on the same home is told by.
     let store = open_store(home).await?;
     let listeners = Listeners::bind(&config).await?;
-    let ingress = ingress::open(config.provider.as_ref()).await?;
+    let ingress = ingress::open(config.provider.as_ref(), home).await?;
     let owner = identity::owner(home, &config)?;
     let _only_one = identity::claim(owner)?;
     home.check_ssh_pair()?;
@@ -92,7 +92,8 @@ pub async fn run(
         return Ok(());
     };
     let (ssh, counters) = (Arc::new(OpenSsh(home.clone())), metrics.counters());
-    let parts = Parts { wallet, chain, store, backend: adapter, ssh, counters };
+    let domains = ingress.as_ref().and_then(ingress::HttpIngress::domains);
+    let parts = Parts { wallet, chain, store, backend: adapter, ssh, domains, counters };
     let join = |peers| p2p::spawn(peers, inner.clone());
     let (state, mut tasks) = engines::start(home, &config, parts, join, &inner).await?;
     // A stop through the API is no failure.
@@ -104,8 +105,8 @@ pub async fn run(
             Orchestrator::new(&state.services.applications, workers, settings, home.clone(), inner.clone());
         tasks.spawn(engine.run(inner.clone()));
     }
-    if let Some((ingress, provider)) = ingress.zip(state.provider.clone()) {
-        tasks.spawn(ingress.serve(provider, inner.clone()));
+    if let Some((ingress, routes)) = ingress.zip(state.services.routes.clone()) {
+        tasks.spawn(ingress.serve(routes, inner.clone()));
     }
     let network = core.p2p.status().await?;
     let address = core.account.maker();

@@ -9,8 +9,9 @@ use std::{
 use tokio_rustls::{
     TlsAcceptor,
     rustls::{
-        ServerConfig, crypto,
+        self, ConfigBuilder, ServerConfig, crypto,
         pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject as _},
+        server::WantsServerCert,
     },
 };
 
@@ -30,32 +31,49 @@ pub struct TlsError {
 pub(crate) struct Tls {
     certificate: PathBuf,
     key: PathBuf,
-    acceptor: TlsAcceptor,
+    /// What it offers by ALPN.
+    protocols: &'static [&'static [u8]],
+    config: Arc<ServerConfig>,
     read: Instant,
 }
 
 impl Tls {
-    pub(crate) fn read(certificate: &Path, key: &Path) -> Result<Self, TlsError> {
-        let acceptor = load(certificate, key)?;
-        Ok(Self { certificate: certificate.into(), key: key.into(), acceptor, read: Instant::now() })
+    pub(crate) fn read(
+        certificate: &Path,
+        key: &Path,
+        protocols: &'static [&'static [u8]],
+    ) -> Result<Self, TlsError> {
+        let config = load(certificate, key, protocols)?;
+        Ok(Self { certificate: certificate.into(), key: key.into(), protocols, config, read: Instant::now() })
     }
 
     /// What takes connections in now.
     pub(crate) fn acceptor(&mut self) -> TlsAcceptor {
+        self.config().into()
+    }
+
+    /// The current certificate.
+    pub(crate) fn config(&mut self) -> Arc<ServerConfig> {
         if self.read.elapsed() >= READ_EVERY {
             self.read = Instant::now();
-            match load(&self.certificate, &self.key) {
-                Ok(acceptor) => self.acceptor = acceptor,
+            match load(&self.certificate, &self.key, self.protocols) {
+                Ok(config) => self.config = config,
                 Err(error) => {
                     tracing::warn!(%error, "cannot read a renewed certificate: the old one goes on")
                 }
             }
         }
-        self.acceptor.clone()
+        Arc::clone(&self.config)
     }
 }
 
-fn load(certificate: &Path, key: &Path) -> Result<TlsAcceptor, TlsError> {
+/// The settings of all of the node's TLS servers.
+pub(crate) fn builder() -> Result<ConfigBuilder<ServerConfig, WantsServerCert>, rustls::Error> {
+    let builder = ServerConfig::builder_with_provider(Arc::new(crypto::aws_lc_rs::default_provider()));
+    Ok(builder.with_safe_default_protocol_versions()?.with_no_client_auth())
+}
+
+fn load(certificate: &Path, key: &Path, protocols: &[&[u8]]) -> Result<Arc<ServerConfig>, TlsError> {
     let wrong = |file: &Path, error: &dyn std::fmt::Display| TlsError {
         file: file.into(),
         problem: error.to_string(),
@@ -63,9 +81,9 @@ fn load(certificate: &Path, key: &Path) -> Result<TlsAcceptor, TlsError> {
     let chain = CertificateDer::pem_file_iter(certificate).map_err(|error| wrong(certificate, &error))?;
     let chain: Vec<_> = chain.collect::<Result<_, _>>().map_err(|error| wrong(certificate, &error))?;
     let private = PrivateKeyDer::from_pem_file(key).map_err(|error| wrong(key, &error))?;
-    let config = ServerConfig::builder_with_provider(Arc::new(crypto::aws_lc_rs::default_provider()))
-        .with_safe_default_protocol_versions()
-        .and_then(|config| config.with_no_client_auth().with_single_cert(chain, private))
+    let mut config = builder()
+        .and_then(|config| config.with_single_cert(chain, private))
         .map_err(|error| wrong(certificate, &error))?;
-    Ok(TlsAcceptor::from(Arc::new(config)))
+    config.alpn_protocols = protocols.iter().map(|protocol| protocol.to_vec()).collect();
+    Ok(Arc::new(config))
 }

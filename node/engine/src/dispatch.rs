@@ -13,6 +13,7 @@ use libp2p::PeerId;
 use parking_lot::Mutex;
 use sublet_market::{
     Accept, Decline, DeclineCode, OrderMessage, Signed, TradeRequest, TradeResponse, clean_lines,
+    inquiry::{Inquiry, Reply},
 };
 use sublet_p2p::{
     Inbound, InboundOrder, InboundTrade, InboundTunnel, SyncedOrder, SyncedOrders, Verdict, node_key,
@@ -23,7 +24,7 @@ use tokio_util::sync::CancellationToken;
 use crate::{
     Core,
     admit::{self, NotAdmitted},
-    moves,
+    moves::{self, Request},
     services::{Services, uptime::judge},
     strangers, twin,
 };
@@ -91,17 +92,7 @@ async fn take_in(
                 lanes.streams.spawn(node, &stop, async move { provider.take_stream(node, stream).await });
             }
             Some(Inbound::Migration(migration)) => {
-                let services = Arc::clone(&services);
-                let InboundTunnel { node, mut stream } = *migration;
-                let (moving, going) = (lanes.moves.clone(), stop.clone());
-                // Who opens a stream and says nothing takes no place from those whose machines move.
-                lanes.begun.spawn(node, &stop, async move {
-                    let Some(request) = moves::request_on(&mut stream).await else { return };
-                    moving.spawn(node, &going, async move {
-                        let provider = services.provider.as_deref();
-                        Box::pin(services.migrations.take(provider, node, request, stream)).await;
-                    });
-                });
+                take_request(&lanes, Arc::clone(&services), *migration, &stop)
             }
             Some(Inbound::Synced(batch)) => {
                 let (core, peer) = (Arc::clone(&core), key_of(&batch.from));
@@ -111,6 +102,28 @@ async fn take_in(
             Some(Inbound::PeerJoined(_)) => core.wake.all(),
         }
     }
+}
+
+/// Takes in a stream that begins with a request about a migration, or with an inquiry.
+fn take_request(lanes: &Lanes, services: Arc<Services>, inbound: InboundTunnel, stop: &CancellationToken) {
+    let InboundTunnel { node, mut stream } = inbound;
+    let (moving, routing, going) = (lanes.moves.clone(), lanes.routes.clone(), stop.clone());
+    // Who opens a stream and says nothing takes no place from those whose machines move.
+    lanes.begun.spawn(node, stop, async move {
+        match moves::request_on(&mut stream).await {
+            None => {}
+            Some(Request::Inquiry(inquiry @ (Inquiry::Route(_) | Inquiry::RemoveRoute { .. }))) => {
+                routing.spawn(node, &going, async move {
+                    let reply = Box::pin(answer_about_route(&services, node, inquiry)).await;
+                    moves::answer_with(&mut stream, &reply).await;
+                });
+            }
+            Some(request) => moving.spawn(node, &going, async move {
+                let provider = services.provider.as_deref();
+                Box::pin(services.migrations.take(provider, node, request, stream)).await;
+            }),
+        }
+    });
 }
 
 /// Peers whose identity is no ed25519 key take their turns as one.
@@ -139,6 +152,8 @@ struct Lanes {
     begun: Lane,
     /// Machines that move, each for as long as it takes.
     moves: Lane,
+    /// Requests for routes, which wait for DNS and certificates.
+    routes: Lane,
 }
 
 impl Default for Lanes {
@@ -154,6 +169,7 @@ impl Default for Lanes {
             attestations: Lane::new("attestations", 1_024, 256),
             begun: Lane::new("streams for machines that move", 1_024, 16),
             moves: Lane::new("machines that move", 64, 16),
+            routes: Lane::new("requests for routes", 128, 16),
         }
     }
 }
@@ -346,6 +362,15 @@ async fn answer(core: &Core, services: &Services, trade: Box<InboundTrade>) {
     };
     // The asker may be gone; a promise that was given lapses by itself.
     let _ = reply.send(response);
+}
+
+async fn answer_about_route(services: &Services, node: B256, inquiry: Inquiry) -> Reply {
+    let (Ok(reply) | Err(reply)) = match (&services.routes, inquiry) {
+        (Some(routes), Inquiry::Route(route)) => routes.set(node, route).await,
+        (Some(routes), Inquiry::RemoveRoute { label }) => routes.remove(node, &label),
+        _ => Err(Reply::Refused("this node has no HTTP ingress".to_owned())),
+    };
+    reply
 }
 
 fn answer_to_ask(core: &Core, answer: Result<Signed<Accept>, Decline>) -> TradeResponse {

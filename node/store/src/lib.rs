@@ -13,6 +13,7 @@
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 
+mod addresses;
 mod attested;
 mod audit;
 mod copy;
@@ -46,6 +47,7 @@ use alloy_primitives::B256;
 use redb::{ReadableDatabase as _, ReadableTable as _, TableDefinition, TableError};
 use serde::{Serialize, de::DeserializeOwned};
 
+pub use self::addresses::{HostedRoute, PublicAddress};
 pub use self::attested::Attested;
 pub use self::audit::{AuditEntry, AuditEvent, AuditFault, AuditNote, audit_digest, check_audit};
 pub use self::credentials::HeldCredential;
@@ -65,7 +67,7 @@ pub use self::records::{ChainLease, Decline, Ending, LeaseEnd, OfferTemplate, Pr
 pub use self::sublets::{Host, SUBLET, Sublease, is_sublet};
 pub use self::uptime::WeightedTime;
 pub use self::usage::{UsageAnchor, UsageLog};
-pub use self::workloads::{Workload, WorkloadKind, WorkloadObservation, WorkloadPhase};
+pub use self::workloads::{Workload, WorkloadDomain, WorkloadKind, WorkloadObservation, WorkloadPhase};
 
 /// The version of the tables and records below; what each one changed is told in the module `migrate`.
 pub const SCHEMA_VERSION: u64 = 2;

@@ -17,8 +17,25 @@ pub struct Workload {
     pub revision: B256,
     /// The machine's ports that get a public HTTP address.
     pub http_ports: Vec<u16>,
+    /// Its owner's domains, each for one of those ports.
+    #[serde(default)]
+    pub domains: Vec<WorkloadDomain>,
+    /// The node whose ingress serves them, in place of the provider's.
+    #[serde(default)]
+    pub via: Option<B256>,
     /// What was last seen of it.
     pub observed: WorkloadObservation,
+}
+
+/// A domain under which a port of a workload is served.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct WorkloadDomain {
+    /// The domain.
+    pub name: String,
+    /// The machine's port.
+    pub port: u16,
+    /// Whether the machine terminates TLS itself.
+    pub passthrough: bool,
 }
 
 /// What a workload consists of.

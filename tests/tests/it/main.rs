@@ -4,8 +4,10 @@
 #![allow(clippy::unwrap_used, clippy::expect_used, reason = "these are tests")]
 
 mod access;
+mod addresses;
 mod attacks;
 mod auction;
+mod authority;
 mod bad_input;
 mod bills;
 mod books;

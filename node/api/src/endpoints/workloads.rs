@@ -5,7 +5,8 @@ use crate::workloads::{WorkloadInfo, WorkloadRequest};
 
 endpoints! {
     /// Containers and Compose projects that have not ended
-    /// - response: list of Workload: `{"name","kind","state","lease","addresses","problem","exit_code","log","log_lines"}`
+    /// - response: list of Workload: `{"name","kind","state","lease","addresses","domains","via","problem","exit_code",
+    ///   "log","log_lines"}`
     /// - command: `sublet container ls`
     workloads(): GET "/v1/workloads", needs Read => Json Vec<WorkloadInfo>;
 

@@ -1,6 +1,7 @@
 //! Commands that call the running node through the typed client.
 
 pub(crate) mod about;
+pub(crate) mod address;
 pub(crate) mod audit;
 pub(crate) mod bid;
 mod bid_text;

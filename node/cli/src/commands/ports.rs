@@ -5,6 +5,7 @@ use clap::Subcommand;
 use sublet_api::types::{NewTicket, PublishPort, TicketInfo};
 use sublet_market::PublishedPort;
 
+use super::address::warn_of_address;
 use crate::{
     context::Context,
     output::{note, table},
@@ -90,7 +91,11 @@ impl Ports {
             }
             Self::Shares { .. } => context.output.print(&client.tickets(id).await?, |all| list(all)),
             Self::Unshare { ticket, .. } => {
+                let port = client.tickets(id).await?.iter().find(|one| one.id == ticket).map(|one| one.port);
                 let left: Vec<TicketInfo> = client.revoke_ticket(id, &ticket).await?;
+                if let Some(port) = port {
+                    warn_of_address(&client, id, port).await;
+                }
                 context.output.print(&left, |_| "the ticket is void".to_owned())
             }
             Self::Publish { port: Some(port), http, .. } => {
@@ -105,7 +110,8 @@ impl Ports {
             }
             Self::Unpublish { port, .. } => {
                 let left: Vec<PublishedPort> = client.unpublish_port(id, port).await?;
-                context.output.print(&left, |_| format!("port {port} is not public any more"))
+                warn_of_address(&client, id, port).await;
+                context.output.print(&left, |_| format!("port {port} is not published any more"))
             }
         }
     }

@@ -159,7 +159,7 @@ fn members(net: &Devnet, images: &Path) -> anyhow::Result<Vec<Member>> {
 fn ingress_sections(host: &str, http_port: u16) -> String {
     format!(
         "\n[provider.ingress]\nhost = \"127.0.0.1\"\nlisten = \"127.0.0.1\"\nports = \"{INGRESS_PORTS}\"\n\
-         \n[provider.ingress.http]\ndomain = \"{host}.localhost\"\nlisten = \"127.0.0.1:{http_port}\"\n"
+         \n[provider.ingress.http]\ndomain = \"{host}.localhost\"\nlisten = \"127.0.0.1:{http_port}\"\ngateway_routes = 8\n"
     )
 }
 

@@ -4,11 +4,15 @@ use std::{
     net::{IpAddr, Ipv4Addr, SocketAddr},
     ops::RangeInclusive,
     path::{Path, PathBuf},
+    sync::Arc,
 };
 
 use serde::{Deserialize, Serialize};
-use sublet_engine::provider::IngressSettings;
-use sublet_market::{is_host, ports::MAX_PUBLISHED};
+use sublet_engine::{
+    provider::IngressSettings,
+    services::routes::{Domains, RouteSettings},
+};
+use sublet_market::{is_host, ports::MAX_PUBLISHED, route};
 
 use super::problem::{Problem, number};
 
@@ -39,12 +43,46 @@ pub struct HttpIngressConfig {
     pub domain: String,
     /// Where requests come in.
     pub listen: SocketAddr,
-    /// The certificate for `*.DOMAIN` and those above it, PEM. Without one, HTTP is served without TLS.
+    /// The certificate for `*.DOMAIN` and those above it, PEM. Without it and without `acme`, HTTP is served without TLS.
     #[serde(default)]
     pub certificate: Option<PathBuf>,
     /// The certificate's private key, PEM.
     #[serde(default)]
     pub key: Option<PathBuf>,
+    /// How many addresses it serves for machines of other providers, unpaid.
+    #[serde(default)]
+    pub gateway_routes: usize,
+    /// Host names that it does not serve.
+    #[serde(default)]
+    pub blocked_names: Vec<String>,
+    /// Certificates from an ACME authority, for buyers' domains and for all names that `certificate` does not cover.
+    #[serde(default)]
+    pub acme: Option<AcmeConfig>,
+}
+
+/// `[provider.ingress.http.acme]`
+#[derive(Debug, Clone, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct AcmeConfig {
+    /// Whether the operator accepts the authority's terms of service. It must be true.
+    #[serde(default)]
+    pub agree_to_terms: bool,
+    /// The authority's directory.
+    #[serde(default = "lets_encrypt")]
+    pub directory: String,
+    /// Where the authority reaches the operator.
+    #[serde(default)]
+    pub email: Option<String>,
+    /// The certificate by which a private authority's directory is trusted, PEM.
+    #[serde(default)]
+    pub root_certificate: Option<PathBuf>,
+    /// The DNS server that is asked who owns a domain, instead of the system's.
+    #[serde(default)]
+    pub dns_server: Option<SocketAddr>,
+}
+
+fn lets_encrypt() -> String {
+    instant_acme::LetsEncrypt::Production.url().to_owned()
 }
 
 fn everywhere() -> IpAddr {
@@ -68,6 +106,9 @@ impl IngressConfig {
         if let Some(http) = &mut self.http {
             http.certificate = http.certificate.as_ref().map(|file| home.join(file));
             http.key = http.key.as_ref().map(|file| home.join(file));
+            if let Some(file) = http.acme.as_mut().and_then(|acme| acme.root_certificate.as_mut()) {
+                *file = home.join(&*file);
+            }
         }
     }
 
@@ -102,6 +143,19 @@ impl IngressConfig {
                 "must be there exactly when provider.ingress.http.key is, for example \"tls/fullchain.pem\"";
             return wrong("provider.ingress.http.certificate", problem);
         }
+        if !http.blocked_names.iter().all(|name| is_host(name)) {
+            let problem = "must be host names, for example [\"shop.example.org\"]";
+            return wrong("provider.ingress.http.blocked_names", problem);
+        }
+        let Some(acme) = &http.acme else { return Ok(()) };
+        if !acme.agree_to_terms {
+            let problem = "must be true: read the authority's terms of service, and accept them with it";
+            return wrong("provider.ingress.http.acme.agree_to_terms", problem);
+        }
+        if !reqwest::Url::parse(&acme.directory).is_ok_and(|url| url.scheme() == "https") {
+            let problem = format!("must be an HTTPS address, for example \"{}\"", lets_encrypt());
+            return wrong("provider.ingress.http.acme.directory", &problem);
+        }
         Ok(())
     }
 
@@ -113,14 +167,40 @@ impl IngressConfig {
             ports: range(&self.ports)?,
             most_of_machine: self.per_machine,
             names: self.http.as_ref().map(HttpIngressConfig::names),
+            traits: self.http.iter().flat_map(HttpIngressConfig::traits).map(str::to_owned).collect(),
+        })
+    }
+
+    /// The same for routes, where there is an HTTP ingress.
+    pub(crate) fn routes(&self, domains: Option<Arc<dyn Domains>>) -> Option<RouteSettings> {
+        let (http, canonical) =
+            (self.http.as_ref()?, |name: &String| name.trim_end_matches('.').to_ascii_lowercase());
+        Some(RouteSettings {
+            domain: canonical(&http.domain),
+            port: http.listen.port(),
+            tls: http.has_tls(),
+            per_machine: self.per_machine,
+            gateway_routes: http.gateway_routes,
+            blocked_names: http.blocked_names.iter().map(canonical).collect(),
+            domains,
         })
     }
 }
 
 impl HttpIngressConfig {
+    fn has_tls(&self) -> bool {
+        self.certificate.is_some() || self.acme.is_some()
+    }
+
+    fn traits(&self) -> impl Iterator<Item = &'static str> {
+        let more =
+            [self.acme.as_ref().map(|_| route::DOMAINS), (self.gateway_routes > 0).then_some(route::GATEWAY)];
+        ["ingress=http", route::ROUTES].into_iter().chain(more.into_iter().flatten())
+    }
+
     /// How a name becomes an address.
     fn names(&self) -> String {
-        let (scheme, usual) = if self.certificate.is_some() { ("https", 443) } else { ("http", 80) };
+        let (scheme, usual) = if self.has_tls() { ("https", 443) } else { ("http", 80) };
         let port = self.listen.port();
         let port = if port == usual { String::new() } else { format!(":{port}") };
         format!("{scheme}://*.{}{port}", self.domain)
@@ -143,8 +223,9 @@ mod tests {
     #[test]
     fn names_have_the_scheme_and_port_that_others_need() {
         let http = |listen: &str, certificate: Option<&str>| {
-            let (domain, listen) = ("example.org".into(), listen.parse().unwrap());
-            HttpIngressConfig { domain, listen, certificate: certificate.map(Into::into), key: None }.names()
+            let config =
+                serde_json::json!({ "domain": "example.org", "listen": listen, "certificate": certificate });
+            serde_json::from_value::<HttpIngressConfig>(config).unwrap().names()
         };
         assert_eq!(http("0.0.0.0:443", Some("cert.pem")), "https://*.example.org");
         assert_eq!(http("0.0.0.0:443", None), "http://*.example.org:443");

@@ -83,7 +83,7 @@ impl Remote {
         let port = if port == 443 { String::new() } else { format!(":{port}") };
         Ok(Self {
             listener: Arc::new(listener),
-            tls: Tls::read(&config.certificate, &config.key)?,
+            tls: Tls::read(&config.certificate, &config.key, &[])?,
             url: format!("https://{}{port}", config.name),
             name: config.name.clone(),
         })

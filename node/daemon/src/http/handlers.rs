@@ -4,10 +4,10 @@ use axum::{Json, extract::DefaultBodyLimit};
 use sublet_api::endpoints as api;
 
 use super::{
-    MAX_BODY_BYTES, MAX_DOCUMENT_BODY_BYTES, applications, bids, bills, book, conditions, credentials,
-    deployments, drain, end_cost, error::ApiError, grants, health, leases, machine, nets, offers, openapi,
-    operations, peers, ports, reach, routes::Routes, status, store, terminal, tunnel, usage, wallet,
-    workloads,
+    MAX_BODY_BYTES, MAX_DOCUMENT_BODY_BYTES, addresses, applications, bids, bills, book, conditions,
+    credentials, deployments, drain, end_cost, error::ApiError, grants, health, leases, machine, nets,
+    offers, openapi, operations, peers, ports, reach, routes::Routes, status, store, terminal, tunnel, usage,
+    wallet, workloads,
 };
 use crate::state::ApiState;
 
@@ -132,6 +132,9 @@ fn of_deployments() -> Routes<ApiState> {
         .serve(api::deployment(), deployments::show)
         .serve(api::destroy_deployment(), deployments::destroy)
         .serve(api::import_machines(), deployments::take_over)
+        .serve(api::addresses(), addresses::list)
+        .serve(api::add_address(), addresses::add)
+        .serve(api::remove_address(), addresses::remove)
         .serve(api::workloads(), workloads::list)
         .serve(api::apply_workload(), workloads::apply)
         .serve(api::workload(), workloads::show)

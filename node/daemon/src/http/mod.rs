@@ -4,6 +4,7 @@
 //! address is written to the home, so that no port has to be chosen. The console's files are served beside it.
 
 mod access;
+mod addresses;
 mod applications;
 mod assets;
 mod bids;

@@ -13,7 +13,7 @@ use sublet_api::{
 };
 use sublet_engine::services::workloads::NewWorkload;
 use sublet_infra::Reading;
-use sublet_store::{Workload, WorkloadKind, WorkloadPhase};
+use sublet_store::{Workload, WorkloadDomain, WorkloadKind, WorkloadPhase};
 
 use super::{access::Caller, deployments, error::ApiError};
 use crate::state::ApiState;
@@ -38,7 +38,11 @@ pub(super) async fn apply(
     Extension(caller): Extension<Caller>,
     Json(body): Json<WorkloadRequest>,
 ) -> Result<Json<WorkloadInfo>, ApiError> {
-    let WorkloadRequest { document, kind, bundle, http_ports, replace_machine, .. } = body;
+    let WorkloadRequest { document, kind, bundle, http_ports, domains, via, replace_machine, .. } = body;
+    let domains = domains.into_iter();
+    let domains = domains
+        .map(|it| WorkloadDomain { name: it.name, port: it.port, passthrough: it.passthrough })
+        .collect();
     let document = Document { document, name: None, inputs: BTreeMap::new() };
     let Reading { template, extras, .. } = deployments::read(document).await?;
     let kind = match kind {
@@ -46,7 +50,7 @@ pub(super) async fn apply(
         api::WorkloadKind::AttachedContainer => WorkloadKind::AttachedContainer,
         _ => WorkloadKind::Container,
     };
-    let new = NewWorkload { template, extras, kind, bundle, http_ports, replace_machine };
+    let new = NewWorkload { template, extras, kind, bundle, http_ports, domains, via, replace_machine };
     // Syncing a large bundle takes seconds.
     let applied = tokio::task::spawn_blocking(move || state.workloads.apply(new)).await;
     Ok(Json(info(applied.map_err(|error| ApiError::internal(&error))??, caller)))
@@ -60,9 +64,14 @@ pub(super) async fn remove(
     Ok(Json(info(state.workloads.remove(&name)?, caller)))
 }
 
-fn info(Workload { name, kind, observed, .. }: Workload, caller: Caller) -> WorkloadInfo {
+fn info(Workload { name, kind, domains, via, observed, .. }: Workload, caller: Caller) -> WorkloadInfo {
     let mut info = WorkloadInfo::default();
-    info.name = name;
+    (info.name, info.via) = (name, via);
+    for WorkloadDomain { name, port, passthrough } in domains {
+        let mut domain = api::WorkloadDomain::default();
+        (domain.name, domain.port, domain.passthrough) = (name, port, passthrough);
+        info.domains.push(domain);
+    }
     info.kind = match kind {
         WorkloadKind::Container => api::WorkloadKind::Container,
         WorkloadKind::AttachedContainer => api::WorkloadKind::AttachedContainer,

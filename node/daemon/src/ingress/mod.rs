@@ -1,40 +1,32 @@
 //! HTTP ingress: a provider's public web server, which leads each request to the machine whose name it asks for.
 //!
-//! Names are published by buyers and known to the engine; here requests are taken in, over TLS where the operator has a
-//! certificate, and passed on by `proxy`. Everybody may come, so everything is bounded: connections, those of one address,
-//! and the time for a request's head.
+//! Names are published by buyers and known to the engine; here requests are taken in, over TLS where there is a
+//! certificate, and passed on by `proxy`. Everybody may come, so everything is bounded: connections and requests, those of one
+//! address, and the time for a request's head.
 
+mod acme;
+mod certificates;
+mod domains;
 mod proxy;
+mod room;
+mod visit;
 
-use std::{
-    collections::HashMap,
-    net::{IpAddr, SocketAddr},
-    sync::Arc,
-    time::Duration,
-};
+use std::{net::SocketAddr, sync::Arc, time::Duration};
 
-use hyper::{Request, body::Incoming, server::conn::http1, service::service_fn};
-use hyper_util::rt::{TokioIo, TokioTimer};
-use parking_lot::Mutex;
-use sublet_base::reach::customer;
-use sublet_engine::provider::Provider;
-use tokio::{
-    io::{AsyncRead, AsyncWrite},
-    net::TcpListener,
-    task::JoinSet,
-};
+use sublet_base::{home::Home, reach::customer};
+use sublet_engine::services::routes::{Domains, Routes};
+use tokio::{net::TcpListener, task::JoinSet};
 use tokio_util::sync::CancellationToken;
 
-use self::proxy::Proxy;
+use self::{domains::AcmeDomains, room::Room, visit::Visit};
 use crate::{
     config::{HttpIngressConfig, ProviderConfig},
     tls::{Tls, TlsError},
 };
 
-/// Connections at a time.
-const MOST_CONNECTIONS: usize = 1_024;
-/// Of those, of one customer.
-const MOST_FROM_ONE: usize = 64;
+const H2: &[u8] = b"h2";
+/// What visitors are offered by ALPN, the preferred first.
+const PROTOCOLS: [&[u8]; 3] = [H2, b"http/1.1", b"http/1.0"];
 /// From the connection, or the last answer, to the end of a request's head, and for the handshake of TLS.
 const HEAD_LIMIT: Duration = Duration::from_secs(30);
 /// Without descriptors, accepting fails at once, again and again.
@@ -45,12 +37,15 @@ const ACCEPT_PAUSE: Duration = Duration::from_secs(1);
 ///
 /// # Errors
 /// See [`IngressError`].
-pub(crate) async fn open(provider: Option<&ProviderConfig>) -> Result<Option<HttpIngress>, IngressError> {
+pub(crate) async fn open(
+    provider: Option<&ProviderConfig>,
+    home: &Home,
+) -> Result<Option<HttpIngress>, IngressError> {
     let Some(ingress) = provider.and_then(|provider| provider.ingress.as_ref()) else { return Ok(None) };
     let address = SocketAddr::from((ingress.listen, 0));
     TcpListener::bind(address).await.map_err(|source| IngressError::Listen { address, source })?;
     match &ingress.http {
-        Some(http) => HttpIngress::bind(http).await.map(Some),
+        Some(http) => HttpIngress::bind(http, home).await.map(Some),
         None => Ok(None),
     }
 }
@@ -82,30 +77,41 @@ pub enum IngressError {
     /// The certificate or its key.
     #[error("provider.ingress.http.certificate and .key cannot be used: {0}")]
     Tls(#[from] TlsError),
+    /// The authority's certificate, the folder for certificates, or the system's DNS settings.
+    #[error("provider.ingress.http.acme cannot be used: {0:#}")]
+    Acme(anyhow::Error),
 }
 
 /// The web server, before it serves.
 pub(crate) struct HttpIngress {
     listener: TcpListener,
     tls: Option<Tls>,
-    domain: String,
+    domains: Option<Arc<AcmeDomains>>,
 }
 
 impl HttpIngress {
-    async fn bind(config: &HttpIngressConfig) -> Result<Self, IngressError> {
+    async fn bind(config: &HttpIngressConfig, home: &Home) -> Result<Self, IngressError> {
         let tls = config.certificate.as_deref().zip(config.key.as_deref());
-        let tls = tls.map(|(certificate, key)| Tls::read(certificate, key)).transpose()?;
+        let tls = tls.map(|(certificate, key)| Tls::read(certificate, key, &PROTOCOLS)).transpose()?;
+        let covered =
+            tls.as_ref().map(|_| format!(".{}", config.domain.trim_end_matches('.').to_ascii_lowercase()));
+        let domains = config.acme.as_ref().map(|acme| AcmeDomains::new(acme, home, covered).map(Arc::new));
+        let domains = domains.transpose().map_err(IngressError::Acme)?;
         let address = config.listen;
         let listener =
             TcpListener::bind(address).await.map_err(|source| IngressError::Bind { address, source })?;
-        Ok(Self { listener, tls, domain: config.domain.to_ascii_lowercase() })
+        Ok(Self { listener, tls, domains })
     }
 
-    /// Serves the machines of `provider` until `stop`.
-    pub(crate) async fn serve(self, provider: Arc<Provider>, stop: CancellationToken) {
-        let Self { listener, mut tls, domain } = self;
-        let scheme = if tls.is_some() { "https" } else { "http" };
-        let (room, mut visits) = (Arc::new(Room::default()), JoinSet::new());
+    /// What lets the engine take buyers' domains.
+    pub(crate) fn domains(&self) -> Option<Arc<dyn Domains>> {
+        Some(self.domains.clone()?)
+    }
+
+    /// Serves the names that `routes` knows until `stop`.
+    pub(crate) async fn serve(self, routes: Arc<Routes>, stop: CancellationToken) {
+        let Self { listener, mut tls, domains } = self;
+        let (room, requests, mut visits) = (Arc::<Room>::default(), Arc::<Room>::default(), JoinSet::new());
         loop {
             let accepted = tokio::select! {
                 biased;
@@ -119,82 +125,18 @@ impl HttpIngress {
             };
             // Who finds no place is closed at once.
             let Some(place) = room.enter(customer(from.ip())) else { continue };
-            let acceptor = tls.as_mut().map(Tls::acceptor);
-            let (provider, domain) = (Arc::clone(&provider), domain.clone());
-            let proxy = Arc::new(Proxy { provider, domain, scheme, from: from.ip() });
+            let wildcard = tls.as_mut().map(Tls::config);
+            let visit = Visit {
+                routes: Arc::clone(&routes),
+                wildcard,
+                domains: domains.clone(),
+                from: from.ip(),
+                requests: Arc::clone(&requests),
+            };
             visits.spawn(async move {
                 let _place = place;
-                match acceptor {
-                    None => talk(stream, proxy).await,
-                    Some(acceptor) => {
-                        if let Ok(Ok(stream)) =
-                            tokio::time::timeout(HEAD_LIMIT, acceptor.accept(stream)).await
-                        {
-                            talk(stream, proxy).await;
-                        }
-                    }
-                }
+                let _ = Box::pin(visit.serve(stream)).await;
             });
         }
-    }
-}
-
-/// Answers the requests of one connection. How it ended is of no interest: whoever is at the other end knows.
-async fn talk(stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static, proxy: Arc<Proxy>) {
-    let service = service_fn(move |request: Request<Incoming>| {
-        let proxy = Arc::clone(&proxy);
-        async move { Ok::<_, std::convert::Infallible>(proxy.pass_on(request).await) }
-    });
-    let mut http = http1::Builder::new();
-    http.timer(TokioTimer::new()).header_read_timeout(HEAD_LIMIT);
-    let _ = http.serve_connection(TokioIo::new(stream), service).with_upgrades().await;
-}
-
-/// Who is connected, by customer.
-#[derive(Default)]
-struct Room(Mutex<HashMap<IpAddr, usize>>);
-
-/// A connection's place, free again when this is dropped.
-struct Place(Arc<Room>, IpAddr);
-
-impl Room {
-    fn enter(self: &Arc<Self>, source: IpAddr) -> Option<Place> {
-        let mut all = self.0.lock();
-        let from_there = all.get(&source).copied().unwrap_or_default();
-        if from_there >= MOST_FROM_ONE || all.values().sum::<usize>() >= MOST_CONNECTIONS {
-            return None;
-        }
-        all.insert(source, from_there + 1);
-        Some(Place(Arc::clone(self), source))
-    }
-}
-
-impl Drop for Place {
-    fn drop(&mut self) {
-        let mut all = self.0.0.lock();
-        if let Some(count) = all.get_mut(&self.1) {
-            *count -= 1;
-            if *count == 0 {
-                all.remove(&self.1);
-            }
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn one_address_takes_its_part_of_the_places_and_gives_them_back() {
-        let room = Arc::new(Room::default());
-        let source = |last: u8| IpAddr::from([192, 0, 2, last]);
-        let crowd: Vec<Place> = (0..MOST_FROM_ONE * 2).filter_map(|_| room.enter(source(1))).collect();
-        assert_eq!(crowd.len(), MOST_FROM_ONE);
-        let other = room.enter(source(2)).unwrap();
-        drop(crowd);
-        assert!(room.enter(source(1)).is_some());
-        drop(other);
-        assert!(room.0.lock().is_empty());
     }
 }

@@ -1,6 +1,12 @@
 //! One request to a machine, and its answer (RFC 9110, section 7.6).
 
-use std::{net::IpAddr, sync::Arc};
+use std::{
+    net::IpAddr,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+};
 
 use axum::body::Body;
 use hyper::{
@@ -10,9 +16,13 @@ use hyper::{
     header::{self, HeaderName, HeaderValue},
 };
 use hyper_util::rt::TokioIo;
-use sublet_engine::provider::Provider;
+use sublet_adapter::Connection;
+use sublet_base::reach::customer;
+use sublet_engine::services::routes::{Routes, Site};
 use sublet_market::TunnelRefusal;
 use tokio::io::copy_bidirectional;
+
+use super::room::{Place, Room};
 
 /// What concerns one connection alone, beside what `Connection` names.
 static HOP_BY_HOP: [HeaderName; 5] = [
@@ -25,52 +35,71 @@ static HOP_BY_HOP: [HeaderName; 5] = [
 
 /// Where requests of one connection go.
 pub(super) struct Proxy {
-    pub(super) provider: Arc<Provider>,
-    /// In lower case.
-    pub(super) domain: String,
-    pub(super) scheme: &'static str,
-    pub(super) from: IpAddr,
+    routes: Arc<Routes>,
+    scheme: &'static str,
+    from: IpAddr,
+    requests: Arc<Room>,
+    /// Set by each request, which holds a reference to it until its answer is complete.
+    activity: Arc<AtomicBool>,
 }
 
 impl Proxy {
+    pub(super) fn new(
+        routes: Arc<Routes>,
+        scheme: &'static str,
+        from: IpAddr,
+        requests: Arc<Room>,
+    ) -> Arc<Self> {
+        Arc::new(Self { routes, scheme, from, requests, activity: Arc::default() })
+    }
+
+    /// Whether a request was under way at any time since the last call.
+    pub(super) fn was_busy(&self) -> bool {
+        let is_busy = Arc::strong_count(&self.activity) > 1;
+        self.activity.swap(is_busy, Ordering::Relaxed) || is_busy
+    }
+
     /// The answer of the machine whose name is asked for, or why there is none.
     pub(super) async fn pass_on(&self, request: Request<Incoming>) -> Response<Body> {
-        let Some(name) = self.name(&request) else {
-            return plain(StatusCode::NOT_FOUND, "no machine is published under this name");
+        let activity = Arc::clone(&self.activity);
+        activity.store(true, Ordering::Relaxed);
+        let Some(place) = self.requests.enter(customer(self.from)) else {
+            return plain(StatusCode::TOO_MANY_REQUESTS, "too many requests are under way");
         };
-        let stream = match self.provider.connect_by_name(&name).await {
+        let asked = request.headers().get(header::HOST).and_then(|host| host.to_str().ok());
+        let name = canonical(request.uri().host().or(asked).unwrap_or_default());
+        let stream = match self.routes.connect(&name, Site::Http).await {
             Ok(stream) => stream,
             Err(refusal) => return refused(refusal),
         };
-        match self.exchange(request, TokioIo::new(stream)).await {
+        match self.exchange(request, TokioIo::new(stream), Arc::new((activity, place))).await {
             Ok(response) => response,
             Err(error) => {
                 tracing::debug!(%error, name, "a machine's web server does not answer");
-                plain(StatusCode::BAD_GATEWAY, "the machine's web server sends no valid answer")
+                plain(StatusCode::BAD_GATEWAY, "no web server of the machine answers on this port")
             }
         }
-    }
-
-    /// The part of the host name below the domain.
-    fn name(&self, request: &Request<Incoming>) -> Option<String> {
-        let asked = request.headers().get(header::HOST).and_then(|host| host.to_str().ok());
-        let host = request.uri().host().or(asked)?.to_ascii_lowercase();
-        below(&host, &self.domain).map(ToOwned::to_owned)
     }
 
     async fn exchange(
         &self,
         mut request: Request<Incoming>,
-        machine: TokioIo<tokio::io::DuplexStream>,
+        machine: TokioIo<Connection>,
+        under_way: Arc<(Arc<AtomicBool>, Place)>,
     ) -> hyper::Result<Response<Body>> {
         let (mut sender, connection) = http1::handshake(machine).await?;
-        tokio::spawn(connection.with_upgrades());
+        let held = Arc::clone(&under_way);
+        tokio::spawn(async move {
+            let _held = held;
+            connection.with_upgrades().await
+        });
         let visitor = hyper::upgrade::on(&mut request);
         self.prepare(&mut request);
         let mut response = sender.send_request(request).await?;
         if response.status() == StatusCode::SWITCHING_PROTOCOLS {
             let machine = hyper::upgrade::on(&mut response);
             tokio::spawn(async move {
+                let _held = under_way;
                 let Ok((visitor, machine)) = tokio::try_join!(visitor, machine) else { return };
                 let _ = copy_bidirectional(&mut TokioIo::new(visitor), &mut TokioIo::new(machine)).await;
             });
@@ -82,12 +111,16 @@ impl Proxy {
 
     /// The request as the machine is to see it.
     fn prepare(&self, request: &mut Request<Incoming>) {
+        if let Some(host) = request.uri().authority().and_then(|it| HeaderValue::from_str(it.as_str()).ok()) {
+            request.headers_mut().insert(header::HOST, host);
+        }
         let path = request.uri().path_and_query().cloned();
         *request.uri_mut() = path.map_or_else(|| Uri::from_static("/"), Uri::from);
         *request.version_mut() = Version::HTTP_11;
         let headers = request.headers_mut();
         let upgrade = headers.get(header::UPGRADE).cloned();
         strip(headers);
+        join_cookies(headers);
         if let Some(upgrade) = upgrade {
             headers.insert(header::CONNECTION, HeaderValue::from_static("upgrade"));
             headers.insert(header::UPGRADE, upgrade);
@@ -114,10 +147,17 @@ fn strip(headers: &mut HeaderMap) {
     }
 }
 
-/// `web1` of `web1.example.org:443` below `example.org`.
-fn below<'a>(host: &'a str, domain: &str) -> Option<&'a str> {
-    let host = host.split_once(':').map_or(host, |(host, _)| host).trim_end_matches('.');
-    host.strip_suffix(domain)?.strip_suffix('.').filter(|name| !name.is_empty())
+/// HTTP/2 may send each cookie apart, and HTTP/1.1 has them in one line (RFC 9113, section 8.2.3).
+fn join_cookies(headers: &mut HeaderMap) {
+    let all: Vec<&[u8]> = headers.get_all(header::COOKIE).iter().map(HeaderValue::as_bytes).collect();
+    if let (2.., Ok(joined)) = (all.len(), HeaderValue::from_bytes(&all.join(&b"; "[..]))) {
+        headers.insert(header::COOKIE, joined);
+    }
+}
+
+/// `web1.example.org` of `Web1.example.org.:443`.
+fn canonical(host: &str) -> String {
+    host.split_once(':').map_or(host, |(host, _)| host).trim_end_matches('.').to_ascii_lowercase()
 }
 
 fn refused(refusal: TunnelRefusal) -> Response<Body> {
@@ -140,14 +180,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_machine_is_found_by_its_name_below_the_domain_alone() {
-        let name = |host| below(host, "example.org");
-        assert_eq!(name("web1-1f.example.org:8443"), Some("web1-1f"));
-        assert_eq!(name("web1.example.org."), Some("web1"));
-        for other in
-            ["example.org", ".example.org", "web1example.org", "web1.example.com", "127.0.0.1:80", ""]
-        {
-            assert_eq!(name(other), None, "{other}");
+    fn a_host_name_has_one_spelling() {
+        for host in ["web1.example.org:8443", "WEB1.example.org.", "web1.example.org.:80"] {
+            assert_eq!(canonical(host), "web1.example.org");
         }
     }
 

@@ -71,6 +71,7 @@ use crate::{
 };
 
 pub(crate) use self::nets::PORT as NET_PORT;
+pub(crate) use self::tunnel::GuestTunnels;
 pub use self::{
     console::fetch_console,
     end::Ended,

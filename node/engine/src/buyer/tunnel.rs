@@ -160,6 +160,26 @@ impl Tunnels {
     }
 }
 
+/// Opens streams by tickets, apart from the buyer's own streams and their limit.
+#[derive(Clone)]
+pub(crate) struct GuestTunnels(Arc<Tunnels>);
+
+impl GuestTunnels {
+    pub(crate) fn new(core: Arc<Core>) -> Self {
+        Self(Tunnels::new(core))
+    }
+
+    pub(crate) async fn open(&self, ticket: &Ticket) -> Result<Connection, TunnelRefusal> {
+        match self.0.open_as_guest(ticket).await {
+            Ok(stream) => Ok(Box::new(stream)),
+            Err(EngineError::Access(AccessError::TunnelNotReady(why) | AccessError::TunnelRefused(why))) => {
+                Err(why)
+            }
+            Err(_) => Err(TunnelRefusal::NoAnswer),
+        }
+    }
+}
+
 /// A port of this host's loopback that leads to a machine as long as this is held. Who else comes through it finds the
 /// machine's own ssh server, and needs a key.
 pub(super) struct Door {

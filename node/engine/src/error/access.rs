@@ -71,7 +71,7 @@ pub enum AccessError {
     HostUnreachable { error: String },
     #[error("a grant leads to the TCP ports of a machine, and to nothing else: ask its buyer")]
     GrantIsForTcp,
-    #[error("the other node cannot be asked about the machine that moves: {why}")]
+    #[error("the other node cannot be asked: {why}")]
     PeerUnreachable { why: String },
     #[error("{output}")]
     Command { output: String },

@@ -52,6 +52,8 @@ pub struct IngressSettings {
     pub most_of_machine: usize,
     /// How a name of the operator's domain becomes an address: `https://*.example.org`, with `*` for the name.
     pub names: Option<String>,
+    /// What offers say of it besides `ingress=tcp`.
+    pub traits: Vec<String>,
 }
 
 /// What is open now.
@@ -77,8 +79,7 @@ impl Ingress {
     /// The traits by which offers say so.
     pub(super) fn offered(&self) -> Vec<String> {
         let Some(settings) = &self.settings else { return Vec::new() };
-        let by_name = settings.names.as_ref().map(|_| "ingress=http".to_owned());
-        by_name.into_iter().chain(["ingress=tcp".to_owned()]).collect()
+        settings.traits.iter().cloned().chain(["ingress=tcp".to_owned()]).collect()
     }
 
     /// Where others reach what is published.
@@ -224,17 +225,39 @@ impl Provider {
         }
     }
 
+    /// Whether a port is published under a name of this provider's domain.
+    pub(crate) fn has_name(&self, name: &str) -> bool {
+        self.ingress.names.lock().contains_key(name)
+    }
+
     /// Connects to the port that is published under a name of this provider's domain.
-    ///
-    /// # Errors
-    /// Nothing is published under it, or why there is no way to the machine.
-    pub async fn connect_by_name(&self, name: &str) -> Result<DuplexStream, TunnelRefusal> {
+    pub(crate) async fn connect_by_name(&self, name: &str) -> Result<DuplexStream, TunnelRefusal> {
         let found = self.ingress.names.lock().get(name).copied();
         let (lease, port) = found.ok_or(TunnelRefusal::Closed)?;
+        self.connect_for(Visitor::Public(port), lease, port, CancellationToken::new()).await
+    }
+
+    /// Connects to a port for which the lease's buyer has set a route, until `ended`.
+    pub(crate) async fn connect_routed(
+        &self,
+        lease: B256,
+        port: u16,
+        ended: CancellationToken,
+    ) -> Result<DuplexStream, TunnelRefusal> {
+        self.connect_for(Visitor::Routed, lease, port, ended).await
+    }
+
+    async fn connect_for(
+        &self,
+        visitor: Visitor,
+        lease: B256,
+        port: u16,
+        ended: CancellationToken,
+    ) -> Result<DuplexStream, TunnelRefusal> {
         let request = TunnelRequest { lease, target: TunnelTarget::Port(port) };
-        let (machine, place) = self.lead(Visitor::Public(port), &request).await?;
+        let (machine, place) = self.lead(visitor, &request).await?;
         let (near, far) = tokio::io::duplex(BUFFER_BYTES);
-        tokio::spawn(self.carry(far, machine, place));
+        tokio::spawn(ended.run_until_cancelled_owned(self.carry(far, machine, place)));
         Ok(near)
     }
 }

@@ -151,7 +151,12 @@ impl Offers {
 /// The traits of an offer. Those that only help buyers give way where there are too many: one place is kept for the arbiter.
 pub(super) fn within_limit(traits: impl Iterator<Item = String>) -> Result<Traits, EngineError> {
     let mut traits: BTreeSet<String> = traits.collect();
-    for optional in [TAKES_BUILDS.to_owned(), format!("{LIVE}="), format!("{MAINTENANCE}=")] {
+    for optional in [
+        sublet_market::route::ROUTES.to_owned(),
+        TAKES_BUILDS.to_owned(),
+        format!("{LIVE}="),
+        format!("{MAINTENANCE}="),
+    ] {
         if traits.len() >= MAX_TRAITS {
             traits.retain(|one| !one.starts_with(&optional));
         }

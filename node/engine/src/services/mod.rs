@@ -1,11 +1,13 @@
 //! Features beyond the life of a lease. Each has its own state and tables. They call the buyer and the provider, which reach them
 //! only through hooks.
 
+pub mod addresses;
 pub mod applications;
 pub mod credentials;
 pub mod deployments;
 pub mod migration;
 pub mod resale;
+pub mod routes;
 pub mod uptime;
 pub mod usage;
 pub mod workloads;
@@ -17,11 +19,13 @@ use sublet_base::home::Home;
 use tokio_util::sync::CancellationToken;
 
 use self::{
+    addresses::Addresses,
     applications::{Applications, Workers},
     credentials::Credentials,
     deployments::manager::DeployedMachines,
     migration::{Migrations, host::Host, tenant::Tenant},
     resale::{Resale, ResaleSettings},
+    routes::{RouteSettings, Routes},
     uptime::UptimeService,
     usage::{anchors::Anchors, receipts::Receipts, recorder::Recorder},
 };
@@ -40,6 +44,10 @@ pub struct Services {
     pub buyer: Arc<Buyer>,
     /// Sells machines, on a node with a backend.
     pub provider: Option<Arc<Provider>>,
+    /// Public addresses of rented machines.
+    pub addresses: Arc<Addresses>,
+    /// What the HTTP ingress serves, on a provider that has one.
+    pub routes: Option<Arc<Routes>>,
     /// Applications on chain.
     pub applications: Arc<Applications>,
     /// Verifiable credentials.
@@ -62,6 +70,7 @@ impl Services {
         credentials: Credentials,
         buying: &BuyerSettings,
         selling: Option<(Arc<dyn Backend>, ProviderSettings, Option<ResaleSettings>)>,
+        ingress: Option<RouteSettings>,
         stop: &CancellationToken,
     ) -> Arc<Self> {
         let (workers, credentials) = (Arc::<Workers>::default(), Arc::new(credentials));
@@ -93,7 +102,11 @@ impl Services {
         });
         let (anchors, receipts) =
             (Arc::new(Anchors::new(Arc::clone(core))), Receipts::new(Arc::clone(core), Arc::clone(&buyer)));
+        let routes = provider.clone().zip(ingress);
         Arc::new(Self {
+            addresses: Arc::new(Addresses::new(Arc::clone(core), Arc::clone(&buyer), stop.clone())),
+            routes: routes
+                .map(|(provider, settings)| Arc::new(Routes::new(Arc::clone(core), provider, settings))),
             buyer,
             provider,
             applications,

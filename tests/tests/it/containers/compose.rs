@@ -51,10 +51,26 @@ fn lease(market: &Market) -> String {
     market.json("container show shop")["lease"].as_str().unwrap().to_owned()
 }
 
-fn start_and_update(market: &Market) {
-    market.shell("sublet compose up -dy");
+fn start(market: &Market, flags: &str) {
+    write_project(market);
+    market.shell(&format!("sublet compose up -dy {flags}"));
     market.shell("echo SET stock 7 | sublet compose exec -T app nc db 6379");
     market.until_page("shop", "/cgi-bin/page", "first hello $1 t0ken 7");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn updates_of_a_project_keep_its_machine_and_its_volume() {
+    if !is_host("containers::compose::updates_of_a_project_keep_its_machine_and_its_volume") {
+        return;
+    }
+    let market = Market::start(&["ada"]).await;
+    start(&market, "");
+    update(&market);
+    market.shell("sublet compose down -y");
+    market.finish().await;
+}
+
+fn update(market: &Market) {
     assert_eq!(
         market.shell("sublet exec shop-docker-1 -- find /var/lib/sublet /srv -name '*.key' -o -name .env"),
         ""
@@ -85,13 +101,24 @@ fn start_and_update(market: &Market) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_project_is_started_updated_migrated_replaced_and_taken_down() {
-    if !is_host("containers::compose::a_project_is_started_updated_migrated_replaced_and_taken_down") {
+async fn a_project_keeps_its_domain_through_migration_and_replacement() {
+    if !is_host("containers::compose::a_project_keeps_its_domain_through_migration_and_replacement") {
         return;
     }
     let market = Market::start(&["ada", "ben"]).await;
-    write_project(&market);
-    start_and_update(&market);
+    start(&market, &format!("--domain shop.example.test --via {}", market.net.nodes()[0].address().unwrap()));
+    for record in market.json("address ls")[0]["records"].as_array().unwrap() {
+        market.authority.add_record(record).await;
+    }
+    let until_stock = |stock| {
+        market.until_page_of_domain(
+            "shop.example.test",
+            "/cgi-bin/page",
+            &format!("first hello $1 t0ken {stock}"),
+        );
+    };
+    until_stock(7);
+    passed("compose: a project answers over HTTPS under its own domain");
 
     let provider = |lease: &str| {
         let address: alloy::primitives::Address =
@@ -110,14 +137,14 @@ async fn a_project_is_started_updated_migrated_replaced_and_taken_down() {
         "sublet --home {source} provider drain --wait && sublet --home {source} provider resume"
     ));
     until_moved(&first);
-    market.until_page("shop", "/cgi-bin/page", "second hello $1 t0ken 7");
-    passed("compose: a migration keeps the volume, and the project gets an address at its new provider");
+    until_stock(7);
+    passed("compose: a migration keeps the volume and the domain");
 
     let second = lease(&market);
     market.shell(&format!("rm -r app && sublet --home {} close -y {second}", provider(&second)));
     until_moved(&second);
-    market.until_page("shop", "/cgi-bin/page", "second hello $1 t0ken -1");
-    passed("compose: a lost machine is replaced, and the node starts the project on it");
+    until_stock(-1);
+    passed("compose: a lost machine is replaced, and the project starts on it under its domain");
 
     assert_eq!(
         market.try_shell("sublet compose down").code,

@@ -18,7 +18,6 @@ use sublet::{
     offline::setup::Backend,
 };
 use sublet_adapter_hypervisor::Network;
-use sublet_base::port::free_port;
 use sublet_market::Resources;
 use sublet_tests::{
     command::{Outcome, until},
@@ -27,7 +26,10 @@ use sublet_tests::{
 };
 use tempfile::TempDir;
 
-use crate::support::{devnet_with_blocks, host, post_offer, reconfigured, until_offers};
+use crate::{
+    authority::Authority,
+    support::{devnet_with_blocks, host, post_offer, reconfigured, until_offers},
+};
 
 /// Every name leads to the server outside.
 pub(super) const REGISTRY: &str = "registry.example:5000";
@@ -42,6 +44,7 @@ const LIMIT: Duration = Duration::from_secs(1500);
 pub(super) struct Market {
     pub(super) net: Devnet,
     pub(super) buyer: NodeProcess,
+    pub(super) authority: Authority,
     _internet: Internet,
     /// The user's home folder, with `bin`, `.docker` and the working folder `shop`.
     user: TempDir,
@@ -53,12 +56,15 @@ fn fixtures() -> PathBuf {
 }
 
 impl Market {
+    /// Only the first provider has an ingress. It is a gateway, and serves domains.
     pub(super) async fn start(providers: &[&str]) -> Self {
         assert!(images().unwrap().join("docker/image.toml").exists(), "run `make containers-test`");
         let (mut internet, user) = (Internet::connect().unwrap(), tempfile::tempdir().unwrap());
         let (root, mut net) = devnet_with_blocks(Duration::from_secs(1)).await;
-        for name in providers {
-            add_provider(&mut net, name).await;
+        let authority = Authority::start(86_400).await;
+        for (position, name) in providers.iter().enumerate() {
+            add_provider(&mut net, name, &if position == 0 { ingress(&authority) } else { String::new() })
+                .await;
         }
         net.add_node("buyer", BUYER_FUNDS, None).await.unwrap();
         // A reboot under emulation can take longer than the default.
@@ -67,7 +73,7 @@ impl Market {
         fs::create_dir_all(user.path().join("shop")).unwrap();
         serve_registry(&mut internet, user.path()).await;
         until_offers(&buyer, providers.len()).await;
-        let market = Self { net, buyer, _internet: internet, user, _root: root };
+        let market = Self { net, buyer, authority, _internet: internet, user, _root: root };
         market
             .write("../bin/sublet", &format!("#!/bin/sh\nexec {} \"$@\"\n", market.buyer.binary().display()));
         market.write(
@@ -126,9 +132,18 @@ impl Market {
         ));
     }
 
+    /// The same for a domain of the user's own, whose certificate is the authority's.
+    pub(super) fn until_page_of_domain(&self, domain: &str, path: &str, text: &str) {
+        let (root, port) = (self.authority.root(), self.authority.https_port);
+        self.until(&format!(
+            "curl -fsS -m 20 --cacert {root:?} --connect-to ::127.0.0.1: https://{domain}:{port}{path} | grep -Fx '{text}'"
+        ));
+    }
+
     /// Nothing is rented any more, and no bundle is left.
     pub(super) async fn finish(self) {
         self.until("sublet -o json deploy show | jq -e 'length == 0'");
+        self.until("sublet -o json address ls | jq -e 'length == 0'");
         assert_eq!(self.json("container ls"), json!([]));
         assert_eq!(self.json("ps"), json!([]));
         assert_eq!(fs::read_dir(self.buyer.home().workloads()).unwrap().count(), 0);
@@ -142,23 +157,27 @@ pub(super) fn passed(name: &str) {
     sublet_tests::record("containers", &file, &json!({ "name": name, "verdict": "passed" })).unwrap();
 }
 
-async fn add_provider(net: &mut Devnet, name: &str) {
+fn ingress(authority: &Authority) -> String {
+    format!(
+        "\n[provider.ingress]\nhost = \"127.0.0.1\"\nlisten = \"127.0.0.1\"\nports = \"30000-30999\"\n\
+         [provider.ingress.http]\ndomain = \"apps.test\"\nlisten = \"127.0.0.1:{}\"\ngateway_routes = 4\n\
+         certificate = \"{INGRESS_CERTIFICATE}\"\nkey = \"{INGRESS_KEY}\"\n{}",
+        authority.https_port,
+        authority.section()
+    )
+}
+
+async fn add_provider(net: &mut Devnet, name: &str, section: &str) {
     let mut setup = host(2, 2048, 32);
     if let Backend::Hypervisor { network, .. } = &mut setup.backend {
         *network = Network::Internet;
     }
     let node = net.add_node(name, SELLER_FUNDS, Some(setup)).await.unwrap();
     deposit(&node, SELLER_FUNDS).await.unwrap();
-    let section = format!(
-        "\n[provider.ingress]\nhost = \"127.0.0.1\"\nlisten = \"127.0.0.1\"\nports = \"30000-30999\"\n\
-         [provider.ingress.http]\ndomain = \"apps.test\"\nlisten = \"127.0.0.1:{}\"\n\
-         certificate = \"{INGRESS_CERTIFICATE}\"\nkey = \"{INGRESS_KEY}\"\n",
-        free_port().unwrap()
-    );
     let node = reconfigured(net, name, |text| {
         let table = "[provider.hypervisor]\n";
         text.replace(table, &format!("{table}boot_timeout = \"9m\"\nallowed_networks = [\"{SERVER}/32\"]\n"))
-            + &section
+            + section
     })
     .await;
     let unit = Resources { vcpus: 1, memory_mib: 1024, disk_gib: 4, ..Resources::default() };

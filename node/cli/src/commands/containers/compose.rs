@@ -6,7 +6,7 @@ use std::{
 };
 
 use anyhow::{Context as _, bail};
-use clap::{Args, Subcommand};
+use clap::{Args, Subcommand, ValueEnum};
 use serde_json::Value;
 use sublet_api::workloads::{WorkloadInfo, WorkloadKind};
 
@@ -208,8 +208,22 @@ impl Up {
                     market.traits.push(parsed(one, values::one_trait)?);
                 }
             }
+            "domain" if market.addresses.domain.is_empty() => {
+                for one in value.as_array().map_or(std::slice::from_ref(value), Vec::as_slice) {
+                    market.addresses.domain.push(text(one).context("write a domain, or a list of them")?);
+                }
+            }
+            "domain" => {}
+            "tls" => {
+                market.addresses.tls =
+                    market.addresses.tls.or(Some(parsed(value, |it| ValueEnum::from_str(it, true))?))
+            }
+            "via" => {
+                market.addresses.via =
+                    market.addresses.via.take().or(Some(parsed(value, |it| Ok(it.to_owned()))?))
+            }
             _ => bail!(
-                "the keys are cpus, memory, disk, traits, max_rate, paid_ahead, budget and daily_budget"
+                "the keys are cpus, memory, disk, traits, domain, tls, via, max_rate, paid_ahead, budget and daily_budget"
             ),
         }
         Ok(())

@@ -9,17 +9,19 @@ use anyhow::Context as _;
 use sublet_api::{
     client::ApiClient,
     deployments::{DeploymentState, Document},
-    types::{Amount, BidRequest},
+    types::{Amount, BidRequest, OfferInfo},
     workloads::{WorkloadKind, WorkloadRequest},
 };
-use sublet_infra::{BidPolicy, Extras, Group, ReadOptions, Reading, Restart, Template, model::Machine};
+use sublet_infra::{Extras, Group, ReadOptions, Reading, Restart, Template, model::Machine};
 use sublet_market::{
     MachineSpec, Traits,
     amount::{format_duration, format_mib},
+    route::DOMAINS,
 };
 use tempfile::NamedTempFile;
 
 use super::{
+    addresses::Addresses,
     bundle::{Bundle, Packed},
     images::Images,
     terms::{self, DOCKER, INGRESS, INTERNET, MarketArgs, Needs},
@@ -32,7 +34,7 @@ use crate::{
     },
     context::Context,
     errors::Refused,
-    output::note,
+    output::{note, short},
     values,
 };
 
@@ -72,6 +74,8 @@ impl Launch {
         let client = context.running().await?;
         context.deployment()?.require_current()?;
         let before = self.existing(&client).await?;
+        let workload = client.workloads().await?.into_iter().find(|one| one.name == self.name);
+        let mut addresses = self.market.addresses.resolve(&client, workload, &mut self.needs.ports).await?;
         let provider = Images::new(self.market.platform(), self.market.send_images);
         self.needs.pulls = provider.provide(images, &mut bundle).await?;
         let packed = bundle.finish()?;
@@ -85,7 +89,8 @@ impl Launch {
                 "warning: this replaces {origin}; give this one another name with -p to keep both"
             ));
         }
-        let missing = if is_kept { 0 } else { self.quote(context, &client, &mut reading).await? };
+        let missing =
+            if is_kept { 0 } else { self.quote(context, &client, &mut reading, &mut addresses).await? };
         let document = reading.template.to_yaml_with(&reading.extras);
         let plan = client
             .plan(&Document { document: document.clone(), name: None, inputs: BTreeMap::new() })
@@ -93,9 +98,12 @@ impl Launch {
         let mut request = WorkloadRequest::default();
         (request.document, request.kind, request.replace_machine) =
             (document, self.kind, self.replace_machine);
-        if group(&mut reading)?.machine.traits.contains(INGRESS) {
+        let traits = &group(&mut reading)?.machine.traits;
+        let Addresses { domains, via, .. } = addresses;
+        if traits.contains(INGRESS) || traits.contains(DOMAINS) || via.is_some() || !domains.is_empty() {
             request.http_ports.extend(&self.needs.ports.http);
         }
+        (request.domains, request.via) = (domains, via);
         if is_kept {
             note(format_args!("{} keeps its machine and volumes", self.name));
             plan.changes.iter().for_each(|change| note(format_args!("  {change}")));
@@ -182,12 +190,29 @@ impl Launch {
         context: &Context,
         client: &ApiClient,
         reading: &mut Reading,
+        addresses: &mut Addresses,
     ) -> anyhow::Result<u128> {
         let policy = reading.extras.providers_of(DOCKER);
         let ahead = reading.extras.paid_ahead_of(DOCKER);
         let budget = reading.template.budget;
         let group = group(reading)?;
-        let (wish, estimate) = self.choose(client, &group.machine, &policy, group.lease_seconds).await?;
+        let (mut offers, peers) = quote::heard(client).await?;
+        quote::retain_acceptable(&mut offers, &policy);
+        let wants_ingress = !self.needs.ports.http.is_empty() && addresses.via.is_none();
+        let ingress = wants_ingress.then(|| addresses.ingress_trait());
+        let (wish, estimate) = self.choose((&offers, peers), &group.machine, ingress, group.lease_seconds)?;
+        let gateway = match ingress
+            .filter(|ingress| !wish.traits.contains(ingress))
+            .map(|_| addresses.best_gateway(&offers))
+        {
+            Some(None) if !addresses.domains.is_empty() => {
+                let why = format!(
+                    "no provider that fits serves domains, and no gateway does: see `sublet offer list --trait {DOMAINS}`"
+                );
+                return Err(Refused(why).into());
+            }
+            gateway => gateway.flatten(),
+        };
         (group.machine.traits, group.max_rate) = (wish.traits.clone(), estimate.top);
         let machine = MachineSpec::new(DOCKER.into(), values::public_keys(&[context.home.ssh_public_key()])?);
         let mut terms = quote::terms(&wish, &estimate)?;
@@ -209,36 +234,40 @@ impl Launch {
                 check.missing
             ));
         }
+        if let Some(gateway) = gateway {
+            addresses.via = Some(gateway.node);
+            note(format_args!(
+                "  the provider has no such ingress, so visitors come through the gateway {}, which can read their requests; --via none \
+                 forbids that",
+                short(&gateway.provider)
+            ));
+        }
         quote::print_extras(&check);
         Ok(check.missing.0)
     }
 
-    /// Prefers ingress for HTTP ports, and then a machine that reaches the internet.
-    async fn choose(
+    /// Prefers a provider with the trait `ingress`, and then a machine that reaches the internet.
+    fn choose(
         &self,
-        client: &ApiClient,
+        (offers, peers): (&[OfferInfo], usize),
         machine: &Machine,
-        policy: &BidPolicy,
+        ingress: Option<&str>,
         duration: u32,
     ) -> anyhow::Result<(Wish, Estimate)> {
-        let (mut offers, peers) = quote::heard(client).await?;
-        quote::retain_acceptable(&mut offers, policy);
         let wish = |more: &[&str]| {
             let traits =
                 Traits::new(machine.traits.iter().chain(more.iter().copied()).collect::<BTreeSet<_>>())?;
             anyhow::Ok(Wish { unit: machine.unit, traits, image: DOCKER.into(), duration })
         };
-        let preferences: [&[&str]; 3] = [&[INGRESS, INTERNET], &[INGRESS], &[INTERNET]];
-        for more in
-            preferences.iter().filter(|more| !self.needs.ports.http.is_empty() || !more.contains(&INGRESS))
-        {
-            let wish = wish(more)?;
-            if let Ok(estimate) = quote::estimate(&wish, &offers, peers, self.market.max_rate) {
+        let with_ingress = ingress.into_iter().flat_map(|ingress| [vec![ingress, INTERNET], vec![ingress]]);
+        for more in with_ingress.chain([vec![INTERNET]]) {
+            let wish = wish(&more)?;
+            if let Ok(estimate) = quote::estimate(&wish, offers, peers, self.market.max_rate) {
                 return Ok((wish, estimate));
             }
         }
         let wish = wish(&[])?;
-        let estimate = quote::estimate(&wish, &offers, peers, self.market.max_rate).map_err(|Refused(why)| {
+        let estimate = quote::estimate(&wish, offers, peers, self.market.max_rate).map_err(|Refused(why)| {
             let is_offline = self.needs.pulls.any && !offers.iter().any(|offer| offer.terms.traits.contains(INTERNET));
             let remedy = "; no machine here can pull images: `docker pull` them on this host, and pass --send-images";
             Refused(if is_offline { why + remedy } else { why })
@@ -264,7 +293,10 @@ impl Launch {
         for port in &self.needs.ports.tcp {
             let reach = format!("`sublet lease forward {}-{DOCKER}-1 {port}`", self.name);
             note(match (request.http_ports.contains(port), self.needs.ports.http.contains(port)) {
-                (true, _) => format!("  port {port} gets a public address"),
+                (true, _) => match request.domains.iter().find(|domain| domain.port == *port) {
+                    Some(domain) => format!("  port {port} is public as {}", domain.name),
+                    None => format!("  port {port} gets a public address"),
+                },
                 (false, true) => {
                     format!("  warning: the provider has no ingress, so only you reach port {port}: {reach}")
                 }

@@ -1,5 +1,6 @@
 //! Containers: `sublet run`, `compose`, `container` and `docker-context`. See docs/design/containers.md.
 
+mod addresses;
 mod attach;
 mod bundle;
 mod compose;

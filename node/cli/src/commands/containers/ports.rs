@@ -66,6 +66,8 @@ pub(super) struct Ports {
     pub(super) udp: BTreeSet<u16>,
     /// Those that get a public address.
     pub(super) http: BTreeSet<u16>,
+    /// Those that are stated not to be for everybody.
+    pub(super) private: BTreeSet<u16>,
 }
 
 impl Ports {
@@ -95,6 +97,8 @@ impl Ports {
             let is_for_everybody = one.address.is_none_or(|address| address.is_unspecified());
             if !one.is_udp && one.is_http.unwrap_or(is_for_everybody && HTTP_PORTS.contains(&one.target)) {
                 ports.http.insert(port);
+            } else if !one.is_udp && (one.is_http.is_some() || !is_for_everybody) {
+                ports.private.insert(port);
             }
         }
         Ok((ports, assigned))

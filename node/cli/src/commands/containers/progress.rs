@@ -7,7 +7,7 @@ use sublet_api::{
     workloads::{WorkloadInfo, WorkloadState},
 };
 
-use super::launch::Confirmed;
+use super::{addresses, launch::Confirmed};
 use crate::{
     commands::follow::Signals,
     context::Context,
@@ -58,6 +58,7 @@ pub(super) async fn start(client: &ApiClient, launch: &Confirmed) -> anyhow::Res
             }
             WorkloadState::Running | WorkloadState::Ended => {
                 problem.inspect(|problem| note(format_args!("warning: {problem}")));
+                addresses::note_what_is_left(client, &name).await?;
                 return Ok(workload);
             }
             WorkloadState::Renting => ("asking providers", client.deployment(&name).await?.base.trouble),

@@ -6,7 +6,7 @@ use clap::Args;
 use sublet_infra::{BidPolicy, Budget, Group, Instances, Prefer, Reading, Restart, Template, model::Machine};
 use sublet_market::{Resources, TraitError, Traits, limits::MIN_DURATION_SECONDS, sla::SlaTerms};
 
-use super::{images::Pulls, ports::Ports};
+use super::{addresses::AddressArgs, images::Pulls, ports::Ports};
 use crate::{commands::credential::RequireArgs, errors::Refused, values};
 
 /// The stock image with Docker, and the name of the deployment's only group.
@@ -60,6 +60,8 @@ pub(super) struct MarketArgs {
     /// The most to spend on one day (UTC).
     #[arg(long, value_parser = daily_amount, value_name = "AMOUNT", help_heading = "Price and funds")]
     pub(super) daily_budget: Option<u128>,
+    #[command(flatten)]
+    pub(super) addresses: AddressArgs,
     /// Send all images from this host's Docker, so that the machine pulls none and gets no registry login.
     #[arg(long, help_heading = "Behaviour")]
     pub(super) send_images: bool,

@@ -29,6 +29,8 @@ pub(in crate::provider) enum Visitor {
     },
     /// Anybody, by what is published of a port.
     Public(u16),
+    /// Anybody, by a route that the lease's buyer has set.
+    Routed,
     /// A validator that is drawn to look whether the machine answers, by whichever node.
     Prober(Address),
 }
@@ -47,7 +49,7 @@ impl Visitor {
         match self {
             Self::Buyer(_) => Most { of_lease: 128, of_all: 1_024 },
             Self::Guest { .. } | Self::Granted { .. } => Most { of_lease: 64, of_all: 512 },
-            Self::Public(_) => Most { of_lease: 256, of_all: 512 },
+            Self::Public(_) | Self::Routed => Most { of_lease: 256, of_all: 512 },
             // Each has one place and nobody can take it, as a refusal would be signed as an outage. Committees bound them.
             Self::Prober(_) => Most { of_lease: usize::MAX, of_all: usize::MAX },
         }
@@ -70,6 +72,8 @@ impl Visitor {
             Self::Guest { node, port, pass } => (
                 promise.is_some_and(|promise| {
                     !pass.is_over(now)
+                        // A gateway makes a ticket's port public.
+                        && !promise.ports.isolated
                         && !promise.ports.withdrawn.contains(&pass.number)
                         && is_signed(promise, *node, *port, pass)
                 }),
@@ -82,6 +86,7 @@ impl Visitor {
                 }),
                 TunnelRefusal::Closed,
             ),
+            Self::Routed => (promise.is_some_and(|promise| !promise.ports.isolated), TunnelRefusal::Closed),
             Self::Prober(_) => {
                 (promise.is_some_and(|promise| !promise.bid.order.arbiter.is_zero()), TunnelRefusal::Closed)
             }

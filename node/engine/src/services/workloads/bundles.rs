@@ -3,7 +3,7 @@
 use std::{
     fs::{self, File},
     io,
-    path::PathBuf,
+    path::{Path, PathBuf},
 };
 
 use alloy_primitives::B256;
@@ -25,19 +25,34 @@ impl Bundles {
         self.0.join(format!("{revision:x}.tar"))
     }
 
-    /// Makes a client's upload the bundle of `revision`. No other file can be named: bundles go to providers.
+    /// Writes a client's upload through to the disk.
+    pub(super) fn sync(&self, file: &str) -> Result<(), WorkloadError> {
+        self.with_upload(file, |upload| File::open(upload)?.sync_all())
+    }
+
+    /// Makes a synced upload the bundle of `revision`.
     pub(super) fn take(&self, file: &str, revision: B256) -> Result<(), WorkloadError> {
+        self.with_upload(file, |upload| {
+            fs::rename(upload, self.path(revision))?;
+            File::open(&self.0)?.sync_all()
+        })
+    }
+
+    /// No file but an upload can be named: bundles go to providers.
+    fn with_upload(
+        &self,
+        file: &str,
+        work: impl FnOnce(&Path) -> io::Result<()>,
+    ) -> Result<(), WorkloadError> {
         let upload = self.0.join(file);
-        let take = || {
+        let checked = || {
             if !file.starts_with(UPLOAD_PREFIX) || file.contains('/') || !upload.symlink_metadata()?.is_file()
             {
                 return Err(io::Error::other("it is no upload"));
             }
-            File::open(&upload)?.sync_all()?;
-            fs::rename(&upload, self.path(revision))?;
-            File::open(&self.0)?.sync_all()
+            work(&upload)
         };
-        take().map_err(|error| WorkloadError::Bundle { file: file.to_owned(), why: error.to_string() })
+        checked().map_err(|error| WorkloadError::Bundle { file: file.to_owned(), why: error.to_string() })
     }
 
     /// Deletes the bundles of all other revisions.

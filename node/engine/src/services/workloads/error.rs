@@ -15,6 +15,8 @@ pub(super) enum WorkloadError {
     NotOneMachine,
     #[error("port {port} is not among the machine's ports: add it to the document")]
     PortClosed { port: u16 },
+    #[error("the domain {domain} needs a port of its own among http_ports")]
+    DomainWithoutPort { domain: String },
     #[error("this replaces the machine of {name} and deletes its volumes: set replace_machine to allow it")]
     LosesDisk { name: String },
     #[error(
@@ -31,6 +33,7 @@ impl ServiceError for WorkloadError {
             Self::NameTaken { .. }
             | Self::NotOneMachine
             | Self::PortClosed { .. }
+            | Self::DomainWithoutPort { .. }
             | Self::LosesDisk { .. }
             | Self::Bundle { .. } => Kind::Invalid,
         }

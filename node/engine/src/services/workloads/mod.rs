@@ -5,6 +5,7 @@
 
 mod bundles;
 mod error;
+mod publish;
 mod reconcile;
 mod report;
 
@@ -14,14 +15,14 @@ use alloy_primitives::{B256, keccak256};
 use parking_lot::Mutex;
 use sublet_base::home::Home;
 use sublet_infra::{Extras, Template};
+use sublet_market::route::check_domain;
 use sublet_runtime::{Jobs, Runner};
-use sublet_store::{Workload, WorkloadKind, WorkloadObservation, WorkloadPhase};
-use tokio::sync::Notify;
+use sublet_store::{Deployment, Workload, WorkloadDomain, WorkloadKind, WorkloadObservation, WorkloadPhase};
 use tokio_util::sync::CancellationToken;
 
 use self::{bundles::Bundles, error::WorkloadError};
-use super::deployments::{Deployments, Status};
-use crate::{Core, EngineError, PASS_INTERVAL, buyer::Buyer, error::Kind, random};
+use super::{Services, addresses::Addresses, deployments::Deployments};
+use crate::{Core, EngineError, PASS_INTERVAL, buyer::Buyer, random};
 
 /// A workload to start or to update.
 #[derive(Debug)]
@@ -36,6 +37,10 @@ pub struct NewWorkload {
     pub bundle: String,
     /// The machine's ports that get a public HTTP address.
     pub http_ports: Vec<u16>,
+    /// Its owner's domains, each for one of those ports.
+    pub domains: Vec<WorkloadDomain>,
+    /// The node whose ingress serves them, in place of the provider's.
+    pub via: Option<B256>,
     /// Whether an update may delete the machine's disk.
     pub replace_machine: bool,
 }
@@ -44,20 +49,19 @@ pub struct NewWorkload {
 pub struct Workloads {
     core: Arc<Core>,
     buyer: Arc<Buyer>,
+    addresses: Arc<Addresses>,
     deployments: Arc<Deployments>,
     bundles: Bundles,
     jobs: Arc<Jobs>,
     /// Held while a workload's record, bundle and deployment are changed together.
     changing: Mutex<()>,
-    /// Notified of each new revision.
-    updated: Notify,
 }
 
 impl Workloads {
     /// Nothing happens before [`Workloads::run`].
     pub fn new(
         core: Arc<Core>,
-        buyer: Arc<Buyer>,
+        services: &Services,
         deployments: Arc<Deployments>,
         home: &Home,
         stop: CancellationToken,
@@ -65,12 +69,12 @@ impl Workloads {
         let (bundles, jobs) = (Bundles::of(home), Jobs::new(stop));
         Arc::new(Self {
             core,
-            buyer,
+            buyer: Arc::clone(&services.buyer),
+            addresses: Arc::clone(&services.addresses),
             deployments,
             bundles,
             jobs,
             changing: Mutex::default(),
-            updated: Notify::new(),
         })
     }
 
@@ -85,6 +89,7 @@ impl Workloads {
     }
 
     fn pass(self: &Arc<Self>, stop: &CancellationToken) -> Result<(), EngineError> {
+        self.end_unwanted_addresses()?;
         for workload in self.all()? {
             let (service, stop) = (Arc::clone(self), stop.clone());
             if !self.end_if_orphaned(&workload.name)? {
@@ -101,6 +106,8 @@ impl Workloads {
     pub fn apply(&self, new: NewWorkload) -> Result<Workload, EngineError> {
         let name = new.template.name.clone();
         self.end_if_orphaned(&name)?;
+        // It takes seconds, for which a pass must not wait.
+        self.bundles.sync(&new.bundle)?;
         let _changing = self.changing.lock();
         let before = self.core.store.get::<Workload>(name.as_bytes())?;
         self.check(&new, before.as_ref())?;
@@ -113,16 +120,17 @@ impl Workloads {
                 problem: None,
                 ..before.observed.clone()
             });
-        let workload = Workload { name, kind: new.kind, revision, http_ports: new.http_ports, observed };
+        let NewWorkload { template, extras, kind, http_ports, domains, via, .. } = new;
+        let workload = Workload { name, kind, revision, http_ports, domains, via, observed };
         // First, so that no crash leaves a machine without its workload.
         self.core.store.put(&workload)?;
-        let applied = self.deployments.apply(new.template, new.extras);
+        let applied = self.deployments.apply(template, extras);
         match (&applied, before) {
             (Ok(_), _) => {}
             (Err(_), Some(before)) => self.core.store.put(&before)?,
             (Err(_), None) => self.core.store.remove::<Workload>(workload.name.as_bytes())?,
         }
-        self.updated.notify_waiters();
+        self.jobs.hurry(keccak256(&workload.name));
         self.delete_unused_bundles()?;
         applied.map(|_| workload)
     }
@@ -134,7 +142,15 @@ impl Workloads {
         if let Some(&port) = new.http_ports.iter().find(|port| !ports.contains(port)) {
             return Err(WorkloadError::PortClosed { port }.into());
         }
-        let Some(Status { deployment, .. }) = self.deployment(&name)? else { return Ok(()) };
+        for (at, domain) in new.domains.iter().enumerate() {
+            check_domain(&domain.name).map_err(EngineError::input)?;
+            let is_repeated =
+                new.domains[..at].iter().any(|it| it.port == domain.port || it.name == domain.name);
+            if is_repeated || !new.http_ports.contains(&domain.port) {
+                return Err(WorkloadError::DomainWithoutPort { domain: domain.name.clone() }.into());
+            }
+        }
+        let Some(deployment) = self.deployment(&name)? else { return Ok(()) };
         Err(match before {
             _ if deployment.ending => WorkloadError::Ending { name },
             None => WorkloadError::NameTaken { name, remedy: "deploy destroy" },
@@ -186,7 +202,7 @@ impl Workloads {
         let _changing = self.changing.lock();
         let Some(workload) = self.core.store.get::<Workload>(name.as_bytes())? else { return Ok(true) };
         let is_orphaned = workload.observed.phase == WorkloadPhase::Ended
-            || self.deployment(name)?.is_none_or(|Status { deployment, .. }| {
+            || self.deployment(name)?.is_none_or(|deployment| {
                 deployment.ending || deployment.retired.values().any(|numbers| !numbers.is_empty())
             });
         if is_orphaned {
@@ -197,7 +213,7 @@ impl Workloads {
 
     /// The caller holds `changing`.
     fn end(&self, name: &str) -> Result<(), EngineError> {
-        if self.deployment(name)?.is_some_and(|status| !status.deployment.ending) {
+        if self.deployment(name)?.is_some_and(|deployment| !deployment.ending) {
             self.deployments.destroy(name)?;
         }
         self.core.store.update::<Workload>(name.as_bytes(), |Workload { observed, .. }| {
@@ -213,10 +229,7 @@ impl Workloads {
         Ok(())
     }
 
-    fn deployment(&self, name: &str) -> Result<Option<Status>, EngineError> {
-        match self.deployments.one(name) {
-            Err(error) if error.kind() == Kind::NotFound => Ok(None),
-            found => found.map(Some),
-        }
+    fn deployment(&self, name: &str) -> Result<Option<Deployment>, EngineError> {
+        Ok(self.core.store.get(name.as_bytes())?)
     }
 }

@@ -3,7 +3,6 @@
 use std::{sync::Arc, time::Duration};
 
 use alloy_primitives::B256;
-use sublet_market::PortAction;
 use sublet_runtime::JobEnd;
 use sublet_store::{Workload, WorkloadKind, WorkloadObservation, WorkloadPhase};
 use tokio::time::Instant;
@@ -29,6 +28,7 @@ const STARTING_PAUSE: Duration = Duration::from_secs(2);
 const PAUSE_PER_STEP: u32 = 4;
 /// Between two steps of one that has started or failed.
 const SETTLED_PAUSE: Duration = Duration::from_secs(15);
+const LONGEST_PAUSE: Duration = Duration::from_secs(60);
 
 impl Workloads {
     /// A failure becomes the workload's problem, and is tried again.
@@ -40,29 +40,20 @@ impl Workloads {
         if let Err(error) = &done {
             seen.problem = Some(format!("cannot reach its machine: {error}"));
         }
-        let phase = seen.phase;
+        let (phase, pause) = (seen.phase, began.elapsed() * PAUSE_PER_STEP);
         if let Err(error) = self.record(&workload, seen) {
             tracing::warn!(workload = workload.name, %error, "cannot record what was seen of a workload");
             return JobEnd::Failed;
         }
         match phase {
+            // A login that timed out has still cost a busy machine its time.
+            _ if done.is_err() && pause > SETTLED_PAUSE => JobEnd::Later(pause.min(LONGEST_PAUSE)),
             _ if done.is_err() => JobEnd::Failed,
             WorkloadPhase::Renting | WorkloadPhase::Booting | WorkloadPhase::Ended => JobEnd::Done,
-            WorkloadPhase::Starting => {
-                JobEnd::Later((began.elapsed() * PAUSE_PER_STEP).clamp(STARTING_PAUSE, SETTLED_PAUSE))
-            }
+            WorkloadPhase::Starting => JobEnd::Later(pause.clamp(STARTING_PAUSE, LONGEST_PAUSE)),
             WorkloadPhase::Running | WorkloadPhase::Failed => {
-                stop.run_until_cancelled(self.until_updated(&workload)).await;
-                JobEnd::Done
+                JobEnd::Later(pause.clamp(SETTLED_PAUSE, LONGEST_PAUSE))
             }
-        }
-    }
-
-    /// Waits for a new revision, for [`SETTLED_PAUSE`] at most.
-    async fn until_updated(&self, workload: &Workload) {
-        let updated = self.updated.notified();
-        if self.one(&workload.name).is_ok_and(|now| now.revision == workload.revision) {
-            let _ = tokio::time::timeout(SETTLED_PAUSE, updated).await;
         }
     }
 
@@ -87,8 +78,7 @@ impl Workloads {
     }
 
     async fn observe(&self, workload: &Workload, seen: &mut WorkloadObservation) -> Result<(), EngineError> {
-        let Some(status) = self.deployment(&workload.name)? else { return Ok(()) };
-        let lease = match machine_of(&status) {
+        let lease = match machine_of(&self.deployments.one(&workload.name)?) {
             Ok(lease) => lease,
             Err(phase) => {
                 (seen.phase, seen.problem) = (phase, None);
@@ -153,26 +143,6 @@ impl Workloads {
             workload.revision
         );
         self.buyer.run_script(lease, &install).await.map(drop)
-    }
-
-    /// Publishes the wanted ports, and withdraws those of earlier revisions. What its owner has published stays.
-    async fn publish(
-        &self,
-        workload: &Workload,
-        lease: B256,
-        seen: &mut WorkloadObservation,
-    ) -> Result<(), EngineError> {
-        while let Some(old) = seen.addresses.iter().position(|one| !workload.http_ports.contains(&one.port)) {
-            self.buyer.publish(lease, PortAction::Unpublish(seen.addresses[old].port)).await?;
-            seen.addresses.remove(old);
-        }
-        for &port in &workload.http_ports {
-            if seen.addresses.iter().all(|one| one.port != port) {
-                let all = self.buyer.publish(lease, PortAction::Publish { port, by_name: true }).await?;
-                seen.addresses.extend(all.into_iter().find(|one| one.port == port && one.at.contains("://")));
-            }
-        }
-        Ok(())
     }
 }
 

@@ -1,0 +1,164 @@
+//! `sublet address`: public HTTP addresses of machines.
+
+use alloy_primitives::B256;
+use clap::{Subcommand, ValueEnum};
+use sublet_api::{
+    addresses::{AddressInfo, AddressRequest},
+    client::ApiClient,
+    types::OffersWanted,
+};
+use sublet_market::route::{GATEWAY, check_domain};
+
+use crate::{
+    context::Context,
+    errors::Refused,
+    output::{note, table},
+    target::Leases,
+    values,
+};
+
+/// Who holds the key of a domain's certificate.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+pub(crate) enum Tls {
+    /// The ingress gets and renews the certificate, and sends plain HTTP to the machine.
+    Terminate,
+    /// The machine has the certificate. The ingress passes the encrypted connection on.
+    Passthrough,
+}
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum Address {
+    /// Give a port of a machine a public HTTP address, or change the one that it has. Prints its URLs.
+    Add {
+        /// The lease's id or its first digits, or the machine's name.
+        #[arg(value_parser = values::id)]
+        lease: String,
+        /// A TCP port that was named by --port when the machine was rented.
+        #[arg(value_parser = clap::value_parser!(u16).range(1..))]
+        port: u16,
+        /// A domain of your own. Its DNS records are printed.
+        #[arg(long, value_parser = domain, value_name = "NAME")]
+        domain: Option<String>,
+        /// Who holds the key of the domain's certificate; by default the ingress.
+        #[arg(long, value_enum, requires = "domain", value_name = "MODE")]
+        tls: Option<Tls>,
+        /// Another provider whose ingress serves it: the account, or its first digits, of one that offers `ingress=gateway`.
+        #[arg(long, value_name = "PROVIDER")]
+        via: Option<String>,
+    },
+    /// List the addresses, with their DNS records and problems.
+    #[command(visible_alias = "list")]
+    Ls,
+    /// Remove an address.
+    Rm {
+        /// Its name, as `sublet address ls` shows it.
+        name: String,
+    },
+}
+
+impl Address {
+    pub(crate) async fn run(self, context: &Context) -> anyhow::Result<()> {
+        let client = context.client()?;
+        match self {
+            Self::Add { lease, port, domain, tls, via } => {
+                let id = Leases::Node(client.clone()).find(&lease).await?.id;
+                let mut request = AddressRequest::default();
+                (request.port, request.domain, request.passthrough) =
+                    (port, domain, tls == Some(Tls::Passthrough));
+                if let Some(via) = via {
+                    request.via = Some(gateway(&client, &via).await?);
+                }
+                let address = client.add_address(id, &request).await?;
+                context.output.print(&address, |address| match &address.urls[..] {
+                    [] => address.name.clone(),
+                    urls => urls.join("\n"),
+                })?;
+                note_what_is_left(&address);
+                Ok(())
+            }
+            Self::Ls => context.output.print(&client.addresses().await?, |all| listed(all)),
+            Self::Rm { name } => {
+                context.output.print(&client.remove_address(&name).await?, |_| format!("{name} is removed"))
+            }
+        }
+    }
+}
+
+/// A domain as people type it.
+pub(crate) fn domain(text: &str) -> Result<String, String> {
+    let domain = text.trim_end_matches('.').to_ascii_lowercase();
+    if !domain.is_ascii() {
+        return Err("write an international domain in its ASCII form, which begins with xn--".to_owned());
+    }
+    check_domain(&domain).map(|()| domain).map_err(|error| error.to_string())
+}
+
+/// The node that `--via` names: by its key or peer id, or by the account of its offers.
+pub(crate) async fn gateway(client: &ApiClient, via: &str) -> anyhow::Result<B256> {
+    if let Ok(node) = values::node(via) {
+        return Ok(node);
+    }
+    let digits = via.trim_start_matches("0x").split('…').next().unwrap_or_default().to_ascii_lowercase();
+    let mut offers = client.offers(&OffersWanted::default()).await?;
+    offers.retain(|offer| {
+        offer.terms.traits.contains(GATEWAY) && format!("{:x}", offer.provider).starts_with(&digits)
+    });
+    let count = match offers.first() {
+        Some(first) if offers.iter().all(|offer| offer.provider == first.provider) => return Ok(first.node),
+        Some(_) => "several gateways",
+        None => "no gateway",
+    };
+    Err(Refused(format!("--via {via} names {count}: see `sublet offer list --trait {GATEWAY}`")).into())
+}
+
+/// Warns that a port is still public, or will be again, because an address leads to it.
+pub(crate) async fn warn_of_address(client: &ApiClient, lease: B256, port: u16) {
+    // A node of an earlier release has no addresses.
+    let all = client.addresses().await.unwrap_or_default();
+    for AddressInfo { name, .. } in
+        all.iter().filter(|one| (one.lease, one.port, one.ending) == (lease, port, false))
+    {
+        note(format_args!(
+            "warning: the address {name} keeps port {port} public; end it with `sublet address rm {name}`"
+        ));
+    }
+}
+
+/// Tells what the owner of an address that does not work yet has to do.
+pub(crate) fn note_what_is_left(address: &AddressInfo) {
+    let Some(problem) = &address.problem else { return };
+    note(format_args!("warning: {problem}"));
+    if !address.records.is_empty() {
+        note(format_args!("the domain needs these DNS records:{}", records(address)));
+    }
+    note("the node keeps trying: see `sublet address ls`");
+}
+
+/// As lines of a zone file.
+fn records(address: &AddressInfo) -> String {
+    let lines = address.records.iter().map(|record| match record.kind.as_str() {
+        "TXT" => format!("\n  {}. TXT \"{}\"", record.name, record.value),
+        kind => format!("\n  {}. {kind} {}.", record.name, record.value),
+    });
+    lines.collect()
+}
+
+fn listed(all: &[AddressInfo]) -> String {
+    if all.is_empty() {
+        return "no addresses: add one with `sublet address add MACHINE 80`".into();
+    }
+    let row = |one: &AddressInfo| {
+        let state = match (one.ending, &one.problem) {
+            (true, _) => "ending",
+            (false, Some(_)) => "waiting",
+            (false, None) => "ready",
+        };
+        vec![one.name.clone(), one.port.to_string(), state.to_owned(), one.urls.join(" ")]
+    };
+    let mut text = table(&["name", "port", "state", "reached at"], all.iter().map(row));
+    for one in all {
+        text.extend(one.problem.iter().map(|problem| format!("\n{}: {problem}", one.name)));
+        text.extend(one.domain.iter().map(|domain| format!("\nDNS records for {domain}:{}", records(one))));
+    }
+    text
+}

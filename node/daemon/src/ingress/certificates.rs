@@ -1,0 +1,183 @@
+//! The certificates that the ingress gets by ACME: one for each host name, kept in the home as `HOST.pem` with its key.
+//!
+//! A certificate is issued or renewed when it is needed: for a visitor's handshake, or for a buyer's request about its route.
+
+use std::{
+    collections::HashMap,
+    fs,
+    path::{Path, PathBuf},
+    sync::Arc,
+    time::{Duration, Instant, SystemTime, UNIX_EPOCH},
+};
+
+use anyhow::Context as _;
+use parking_lot::Mutex;
+use sublet_base::home::write_atomic;
+use tokio::{
+    sync::{Notify, Semaphore},
+    time::timeout,
+};
+use tokio_rustls::rustls::{
+    ServerConfig,
+    pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject as _},
+};
+
+use super::{PROTOCOLS, acme::Acme};
+use crate::tls;
+
+/// How long a caller waits for a first certificate. The order goes on afterwards.
+const WAIT_LIMIT: Duration = Duration::from_secs(15);
+/// The pause after a failed order, which doubles with each further one.
+const FIRST_PAUSE: Duration = Duration::from_secs(30);
+/// Let's Encrypt allows five failed validations of a name in an hour.
+const LONGEST_PAUSE: Duration = Duration::from_secs(900);
+/// What is in memory of a host is dropped when nobody has needed it for so long.
+const FORGET_AFTER: Duration = Duration::from_secs(86_400);
+/// A certificate must not expire during a handshake.
+const HANDSHAKE_MARGIN: Duration = Duration::from_secs(10);
+const CONCURRENT_ORDERS: usize = 4;
+
+#[derive(Clone)]
+struct Certificate {
+    config: Arc<ServerConfig>,
+    /// After two thirds of its life.
+    renew_at: SystemTime,
+    expires_at: SystemTime,
+}
+
+impl Certificate {
+    fn parse(pem: &[u8]) -> anyhow::Result<Self> {
+        let chain = CertificateDer::pem_slice_iter(pem).collect::<Result<Vec<_>, _>>()?;
+        let (_, leaf) = x509_parser::parse_x509_certificate(chain.first().context("it has no certificate")?)?;
+        let [from, expires_at] = [leaf.validity().not_before, leaf.validity().not_after]
+            .map(|time| UNIX_EPOCH + Duration::from_secs(time.timestamp().try_into().unwrap_or(0)));
+        let renew_at = from + expires_at.duration_since(from)? / 3 * 2;
+        let mut config = tls::builder()?.with_single_cert(chain, PrivateKeyDer::from_pem_slice(pem)?)?;
+        config.alpn_protocols = PROTOCOLS.map(<[u8]>::to_vec).into();
+        Ok(Self { config: Arc::new(config), renew_at, expires_at })
+    }
+
+    /// `None` for a file that is missing, damaged or expired.
+    fn read(file: &Path) -> Option<Self> {
+        Self::parse(&fs::read(file).ok()?).ok().filter(Self::is_valid)
+    }
+
+    fn is_valid(&self) -> bool {
+        SystemTime::now() + HANDSHAKE_MARGIN < self.expires_at
+    }
+}
+
+/// What is known of one host name.
+#[derive(Clone)]
+struct Host {
+    certificate: Option<Certificate>,
+    is_ordering: bool,
+    /// The last order's failure, when it came, and the pause after it.
+    failure: Option<(String, Instant, Duration)>,
+    needed_at: Instant,
+}
+
+pub(super) struct Certificates {
+    pub(super) acme: Acme,
+    folder: PathBuf,
+    hosts: Mutex<HashMap<String, Host>>,
+    orders: Semaphore,
+    order_ended: Notify,
+}
+
+impl Certificates {
+    /// Deletes the expired certificates in `folder`.
+    pub(super) fn new(acme: Acme, folder: PathBuf) -> Self {
+        let files = fs::read_dir(&folder).into_iter().flatten().flatten().map(|entry| entry.path());
+        for file in files.filter(|file| file.extension().is_some_and(|it| it == "pem")) {
+            if Certificate::read(&file).is_none() {
+                // It is in nobody's way.
+                let _ = fs::remove_file(file);
+            }
+        }
+        let orders = Semaphore::new(CONCURRENT_ORDERS);
+        Self { acme, folder, hosts: Mutex::default(), orders, order_ended: Notify::new() }
+    }
+
+    /// The valid certificate of a host that the ingress serves, and what is wrong. There is at least one of the two.
+    pub(super) async fn get(self: &Arc<Self>, host: &str) -> (Option<Arc<ServerConfig>>, Option<String>) {
+        let settled = async {
+            loop {
+                let ended = self.order_ended.notified();
+                match self.order_if_due(host) {
+                    Host { certificate: None, is_ordering: true, failure: None, .. } => ended.await,
+                    host => return host,
+                }
+            }
+        };
+        let Ok(Host { certificate, failure, .. }) = timeout(WAIT_LIMIT, settled).await else {
+            return (None, Some(format!("the certificate for {host} is being issued")));
+        };
+        let what = if certificate.is_some() { "is not renewed" } else { "is not issued" };
+        (
+            certificate.map(|it| it.config),
+            failure.map(|(why, ..)| format!("the certificate for {host} {what}: {why}")),
+        )
+    }
+
+    fn file(&self, host: &str) -> PathBuf {
+        self.folder.join(format!("{host}.pem"))
+    }
+
+    fn order_if_due(self: &Arc<Self>, name: &str) -> Host {
+        let (mut hosts, needed_at) = (self.hosts.lock(), Instant::now());
+        let host = hosts.entry(name.to_owned()).or_insert_with(|| Host {
+            certificate: Certificate::read(&self.file(name)),
+            is_ordering: false,
+            failure: None,
+            needed_at,
+        });
+        host.needed_at = needed_at;
+        host.certificate.take_if(|certificate| !certificate.is_valid());
+        let is_due = host.certificate.as_ref().is_none_or(|it| it.renew_at <= SystemTime::now());
+        let is_paused = host.failure.as_ref().is_some_and(|(_, at, pause)| at.elapsed() < *pause);
+        if is_due && !is_paused && !host.is_ordering {
+            host.is_ordering = true;
+            tokio::spawn(Arc::clone(self).order(name.to_owned()));
+        }
+        host.clone()
+    }
+
+    async fn order(self: Arc<Self>, name: String) {
+        let issue = async {
+            let _permit = self.orders.acquire().await?;
+            let pem = self.acme.issue(&name).await?;
+            let certificate = Certificate::parse(pem.as_bytes())?;
+            // Otherwise it would be ordered again and again.
+            anyhow::ensure!(
+                SystemTime::now() < certificate.renew_at,
+                "it is nearly expired: check this host's clock"
+            );
+            if let Err(error) = write_atomic(&self.file(&name), &pem, 0o600) {
+                tracing::warn!(%error, "cannot keep a certificate: it is ordered again after a restart");
+            }
+            Ok(certificate)
+        };
+        let issued = issue.await;
+        let mut hosts = self.hosts.lock();
+        if let Some(host) = hosts.get_mut(&name) {
+            host.is_ordering = false;
+            match issued {
+                Ok(certificate) => {
+                    tracing::info!(host = name, "a certificate is issued");
+                    (host.certificate, host.failure) = (Some(certificate), None);
+                }
+                Err(error) => {
+                    let pause = host
+                        .failure
+                        .as_ref()
+                        .map_or(FIRST_PAUSE, |(.., pause)| LONGEST_PAUSE.min(*pause * 2));
+                    tracing::warn!(host = name, "cannot get a certificate: {error:#}");
+                    host.failure = Some((format!("{error:#}"), Instant::now(), pause));
+                }
+            }
+        }
+        hosts.retain(|_, host| host.needed_at.elapsed() < FORGET_AFTER);
+        self.order_ended.notify_waiters();
+    }
+}

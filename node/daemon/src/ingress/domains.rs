@@ -1,0 +1,75 @@
+//! What the ingress needs for buyers' own domains: DNS, and a certificate for each host name.
+
+use std::{fs::DirBuilder, net::SocketAddr, os::unix::fs::DirBuilderExt as _, sync::Arc, time::Duration};
+
+use async_trait::async_trait;
+use hickory_resolver::{
+    TokioResolver,
+    config::{NameServerConfig, ResolverConfig},
+    net::runtime::TokioRuntimeProvider,
+    proto::rr::RData,
+};
+use sublet_base::home::Home;
+use sublet_engine::services::routes::Domains;
+use tokio::time::timeout;
+
+use super::{acme::Acme, certificates::Certificates};
+use crate::config::AcmeConfig;
+
+/// With the wait for a certificate, it is within the time that a buyer waits for an answer.
+const LOOKUP_LIMIT: Duration = Duration::from_secs(8);
+
+pub(super) struct AcmeDomains {
+    resolver: TokioResolver,
+    pub(super) certificates: Arc<Certificates>,
+    /// The end of the host names that the operator's own certificate covers.
+    covered: Option<String>,
+}
+
+impl AcmeDomains {
+    pub(super) fn new(config: &AcmeConfig, home: &Home, covered: Option<String>) -> anyhow::Result<Self> {
+        let folder = home.certificates();
+        DirBuilder::new().recursive(true).mode(0o700).create(&folder)?;
+        let certificates = Arc::new(Certificates::new(Acme::new(config, &folder)?, folder));
+        Ok(Self { resolver: resolver(config.dns_server)?, certificates, covered })
+    }
+
+    pub(super) fn is_covered(&self, host: &str) -> bool {
+        self.covered.as_ref().is_some_and(|end| host.ends_with(end))
+    }
+}
+
+fn resolver(server: Option<SocketAddr>) -> anyhow::Result<TokioResolver> {
+    let mut builder = match server {
+        None => TokioResolver::builder_tokio()?,
+        Some(address) => {
+            let mut server = NameServerConfig::udp_and_tcp(address.ip());
+            server.connections.iter_mut().for_each(|connection| connection.port = address.port());
+            let config = ResolverConfig::from_parts(None, Vec::new(), vec![server]);
+            TokioResolver::builder_with_config(config, TokioRuntimeProvider::default())
+        }
+    };
+    // A buyer asks again while it adds the record.
+    builder.options_mut().cache_size = 0;
+    Ok(builder.build()?)
+}
+
+#[async_trait]
+impl Domains for AcmeDomains {
+    async fn txt_records(&self, name: &str) -> Result<Vec<String>, String> {
+        let lookup = timeout(LOOKUP_LIMIT, self.resolver.txt_lookup(format!("{name}."))).await;
+        let text = |data: &RData| match data {
+            RData::TXT(txt) => String::from_utf8(txt.txt_data.concat()).ok(),
+            _ => None,
+        };
+        match lookup.map_err(|late| late.to_string())? {
+            Ok(found) => Ok(found.answers().iter().filter_map(|record| text(&record.data)).collect()),
+            Err(error) if error.is_no_records_found() => Ok(Vec::new()),
+            Err(error) => Err(error.to_string()),
+        }
+    }
+
+    async fn certify(&self, host: &str) -> Result<(), String> {
+        if self.is_covered(host) { Ok(()) } else { self.certificates.get(host).await.1.map_or(Ok(()), Err) }
+    }
+}

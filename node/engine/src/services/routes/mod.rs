@@ -1,0 +1,202 @@
+//! The routes that this node's HTTP ingress serves for buyers. See docs/design/networking.md, "Ingress".
+
+mod admit;
+
+use std::{
+    collections::{HashMap, HashSet},
+    sync::Arc,
+    time::Duration,
+};
+
+use alloy_primitives::B256;
+use async_trait::async_trait;
+use parking_lot::Mutex;
+use sublet_adapter::Connection;
+use sublet_market::{LeaseState, Ticket, TunnelRefusal, route::Route};
+use sublet_runtime::Runner;
+use sublet_store::HostedRoute;
+use tokio_util::sync::{CancellationToken, DropGuard};
+
+use crate::{Core, EngineError, buyer::GuestTunnels, provider::Provider};
+
+/// How often routes of ended leases are deleted. They lead nowhere in the meantime.
+const SWEEP_EVERY: Duration = Duration::from_secs(60);
+
+/// What an ingress needs to serve buyers' own domains.
+#[async_trait]
+pub trait Domains: Send + Sync {
+    /// The TXT records of a name.
+    ///
+    /// # Errors
+    /// Why DNS gave no answer.
+    async fn txt_records(&self, name: &str) -> Result<Vec<String>, String>;
+
+    /// Has a host's certificate issued or renewed if that is due, and waits some seconds for it.
+    ///
+    /// # Errors
+    /// Why there is none, or why it is not renewed.
+    async fn certify(&self, host: &str) -> Result<(), String>;
+}
+
+/// What the operator of an HTTP ingress has configured.
+pub struct RouteSettings {
+    /// The domain below which routes get their names, in lower case.
+    pub domain: String,
+    /// The ingress's public port.
+    pub port: u16,
+    /// Whether it speaks TLS.
+    pub tls: bool,
+    /// The most routes to one machine.
+    pub per_machine: usize,
+    /// The most routes to machines of other providers.
+    pub gateway_routes: usize,
+    /// Host names that are not served, in lower case.
+    pub blocked_names: Vec<String>,
+    /// Without it, buyers' domains are refused.
+    pub domains: Option<Arc<dyn Domains>>,
+}
+
+/// How connections for a host name are served.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Site {
+    /// The ingress reads the requests.
+    Http,
+    /// The machine gets the TLS connection as it is.
+    Passthrough,
+}
+
+/// Where a host name leads.
+#[derive(Clone)]
+struct Target {
+    /// Without its domain, so that a change of that leaves the other name's connections open.
+    route: Route,
+    /// For another provider's machine. Each has its own, so that a slow provider delays no other stream.
+    remote: Option<(Ticket, GuestTunnels)>,
+    /// Closes the connections to a machine of this provider once the name no longer leads there.
+    ended: Arc<DropGuard>,
+}
+
+/// Knows which host name leads to which machine.
+pub struct Routes {
+    core: Arc<Core>,
+    provider: Arc<Provider>,
+    settings: RouteSettings,
+    /// The stored routes, by each of their host names.
+    targets: Mutex<HashMap<String, Target>>,
+    /// Held while routes are changed. It has the host names that each lease has had.
+    changing: Mutex<HashMap<B256, HashSet<String>>>,
+}
+
+impl Routes {
+    pub(super) fn new(core: Arc<Core>, provider: Arc<Provider>, settings: RouteSettings) -> Self {
+        Self { core, provider, settings, targets: Mutex::default(), changing: Mutex::default() }
+    }
+
+    /// Loads the stored routes, and deletes those of ended leases until `stop`.
+    pub async fn run(self: Arc<Self>, stop: CancellationToken) {
+        let mut runner = Runner::every(SWEEP_EVERY, &stop);
+        while runner.next().await {
+            if let Some(Err(error)) = stop.run_until_cancelled(self.sweep()).await {
+                tracing::warn!(%error, "cannot tell which routes have ended; trying again");
+            }
+        }
+    }
+
+    async fn sweep(&self) -> Result<(), EngineError> {
+        let mut leases: Vec<B256> = {
+            let changing = self.changing.lock();
+            self.reload()?.iter().map(|hosted| hosted.route.lease).chain(changing.keys().copied()).collect()
+        };
+        leases.sort_unstable();
+        leases.dedup();
+        if leases.is_empty() {
+            return Ok(());
+        }
+        let views = self.core.chain.leases(leases.clone()).await?;
+        let ended = leases.into_iter().zip(views).filter(|(_, view)| view.state == LeaseState::Ended);
+        let ended: Vec<B256> = ended.map(|(lease, _)| lease).collect();
+        let mut changing = self.changing.lock();
+        changing.retain(|lease, _| !ended.contains(lease));
+        for hosted in self.core.store.all::<HostedRoute>()? {
+            if ended.contains(&hosted.route.lease) {
+                self.core.store.remove::<HostedRoute>(hosted.name.as_bytes())?;
+            }
+        }
+        self.reload().map(drop)
+    }
+
+    /// Makes `targets` what the store says, and returns that. The caller holds `changing`.
+    fn reload(&self) -> Result<Vec<HostedRoute>, EngineError> {
+        let (all, mut targets) = (self.core.store.all::<HostedRoute>()?, HashMap::new());
+        for hosted in
+            all.iter().filter(|hosted| hosted.route.ticket.is_none() || self.settings.gateway_routes > 0)
+        {
+            let mut route = hosted.route.clone();
+            route.domain = None;
+            let ticket =
+                route.ticket.as_deref().map(str::parse::<Ticket>).transpose().map_err(EngineError::input)?;
+            let remote = ticket.map(|ticket| (ticket, GuestTunnels::new(Arc::clone(&self.core))));
+            for host in self.hosts(hosted) {
+                let known = self.targets.lock().get(&host).filter(|target| target.route == route).cloned();
+                let new = || Target {
+                    route: route.clone(),
+                    remote: remote.clone(),
+                    ended: Arc::new(CancellationToken::new().drop_guard()),
+                };
+                targets.insert(host, known.unwrap_or_else(new));
+            }
+        }
+        *self.targets.lock() = targets;
+        Ok(all)
+    }
+
+    /// The host names under which a route is served.
+    fn hosts(&self, HostedRoute { name, route }: &HostedRoute) -> Vec<String> {
+        (!route.passthrough).then(|| self.host(name)).into_iter().chain(route.domain.clone()).collect()
+    }
+
+    fn host(&self, name: &str) -> String {
+        format!("{name}.{}", self.settings.domain)
+    }
+
+    /// `web1` of `web1.DOMAIN`.
+    fn below_domain<'a>(&self, host: &'a str) -> Option<&'a str> {
+        host.strip_suffix(&self.settings.domain)?.strip_suffix('.').filter(|name| !name.is_empty())
+    }
+
+    fn is_blocked(&self, host: &str) -> bool {
+        self.settings.blocked_names.iter().any(|name| name == host)
+    }
+
+    /// How a host name is served, if at all. The names that `lease publish` gives count too.
+    pub fn site(&self, host: &str) -> Option<Site> {
+        if self.is_blocked(host) {
+            return None;
+        }
+        match self.targets.lock().get(host) {
+            Some(target) if target.route.passthrough => Some(Site::Passthrough),
+            Some(_) => Some(Site::Http),
+            None => self.below_domain(host).filter(|name| self.provider.has_name(name)).map(|_| Site::Http),
+        }
+    }
+
+    /// Connects to the port that a host name leads to, if it is served as `site`.
+    ///
+    /// # Errors
+    /// It is not, or why there is no way to the machine.
+    pub async fn connect(&self, host: &str, site: Site) -> Result<Connection, TunnelRefusal> {
+        if self.site(host) != Some(site) {
+            return Err(TunnelRefusal::Closed);
+        }
+        let target = self.targets.lock().get(host).cloned();
+        match target {
+            None => Ok(Box::new(
+                self.provider.connect_by_name(self.below_domain(host).unwrap_or_default()).await?,
+            )),
+            Some(Target { route, remote: None, ended }) => Ok(Box::new(
+                self.provider.connect_routed(route.lease, route.port, ended.token().clone()).await?,
+            )),
+            Some(Target { remote: Some((ticket, tunnels)), .. }) => tunnels.open(&ticket).await,
+        }
+    }
+}
