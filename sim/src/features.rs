@@ -15,6 +15,7 @@ pub(crate) enum Feature {
     Credentials,
     PrivateNetwork,
     Resale,
+    Ingress,
 }
 
 /// A new validator can be drawn from the third following epoch on, and a lease is checked from the second.
@@ -29,6 +30,23 @@ impl World {
         sleep(UNTIL_DRAWN).await;
         Ok(())
     }
+
+    /// Whether a visitor of an address's URL reaches a machine.
+    pub async fn visit(&self, url: &str) -> bool {
+        let host = url.trim_start_matches("http://");
+        match self.nodes().into_iter().find(|node| host.ends_with(&format!(".{}.test", node.host.name))) {
+            Some(node) => node.serves(host.to_owned()).await,
+            None => false,
+        }
+    }
+}
+
+/// The settings of the provider `name` for an ingress that serves so many machines of others.
+pub fn ingress(name: &str, gateway_routes: u64) -> String {
+    format!(
+        "\n[provider.ingress]\nhost = '{name}.test'\nports = '1-1'\n\
+         http = {{ domain = '{name}.test', listen = '0.0.0.0:80', gateway_routes = {gateway_routes} }}\n"
+    )
 }
 
 /// Has the providers offer an uptime promise on these terms.

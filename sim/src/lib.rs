@@ -33,7 +33,7 @@ mod world;
 pub use self::{
     clock::{MONTH, elapsed, now, sleep},
     fake::machines::{Disk, Machine, Machines},
-    features::{credentials, uptime},
+    features::{credentials, ingress, uptime},
     history::{History, Violation},
     host::{Host, Power, State},
     ledger::Lease,

@@ -62,7 +62,9 @@ async fn populate<'a>(
     // A reseller settles both leases itself, so its hosts must let it.
     let selling = format!("claim_every = '5m'\nsettle_for_unknown = {}", !wanted.contains(&Feature::Resale));
     for name in &PROVIDERS[usize::from(dice::chance(50))..] {
-        providers.push(world.provider(name, &selling).await?);
+        let ingress =
+            wanted.contains(&Feature::Ingress).then(|| features::ingress(name, dice::between(0..=3)));
+        providers.push(world.provider(name, &(selling.clone() + &ingress.unwrap_or_default())).await?);
     }
     for name in &BUYERS[usize::from(dice::chance(50))..] {
         let buyer = world.buyer(name, "").await?;
@@ -81,6 +83,7 @@ async fn populate<'a>(
             Feature::Uptime => features::uptime(&providers[..2], "99.5/1h/2m/3of5/5000ms/1%/10").await?,
             Feature::Credentials => features::credentials(&buyers[0], &providers[..2]).await?,
             Feature::PrivateNetwork => features::private_network(&buyers).await?,
+            Feature::Ingress => serde_json::json!({ "ports": [80] }),
             Feature::Resale => {
                 providers.push(world.reseller("rex").await?);
                 features::resale(&providers[providers.len() - 1])
@@ -110,6 +113,7 @@ pub async fn random_market(world: &World, settings: Settings) -> anyhow::Result<
     let largest = nodes.iter().map(|node| node.backup().len()).max().unwrap_or(0);
     history::note("seed", format!("the faults are over; the largest store has {} KiB", largest / 1024));
     sleep(CALM).await;
+    invariants::check_addresses(world).await?;
     for _ in 0..20 {
         if try_join_all(shoppers.iter().map(Shopper::end_everything)).await?.iter().all(|count| *count == 0) {
             break;

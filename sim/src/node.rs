@@ -19,6 +19,7 @@ use sublet_daemon::{
     metrics::Metrics,
     node::connect_chain,
 };
+use sublet_engine::services::routes::{Routes, Site};
 use sublet_store::Store;
 use tokio::runtime::Handle;
 use tokio_util::sync::CancellationToken;
@@ -63,6 +64,8 @@ struct Installation {
     outside: Outside,
     /// Set while the node serves requests.
     api: Arc<Mutex<Option<Router>>>,
+    /// The same for its ingress.
+    routes: Arc<Mutex<Option<Arc<Routes>>>>,
 }
 
 /// One node.
@@ -104,6 +107,7 @@ impl Node {
                 wallet,
                 outside: outside.clone(),
                 api: Arc::default(),
+                routes: Arc::default(),
             },
             process: RefCell::default(),
         })
@@ -131,6 +135,7 @@ impl Node {
     pub fn kill(&self) {
         self.host.state().power = Power::Off;
         self.installed.api.lock().take();
+        self.installed.routes.lock().take();
         self.installed.outside.network.leave(&self.host);
         self.process.take();
     }
@@ -152,6 +157,14 @@ impl Node {
     pub(crate) fn api(&self) -> Option<(Handle, Router)> {
         let router = self.installed.api.lock().clone().filter(|_| self.host.is_on())?;
         Some((self.process.borrow().as_ref()?.handle().clone(), router))
+    }
+
+    /// Whether its ingress connects a visitor of this host name to a machine.
+    pub(crate) async fn serves(&self, host: String) -> bool {
+        let Some(((runtime, _), routes)) = self.api().zip(self.installed.routes.lock().clone()) else {
+            return false;
+        };
+        runtime.spawn(async move { routes.connect(&host, Site::Http).await.is_ok() }).await.unwrap_or(false)
     }
 
     pub(crate) fn step(&self) {
@@ -192,6 +205,7 @@ impl Installation {
         let join = |peers| outside.network.clone().join(host.clone(), peers);
         let (state, mut tasks) =
             engines::start(home, &config, parts, join, &CancellationToken::new()).await?;
+        self.routes.lock().clone_from(&state.services.routes);
         *self.api.lock() = Some(http::in_process(state)?);
         tasks.join_next().await.context("it has no tasks")??;
         bail!("one of its tasks has ended")

@@ -44,6 +44,7 @@ async fn leftover(world: &World) -> anyhow::Result<Option<String>> {
         for list in [
             "leases?open=true",
             "deployments",
+            "addresses",
             "bids?phase=seeking",
             "bids?phase=accepted",
             "bids?phase=settled",

@@ -1,5 +1,6 @@
 //! What must hold in every history.
 
+mod addresses;
 mod disks;
 mod end;
 mod money;
@@ -12,7 +13,7 @@ use alloy::primitives::B256;
 
 use crate::{clock, model::deployment_of, world::World};
 
-pub(crate) use self::{end::check_end, status::watch_statuses};
+pub(crate) use self::{addresses::check_addresses, end::check_end, status::watch_statuses};
 
 #[derive(Default)]
 pub(crate) struct Checker {

@@ -4,6 +4,7 @@ use alloy::primitives::B256;
 use anyhow::Context as _;
 use serde_json::{Value, json};
 use sublet_api::{
+    addresses::AddressInfo,
     deployments::DeploymentInfo,
     types::{BidInfo, LeaseInfo},
 };
@@ -33,6 +34,7 @@ pub(crate) enum Action {
     Anchor,
     Acknowledge,
     Withdraw,
+    Address,
 }
 
 pub(crate) struct Shopper<'a> {
@@ -101,6 +103,12 @@ impl<'a> Shopper<'a> {
             Action::Migrate => ("migrate", json!({})),
             Action::Revive => ("revive", json!({ "duration": 300 })),
             Action::Grant => ("grants", json!({ "account": other, "roles": "view" })),
+            Action::Address if dice::chance(20) => return self.remove_address().await,
+            Action::Address => {
+                let offers: Vec<Value> = self.buyer.node.get("offers").await?;
+                let via = dice::pick(&offers).filter(|_| dice::chance(40)).map(|offer| &offer["node"]);
+                ("addresses", json!({ "port": 80, "via": via }))
+            }
             Action::Anchor => return self.post("usage/anchor", Value::Null).await,
             Action::Acknowledge => return self.post("conditions/acknowledge", json!({})).await,
             Action::Withdraw => return self.move_money().await,
@@ -116,6 +124,14 @@ impl<'a> Shopper<'a> {
 
     async fn post(&self, path: &str, body: Value) -> anyhow::Result<()> {
         act(&self.buyer.node, path, body.to_string(), self.buyer.node.post(path, body)).await.map(drop)
+    }
+
+    async fn remove_address(&self) -> anyhow::Result<()> {
+        let all: Vec<AddressInfo> = self.buyer.node.get("addresses").await?;
+        let name = dice::pick(all).context("no address")?.name;
+        act(&self.buyer.node, "unaddress", &name, self.buyer.node.delete(&format!("addresses/{name}")))
+            .await
+            .map(drop)
     }
 
     async fn cancel(&self, bid: B256) -> anyhow::Result<()> {

@@ -1,6 +1,7 @@
 //! Scripted histories. Every invariant is checked during each. They need a process each, so run them with nextest.
 #![allow(clippy::unwrap_used)]
 
+mod addresses;
 mod credentials;
 mod funds;
 mod losses;
