@@ -158,9 +158,12 @@ def set_up_directly(seed: dict[str, str]) -> None:
 def set_up_by_cloud_init() -> None:
     say("started from a memory snapshot")
     run(f"""
-        rm -rf {CLOUD}/* /run/cloud-init/status.json /run/cloud-init/result.json /run/cloud-init/.instance-id
+        systemctl stop 'cloud-*'
+        cd /run/cloud-init
+        rm -rf {CLOUD}/* status.json result.json .instance-id share
         sed -i "/$(hostname)/d" /etc/hosts
-        systemctl restart --no-block 'cloud-*.service' ssh
+        # In this order, ssh waits for its host key.
+        systemctl start --no-block cloud-init.target ssh
     """)
 
 
