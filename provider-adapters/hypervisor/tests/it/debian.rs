@@ -81,6 +81,8 @@ pub(crate) async fn is_its_tenants_own(bench: &HypervisorBench, adapter: &dyn Ad
     };
     let order = LeaseOrder { unit: UNIT, manifest, ..order };
     let access = boot(adapter, &order).await;
+    let console = adapter.logs(order.lease, 1_000).await.unwrap().concat();
+    assert_eq!(console.contains("started from a memory snapshot"), bench.warm_starts > 0);
 
     // It fails where cloud-init did; `--wait` is for all that starts with the machine.
     let state = "timeout 200 cloud-init status --wait >/dev/null && systemctl is-system-running --wait";

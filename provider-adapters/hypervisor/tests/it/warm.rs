@@ -138,7 +138,6 @@ async fn clones_of_debian_13_share_no_secret_and_one_whose_node_dies_boots() {
 async fn user_data_is_carried_out(image: &'static str) {
     let (host, _) = Host::start(image).await;
     debian::is_its_tenants_own(&host.bench, &*host.adapter, image).await;
-    assert!(host.is_warm(&host.bench.order("debian").await).await);
 }
 
 #[tokio::test]
