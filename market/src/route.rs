@@ -13,7 +13,7 @@ pub const ROUTES: &str = "ingress=routes";
 pub const GATEWAY: &str = "ingress=gateway";
 /// The trait of offers whose provider serves buyers' own domains.
 pub const DOMAINS: &str = "ingress=domain";
-/// Leaves room for a hyphen and [`HASH_BYTES`] in a DNS label.
+/// Leaves room for a hyphen and the hash in a DNS label.
 pub const MAX_LABEL_BYTES: usize = 42;
 /// Leaves room for a port in a label.
 const MAX_NAME_BYTES: usize = MAX_LABEL_BYTES - "-65535".len();
