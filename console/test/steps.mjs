@@ -7,6 +7,7 @@ import { readFileSync } from 'node:fs';
 import { promisify } from 'node:util';
 
 import { applications } from './applications.mjs';
+import { addresses, containers } from './containers.mjs';
 import { bills, deployments } from './money.mjs';
 import { until } from './network.mjs';
 import { go, number } from './page.mjs';
@@ -95,6 +96,7 @@ export const steps = [
     await page.getByRole('combobox', { name: 'For', exact: true }).selectOption('10 minutes');
     await page.getByText('More options').click();
     await page.getByLabel('Name').fill('web1');
+    await page.getByLabel('Ports to reach').fill('80');
     await check(page, 'rent');
     await picture(page, 'rent');
     await page.getByRole('button', { name: 'Rent it' }).click();
@@ -162,6 +164,8 @@ export const steps = [
 
   ...machine,
 
+  ...addresses,
+
   ['the lease is ended, and the money is back', async (given) => {
     const { page } = given;
     await page.getByRole('link', { name: 'web1' }).click();
@@ -190,6 +194,8 @@ export const steps = [
   ...identity,
 
   ...bills,
+
+  ...containers,
 
   ...deployments,
 

@@ -31,6 +31,13 @@ export function common(offers: Offer[], key: string): string[] {
 /** The same as a list to choose from. */
 export const values = (offers: Offer[], key: string): string[] => common(offers, key).slice(0, MOST_VALUES).sort();
 
+/** One offer of each node that serves the addresses of other providers' machines, the best reputation first. */
+export function gateways(offers: Offer[]): Offer[] {
+  const serving = offers.filter((offer) => offer.digest && trait(offer, 'ingress').includes('gateway'));
+  const byNode = new Map(serving.map((offer) => [offer.node, offer]));
+  return [...byNode.values()].sort((a, b) => Number(b.points) - Number(a.points)).slice(0, MOST_VALUES);
+}
+
 const covers = (has: Resources, wants: Partial<Resources>): boolean =>
   (['vcpus', 'memory_mib', 'disk_gib', 'gpus', 'disk_iops', 'net_mbps'] as const).every(
     (part) => (has[part] ?? 0) >= (wants[part] ?? 0),

@@ -2,6 +2,7 @@
 // types: scripts/console-build.
 
 export type {
+  AddressInfo as PublicAddress,
   AnchorInfo as Anchor,
   ApplicationInfo as ApplicationShort,
   ApplicationStatus as Application,
@@ -33,4 +34,5 @@ export type {
   UsageChain,
   UsageEntry,
   Wallet,
+  WorkloadInfo as Workload,
 } from './schema';

@@ -7,6 +7,7 @@
   import { t } from '../lib/texts';
   import type { Bid } from '../lib/types';
   import Act from '../parts/Act.svelte';
+  import Addresses from '../parts/Addresses.svelte';
   import AddTime from '../parts/AddTime.svelte';
   import Amount from '../parts/Amount.svelte';
   import Command from '../parts/Command.svelte';
@@ -109,6 +110,8 @@
         {#if lease}<Ports {lease} />{/if}
       </section>
     {/if}
+
+    {#if lease && running && mine && !lease.granted}<Addresses {lease} />{/if}
 
     {#if lease}
       <div class="two">

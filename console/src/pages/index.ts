@@ -6,6 +6,7 @@ import type { Component } from 'svelte';
 import Application from './Application.svelte';
 import Applications from './Applications.svelte';
 import Bills from './Bills.svelte';
+import Containers from './Containers.svelte';
 import Deploy from './Deploy.svelte';
 import Deployment from './Deployment.svelte';
 import Deployments from './Deployments.svelte';
@@ -31,6 +32,7 @@ export const pages = {
   market: { show: Market, menu: true },
   rent: { show: Rent, menu: true },
   machine: { show: Machine, menu: false },
+  containers: { show: Containers, menu: true },
   deployments: { show: Deployments, menu: true },
   deployment: { show: Deployment, menu: false, under: 'deployments' },
   deploy: { show: Deploy, menu: false, under: 'deployments' },
