@@ -93,13 +93,31 @@ impl RouteStatus {
     /// The URL of a host name at this ingress.
     #[must_use]
     pub fn url(&self, host: &str) -> String {
-        match (self.tls, self.port) {
-            (true, 443) => format!("https://{host}"),
-            (false, 80) => format!("http://{host}"),
-            (true, port) => format!("https://{host}:{port}"),
-            (false, port) => format!("http://{host}:{port}"),
-        }
+        url(self.tls, host, self.port)
     }
+}
+
+/// The URL of a web server, without its scheme's usual port.
+#[must_use]
+pub fn url(tls: bool, host: &str, port: u16) -> String {
+    match (tls, port) {
+        (true, 443) => format!("https://{host}"),
+        (false, 80) => format!("http://{host}"),
+        (true, port) => format!("https://{host}:{port}"),
+        (false, port) => format!("http://{host}:{port}"),
+    }
+}
+
+/// A host name in lower case, without a dot at the end.
+#[must_use]
+pub fn canonical(host: &str) -> String {
+    host.trim_end_matches('.').to_ascii_lowercase()
+}
+
+/// `web1` of `web1.DOMAIN`. Both names are [canonical].
+#[must_use]
+pub fn below<'a>(domain: &str, host: &'a str) -> Option<&'a str> {
+    host.strip_suffix(domain)?.strip_suffix('.').filter(|name| !name.is_empty())
 }
 
 /// Checks that a domain is in its canonical form: lower case, at least two labels, no dot at the end.
@@ -147,6 +165,14 @@ mod tests {
         assert_eq!(host_label(one, &longest).len(), 63);
         assert_ne!(host_label(one, "shop"), host_label(other, "shop"));
         assert_ne!(ownership_record(one, "a.test").1, ownership_record(other, "a.test").1);
+    }
+
+    #[test]
+    fn only_names_that_end_with_a_domain_are_below_it() {
+        assert_eq!(below("example.org", &canonical("WEB1.example.org.")), Some("web1"));
+        for host in ["example.org", ".example.org", "web1example.org", "web1.example.com", "127.0.0.1", ""] {
+            assert_eq!(below("example.org", host), None, "{host}");
+        }
     }
 
     #[test]

@@ -18,6 +18,7 @@ pub mod federation;
 pub mod first_hour;
 pub mod hostile;
 pub mod infra;
+pub mod ingress;
 pub mod leftovers;
 pub mod load;
 pub mod network;

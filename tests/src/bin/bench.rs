@@ -16,7 +16,7 @@ use serde_json::{Map, Value, json};
 use sublet_tests::{
     archive, committees,
     hostile::Role,
-    infra,
+    infra, ingress,
     network::{Ended, conclude, with_network},
     propagation, raise_descriptors,
     shaper::Shape,
@@ -65,6 +65,7 @@ enum Part {
     Sizes,
     Archive,
     Start,
+    Ingress,
 }
 
 #[tokio::main]
@@ -117,6 +118,9 @@ async fn run() -> anyhow::Result<Ended> {
     }
     if arguments.only == Some(Part::Start) {
         return Box::pin(with_network("start", &mut start::Bench)).await;
+    }
+    if arguments.only == Some(Part::Ingress) {
+        return Box::pin(with_network("ingress", &mut ingress::Bench)).await;
     }
     if arguments.only.is_some() {
         return Ok(Ended::Told);

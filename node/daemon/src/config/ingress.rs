@@ -173,15 +173,14 @@ impl IngressConfig {
 
     /// The same for routes, where there is an HTTP ingress.
     pub(crate) fn routes(&self, domains: Option<Arc<dyn Domains>>) -> Option<RouteSettings> {
-        let (http, canonical) =
-            (self.http.as_ref()?, |name: &String| name.trim_end_matches('.').to_ascii_lowercase());
+        let http = self.http.as_ref()?;
         Some(RouteSettings {
-            domain: canonical(&http.domain),
+            domain: route::canonical(&http.domain),
             port: http.listen.port(),
             tls: http.has_tls(),
             per_machine: self.per_machine,
             gateway_routes: http.gateway_routes,
-            blocked_names: http.blocked_names.iter().map(canonical).collect(),
+            blocked_names: http.blocked_names.iter().map(|name| route::canonical(name)).collect(),
             domains,
         })
     }
@@ -200,10 +199,7 @@ impl HttpIngressConfig {
 
     /// How a name becomes an address.
     fn names(&self) -> String {
-        let (scheme, usual) = if self.has_tls() { ("https", 443) } else { ("http", 80) };
-        let port = self.listen.port();
-        let port = if port == usual { String::new() } else { format!(":{port}") };
-        format!("{scheme}://*.{}{port}", self.domain)
+        route::url(self.has_tls(), &format!("*.{}", self.domain), self.listen.port())
     }
 }
 

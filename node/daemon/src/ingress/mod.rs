@@ -7,6 +7,7 @@
 mod acme;
 mod certificates;
 mod domains;
+mod pool;
 mod proxy;
 mod room;
 mod visit;
@@ -15,6 +16,7 @@ use std::{net::SocketAddr, sync::Arc, time::Duration};
 
 use sublet_base::{home::Home, reach::customer};
 use sublet_engine::services::routes::{Domains, Routes};
+use sublet_market::route::canonical;
 use tokio::{net::TcpListener, task::JoinSet};
 use tokio_util::sync::CancellationToken;
 
@@ -93,8 +95,7 @@ impl HttpIngress {
     async fn bind(config: &HttpIngressConfig, home: &Home) -> Result<Self, IngressError> {
         let tls = config.certificate.as_deref().zip(config.key.as_deref());
         let tls = tls.map(|(certificate, key)| Tls::read(certificate, key, &PROTOCOLS)).transpose()?;
-        let covered =
-            tls.as_ref().map(|_| format!(".{}", config.domain.trim_end_matches('.').to_ascii_lowercase()));
+        let covered = tls.as_ref().map(|_| format!(".{}", canonical(&config.domain)));
         let domains = config.acme.as_ref().map(|acme| AcmeDomains::new(acme, home, covered).map(Arc::new));
         let domains = domains.transpose().map_err(IngressError::Acme)?;
         let address = config.listen;
@@ -112,6 +113,7 @@ impl HttpIngress {
     pub(crate) async fn serve(self, routes: Arc<Routes>, stop: CancellationToken) {
         let Self { listener, mut tls, domains } = self;
         let (room, requests, mut visits) = (Arc::<Room>::default(), Arc::<Room>::default(), JoinSet::new());
+        let pool = Arc::default();
         loop {
             let accepted = tokio::select! {
                 biased;
@@ -132,6 +134,7 @@ impl HttpIngress {
                 domains: domains.clone(),
                 from: from.ip(),
                 requests: Arc::clone(&requests),
+                pool: Arc::clone(&pool),
             };
             visits.spawn(async move {
                 let _place = place;

@@ -12,17 +12,19 @@ use axum::body::Body;
 use hyper::{
     HeaderMap, Request, Response, StatusCode, Uri, Version,
     body::Incoming,
-    client::conn::http1,
+    client::conn::http1::{self, SendRequest},
     header::{self, HeaderName, HeaderValue},
 };
 use hyper_util::rt::TokioIo;
-use sublet_adapter::Connection;
 use sublet_base::reach::customer;
 use sublet_engine::services::routes::{Routes, Site};
-use sublet_market::TunnelRefusal;
+use sublet_market::{TunnelRefusal, route};
 use tokio::io::copy_bidirectional;
 
-use super::room::{Place, Room};
+use super::{
+    pool::{Destination, Pool},
+    room::{Place, Room},
+};
 
 /// What concerns one connection alone, beside what `Connection` names.
 static HOP_BY_HOP: [HeaderName; 5] = [
@@ -39,8 +41,17 @@ pub(super) struct Proxy {
     scheme: &'static str,
     from: IpAddr,
     requests: Arc<Room>,
+    pool: Arc<Pool>,
     /// Set by each request, which holds a reference to it until its answer is complete.
     activity: Arc<AtomicBool>,
+}
+
+/// The head of an answer, and the connection that its body comes by.
+struct Exchange {
+    /// Where the connection leads, if that is certain.
+    destination: Option<Destination>,
+    sender: SendRequest<Incoming>,
+    response: Response<Incoming>,
 }
 
 impl Proxy {
@@ -49,8 +60,9 @@ impl Proxy {
         scheme: &'static str,
         from: IpAddr,
         requests: Arc<Room>,
+        pool: Arc<Pool>,
     ) -> Arc<Self> {
-        Arc::new(Self { routes, scheme, from, requests, activity: Arc::default() })
+        Arc::new(Self { routes, scheme, from, requests, pool, activity: Arc::default() })
     }
 
     /// Whether a request was under way at any time since the last call.
@@ -60,7 +72,7 @@ impl Proxy {
     }
 
     /// The answer of the machine whose name is asked for, or why there is none.
-    pub(super) async fn pass_on(&self, request: Request<Incoming>) -> Response<Body> {
+    pub(super) async fn pass_on(&self, mut request: Request<Incoming>) -> Response<Body> {
         let activity = Arc::clone(&self.activity);
         activity.store(true, Ordering::Relaxed);
         let Some(place) = self.requests.enter(customer(self.from)) else {
@@ -68,34 +80,13 @@ impl Proxy {
         };
         let asked = request.headers().get(header::HOST).and_then(|host| host.to_str().ok());
         let name = canonical(request.uri().host().or(asked).unwrap_or_default());
-        let stream = match self.routes.connect(&name, Site::Http).await {
-            Ok(stream) => stream,
-            Err(refusal) => return refused(refusal),
-        };
-        match self.exchange(request, TokioIo::new(stream), Arc::new((activity, place))).await {
-            Ok(response) => response,
-            Err(error) => {
-                tracing::debug!(%error, name, "a machine's web server does not answer");
-                plain(StatusCode::BAD_GATEWAY, "no web server of the machine answers on this port")
-            }
-        }
-    }
-
-    async fn exchange(
-        &self,
-        mut request: Request<Incoming>,
-        machine: TokioIo<Connection>,
-        under_way: Arc<(Arc<AtomicBool>, Place)>,
-    ) -> hyper::Result<Response<Body>> {
-        let (mut sender, connection) = http1::handshake(machine).await?;
-        let held = Arc::clone(&under_way);
-        tokio::spawn(async move {
-            let _held = held;
-            connection.with_upgrades().await
-        });
         let visitor = hyper::upgrade::on(&mut request);
         self.prepare(&mut request);
-        let mut response = sender.send_request(request).await?;
+        let Exchange { destination, sender, mut response } = match self.send(&name, request).await {
+            Ok(exchange) => exchange,
+            Err(failure) => return failure,
+        };
+        let under_way = (activity, place);
         if response.status() == StatusCode::SWITCHING_PROTOCOLS {
             let machine = hyper::upgrade::on(&mut response);
             tokio::spawn(async move {
@@ -105,8 +96,31 @@ impl Proxy {
             });
         } else {
             strip(response.headers_mut());
+            tokio::spawn(keep(Arc::clone(&self.pool), destination, sender, under_way));
         }
-        Ok(response.map(Body::new))
+        response.map(Body::new)
+    }
+
+    /// Uses an idle connection if there is one. The error is the answer for the visitor.
+    async fn send(&self, name: &str, mut request: Request<Incoming>) -> Result<Exchange, Response<Body>> {
+        let silent = |error: hyper::Error| {
+            tracing::debug!(%error, name, "a machine's web server does not answer");
+            plain(StatusCode::BAD_GATEWAY, "no web server of the machine answers on this port")
+        };
+        let destination = self.routes.destination(name).ok_or_else(|| refused(TunnelRefusal::Closed))?;
+        while let Some(mut sender) = self.pool.take(destination) {
+            match sender.try_send_request(request).await {
+                Ok(response) => return Ok(Exchange { destination: Some(destination), sender, response }),
+                Err(mut error) => request = error.take_message().ok_or_else(|| silent(error.into_error()))?,
+            }
+        }
+        let stream = self.routes.connect(name, Site::Http).await.map_err(refused)?;
+        // The name may have moved meanwhile.
+        let destination = self.routes.destination(name).filter(|now| *now == destination);
+        let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await.map_err(silent)?;
+        tokio::spawn(connection.with_upgrades());
+        let response = sender.send_request(request).await.map_err(silent)?;
+        Ok(Exchange { destination, sender, response })
     }
 
     /// The request as the machine is to see it.
@@ -130,6 +144,18 @@ impl Proxy {
             headers.insert("x-forwarded-for", from);
         }
         headers.insert("x-forwarded-proto", HeaderValue::from_static(self.scheme));
+    }
+}
+
+/// Counts a request as under way until its answer is complete, and then offers its connection to the next one.
+async fn keep(
+    pool: Arc<Pool>,
+    destination: Option<Destination>,
+    mut sender: SendRequest<Incoming>,
+    _under_way: (Arc<AtomicBool>, Place),
+) {
+    if let (Ok(()), Some(destination)) = (sender.ready().await, destination) {
+        pool.put(destination, sender);
     }
 }
 
@@ -157,7 +183,7 @@ fn join_cookies(headers: &mut HeaderMap) {
 
 /// `web1.example.org` of `Web1.example.org.:443`.
 fn canonical(host: &str) -> String {
-    host.split_once(':').map_or(host, |(host, _)| host).trim_end_matches('.').to_ascii_lowercase()
+    route::canonical(host.split_once(':').map_or(host, |(host, _)| host))
 }
 
 fn refused(refusal: TunnelRefusal) -> Response<Body> {

@@ -10,6 +10,7 @@ use hyper::{
 };
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use sublet_engine::services::routes::{Routes, Site};
+use sublet_market::route::canonical;
 use tokio::{
     io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, copy_bidirectional},
     net::TcpStream,
@@ -23,7 +24,9 @@ use tokio_rustls::{
     server::StartHandshake,
 };
 
-use super::{H2, HEAD_LIMIT, acme::CHALLENGE_PROTOCOL, domains::AcmeDomains, proxy::Proxy, room::Room};
+use super::{
+    H2, HEAD_LIMIT, acme::CHALLENGE_PROTOCOL, domains::AcmeDomains, pool::Pool, proxy::Proxy, room::Room,
+};
 
 /// Requests at a time on one HTTP/2 connection. Each is a connection to the machine, of which a gateway gets 64.
 const MAX_STREAMS: u32 = 32;
@@ -38,6 +41,7 @@ pub(super) struct Visit {
     pub(super) from: IpAddr,
     /// The requests of all connections.
     pub(super) requests: Arc<Room>,
+    pub(super) pool: Arc<Pool>,
 }
 
 impl Visit {
@@ -45,27 +49,31 @@ impl Visit {
     pub(super) async fn serve(self, mut stream: TcpStream) -> io::Result<()> {
         stream.set_nodelay(true)?;
         if self.wildcard.is_none() && self.domains.is_none() {
-            return http1(stream, Proxy::new(self.routes, "http", self.from, self.requests)).await;
+            return http1(stream, self.proxy("http")).await;
         }
         let (accepted, hello_bytes) = timeout(HEAD_LIMIT, read_hello(&mut stream)).await??;
         let hello = accepted.client_hello();
-        let host = hello.server_name().unwrap_or_default().trim_end_matches('.').to_ascii_lowercase();
+        let host = canonical(hello.server_name().unwrap_or_default());
         let is_challenge = hello.alpn().is_some_and(|mut all| all.any(|one| one == CHALLENGE_PROTOCOL));
         let config = match (self.routes.site(&host), &self.domains) {
             (Some(Site::Passthrough), _) => return self.pass_through(&host, &hello_bytes, stream).await,
             (Some(_), Some(domains)) if is_challenge => domains.certificates.acme.challenge(&host),
             (Some(_), Some(domains)) if !domains.is_covered(&host) => domains.certificates.get(&host).await.0,
-            _ => self.wildcard,
+            _ => self.wildcard.clone(),
         };
         let Some(config) = config else { return Ok(()) };
         let stream =
             timeout(HEAD_LIMIT, StartHandshake::from_parts(accepted, stream).into_stream(config)).await??;
-        let proxy = Proxy::new(self.routes, "https", self.from, self.requests);
+        let proxy = self.proxy("https");
         match stream.get_ref().1.alpn_protocol() {
             Some(CHALLENGE_PROTOCOL) => Ok(()),
             Some(H2) => http2(stream, proxy).await,
             _ => http1(stream, proxy).await,
         }
+    }
+
+    fn proxy(self, scheme: &'static str) -> Arc<Proxy> {
+        Proxy::new(self.routes, scheme, self.from, self.requests, self.pool)
     }
 
     async fn pass_through(&self, host: &str, hello: &[u8], mut visitor: TcpStream) -> io::Result<()> {

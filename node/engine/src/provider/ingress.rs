@@ -225,15 +225,14 @@ impl Provider {
         }
     }
 
-    /// Whether a port is published under a name of this provider's domain.
-    pub(crate) fn has_name(&self, name: &str) -> bool {
-        self.ingress.names.lock().contains_key(name)
+    /// The lease and port that are published under a name of this provider's domain.
+    pub(crate) fn named(&self, name: &str) -> Option<(B256, u16)> {
+        self.ingress.names.lock().get(name).copied()
     }
 
     /// Connects to the port that is published under a name of this provider's domain.
     pub(crate) async fn connect_by_name(&self, name: &str) -> Result<DuplexStream, TunnelRefusal> {
-        let found = self.ingress.names.lock().get(name).copied();
-        let (lease, port) = found.ok_or(TunnelRefusal::Closed)?;
+        let (lease, port) = self.named(name).ok_or(TunnelRefusal::Closed)?;
         self.connect_for(Visitor::Public(port), lease, port, CancellationToken::new()).await
     }
 

@@ -12,7 +12,10 @@ use alloy_primitives::B256;
 use async_trait::async_trait;
 use parking_lot::Mutex;
 use sublet_adapter::Connection;
-use sublet_market::{LeaseState, Ticket, TunnelRefusal, route::Route};
+use sublet_market::{
+    LeaseState, Ticket, TunnelRefusal,
+    route::{self, Route},
+};
 use sublet_runtime::Runner;
 use sublet_store::HostedRoute;
 use tokio_util::sync::{CancellationToken, DropGuard};
@@ -115,6 +118,9 @@ impl Routes {
         let views = self.core.chain.leases(leases.clone()).await?;
         let ended = leases.into_iter().zip(views).filter(|(_, view)| view.state == LeaseState::Ended);
         let ended: Vec<B256> = ended.map(|(lease, _)| lease).collect();
+        if ended.is_empty() {
+            return Ok(());
+        }
         let mut changing = self.changing.lock();
         changing.retain(|lease, _| !ended.contains(lease));
         for hosted in self.core.store.all::<HostedRoute>()? {
@@ -161,7 +167,7 @@ impl Routes {
 
     /// `web1` of `web1.DOMAIN`.
     fn below_domain<'a>(&self, host: &'a str) -> Option<&'a str> {
-        host.strip_suffix(&self.settings.domain)?.strip_suffix('.').filter(|name| !name.is_empty())
+        route::below(&self.settings.domain, host)
     }
 
     fn is_blocked(&self, host: &str) -> bool {
@@ -176,8 +182,15 @@ impl Routes {
         match self.targets.lock().get(host) {
             Some(target) if target.route.passthrough => Some(Site::Passthrough),
             Some(_) => Some(Site::Http),
-            None => self.below_domain(host).filter(|name| self.provider.has_name(name)).map(|_| Site::Http),
+            None => self.provider.named(self.below_domain(host)?).map(|_| Site::Http),
         }
+    }
+
+    /// The lease and port to which HTTP requests for a host name go.
+    pub fn destination(&self, host: &str) -> Option<(B256, u16)> {
+        self.site(host).filter(|site| *site == Site::Http)?;
+        let routed = self.targets.lock().get(host).map(|target| (target.route.lease, target.route.port));
+        routed.or_else(|| self.provider.named(self.below_domain(host)?))
     }
 
     /// Connects to the port that a host name leads to, if it is served as `site`.
