@@ -204,13 +204,13 @@ fn values(offers: &[&&OfferInfo], key: &str) -> String {
 }
 
 #[cfg(test)]
-mod tests {
+pub(super) mod tests {
     use alloy_primitives::B256;
     use serde_json::json;
 
     use super::*;
 
-    fn offer(provider: u8, price: u64, units: u32, traits: &[&str]) -> OfferInfo {
+    pub(in crate::commands) fn offer(provider: u8, price: u64, units: u32, traits: &[&str]) -> OfferInfo {
         serde_json::from_value(json!({
             "digest": B256::ZERO, "mine": false, "provider": Address::repeat_byte(provider), "node": B256::ZERO,
             "unit": {"vcpus": 1, "memory_mib": 512, "disk_gib": 2}, "units": units, "price_per_second": price.to_string(),
@@ -220,7 +220,7 @@ mod tests {
         .unwrap()
     }
 
-    fn wish() -> Wish {
+    pub(in crate::commands) fn wish() -> Wish {
         Wish {
             unit: Resources { vcpus: 1, memory_mib: 512, disk_gib: 1, ..Resources::default() },
             traits: Traits::default(),

@@ -6,9 +6,10 @@
 use alloy_primitives::Address;
 use clap::Args;
 use sublet_api::types::Amount;
-use sublet_market::{Resources, TradeTerms, amount::format_duration, sla::SlaTerms};
+use sublet_market::{TradeTerms, amount::format_duration, sla::SlaTerms};
 
 use super::{
+    default_image::{self, ImageIsDefault},
     fitting::{Estimate, Wish},
     follow::{self, Wait},
     quote::{self, cost},
@@ -47,8 +48,10 @@ pub(crate) struct Rent {
     #[arg(long, value_name = "ADDRESS", help_heading = "Machine")]
     provider: Option<Address>,
     #[command(flatten)]
+    image_is_default: ImageIsDefault,
+    #[command(flatten)]
     start: StartArgs,
-    /// Skip the confirmation.
+    /// Skip the confirmation. Without --image the machine then boots tiny, and otherwise Debian where an offer has it.
     #[arg(long, short, help_heading = "Behaviour")]
     yes: bool,
 }
@@ -59,7 +62,7 @@ impl Rent {
         // Before the offers are looked at: a version 1 Market has none, and waiting would not help.
         let deployment = context.deployment()?;
         deployment.require_current()?;
-        let wish = Wish {
+        let mut wish = Wish {
             unit: self.unit.resources(),
             traits: values::with_uptime(self.traits.clone(), self.uptime)?,
             image: self.start.image()?,
@@ -75,13 +78,24 @@ impl Rent {
             }
         }
         quote::retain_acceptable(&mut offers, &self.start.policy()?);
+        // Scripts pass --yes, and keep the default that they were written for.
+        if self.image_is_default.0
+            && !self.yes
+            && let Some(debian) = default_image::with_debian(&wish, &offers, peers, self.max_rate)
+        {
+            note(format_args!(
+                "choosing {0}, which an offer has; with --yes, pass --image {0} to get it",
+                debian.image
+            ));
+            wish = debian;
+        }
         let estimate = quote::estimate(&wish, &offers, peers, self.max_rate)?;
         // Before any money is moved: a key file that cannot be read, a name that is taken and a budget are found out here.
         let terms = TradeTerms { provider: self.provider, ..quote::terms(&wish, &estimate)? };
         let bid = self.start.bid(context, terms, wish.image.clone())?;
         let check = quote::check(context, &client, &bid).await?;
         let missing = check.missing.0;
-        note(self.describe(&wish.unit, &estimate, deployment.params.notice, missing));
+        note(self.describe(&wish, &estimate, deployment.params.notice, missing));
         quote::print_extras(&check);
         confirm(self.yes)?;
         if missing > 0 {
@@ -92,7 +106,7 @@ impl Rent {
     }
 
     /// All that somebody should know before saying yes.
-    fn describe(&self, unit: &Resources, estimate: &Estimate, notice: u32, missing: u128) -> String {
+    fn describe(&self, wish: &Wish, estimate: &Estimate, notice: u32, missing: u128) -> String {
         let Estimate { cheapest, top, .. } = *estimate;
         let deposit = if missing == 0 {
             String::new()
@@ -101,14 +115,32 @@ impl Rent {
         };
         let length = format_duration(u64::from(self.duration));
         format!(
-            "{} for {length}\n{}\n  {length} cost {}, at most {}, paid in advance; what is not used comes back\n  ending it sooner \
+            "{} for {length}\n  boots the image {}\n{}\n  {length} cost {}, at most {}, paid in advance; what is not used comes back\n  ending it sooner \
              costs the time until then and {} of notice, {}\n  transactions cost gas besides, in the chain's native currency{deposit}",
-            describe(unit),
+            describe(&wish.unit),
+            wish.image,
             quote::prices(estimate),
             cost(cheapest, self.duration),
             cost(top, self.duration),
             format_duration(u64::from(notice)),
             cost(cheapest, notice),
         )
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::FromArgMatches as _;
+
+    use super::*;
+
+    #[test]
+    fn an_image_that_is_named_is_no_default_even_if_it_is_tiny() {
+        let is_default = |words: &[&str]| {
+            let matches =
+                Rent::augment_args(clap::Command::new("rent").no_binary_name(true)).get_matches_from(words);
+            Rent::from_arg_matches(&matches).unwrap().image_is_default.0
+        };
+        assert!(is_default(&[]) && !is_default(&["--image", "tiny"]));
     }
 }

@@ -57,8 +57,12 @@ impl Session {
         let (bin, work) = (root.path().join("bin"), root.path().join("work"));
         fs::create_dir(&bin).and_then(|()| fs::create_dir(&work)).unwrap();
         std::os::unix::fs::symlink(sublet_binary().unwrap(), bin.join("sublet")).unwrap();
+        // Whether a Debian has been built must not decide what `sublet rent` boots.
+        let only_tiny = root.path().join("images");
+        fs::create_dir(&only_tiny).unwrap();
+        std::os::unix::fs::symlink(images().unwrap().join("tiny"), only_tiny.join("tiny")).unwrap();
         let mut devnet = Command::new(bin.join("sublet"));
-        devnet.args(["devnet", "--output", "jsonl", "--images"]).arg(images().unwrap());
+        devnet.args(["devnet", "--output", "jsonl", "--images"]).arg(only_tiny);
         devnet.arg("--dir").arg(root.path().join("net")).stdin(Stdio::null()).stdout(Stdio::piped());
         let mut session = Self {
             devnet: devnet.spawn().unwrap(),
