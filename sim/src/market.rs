@@ -114,6 +114,7 @@ pub async fn random_market(world: &World, settings: Settings) -> anyhow::Result<
     history::note("seed", format!("the faults are over; the largest store has {} KiB", largest / 1024));
     sleep(CALM).await;
     invariants::check_addresses(world).await?;
+    invariants::check_workloads(world).await?;
     for _ in 0..20 {
         if try_join_all(shoppers.iter().map(Shopper::end_everything)).await?.iter().all(|count| *count == 0) {
             break;

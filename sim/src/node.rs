@@ -140,6 +140,13 @@ impl Node {
         self.process.take();
     }
 
+    /// Writes a bundle into its home as a client would, and returns the file's name.
+    pub(crate) fn upload(&self, bundle: &str) -> anyhow::Result<String> {
+        let (folder, name) = (self.installed.home.workloads(), format!("upload-{bundle}"));
+        fs::create_dir_all(&folder).and_then(|()| fs::write(folder.join(&name), bundle))?;
+        Ok(name)
+    }
+
     /// The bytes of its store.
     pub fn backup(&self) -> Vec<u8> {
         self.installed.disk.bytes.lock().clone()

@@ -7,14 +7,19 @@ use async_trait::async_trait;
 use parking_lot::Mutex;
 use sublet_adapter::{
     AdapterError, Connection, Instance, InstanceState, KeptDisk, LeaseOrder,
-    backend::{Backend, Capabilities, KeptDisks, Meter, Snapshots, Watchdog},
+    backend::{Backend, Capabilities, KeptDisks, Meter, PortChanges, Snapshots, Watchdog},
     support::{HostKey, check_room},
 };
-use sublet_market::{Access, Manifest, Resources, Snapshot, SnapshotAction, Spec, Usage};
+use sublet_market::{
+    Access, Manifest, Resources, Snapshot, SnapshotAction, Spec, Usage,
+    limits::SSH_PORT,
+    ports::{PortChange, PortSet},
+};
 
 use super::{
     guest,
     machines::{Disk, Machine, Machines},
+    workload::FakeWorkload,
 };
 use crate::{clock, dice, host::Host};
 
@@ -100,6 +105,7 @@ impl FakeBackend {
                 .map(|disk| if is_fork { Disk { data: port.into(), ..disk } } else { disk }),
             retired: false,
             hangs: false,
+            ports: PortSet::of(&order.manifest),
             key_seed,
             access: Access { user: "root".into(), host: self.host.ip().to_string(), port, host_key },
             fenced: false,
@@ -127,6 +133,7 @@ impl Backend for FakeBackend {
         can.kept_disks = Some(self);
         can.meter = Some(self);
         can.migration = Some(self);
+        can.port_changes = Some(self);
         can.snapshots = Some(self);
         can.watchdog = Some(self);
         can
@@ -159,7 +166,12 @@ impl Backend for FakeBackend {
                 if is_broken {
                     return Err(failed("the machine does not boot"));
                 }
-                let empty = Disk { data: machine.access.port.into(), boots: 0, snapshots: Vec::new() };
+                let empty = Disk {
+                    data: machine.access.port.into(),
+                    boots: 0,
+                    snapshots: Vec::new(),
+                    workload: FakeWorkload::default(),
+                };
                 machine.disk.get_or_insert(empty);
                 machine.parcel = None;
                 machine.set(InstanceState::Starting);
@@ -193,8 +205,14 @@ impl Backend for FakeBackend {
         self.with(lease, |machine| vec![format!("{} login:", machine.name())]).await
     }
 
-    async fn connect(&self, lease: B256, _: u16) -> Result<Connection, AdapterError> {
-        self.with(lease, |machine| guest::connect(machine)).await?.map_err(failed)
+    async fn connect(&self, lease: B256, port: u16) -> Result<Connection, AdapterError> {
+        let connect = |machine: &mut Machine| {
+            if port != SSH_PORT && !machine.ports.tcp.contains(&port) {
+                return Err(refused("the port is not forwarded"));
+            }
+            guest::connect(machine, &self.machines).map_err(failed)
+        };
+        self.with(lease, connect).await?
     }
 
     async fn stop(&self, lease: B256) -> Result<(), AdapterError> {
@@ -210,6 +228,14 @@ impl Backend for FakeBackend {
         // Only machines that migrated here have one.
         let _ = std::fs::remove_file(self.folder.join(lease.to_string()));
         Ok(())
+    }
+}
+
+#[async_trait]
+impl PortChanges for FakeBackend {
+    async fn change_ports(&self, lease: B256, change: &PortChange) -> Result<(), AdapterError> {
+        let apply = |machine: &mut Machine| change.apply(&machine.ports).map(|ports| machine.ports = ports);
+        self.with(lease, apply).await?.map_err(|error| refused(&error.to_string()))
     }
 }
 

@@ -1,7 +1,11 @@
 //! A machine's ssh server. It performs the real key exchange, which validators check. Logins are a line of plain text.
 
-use std::io::{self, ErrorKind};
+use std::{
+    io::{self, ErrorKind},
+    sync::Arc,
+};
 
+use parking_lot::Mutex;
 use ring::{
     agreement::{EphemeralPrivateKey, UnparsedPublicKey, X25519, agree_ephemeral},
     digest::{SHA256, digest},
@@ -13,7 +17,7 @@ use tokio::io::{
     AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader, DuplexStream, duplex,
 };
 
-use super::machines::Machine;
+use super::machines::{Machine, Machines};
 
 const VERSION: &str = "SSH-2.0-fake";
 /// Message numbers of RFC 4253 and RFC 5656.
@@ -21,23 +25,29 @@ const KEXINIT: u8 = 20;
 const KEX_ECDH_REPLY: u8 = 31;
 const PADDING: u8 = 4;
 
-pub(super) fn connect(machine: &Machine) -> io::Result<Connection> {
+/// `all` has the machine. The caller may hold its lock.
+pub(super) fn connect(machine: &Machine, all: &Arc<Mutex<Machines>>) -> io::Result<Connection> {
     if !machine.answers() {
         return Err(ErrorKind::ConnectionRefused.into());
     }
     let (client, server) = duplex(4_096);
-    tokio::spawn(serve(BufReader::new(server), machine.clone()));
+    tokio::spawn(serve(BufReader::new(server), machine.clone(), Arc::clone(all)));
     Ok(Box::new(client))
 }
 
-async fn serve(mut stream: BufReader<DuplexStream>, machine: Machine) -> io::Result<()> {
+async fn serve(
+    mut stream: BufReader<DuplexStream>,
+    machine: Machine,
+    all: Arc<Mutex<Machines>>,
+) -> io::Result<()> {
     stream.write_all(format!("{VERSION}\r\n").as_bytes()).await?;
     let mut line = String::new();
     stream.read_line(&mut line).await?;
     if !line.starts_with("SSH-") {
-        return stream
-            .write_all(format!("{}\n{}", machine.access.host_key, output(&machine, &line)).as_bytes())
-            .await;
+        let key = (machine.host.number, machine.order.lease);
+        let of_workload = all.lock().all.get_mut(&key).and_then(|it| it.disk.as_mut()?.workload.run(&line));
+        let output = of_workload.unwrap_or_else(|| output(&machine, &line));
+        return stream.write_all(format!("{}\n{output}", machine.access.host_key).as_bytes()).await;
     }
     let theirs = read_packet(&mut stream).await?;
     stream.write_all(&packet(&[KEXINIT])).await?;

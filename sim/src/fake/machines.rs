@@ -5,8 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use alloy::primitives::B256;
 use serde::{Deserialize, Serialize};
 use sublet_adapter::{InstanceState, LeaseOrder};
-use sublet_market::{Access, Snapshot};
+use sublet_market::{Access, Snapshot, ports::PortSet};
 
+use super::workload::FakeWorkload;
 use crate::{
     clock,
     history::{self, short},
@@ -21,6 +22,8 @@ pub struct Disk {
     /// How often a machine has booted from it. A copy with a lower count is stale.
     pub(crate) boots: u64,
     pub(crate) snapshots: Vec<Snapshot>,
+    /// What a node has sent to it.
+    pub workload: FakeWorkload,
 }
 
 /// A machine, or only its kept disk.
@@ -38,6 +41,8 @@ pub struct Machine {
     pub retired: bool,
     /// It answers nobody, although its backend reports nothing wrong.
     pub hangs: bool,
+    /// The ports that its backend forwards.
+    pub ports: PortSet,
     pub(crate) key_seed: B256,
     pub(crate) access: Access,
     pub(crate) fenced: bool,

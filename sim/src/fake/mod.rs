@@ -10,3 +10,4 @@ mod migration;
 pub(crate) mod network;
 pub(crate) mod rpc;
 pub(crate) mod ssh;
+pub(crate) mod workload;

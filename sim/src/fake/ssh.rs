@@ -19,7 +19,7 @@ use tokio::{
     time::timeout,
 };
 
-use super::{guest, machines::Machines};
+use super::{guest, machines::Machines, workload::UPLOAD};
 use crate::host::Host;
 
 const LOGIN_LIMIT: Duration = Duration::from_secs(30);
@@ -66,7 +66,7 @@ impl SshClient for FakeSsh {
         let machines = self.machines.lock();
         let machine =
             machines.iter().find(|it| it.access.port == address.port() && self.host.has_route_to(&it.host));
-        guest::connect(machine.ok_or(ErrorKind::HostUnreachable)?)
+        guest::connect(machine.ok_or(ErrorKind::HostUnreachable)?, &self.machines)
     }
 
     async fn listen(&self) -> io::Result<(SocketAddr, BoxStream<'static, Connection>)> {
@@ -86,8 +86,15 @@ impl SshClient for FakeSsh {
         }
     }
 
-    async fn upload(&self, _: &str, _: &Access, _: &str, _: &std::path::Path) -> Result<(), SshError> {
-        Err(SshError::Failed("simulated machines take no files".into()))
+    async fn upload(
+        &self,
+        name: &str,
+        access: &Access,
+        _: &str,
+        file: &std::path::Path,
+    ) -> Result<(), SshError> {
+        let bundle = std::fs::read(file).map_err(|error| SshError::Failed(error.to_string()))?;
+        self.run(name, access, UPLOAD, &bundle).await.map(drop)
     }
 
     async fn host_key(&self, access: &Access) -> Option<String> {

@@ -2,19 +2,13 @@
 
 use sublet_api::addresses::AddressInfo;
 
-use crate::{clock::sleep, history::violate, world::World};
-
-/// Seconds in which a buyer's node repeats every route, with a margin.
-const REPAIR: u64 = 90;
+use super::lasting;
+use crate::{history::violate, world::World};
 
 /// For a market without faults.
 pub(crate) async fn check_addresses(world: &World) -> anyhow::Result<()> {
-    let suspects = unserved(world).await?;
-    if !suspects.is_empty() {
-        sleep(REPAIR).await;
-        if let Some(url) = unserved(world).await?.into_iter().find(|url| suspects.contains(url)) {
-            violate("addresses_are_served", format!("{url} does not lead to its machine"));
-        }
+    if let Some(url) = lasting(async || unserved(world).await).await? {
+        violate("addresses_are_served", format!("{url} does not lead to its machine"));
     }
     Ok(())
 }

@@ -45,6 +45,7 @@ async fn leftover(world: &World) -> anyhow::Result<Option<String>> {
             "leases?open=true",
             "deployments",
             "addresses",
+            "workloads",
             "bids?phase=seeking",
             "bids?phase=accepted",
             "bids?phase=settled",

@@ -6,6 +6,7 @@ mod end;
 mod money;
 mod service;
 mod status;
+mod workloads;
 
 use std::collections::BTreeSet;
 
@@ -13,7 +14,22 @@ use alloy::primitives::B256;
 
 use crate::{clock, model::deployment_of, world::World};
 
-pub(crate) use self::{addresses::check_addresses, end::check_end, status::watch_statuses};
+pub(crate) use self::{
+    addresses::check_addresses, end::check_end, status::watch_statuses, workloads::check_workloads,
+};
+
+/// Seconds in which a buyer's node repeats every route and asks every workload's machine, with a margin.
+const REPAIR: u64 = 90;
+
+/// One of the suspects that is still among them after the nodes have had time to repair it.
+async fn lasting(suspects: impl AsyncFn() -> anyhow::Result<Vec<String>>) -> anyhow::Result<Option<String>> {
+    let first = suspects().await?;
+    if first.is_empty() {
+        return Ok(None);
+    }
+    clock::sleep(REPAIR).await;
+    Ok(suspects().await?.into_iter().find(|suspect| first.contains(suspect)))
+}
 
 #[derive(Default)]
 pub(crate) struct Checker {

@@ -12,25 +12,13 @@ impl Buyer<'_> {
         if let Some((tokens, policies)) = budget.zip(topology["policies"].as_array_mut()) {
             policies.push(policy("Budget", json!({ "total": format!("{tokens} CTK") })));
         }
-        let document = json!({
-            "tosca_definitions_version": "tosca_simple_yaml_1_3", "imports": ["sublet_types.yaml"], "topology_template": topology,
-        });
-        let body = json!({ "name": name, "document": document.to_string() });
+        let body = json!({ "name": name, "document": document(name, &topology) });
         let plan: FullPlan = serde_json::from_value(
             act(&self.node, "plan", name, self.node.post("plans", body.clone())).await?,
         )?;
         plan.extras.lost_disks.iter().for_each(|disk| self.world.model().release(disk.lease));
         let budget = budget.map(|tokens| i128::try_from(u128::from(tokens) * TOKEN)).transpose()?;
-        let record = |machines| {
-            let deployment = Deployment {
-                owner: self.node.address,
-                budget,
-                machines,
-                destroyed: false,
-                fine_at: clock::now(),
-            };
-            self.world.model().deployments.insert(name.to_owned(), deployment);
-        };
+        let record = |machines| self.expect(name, budget, machines);
         record(None);
         let lost: Vec<String> = plan.extras.lost_disks.iter().map(|disk| short(disk.lease)).collect();
         act(
@@ -44,18 +32,43 @@ impl Buyer<'_> {
         Ok(())
     }
 
-    /// Ends a deployment with its machines and disks.
-    pub async fn destroy(&self, name: &str) -> anyhow::Result<()> {
+    /// Records in the model what a deployment is to be.
+    pub(super) fn expect(&self, name: &str, budget: Option<i128>, machines: Option<u64>) {
+        let deployment = Deployment {
+            owner: self.node.address,
+            budget,
+            machines,
+            destroyed: false,
+            fine_at: clock::now(),
+        };
+        self.world.model().deployments.insert(name.to_owned(), deployment);
+    }
+
+    /// Records in the model that a deployment may end.
+    pub(super) fn give_up(&self, name: &str) {
         self.world
             .model()
             .deployments
             .entry(name.to_owned())
             .and_modify(|deployment| deployment.destroyed = true);
+    }
+
+    /// Ends a deployment with its machines and disks.
+    pub async fn destroy(&self, name: &str) -> anyhow::Result<()> {
+        self.give_up(name);
         act(&self.node, "destroy", name, self.node.delete(&format!("deployments/{name}"))).await.map(drop)
     }
 }
 
-fn policy(kind: &str, properties: Value) -> Value {
+pub(super) fn document(name: &str, topology: &Value) -> String {
+    let document = json!({
+        "tosca_definitions_version": "tosca_simple_yaml_1_3", "imports": ["sublet_types.yaml"],
+        "metadata": { "template_name": name }, "topology_template": topology,
+    });
+    document.to_string()
+}
+
+pub(super) fn policy(kind: &str, properties: Value) -> Value {
     let mut policy = json!({ "type": format!("sublet.policies.{kind}"), "properties": properties });
     if kind != "Budget" {
         policy["targets"] = json!(["web"]);

@@ -4,6 +4,7 @@ pub(crate) mod buyer;
 pub(crate) mod deployments;
 pub(crate) mod provider;
 pub(crate) mod shopping;
+mod workloads;
 
 use std::fmt::Display;
 

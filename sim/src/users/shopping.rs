@@ -35,6 +35,8 @@ pub(crate) enum Action {
     Acknowledge,
     Withdraw,
     Address,
+    Ports,
+    Workload,
 }
 
 pub(crate) struct Shopper<'a> {
@@ -43,6 +45,9 @@ pub(crate) struct Shopper<'a> {
     features: Vec<Value>,
     rented: u64,
     destroyed: u64,
+    /// Numbers its projects and their bundles.
+    projects: u64,
+    bundles: u64,
     deployment_budget: Option<u64>,
 }
 
@@ -53,6 +58,8 @@ impl<'a> Shopper<'a> {
             features,
             rented: 0,
             destroyed: 0,
+            projects: 0,
+            bundles: 0,
             deployment_budget: dice::chance(30).then(|| dice::between(1..=3)),
         }
     }
@@ -109,6 +116,11 @@ impl<'a> Shopper<'a> {
                 let via = dice::pick(&offers).filter(|_| dice::chance(40)).map(|offer| &offer["node"]);
                 ("addresses", json!({ "port": 80, "via": via }))
             }
+            Action::Ports => {
+                let verb = if dice::chance(65) { "open" } else { "close" };
+                ("open-ports", json!({ verb: { "tcp": [dice::between(80..=81)] } }))
+            }
+            Action::Workload => return self.compose().await,
             Action::Anchor => return self.post("usage/anchor", Value::Null).await,
             Action::Acknowledge => return self.post("conditions/acknowledge", json!({})).await,
             Action::Withdraw => return self.move_money().await,
@@ -157,6 +169,24 @@ impl<'a> Shopper<'a> {
             return self.buyer.destroy(&name).await;
         }
         self.buyer.apply(&name, random_topology(), self.deployment_budget).await
+    }
+
+    async fn compose(&mut self) -> anyhow::Result<()> {
+        let name = format!("{}shop{}", self.buyer.node.host.name, self.projects);
+        if dice::chance(10) {
+            self.projects += 1;
+            return self.buyer.down(&name).await;
+        }
+        self.bundles += 1;
+        let (ports, bundle) = ([dice::between(80..=81)], format!("v{}", self.bundles));
+        let public = if self.features.iter().any(|bid| bid["ports"].is_array()) { &ports[..] } else { &[] };
+        let seconds = dice::chance(10).then(|| 60 * dice::between(5..=15));
+        if seconds.is_some() {
+            // Whatever the answer is, it may end from now on.
+            self.projects += 1;
+        }
+        let options = json!({ "ports": { "tcp": ports }, "http_ports": public, "seconds": seconds });
+        self.buyer.up(&name, &bundle, options).await
     }
 
     /// Orders the end of all that the node lists, and returns how much that was.

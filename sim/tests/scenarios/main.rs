@@ -6,9 +6,11 @@ mod credentials;
 mod funds;
 mod losses;
 mod migration;
+mod ports;
 mod power;
 mod sales;
 mod uptime;
+mod workloads;
 
 use alloy::primitives::B256;
 use serde_json::Value;
