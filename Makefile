@@ -8,6 +8,7 @@ SHELL := /bin/bash
 CACHE ?= $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/sublet
 export CARGO_TARGET_DIR ?= $(CACHE)/target
 export SUBLET_IMAGES ?= $(CACHE)/images
+FIXTURES := $(CACHE)/container-fixtures
 BIN := $(CARGO_TARGET_DIR)/debug
 # Optimised, and without the cloud's SDKs, which have no part in what is measured.
 MEASURE_WITH := cargo run --release --locked --package sublet-tests --no-default-features
@@ -35,9 +36,9 @@ debian-test: tools build ## Build Debian 12 and 13, boot them as tenants get the
 
 .PHONY: containers-test
 containers-test: tools guest build ## sublet run and sublet compose, with Docker in real machines and a private registry: reports/containers.json (ONLY=compose:: chooses by name)
-	@guest/docker/build.sh $(SUBLET_IMAGES)/docker && scripts/container-fixtures $(CACHE)/container-fixtures
+	@guest/docker/build.sh $(SUBLET_IMAGES)/docker && scripts/container-fixtures $(FIXTURES)
 	@scripts/docker-up debian:bookworm-slim && rm -rf reports/containers
-	@export SUBLET_CONTAINER_FIXTURES=$(CACHE)/container-fixtures && \
+	@export SUBLET_CONTAINER_FIXTURES=$(FIXTURES) && \
 	  $(NEXTEST) --ignore-default-filter $(ONLY) -E 'test(/^(containers|addresses)::/)' && scripts/report-rows containers
 
 .PHONY: qemu-10-test
@@ -59,9 +60,11 @@ build: ## Build the binary and the harness
 	cargo build --locked $(WORKSPACE)
 
 .PHONY: demo
-demo: tools guest build ## The story of one trade, told while it happens; as root behind home routers (ROUTERS=0: not; KEEP=1 leaves the network up; DEBIAN=1: a whole Debian too, minutes)
+demo: tools guest build ## The story of one trade, told while it happens; as root behind home routers (ROUTERS=0: not; KEEP=1 leaves the network up; DEBIAN=1 or CONTAINER=1: a whole Debian or a container too, minutes)
 	@$(if $(DEBIAN),guest/debian-12/build.sh $(SUBLET_IMAGES)/debian-12)
-	@$(BIN)/demo $(if $(KEEP),--keep,$(if $(DEBIAN),--debian,$(if $(filter 0,$(ROUTERS)),,--routers)))
+	@$(if $(CONTAINER),guest/docker/build.sh $(SUBLET_IMAGES)/docker && scripts/container-fixtures $(FIXTURES) && scripts/docker-up debian:bookworm-slim \
+	  && tar -C $(FIXTURES)/busybox -c . | docker import --change 'ENV PATH=/bin' - sublet-demo/busybox:1 >/dev/null)
+	@$(BIN)/demo $(if $(KEEP),--keep,$(if $(DEBIAN),--debian,$(if $(CONTAINER),--container,$(if $(filter 0,$(ROUTERS)),,--routers))))
 
 .PHONY: experiments
 experiments: tools guest build ## The three reference experiments (ADAPTER=aws: on a strict EC2 server, ADAPTER=incus: in containers)
@@ -155,7 +158,8 @@ soak: machine-test debian-test ## All that is tried of machines, also what is to
 .PHONY: bench
 bench: ## What the book, the checks of orders and the network cost: reports/bench.json, 15 minutes (QUICK=1: fewer; ONLY=tunnel: one part, no report)
 	@$(if $(filter start,$(ONLY)),$(MAKE) --no-print-directory tools && guest/debian-12/build.sh $(SUBLET_IMAGES)/debian-12)
-	@$(if $(filter infra sizes archive start,$(ONLY)),$(MAKE) --no-print-directory guest build && $(BIN)/bench,$(MEASURE_WITH) --bin bench --) $(if $(QUICK),--quick) $(if $(ONLY),--only $(ONLY))
+	@$(if $(filter ingress,$(ONLY)),$(MAKE) --no-print-directory tools && scripts/container-fixtures $(FIXTURES))
+	@$(if $(filter infra sizes archive start ingress,$(ONLY)),$(MAKE) --no-print-directory guest build && SUBLET_CONTAINER_FIXTURES=$(FIXTURES) $(BIN)/bench,$(MEASURE_WITH) --bin bench --) $(if $(QUICK),--quick) $(if $(ONLY),--only $(ONLY))
 
 .PHONY: scale
 scale: ## What one peer needs at 1,000 to 100,000 peers, as docs/scale.md says it (MEASURE=1: measures first, 15 minutes)

@@ -3,6 +3,7 @@
 //! Three providers, a buyer, a chain: each node is a process with a home, keys and peer id of its own. What is
 //! printed comes from the commands that a user would type and from the chain.
 
+mod container;
 mod debian;
 mod machine;
 
@@ -25,8 +26,8 @@ use sublet_market::{
     amount::{format_amount, format_rate},
 };
 
-pub use self::debian::rent_debian;
-use self::machine::{found, log_in, read_page, watch_meter};
+use self::machine::{found, log_in, publish_page, read_page, watch_meter};
+pub use self::{container::run_container, debian::rent_debian};
 use crate::{
     command::{json as sublet_json, succeed, until},
     ctk,
@@ -146,6 +147,11 @@ pub async fn tell(
     story.step("what the chain says of it", settlement(net, &buyer, &winner, &bid, facts)).await?;
     story.step("a command in the guest, over ssh with a verified host key", log_in(&buyer, &bid)).await?;
     story.step("a web page of the guest, through a port of this host", read_page(&buyer, &bid)).await?;
+    if behind_routers && let Some(gateway) = sellers.first() {
+        story
+            .step("the page gets a public address at another provider", publish_page(&buyer, &bid, gateway))
+            .await?;
+    }
     story.step("seconds are metered", watch_meter(&buyer, &bid)).await?;
     story.step("the buyer closes the lease", close(&buyer, &winner, &bid, facts)).await?;
     facts.after = balances(net).await?;
@@ -377,6 +383,6 @@ fn said(command: &str, output: &str) -> Vec<String> {
 
 fn shell(args: &[&str]) -> String {
     let quoted =
-        args.iter().map(|arg| if arg.contains(' ') { format!("\"{arg}\"") } else { (*arg).to_owned() });
+        args.iter().map(|arg| if arg.contains(' ') { format!("'{arg}'") } else { (*arg).to_owned() });
     quoted.collect::<Vec<_>>().join(" ")
 }

@@ -1,13 +1,13 @@
 //! Where the time goes between a bid that is typed and a command that runs in its machine.
 //!
 //! ```text
-//!   bid ── quotes, asks ──▶ accepted ── blocks ──▶ settled and deep enough ──▶ access ──▶ logged in
+//!   bid ────── asks ──────▶ accepted ── blocks ──▶ settled and deep enough ──▶ access ──▶ logged in
 //!                                     └ boot ────────────────────▶ up
 //! ```
 //!
 //! The machine boots while the settlement gets deep: only what it takes beyond that counts as the boot's part. Then it greets
 //! its host and its buyer's node, which costs a guest without KVM some tenths of a second each time. What is neither waiting
-//! for quotes, blocks, the boot, the greetings nor the login is this project's own.
+//! for blocks, the boot, the greetings nor the login is this project's own.
 
 use std::{
     fmt, fs,
@@ -22,7 +22,6 @@ use serde::Serialize;
 use sublet::devnet::{CONFIRMATIONS, Devnet, NodeProcess};
 use sublet_api::types::BidInfo;
 use sublet_base::phase::BuyerPhase;
-use sublet_daemon::config::BuyerConfig;
 use sublet_market::LeaseState;
 use tokio::{io::AsyncReadExt as _, process::Command};
 
@@ -40,8 +39,6 @@ const GREETINGS: u128 = 2;
 pub struct Way {
     /// From the bid to the end of a command in the machine.
     pub total_ms: u128,
-    /// For which quotes are collected: `buyer.collect_for`.
-    pub quotes_ms: u128,
     /// From the accept until the settlement is deep enough.
     pub blocks_ms: u128,
     /// What the machine's boot took beyond that.
@@ -56,10 +53,10 @@ pub struct Way {
 
 impl fmt::Display for Way {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { total_ms, quotes_ms, blocks_ms, boot_ms, greetings_ms, login_ms, ours_ms } = self;
+        let Self { total_ms, blocks_ms, boot_ms, greetings_ms, login_ms, ours_ms } = self;
         write!(
             f,
-            "{total_ms} ms from the bid to a command in the machine: {quotes_ms} for quotes, {blocks_ms} for blocks, {boot_ms} \
+            "{total_ms} ms from the bid to a command in the machine: {blocks_ms} for blocks, {boot_ms} \
              for a boot that was not over by then, {greetings_ms} for greetings, {login_ms} for the login, {ours_ms} for all else"
         )
     }
@@ -119,15 +116,12 @@ impl Seen {
         let deep = self.deep.context("nobody saw the settlement")?;
         let up = self.up.context("nobody saw the machine boot")?;
         let between = |from: Instant, to: Instant| to.saturating_duration_since(from).as_millis();
-        let quotes =
-            BuyerConfig::default().collect_for.unwrap_or_default().as_millis().min(between(begun, accepted));
         let total = between(begun, logged_in);
         let (blocks, boot, login) = (between(accepted, deep), between(deep, up), between(told, logged_in));
         let greetings = GREETINGS * greeting.as_millis();
-        let others = quotes + blocks + boot + greetings + login;
+        let others = blocks + boot + greetings + login;
         Ok(Way {
             total_ms: total,
-            quotes_ms: quotes,
             blocks_ms: blocks,
             boot_ms: boot,
             greetings_ms: greetings,

@@ -10,7 +10,7 @@ use sublet::{
 };
 use sublet_api::types::ConsoleLink;
 use sublet_tests::{
-    demo::{Facts, rent_debian, tell},
+    demo::{Facts, rent_debian, run_container, tell},
     images,
     network::{Ended, Tale, conclude, with_network},
     outside::{Internet, on_host},
@@ -31,6 +31,9 @@ struct Demo {
     /// Then rent a whole Debian, which installs a package from a mirror: some minutes under software emulation.
     #[arg(long, conflicts_with_all = ["keep", "routers"])]
     debian: bool,
+    /// Then run a container, and fetch its page: some minutes under software emulation.
+    #[arg(long, conflicts_with_all = ["keep", "routers", "debian"])]
+    container: bool,
 }
 
 #[tokio::main]
@@ -39,17 +42,17 @@ async fn main() -> ExitCode {
     if demo.routers {
         enter_if_allowed();
     }
-    conclude("demo", &run(demo.keep, demo.debian).await)
+    conclude("demo", &run(demo).await)
 }
 
-async fn run(keep: bool, debian: bool) -> anyhow::Result<Ended> {
+async fn run(Demo { keep, debian, container, .. }: Demo) -> anyhow::Result<Ended> {
     let internet = if debian { Some(outside()?) } else { None };
     let (images, story, facts) = (images()?, Story::default(), Facts::default());
     let homes = Homes::new().unwrap_or_else(|error| {
         complain(&format!("all nodes are on one network: {error:#}"));
         None
     });
-    let mut trade = OneTrade { keep, images, homes, internet, story, facts, kept: false };
+    let mut trade = OneTrade { keep, container, images, homes, internet, story, facts, kept: false };
     // Boxed: it carries all that is told.
     Box::pin(with_network("demo", &mut trade)).await
 }
@@ -66,6 +69,7 @@ fn outside() -> anyhow::Result<Internet> {
 
 struct OneTrade {
     keep: bool,
+    container: bool,
     images: PathBuf,
     /// Home routers, where this host allows that.
     homes: Option<Homes>,
@@ -94,6 +98,9 @@ impl Tale for OneTrade {
         let buyer = tell(net, self.homes.is_some(), &self.images, &mut self.story, &mut self.facts).await?;
         if self.internet.is_some() {
             rent_debian(net, &buyer, &self.images, &mut self.story).await?;
+        }
+        if self.container {
+            run_container(net, &buyer, &self.images, &mut self.story).await?;
         }
         if self.keep {
             say(&format!("\n{}", how_to_play(net, &buyer)))?;

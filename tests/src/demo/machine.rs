@@ -52,12 +52,37 @@ pub(super) async fn read_page(buyer: &NodeProcess, bid: &BidInfo) -> anyhow::Res
     let mut told = BufReader::new(forward.stdout.take().context("no output")?).lines();
     let told = told.next_line().await?.context("`sublet lease forward` ended at once")?;
     let place = told.split(' ').next().unwrap_or_default();
-    let client = reqwest::Client::builder().no_proxy().timeout(SOON).build()?;
-    let page = client.get(format!("http://{place}/")).send().await?.error_for_status()?.text().await?;
+    let page = fetch(&format!("http://{place}/")).await?;
     anyhow::ensure!(page.contains("<h1>"), "the page is: {page}");
     let mut lines = said(&format!("sublet lease forward {id} 0:80"), &told);
     lines.extend(said(&format!("curl http://{place}/"), &page));
     Ok(((), lines))
+}
+
+/// The machine's provider is behind a router, so a public one serves the page.
+pub(super) async fn publish_page(
+    buyer: &NodeProcess,
+    bid: &BidInfo,
+    gateway: &NodeProcess,
+) -> anyhow::Result<((), Vec<String>)> {
+    let (id, via) = (bid.id.to_string(), gateway.address()?.to_string());
+    let words = ["address", "add", &id, "80", "--via", &via];
+    let url = succeed(buyer.binary(), buyer.home().path(), &words).await?;
+    let page = fetch(url.trim()).await?;
+    anyhow::ensure!(page.contains("<h1>"), "the page is: {page}");
+    Ok((
+        (),
+        [said(&format!("sublet {}", words.join(" ")), &url), said(&format!("curl {}", url.trim()), &page)]
+            .concat(),
+    ))
+}
+
+/// A page of this host. Every name leads to loopback, as those under `localhost` do for browsers.
+pub(super) async fn fetch(url: &str) -> anyhow::Result<String> {
+    let url: reqwest::Url = url.parse()?;
+    let client = reqwest::Client::builder().no_proxy().timeout(SOON);
+    let client = client.resolve(url.host_str().unwrap_or_default(), ([127, 0, 0, 1], 0).into()).build()?;
+    Ok(client.get(url).send().await?.error_for_status()?.text().await?)
 }
 
 pub(super) async fn watch_meter(buyer: &NodeProcess, bid: &BidInfo) -> anyhow::Result<((), Vec<String>)> {

@@ -16,6 +16,11 @@ use crate::sublet_binary;
 /// What most homes have.
 const HOMES: [Router; 2] = [Router::PortRestricted; 2];
 
+/// Makes a provider a gateway. Its port is free, because the network is the demo's own.
+const GATEWAY: &str = "SUBLET__PROVIDER__INGRESS__HOST=localhost SUBLET__PROVIDER__INGRESS__PORTS=30000-30999 \
+                       SUBLET__PROVIDER__INGRESS__HTTP__DOMAIN=ada.localhost SUBLET__PROVIDER__INGRESS__HTTP__LISTEN=127.0.0.1:8080 \
+                       SUBLET__PROVIDER__INGRESS__HTTP__GATEWAY_ROUTES=4";
+
 /// The demo's networks. They end with the process.
 pub struct Homes(Internet);
 
@@ -39,6 +44,7 @@ impl Homes {
         self.0.publish_chain(net.anvil.url())?;
         let [first, second, third] = &SELLERS;
         place_in_public(net, [first.name, second.name])?;
+        place(net, first.name, &format!("SUBLET__P2P__LISTEN='{}' {GATEWAY}", listen(RELAYS[0])))?;
         place_on_hosts(net, &self.0, &[third.name, "buyer"])
     }
 }

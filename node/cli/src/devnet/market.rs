@@ -87,6 +87,15 @@ pub(super) fn emulated_host(images_dir: PathBuf, capacity: Resources) -> Provide
     ProviderSetup { claim_every: "30s".into(), backend }
 }
 
+/// Seconds within which an emulated host starts the image `docker`, even if it is busy.
+pub const SLOW_START: u32 = 600;
+
+/// A `node.toml` whose QEMU machines have nearly that long to boot.
+pub fn with_slow_boots(config: &str) -> String {
+    let table = "[provider.hypervisor]\n";
+    config.replace(table, &format!("{table}boot_timeout = \"9m\"\n"))
+}
+
 /// Posts an offer through a provider's node.
 pub(super) async fn post_offer(node: &NodeProcess, offer: &PostOffer) -> Result<(), ProcessError> {
     node.client()?.post_offer(offer).await?;

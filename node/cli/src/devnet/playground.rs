@@ -24,7 +24,10 @@ use sublet_market::{
 
 use super::{
     CONFIRMATIONS, Devnet, DevnetError, DevnetOptions, NodeProcess,
-    market::{BUYER_FUNDS, SELLER_FUNDS, SELLERS, deposit, emulated_host, offer_of, post_offer},
+    market::{
+        BUYER_FUNDS, SELLER_FUNDS, SELLERS, SLOW_START, deposit, emulated_host, offer_of, post_offer,
+        with_slow_boots,
+    },
 };
 use crate::offline::{
     network_file::NetworkFile,
@@ -166,7 +169,7 @@ fn ingress_sections(host: &str, http_port: u16) -> String {
 /// A host's offer. It also serves bids that ask for no uptime.
 fn host_offer() -> anyhow::Result<PostOffer> {
     let mut offer = offer_of(HOST_UNIT, HOST_PRICE, false);
-    offer.terms.units = HOST_UNITS;
+    (offer.terms.units, offer.terms.activate_within) = (HOST_UNITS, SLOW_START);
     offer.terms.traits = Traits::new([UPTIME.parse::<SlaTerms>()?.uptime_trait()])?;
     Ok(offer)
 }
@@ -203,7 +206,11 @@ fn spawn(net: &mut Devnet, member: &Member, bootstrap: Vec<String>) -> anyhow::R
         ..Setup::default()
     };
     init(&home, &setup)?;
-    write_atomic(&home.config(), &(fs::read_to_string(home.config())? + &member.sections), 0o600)?;
+    write_atomic(
+        &home.config(),
+        &(with_slow_boots(&fs::read_to_string(home.config())?) + &member.sections),
+        0o600,
+    )?;
     let node = NodeProcess::spawn(member.name, &net.binary, home, None)?;
     net.remains.nodes.push(node.clone());
     Ok(node)

@@ -1,0 +1,119 @@
+//! The same market with a container, which gets a public address. Its image is a static busybox, sent from this host's Docker.
+
+use std::{fs, path::Path, time::Duration};
+
+use anyhow::{Context as _, ensure};
+use sublet::{
+    devnet::{
+        Devnet, NodeProcess,
+        market::{OVERCOMMIT, SELLER_FUNDS, SLOW_START, deposit, offer_of, with_slow_boots},
+    },
+    offline::setup::{Backend, ProviderSetup},
+};
+use sublet_adapter_hypervisor::Network;
+use sublet_api::types::OffersWanted;
+use sublet_base::port::free_port;
+use sublet_market::Resources;
+use tokio::process::Command;
+
+use super::{SOON, machine::fetch, said, shell};
+use crate::{
+    command::{run_within, succeed, until},
+    story::Story,
+};
+
+/// `make demo` loads it into this host's Docker.
+const IMAGE: &str = "sublet-demo/busybox:1";
+const UNIT: Resources =
+    Resources { vcpus: 1, memory_mib: 1024, disk_gib: 4, gpus: 0, disk_iops: 0, net_mbps: 0 };
+/// 0.001 CTK a second, in base units.
+const PRICE: u64 = 1_000_000_000_000_000;
+const SERVE: &str = "echo \"<h1>$GREETING</h1>\" >/tmp/index.html; exec httpd -f -h /tmp";
+/// Under software emulation, on a host that does other things too.
+const STARTED_WITHIN: Duration = Duration::from_secs(1_200);
+
+/// Runs a web server at a provider that comes for it, and fetches its page.
+///
+/// # Errors
+/// A step that failed.
+pub async fn run_container(
+    net: &mut Devnet,
+    buyer: &NodeProcess,
+    images: &Path,
+    story: &mut Story,
+) -> anyhow::Result<()> {
+    story
+        .step("provider emil comes up, with the image docker and an ingress", offer(net, buyer, images))
+        .await?;
+    let url = story.step("the buyer runs a container", run(buyer)).await?;
+    story.step("its page is public; the container and its lease end", visit(buyer, &url)).await
+}
+
+async fn offer(net: &mut Devnet, buyer: &NodeProcess, images: &Path) -> anyhow::Result<((), Vec<String>)> {
+    let (images_dir, accel) = (images.to_path_buf(), "tcg".into());
+    let backend = Backend::Hypervisor {
+        images_dir,
+        capacity: UNIT,
+        overcommit: OVERCOMMIT,
+        accel,
+        network: Network::None,
+    };
+    let setup = ProviderSetup { claim_every: "30s".into(), backend };
+    let config = net.add_node("emil", SELLER_FUNDS, Some(setup)).await?.home().config();
+    let ingress = format!(
+        "\n[provider.ingress]\nhost = \"127.0.0.1\"\nlisten = \"127.0.0.1\"\nports = \"30000-30999\"\n\
+         http = {{ domain = \"emil.localhost\", listen = \"127.0.0.1:{}\" }}\n",
+        free_port()?
+    );
+    fs::write(&config, with_slow_boots(&fs::read_to_string(&config)?) + &ingress)?;
+    let emil = net.restart("emil", None)?;
+    emil.wait_until_up().await?;
+    deposit(&emil, SELLER_FUNDS).await?;
+    let mut offer = offer_of(UNIT, PRICE, false);
+    offer.terms.activate_within = SLOW_START;
+    let (offer, client) = (emil.client()?.post_offer(&offer).await?, buyer.client()?);
+    let heard = async || {
+        Ok(client
+            .offers(&OffersWanted::default())
+            .await?
+            .into_iter()
+            .find(|it| it.provider == offer.provider))
+    };
+    until("the offer did not reach the buyer", SOON, heard).await?;
+    Ok(((), vec![offer.terms.traits.iter().collect::<Vec<_>>().join(" ")]))
+}
+
+async fn run(buyer: &NodeProcess) -> anyhow::Result<(String, Vec<String>)> {
+    let words = [
+        "run",
+        "-dy",
+        "--send-images",
+        "--name",
+        "shop",
+        "-p",
+        "80",
+        "-e",
+        "GREETING=hello",
+        "--for",
+        "30m",
+        IMAGE,
+        "sh",
+        "-c",
+        SERVE,
+    ];
+    let mut command = Command::new(buyer.binary());
+    command.args(words).env("SUBLET_HOME", buyer.home().path());
+    let out = run_within(STARTED_WITHIN, command).await?;
+    ensure!(out.code == Some(0), "sublet run: {}", out.stderr);
+    let url = out.stdout.lines().next().context("the container has no address")?.to_owned();
+    Ok((url, said(&format!("sublet {}", shell(&words)), &(out.stderr + &out.stdout))))
+}
+
+async fn visit(buyer: &NodeProcess, url: &str) -> anyhow::Result<((), Vec<String>)> {
+    // The container runs before its web server listens.
+    let page =
+        until("the container serves no page", STARTED_WITHIN, async || Ok(fetch(url).await.ok())).await?;
+    ensure!(page.trim() == "<h1>hello</h1>", "the page is: {page}");
+    let removed = succeed(buyer.binary(), buyer.home().path(), &["container", "rm", "-y", "shop"]).await?;
+    Ok(((), [said(&format!("curl {url}"), &page), said("sublet container rm -y shop", &removed)].concat()))
+}
