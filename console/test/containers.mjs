@@ -18,6 +18,11 @@ export const addresses = [
   ['a port gets a public address, which serves its page until it is removed', async ({ page, context, net, check }) => {
     await net.sublet('lease', 'ssh', 'web1', '--', 'mkdir -p /tmp/www && echo it works >/tmp/www/page.txt && httpd -p 80 -h /tmp/www');
     await page.getByRole('link', { name: 'web1' }).click();
+    await page.getByLabel('TCP port').fill('81');
+    await page.getByRole('button', { name: 'Open the port' }).click();
+    await page.getByRole('button', { name: 'Close port 81' }).click();
+    await page.getByRole('button', { name: 'Let everybody reach port 81' }).waitFor({ state: 'detached' });
+    assert.deepEqual((await web1(net)).ports, [80]);
     await page.getByRole('button', { name: 'Add an address' }).click();
     const form = page.getByRole('dialog');
     // A gateway serves it whichever provider has the machine: not all have an ingress.

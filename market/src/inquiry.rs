@@ -5,6 +5,7 @@
 //!   a provider    ── Maintenance ▶ the buyer       the machine may be down for a while
 //!   the buyer     ── Image ──────▶ its provider    before a bid for a migration: the machine's build of its image
 //!                 ── Stopped ────▶                 the machine is down by its buyer's wish
+//!                 ── Ports ──────▶                 open or close ports of the machine
 //!                 ── Route ──────▶ an ingress      serve this name for my machine; RemoveRoute ends that
 //!   a destination ── ImageFiles ─▶ the source      that build, if the destination has another
 //!   a validator   ── StopNotice ─▶ both parties
@@ -16,6 +17,7 @@ use serde::{Deserialize, Serialize};
 use crate::{
     MoveOrder,
     maintenance::MaintenanceNotice,
+    ports::PortChange,
     route::{Route, RouteStatus},
     stop::StopNotice,
 };
@@ -52,6 +54,13 @@ pub enum Inquiry {
     RemoveRoute {
         /// The route's label.
         label: String,
+    },
+    /// To the provider, by the buyer: open or close ports of the machine.
+    Ports {
+        /// The lease.
+        lease: B256,
+        /// Which ports.
+        change: PortChange,
     },
 }
 

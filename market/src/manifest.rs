@@ -179,12 +179,11 @@ impl Manifest {
             bytes if bytes > MAX_MANIFEST_CONTENT_BYTES => return Err(ManifestError::Content(bytes)),
             _ => {}
         }
-        let ascend = |ports: &[u16]| ports.is_sorted_by(|one, next| one < next) && !ports.contains(&0);
-        let are_ports = self.ports.len().saturating_add(self.udp_ports.len()) <= MAX_PORTS
-            && ascend(&self.ports)
-            && ascend(&self.udp_ports)
-            && !self.ports.contains(&SSH_PORT);
-        if are_ports { Ok(()) } else { Err(ManifestError::Ports) }
+        let ascend = |ports: &[u16]| ports.is_sorted_by(|one, next| one < next);
+        if !(ascend(&self.ports) && ascend(&self.udp_ports)) {
+            return Err(ManifestError::Ports);
+        }
+        crate::ports::PortSet::of(self).check()
     }
 
     /// Whether the machine must boot, and not start from a memory snapshot. The salt says so, because providers without warm

@@ -251,7 +251,7 @@ impl fmt::Display for TunnelRefusal {
             Self::Malformed => "the provider does not understand the request: one of the two nodes is older",
             Self::NotYours => "the provider says that this node has no such lease there",
             Self::Ended => "the lease is over",
-            Self::Closed => "the port is not open: name it with --port when you rent the machine",
+            Self::Closed => "the port is not open: open it with `sublet lease open-port`, or with --port when you rent",
             Self::NotReady => "the lease has not started yet: try again in a moment",
             Self::NoAnswer => "nothing answers on this port of the machine: start the service in it",
             Self::Busy => "too many connections are open to this machine: close some and try again",

@@ -1,5 +1,6 @@
 <script lang="ts">
   import { get, remove } from '../lib/api';
+  import { time } from '../lib/format';
   import { mayTrade } from '../lib/scope';
   import { t } from '../lib/texts';
   import type { Workload } from '../lib/types';
@@ -59,6 +60,7 @@
           <h2>{one.name}</h2>
           <Pill text={t.containers.state[one.state]} kind={tone(one)} />
           <span class="soft">{t.containers.kind[one.kind]}</span>
+          {#if one.ends_at && one.state !== 'ended'}<span class="soft">{t.containers.endsAt(time(one.ends_at))}</span>{/if}
           {#if typeof one.exit_code === 'number'}<b>{t.containers.exitCode(one.exit_code)}</b>{/if}
         </div>
         <div class="row">

@@ -59,7 +59,7 @@ pub use self::money::{
 pub use self::moves::Migrate;
 pub use self::operations::{AlertSent, FaucetGift, Stopping};
 pub use self::partners::PartnerInfo;
-pub use self::ports::{NewTicket, PublishPort, TicketInfo};
+pub use self::ports::{ChangePorts, NewTicket, PortLists, PublishPort, TicketInfo};
 pub use self::problem::{ErrorBody, Problem};
 pub use self::selling::{ChangeOffer, Drain, RemainingMachine, Selling, TrialInfo};
 pub use self::uptime::{AttestedUptime, LeaseUptime, SlotInfo};

@@ -4,7 +4,7 @@ use alloy_primitives::B256;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::schema;
+use crate::{schema, types::PortLists};
 
 /// `POST /v1/workloads`
 #[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
@@ -17,6 +17,12 @@ pub struct WorkloadRequest {
     pub kind: WorkloadKind,
     /// The name of a tar archive in the home's folder `workloads`, beginning with `upload-`. The node takes it over.
     pub bundle: String,
+    /// Ports to open on the machine, beside those of the document. Unlike those, they can change without a new machine.
+    #[serde(default)]
+    pub ports: PortLists,
+    /// After how many seconds from now the workload ends, with its volumes. Without it, an update keeps the end that is set.
+    #[serde(default)]
+    pub seconds: Option<u32>,
     /// The machine's ports that get a public HTTP address.
     #[serde(default)]
     pub http_ports: Vec<u16>,
@@ -100,6 +106,8 @@ pub struct WorkloadInfo {
     /// As it was asked for.
     #[schemars(with = "Option<schema::B256>")]
     pub via: Option<B256>,
+    /// When it ends by itself, Unix seconds of chain time.
+    pub ends_at: Option<u64>,
     /// What is wrong, with the remedy.
     pub problem: Option<String>,
     /// Of a container that has exited.

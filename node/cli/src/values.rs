@@ -164,6 +164,12 @@ pub(crate) fn ports(given: &[OpenPort]) -> (Vec<u16>, Vec<u16>) {
     (of(false), of(true))
 }
 
+/// A machine's open ports in words, with ssh's.
+pub(crate) fn port_list(tcp: &[u16], udp: &[u16]) -> String {
+    let tcp = std::iter::once(&SSH_PORT).chain(tcp).map(ToString::to_string);
+    tcp.chain(udp.iter().map(|port| format!("{port}/udp"))).collect::<Vec<_>>().join(", ")
+}
+
 /// The series of an offer, as the lists show it.
 pub(crate) fn series(text: &str) -> Result<String, String> {
     let digits = text.trim_start_matches("0x");

@@ -112,9 +112,11 @@ fn take_request(lanes: &Lanes, services: Arc<Services>, inbound: InboundTunnel, 
     lanes.begun.spawn(node, stop, async move {
         match moves::request_on(&mut stream).await {
             None => {}
-            Some(Request::Inquiry(inquiry @ (Inquiry::Route(_) | Inquiry::RemoveRoute { .. }))) => {
+            Some(Request::Inquiry(
+                inquiry @ (Inquiry::Route(_) | Inquiry::RemoveRoute { .. } | Inquiry::Ports { .. }),
+            )) => {
                 routing.spawn(node, &going, async move {
-                    let reply = Box::pin(answer_about_route(&services, node, inquiry)).await;
+                    let reply = Box::pin(answer_about_access(&services, node, inquiry)).await;
                     moves::answer_with(&mut stream, &reply).await;
                 });
             }
@@ -364,8 +366,16 @@ async fn answer(core: &Core, services: &Services, trade: Box<InboundTrade>) {
     let _ = reply.send(response);
 }
 
-async fn answer_about_route(services: &Services, node: B256, inquiry: Inquiry) -> Reply {
+async fn answer_about_access(services: &Services, node: B256, inquiry: Inquiry) -> Reply {
+    if let (Some(provider), Inquiry::Ports { lease, change }) = (&services.provider, &inquiry) {
+        return match provider.change_ports(node, *lease, change).await {
+            Ok(()) => Reply::Noted,
+            Err(no) if no.code == DeclineCode::Busy => Reply::NotNow(no.detail),
+            Err(no) => Reply::Refused(no.detail),
+        };
+    }
     let (Ok(reply) | Err(reply)) = match (&services.routes, inquiry) {
+        (_, Inquiry::Ports { .. }) => Err(Reply::Refused("this node sells no machines".to_owned())),
         (Some(routes), Inquiry::Route(route)) => routes.set(node, route).await,
         (Some(routes), Inquiry::RemoveRoute { label }) => routes.remove(node, &label),
         _ => Err(Reply::Refused("this node has no HTTP ingress".to_owned())),

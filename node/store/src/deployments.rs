@@ -23,6 +23,9 @@ pub struct Deployment {
     pub created_at: u64,
     /// Its owner wants all of its machines gone.
     pub ending: bool,
+    /// When it ends by itself.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub limit: Option<TimeLimit>,
     /// The private network of its name was made for it, and goes with it.
     #[serde(default)]
     pub owns_net: bool,
@@ -40,6 +43,15 @@ pub struct Deployment {
     /// What has happened, the newest last.
     #[serde(default)]
     pub notes: Vec<Note>,
+}
+
+/// The end of a deployment that runs for a given time.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TimeLimit {
+    /// Unix seconds of chain time.
+    pub ends_at: u64,
+    /// By lease, the seconds of its owner's own top-ups that `ends_at` accounts for.
+    pub topped_up: BTreeMap<B256, u64>,
 }
 
 /// A machine that went without its deployment's order. It decides when, and with which disk, the next one is rented.
@@ -83,6 +95,7 @@ impl Deployment {
             extras: Extras::default(),
             created_at: now,
             ending: false,
+            limit: None,
             owns_net: false,
             wanted: BTreeMap::new(),
             retired: BTreeMap::new(),

@@ -51,7 +51,7 @@ pub use self::addresses::{HostedRoute, PublicAddress};
 pub use self::attested::Attested;
 pub use self::audit::{AuditEntry, AuditEvent, AuditFault, AuditNote, audit_digest, check_audit};
 pub use self::credentials::HeldCredential;
-pub use self::deployments::{DeployedMachine, Deployment, Loss, Note, Wanted};
+pub use self::deployments::{DeployedMachine, Deployment, Loss, Note, TimeLimit, Wanted};
 pub use self::downtimes::Downtimes;
 pub use self::error::StoreError;
 use self::file::StoreFile;

@@ -2,7 +2,9 @@
 
 use alloy_primitives::B256;
 use serde::{Deserialize, Serialize};
-use sublet_market::{Ticket, text_number};
+use sublet_market::{Ticket, ports::PortSet, text_number};
+
+use crate::{Promise, Purchase};
 
 /// What the provider of a machine has been told of its ports.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -16,6 +18,25 @@ pub struct OpenPorts {
     /// The numbers of tickets that are void.
     #[serde(default)]
     pub withdrawn: Vec<u64>,
+    /// The open ports, if they are no longer those of the manifest.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub changed: Option<PortSet>,
+}
+
+impl Promise {
+    /// The ports that are open now.
+    #[must_use]
+    pub fn open_ports(&self) -> PortSet {
+        self.ports.changed.clone().unwrap_or_else(|| PortSet::of(&self.manifest))
+    }
+}
+
+impl Purchase {
+    /// The ports that are open now.
+    #[must_use]
+    pub fn open_ports(&self) -> PortSet {
+        self.changed_ports.clone().unwrap_or_else(|| PortSet::of(&self.manifest))
+    }
 }
 
 /// A port of a machine that everybody reaches.

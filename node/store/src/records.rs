@@ -11,7 +11,7 @@ use sublet_chain::LeaseView;
 use sublet_infra::BidPolicy;
 use sublet_market::{
     Accept, Access, Bid, EndReason, LoggedEvent, Manifest, MarketEvent, Offer, OfferTerms, Power, Resources,
-    Signed, Spec, stop::StopNotice, traits::DISK_KEPT,
+    Signed, Spec, ports::PortSet, stop::StopNotice, traits::DISK_KEPT,
 };
 
 use super::{
@@ -274,6 +274,9 @@ pub struct Purchase {
     /// Other nodes that may reach ports of the machine.
     #[serde(default)]
     pub tickets: Vec<GivenTicket>,
+    /// The open ports, if they are no longer those of the manifest.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub changed_ports: Option<PortSet>,
     /// The machine's place in a private network.
     #[serde(default)]
     pub net: Option<NetPlace>,
@@ -355,6 +358,7 @@ impl Purchase {
             asked: Vec::new(),
             top_up_granted: 0,
             tickets: Vec::new(),
+            changed_ports: None,
             net: None,
             downtimes: Downtimes::default(),
             move_ordered: false,

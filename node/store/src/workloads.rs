@@ -2,7 +2,7 @@
 
 use alloy_primitives::B256;
 use serde::{Deserialize, Serialize};
-use sublet_market::PublishedPort;
+use sublet_market::{PublishedPort, ports::PortSet};
 
 use crate::Row;
 
@@ -15,6 +15,9 @@ pub struct Workload {
     pub kind: WorkloadKind,
     /// Names its current bundle.
     pub revision: B256,
+    /// Ports that are opened on its machine if that was rented without them.
+    #[serde(default)]
+    pub ports: PortSet,
     /// The machine's ports that get a public HTTP address.
     pub http_ports: Vec<u16>,
     /// Its owner's domains, each for one of those ports.
@@ -81,6 +84,8 @@ pub struct WorkloadObservation {
     pub has_run: bool,
     /// The public addresses on that lease.
     pub addresses: Vec<PublishedPort>,
+    /// Whether they are routes. Otherwise they are published names, which the workload must withdraw itself.
+    pub has_routes: bool,
     /// The end of the start script's output, and of an exited container's, by line number.
     pub log: Vec<(u64, String)>,
     /// What is wrong, with the remedy.

@@ -5,7 +5,7 @@ use std::{io::ErrorKind, time::Duration};
 use alloy_primitives::B256;
 use futures::{join, try_join};
 use sublet_adapter::{AdapterError, Connection, Instance, LeaseOrder, support::console_tail};
-use sublet_market::{Manifest, Resources, Spec, Usage, limits::SSH_PORT};
+use sublet_market::{Manifest, Resources, Spec, Usage, limits::SSH_PORT, ports::PortChange};
 use tokio::{
     net::TcpStream,
     time::{Instant, timeout},
@@ -13,7 +13,7 @@ use tokio::{
 
 use crate::{
     capacity,
-    machine::Phase,
+    machine::{Machine, Phase},
     pauses::Pauses,
     region::{Begun, Region},
 };
@@ -79,14 +79,26 @@ impl Region {
     pub(crate) async fn resume(&self, lease: B256) -> Result<Instance, AdapterError> {
         let deadline = Instant::now() + self.config().boot_timeout;
         let _turn = self.locks.lock(lease).await;
-        let Some(machine) = self.ec2.of_lease(lease).await?.into_iter().next() else {
-            let problem = format!("there is no machine for lease {lease}");
-            return Err(AdapterError::permanent(problem, "check the lease id"));
-        };
+        let (machine, ssh_port) = self.with_ssh_port(lease).await?;
         // A node that died between making it and opening it has left it closed.
-        let ssh_port = machine.labels.as_ref().map_or(SSH_PORT, |labels| labels.ssh_port);
         self.ec2.open(machine.door.as_deref(), ssh_port, (&[], &[])).await?;
         self.bring_up(lease, &machine.id, deadline).await
+    }
+
+    /// Groups that the operator has configured stay as they are.
+    pub(crate) async fn change_ports(&self, lease: B256, change: &PortChange) -> Result<(), AdapterError> {
+        let _turn = self.locks.lock(lease).await;
+        let (machine, ssh_port) = self.with_ssh_port(lease).await?;
+        let Some(group) = &machine.door else { return Ok(()) };
+        Ok(self.ec2.change_ports(group, ssh_port, change).await?)
+    }
+
+    async fn with_ssh_port(&self, lease: B256) -> Result<(Machine, u16), AdapterError> {
+        let machine = self.ec2.of_lease(lease).await?.into_iter().next().ok_or_else(|| {
+            AdapterError::permanent(format!("there is no machine for lease {lease}"), "check the lease id")
+        })?;
+        let ssh_port = machine.labels.as_ref().map_or(SSH_PORT, |labels| labels.ssh_port);
+        Ok((machine, ssh_port))
     }
 
     pub(crate) async fn describe(&self, lease: B256) -> Result<Option<Instance>, AdapterError> {

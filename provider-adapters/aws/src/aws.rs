@@ -10,9 +10,11 @@ use async_trait::async_trait;
 use futures::future::try_join_all;
 use sublet_adapter::{
     AdapterError, Connection, Instance, KeptDisk, LeaseOrder, Owner, Ware,
-    backend::{Backend, Capabilities, Catalog, Interruptions, KeptDisks, Meter, PreBoot, Watchdog},
+    backend::{
+        Backend, Capabilities, Catalog, Interruptions, KeptDisks, Meter, PortChanges, PreBoot, Watchdog,
+    },
 };
-use sublet_market::{Manifest, Resources, Spec, Traits, Usage};
+use sublet_market::{Manifest, Resources, Spec, Traits, Usage, ports::PortChange};
 
 use crate::{
     config::AwsConfig,
@@ -134,6 +136,7 @@ impl Backend for Aws {
         can.watchdog =
             self.regions.iter().any(|region| region.config().stop_role_arn.is_some()).then_some(self);
         can.interruptions = Some(self);
+        can.port_changes = Some(self);
         can.meter = Some(self);
         can.kept_disks = self.regions.iter().all(Region::keeps_disks).then_some(self);
         can
@@ -222,6 +225,13 @@ impl Watchdog for Aws {
 impl Interruptions for Aws {
     async fn leaving(&self) -> Result<Vec<(B256, String)>, AdapterError> {
         Ok(try_join_all(self.regions.iter().map(Region::leaving)).await?.concat())
+    }
+}
+
+#[async_trait]
+impl PortChanges for Aws {
+    async fn change_ports(&self, lease: B256, change: &PortChange) -> Result<(), AdapterError> {
+        self.home(lease).await?.change_ports(lease, change).await
     }
 }
 

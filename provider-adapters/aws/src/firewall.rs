@@ -1,4 +1,4 @@
-//! A security group for each lease: ssh and the ports that its manifest names are let in, nothing else.
+//! A security group for each lease: ssh and its open ports are let in, nothing else.
 //!
 //! A new group lets nobody in. It is opened when the lease is sure, by which time its machine may have booted.
 //!
@@ -6,11 +6,12 @@
 //! found by its name, which is the lease, so a repeated order gets the same one; it ends after its machine, because EC2
 //! keeps a group that a machine still uses.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use alloy_primitives::B256;
 use aws_sdk_ec2::types::{Filter, IpPermission, IpRange, Ipv6Range, ResourceType, Tag, TagSpecification};
 use sublet_adapter::LeaseOrder;
+use sublet_market::ports::{PortChange, PortSet};
 
 use crate::{
     ec2::Ec2,
@@ -22,6 +23,7 @@ use crate::{
 /// EC2's codes for what is there already, or not any more.
 const DUPLICATE: &str = "InvalidGroup.Duplicate";
 const SAME_RULE: &str = "InvalidPermission.Duplicate";
+const NO_RULE: &str = "InvalidPermission.NotFound";
 pub(crate) const NOT_THERE: &str = "InvalidGroup.NotFound";
 const IN_USE: &str = "DependencyViolation";
 
@@ -56,8 +58,35 @@ impl Ec2 {
         (tcp, udp): (&[u16], &[u16]),
     ) -> Result<(), Failure> {
         let Some(door) = door else { return Ok(()) };
-        let request = self.client().await.authorize_security_group_ingress().group_id(door);
-        let answer = request.set_ip_permissions(Some(rules(ssh_port, tcp, udp))).send().await;
+        let mut ports = PortSet::new(tcp, udp);
+        ports.tcp.insert(ssh_port);
+        self.authorize(door, rules(&ports)).await
+    }
+
+    /// Changes a lease's own group rule by rule, because EC2 refuses a whole request if one of its rules is as it asks already.
+    pub(crate) async fn change_ports(
+        &self,
+        group: &str,
+        ssh_port: u16,
+        change: &PortChange,
+    ) -> Result<(), Failure> {
+        for rule in rules(&change.close.without(&PortSet::new(&[ssh_port], &[]))) {
+            let request =
+                self.client().await.revoke_security_group_ingress().group_id(group).ip_permissions(rule);
+            match request.send().await.map_err(|error| self.failure("close a lease's port", error)) {
+                Err(failure) if !failure.has_code(NO_RULE) => return Err(failure),
+                _ => {}
+            }
+        }
+        for rule in rules(&change.open) {
+            self.authorize(group, vec![rule]).await?;
+        }
+        Ok(())
+    }
+
+    async fn authorize(&self, group: &str, rules: Vec<IpPermission>) -> Result<(), Failure> {
+        let request = self.client().await.authorize_security_group_ingress().group_id(group);
+        let answer = request.set_ip_permissions(Some(rules)).send().await;
         match answer.map_err(|error| self.failure("open a lease's ports", error)) {
             Err(failure) if !failure.has_code(SAME_RULE) => Err(failure),
             _ => Ok(()),
@@ -128,9 +157,8 @@ impl Ec2 {
 }
 
 /// One rule for each port, from everywhere.
-fn rules(ssh_port: u16, tcp: &[u16], udp: &[u16]) -> Vec<IpPermission> {
-    let tcp: BTreeSet<u16> = tcp.iter().copied().chain([ssh_port]).collect();
-    let tcp = tcp.into_iter().map(|port| ("tcp", port));
+fn rules(PortSet { tcp, udp }: &PortSet) -> Vec<IpPermission> {
+    let tcp = tcp.iter().map(|port| ("tcp", *port));
     let ports = tcp.chain(udp.iter().map(|port| ("udp", *port)));
     let rule = |(protocol, port): (&str, u16)| {
         IpPermission::builder()

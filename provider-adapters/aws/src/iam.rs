@@ -180,6 +180,7 @@ fn manage(config: &AwsConfig) -> Vec<Statement> {
         "ec2:DeregisterImage",
         "ec2:GetConsoleOutput",
         "ec2:ReleaseAddress",
+        "ec2:RevokeSecurityGroupIngress",
         "ec2:StartInstances",
         "ec2:StopInstances",
         "ec2:TerminateInstances",

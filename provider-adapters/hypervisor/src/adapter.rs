@@ -120,6 +120,7 @@ impl Backend for Hypervisor {
         can.pre_boot = Some(self);
         can.watchdog = Some(self);
         can.migration = Some(self);
+        can.port_changes = Some(self);
         can.udp = Some(self);
         can.console = Some(self);
         can.isolation = Some(self);

@@ -90,14 +90,17 @@ fn network(machine: &Machine<'_>) -> String {
         Link::Namespace { network, ports, udp_ports } => {
             // Restricted, QEMU drops the answers to datagrams too. The namespace's own rules let nothing else out.
             let restrict = if network == Network::None && udp_ports.is_empty() { "on" } else { "off" };
-            let forward = |protocol: &str, (inner, port): (u16, u16)| {
-                format!(",hostfwd={protocol}::{inner}-{GUEST}:{port}")
-            };
+            let forward = |protocol, pair| format!(",hostfwd={}", forward_rule(protocol, pair));
             let tcp = uplink::inner_ports(ports).map(|pair| forward("tcp", pair));
             let udp = uplink::inner_udp_ports(udp_ports).map(|pair| forward("udp", pair));
             format!("user,id=net0,ipv6=off,restrict={restrict}{}", tcp.chain(udp).collect::<String>())
         }
     }
+}
+
+/// Leads a port of the machine's namespace to one of the guest.
+pub(crate) fn forward_rule(protocol: &str, (inner, port): (u16, u16)) -> String {
+    format!("{protocol}::{inner}-{GUEST}:{port}")
 }
 
 /// What the machine's memory is made of, where it is not of common pages. They are taken at the start: a host without any

@@ -63,6 +63,7 @@ mod moves;
 mod namespaces;
 mod own;
 mod owner;
+mod ports;
 mod probe;
 mod process;
 mod programs;

@@ -85,6 +85,17 @@ pub(crate) async fn delete_snapshot(dir: &Path, drive: &str, name: &str) -> Resu
     execute_within(SNAPSHOT_WITHIN, dir, delete).await.map(drop)
 }
 
+/// Adds a `hostfwd` rule to the guest's network, in place of any other for the same port of the namespace. QMP has no command
+/// of its own for that.
+pub(crate) async fn forward(dir: &Path, rule: &str) -> Result<(), QmpError> {
+    let monitor = |command_line| execute(dir, qmp::human_monitor_command { command_line, cpu_index: None });
+    monitor(format!("hostfwd_remove net0 {}", rule.split('-').next().unwrap_or_default())).await?;
+    match monitor(format!("hostfwd_add net0 {rule}")).await?.trim() {
+        "" => Ok(()),
+        error => Err(QmpError::Refused(sublet_market::clean_text(error))),
+    }
+}
+
 /// What was read from a machine's disks and written to them since it was started.
 #[derive(Debug, Default)]
 pub(crate) struct DiskUse {

@@ -1,4 +1,4 @@
-//! Connections of the node into a machine, for those whom it serves: to ssh and to each port that the manifest opens.
+//! Connections of the node into a machine, for those whom it serves: to ssh and to each open port.
 //!
 //! No port of the host is opened for them. QEMU takes them inside the machine's network namespace; a small process that
 //! enters it copies what goes both ways, and ends with the connection. One for a UDP port has a socket of its own, so that
@@ -59,15 +59,15 @@ pub(crate) enum Way {
 }
 
 impl Shared {
-    /// Connects to a port of a machine that its manifest opens, or to ssh.
+    /// Connects to an open port of a machine, or to ssh.
     pub(crate) async fn connect(&self, lease: B256, way: Way, port: u16) -> Result<Connection, AdapterError> {
         let Some(record) = self.load(lease).await? else {
             let problem = format!("there is no machine for lease {lease}");
             return Err(AdapterError::permanent(problem, "check the lease id"));
         };
         let Some(inner) = inner_port(&record, way, port) else {
-            let problem = format!("the manifest of lease {lease} does not open {way:?} port {port}");
-            return Err(AdapterError::permanent(problem, "name the port when you bid"));
+            let problem = format!("{way:?} port {port} of lease {lease} is not open");
+            return Err(AdapterError::permanent(problem, "open it with `sublet lease open-port`"));
         };
         let silent = |error: io::Error| {
             let problem = format!("the machine of lease {lease} does not answer on port {port}: {error}");

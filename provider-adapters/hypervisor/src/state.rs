@@ -66,10 +66,10 @@ pub(crate) struct Record {
     pub(crate) wanted: Wanted,
     /// Whether it has come up since the last start.
     pub(crate) ready: bool,
-    /// The ports that the manifest opens, beside ssh's.
+    /// The TCP ports that are or were open, beside ssh's: those of the manifest, then those that were opened later.
     #[serde(default)]
     pub(crate) ports: Vec<u16>,
-    /// The UDP ports that it opens.
+    /// The same for UDP.
     #[serde(default)]
     pub(crate) udp_ports: Vec<u16>,
     /// Whether it was last started in namespaces of its own.

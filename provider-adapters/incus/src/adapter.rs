@@ -279,6 +279,7 @@ impl Backend for Incus {
     fn capabilities(&self) -> Capabilities<'_> {
         let mut can = Capabilities::default();
         can.image_revisions = Some(self);
+        can.port_changes = Some(self);
         can.console = Some(self);
         can.meter = Some(self);
         can.bulk_meter = Some(self);

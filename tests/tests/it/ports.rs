@@ -2,7 +2,8 @@
 
 use std::net::SocketAddr;
 
-use serde_json::Value;
+use alloy_primitives::B256;
+use serde_json::{Value, json};
 use sublet::devnet::{
     Devnet, NodeProcess,
     market::{BUYER_FUNDS, SELLER_FUNDS, deposit, offer_of},
@@ -105,6 +106,29 @@ async fn has_a_name(buyer: &NodeProcess, web: SocketAddr) {
     assert_eq!(other.status(), 404);
 }
 
+/// Leaves only port 80 open, and nothing published.
+async fn ports_open_and_close(buyer: &NodeProcess, lease: B256) {
+    let client = buyer.client().unwrap();
+    assert!(client.connect_to(lease, 81).await.is_err());
+    let open = told(buyer, &["lease", "open-port", "web1", "80", "81"]).await;
+    assert_eq!(open, json!({ "tcp": [80, 81], "udp": [] }));
+    let udp = ask(buyer, &["lease", "open-port", "web1", "53/udp"]).await;
+    assert!(udp.stderr.contains("stop it, open the port, and start it"), "{}", udp.stderr);
+    assert!(page(client.connect_to(lease, 81).await.unwrap()).await.ends_with("it works\n"));
+
+    let place = ask(buyer, &["lease", "publish", "web1", "81"]).await.stdout;
+    let (mut idle, mut other) =
+        (client.connect_to(lease, 81).await.unwrap(), client.connect_to(lease, 80).await.unwrap());
+    told(buyer, &["lease", "close-port", "web1", "81"]).await;
+    assert_eq!(timeout(SOON, idle.read(&mut [0])).await.unwrap().unwrap_or(0), 0, "its connections end");
+    assert!(page(&mut other).await.ends_with("it works\n"), "those of other ports do not");
+    assert!(client.connect_to(lease, 81).await.is_err());
+    assert_eq!(told(buyer, &["lease", "show", "web1"]).await["ports"], json!([80]));
+    assert_eq!(told(buyer, &["lease", "publish", "web1"]).await, json!([]));
+    let is_shut = async || Ok(TcpStream::connect(place.trim()).await.err());
+    until("a closed port is still public", SOON, is_shut).await.unwrap();
+}
+
 #[tokio::test]
 async fn a_machines_port_is_reached_by_those_whom_its_buyer_lets_in() {
     let (_dir, mut net) = devnet().await;
@@ -117,13 +141,15 @@ async fn a_machines_port_is_reached_by_those_whom_its_buyer_lets_in() {
     let rent = ["rent", "--memory", "256MiB", "--for", "1h", "--name", "web1", "--port", "80", "--yes"];
     let traits = ["--trait", "ingress=tcp", "--trait", "ingress=http"];
     let rented = told(&buyer, &[&rent[..], &traits].concat()).await;
-    let serve = "mkdir /tmp/www; echo it works >/tmp/www/page; httpd -p 80 -h /tmp/www";
+    let serve =
+        "mkdir /tmp/www; echo it works >/tmp/www/page; httpd -p 80 -h /tmp/www; httpd -p 81 -h /tmp/www";
     told_nothing(&buyer, &["lease", "ssh", "web1", "--", serve]).await;
 
+    let lease = rented["id"].as_str().unwrap();
+    ports_open_and_close(&buyer, lease.parse().unwrap()).await;
     is_shared(&buyer, &friend, &stranger).await;
     let place = is_published(&buyer).await;
     has_a_name(&buyer, web).await;
-    let lease = rented["id"].as_str().unwrap();
     // This network has none to take away: what is published ends all the same.
     ask(&provider, &["lease", "isolate", lease]).await;
     until("an isolated machine is still public", SOON, async || {

@@ -7,7 +7,10 @@ use super::declare::endpoints;
 use crate::{
     nets::{CreateNet, DeletedNet, NetInfo},
     schema,
-    types::{Console, LeaseInfo, NewSnapshot, NewTicket, PowerOrder, PublishPort, TicketInfo},
+    types::{
+        ChangePorts, Console, LeaseInfo, NewSnapshot, NewTicket, PortLists, PowerOrder, PublishPort,
+        TicketInfo,
+    },
 };
 
 endpoints! {
@@ -106,6 +109,12 @@ endpoints! {
     /// - response: like `connect` above, to the port of another buyer's machine that the ticket names
     /// - command: `sublet lease connect`, `forward`
     connect_ticket(ticket: &str): GET "/v1/tickets/{ticket}/connect", needs Trade => Upgrade ();
+
+    /// Open or close ports of the machine
+    /// - request: `{"open":{"tcp":[8080],"udp":[53]},"close":{"tcp":[80]}}`, each part optional
+    /// - response: `{"tcp":[8080],"udp":[53]}`, the ports that are open now
+    /// - command: `sublet lease open-port`, `sublet lease close-port`
+    change_ports(id: B256): POST "/v1/leases/{id}/open-ports", needs Trade, body ChangePorts => Json PortLists;
 
     /// The ports that everybody reaches
     /// - response: `[{"port":80,"at":"203.0.113.7:30001"}]`, the published ports

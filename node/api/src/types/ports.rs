@@ -3,6 +3,7 @@
 use alloy_primitives::B256;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use sublet_market::ports::PortSet;
 
 use crate::schema;
 
@@ -34,6 +35,39 @@ pub struct TicketInfo {
     pub until: Option<u64>,
     /// What the other node needs.
     pub ticket: String,
+}
+
+/// Ports of a machine, beside ssh's.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+pub struct PortLists {
+    /// TCP ports.
+    pub tcp: Vec<u16>,
+    /// UDP ports.
+    pub udp: Vec<u16>,
+}
+
+impl From<&PortSet> for PortLists {
+    fn from(ports: &PortSet) -> Self {
+        let (tcp, udp) = ports.lists();
+        Self { tcp, udp }
+    }
+}
+
+impl From<&PortLists> for PortSet {
+    fn from(ports: &PortLists) -> Self {
+        Self::new(&ports.tcp, &ports.udp)
+    }
+}
+
+/// `POST /v1/leases/{id}/open-ports`
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+pub struct ChangePorts {
+    /// The ports to open.
+    pub open: PortLists,
+    /// The ports to close.
+    pub close: PortLists,
 }
 
 /// `POST /v1/leases/{id}/ports`

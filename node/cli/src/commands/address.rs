@@ -86,7 +86,7 @@ impl Address {
 
 /// A domain as people type it.
 pub(crate) fn domain(text: &str) -> Result<String, String> {
-    let domain = text.trim_end_matches('.').to_ascii_lowercase();
+    let domain = sublet_market::route::canonical(text);
     if !domain.is_ascii() {
         return Err("write an international domain in its ASCII form, which begins with xn--".to_owned());
     }
@@ -119,7 +119,7 @@ pub(crate) async fn warn_of_address(client: &ApiClient, lease: B256, port: u16) 
         all.iter().filter(|one| (one.lease, one.port, one.ending) == (lease, port, false))
     {
         note(format_args!(
-            "warning: the address {name} keeps port {port} public; end it with `sublet address rm {name}`"
+            "warning: the address {name} makes port {port} public whenever that is open; end it with `sublet address rm {name}`"
         ));
     }
 }

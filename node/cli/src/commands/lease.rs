@@ -11,6 +11,7 @@ use super::{
     leases::Which,
     machine::{self, Forward},
     migrate::Migrate,
+    open_ports::OpenPorts,
     ports::Ports,
     power::Machine,
     top_up::TopUp,
@@ -49,6 +50,8 @@ pub(crate) enum Lease {
     Everyday(Everyday),
     #[command(flatten)]
     Machine(Machine),
+    #[command(flatten)]
+    OpenPorts(OpenPorts),
     #[command(flatten)]
     Ports(Ports),
     /// Let ports of this host lead to ports of the machine, until Ctrl-C: `sublet lease forward web1 8080:80`.
@@ -125,6 +128,7 @@ impl Lease {
             }
             Self::Everyday(everyday) => everyday.run(context).await,
             Self::Machine(machine) => machine.run(context).await,
+            Self::OpenPorts(ports) => ports.run(context).await,
             Self::Ports(ports) => ports.run(context).await,
             Self::Forward { lease, ports } => machine::forward_all(context, &lease, &ports).await,
             Self::Connect { lease, port } => machine::connect(context, &lease, port).await,
@@ -147,13 +151,6 @@ impl Lease {
             Self::Reject(end) => end.run(context, Ending::Reject).await,
         }
     }
-}
-
-/// Those that its buyer can reach.
-fn ports(lease: &LeaseInfo) -> String {
-    let tcp = std::iter::once(&SSH_PORT).chain(&lease.ports).map(ToString::to_string);
-    let udp = lease.udp_ports.iter().map(|port| format!("{port}/udp"));
-    tcp.chain(udp).collect::<Vec<_>>().join(", ")
 }
 
 /// A character for each slot, the newest last.
@@ -199,7 +196,7 @@ fn show(lease: &LeaseInfo) -> String {
         ("role", if lease.role == Role::Buyer { "buyer" } else { "provider" }.to_owned()),
         ("state", lease.state.to_string()),
         ("name", lease.name.clone().unwrap_or_default()),
-        ("open ports", ports(lease)),
+        ("open ports", values::port_list(&lease.ports, &lease.udp_ports)),
         ("buyer", lease.buyer.to_string()),
         ("provider", lease.provider.to_string()),
         ("price", price(lease.rate)),

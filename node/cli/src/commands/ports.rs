@@ -21,7 +21,7 @@ pub(crate) enum Ports {
         /// The lease's id or its first digits, or the machine's name.
         #[arg(value_parser = values::id)]
         lease: String,
-        /// A TCP port: 22, or one that was named by --port when the machine was rented.
+        /// A TCP port: 22, or an open one.
         #[arg(long, value_parser = clap::value_parser!(u16).range(1..))]
         port: u16,
         /// The other node: its key or peer id, as `sublet node status` shows them there.
@@ -51,7 +51,7 @@ pub(crate) enum Ports {
         /// The lease's id or its first digits, or the machine's name.
         #[arg(value_parser = values::id)]
         lease: String,
-        /// A TCP port that was named by --port when the machine was rented.
+        /// An open TCP port.
         #[arg(value_parser = clap::value_parser!(u16).range(1..))]
         port: Option<u16>,
         /// By a name and over HTTP instead, through a provider with the trait `ingress=http`: prints a URL.

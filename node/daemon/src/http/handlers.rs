@@ -98,6 +98,7 @@ fn of_machines() -> Routes<ApiState> {
         .serve(api::ports(), ports::published)
         .serve(api::publish_port(), ports::publish)
         .serve(api::unpublish_port(), ports::unpublish)
+        .serve(api::change_ports(), ports::change)
         .serve(api::connect_ticket(), tunnel::connect_as_guest)
         .serve(api::connect_console(), tunnel::console)
         .serve(api::connect_snapshots(), tunnel::snapshots)

@@ -287,8 +287,7 @@ pub fn info(records: &Records<'_>, lease: ChainLease) -> Result<LeaseInfo, Store
     let view = &lease.view;
     let ending = purchase.as_ref().and_then(|purchase| end_wanted(&lease, purchase));
     let warning = purchase.as_ref().and_then(|purchase| warning(records, &lease, purchase));
-    let remade = purchase.as_ref().is_some_and(|p| p.remade);
-    let warning = warning.or_else(|| remade.then(|| REMADE.to_owned()));
+    let warning = warning.or_else(|| purchase.as_ref()?.remade.then(|| REMADE.to_owned()));
     let access = purchase.as_ref().and_then(|p| p.access.clone());
     let access = access.or_else(|| promise.as_ref().and_then(|p| p.access.clone()));
     let console = match (&purchase, &promise) {
@@ -302,17 +301,18 @@ pub fn info(records: &Records<'_>, lease: ChainLease) -> Result<LeaseInfo, Store
     let labels = purchase.as_ref().map(|p| p.policy.labels.clone()).unwrap_or_default();
     let offer = purchase.as_ref().and_then(|p| p.offer.as_ref()).or(promise.as_ref().map(|p| &p.offer));
     let region = offer.and_then(|offer| regions_of(&offer.order.traits).next()).map(ToOwned::to_owned);
-    let manifest = purchase.as_ref().map(|p| p.manifest.clone());
-    let manifest = manifest.or_else(|| promise.as_ref().map(|p| p.manifest.clone()));
+    let manifest = purchase.as_ref().map(|p| &p.manifest).or(promise.as_ref().map(|p| &p.manifest));
+    let name = manifest.and_then(|manifest| manifest.hostname.clone());
+    let (ports, udp_ports) = open_ports(purchase.as_ref(), promise.as_ref());
     // What is bought for a tenant has the name that this one has chosen: its sold lease answers to that.
     let is_named = purchase.as_ref().is_none_or(|p| p.serves.is_none());
     let trouble =
         purchase.and_then(|p| p.trouble).or_else(|| promise.as_ref().and_then(|p| p.trouble.clone()));
     Ok(LeaseInfo {
         id: lease.id,
-        name: manifest.as_ref().and_then(|manifest| manifest.hostname.clone()).filter(|_| is_named),
-        ports: manifest.as_ref().map(|manifest| manifest.ports.clone()).unwrap_or_default(),
-        udp_ports: manifest.map(|manifest| manifest.udp_ports).unwrap_or_default(),
+        name: name.filter(|_| is_named),
+        ports,
+        udp_ports,
         labels,
         region,
         role,
@@ -340,6 +340,15 @@ pub fn info(records: &Records<'_>, lease: ChainLease) -> Result<LeaseInfo, Store
         console,
         events: lease.events,
     })
+}
+
+/// The TCP and the UDP ports, by whichever record this node has.
+fn open_ports(purchase: Option<&Purchase>, promise: Option<&Promise>) -> (Vec<u16>, Vec<u16>) {
+    purchase
+        .map(Purchase::open_ports)
+        .or_else(|| promise.map(Promise::open_ports))
+        .unwrap_or_default()
+        .lists()
 }
 
 /// What a buyer should know of its lease now.

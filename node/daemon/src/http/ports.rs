@@ -1,12 +1,12 @@
-//! Who else than its buyer reaches ports of a machine.
+//! Which ports of a machine are open, and who else than its buyer reaches them.
 
 use alloy_primitives::B256;
 use axum::{
     Json,
     extract::{Path, State},
 };
-use sublet_api::types::{NewTicket, PublishPort, TicketInfo};
-use sublet_market::{PortAction, PublishedPort};
+use sublet_api::types::{ChangePorts, NewTicket, PortLists, PublishPort, TicketInfo};
+use sublet_market::{PortAction, PublishedPort, ports::PortChange};
 use sublet_store::GivenTicket;
 
 use super::error::ApiError;
@@ -41,6 +41,18 @@ pub(super) async fn unshare(
         .map_err(|_| ApiError::invalid("a ticket's id is 16 hexadecimal digits, as the list shows it"))?;
     state.buyer.unshare(id, number).await?;
     tickets(State(state), Path(id)).await
+}
+
+pub(super) async fn change(
+    State(state): State<ApiState>,
+    Path(id): Path<B256>,
+    Json(body): Json<ChangePorts>,
+) -> Result<Json<PortLists>, ApiError> {
+    let change = PortChange { open: (&body.open).into(), close: (&body.close).into() };
+    state.workloads.check_unused(id, &change.close)?;
+    let open = Box::pin(state.buyer.change_ports(id, &change)).await?;
+    state.services.addresses.refresh(id)?;
+    Ok(Json((&open).into()))
 }
 
 async fn act(state: &ApiState, id: B256, action: PortAction) -> Result<Json<Vec<PublishedPort>>, ApiError> {

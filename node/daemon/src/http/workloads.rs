@@ -1,6 +1,6 @@
 //! Containers and Compose projects.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, sync::Arc};
 
 use axum::{
     Extension, Json,
@@ -22,7 +22,13 @@ pub(super) async fn list(
     State(state): State<ApiState>,
     Extension(caller): Extension<Caller>,
 ) -> Result<Json<Vec<WorkloadInfo>>, ApiError> {
-    Ok(Json(state.workloads.all()?.into_iter().map(|workload| info(workload, caller)).collect()))
+    state
+        .workloads
+        .all()?
+        .into_iter()
+        .map(|workload| info(&state, workload, caller))
+        .collect::<Result<_, _>>()
+        .map(Json)
 }
 
 pub(super) async fn show(
@@ -30,7 +36,7 @@ pub(super) async fn show(
     Extension(caller): Extension<Caller>,
     Path(name): Path<String>,
 ) -> Result<Json<WorkloadInfo>, ApiError> {
-    Ok(Json(info(state.workloads.one(&name)?, caller)))
+    info(&state, state.workloads.one(&name)?, caller).map(Json)
 }
 
 pub(super) async fn apply(
@@ -38,7 +44,18 @@ pub(super) async fn apply(
     Extension(caller): Extension<Caller>,
     Json(body): Json<WorkloadRequest>,
 ) -> Result<Json<WorkloadInfo>, ApiError> {
-    let WorkloadRequest { document, kind, bundle, http_ports, domains, via, replace_machine, .. } = body;
+    let WorkloadRequest {
+        document,
+        kind,
+        bundle,
+        ports,
+        seconds,
+        http_ports,
+        domains,
+        via,
+        replace_machine,
+        ..
+    } = body;
     let domains = domains.into_iter();
     let domains = domains
         .map(|it| WorkloadDomain { name: it.name, port: it.port, passthrough: it.passthrough })
@@ -50,10 +67,22 @@ pub(super) async fn apply(
         api::WorkloadKind::AttachedContainer => WorkloadKind::AttachedContainer,
         _ => WorkloadKind::Container,
     };
-    let new = NewWorkload { template, extras, kind, bundle, http_ports, domains, via, replace_machine };
+    let new = NewWorkload {
+        template,
+        extras,
+        kind,
+        bundle,
+        ports: (&ports).into(),
+        seconds,
+        http_ports,
+        domains,
+        via,
+        replace_machine,
+    };
     // Syncing a large bundle takes seconds.
-    let applied = tokio::task::spawn_blocking(move || state.workloads.apply(new)).await;
-    Ok(Json(info(applied.map_err(|error| ApiError::internal(&error))??, caller)))
+    let workloads = Arc::clone(&state.workloads);
+    let applied = tokio::task::spawn_blocking(move || workloads.apply(new)).await;
+    info(&state, applied.map_err(|error| ApiError::internal(&error))??, caller).map(Json)
 }
 
 pub(super) async fn remove(
@@ -61,12 +90,13 @@ pub(super) async fn remove(
     Extension(caller): Extension<Caller>,
     Path(name): Path<String>,
 ) -> Result<Json<WorkloadInfo>, ApiError> {
-    Ok(Json(info(state.workloads.remove(&name)?, caller)))
+    info(&state, state.workloads.remove(&name)?, caller).map(Json)
 }
 
-fn info(Workload { name, kind, domains, via, observed, .. }: Workload, caller: Caller) -> WorkloadInfo {
+fn info(state: &ApiState, workload: Workload, caller: Caller) -> Result<WorkloadInfo, ApiError> {
+    let Workload { name, kind, domains, via, observed, .. } = workload;
     let mut info = WorkloadInfo::default();
-    (info.name, info.via) = (name, via);
+    (info.ends_at, info.name, info.via) = (state.workloads.ends_at(&name)?, name, via);
     for WorkloadDomain { name, port, passthrough } in domains {
         let mut domain = api::WorkloadDomain::default();
         (domain.name, domain.port, domain.passthrough) = (name, port, passthrough);
@@ -92,5 +122,5 @@ fn info(Workload { name, kind, domains, via, observed, .. }: Workload, caller: C
         info.log_lines = observed.log.last().map_or(0, |(number, _)| *number);
         info.log = observed.log.into_iter().map(|(_, line)| line).collect();
     }
-    info
+    Ok(info)
 }

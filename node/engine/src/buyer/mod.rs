@@ -29,6 +29,7 @@ mod nets;
 mod others;
 mod partners;
 mod place;
+mod port_changes;
 mod ports;
 mod post;
 mod power;
@@ -48,6 +49,7 @@ use std::{sync::Arc, time::Duration};
 
 use alloy_primitives::B256;
 use parking_lot::Mutex;
+use sublet_adapter::support::LeaseLocks;
 use sublet_base::{failpoint, home::Home, phase::BuyerPhase, ssh};
 use sublet_chain::{Call, ChainError};
 use sublet_market::{Accept, LeaseState, check_settle};
@@ -123,6 +125,8 @@ pub struct Buyer {
     told: Mutex<fund::Told>,
     /// The way to machines through their providers' nodes.
     tunnels: Arc<Tunnels>,
+    /// One change of ports at a time for each machine.
+    port_changes: LeaseLocks,
     /// The private networks of machines.
     nets: Nets,
     /// Bytes that were exchanged with machines through their providers' nodes.
@@ -164,6 +168,7 @@ impl Buyer {
             hooks,
             manager,
             told: Mutex::default(),
+            port_changes: LeaseLocks::default(),
             nets: Nets::default(),
             carried: Carried::default(),
             refusals: Refusals::default(),

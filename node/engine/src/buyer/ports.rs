@@ -28,7 +28,7 @@ impl Buyer {
         seconds: Option<u32>,
     ) -> Result<GivenTicket, EngineError> {
         let (purchase, provider) = self.started(id).await?;
-        if port != SSH_PORT && !purchase.manifest.ports.contains(&port) {
+        if port != SSH_PORT && !purchase.open_ports().tcp.contains(&port) {
             return Err(AccessError::PortClosed { port }.into());
         }
         peer_id(guest).map_err(EngineError::input)?;

@@ -139,7 +139,9 @@ impl Buyer {
         let only = new.disk_of.map(|old| self.keeper_of(old)).transpose()?;
         self.check_name(new)?;
         check_labels(&new.policy.labels).map_err(EngineError::input)?;
-        let manifest = manifest_of(new)?;
+        let source =
+            new.migrate_from.map(|old| self.core.store.find::<Purchase>(old.as_slice())).transpose()?;
+        let manifest = manifest_of(new, source.flatten().as_ref())?;
         let hash = manifest.hash().map_err(EngineError::input)?;
         let mut traits = terms.traits.clone();
         for hook in &self.hooks {
@@ -333,11 +335,15 @@ impl Buyer {
 }
 
 /// What the machine is to be. Keys that no machine would take are refused here, before there is anything to pay.
-fn manifest_of(new: &NewBid) -> Result<Manifest, EngineError> {
+/// A machine that migrates from `source` keeps the ports that it has there.
+fn manifest_of(new: &NewBid, source: Option<&Purchase>) -> Result<Manifest, EngineError> {
     let mut manifest = new.machine.clone().into_manifest(random::<32>()?.into());
     (manifest.disk_of, manifest.migrate_from) = (new.disk_of, new.migrate_from);
+    if let Some(source) = source {
+        (manifest.ports, manifest.udp_ports) = source.open_ports().lists();
+    }
     let Manifest { ports, udp_ports, .. } = &mut manifest;
-    // A deployment may grow, and the ports of a machine are fixed: it is ready for a network from the start.
+    // A deployment may grow, and not every provider opens ports later: it is ready for a network from the start.
     let may_join = new.claim.is_some() && ports.len().saturating_add(udp_ports.len()) < MAX_PORTS;
     if (new.net.is_some() || may_join)
         && let Err(at) = udp_ports.binary_search(&nets::PORT)

@@ -112,6 +112,7 @@ pub(crate) fn like(purchase: &Purchase, duration: u32) -> NewBid {
         valid_for: VALID_FOR,
     };
     let mut machine = MachineSpec::from(purchase.manifest.clone());
+    (machine.ports, machine.udp_ports) = purchase.open_ports().lists();
     if let Some(source) = &purchase.source {
         machine.image.clone_from(&source.image);
     }

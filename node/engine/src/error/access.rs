@@ -37,8 +37,18 @@ pub enum AccessError {
     BuyerUnreachable { error: RequestError },
     #[error("the answer of the buyer's node is invalid: it may run another version")]
     BuyerAnswerInvalid,
-    #[error("port {port} of the machine is not open: name it with --port when you rent the machine")]
+    #[error(
+        "port {port} of the machine is not open: open it with `sublet lease open-port`, or with --port when you rent"
+    )]
     PortClosed { port: u16 },
+    #[error("port {port}/udp carries the machine's private network, and stays open")]
+    PortOfNetwork { port: u16 },
+    #[error("the machine is migrating: change its ports when it has arrived")]
+    PortsWhileMigrating,
+    #[error(
+        "the provider has not confirmed the change: {why}; try again, unless it runs release 0.1, whose ports are fixed"
+    )]
+    PortsUnconfirmed { why: String },
     #[error("this node reaches the machine without a ticket")]
     NeedsNoTicket,
     #[error("{max} tickets of this lease hold already: withdraw one with `sublet lease unshare`")]
@@ -115,6 +125,8 @@ impl AccessError {
             | Self::HostClosedStream
             | Self::HostUnreachable { .. }
             | Self::PeerUnreachable { .. }
+            | Self::PortsWhileMigrating
+            | Self::PortsUnconfirmed { .. }
             | Self::Command { .. }
             | Self::TunnelNotReady(_)
             | Self::TunnelClosed
@@ -126,6 +138,7 @@ impl AccessError {
             Self::NoLoginKey
             | Self::BuyerRefuses { .. }
             | Self::PortClosed { .. }
+            | Self::PortOfNetwork { .. }
             | Self::NeedsNoTicket
             | Self::TooManyTickets { .. }
             | Self::ProviderRefuses { .. }

@@ -101,7 +101,7 @@ impl Provider {
             sure.retain(|visitor, _| open.contains(visitor));
             let over = self.without_role(open, &mut sure).await;
             if !over.is_empty() {
-                self.tunnels.retain(|lease, visitor| match visitor {
+                self.tunnels.retain(|lease, visitor, _| match visitor {
                     Visitor::Granted { account, .. } => !over.contains(&(lease, *account)),
                     _ => true,
                 });

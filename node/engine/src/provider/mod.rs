@@ -48,6 +48,7 @@ use parking_lot::Mutex;
 use sublet_adapter::{
     LeaseOrder,
     backend::{Backend, offer_traits},
+    support::LeaseLocks,
 };
 use sublet_base::home::Home;
 use sublet_market::{MoveProgress, OfferTerms, Order as _, Resources, Shard, shard::regions_of};
@@ -125,6 +126,8 @@ pub struct Provider {
     granted: Granted,
     /// What of machines everybody reaches.
     ingress: Ingress,
+    /// One change of ports at a time for each machine.
+    port_changes: LeaseLocks,
     /// Bytes of those streams, by lease.
     carried: Carried,
     hooks: Vec<Arc<dyn ProviderHook>>,
@@ -198,6 +201,7 @@ impl Provider {
             home,
             adapter,
             ingress: Ingress::new(config.ingress.clone()),
+            port_changes: LeaseLocks::default(),
             config,
             jobs: Jobs::new(stop.clone()),
             machine_jobs: Jobs::new(stop.clone()),

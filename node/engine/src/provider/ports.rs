@@ -1,16 +1,19 @@
-//! What the buyer of a machine wants of its ports: published to everybody, or a ticket withdrawn.
+//! What the buyer of a machine wants of its ports: opened or closed, published to everybody, or a ticket withdrawn.
 
 use std::collections::HashSet;
 
 use alloy_primitives::B256;
+use sublet_adapter::LeaseOrder;
 use sublet_market::{
-    Decline, DeclineCode, PortAction, PublishedPort, limits::SSH_PORT, ports::MAX_PUBLISHED,
+    Decline, DeclineCode, PortAction, PublishedPort,
+    limits::SSH_PORT,
+    ports::{MAX_PUBLISHED, PortChange, PortSet},
 };
 use sublet_store::{OpenPorts, Promise, PublicWay, Publication};
 
 use super::{
     Provider,
-    declines::{busy, decline},
+    declines::{adapter_decline, busy, decline},
 };
 
 /// Numbers of withdrawn tickets that are kept for one lease: far more than its buyer's node gives out at a time.
@@ -47,6 +50,49 @@ impl Provider {
         Ok(self.published(&promise.ports))
     }
 
+    /// Opens and closes ports for the peer that the bid names. A closed port is no longer published, and its streams end.
+    ///
+    /// # Errors
+    /// Whose machine it is not, or why it cannot have these ports.
+    pub(crate) async fn change_ports(
+        &self,
+        node: B256,
+        lease: B256,
+        change: &PortChange,
+    ) -> Result<(), Decline> {
+        let after = |promise: &Promise| {
+            change.apply(&promise.open_ports()).map_err(|error| unable(&error.to_string()))
+        };
+        self.machine_of(node, lease)?;
+        let _machine = self.port_changes.lock(lease).await;
+        after(&self.machine_of(node, lease)?)?;
+        let changed = async { self.adapter.capabilities().port_changes()?.change_ports(lease, change).await };
+        changed.await.map_err(|error| adapter_decline(&error))?;
+        // Only now: all machines share this turn, and a backend may be slow.
+        let _turn = self.ingress.turn.lock().await;
+        let open = after(&self.machine_of(node, lease)?)?;
+        self.update_ports(lease, |ports| {
+            ports.published.retain(|one| !change.close.tcp.contains(&one.port));
+            ports.changed = Some(open);
+        })?;
+        self.ingress.changed.notify_one();
+        Ok(())
+    }
+
+    /// Tells the backend again how the ports differ from the order, from which it may have made the machine anew.
+    pub(super) async fn restore_ports(&self, order: &LeaseOrder, ports: &PortSet) {
+        let first = PortSet::of(&order.manifest);
+        if first == *ports {
+            return;
+        }
+        let change = PortChange { open: ports.without(&first), close: first.without(ports) };
+        let changed =
+            async { self.adapter.capabilities().port_changes()?.change_ports(order.lease, &change).await };
+        if let Err(error) = changed.await {
+            tracing::warn!(lease = %order.lease, %error, "the machine runs, but may have the ports that it was rented with");
+        }
+    }
+
     fn published(&self, ports: &OpenPorts) -> Vec<PublishedPort> {
         let one = |Publication { port, way }: &Publication| PublishedPort {
             port: *port,
@@ -81,8 +127,8 @@ impl Provider {
         if by_name && settings.names.is_none() {
             return Err(unable("this provider has no names for HTTP: publish a port, without --http"));
         }
-        if port != SSH_PORT && !promise.manifest.ports.contains(&port) {
-            return Err(unable("the port is not open: name it with --port when you rent the machine"));
+        if port != SSH_PORT && !promise.open_ports().tcp.contains(&port) {
+            return Err(unable("the port is not open: open it with `sublet lease open-port`"));
         }
         let is_name = |way: &PublicWay| matches!(way, PublicWay::Name(_));
         let published = &promise.ports.published;

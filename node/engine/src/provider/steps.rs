@@ -178,7 +178,7 @@ impl Provider {
         {
             return follower::refresh_lease(&self.core, id).await;
         }
-        let order = order_of(promise);
+        let (ports, order) = (promise.open_ports(), order_of(promise));
         let exists = self.exists_on_market_v1(id, had_one).await?;
         self.make_room(&order).await?;
         let remade = had_one && self.adapter.describe(id).await?.is_none() && !self.disks.keeps(id).await?;
@@ -190,6 +190,7 @@ impl Provider {
         let Instance { id: name, access, .. } =
             if exists { self.adapter.resume(id).await? } else { self.adapter.provision(&order).await? };
         failpoint::reach(&["provider.provision.made"]);
+        self.restore_ports(&order, &ports).await;
         tracing::info!(lease = %id, instance = %name, "the machine runs");
         self.update(id, |p| {
             p.instance = Some(name);

@@ -12,10 +12,10 @@ use sublet_adapter::{
     AdapterError, Connection, Instance, KeptDisk, LeaseOrder, Parcel, Ware,
     backend::{
         Backend, BulkMeter, Capabilities, Catalog, FreeSpace, ImageRevisions, Interruptions, Isolation,
-        KeptDisks, Meter, PreBoot, SerialConsole, SnapshotTransfer, Snapshots, Udp, Watchdog,
+        KeptDisks, Meter, PortChanges, PreBoot, SerialConsole, SnapshotTransfer, Snapshots, Udp, Watchdog,
     },
 };
-use sublet_market::{Manifest, Resources, Snapshot, SnapshotAction, Spec, Usage};
+use sublet_market::{Manifest, Resources, Snapshot, SnapshotAction, Spec, Usage, ports::PortChange};
 
 /// Looking: a slow cloud API answers within seconds.
 const LOOK_LIMIT: Duration = Duration::from_secs(20);
@@ -60,6 +60,7 @@ impl Backend for Timed {
         can.pre_boot = can.pre_boot.and(Some(self));
         can.watchdog = can.watchdog.and(Some(self));
         can.interruptions = can.interruptions.and(Some(self));
+        can.port_changes = can.port_changes.and(Some(self));
         can.udp = can.udp.and(Some(self));
         can.console = can.console.and(Some(self));
         can.isolation = can.isolation.and(Some(self));
@@ -183,6 +184,18 @@ impl Udp for Timed {
 impl SerialConsole for Timed {
     async fn console(&self, lease: B256) -> Result<Connection, AdapterError> {
         within(LOOK_LIMIT, "open a console", self.0.capabilities().console()?.console(lease)).await
+    }
+}
+
+#[async_trait]
+impl PortChanges for Timed {
+    async fn change_ports(&self, lease: B256, change: &PortChange) -> Result<(), AdapterError> {
+        within(
+            LOOK_LIMIT,
+            "change a machine's ports",
+            self.0.capabilities().port_changes()?.change_ports(lease, change),
+        )
+        .await
     }
 }
 

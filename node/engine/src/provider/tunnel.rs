@@ -49,11 +49,13 @@ const UDP_IDLE_LIMIT: Duration = Duration::from_secs(300);
 /// Streams that every lease has for itself of each kind of visitors: others' leases cannot take all places.
 const OWN: usize = 8;
 
-/// The streams that lead to machines now, by lease and visitor.
+/// The streams that lead to machines now, by lease, visitor and target.
 #[derive(Default)]
-pub(super) struct Tunnels(Mutex<HashMap<(B256, Visitor), Open>>);
+pub(super) struct Tunnels(Mutex<HashMap<Key, Open>>);
 
-/// Those of one visitor to one lease's machine.
+type Key = (B256, Visitor, TunnelTarget);
+
+/// Those of one visitor to one target of a machine.
 #[derive(Default)]
 struct Open {
     streams: usize,
@@ -63,17 +65,17 @@ struct Open {
 /// One stream's place, free again when this is dropped.
 pub(super) struct Place {
     tunnels: Arc<Tunnels>,
-    key: (B256, Visitor),
+    key: Key,
     pub(super) ended: CancellationToken,
     /// How long nothing may be said on it.
     idle: Duration,
 }
 
 impl Tunnels {
-    fn enter(self: &Arc<Self>, lease: B256, visitor: Visitor) -> Option<Place> {
+    fn enter(self: &Arc<Self>, lease: B256, visitor: Visitor, target: TunnelTarget) -> Option<Place> {
         let mut all = self.lock();
         let (mut of_lease, mut of_all) = (0, 0);
-        for ((other, _), open) in all.iter().filter(|((_, other), _)| other.is_like(&visitor)) {
+        for ((other, ..), open) in all.iter().filter(|((_, other, _), _)| other.is_like(&visitor)) {
             of_all += open.streams;
             of_lease += if *other == lease { open.streams } else { 0 };
         }
@@ -81,7 +83,7 @@ impl Tunnels {
         if of_lease >= most.of_lease || (of_all >= most.of_all && of_lease >= OWN) {
             return None;
         }
-        let key = (lease, visitor);
+        let key = (lease, visitor, target);
         // A validator looks once at a time.
         if matches!(visitor, Visitor::Prober(_)) && all.contains_key(&key) {
             return None;
@@ -92,10 +94,10 @@ impl Tunnels {
     }
 
     /// Ends the streams of those for whom `lasts` says no.
-    pub(super) fn retain(&self, lasts: impl Fn(B256, &Visitor) -> bool) {
+    pub(super) fn retain(&self, lasts: impl Fn(B256, &Visitor, TunnelTarget) -> bool) {
         // Judged without the lock: it reads the disk.
-        let open: Vec<(B256, Visitor)> = self.lock().keys().copied().collect();
-        for key in open.into_iter().filter(|(lease, visitor)| !lasts(*lease, visitor)) {
+        let open: Vec<Key> = self.lock().keys().copied().collect();
+        for key in open.into_iter().filter(|(lease, visitor, target)| !lasts(*lease, visitor, *target)) {
             if let Some(open) = self.lock().get(&key) {
                 tracing::debug!(lease = %key.0, streams = open.streams, "streams to a machine are closed: it is over");
                 open.ended.cancel();
@@ -106,14 +108,14 @@ impl Tunnels {
     /// The leases and accounts of those who are here by a grant.
     pub(super) fn granted(&self) -> HashSet<(B256, Address)> {
         let all = self.lock();
-        let granted = all.keys().filter_map(|(lease, visitor)| match visitor {
+        let granted = all.keys().filter_map(|(lease, visitor, _)| match visitor {
             Visitor::Granted { account, .. } => Some((*lease, *account)),
             _ => None,
         });
         granted.collect()
     }
 
-    fn lock(&self) -> MutexGuard<'_, HashMap<(B256, Visitor), Open>> {
+    fn lock(&self) -> MutexGuard<'_, HashMap<Key, Open>> {
         self.0.lock()
     }
 }
@@ -170,10 +172,10 @@ impl Gate<'_> {
         if lease.end.is_some() || lease.view.state == LeaseState::Ended || !paid {
             return Err(TunnelRefusal::Ended);
         }
-        let manifest = promise.map(|promise| promise.manifest).unwrap_or_default();
+        let ports = promise.map(|promise| promise.open_ports()).unwrap_or_default();
         let is_open = match request.target {
-            TunnelTarget::Port(port) => port == SSH_PORT || manifest.ports.contains(&port),
-            TunnelTarget::UdpPort(port) => manifest.udp_ports.contains(&port),
+            TunnelTarget::Port(port) => port == SSH_PORT || ports.tcp.contains(&port),
+            TunnelTarget::UdpPort(port) => ports.udp.contains(&port),
             // What is no port is the buyer's by itself.
             TunnelTarget::Console | TunnelTarget::Snapshots | TunnelTarget::Probe | TunnelTarget::Sealed => {
                 true
@@ -194,7 +196,7 @@ impl Gate<'_> {
     ) -> Result<(Connection, Place), TunnelRefusal> {
         // Before a place is taken, or strangers could take them all.
         self.judge(&visitor, request)?;
-        let mut place = tunnels.enter(request.lease, visitor).ok_or(TunnelRefusal::Busy)?;
+        let mut place = tunnels.enter(request.lease, visitor, request.target).ok_or(TunnelRefusal::Busy)?;
         let (lease, target) = (request.lease, request.target);
         if matches!(target, TunnelTarget::UdpPort(_)) {
             place.idle = UDP_IDLE_LIMIT;
@@ -313,18 +315,18 @@ impl Provider {
         }
     }
 
-    /// Closes the streams of leases that are over, until `stop`, and then all.
+    /// Closes the streams of ended leases and to closed ports until `stop`, and then all.
     pub(super) async fn keep_tunnels(&self, stop: &CancellationToken) {
         let mut runner = Runner::every(LOOK_AGAIN, stop);
         while runner.next().await {
             let gate = self.gate();
-            self.tunnels.retain(|lease, visitor| {
-                let request = TunnelRequest { lease, target: TunnelTarget::Port(SSH_PORT) };
+            self.tunnels.retain(|lease, visitor, target| {
+                let request = TunnelRequest { lease, target };
                 // A disk that does not answer ends nothing.
                 matches!(gate.judge(visitor, &request), Ok(()) | Err(TunnelRefusal::Busy))
             });
         }
-        self.tunnels.retain(|_, _| false);
+        self.tunnels.retain(|_, _, _| false);
     }
 }
 

@@ -2,13 +2,25 @@
 
 use alloy_primitives::B256;
 use async_trait::async_trait;
+use sublet_market::ports::PortChange;
 
 use crate::{AdapterError, Connection};
+
+/// Opens and closes ports of existing machines.
+#[async_trait]
+pub trait PortChanges: Sync {
+    /// Makes the opened ports reachable as if the manifest had named them, and takes the closed ones out of the backend's firewall.
+    /// The caller refuses its own connections to closed ports. It is idempotent, and the change survives restarts.
+    ///
+    /// # Errors
+    /// [`ErrorKind::Permanent`](crate::ErrorKind::Permanent) if there is no such machine, or it cannot have these ports.
+    async fn change_ports(&self, lease: B256, change: &PortChange) -> Result<(), AdapterError>;
+}
 
 /// Forwards UDP ports.
 #[async_trait]
 pub trait Udp: Sync {
-    /// Connects to a port that the manifest opens. The connection carries [`Datagrams`](crate::Datagrams). The machine sees
+    /// Connects to an open port. The connection carries [`Datagrams`](crate::Datagrams). The machine sees
     /// each client as its gateway, the first one on the port of the same number.
     ///
     /// # Errors

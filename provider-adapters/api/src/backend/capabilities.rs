@@ -3,7 +3,7 @@
 use sublet_market::traits::{LIVE, TAKES_BUILDS};
 
 use super::{
-    access::{Isolation, SerialConsole, Udp},
+    access::{Isolation, PortChanges, SerialConsole, Udp},
     disks::{FreeSpace, KeptDisks, SnapshotTransfer, Snapshots},
     lifecycle::{Interruptions, Migration, PreBoot, Watchdog},
     metering::{BulkMeter, Meter},
@@ -43,6 +43,7 @@ capabilities! {
     watchdog: Watchdog, "cannot stop machines without its node", USE_ANOTHER;
     interruptions: Interruptions, "announces no interruptions", USE_ANOTHER;
     migration: Migration, "cannot migrate machines", RENT_QEMU;
+    port_changes: PortChanges, "cannot change a machine's ports", "name all ports when you rent";
     udp: Udp, "forwards no UDP ports", RENT_QEMU;
     console: SerialConsole, "has no console that takes input", "`sublet lease logs` shows what the machine prints";
     isolation: Isolation, "cannot cut a machine off", "change its network where it runs, or end the lease";

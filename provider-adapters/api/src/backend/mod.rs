@@ -17,7 +17,7 @@ use sublet_market::{Manifest, Resources, Spec};
 use crate::{AdapterError, Connection, Finding, Instance, LeaseOrder};
 
 pub use self::{
-    access::{Isolation, SerialConsole, Udp},
+    access::{Isolation, PortChanges, SerialConsole, Udp},
     capabilities::Capabilities,
     disks::{FreeSpace, KeptDisks, SnapshotTransfer, Snapshots},
     lifecycle::{Interruptions, Migration, PreBoot, Watchdog},
@@ -93,7 +93,7 @@ pub trait Backend: Send + Sync + 'static {
     /// [`ErrorKind::Permanent`](crate::ErrorKind::Permanent) if there is no such machine.
     async fn logs(&self, lease: B256, lines: usize) -> Result<Vec<String>, AdapterError>;
 
-    /// Connects to a TCP port of the machine. The caller checks that it is the ssh port or one that the manifest opens.
+    /// Connects to a TCP port of the machine. The caller checks that it is the ssh port or an open one.
     ///
     /// # Errors
     /// [`ErrorKind::Permanent`](crate::ErrorKind::Permanent) if there is no such machine or no route to the port.

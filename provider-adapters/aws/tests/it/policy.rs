@@ -10,7 +10,11 @@ use sublet_adapter::{
     conformance::{Bench, OWNER},
 };
 use sublet_adapter_aws::{Aws, AwsConfig, LaunchTemplate, Selling};
-use sublet_market::{Traits, amount::BASE_UNITS_PER_CTK};
+use sublet_market::{
+    Traits,
+    amount::BASE_UNITS_PER_CTK,
+    ports::{PortChange, PortSet},
+};
 use sublet_moto::{
     Fault,
     iam::{Decision, evaluate},
@@ -50,6 +54,9 @@ async fn serve(account: &Aws, order: &LeaseOrder) {
     account.prepare(order).await.unwrap();
     account.provision(order).await.unwrap();
     account.stop_after(order.lease, Duration::from_secs(3_600)).await.unwrap();
+    let change = PortChange { open: PortSet::new(&[81], &[]), close: PortSet::new(&[80], &[]) };
+    let ports = sublet_adapter::backend::Backend::capabilities(account).port_changes().unwrap();
+    ports.change_ports(order.lease, &change).await.unwrap();
     account.logs(order.lease, 1).await.unwrap();
     account.usage(order.lease).await.unwrap();
     account.leaving().await.unwrap();

@@ -10,6 +10,7 @@ use sublet_adapter::{
 };
 use sublet_adapter_aws::{Aws, LaunchTemplate, LeftoverKind};
 use sublet_market::Resources;
+use sublet_market::ports::{PortChange, PortSet};
 use sublet_moto::IMAGE_DISK_GIB;
 
 use crate::bench::AwsBench;
@@ -47,6 +48,17 @@ async fn a_lease_has_a_firewall_of_its_own_that_opens_ssh_and_the_named_ports() 
         .collect();
     assert_eq!(open, BTreeSet::from([("tcp", 22), ("tcp", 80), ("tcp", 443), ("udp", 53)]));
     assert!(rules.iter().all(|rule| rule["UserIdGroupPairs"] == json!([])), "nobody by membership");
+
+    let change = PortChange { open: PortSet::new(&[443, 8080], &[]), close: PortSet::new(&[80], &[53]) };
+    let account = Aws::new(bench.config.clone(), OWNER).unwrap();
+    for _ in 0..2 {
+        let changes = sublet_adapter::backend::Backend::capabilities(&account).port_changes().unwrap();
+        changes.change_ports(order.lease, &change).await.unwrap();
+    }
+    let changed = group_of(&bench, &instance).await;
+    let ports =
+        changed["IpPermissions"].as_array().unwrap().iter().map(|rule| rule["FromPort"].as_u64().unwrap());
+    assert_eq!(ports.collect::<BTreeSet<_>>(), BTreeSet::from([22, 443, 8080]));
 
     let other = bench.order("neighbour");
     adapter.provision(&other).await.unwrap();

@@ -7,11 +7,11 @@ use async_trait::async_trait;
 use sublet_adapter::{
     AdapterError, Connection, Finding, KeptDisk, LeaseOrder, Parcel,
     backend::{
-        BulkMeter, Diagnostics, FreeSpace, ImageRevisions, Isolation, KeptDisks, Meter, Migration, PreBoot,
-        SerialConsole, SnapshotTransfer, Snapshots, Udp, Watchdog,
+        BulkMeter, Diagnostics, FreeSpace, ImageRevisions, Isolation, KeptDisks, Meter, Migration,
+        PortChanges, PreBoot, SerialConsole, SnapshotTransfer, Snapshots, Udp, Watchdog,
     },
 };
-use sublet_market::{Snapshot, SnapshotAction, Usage};
+use sublet_market::{Snapshot, SnapshotAction, Usage, ports::PortChange};
 
 use super::Hypervisor;
 use crate::{
@@ -71,6 +71,14 @@ impl Udp for Hypervisor {
 impl SerialConsole for Hypervisor {
     async fn console(&self, lease: B256) -> Result<Connection, AdapterError> {
         self.shared.console(lease).await
+    }
+}
+
+#[async_trait]
+impl PortChanges for Hypervisor {
+    async fn change_ports(&self, lease: B256, change: &PortChange) -> Result<(), AdapterError> {
+        let ports = change.open.clone();
+        self.to_the_end(move |shared| async move { shared.open_ports(lease, &ports).await }).await
     }
 }
 

@@ -63,7 +63,7 @@ impl Shared {
                 tracing::warn!(image, ?size, %error, "cannot make a memory snapshot: new machines boot")
             }
         }
-        if let Err(error) = self.tidy(&self.template_host(self.config.clone())).await {
+        if let Err(error) = self.tidy().await {
             tracing::warn!(%error, "cannot delete unused memory snapshots");
         }
     }
@@ -71,10 +71,11 @@ impl Shared {
     /// Removes unfinished templates, and those beyond the configured number.
     pub(crate) async fn tidy_templates(&self) -> Result<(), AdapterError> {
         let Ok(_idle) = self.templates.attempts.try_lock() else { return Ok(()) };
-        self.tidy(&self.template_host(self.config.clone())).await
+        self.tidy().await
     }
 
-    async fn tidy(&self, host: &Self) -> Result<(), AdapterError> {
+    async fn tidy(&self) -> Result<(), AdapterError> {
+        let host = self.template_host(self.config.clone());
         for key in host.blocking("list the templates", StateDir::leases).await? {
             host.end_for_good(key).await?;
             host.blocking("remove an unfinished template", move |state| state.remove(key)).await?;

@@ -4,11 +4,19 @@ use alloy_primitives::B256;
 use async_trait::async_trait;
 use sublet_adapter::{
     AdapterError, Connection, KeptDisk,
-    backend::{BulkMeter, ImageRevisions, KeptDisks, Meter, SerialConsole, Snapshots},
+    backend::{BulkMeter, ImageRevisions, KeptDisks, Meter, PortChanges, SerialConsole, Snapshots},
 };
-use sublet_market::{Snapshot, SnapshotAction, Usage};
+use sublet_market::{Snapshot, SnapshotAction, Usage, ports::PortChange};
 
 use super::Incus;
+
+#[async_trait]
+impl PortChanges for Incus {
+    /// The network's rules name no ports, so the node reaches all of them.
+    async fn change_ports(&self, lease: B256, _: &PortChange) -> Result<(), AdapterError> {
+        self.known(lease).await.map(drop)
+    }
+}
 
 #[async_trait]
 impl ImageRevisions for Incus {

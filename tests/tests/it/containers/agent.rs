@@ -1,4 +1,4 @@
-//! How a machine applies a bundle's files to its bind mounts, with this host's folders in place of the machine's.
+//! The scripts that run in a workload's machine, with this host's folders in place of the machine's.
 
 use std::{fs, os::unix::fs::MetadataExt as _, path::Path, process::Command};
 
@@ -39,4 +39,15 @@ fn an_update_loses_nothing_that_containers_have_written() {
          live/edited:new live/link:new live/same:old\n700\n"
     );
     assert_eq!(inode(), before, "a bind mount of the file must see the change");
+}
+
+#[test]
+fn a_report_does_not_wait_for_a_slow_fake_docker_and_the_next_one_has_its_answer() {
+    let script = r#"mkdir -p run var/lib/sublet var/lib/docker/containers/one && mkfifo go
+        echo 1 >var/lib/sublet/revision && echo ready >run/sublet-state
+        printf '#!/bin/sh\necho container $(cat %s/go)\n' "$PWD" >docker && chmod +x docker
+        report() { sed "s#/var/#$PWD/var/#; s#/run/#$PWD/run/#" "${AGENT%/*}/report.sh" | PATH=$PWD:$PATH sh | grep container || echo none; }
+        report && echo restarting >go && flock run/sublet-containers.lock true
+        report && echo running >go"#;
+    assert_eq!(shell(tempfile::tempdir().unwrap().path(), script), "none\ncontainer restarting\n");
 }

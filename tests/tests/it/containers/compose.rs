@@ -88,9 +88,18 @@ fn update(market: &Market) {
     market.until("sublet status | grep 'shop-broken-1 is in a crash loop'");
     passed("compose: a crash loop is named");
 
-    market.write("compose.override.yaml", "services: { db: { ports: ['6379:6379'] } }");
-    let refused = market.try_shell("sublet compose up -dy");
-    assert!(refused.stderr.contains("lacks port 6379: pass --replace-machine"), "{}", refused.stderr);
+    market
+        .write("compose.override.yaml", "services: { sql: { image: $R/postgres:1, ports: ['5432:5432'] } }");
+    market.shell("sublet compose up -d");
+    let answer = market.shell(
+        "sublet lease forward shop-docker-1 15432:5432 >/dev/null & trap 'kill $!' EXIT
+         until $FIXTURES/psql -h 127.0.0.1 -p 15432 -U postgres -Atc 'select 6 * 7'; do sleep 10; done",
+    );
+    assert_eq!((answer.as_str(), lease(market)), ("42", first.clone()));
+    passed("compose: postgres joins on a new port, on the same machine");
+
+    let refused = market.try_shell("sublet compose up -dy --cpus 2");
+    assert!(refused.stderr.contains("pass --replace-machine"), "{}", refused.stderr);
     market.write("compose.override.yaml", "services: { app: { entrypoint: /missing } }");
     let failed = market.try_shell("sublet compose up -d");
     assert!(failed.code == Some(1) && failed.stderr.contains("still rented"), "{}", failed.stderr);

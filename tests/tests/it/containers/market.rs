@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 use sublet::{
     devnet::{
         Devnet, NodeProcess,
-        market::{BUYER_FUNDS, SELLER_FUNDS, deposit, offer_of},
+        market::{BUYER_FUNDS, SELLER_FUNDS, SLOW_START, deposit, offer_of, with_slow_boots},
     },
     offline::setup::Backend,
 };
@@ -176,13 +176,13 @@ async fn add_provider(net: &mut Devnet, name: &str, section: &str) {
     deposit(&node, SELLER_FUNDS).await.unwrap();
     let node = reconfigured(net, name, |text| {
         let table = "[provider.hypervisor]\n";
-        text.replace(table, &format!("{table}boot_timeout = \"9m\"\nallowed_networks = [\"{SERVER}/32\"]\n"))
+        with_slow_boots(&text).replace(table, &format!("{table}allowed_networks = [\"{SERVER}/32\"]\n"))
             + section
     })
     .await;
     let unit = Resources { vcpus: 1, memory_mib: 1024, disk_gib: 4, ..Resources::default() };
     let mut offer = offer_of(unit, 1_000_000_000_000_000, false);
-    (offer.terms.units, offer.terms.activate_within) = (2, 600);
+    (offer.terms.units, offer.terms.activate_within) = (2, SLOW_START);
     post_offer(&node, &offer).await;
 }
 
@@ -216,7 +216,7 @@ async fn serve_registry(internet: &mut Internet, user: &Path) {
     let listens = async || Ok(std::net::TcpStream::connect(REGISTRY).ok());
     until("the registry does not listen", LIMIT, listens).await.unwrap();
     run(&format!(
-        "for tag in busybox nginx redis arm64; do
+        "for tag in busybox nginx redis postgres arm64; do
           skopeo --insecure-policy copy -q --dest-cert-dir {} --dest-creds u:{PASSWORD} oci:{}/images:$tag docker://{REGISTRY}/$tag:1
         done",
         trusted.display(),

@@ -88,7 +88,7 @@ struct Up {
     /// Memory of the machine; by default what the services state and 384MiB more, or 1GiB.
     #[arg(long, value_parser = values::memory, value_name = "SIZE", help_heading = "Machine")]
     memory: Option<u32>,
-    /// If the project's machine lacks the size, a trait or a port, rent another. This deletes the volumes.
+    /// If the project's machine was rented without the size, a trait or a port, rent another. This deletes the volumes.
     #[arg(long, help_heading = "Machine")]
     replace_machine: bool,
     #[command(flatten)]

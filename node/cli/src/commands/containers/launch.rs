@@ -5,17 +5,19 @@ use std::{
     time::{Duration, Instant},
 };
 
+use alloy_primitives::B256;
 use anyhow::Context as _;
 use sublet_api::{
     client::ApiClient,
     deployments::{DeploymentState, Document},
-    types::{Amount, BidRequest, OfferInfo},
+    types::{Amount, BidRequest, ChangePorts, OfferInfo},
     workloads::{WorkloadKind, WorkloadRequest},
 };
 use sublet_infra::{Extras, Group, ReadOptions, Reading, Restart, Template, model::Machine};
 use sublet_market::{
-    MachineSpec, Traits,
+    LeaseState, MachineSpec, Traits,
     amount::{format_duration, format_mib},
+    ports::PortSet,
     route::DOMAINS,
 };
 use tempfile::NamedTempFile;
@@ -75,6 +77,7 @@ impl Launch {
         context.deployment()?.require_current()?;
         let before = self.existing(&client).await?;
         let workload = client.workloads().await?.into_iter().find(|one| one.name == self.name);
+        let (lease, ends_at) = workload.as_ref().map(|one| (one.lease, one.ends_at)).unwrap_or_default();
         let mut addresses = self.market.addresses.resolve(&client, workload, &mut self.needs.ports).await?;
         let provider = Images::new(self.market.platform(), self.market.send_images);
         self.needs.pulls = provider.provide(images, &mut bundle).await?;
@@ -91,24 +94,19 @@ impl Launch {
         }
         let missing =
             if is_kept { 0 } else { self.quote(context, &client, &mut reading, &mut addresses).await? };
-        let document = reading.template.to_yaml_with(&reading.extras);
-        let plan = client
-            .plan(&Document { document: document.clone(), name: None, inputs: BTreeMap::new() })
-            .await?;
-        let mut request = WorkloadRequest::default();
-        (request.document, request.kind, request.replace_machine) =
-            (document, self.kind, self.replace_machine);
-        let traits = &group(&mut reading)?.machine.traits;
-        let Addresses { domains, via, .. } = addresses;
-        if traits.contains(INGRESS) || traits.contains(DOMAINS) || via.is_some() || !domains.is_empty() {
-            request.http_ports.extend(&self.needs.ports.http);
-        }
-        (request.domains, request.via) = (domains, via);
+        let kept = lease.filter(|_| is_kept);
+        let mut request = self.request(&client, &mut reading, addresses, kept).await?;
+        let document = request.document.clone();
+        let plan = client.plan(&Document { document, name: None, inputs: BTreeMap::new() }).await?;
         if is_kept {
             note(format_args!("{} keeps its machine and volumes", self.name));
             plan.changes.iter().for_each(|change| note(format_args!("  {change}")));
         }
         self.tell(&reading, &request, &packed);
+        let end = request.seconds.map(|seconds| format!("in {}", format_duration(seconds.into())));
+        if let Some(end) = end.or_else(|| Some(format!("at {}", values::time(ends_at?)))) {
+            note(format_args!("  it ends {end} at the latest, and its volumes are deleted then"));
+        }
         // The plan does not know of the deposit that follows.
         let warnings =
             plan.warnings.iter().filter(|warning| missing == 0 || !warning.contains("no offer fits"));
@@ -116,13 +114,39 @@ impl Launch {
         for lost in &plan.extras.lost_disks {
             note(format_args!("  DELETES THE VOLUMES on {}", lost.host_name));
         }
-        confirm(self.market.yes || plan.changes.is_empty())?;
+        confirm(self.market.yes || (plan.changes.is_empty() && request.seconds.is_none()))?;
+        if let Some(lease) = kept {
+            open_ports(&client, lease, &self.needs.ports.set()).await?;
+        }
         if missing > 0 {
             quote::deposit(&client, Amount(missing)).await?;
         }
         let upload = packed.upload(&context.home)?;
         request.bundle = upload.path().file_name().unwrap_or_default().display().to_string();
         Ok(Confirmed { request, is_new, _upload: upload })
+    }
+
+    /// The request, but for its bundle. `kept` is the lease of a machine that stays.
+    async fn request(
+        &self,
+        client: &ApiClient,
+        reading: &mut Reading,
+        Addresses { domains, via, .. }: Addresses,
+        kept: Option<B256>,
+    ) -> anyhow::Result<WorkloadRequest> {
+        let (mut request, ports) = (WorkloadRequest::default(), &self.needs.ports);
+        request.document = reading.template.to_yaml_with(&reading.extras);
+        (request.kind, request.replace_machine, request.seconds) =
+            (self.kind, self.replace_machine, self.market.duration);
+        request.ports = (&ports.set()).into();
+        let traits = &group(reading)?.machine.traits;
+        let has_ingress =
+            traits.contains(INGRESS) || traits.contains(DOMAINS) || via.is_some() || !domains.is_empty();
+        if has_ingress || (!ports.http.is_empty() && offers_ingress(client, kept).await?) {
+            request.http_ports.extend(&ports.http);
+        }
+        (request.domains, request.via) = (domains, via);
+        Ok(request)
     }
 
     /// The deployment of a Compose project that is up already.
@@ -169,7 +193,10 @@ impl Launch {
         };
         let machine = &mut group(&mut reading)?.machine;
         let lacks = self.market.lacks(&self.needs, machine)?;
-        if lacks.is_empty() {
+        // With the flag, a new machine is the way to ports that this one's provider cannot open.
+        let lacks_ports =
+            !self.needs.ports.set().without(&PortSet::new(&machine.ports, &machine.udp_ports)).is_empty();
+        if lacks.is_empty() && !(lacks_ports && self.replace_machine) {
             return Ok((reading, true));
         }
         if !self.replace_machine {
@@ -196,6 +223,7 @@ impl Launch {
         let ahead = reading.extras.paid_ahead_of(DOCKER);
         let budget = reading.template.budget;
         let group = group(reading)?;
+        group.lease_seconds = self.market.duration.unwrap_or(group.lease_seconds);
         let (mut offers, peers) = quote::heard(client).await?;
         quote::retain_acceptable(&mut offers, &policy);
         let wants_ingress = !self.needs.ports.http.is_empty() && addresses.via.is_none();
@@ -214,25 +242,34 @@ impl Launch {
             gateway => gateway.flatten(),
         };
         (group.machine.traits, group.max_rate) = (wish.traits.clone(), estimate.top);
-        let machine = MachineSpec::new(DOCKER.into(), values::public_keys(&[context.home.ssh_public_key()])?);
+        let machine =
+            MachineSpec::new(wish.image.clone(), values::public_keys(&[context.home.ssh_public_key()])?);
         let mut terms = quote::terms(&wish, &estimate)?;
-        terms.duration = terms::affordable(terms.duration.max(ahead), budget, estimate.top)?;
-        let paid = format_duration(terms.duration.into());
+        let seconds = self.market.duration.unwrap_or(terms.duration.max(ahead));
+        terms.duration = terms::affordable(seconds, budget, estimate.top)?;
+        let is_renewed = self.market.duration != Some(terms.duration);
+        let paid = format!(
+            "{}, at most {},",
+            format_duration(terms.duration.into()),
+            quote::cost(estimate.top, terms.duration)
+        );
         let check = quote::check(context, client, &BidRequest::new(terms, machine, policy)).await?;
         let until =
             if self.kind == WorkloadKind::Compose { "`sublet compose down`" } else { "the container ends" };
+        let renewal = if is_renewed {
+            format!(", and renewed from your Market balance until {until}")
+        } else {
+            String::new()
+        };
         note(format_args!(
-            "{}: {}\n{}\n  {paid} is paid in advance, and renewed from your Market balance until {until}; what is not used comes \
-             back",
+            "{}: {}\n{}\n  {paid} is paid in advance{renewal}; what is not used comes back",
             self.name,
             values::describe(&wish.unit),
             quote::prices(&estimate)
         ));
         if check.missing.0 > 0 {
-            note(format_args!(
-                "  moves {} from the wallet into the Market first; renewals need more: `sublet wallet deposit AMOUNT`",
-                check.missing
-            ));
+            let more = if is_renewed { "; renewals need more: `sublet wallet deposit AMOUNT`" } else { "" };
+            note(format_args!("  moves {} from the wallet into the Market first{more}", check.missing));
         }
         if let Some(gateway) = gateway {
             addresses.via = Some(gateway.node);
@@ -257,7 +294,7 @@ impl Launch {
         let wish = |more: &[&str]| {
             let traits =
                 Traits::new(machine.traits.iter().chain(more.iter().copied()).collect::<BTreeSet<_>>())?;
-            anyhow::Ok(Wish { unit: machine.unit, traits, image: DOCKER.into(), duration })
+            anyhow::Ok(Wish { unit: machine.unit, traits, image: machine.image.clone(), duration })
         };
         let with_ingress = ingress.into_iter().flat_map(|ingress| [vec![ingress, INTERNET], vec![ingress]]);
         for more in with_ingress.chain([vec![INTERNET]]) {
@@ -268,6 +305,9 @@ impl Launch {
         }
         let wish = wish(&[])?;
         let estimate = quote::estimate(&wish, offers, peers, self.market.max_rate).map_err(|Refused(why)| {
+            // `run` has no --image.
+            let hint = if machine.unit.gpus > 0 { "; containers with GPUs need the image docker-gpu" } else { "" };
+            let why = why.replace(" (--image NAME)", hint);
             let is_offline = self.needs.pulls.any && !offers.iter().any(|offer| offer.terms.traits.contains(INTERNET));
             let remedy = "; no machine here can pull images: `docker pull` them on this host, and pass --send-images";
             Refused(if is_offline { why + remedy } else { why })
@@ -309,6 +349,30 @@ impl Launch {
             note(format_args!("  sends {size}, which the provider could read: {}", all.join(", ")));
         }
     }
+}
+
+/// Opens what a running machine lacks, before its containers give up their old ports.
+async fn open_ports(client: &ApiClient, lease: B256, wanted: &PortSet) -> anyhow::Result<()> {
+    let known = client.lease(lease).await?;
+    let open = wanted.without(&PortSet::new(&known.ports, &known.udp_ports));
+    if known.state != LeaseState::Active || open.is_empty() {
+        return Ok(());
+    }
+    let opened =
+        client.change_ports(lease, &ChangePorts { open: (&open).into(), ..ChangePorts::default() }).await;
+    opened.map(drop).map_err(|error| {
+        Refused(format!(
+            "cannot open the new ports: {error}; the project is unchanged. --replace-machine rents a machine with them, which deletes the volumes"
+        ))
+        .into()
+    })
+}
+
+/// Whether the provider of a machine that was rented without asking for an ingress has one all the same.
+async fn offers_ingress(client: &ApiClient, lease: Option<B256>) -> anyhow::Result<bool> {
+    let Some(lease) = lease else { return Ok(false) };
+    let (provider, (offers, _)) = (client.lease(lease).await?.provider, quote::heard(client).await?);
+    Ok(offers.iter().any(|offer| offer.provider == provider && offer.terms.traits.contains(INGRESS)))
 }
 
 fn read(document: &str) -> anyhow::Result<Reading> {

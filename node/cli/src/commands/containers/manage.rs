@@ -104,6 +104,7 @@ fn shown(workload: &WorkloadInfo) -> String {
     rows.extend(workload.problem.clone().map(|problem| ("problem", problem)));
     rows.extend(workload.lease.map(|lease| ("lease", lease.to_string())));
     if workload.state != WorkloadState::Ended {
+        rows.extend(workload.ends_at.map(|at| ("ends", crate::values::time(at))));
         rows.extend([
             ("machine", format!("{name}-{DOCKER}-1")),
             ("costs", format!("see `sublet deploy show {name}`")),

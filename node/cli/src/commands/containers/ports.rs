@@ -5,6 +5,7 @@ use std::{collections::BTreeSet, net::IpAddr};
 use sublet_market::limits::SSH_PORT;
 
 use crate::errors::Refused;
+use sublet_market::ports::PortSet;
 
 /// Container ports that are taken for HTTP unless they say otherwise.
 const HTTP_PORTS: [u16; 10] = [80, 3000, 4000, 5000, 5173, 7860, 8000, 8080, 8501, 8888];
@@ -71,6 +72,10 @@ pub(super) struct Ports {
 }
 
 impl Ports {
+    pub(super) fn set(&self) -> PortSet {
+        PortSet { tcp: self.tcp.clone(), udp: self.udp.clone() }
+    }
+
     /// Also returns the machine's port for each mapping. One that names none gets its container's, or the next free one.
     pub(super) fn assign(mappings: &[Mapping]) -> Result<(Self, Vec<u16>), Refused> {
         let mut taken = BTreeSet::from([(SSH_PORT, false)]);

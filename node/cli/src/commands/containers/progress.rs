@@ -99,7 +99,29 @@ impl Printed {
         // A shorter log is another machine's.
         let new = workload.log_lines.checked_sub(self.log_lines).unwrap_or(workload.log_lines);
         let known = workload.log.len().saturating_sub(new.try_into().unwrap_or(usize::MAX));
-        workload.log.iter().skip(known).for_each(|line| note(format_args!("  {line}")));
+        worth_showing(workload.log.get(known..).unwrap_or_default())
+            .for_each(|line| note(format_args!("  {line}")));
         self.log_lines = workload.log_lines;
+    }
+}
+
+/// Without a terminal, Compose prints a line for each step of a progress bar. Only the last of them is current.
+fn worth_showing(lines: &[String]) -> impl Iterator<Item = &String> {
+    let is_bar = |line: &str| line.contains(" Downloading [") || line.contains(" Extracting [");
+    lines.iter().zip(1..).filter(move |(line, at)| *at == lines.len() || !is_bar(line)).map(|(line, _)| line)
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn outdated_progress_bars_are_left_out() {
+        let lines = [
+            "db Pulling",
+            "7b Downloading [>  ] 1MB/3MB",
+            "7b Download complete",
+            "7b Extracting [=> ] 2MB/3MB",
+        ];
+        let lines = lines.map(String::from);
+        assert!(super::worth_showing(&lines).eq([&lines[0], &lines[2], &lines[3]]));
     }
 }

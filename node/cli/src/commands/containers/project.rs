@@ -14,7 +14,7 @@ use super::{
     bundle::{Bundle, ON_MACHINE},
     dockerignore::DockerIgnore,
     ports::{Mapping, Ports},
-    terms::{self, NO_GPU, Needs, SYSTEM_MEMORY_MIB},
+    terms::{self, Needs, SYSTEM_MEMORY_MIB},
 };
 use crate::output::note;
 
@@ -43,11 +43,12 @@ impl Project {
     pub(super) fn check(&self) -> anyhow::Result<()> {
         let all = |kind: &str| self.0[kind].as_object().into_iter().flatten();
         for (name, service) in all("services") {
-            let devices = &service["deploy"]["resources"]["reservations"]["devices"];
-            anyhow::ensure!(
-                devices.is_null() && service["gpus"].is_null(),
-                "{name} asks for a GPU: {NO_GPU}"
-            );
+            for device in devices(service) {
+                anyhow::ensure!(
+                    device["device_ids"].is_null(),
+                    "{name} names GPUs of this host in device_ids: give a count instead"
+                );
+            }
             let mut published = service["ports"]
                 .as_array()
                 .into_iter()
@@ -99,7 +100,11 @@ impl Project {
             .iter()
             .any(Option::is_some)
             .then(|| memory.iter().map(mib).fold(SYSTEM_MEMORY_MIB, u32::saturating_add));
-        Ok(Needs { vcpus, memory_mib, ports: self.assign_ports()?, ..Needs::default() })
+        // Containers share the machine's GPUs. `all` is a count of -1.
+        let counts =
+            self.services().flat_map(devices).map(|device| number(&device["count"]).unwrap_or(1.0).max(1.0));
+        let gpus = counts.map(terms::round_up).max().unwrap_or(0);
+        Ok(Needs { vcpus, memory_mib, gpus, ports: self.assign_ports()?, ..Needs::default() })
     }
 
     fn assign_ports(&mut self) -> anyhow::Result<Ports> {
@@ -129,6 +134,7 @@ impl Project {
         for (name, service) in entries(&mut self.0, "services") {
             // The model has only the services of active profiles.
             service.as_object_mut().map(|service| service.remove("profiles"));
+            move_gpus(service);
             for volume in items(service, "volumes").filter(|volume| volume["type"] == "bind") {
                 mount(&mut volume["source"], bundle)?;
             }
@@ -176,6 +182,25 @@ fn literal(text: &str) -> Value {
 /// Compose writes some numbers as texts.
 fn number(value: &Value) -> Option<f64> {
     value.as_f64().or_else(|| value.as_str()?.parse().ok())
+}
+
+/// A service's requests for GPUs, in either spelling.
+fn devices(service: &Value) -> impl Iterator<Item = &Value> {
+    let lists = [&service["deploy"]["resources"]["reservations"]["devices"], &service["gpus"]];
+    lists.into_iter().filter_map(Value::as_array).flatten()
+}
+
+/// The machine's Compose may be older than the key `gpus` (2.30).
+fn move_gpus(service: &mut Value) {
+    if service["gpus"].is_null() {
+        return;
+    }
+    let mut all: Vec<Value> = devices(service).filter(|device| device.is_object()).cloned().collect();
+    for device in all.iter_mut().filter(|device| device["capabilities"].is_null()) {
+        device["capabilities"] = ["gpu"].into();
+    }
+    service["deploy"]["resources"]["reservations"]["devices"] = all.into();
+    service.as_object_mut().map(|service| service.remove("gpus"));
 }
 
 fn replicas(service: &Value) -> f64 {
@@ -335,12 +360,24 @@ mod tests {
     }
 
     #[test]
+    fn services_share_the_gpus_in_a_spelling_that_the_machines_compose_reads() {
+        let reserved =
+            |devices: Value| json!({ "deploy": { "resources": { "reservations": { "devices": devices } } } });
+        let mut all = json!({ "gpus": [{ "count": -1 }] });
+        let gpus = |services: Value| Project(json!({ "services": services })).needs().unwrap().gpus;
+        assert_eq!(gpus(json!({ "a": all, "b": reserved(json!([{ "count": 2 }])) })), 2);
+        assert_eq!([gpus(json!({ "a": all })), gpus(json!({ "a": {} }))], [1, 0]);
+        move_gpus(&mut all);
+        assert_eq!(all, reserved(json!([{ "count": -1, "capabilities": ["gpu"] }])));
+    }
+
+    #[test]
     fn what_no_machine_can_run_is_refused() {
         let check = |service: Value| {
             Project(json!({ "services": { "a": service } })).check().map_err(|error| error.to_string())
         };
-        let gpu = json!({ "deploy": { "resources": { "reservations": { "devices": [{ "count": 1 }] } } } });
-        assert!(check(gpu).unwrap_err().contains("GPU"));
+        let gpu = json!({ "deploy": { "resources": { "reservations": { "devices": [{ "device_ids": ["1"] }] } } } });
+        assert!(check(gpu).unwrap_err().contains("give a count"));
         assert!(
             check(json!({ "scale": 2, "ports": [{ "published": "80" }] })).unwrap_err().contains("proxy")
         );

@@ -18,7 +18,7 @@ use super::{
     ports::{Mapping, Ports},
     progress,
     remote::shell_words,
-    terms::{self, MarketArgs, NO_GPU, Needs, SYSTEM_MEMORY_MIB},
+    terms::{self, MarketArgs, Needs, SYSTEM_MEMORY_MIB},
     workload_name,
 };
 use crate::{context::Context, output::note, values};
@@ -73,8 +73,9 @@ pub(crate) struct Run {
     /// Memory of the container; the machine gets 384MiB more. By default the machine has 1GiB.
     #[arg(long, short, value_parser = values::memory, value_name = "SIZE", help_heading = "Machine")]
     memory: Option<u32>,
-    #[arg(long, hide = true, value_parser = |_: &str| Err::<String, _>(NO_GPU))]
-    gpus: Option<String>,
+    /// GPUs of the container: a number, or all for one. Needs an offer with the image docker-gpu.
+    #[arg(long, value_parser = terms::gpus, value_name = "N", help_heading = "Machine")]
+    gpus: Option<u32>,
     #[command(flatten)]
     market: MarketArgs,
     /// The image, and the command to run in place of its own.
@@ -112,7 +113,13 @@ impl Run {
             name: name.clone(),
             kind: if self.detach { WorkloadKind::Container } else { WorkloadKind::AttachedContainer },
             market: self.market,
-            needs: Needs { vcpus: self.cpus.map(terms::round_up), memory_mib, ports, ..Needs::default() },
+            needs: Needs {
+                vcpus: self.cpus.map(terms::round_up),
+                memory_mib,
+                gpus: self.gpus.unwrap_or(0),
+                ports,
+                ..Needs::default()
+            },
             origin: format!("the container {name}"),
             replace_machine: false,
         };
@@ -136,6 +143,7 @@ impl Run {
             ("entrypoint", self.entrypoint.clone()),
             ("restart", self.restart.clone()),
             ("cpus", self.cpus.map(|cpus| cpus.to_string())),
+            ("gpus", self.gpus.map(|_| "all".to_owned())),
             ("memory", self.memory.map(|mib| format!("{mib}m"))),
         ];
         all.extend(options.into_iter().filter_map(|(flag, value)| Some(format!("--{flag}={}", value?))));
@@ -238,10 +246,10 @@ mod tests {
     fn flags_before_the_image_are_dockers_and_those_after_it_the_commands() {
         assert_eq!(
             arguments(
-                "-it --rm -m 64m -e B=2 --env-file VARS -p 80 -v ./site:/srv:ro -v data:/d img ls -d --name x"
+                "-it --rm --gpus 2 -m 64m -e B=2 --env-file VARS -p 80 -v ./site:/srv:ro -v data:/d img ls -d --name x"
             )
             .unwrap(),
-            "--interactive|--tty|--memory=64m|--env=A=1 |--env=B=2|--publish=81:80/tcp|\
+            "--interactive|--tty|--gpus=all|--memory=64m|--env=A=1 |--env=B=2|--publish=81:80/tcp|\
              --volume=/srv/sublet/project/site:/srv:ro|--volume=data:/d|--|img|ls|-d|--name|x"
         );
     }
@@ -254,7 +262,7 @@ mod tests {
             ("-e =1 img", "NAME=VALUE"),
             ("-d --restart often img", "unless-stopped"),
             ("--cpus NaN img", "0.5"),
-            ("--gpus all img", "no GPU driver"),
+            ("--gpus device=0 img", "a number of GPUs"),
             ("-w app img", "absolute"),
             ("--network host img", "--network"),
         ] {

@@ -13,8 +13,8 @@ use crate::{commands::credential::RequireArgs, errors::Refused, values};
 pub(super) const DOCKER: &str = "docker";
 pub(super) const INTERNET: &str = "net=internet";
 pub(super) const INGRESS: &str = "ingress=http";
-pub(super) const NO_GPU: &str =
-    "the image docker has no GPU driver; rent a machine with `sublet rent --gpus 1`";
+/// An image with Docker, NVIDIA's driver and its container toolkit. It is no stock image: providers bring their own.
+pub(super) const DOCKER_GPU: &str = "docker-gpu";
 /// What the system and Docker take of a machine's memory.
 pub(super) const SYSTEM_MEMORY_MIB: u32 = 384;
 /// The smallest machine that boots the image.
@@ -54,6 +54,9 @@ pub(super) struct MarketArgs {
     /// Keep the machine paid this far ahead, so that it outlasts a sleeping node; by default it is paid hour by hour.
     #[arg(long, value_parser = values::lease_duration, value_name = "DURATION", help_heading = "Price and funds")]
     pub(super) paid_ahead: Option<u32>,
+    /// End after this time, with all volumes, for example 8h. A new machine is paid that far in advance.
+    #[arg(long = "for", value_parser = values::lease_duration, value_name = "DURATION", help_heading = "Price and funds")]
+    pub(super) duration: Option<u32>,
     /// The most to spend in all. The machine ends when it is used up.
     #[arg(long, value_parser = values::some_amount, value_name = "AMOUNT", help_heading = "Price and funds")]
     pub(super) budget: Option<u128>,
@@ -75,6 +78,7 @@ pub(super) struct MarketArgs {
 pub(super) struct Needs {
     pub(super) vcpus: Option<u32>,
     pub(super) memory_mib: Option<u32>,
+    pub(super) gpus: u32,
     pub(super) ports: Ports,
     pub(super) pulls: Pulls,
     pub(super) bundle_bytes: u64,
@@ -109,6 +113,7 @@ impl MarketArgs {
             vcpus: needs.vcpus.unwrap_or_default().max(MIN_UNIT.vcpus),
             memory_mib: needs.memory_mib.unwrap_or_default().max(MIN_UNIT.memory_mib),
             disk_gib: self.disk.unwrap_or(disk_gib),
+            gpus: needs.gpus,
             ..MIN_UNIT
         })
     }
@@ -123,7 +128,7 @@ impl MarketArgs {
                 disk_gib: self.disk.unwrap_or_else(|| needs.usual_disk_gib()),
                 ..minimum
             },
-            image: DOCKER.into(),
+            image: if needs.gpus > 0 { DOCKER_GPU } else { DOCKER }.into(),
             traits: self.required_traits(needs)?,
             user_data: None,
             environment: BTreeMap::new(),
@@ -133,25 +138,13 @@ impl MarketArgs {
         })
     }
 
-    /// What a running machine lacks, in words.
+    /// What a running machine lacks and cannot get, in words.
     pub(super) fn lacks(&self, needs: &Needs, machine: &Machine) -> anyhow::Result<Vec<String>> {
         let (unit, traits) = (self.minimum_unit(needs)?, self.required_traits(needs)?);
         let size = (!machine.unit.covers(&unit)).then(|| format!("the size {}", values::describe(&unit)));
         let traits =
             traits.iter().filter(|one| !machine.traits.contains(one)).map(|one| format!("the trait {one}"));
-        let tcp = needs
-            .ports
-            .tcp
-            .iter()
-            .filter(|port| !machine.ports.contains(port))
-            .map(|port| format!("port {port}"));
-        let udp = needs.ports.udp.iter().filter(|port| !machine.udp_ports.contains(port));
-        Ok(size
-            .into_iter()
-            .chain(traits)
-            .chain(tcp)
-            .chain(udp.map(|port| format!("port {port}/udp")))
-            .collect())
+        Ok(size.into_iter().chain(traits).collect())
     }
 
     /// Puts the flags that were given into a deployment. The rest stays as it is.
@@ -201,12 +194,13 @@ pub(super) fn seconds_for(amount: u128, rate: u64) -> u32 {
 /// As many of the seconds as the budget pays for.
 pub(super) fn affordable(seconds: u32, budget: Budget, rate: u64) -> Result<u32, Refused> {
     let limits = budget.total.into_iter().chain(budget.per_day).map(|amount| seconds_for(amount, rate));
-    if limits.min().is_some_and(|limit| limit < MIN_DURATION_SECONDS) {
+    let limit = limits.min().unwrap_or(u32::MAX);
+    if limit < MIN_DURATION_SECONDS {
         return Err(Refused(
             "the budget does not pay for the shortest lease: raise --budget or --daily-budget".into(),
         ));
     }
-    Ok(budget.total.map_or(seconds, |total| seconds.min(seconds_for(total, rate))))
+    Ok(seconds.min(limit))
 }
 
 /// `20`, or `20/day` as `sublet budget set` takes it.
@@ -247,6 +241,13 @@ pub(super) fn cpus(text: &str) -> Result<f64, String> {
     cpus.ok_or_else(|| "expected a number of CPUs, for example 2 or 0.5".to_owned())
 }
 
+/// `--gpus 2`. `all` means one, because the machine is rented for the container.
+pub(super) fn gpus(text: &str) -> Result<u32, String> {
+    let count =
+        if text == "all" { Some(1) } else { text.strip_prefix("count=").unwrap_or(text).parse().ok() };
+    count.filter(|count| *count > 0).ok_or_else(|| "expected a number of GPUs, or all for one".to_owned())
+}
+
 #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "the cast saturates")]
 pub(super) fn round_up(number: f64) -> u32 {
     number.ceil() as u32
@@ -272,7 +273,20 @@ mod tests {
     }
 
     #[test]
+    fn gpus_need_a_machine_whose_image_has_their_driver() {
+        let (plain, two) = (Needs::default(), Needs { gpus: 2, ..Needs::default() });
+        let [without, with] = [&plain, &two].map(|needs| args("").new_machine(needs).unwrap());
+        assert_eq!(
+            [&without, &with].map(|it| (it.unit.gpus, it.image.as_str())),
+            [(0, "docker"), (2, "docker-gpu")]
+        );
+        assert!(args("").lacks(&two, &without).unwrap()[0].contains("2 GPU"));
+        assert!(args("").lacks(&plain, &with).unwrap().is_empty());
+    }
+
+    #[test]
     fn no_more_is_deposited_than_the_budget_allows() {
+        assert_eq!(affordable(3600, Budget { total: None, per_day: Some(1200) }, 2).ok(), Some(600));
         let total = |total| affordable(3600, Budget { total, per_day: None }, 2).ok();
         assert_eq!(
             [None, Some(1 << 100), Some(1200), Some(599)].map(total),
@@ -290,6 +304,6 @@ mod tests {
         );
         let more = Needs { vcpus: Some(2), ports: ports(&[82]), ..Needs::default() };
         let lacks = args("--trait region=b").lacks(&more, &machine).unwrap();
-        assert!(lacks[0].contains("2 vCPU") && lacks[1..] == ["the trait region=b", "port 82"], "{lacks:?}");
+        assert!(lacks[0].contains("2 vCPU") && lacks[1..] == ["the trait region=b"], "{lacks:?}");
     }
 }

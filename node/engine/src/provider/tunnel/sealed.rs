@@ -20,7 +20,10 @@ impl Provider {
         let entered = judged.and_then(|()| {
             let promise =
                 self.core.store.get::<Promise>(lease.as_slice()).map_err(|_| TunnelRefusal::Busy)?;
-            Ok((promise, self.tunnels.enter(lease, visitor).ok_or(TunnelRefusal::Busy)?))
+            Ok((
+                promise,
+                self.tunnels.enter(lease, visitor, TunnelTarget::Sealed).ok_or(TunnelRefusal::Busy)?,
+            ))
         });
         match entered {
             Ok((Some(promise), place)) if promise.is_sublet() => self.pass_on(lease, stream, place).await,
@@ -60,7 +63,7 @@ impl Provider {
         };
         // A buyer may want no more than it has heard.
         let Ok(Ok((asked, mut stream))) = timeout(WORD_LIMIT, asked).await else { return };
-        let (_, visitor) = place.key;
+        let (_, visitor, _) = place.key;
         drop(place);
         let is_allowed =
             |request: &TunnelRequest| request.lease == lease && request.target != TunnelTarget::Probe;

@@ -235,12 +235,14 @@ fn one_lease_takes_its_part_of_the_places_and_ends_alone() {
     let tunnels = Arc::new(Tunnels::default());
     let (one, other, buyer) = (B256::repeat_byte(1), B256::repeat_byte(2), Visitor::Buyer(B256::ZERO));
     let most = buyer.most().of_lease;
-    let crowd: Vec<Place> = (0..2_000).filter_map(|_| tunnels.enter(one, Visitor::Public(80))).collect();
+    let crowd: Vec<Place> =
+        (0..2_000).filter_map(|_| tunnels.enter(one, Visitor::Public(80), TunnelTarget::Port(80))).collect();
     assert_eq!(crowd.len(), Visitor::Public(80).most().of_lease);
-    let places: Vec<Place> = (0..most * 2).filter_map(|_| tunnels.enter(one, buyer)).collect();
+    let places: Vec<Place> =
+        (0..most * 2).filter_map(|_| tunnels.enter(one, buyer, TunnelTarget::Port(80))).collect();
     assert_eq!(places.len(), most, "the public takes none of its buyer's");
-    let of_other = tunnels.enter(other, buyer).unwrap();
-    tunnels.retain(|lease, _| lease != one);
+    let of_other = tunnels.enter(other, buyer, TunnelTarget::Port(80)).unwrap();
+    tunnels.retain(|lease, _, _| lease != one);
     assert!(places.iter().all(|place| place.ended.is_cancelled()) && !of_other.ended.is_cancelled());
     drop((places, crowd, of_other));
     assert!(tunnels.lock().is_empty());
@@ -250,22 +252,29 @@ fn one_lease_takes_its_part_of_the_places_and_ends_alone() {
 fn one_validator_takes_one_place_at_the_door_for_probes() {
     let (tunnels, lease) = (Arc::new(Tunnels::default()), B256::repeat_byte(1));
     let prober = |n: u8| Visitor::Prober(Address::repeat_byte(n));
-    let first: Vec<Place> = (0..100).filter_map(|_| tunnels.enter(lease, prober(1))).collect();
+    let first: Vec<Place> =
+        (0..100).filter_map(|_| tunnels.enter(lease, prober(1), TunnelTarget::Probe)).collect();
     assert_eq!(first.len(), 1);
-    let others: Vec<Place> = (2..=255).filter_map(|n| tunnels.enter(lease, prober(n))).collect();
+    let others: Vec<Place> =
+        (2..=255).filter_map(|n| tunnels.enter(lease, prober(n), TunnelTarget::Probe)).collect();
     assert_eq!(others.len(), 254, "the rest of the largest committee");
     drop(first);
-    assert!(tunnels.enter(lease, prober(1)).is_some());
+    assert!(tunnels.enter(lease, prober(1), TunnelTarget::Probe).is_some());
 }
 
 #[test]
 fn others_leases_do_not_shut_a_buyer_out() {
     let (tunnels, buyer) = (Arc::new(Tunnels::default()), Visitor::Buyer(B256::ZERO));
     let asked = (0..4_000_u16).map(|n| B256::repeat_byte(n.to_be_bytes()[1] % 20));
-    let crowd: Vec<Place> = asked.filter_map(|lease| tunnels.enter(lease, buyer)).collect();
+    let crowd: Vec<Place> =
+        asked.filter_map(|lease| tunnels.enter(lease, buyer, TunnelTarget::Port(80))).collect();
     let most = buyer.most();
     assert!((most.of_all..most.of_all + 20 * OWN).contains(&crowd.len()), "{}", crowd.len());
-    assert!(tunnels.enter(B256::repeat_byte(99), Visitor::Buyer(B256::repeat_byte(1))).is_some());
+    assert!(
+        tunnels
+            .enter(B256::repeat_byte(99), Visitor::Buyer(B256::repeat_byte(1)), TunnelTarget::Console)
+            .is_some()
+    );
 }
 
 #[test]

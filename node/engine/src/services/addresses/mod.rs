@@ -100,7 +100,7 @@ impl Addresses {
     ) -> Result<PublicAddress, EngineError> {
         route.check().map_err(EngineError::input)?;
         let (purchase, _) = self.buyer.started(route.lease).await?;
-        if !purchase.manifest.ports.contains(&route.port) {
+        if !purchase.open_ports().tcp.contains(&route.port) {
             return Err(AccessError::PortClosed { port: route.port }.into());
         }
         let label = route.label.clone();
@@ -142,6 +142,17 @@ impl Addresses {
         }
         self.change(label, |it| it.ending = true)?;
         self.withdraw(&address).await
+    }
+
+    /// Has the addresses of a lease checked without a pause.
+    ///
+    /// # Errors
+    /// The store cannot be read.
+    pub fn refresh(&self, lease: B256) -> Result<(), EngineError> {
+        for address in self.all()?.iter().filter(|address| address.route.lease == lease) {
+            self.jobs.hurry(keccak256(&address.route.label));
+        }
+        Ok(())
     }
 
     /// The addresses of a workload.

@@ -84,6 +84,9 @@ impl Addresses {
     /// The ingress is the one that the owner has chosen, else the last one while it takes the route, else the provider's.
     async fn choose_and_ask(&self, address: &PublicAddress) -> Result<(B256, RouteStatus), EngineError> {
         let (purchase, provider) = self.buyer.running(address.route.lease)?;
+        if !purchase.open_ports().tcp.contains(&address.route.port) {
+            return Err(AccessError::PortClosed { port: address.route.port }.into());
+        }
         let has_ingress = takes_routes(&purchase);
         let may_move = address.via.is_none() && has_ingress;
         let last = address.served.as_ref().filter(|(_, status)| status.is_gateway).map(|(node, _)| *node);

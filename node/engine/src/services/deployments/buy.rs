@@ -22,6 +22,7 @@ use super::{
     place::{Place, Taken, choose},
     recovery::{Disk, RESTORE_BID_LIFE},
     sight::{Known, latest_start, provider_of},
+    time_limit::seconds_to_pay,
 };
 use crate::{
     EngineError,
@@ -84,6 +85,8 @@ impl Deployments {
         };
         let (mut terms, mut machine) = (terms_of(group)?, self.machine_of(group, &host)?);
         (machine.user_data, machine.env) = (user_data, env);
+        terms.duration =
+            terms.duration.min(seconds_to_pay(deployment, self.core.now()).max(MIN_DURATION_SECONDS));
         terms.max_rate = wish.top.unwrap_or(terms.max_rate).min(terms.max_rate);
         let mut new = bid(template, group, wish, (terms, machine), self.core.now());
         let disk = if wish.replaces.is_some() {

@@ -111,6 +111,7 @@ pub(super) fn applied(before: Option<Deployment>, template: Template, now: u64) 
     deployment.retired.clear();
     deployment.losses.retain(|_, loss| loss.restore);
     deployment.losses.values_mut().for_each(|loss| loss.failures = 0);
+    deployment.limit.take_if(|_| deployment.ending);
     deployment.ending = false;
     deployment.template = template;
     deployment

@@ -8,6 +8,7 @@ use sublet_store::Deployment;
 use super::{
     Deployments,
     sight::{Known, promised},
+    time_limit::seconds_to_pay,
 };
 use crate::{EngineError, services::deployments::error::DeploymentError};
 
@@ -30,6 +31,7 @@ impl Deployments {
         let before = promised(one, params, now);
         let more =
             u64::from(one.purchase.bid.order.duration.min(view.max_end.saturating_sub(view.funded_until)));
+        let more = more.min(seconds_to_pay(deployment, view.funded_until.into()).into());
         let extended = |more: u64| Promised { seconds: before.seconds.saturating_add(more), ..before };
         let parts = [1, 2, 4, 8].map(|part| more / part);
         let least = LEAST_TOP_UP.min(more);

@@ -68,6 +68,7 @@ impl Deployments {
         let (bid, spec, manifest) = (&purchase.bid.order, &purchase.spec, &purchase.manifest);
         if manifest.files.is_empty() {
             let own = std::fs::read_to_string(self.home.ssh_public_key()).unwrap_or_default();
+            let (ports, udp_ports) = purchase.open_ports().lists();
             let image = image_trait(&manifest.image);
             let traits = spec.traits.iter().filter(|fact| *fact != image);
             let keys = manifest.ssh_authorized_keys.iter().filter(|key| key.trim() != own.trim());
@@ -81,8 +82,8 @@ impl Deployments {
                     .iter()
                     .map(|(name, value)| (name.clone(), value.as_str().into()))
                     .collect(),
-                ports: manifest.ports.clone(),
-                udp_ports: manifest.udp_ports.clone(),
+                ports,
+                udp_ports,
                 ssh_keys: keys.cloned().collect(),
             };
             return Ok(Group {

@@ -13,7 +13,7 @@ use crate::{EngineError, buyer::NET_PORT};
 
 /// Whether a machine was rented with the port for a private network, and its owner does not use that port.
 pub(super) fn can_join(purchase: &Purchase, group: &Group) -> bool {
-    purchase.manifest.udp_ports.contains(&NET_PORT) && !group.machine.udp_ports.contains(&NET_PORT)
+    purchase.open_ports().udp.contains(&NET_PORT) && !group.machine.udp_ports.contains(&NET_PORT)
 }
 
 impl Deployments {

@@ -28,6 +28,7 @@ mod recovery;
 mod scale;
 mod show;
 mod sight;
+mod time_limit;
 
 use std::{collections::HashMap, sync::Arc, time::Duration};
 
@@ -148,6 +149,9 @@ impl Deployments {
         let Some(deployment) = self.core.store.get::<Deployment>(name.as_bytes())? else { return Ok(()) };
         self.place_adopted(&deployment)?;
         let known = self.machines_of(name)?;
+        if self.is_over(&deployment, &known)? {
+            return self.end(name, "its time is over").map(drop);
+        }
         if deployment.ending && known.is_empty() {
             return self.finish(&deployment);
         }
@@ -250,6 +254,16 @@ impl Deployments {
     /// # Errors
     /// There are too many, or no network can be made for it.
     pub fn apply(&self, template: Template, extras: Extras) -> Result<Deployment, EngineError> {
+        self.apply_until(template, extras, None)
+    }
+
+    /// The same, with a new chain time at which it ends.
+    pub(super) fn apply_until(
+        &self,
+        template: Template,
+        extras: Extras,
+        ends_at: Option<u64>,
+    ) -> Result<Deployment, EngineError> {
         self.core.chain.deployment().require_current()?;
         let (store, now, name) = (&self.core.store, self.core.now(), template.name.clone());
         let before = store.get::<Deployment>(name.as_bytes())?;
@@ -270,6 +284,7 @@ impl Deployments {
         deployment
             .note(now, if changed.is_empty() { "applied".to_owned() } else { format!("applied: {changed}") });
         let known = self.known(&name)?;
+        deployment.limit = ends_at.map(|at| time_limit::new_limit(at, &known)).or(deployment.limit);
         self.revoke_top_ups(&deployment, &known)?;
         store.put(&deployment)?;
         self.cancel_bids(&deployment, &known)?;
@@ -282,10 +297,14 @@ impl Deployments {
     /// # Errors
     /// There is no such deployment.
     pub fn destroy(&self, name: &str) -> Result<Deployment, EngineError> {
+        self.end(name, "destroyed by its owner")
+    }
+
+    fn end(&self, name: &str, why: &str) -> Result<Deployment, EngineError> {
         let now = self.core.now();
         let ended = self.core.store.update::<Deployment>(name.as_bytes(), |deployment| {
             deployment.ending = true;
-            deployment.note(now, "destroyed by its owner".to_owned());
+            deployment.note(now, why.to_owned());
         })?;
         self.wake.notify_one();
         ended.ok_or_else(|| unknown(name))

@@ -17,6 +17,7 @@ use super::{
     Deployments,
     back_off::failures_after,
     decide::{Seen, State},
+    time_limit::outlasts,
 };
 use crate::{
     EngineError,
@@ -79,6 +80,11 @@ fn granted_seconds(purchase: &Purchase) -> u64 {
 fn funded_seconds(lease: Option<&ChainLease>) -> u64 {
     let started = lease.and_then(ChainLease::started_at).zip(lease);
     started.map_or(0, |(started, lease)| u64::from(lease.view.funded_until).saturating_sub(started))
+}
+
+/// The time that is paid beyond what the deployment has allowed for.
+pub(super) fn topped_up_by_hand(known: &Known) -> u64 {
+    funded_seconds(known.lease.as_ref()).saturating_sub(granted_seconds(&known.purchase))
 }
 
 /// The last second in which billing may begin for a bid.
@@ -317,7 +323,8 @@ impl Deployments {
         let view = lease.as_ref().map(|lease| &lease.view).filter(|view| view.state == LeaseState::Active);
         let now = self.core.now();
         let left = view.and_then(|view| ending_in(view, purchase.bid.order.duration, now));
-        let can_have_more = view.is_some_and(|view| view.max_end > view.funded_until)
+        let can_have_more = view
+            .is_some_and(|view| view.max_end > view.funded_until && outlasts(deployment, view.funded_until))
             && purchase.policy.top_up_budget < u128::from(rate_of(purchase));
         // More was allowed than the chain shows: it is on its way, or a crash has lost it.
         let is_coming = granted_seconds(purchase) > funded_seconds(lease.as_ref());
@@ -342,7 +349,8 @@ impl Deployments {
             needs_funds: can_have_more && left.is_some_and(|left| !is_coming || left <= URGENT),
             short_of_ahead: funded_until
                 .filter(|until| (now..now.saturating_add(ahead.into())).contains(until)),
-            is_last: must_leave || view.is_some_and(|view| last_seconds(view.max_end)),
+            is_last: must_leave
+                || view.is_some_and(|view| last_seconds(view.max_end) && outlasts(deployment, view.max_end)),
             comes_from: purchase.manifest.migrate_from,
             cheaper: cheaper.get(&machine.lease).copied(),
         }

@@ -8,12 +8,13 @@ use async_trait::async_trait;
 use sublet_adapter::{
     AdapterError, Connection, Instance, InstanceState, KeptDisk, LeaseOrder, Ware,
     backend::{
-        Backend, Capabilities, Catalog, Isolation, KeptDisks, Meter, PreBoot, SerialConsole, Snapshots, Udp,
-        Watchdog,
+        Backend, Capabilities, Catalog, Isolation, KeptDisks, Meter, PortChanges, PreBoot, SerialConsole,
+        Snapshots, Udp, Watchdog,
     },
 };
 use sublet_market::{
     LeaseState, Manifest, Power, Resources, Snapshot, SnapshotAction, Spec, TunnelTarget, Usage,
+    ports::PortChange,
 };
 use sublet_store::{ChainLease, Purchase, UsageLog, is_sublet};
 use tokio::time::{Instant, sleep};
@@ -133,6 +134,7 @@ impl Backend for Partners {
         can.catalog = Some(self);
         can.pre_boot = can.pre_boot.and(Some(self));
         can.watchdog = can.watchdog.and(Some(self));
+        can.port_changes = Some(self);
         can.udp = Some(self);
         can.console = Some(self);
         can.isolation = Some(self);
@@ -253,6 +255,16 @@ impl Watchdog for Partners {
         } else {
             self.own().capabilities().watchdog()?.stop_after(lease, left).await
         }
+    }
+}
+
+#[async_trait]
+impl PortChanges for Partners {
+    async fn change_ports(&self, lease: B256, change: &PortChange) -> Result<(), AdapterError> {
+        let Some(purchase) = self.bought(lease)? else {
+            return self.own().capabilities().port_changes()?.change_ports(lease, change).await;
+        };
+        self.resale.buyer.change_ports(purchase.id, change).await.map(drop).map_err(passing)
     }
 }
 

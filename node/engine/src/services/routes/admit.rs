@@ -89,8 +89,10 @@ impl Routes {
     fn check_own(&self, buyer: B256, route: &Route) -> Result<(), Reply> {
         let promise = self.core.store.get::<Promise>(route.lease.as_slice()).map_err(not_now)?;
         let promise = promise.filter(|promise| promise.bid.order.node == buyer && promise.settled_at > 0);
-        let ports =
-            promise.ok_or_else(|| refused("no machine of yours runs here under this lease"))?.manifest.ports;
+        let ports = promise
+            .ok_or_else(|| refused("no machine of yours runs here under this lease"))?
+            .open_ports()
+            .tcp;
         if ports.contains(&route.port) { Ok(()) } else { Err(refused("the port is not open")) }
     }
 

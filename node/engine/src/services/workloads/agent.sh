@@ -15,7 +15,7 @@ install() {
   exec 9>/run/sublet-delivery && flock 9
   if [[ $(cat revision 2>/dev/null) == "$1" ]]; then exec rm -rf incoming; fi
   systemctl stop $UNIT 2>/dev/null || true
-  rm -rf bundle revision exit log $STATE
+  rm -rf bundle revision exit log $STATE /run/sublet-containers
   mv incoming bundle
   echo "${2:-}" >container
   cat >/etc/systemd/system/$UNIT <<F

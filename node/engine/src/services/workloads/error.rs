@@ -15,6 +15,10 @@ pub(super) enum WorkloadError {
     NotOneMachine,
     #[error("port {port} is not among the machine's ports: add it to the document")]
     PortClosed { port: u16 },
+    #[error(
+        "{name} publishes this port: take it out of the project and run `up` first, or end it with `sublet container rm {name}`"
+    )]
+    PortInUse { name: String },
     #[error("the domain {domain} needs a port of its own among http_ports")]
     DomainWithoutPort { domain: String },
     #[error("this replaces the machine of {name} and deletes its volumes: set replace_machine to allow it")]
@@ -33,6 +37,7 @@ impl ServiceError for WorkloadError {
             Self::NameTaken { .. }
             | Self::NotOneMachine
             | Self::PortClosed { .. }
+            | Self::PortInUse { .. }
             | Self::DomainWithoutPort { .. }
             | Self::LosesDisk { .. }
             | Self::Bundle { .. } => Kind::Invalid,

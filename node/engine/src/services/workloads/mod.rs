@@ -15,7 +15,10 @@ use alloy_primitives::{B256, keccak256};
 use parking_lot::Mutex;
 use sublet_base::home::Home;
 use sublet_infra::{Extras, Template};
-use sublet_market::route::check_domain;
+use sublet_market::{
+    ports::{PortChange, PortSet},
+    route::check_domain,
+};
 use sublet_runtime::{Jobs, Runner};
 use sublet_store::{Deployment, Workload, WorkloadDomain, WorkloadKind, WorkloadObservation, WorkloadPhase};
 use tokio_util::sync::CancellationToken;
@@ -35,6 +38,10 @@ pub struct NewWorkload {
     pub kind: WorkloadKind,
     /// The name of its uploaded bundle.
     pub bundle: String,
+    /// Ports to open on its machine, beside those of the document.
+    pub ports: PortSet,
+    /// Seconds from now after which it ends. Without them, an update keeps its end.
+    pub seconds: Option<u32>,
     /// The machine's ports that get a public HTTP address.
     pub http_ports: Vec<u16>,
     /// Its owner's domains, each for one of those ports.
@@ -120,11 +127,12 @@ impl Workloads {
                 problem: None,
                 ..before.observed.clone()
             });
-        let NewWorkload { template, extras, kind, http_ports, domains, via, .. } = new;
-        let workload = Workload { name, kind, revision, http_ports, domains, via, observed };
+        let NewWorkload { template, extras, kind, ports, seconds, http_ports, domains, via, .. } = new;
+        let ends_at = seconds.map(|seconds| self.core.now().saturating_add(seconds.into()));
+        let workload = Workload { name, kind, revision, ports, http_ports, domains, via, observed };
         // First, so that no crash leaves a machine without its workload.
         self.core.store.put(&workload)?;
-        let applied = self.deployments.apply(template, extras);
+        let applied = self.deployments.apply_until(template, extras, ends_at);
         match (&applied, before) {
             (Ok(_), _) => {}
             (Err(_), Some(before)) => self.core.store.put(&before)?,
@@ -138,7 +146,10 @@ impl Workloads {
     fn check(&self, new: &NewWorkload, before: Option<&Workload>) -> Result<(), EngineError> {
         let (name, groups) = (new.template.name.clone(), &new.template.groups);
         let group = groups.values().next().filter(|group| groups.len() == 1 && group.instances.max == 1);
-        let ports = &group.ok_or(WorkloadError::NotOneMachine)?.machine.ports;
+        let machine = &group.ok_or(WorkloadError::NotOneMachine)?.machine;
+        let change = PortChange { open: new.ports.clone(), ..PortChange::default() };
+        let ports =
+            change.apply(&PortSet::new(&machine.ports, &machine.udp_ports)).map_err(EngineError::input)?.tcp;
         if let Some(&port) = new.http_ports.iter().find(|port| !ports.contains(port)) {
             return Err(WorkloadError::PortClosed { port }.into());
         }
@@ -183,6 +194,14 @@ impl Workloads {
     pub fn one(&self, name: &str) -> Result<Workload, EngineError> {
         let found = self.core.store.find(name.as_bytes())?;
         Ok(found.ok_or_else(|| WorkloadError::Unknown { name: name.to_owned() })?)
+    }
+
+    /// When a workload ends by itself, in chain time.
+    ///
+    /// # Errors
+    /// The store cannot be read.
+    pub fn ends_at(&self, name: &str) -> Result<Option<u64>, EngineError> {
+        Ok(self.deployment(name)?.and_then(|deployment| Some(deployment.limit?.ends_at)))
     }
 
     /// Ends a workload and its machine. One that has ended stays as it is.

@@ -1,13 +1,14 @@
-//! Gives a running workload's HTTP ports their public addresses.
+//! Opens a running workload's ports, and gives the HTTP ones their public addresses.
 
-use alloy_primitives::{B256, hex};
+use alloy_primitives::B256;
 use sublet_market::{
     PortAction, PublishedPort,
+    ports::{PortChange, PortSet},
     route::{self, Route},
 };
 use sublet_store::{PublicAddress, Workload, WorkloadObservation};
 
-use super::Workloads;
+use super::{Workloads, error::WorkloadError};
 use crate::{EngineError, services::addresses::takes_routes};
 
 impl Workloads {
@@ -19,6 +20,29 @@ impl Workloads {
             if workload.is_none_or(|workload| !workload.http_ports.contains(&address.route.port)) {
                 self.addresses.end(&address)?;
             }
+        }
+        Ok(())
+    }
+
+    /// Checks that no workload would open these ports of a lease again.
+    ///
+    /// # Errors
+    /// One would.
+    pub fn check_unused(&self, lease: B256, ports: &PortSet) -> Result<(), EngineError> {
+        let uses = |workload: &Workload| {
+            workload.observed.lease == Some(lease) && ports.without(&workload.ports) != *ports
+        };
+        self.all()?
+            .into_iter()
+            .find(uses)
+            .map_or(Ok(()), |it| Err(WorkloadError::PortInUse { name: it.name }.into()))
+    }
+
+    /// Opens the ports that the machine lacks. Those of earlier revisions stay open, with nothing behind them.
+    pub(super) async fn open_ports(&self, workload: &Workload, lease: B256) -> Result<(), EngineError> {
+        let open = workload.ports.without(&self.buyer.purchase_of(lease)?.open_ports());
+        if !open.is_empty() {
+            Box::pin(self.buyer.change_ports(lease, &PortChange { open, ..PortChange::default() })).await?;
         }
         Ok(())
     }
@@ -35,10 +59,12 @@ impl Workloads {
             || known
                 .iter()
                 .any(|address| address.served.as_ref().is_some_and(|(_, status)| status.is_gateway));
+        if std::mem::take(&mut seen.has_routes) {
+            seen.addresses.clear();
+        }
         if takes_routes(&self.buyer.purchase_of(lease)?) || has_gateway || !workload.domains.is_empty() {
-            // A published name has the lease's id in it.
-            seen.addresses.retain(|one| one.at.contains(&hex::encode(&lease[..10])));
             self.publish_names(&[], lease, seen).await?;
+            seen.has_routes = true;
             self.publish_routes(workload, &known, lease, seen).await
         } else {
             known.iter().try_for_each(|address| self.addresses.end(address))?;

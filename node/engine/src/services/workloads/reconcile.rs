@@ -106,8 +106,12 @@ impl Workloads {
             }
             Job::Ready | Job::Exited { .. } => {
                 (seen.phase, seen.has_run) = (WorkloadPhase::Running, true);
+                let opened = self.open_ports(workload, lease).await;
                 if let Err(error) = self.publish(workload, lease, seen).await {
                     seen.problem = Some(format!("a port has no public address: {error}"));
+                }
+                if let Err(error) = opened {
+                    seen.problem = Some(format!("a new port is not open: {error}"));
                 }
             }
         }

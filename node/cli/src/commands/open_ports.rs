@@ -1,0 +1,56 @@
+//! `sublet lease open-port|close-port`
+
+use clap::{Args, Subcommand};
+use sublet_api::types::{ChangePorts, PortLists};
+use sublet_market::{limits::SSH_PORT, ports::PortSet};
+
+use super::address::warn_of_address;
+use crate::{context::Context, output::note, target::Leases, values};
+
+/// Changes of a machine's ports.
+#[derive(Debug, Subcommand)]
+pub(crate) enum OpenPorts {
+    /// Open more ports of the machine, as --port does when you rent it.
+    OpenPort(Named),
+    /// Close ports of the machine. Their connections end, and they are no longer published.
+    ClosePort(Named),
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct Named {
+    /// The lease's id or its first digits, or the machine's name.
+    #[arg(value_parser = values::id)]
+    lease: String,
+    /// For example 8080, or 53/udp.
+    #[arg(required = true, value_parser = port, value_name = "PORT")]
+    ports: Vec<values::OpenPort>,
+}
+
+fn port(text: &str) -> Result<values::OpenPort, String> {
+    let port = values::port(text)?;
+    let (tcp, udp) = values::ports(&[port]);
+    if tcp.is_empty() && udp.is_empty() { Err(format!("port {SSH_PORT} is always open")) } else { Ok(port) }
+}
+
+impl OpenPorts {
+    pub(crate) async fn run(self, context: &Context) -> anyhow::Result<()> {
+        let (client, mut change) = (context.client()?, ChangePorts::default());
+        let (named, lists) = match self {
+            Self::OpenPort(named) => (named, &mut change.open),
+            Self::ClosePort(named) => (named, &mut change.close),
+        };
+        (lists.tcp, lists.udp) = values::ports(&named.ports);
+        let id = Leases::Node(client.clone()).find(&named.lease).await?.id;
+        let before = client.lease(id).await?;
+        let open = client.change_ports(id, &change).await?;
+        let unknown = PortSet::from(&change.close).without(&PortSet::new(&before.ports, &before.udp_ports));
+        unknown.tcp.iter().for_each(|port| note(format_args!("warning: port {port}/tcp was not open")));
+        unknown.udp.iter().for_each(|port| note(format_args!("warning: port {port}/udp was not open")));
+        for port in change.close.tcp {
+            warn_of_address(&client, id, port).await;
+        }
+        context
+            .output
+            .print(&open, |PortLists { tcp, udp }| format!("open ports: {}", values::port_list(tcp, udp)))
+    }
+}
