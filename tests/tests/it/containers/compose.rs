@@ -80,23 +80,23 @@ fn update(market: &Market) {
 
     let first = lease(market);
     write_page(market, "second");
-    market.shell("sublet compose --profile broken up -d");
+    market
+        .write("compose.override.yaml", "services: { sql: { image: $R/postgres:1, ports: ['5432:5432'] } }");
+    market.shell("sublet compose up -d");
     market.until_page("shop", "/cgi-bin/page", "second hello $1 t0ken 7");
     assert_eq!(lease(market), first);
     passed("compose: a second up keeps the machine and the volume");
 
-    market.until("sublet status | grep 'shop-broken-1 is in a crash loop'");
-    passed("compose: a crash loop is named");
-
-    market
-        .write("compose.override.yaml", "services: { sql: { image: $R/postgres:1, ports: ['5432:5432'] } }");
-    market.shell("sublet compose up -d");
     let answer = market.shell(
         "sublet lease forward shop-docker-1 15432:5432 >/dev/null & trap 'kill $!' EXIT
          until $FIXTURES/psql -h 127.0.0.1 -p 15432 -U postgres -Atc 'select 6 * 7'; do sleep 10; done",
     );
-    assert_eq!((answer.as_str(), lease(market)), ("42", first.clone()));
-    passed("compose: postgres joins on a new port, on the same machine");
+    assert_eq!(answer, "42");
+    passed("compose: postgres answers on a port that the machine was rented without");
+
+    market.shell("rm compose.override.yaml && sublet compose --profile broken up -d");
+    market.until("sublet status | grep 'shop-broken-1 is in a crash loop'");
+    passed("compose: a crash loop is named");
 
     let refused = market.try_shell("sublet compose up -dy --cpus 2");
     assert!(refused.stderr.contains("pass --replace-machine"), "{}", refused.stderr);
@@ -140,6 +140,8 @@ async fn a_project_keeps_its_domain_through_migration_and_replacement() {
             "sublet -o json container show shop | jq -e '.lease != \"{from}\" and .state == \"running\"'"
         ))
     };
+    // `up` has deposited only the first machine's hour.
+    market.shell("sublet wallet deposit 20");
     let first = lease(&market);
     let source = provider(&first);
     market.shell(&format!(
