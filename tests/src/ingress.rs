@@ -14,9 +14,10 @@ use futures::future::try_join_all;
 use serde_json::json;
 use sublet::devnet::{
     Devnet, NodeProcess,
-    market::{BUYER_FUNDS, SELLERS, add_seller, deposit},
+    market::{BUYER_FUNDS, SELLERS, add_seller, deposit, offer_of},
 };
 use sublet_base::port::free_port;
+use sublet_market::Resources;
 use tokio::{
     io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _},
     net::{TcpStream, UnixStream},
@@ -87,6 +88,9 @@ async fn seller(net: &mut Devnet, port: u16) -> anyhow::Result<NodeProcess> {
     fs::write(&config, fs::read_to_string(&config)? + &ingress)?;
     let node = net.restart(seller.name, None)?;
     node.wait_until_up().await?;
+    // The first offer does not state the ingress.
+    let unit = Resources { vcpus: 1, memory_mib: seller.memory_mib, disk_gib: 1, ..Resources::default() };
+    node.client()?.post_offer(&offer_of(unit, seller.price_per_second, false)).await?;
     Ok(node)
 }
 

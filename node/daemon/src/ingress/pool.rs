@@ -54,3 +54,32 @@ impl Pool {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use hyper_util::rt::TokioIo;
+    use tokio::io::{AsyncReadExt as _, DuplexStream, duplex};
+
+    use super::*;
+
+    /// Puts a new connection into the pool, and returns the machine's end.
+    async fn idle(pool: &Arc<Pool>, destination: Destination) -> DuplexStream {
+        let (ours, machine) = duplex(64);
+        let (mut sender, connection) =
+            hyper::client::conn::http1::handshake(TokioIo::new(ours)).await.unwrap();
+        tokio::spawn(connection);
+        sender.ready().await.unwrap();
+        pool.put(destination, sender);
+        machine
+    }
+
+    #[tokio::test]
+    async fn a_connection_serves_only_its_destination_and_is_closed_when_nobody_needs_it() {
+        let (pool, web) = (Arc::<Pool>::default(), (B256::ZERO, 80));
+        let _used = idle(&pool, web).await;
+        assert!(pool.take((B256::ZERO, 81)).is_none() && pool.take((B256::repeat_byte(1), 80)).is_none());
+        assert!(pool.take(web).is_some() && pool.take(web).is_none());
+        assert_eq!(idle(&pool, web).await.read(&mut [0]).await.unwrap(), 0);
+        assert!(pool.take(web).is_none());
+    }
+}

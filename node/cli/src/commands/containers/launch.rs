@@ -10,12 +10,12 @@ use anyhow::Context as _;
 use sublet_api::{
     client::ApiClient,
     deployments::{DeploymentState, Document},
-    types::{Amount, BidRequest, ChangePorts, OfferInfo},
+    types::{Amount, BidRequest, OfferInfo},
     workloads::{WorkloadKind, WorkloadRequest},
 };
 use sublet_infra::{Extras, Group, ReadOptions, Reading, Restart, Template, model::Machine};
 use sublet_market::{
-    LeaseState, MachineSpec, Traits,
+    MachineSpec, Traits,
     amount::{format_duration, format_mib},
     ports::PortSet,
     route::DOMAINS,
@@ -26,6 +26,7 @@ use super::{
     addresses::Addresses,
     bundle::{Bundle, Packed},
     images::Images,
+    kept_machine::{offers_ingress, open_ports},
     terms::{self, DOCKER, INGRESS, INTERNET, MarketArgs, Needs},
 };
 use crate::{
@@ -306,7 +307,7 @@ impl Launch {
         let wish = wish(&[])?;
         let estimate = quote::estimate(&wish, offers, peers, self.market.max_rate).map_err(|Refused(why)| {
             // `run` has no --image.
-            let hint = if machine.unit.gpus > 0 { "; containers with GPUs need the image docker-gpu" } else { "" };
+            let hint = if machine.unit.gpus > 0 { "; GPUs need the image docker-gpu" } else { "" };
             let why = why.replace(" (--image NAME)", hint);
             let is_offline = self.needs.pulls.any && !offers.iter().any(|offer| offer.terms.traits.contains(INTERNET));
             let remedy = "; no machine here can pull images: `docker pull` them on this host, and pass --send-images";
@@ -349,30 +350,6 @@ impl Launch {
             note(format_args!("  sends {size}, which the provider could read: {}", all.join(", ")));
         }
     }
-}
-
-/// Opens what a running machine lacks, before its containers give up their old ports.
-async fn open_ports(client: &ApiClient, lease: B256, wanted: &PortSet) -> anyhow::Result<()> {
-    let known = client.lease(lease).await?;
-    let open = wanted.without(&PortSet::new(&known.ports, &known.udp_ports));
-    if known.state != LeaseState::Active || open.is_empty() {
-        return Ok(());
-    }
-    let opened =
-        client.change_ports(lease, &ChangePorts { open: (&open).into(), ..ChangePorts::default() }).await;
-    opened.map(drop).map_err(|error| {
-        Refused(format!(
-            "cannot open the new ports: {error}; the project is unchanged. --replace-machine rents a machine with them, which deletes the volumes"
-        ))
-        .into()
-    })
-}
-
-/// Whether the provider of a machine that was rented without asking for an ingress has one all the same.
-async fn offers_ingress(client: &ApiClient, lease: Option<B256>) -> anyhow::Result<bool> {
-    let Some(lease) = lease else { return Ok(false) };
-    let (provider, (offers, _)) = (client.lease(lease).await?.provider, quote::heard(client).await?);
-    Ok(offers.iter().any(|offer| offer.provider == provider && offer.terms.traits.contains(INGRESS)))
 }
 
 fn read(document: &str) -> anyhow::Result<Reading> {

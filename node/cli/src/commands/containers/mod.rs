@@ -10,6 +10,7 @@ mod docker_config;
 mod docker_context;
 mod dockerignore;
 mod images;
+mod kept_machine;
 mod launch;
 mod manage;
 mod ports;

@@ -2,10 +2,9 @@
 
 use std::{collections::BTreeSet, net::IpAddr};
 
-use sublet_market::limits::SSH_PORT;
+use sublet_market::{limits::SSH_PORT, ports::PortSet};
 
 use crate::errors::Refused;
-use sublet_market::ports::PortSet;
 
 /// Container ports that are taken for HTTP unless they say otherwise.
 const HTTP_PORTS: [u16; 10] = [80, 3000, 4000, 5000, 5173, 7860, 8000, 8080, 8501, 8888];
