@@ -248,30 +248,9 @@ impl Launch {
         let mut terms = quote::terms(&wish, &estimate)?;
         let seconds = self.market.duration.unwrap_or(terms.duration.max(ahead));
         terms.duration = terms::affordable(seconds, budget, estimate.top)?;
-        let is_renewed = self.market.duration != Some(terms.duration);
-        let paid = format!(
-            "{}, at most {},",
-            format_duration(terms.duration.into()),
-            quote::cost(estimate.top, terms.duration)
-        );
+        let seconds = terms.duration;
         let check = quote::check(context, client, &BidRequest::new(terms, machine, policy)).await?;
-        let until =
-            if self.kind == WorkloadKind::Compose { "`sublet compose down`" } else { "the container ends" };
-        let renewal = if is_renewed {
-            format!(", and renewed from your Market balance until {until}")
-        } else {
-            String::new()
-        };
-        note(format_args!(
-            "{}: {}\n{}\n  {paid} is paid in advance{renewal}; what is not used comes back",
-            self.name,
-            values::describe(&wish.unit),
-            quote::prices(&estimate)
-        ));
-        if check.missing.0 > 0 {
-            let more = if is_renewed { "; renewals need more: `sublet wallet deposit AMOUNT`" } else { "" };
-            note(format_args!("  moves {} from the wallet into the Market first{more}", check.missing));
-        }
+        self.print_cost(&wish, &estimate, seconds, check.missing);
         if let Some(gateway) = gateway {
             addresses.via = Some(gateway.node);
             note(format_args!(
@@ -282,6 +261,25 @@ impl Launch {
         }
         quote::print_extras(&check);
         Ok(check.missing.0)
+    }
+
+    /// `seconds` are paid in advance, for which `missing` is to be deposited.
+    fn print_cost(&self, wish: &Wish, estimate: &Estimate, seconds: u32, missing: Amount) {
+        let is_renewed = self.market.duration != Some(seconds);
+        let renewal = match self.kind {
+            _ if !is_renewed => "",
+            WorkloadKind::Compose => ", and renewed from your Market balance until `sublet compose down`",
+            _ => ", and renewed from your Market balance until the container ends",
+        };
+        note(format_args!("{}: {}\n{}", self.name, values::describe(&wish.unit), quote::prices(estimate)));
+        let (time, cost) = (format_duration(seconds.into()), quote::cost(estimate.top, seconds));
+        note(format_args!(
+            "  {time}, at most {cost}, is paid in advance{renewal}; what is not used comes back"
+        ));
+        if missing.0 > 0 {
+            let more = if is_renewed { "; renewals need more: `sublet wallet deposit AMOUNT`" } else { "" };
+            note(format_args!("  moves {missing} from the wallet into the Market first{more}"));
+        }
     }
 
     /// Prefers a provider with the trait `ingress`, and then a machine that reaches the internet.
