@@ -19,7 +19,7 @@ async fn what_cannot_work_is_refused_before_money_moves() {
         ("a disk that is too small", "sublet run -y --disk 1G $R/nginx:1", "--disk 4GiB"),
         ("a price that is too low", "sublet run -y --max-rate 1/h $R/nginx:1", "raise --max-rate"),
         ("a budget that is too small", "sublet run -y --budget 0.01 $R/nginx:1", "raise --budget"),
-        ("a GPU that nobody has", "sublet run -y --gpus all $R/nginx:1", "1 GPU"),
+        ("a GPU that nobody has", "sublet run -y --gpus all $R/nginx:1", "image docker-gpu"),
         ("no confirmation", "sublet run $R/nginx:1", "--yes"),
         (
             "a refused login",
