@@ -119,6 +119,8 @@ impl Proxy {
         let destination = self.routes.destination(name).filter(|now| *now == destination);
         let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await.map_err(silent)?;
         tokio::spawn(connection.with_upgrades());
+        // Otherwise the connection's first signal of readiness could come after the request, and pass for the answer's end.
+        sender.ready().await.map_err(silent)?;
         let response = sender.send_request(request).await.map_err(silent)?;
         Ok(Exchange { destination, sender, response })
     }
