@@ -143,9 +143,10 @@ pub(crate) struct OpenPort {
     is_udp: bool,
 }
 
-/// A TCP port, `80`, or a UDP port, `53/udp`.
+/// A TCP port, `80`, or a UDP port, `53/udp`. `udp/53`, as `lease forward` writes it, is the same.
 pub(crate) fn port(text: &str) -> Result<OpenPort, String> {
-    sublet_market::given::parse_port(text).map(|(number, is_udp)| OpenPort { number, is_udp })
+    let text = text.strip_prefix("udp/").map_or_else(|| text.to_owned(), |number| format!("{number}/udp"));
+    sublet_market::given::parse_port(&text).map(|(number, is_udp)| OpenPort { number, is_udp })
 }
 
 /// The name of an image.
@@ -302,6 +303,13 @@ pub(crate) fn on_failure() -> impl TypedValueParser<Value = OnFailure> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_udp_port_has_two_spellings() {
+        let given = ["udp/53", "54/udp", "80"].map(|text| port(text).unwrap());
+        assert_eq!(ports(&given), (vec![80], vec![53, 54]));
+        assert!(port("udp/53/udp").is_err() && port("udp/").is_err());
+    }
 
     #[test]
     fn bounds_are_named_when_they_are_broken() {
