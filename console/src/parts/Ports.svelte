@@ -6,6 +6,7 @@
   import type { Lease, PublishedPort } from '../lib/types';
   import Act from './Act.svelte';
   import Command from './Command.svelte';
+  import Url from './Url.svelte';
 
   let { lease }: { lease: Lease } = $props();
   let open = $state<PublishedPort[]>([]);
@@ -27,8 +28,6 @@
     added = undefined;
     await node.read();
   };
-  // The provider names the place: nothing but a web page is made a link.
-  const isWeb = (at: string) => /^https?:\/\//.test(at);
 </script>
 
 {#each lease.ports ?? [] as port (port)}
@@ -36,7 +35,7 @@
   <Command text="sublet lease forward {lease.name ?? lease.id} {port}" />
   <div class="row">
     {#each places as { at } (at)}
-      {#if isWeb(at)}<a href={at} target="_blank" rel="noopener noreferrer">{at}</a>{:else}<code>{at}</code>{/if}
+      <Url url={at} />
     {/each}
     {#if places.length}
       <Act kind="small" run={unpublish(port)}>{t.machine.unpublish(port)}</Act>

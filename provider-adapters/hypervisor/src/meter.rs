@@ -62,10 +62,7 @@ impl Meter {
 impl Shared {
     /// What a lease's machine has used until now, running or not.
     pub(crate) async fn usage(&self, lease: B256) -> Result<Usage, AdapterError> {
-        if self.load(lease).await?.is_none() {
-            let problem = format!("there is no machine for lease {lease}");
-            return Err(AdapterError::permanent(problem, "check the lease id"));
-        }
+        self.known(lease).await?;
         let process = self.process(lease).await?;
         read(&self.state.lease_dir(lease), process.as_ref()).await.map_err(|error| {
             let problem = format!("the counters of lease {lease} cannot be read: {error}");

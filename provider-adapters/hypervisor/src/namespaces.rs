@@ -106,9 +106,7 @@ impl Shared {
     /// Cuts a machine off from every network, or gives it back what it had.
     pub(crate) async fn isolate(&self, lease: B256, isolated: bool) -> Result<(), AdapterError> {
         let _guard = self.locks.lock(lease).await;
-        let mut record = self.load(lease).await?.ok_or_else(|| {
-            AdapterError::permanent(format!("there is no machine for lease {lease}"), "check the lease id")
-        })?;
+        let mut record = self.known(lease).await?;
         record.isolated = isolated;
         self.save(&record).await?;
         let Some(process) = self.process(lease).await? else { return Ok(()) };

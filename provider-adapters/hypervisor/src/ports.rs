@@ -21,9 +21,7 @@ const MAX_PLACES: usize = 256;
 impl Shared {
     pub(crate) async fn open_ports(&self, lease: B256, ports: &PortSet) -> Result<(), AdapterError> {
         let _guard = self.locks.lock(lease).await;
-        let mut record = self.load(lease).await?.ok_or_else(|| {
-            AdapterError::permanent(format!("there is no machine for lease {lease}"), "check the lease id")
-        })?;
+        let mut record = self.known(lease).await?;
         let new = ports.without(&PortSet::new(&record.ports, &record.udp_ports));
         if new.is_empty() {
             return Ok(());

@@ -61,10 +61,7 @@ pub(crate) enum Way {
 impl Shared {
     /// Connects to an open port of a machine, or to ssh.
     pub(crate) async fn connect(&self, lease: B256, way: Way, port: u16) -> Result<Connection, AdapterError> {
-        let Some(record) = self.load(lease).await? else {
-            let problem = format!("there is no machine for lease {lease}");
-            return Err(AdapterError::permanent(problem, "check the lease id"));
-        };
+        let record = self.known(lease).await?;
         let Some(inner) = inner_port(&record, way, port) else {
             let problem = format!("{way:?} port {port} of lease {lease} is not open");
             return Err(AdapterError::permanent(problem, "open it with `sublet lease open-port`"));

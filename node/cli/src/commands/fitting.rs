@@ -20,6 +20,8 @@ const OFFERS_COVERED: usize = 3;
 const MOST_TIMES_USUAL: u64 = 3;
 /// Values that an error names.
 const NAMED: usize = 8;
+/// [`Wish::image_hint`] of a command that has this option.
+pub(crate) const CHOOSE_IMAGE: &str = " (--image NAME)";
 
 /// What somebody wants to rent.
 pub(crate) struct Wish {
@@ -28,6 +30,8 @@ pub(crate) struct Wish {
     pub(crate) traits: Traits,
     /// As the manifest names it.
     pub(crate) image: String,
+    /// Ends the message if no offer has the image.
+    pub(crate) image_hint: &'static str,
     /// Seconds.
     pub(crate) duration: u32,
 }
@@ -159,7 +163,7 @@ impl Demand {
             }
             Self::Image => {
                 let there = values(&near, "image");
-                format!("no machine boots the image '{}'; there are: {there} (--image NAME)", wish.image)
+                format!("no machine boots the image '{}'; there are: {there}{}", wish.image, wish.image_hint)
             }
             Self::Traits => {
                 let unmet = wish
@@ -222,6 +226,7 @@ pub(super) mod tests {
 
     pub(in crate::commands) fn wish() -> Wish {
         Wish {
+            image_hint: CHOOSE_IMAGE,
             unit: Resources { vcpus: 1, memory_mib: 512, disk_gib: 1, ..Resources::default() },
             traits: Traits::default(),
             image: "debian-12".into(),

@@ -10,7 +10,7 @@ use sublet_market::{TradeTerms, amount::format_duration, sla::SlaTerms};
 
 use super::{
     default_image::{self, ImageIsDefault},
-    fitting::{Estimate, Wish},
+    fitting::{CHOOSE_IMAGE, Estimate, Wish},
     follow::{self, Wait},
     quote::{self, cost},
     start::StartArgs,
@@ -63,6 +63,7 @@ impl Rent {
         let deployment = context.deployment()?;
         deployment.require_current()?;
         let mut wish = Wish {
+            image_hint: CHOOSE_IMAGE,
             unit: self.unit.resources(),
             traits: values::with_uptime(self.traits.clone(), self.uptime)?,
             image: self.start.image()?,

@@ -73,6 +73,7 @@ use crate::{
 };
 
 pub(crate) use self::nets::PORT as NET_PORT;
+pub(crate) use self::ports::check_open;
 pub(crate) use self::tunnel::GuestTunnels;
 pub use self::{
     console::fetch_console,

@@ -14,6 +14,11 @@ use crate::{EngineError, error::AccessError, node_key, random};
 /// Tickets of one lease that hold at a time.
 const MOST_TICKETS: usize = 64;
 
+/// Refuses a TCP port that is not among the machine's open ones.
+pub(crate) fn check_open(purchase: &Purchase, port: u16) -> Result<(), AccessError> {
+    if purchase.open_ports().tcp.contains(&port) { Ok(()) } else { Err(AccessError::PortClosed { port }) }
+}
+
 impl Buyer {
     /// Signs a ticket by which the node `guest` reaches a port of a running lease's machine, for some seconds or as long as
     /// the lease lasts.
@@ -28,8 +33,8 @@ impl Buyer {
         seconds: Option<u32>,
     ) -> Result<GivenTicket, EngineError> {
         let (purchase, provider) = self.started(id).await?;
-        if port != SSH_PORT && !purchase.open_ports().tcp.contains(&port) {
-            return Err(AccessError::PortClosed { port }.into());
+        if port != SSH_PORT {
+            check_open(&purchase, port)?;
         }
         peer_id(guest).map_err(EngineError::input)?;
         if [self.core.node, provider].contains(&guest) {

@@ -76,7 +76,7 @@ impl AddressArgs {
         };
         all.sort_by_key(|domain| domain.port);
         for (at, WorkloadDomain { name, port, .. }) in all.iter().enumerate() {
-            if !ports.tcp.contains(port) {
+            if !ports.open.tcp.contains(port) {
                 return Err(Refused(format!(
                     "{name} is for port {port}, which is not published: name another with --domain"
                 )));
@@ -131,6 +131,8 @@ pub(super) async fn note_what_is_left(client: &ApiClient, name: &str) -> anyhow:
 
 #[cfg(test)]
 mod tests {
+    use sublet_market::ports::PortSet;
+
     use super::*;
 
     fn domains(
@@ -141,7 +143,7 @@ mod tests {
     ) -> Result<Vec<WorkloadDomain>, String> {
         let args = AddressArgs { domain: flags.iter().map(|&flag| flag.into()).collect(), tls, via: None };
         let ports = Ports {
-            tcp: [80, 443, 5432, 8080].into(),
+            open: PortSet::new(&[80, 443, 5432, 8080], &[]),
             http: http.iter().copied().collect(),
             ..Ports::default()
         };
@@ -171,7 +173,7 @@ mod tests {
         let first = domains(&["a.test"], None, &[80], Vec::new()).unwrap();
         assert_eq!(domains(&[], None, &[80], first.clone()), Ok(first.clone()));
         assert_eq!(domains(&[NONE], None, &[80], first.clone()), Ok(Vec::new()));
-        let now_private = Ports { tcp: [80].into(), private: [80].into(), ..Ports::default() };
+        let now_private = Ports { open: PortSet::new(&[80], &[]), private: [80].into(), ..Ports::default() };
         assert!(
             AddressArgs::default().domains(first.clone(), &now_private).unwrap_err().0.contains("is private")
         );

@@ -117,7 +117,7 @@ impl Launch {
         }
         confirm(self.market.yes || (plan.changes.is_empty() && request.seconds.is_none()))?;
         if let Some(lease) = kept {
-            open_ports(&client, lease, &self.needs.ports.set()).await?;
+            open_ports(&client, lease, &self.needs.ports.open).await?;
         }
         if missing > 0 {
             quote::deposit(&client, Amount(missing)).await?;
@@ -139,7 +139,7 @@ impl Launch {
         request.document = reading.template.to_yaml_with(&reading.extras);
         (request.kind, request.replace_machine, request.seconds) =
             (self.kind, self.replace_machine, self.market.duration);
-        request.ports = (&ports.set()).into();
+        request.ports = (&ports.open).into();
         let traits = &group(reading)?.machine.traits;
         let has_ingress =
             traits.contains(INGRESS) || traits.contains(DOMAINS) || via.is_some() || !domains.is_empty();
@@ -196,7 +196,7 @@ impl Launch {
         let lacks = self.market.lacks(&self.needs, machine)?;
         // With the flag, a new machine is the way to ports that this one's provider cannot open.
         let lacks_ports =
-            !self.needs.ports.set().without(&PortSet::new(&machine.ports, &machine.udp_ports)).is_empty();
+            !self.needs.ports.open.without(&PortSet::new(&machine.ports, &machine.udp_ports)).is_empty();
         if lacks.is_empty() && !(lacks_ports && self.replace_machine) {
             return Ok((reading, true));
         }
@@ -293,7 +293,14 @@ impl Launch {
         let wish = |more: &[&str]| {
             let traits =
                 Traits::new(machine.traits.iter().chain(more.iter().copied()).collect::<BTreeSet<_>>())?;
-            anyhow::Ok(Wish { unit: machine.unit, traits, image: machine.image.clone(), duration })
+            let image_hint = if machine.unit.gpus > 0 { "; GPUs need the image docker-gpu" } else { "" };
+            anyhow::Ok(Wish {
+                unit: machine.unit,
+                traits,
+                image: machine.image.clone(),
+                image_hint,
+                duration,
+            })
         };
         let with_ingress = ingress.into_iter().flat_map(|ingress| [vec![ingress, INTERNET], vec![ingress]]);
         for more in with_ingress.chain([vec![INTERNET]]) {
@@ -304,9 +311,6 @@ impl Launch {
         }
         let wish = wish(&[])?;
         let estimate = quote::estimate(&wish, offers, peers, self.market.max_rate).map_err(|Refused(why)| {
-            // `run` has no --image.
-            let hint = if machine.unit.gpus > 0 { "; GPUs need the image docker-gpu" } else { "" };
-            let why = why.replace(" (--image NAME)", hint);
             let is_offline = self.needs.pulls.any && !offers.iter().any(|offer| offer.terms.traits.contains(INTERNET));
             let remedy = "; no machine here can pull images: `docker pull` them on this host, and pass --send-images";
             Refused(if is_offline { why + remedy } else { why })
@@ -323,13 +327,13 @@ impl Launch {
             let time = format_duration(u64::from(terms::seconds_for(amount, rate)) / 60 * 60);
             note(format_args!("  budget: {} {period}, which pays for about {time}", Amount(amount)));
         }
-        for port in &self.needs.ports.udp {
+        for port in &self.needs.ports.open.udp {
             note(format_args!(
                 "  only you reach port {port}/udp: `sublet lease forward {}-{DOCKER}-1 udp/{port}`",
                 self.name
             ));
         }
-        for port in &self.needs.ports.tcp {
+        for port in &self.needs.ports.open.tcp {
             let reach = format!("`sublet lease forward {}-{DOCKER}-1 {port}`", self.name);
             note(match (request.http_ports.contains(port), self.needs.ports.http.contains(port)) {
                 (true, _) => match request.domains.iter().find(|domain| domain.port == *port) {

@@ -62,8 +62,7 @@ impl Mapping {
 /// The ports of a machine.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct Ports {
-    pub(super) tcp: BTreeSet<u16>,
-    pub(super) udp: BTreeSet<u16>,
+    pub(super) open: PortSet,
     /// Those that get a public address.
     pub(super) http: BTreeSet<u16>,
     /// Those that are stated not to be for everybody.
@@ -71,10 +70,6 @@ pub(super) struct Ports {
 }
 
 impl Ports {
-    pub(super) fn set(&self) -> PortSet {
-        PortSet { tcp: self.tcp.clone(), udp: self.udp.clone() }
-    }
-
     /// Also returns the machine's port for each mapping. One that names none gets its container's, or the next free one.
     pub(super) fn assign(mappings: &[Mapping]) -> Result<(Self, Vec<u16>), Refused> {
         let mut taken = BTreeSet::from([(SSH_PORT, false)]);
@@ -96,7 +91,7 @@ impl Ports {
             if one.is_loopback() {
                 continue;
             }
-            if one.is_udp { &mut ports.udp } else { &mut ports.tcp }.insert(port);
+            if one.is_udp { &mut ports.open.udp } else { &mut ports.open.tcp }.insert(port);
             // A port that is bound to one address was meant for that network.
             let is_for_everybody = one.address.is_none_or(|address| address.is_unspecified());
             if !one.is_udp && one.is_http.unwrap_or(is_for_everybody && HTTP_PORTS.contains(&one.target)) {
@@ -123,14 +118,14 @@ mod tests {
             assign("80 80:8000 5432:5432 9000/http 3000/private 127.0.0.1:8080:8080 [::1]::5000 80/udp 22")
                 .unwrap();
         assert_eq!(assigned, [81, 80, 5432, 9000, 3000, 8080, 5000, 80, 23]);
-        assert_eq!((ports.tcp, ports.udp), ([23, 80, 81, 3000, 5432, 9000].into(), [80].into()));
+        assert_eq!((ports.open.tcp, ports.open.udp), ([23, 80, 81, 3000, 5432, 9000].into(), [80].into()));
         assert_eq!(ports.http, [80, 81, 9000].into());
     }
 
     #[test]
     fn a_port_for_one_network_stays_private() {
         let (ports, _) = assign("192.168.1.5:8000:8000 0.0.0.0:80:80").unwrap();
-        assert_eq!((ports.tcp, ports.http), ([80, 8000].into(), [80].into()));
+        assert_eq!((ports.open.tcp, ports.http), ([80, 8000].into(), [80].into()));
     }
 
     #[test]

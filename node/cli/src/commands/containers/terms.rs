@@ -132,8 +132,8 @@ impl MarketArgs {
             traits: self.required_traits(needs)?,
             user_data: None,
             environment: BTreeMap::new(),
-            ports: needs.ports.tcp.iter().copied().collect(),
-            udp_ports: needs.ports.udp.iter().copied().collect(),
+            ports: needs.ports.open.tcp.iter().copied().collect(),
+            udp_ports: needs.ports.open.udp.iter().copied().collect(),
             ssh_keys: Vec::new(),
         })
     }
@@ -257,6 +257,8 @@ pub(super) fn round_up(number: f64) -> u32 {
 mod tests {
     use clap::FromArgMatches as _;
 
+    use sublet_market::ports::PortSet;
+
     use super::*;
 
     fn args(line: &str) -> MarketArgs {
@@ -296,7 +298,7 @@ mod tests {
 
     #[test]
     fn a_machine_is_kept_unless_it_lacks_what_is_asked_for() {
-        let ports = |tcp: &[u16]| Ports { tcp: tcp.iter().copied().collect(), ..Ports::default() };
+        let ports = |tcp: &[u16]| Ports { open: PortSet::new(tcp, &[]), ..Ports::default() };
         let first = Needs { memory_mib: Some(512), ports: ports(&[80, 81]), ..Needs::default() };
         let machine = args("--trait region=a --disk 3G").new_machine(&first).unwrap();
         assert!(

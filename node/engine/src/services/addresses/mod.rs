@@ -14,7 +14,10 @@ use sublet_store::{PublicAddress, Purchase};
 use tokio_util::sync::CancellationToken;
 
 use self::error::AddressError;
-use crate::{Core, EngineError, PASS_INTERVAL, buyer::Buyer, error::AccessError};
+use crate::{
+    Core, EngineError, PASS_INTERVAL,
+    buyer::{Buyer, check_open},
+};
 
 /// Keeps addresses served.
 pub struct Addresses {
@@ -100,9 +103,7 @@ impl Addresses {
     ) -> Result<PublicAddress, EngineError> {
         route.check().map_err(EngineError::input)?;
         let (purchase, _) = self.buyer.started(route.lease).await?;
-        if !purchase.open_ports().tcp.contains(&route.port) {
-            return Err(AccessError::PortClosed { port: route.port }.into());
-        }
+        check_open(&purchase, route.port)?;
         let label = route.label.clone();
         let _turn = self.turns.lock(keccak256(&label)).await;
         let before = self.find(&label)?;

@@ -14,7 +14,7 @@ use sublet_store::{GivenTicket, PublicAddress};
 use tokio_util::sync::CancellationToken;
 
 use super::{Addresses, error::AddressError, takes_routes};
-use crate::{EngineError, error::AccessError, incidents::PORTS_CHANGED, moves::inquire};
+use crate::{EngineError, buyer::check_open, error::AccessError, incidents::PORTS_CHANGED, moves::inquire};
 
 /// Between two requests for an address that works. They restore a route that its ingress has lost.
 const SERVED_PAUSE: Duration = Duration::from_secs(60);
@@ -84,9 +84,7 @@ impl Addresses {
     /// The ingress is the one that the owner has chosen, else the last one while it takes the route, else the provider's.
     async fn choose_and_ask(&self, address: &PublicAddress) -> Result<(B256, RouteStatus), EngineError> {
         let (purchase, provider) = self.buyer.running(address.route.lease)?;
-        if !purchase.open_ports().tcp.contains(&address.route.port) {
-            return Err(AccessError::PortClosed { port: address.route.port }.into());
-        }
+        check_open(&purchase, address.route.port)?;
         let has_ingress = takes_routes(&purchase);
         let may_move = address.via.is_none() && has_ingress;
         let last = address.served.as_ref().filter(|(_, status)| status.is_gateway).map(|(node, _)| *node);

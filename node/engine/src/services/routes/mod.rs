@@ -176,21 +176,22 @@ impl Routes {
 
     /// How a host name is served, if at all. The names that `lease publish` gives count too.
     pub fn site(&self, host: &str) -> Option<Site> {
-        if self.is_blocked(host) {
-            return None;
-        }
-        match self.targets.lock().get(host) {
-            Some(target) if target.route.passthrough => Some(Site::Passthrough),
-            Some(_) => Some(Site::Http),
-            None => self.provider.named(self.below_domain(host)?).map(|_| Site::Http),
-        }
+        self.look_up(host).map(|(site, _)| site)
     }
 
     /// The lease and port to which HTTP requests for a host name go.
     pub fn destination(&self, host: &str) -> Option<(B256, u16)> {
-        self.site(host).filter(|site| *site == Site::Http)?;
-        let routed = self.targets.lock().get(host).map(|target| (target.route.lease, target.route.port));
-        routed.or_else(|| self.provider.named(self.below_domain(host)?))
+        self.look_up(host).filter(|(site, _)| *site == Site::Http).map(|(_, destination)| destination)
+    }
+
+    fn look_up(&self, host: &str) -> Option<(Site, (B256, u16))> {
+        if self.is_blocked(host) {
+            return None;
+        }
+        let routed = self.targets.lock().get(host).map(|Target { route, .. }| {
+            (if route.passthrough { Site::Passthrough } else { Site::Http }, (route.lease, route.port))
+        });
+        routed.or_else(|| Some((Site::Http, self.provider.named(self.below_domain(host)?)?)))
     }
 
     /// Connects to the port that a host name leads to, if it is served as `site`.
