@@ -86,9 +86,9 @@ async fn clones_share_no_secret(host: &Host) {
     assert_eq!(keys, one.manifest.ssh_authorized_keys[0]);
     host.adapter.deprovision(other.lease).await.unwrap();
 
-    let settled = "while [ -e /run/sublet-warm ]; do sleep 1; done; systemctl is-system-running; cloud-init status --wait; \
+    let settled = "while [ -e /run/sublet-warm ]; do sleep 1; done; systemctl is-system-running; cloud-init status --wait | tail -n 1; \
                    getent hosts one | cut -d' ' -f1; logger marked; sleep 1; journalctl -b | grep -c 'one root.*marked'";
-    assert_eq!(host.ssh(&access, settled).await, "running\n\nstatus: done\n127.0.1.1\n1");
+    assert_eq!(host.ssh(&access, settled).await, "running\nstatus: done\n127.0.1.1\n1");
     host.ssh(&access, "echo own >/etc/hostname && sync").await;
     host.bench.crash(one.lease).await;
     let again = host.ssh(&debian::boot(&*host.adapter, &one).await, "hostname; cat /etc/machine-id").await;

@@ -1,8 +1,12 @@
 //! What a tenant of a machine gets, and what not.
 
 use sublet_adapter::conformance::{Bench as _, order};
-use sublet_market::{Resources, manifest::MachineFile};
-use tokio::io::AsyncReadExt as _;
+use sublet_market::{
+    Resources,
+    manifest::MachineFile,
+    ports::{PortChange, PortSet},
+};
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
 use crate::{
     bench::{IncusBench, report},
@@ -40,6 +44,27 @@ async fn a_tenant_is_root_in_its_own_machine_and_reaches_nobody() {
     for lease in [tenant.order.lease, neighbour.lease] {
         adapter.deprovision(lease).await.unwrap();
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_port_that_is_opened_during_a_lease_is_reached() {
+    let bench = IncusBench::new().await;
+    let (adapter, backend) = (bench.open(), bench.incus());
+    let tenant = Tenant::new(&bench, "ports").await;
+    let lease = tenant.order.lease;
+    let instance = adapter.provision(&tenant.order).await.unwrap();
+    tenant.told(&instance, "httpd -p 8080 -h /etc").await;
+
+    let changes = sublet_adapter::backend::Backend::capabilities(&backend).port_changes().unwrap();
+    let change = PortChange { open: PortSet::new(&[8080], &[]), ..PortChange::default() };
+    changes.change_ports(lease, &change).await.unwrap();
+    let (mut stream, mut answer) = (adapter.connect(lease, 8080).await.unwrap(), [0; 12]);
+    stream.write_all(b"GET /passwd HTTP/1.0\r\n\r\n").await.unwrap();
+    stream.read_exact(&mut answer).await.unwrap();
+    assert_eq!(&answer, b"HTTP/1.1 200");
+
+    adapter.deprovision(lease).await.unwrap();
+    assert!(changes.change_ports(lease, &change).await.is_err());
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
