@@ -90,13 +90,18 @@ pub(crate) fn host(vcpus: u32, memory_mib: u32, disk_gib: u32) -> ProviderSetup 
 
 /// Makes the small image in a folder, whose kernel starts with another command line; `more` stands before its description.
 pub(crate) fn image_that_starts(to: &Path, start: &str, more: &str) {
-    let from = images().unwrap().join("tiny");
+    copy_image("tiny", to, |text| more.to_owned() + &text.replace("quiet panic=5", start));
+}
+
+/// Makes a stock image in a folder, with an edited description.
+pub(crate) fn copy_image(name: &str, to: &Path, edit: impl FnOnce(String) -> String) {
+    let from = images().unwrap().join(name);
     fs::create_dir_all(to).unwrap();
     for file in ["kernel", "initrd", "base.qcow2"] {
         symlink(from.join(file), to.join(file)).unwrap();
     }
     let text = fs::read_to_string(from.join("image.toml")).unwrap();
-    fs::write(to.join("image.toml"), more.to_owned() + &text.replace("quiet panic=5", start)).unwrap();
+    fs::write(to.join("image.toml"), edit(text)).unwrap();
 }
 
 /// One vCPU, so much memory, 1 GiB of disk.
@@ -115,12 +120,7 @@ pub(crate) async fn reconfigured(
     name: &str,
     edit: impl FnOnce(String) -> String,
 ) -> NodeProcess {
-    let path = net.nodes().iter().find(|node| node.name() == name).unwrap().home().config();
-    let text = fs::read_to_string(&path).unwrap();
-    fs::write(&path, edit(text)).unwrap();
-    let node = net.restart(name, None).unwrap();
-    node.wait_until_up().await.unwrap();
-    node
+    net.reconfigure(name, edit).await.unwrap()
 }
 
 /// What a command on a node's home comes to, whatever it is.

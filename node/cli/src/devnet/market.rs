@@ -16,6 +16,8 @@ use crate::offline::setup::{Backend, ProviderSetup};
 pub const OVERCOMMIT: u32 = 64;
 /// The image that the demo boots; a folder of the images directory.
 pub const IMAGE: &str = "tiny";
+/// Public ports of the hosts. They are bound on demand and busy ones are skipped, so hosts and devnets can share them.
+const INGRESS_PORTS: &str = "30000-30999";
 /// 0.0001 CTK, in base units.
 const TENTH_OF_MILLI: u64 = 100_000_000_000_000;
 
@@ -44,7 +46,7 @@ impl Seller {
     }
 
     /// Its one offer.
-    pub(super) fn offer(&self) -> PostOffer {
+    pub fn offer(&self) -> PostOffer {
         let unit = Resources { vcpus: 1, memory_mib: self.memory_mib, disk_gib: 1, ..Resources::default() };
         offer_of(unit, self.price_per_second, false)
     }
@@ -81,10 +83,18 @@ pub async fn add_seller(
 }
 
 /// A provider whose machines run under software emulation and have no network.
-pub(super) fn emulated_host(images_dir: PathBuf, capacity: Resources) -> ProviderSetup {
+pub fn emulated_host(images_dir: PathBuf, capacity: Resources) -> ProviderSetup {
     let (accel, network) = ("tcg".into(), Network::None);
     let backend = Backend::Hypervisor { images_dir, capacity, overcommit: OVERCOMMIT, accel, network };
     ProviderSetup { claim_every: "30s".into(), backend }
+}
+
+/// Ingress on loopback. Browsers and curl resolve every name under `localhost` to it (RFC 6761).
+pub fn ingress_sections(host: &str, http_port: u16) -> String {
+    format!(
+        "\n[provider.ingress]\nhost = \"127.0.0.1\"\nlisten = \"127.0.0.1\"\nports = \"{INGRESS_PORTS}\"\n\
+         \n[provider.ingress.http]\ndomain = \"{host}.localhost\"\nlisten = \"127.0.0.1:{http_port}\"\ngateway_routes = 8\n"
+    )
 }
 
 /// Seconds within which an emulated host starts the image `docker`, even if it is busy.

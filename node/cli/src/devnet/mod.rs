@@ -232,6 +232,21 @@ impl Devnet {
         Ok(place.clone())
     }
 
+    /// Starts the node `name` again with an edited `node.toml`, and waits until it answers.
+    pub async fn reconfigure(
+        &mut self,
+        name: &str,
+        edit: impl FnOnce(String) -> String,
+    ) -> Result<NodeProcess, DevnetError> {
+        let node = self.nodes().iter().find(|node| node.name() == name);
+        let path = node.ok_or_else(|| DevnetError::NoSuchNode(name.to_owned()))?.home().config();
+        let edited = std::fs::read_to_string(&path).and_then(|text| std::fs::write(&path, edit(text)));
+        edited.map_err(|source| DevnetError::Io { path, source })?;
+        let node = self.restart(name, None)?;
+        node.wait_until_up().await?;
+        Ok(node)
+    }
+
     /// Gives gas money and tokens to an address.
     pub async fn fund(&self, address: Address, ctk: u128) -> Result<(), DevnetError> {
         self.anvil.set_balance(address, GAS_MONEY_WEI).await?;

@@ -25,8 +25,8 @@ use sublet_market::{
 use super::{
     CONFIRMATIONS, Devnet, DevnetError, DevnetOptions, NodeProcess,
     market::{
-        BUYER_FUNDS, SELLER_FUNDS, SELLERS, SLOW_START, deposit, emulated_host, offer_of, post_offer,
-        with_slow_boots,
+        BUYER_FUNDS, SELLER_FUNDS, SELLERS, SLOW_START, deposit, emulated_host, ingress_sections, offer_of,
+        post_offer, with_slow_boots,
     },
 };
 use crate::offline::{
@@ -47,8 +47,6 @@ const DISK_FACTOR: u32 = 4;
 const HOST_PRICE: u64 = 2_500_000_000_000_000;
 /// The uptime that the hosts promise, as `--uptime` takes it.
 const UPTIME: &str = "99.5";
-/// Public ports of the hosts. They are bound on demand and busy ones are skipped, so hosts and devnets can share them.
-const INGRESS_PORTS: &str = "30000-30999";
 /// Seconds from a validator's stake until it can be drawn.
 const VALIDATOR_DELAY: u64 = 3 * EPOCH;
 /// Seconds between blocks once the nodes run.
@@ -156,14 +154,6 @@ fn members(net: &Devnet, images: &Path) -> anyhow::Result<Vec<Member>> {
         members.push(Member { sections: ingress_sections(host, free_port()?), ..member });
     }
     Ok(members)
-}
-
-/// Ingress on loopback. Browsers and curl resolve every name under `localhost` to it (RFC 6761).
-fn ingress_sections(host: &str, http_port: u16) -> String {
-    format!(
-        "\n[provider.ingress]\nhost = \"127.0.0.1\"\nlisten = \"127.0.0.1\"\nports = \"{INGRESS_PORTS}\"\n\
-         \n[provider.ingress.http]\ndomain = \"{host}.localhost\"\nlisten = \"127.0.0.1:{http_port}\"\ngateway_routes = 8\n"
-    )
 }
 
 /// A host's offer. It also serves bids that ask for no uptime.

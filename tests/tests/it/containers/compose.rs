@@ -97,9 +97,13 @@ fn update(market: &Market) {
     market.shell("rm compose.override.yaml && sublet compose --profile broken up -d");
     market.until("sublet status | grep 'shop-broken-1 is in a crash loop'");
     passed("compose: a crash loop is named");
+    // It would take most of the emulated processor.
+    market.shell("sublet exec shop-docker-1 -- docker rm -f shop-broken-1");
 
     let refused = market.try_shell("sublet compose up -dy --cpus 2");
-    assert!(refused.stderr.contains("pass --replace-machine"), "{}", refused.stderr);
+    for words in ["lacks the size 2 vCPU", "pass --replace-machine"] {
+        assert!(refused.stderr.contains(words), "{}", refused.stderr);
+    }
     market.write("compose.override.yaml", "services: { app: { entrypoint: /missing } }");
     let failed = market.try_shell("sublet compose up -d");
     assert!(failed.code == Some(1) && failed.stderr.contains("still rented"), "{}", failed.stderr);

@@ -28,7 +28,7 @@ use tempfile::TempDir;
 
 use crate::{
     authority::Authority,
-    support::{devnet_with_blocks, host, post_offer, reconfigured, until_offers},
+    support::{copy_image, devnet_with_blocks, host, post_offer, reconfigured, until_offers},
 };
 
 /// Every name leads to the server outside.
@@ -38,6 +38,8 @@ pub(super) const PASSWORD: &str = "pw-of-the-registry";
 const HTPASSWD: &str = "u:$2b$04$Xpo5PWAGyIqaYcAOte7gaO7FT0AGgyvHE9uwC2vI9YV0iOm1Tkdxa";
 const INGRESS_CERTIFICATE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/fixtures/ingress/certificate.pem");
 const INGRESS_KEY: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/fixtures/ingress/key.pem");
+/// Kernel arguments; see docs/images.md, "Speed under emulation". The demo runs the unchanged image.
+const FAST_UNDER_EMULATION: &str = "quiet norandmaps tsc=nowatchdog";
 /// A Debian boots and starts Docker under emulation, beside other tests.
 const LIMIT: Duration = Duration::from_secs(1500);
 
@@ -169,8 +171,9 @@ fn ingress(authority: &Authority) -> String {
 
 async fn add_provider(net: &mut Devnet, name: &str, section: &str) {
     let mut setup = host(2, 2048, 32);
-    if let Backend::Hypervisor { network, .. } = &mut setup.backend {
-        *network = Network::Internet;
+    if let Backend::Hypervisor { network, images_dir, .. } = &mut setup.backend {
+        (*network, *images_dir) = (Network::Internet, net.dir().join(format!("images-{name}")));
+        copy_image("docker", &images_dir.join("docker"), |text| text.replace("quiet", FAST_UNDER_EMULATION));
     }
     let node = net.add_node(name, SELLER_FUNDS, Some(setup)).await.unwrap();
     deposit(&node, SELLER_FUNDS).await.unwrap();
