@@ -62,9 +62,14 @@ build: ## Build the binary and the harness
 .PHONY: demo
 demo: tools guest build ## The story of one trade, told while it happens; as root behind home routers (ROUTERS=0: not; KEEP=1 leaves the network up; DEBIAN=1 or CONTAINER=1: a whole Debian or a container too, minutes)
 	@$(if $(DEBIAN),guest/debian-12/build.sh $(SUBLET_IMAGES)/debian-12)
-	@$(if $(CONTAINER),guest/docker/build.sh $(SUBLET_IMAGES)/docker && scripts/container-fixtures $(FIXTURES) && scripts/docker-up debian:bookworm-slim \
-	  && tar -C $(FIXTURES)/busybox -c . | docker import --change 'ENV PATH=/bin' - sublet-demo/busybox:1 >/dev/null)
+	@$(if $(CONTAINER),$(MAKE) --no-print-directory demo-container)
 	@$(BIN)/demo $(if $(KEEP),--keep,$(if $(DEBIAN),--debian,$(if $(CONTAINER),--container,$(if $(filter 0,$(ROUTERS)),,--routers))))
+
+# The machine image, and the container image in this host's Docker.
+.PHONY: demo-container
+demo-container: tools
+	@guest/docker/build.sh $(SUBLET_IMAGES)/docker && scripts/container-fixtures $(FIXTURES) && scripts/docker-up debian:bookworm-slim
+	@tar -C $(FIXTURES)/busybox -c . | docker import --change 'ENV PATH=/bin' - sublet-demo/busybox:1 >/dev/null
 
 .PHONY: experiments
 experiments: tools guest build ## The three reference experiments (ADAPTER=aws: on a strict EC2 server, ADAPTER=incus: in containers)
@@ -159,7 +164,8 @@ soak: machine-test debian-test ## All that is tried of machines, also what is to
 bench: ## What the book, the checks of orders and the network cost: reports/bench.json, 15 minutes (QUICK=1: fewer; ONLY=tunnel: one part, no report)
 	@$(if $(filter start,$(ONLY)),$(MAKE) --no-print-directory tools && guest/debian-12/build.sh $(SUBLET_IMAGES)/debian-12)
 	@$(if $(filter ingress,$(ONLY)),$(MAKE) --no-print-directory tools && scripts/container-fixtures $(FIXTURES))
-	@$(if $(filter infra sizes archive start ingress,$(ONLY)),$(MAKE) --no-print-directory guest build && SUBLET_CONTAINER_FIXTURES=$(FIXTURES) $(BIN)/bench,$(MEASURE_WITH) --bin bench --) $(if $(QUICK),--quick) $(if $(ONLY),--only $(ONLY))
+	@$(if $(filter run,$(ONLY)),$(MAKE) --no-print-directory demo-container)
+	@$(if $(filter infra sizes archive start run ingress,$(ONLY)),$(MAKE) --no-print-directory guest build && SUBLET_CONTAINER_FIXTURES=$(FIXTURES) $(BIN)/bench,$(MEASURE_WITH) --bin bench --) $(if $(QUICK),--quick) $(if $(ONLY),--only $(ONLY))
 
 .PHONY: scale
 scale: ## What one peer needs at 1,000 to 100,000 peers, as docs/scale.md says it (MEASURE=1: measures first, 15 minutes)

@@ -4,6 +4,7 @@ use std::{path::Path, process::Stdio, time::Duration};
 
 use anyhow::Context as _;
 use serde::de::DeserializeOwned;
+use sublet::devnet::NodeProcess;
 use tokio::process::Command;
 
 /// No command of these tests waits longer than a boot and a few blocks.
@@ -29,7 +30,17 @@ pub async fn sublet(binary: &Path, home: &Path, args: &[&str]) -> anyhow::Result
 
 /// Runs `sublet ARGS` on a home; anything but exit code 0 is an error with what the command said.
 pub async fn succeed(binary: &Path, home: &Path, args: &[&str]) -> anyhow::Result<String> {
-    let outcome = sublet(binary, home, args).await?;
+    stdout_of(sublet(binary, home, args).await?, args)
+}
+
+/// The same on a node's home, with a limit of the caller's.
+pub async fn succeed_within(limit: Duration, node: &NodeProcess, args: &[&str]) -> anyhow::Result<String> {
+    let mut command = Command::new(node.binary());
+    command.args(args).env("SUBLET_HOME", node.home().path());
+    stdout_of(run_within(limit, command).await.with_context(|| format!("sublet {}", args.join(" ")))?, args)
+}
+
+fn stdout_of(outcome: Outcome, args: &[&str]) -> anyhow::Result<String> {
     anyhow::ensure!(
         outcome.code == Some(0),
         "`sublet {}` ended with {:?}: {}",

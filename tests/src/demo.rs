@@ -3,7 +3,7 @@
 //! Three providers, a buyer, a chain: each node is a process with a home, keys and peer id of its own. What is
 //! printed comes from the commands that a user would type and from the chain.
 
-mod container;
+pub(crate) mod container;
 mod debian;
 mod machine;
 

@@ -14,10 +14,9 @@ use futures::future::try_join_all;
 use serde_json::json;
 use sublet::devnet::{
     Devnet, NodeProcess,
-    market::{BUYER_FUNDS, SELLERS, add_seller, deposit, offer_of},
+    market::{BUYER_FUNDS, SELLERS, add_seller, deposit, ingress_sections},
 };
 use sublet_base::port::free_port;
-use sublet_market::Resources;
 use tokio::{
     io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _},
     net::{TcpStream, UnixStream},
@@ -80,17 +79,10 @@ impl Tale for Bench {
 
 async fn seller(net: &mut Devnet, port: u16) -> anyhow::Result<NodeProcess> {
     let [.., seller] = &SELLERS;
-    let config = add_seller(net, seller, &images()?).await?.0.home().config();
-    let ingress = format!(
-        "\n[provider.ingress]\nhost = \"127.0.0.1\"\nlisten = \"127.0.0.1\"\nports = \"30000-30999\"\n\
-         http = {{ domain = \"apps.test\", listen = \"127.0.0.1:{port}\" }}\n"
-    );
-    fs::write(&config, fs::read_to_string(&config)? + &ingress)?;
-    let node = net.restart(seller.name, None)?;
-    node.wait_until_up().await?;
+    add_seller(net, seller, &images()?).await?;
+    let node = net.reconfigure(seller.name, |config| config + &ingress_sections(seller.name, port)).await?;
     // The first offer does not state the ingress.
-    let unit = Resources { vcpus: 1, memory_mib: seller.memory_mib, disk_gib: 1, ..Resources::default() };
-    node.client()?.post_offer(&offer_of(unit, seller.price_per_second, false)).await?;
+    node.client()?.post_offer(&seller.offer()).await?;
     Ok(node)
 }
 

@@ -15,6 +15,7 @@ pub mod deploy;
 #[cfg(feature = "cloud")]
 pub mod experiments;
 pub mod federation;
+pub mod first_answer;
 pub mod first_hour;
 pub mod hostile;
 pub mod infra;

@@ -19,7 +19,7 @@ use sublet_api::types::OffersWanted;
 use sublet_market::Resources;
 
 use crate::{
-    command::{run_within, until},
+    command::{succeed_within, until},
     images,
     network::{Ended, Tale},
     story::say,
@@ -28,7 +28,7 @@ use crate::{
 
 const IMAGE: &str = "debian-12";
 const ROUNDS: usize = 3;
-const BLOCK_SECONDS: u64 = 1;
+pub(crate) const BLOCK_SECONDS: u64 = 1;
 const LIMIT: Duration = Duration::from_secs(900);
 /// How many times faster a warm start must be.
 const MIN_RATIO: f64 = 5.0;
@@ -43,9 +43,7 @@ impl Tale for Bench {
         deposit(&buyer, BUYER_FUNDS).await?;
         let first = time_to_shell(&buyer, &seller, "").await?;
         say(&format!("the first machine, while the snapshot is made: {first:.1?} s"))?;
-        let log = seller.home().path().join("node.log");
-        let is_made = async || Ok(fs::read_to_string(&log)?.find("new machines start warm"));
-        until("the provider makes no snapshot", LIMIT, is_made).await?;
+        until_snapshot(&seller).await?;
         let (mut cold, mut warm) = (Vec::new(), Vec::new());
         for _ in 0..ROUNDS {
             for (times, flag, name) in [(&mut cold, " --cold-boot", "cold"), (&mut warm, "", "warm")] {
@@ -88,19 +86,25 @@ async fn seller(net: &mut Devnet) -> anyhow::Result<NodeProcess> {
     Ok(seller)
 }
 
-/// Seconds until `rent` returns, and until a command has run in the machine.
-async fn time_to_shell(buyer: &NodeProcess, seller: &NodeProcess, flag: &str) -> anyhow::Result<[f64; 2]> {
+/// Waits until a provider has a memory snapshot.
+pub(crate) async fn until_snapshot(seller: &NodeProcess) -> anyhow::Result<()> {
+    let log = seller.home().path().join("node.log");
+    let is_made = async || Ok(fs::read_to_string(&log)?.find("new machines start warm"));
+    until("the provider makes no snapshot", LIMIT, is_made).await.map(drop)
+}
+
+/// Waits until a buyer knows an offer with a free unit.
+pub(crate) async fn until_unit(buyer: &NodeProcess) -> anyhow::Result<()> {
     let client = buyer.client()?;
     let offered =
         async || Ok(client.offers(&OffersWanted::default()).await?.into_iter().find(|it| it.terms.units > 0));
-    until("no offer arrives", LIMIT, offered).await?;
-    let run = async |line: &str| {
-        let mut command = tokio::process::Command::new(buyer.binary());
-        command.args(line.split(' ')).env("SUBLET_HOME", buyer.home().path());
-        let out = run_within(LIMIT, command).await?;
-        ensure!(out.code == Some(0), "sublet {line}: {}", out.stderr);
-        Ok(out.stdout)
-    };
+    until("no offer arrives", LIMIT, offered).await.map(drop)
+}
+
+/// Seconds until `rent` returns, and until a command has run in the machine.
+async fn time_to_shell(buyer: &NodeProcess, seller: &NodeProcess, flag: &str) -> anyhow::Result<[f64; 2]> {
+    until_unit(buyer).await?;
+    let run = async |line: &str| succeed_within(LIMIT, buyer, &line.split(' ').collect::<Vec<_>>()).await;
     let began = Instant::now();
     run(&format!(
         "rent --name one --image {IMAGE} --vcpus 2 --memory 1GiB --disk 4GiB --for 10m --yes{flag}"
@@ -115,7 +119,8 @@ async fn time_to_shell(buyer: &NodeProcess, seller: &NodeProcess, flag: &str) ->
     Ok([rented, shell].map(|time| time.as_secs_f64()))
 }
 
-fn median(mut runs: Vec<[f64; 2]>) -> [f64; 2] {
+/// The run in the middle, by its second figure.
+pub(crate) fn median(mut runs: Vec<[f64; 2]>) -> [f64; 2] {
     runs.sort_by(|a, b| a[1].total_cmp(&b[1]));
     runs[runs.len() / 2]
 }

@@ -14,7 +14,7 @@ use anyhow::{Context as _, ensure};
 use clap::{Parser, ValueEnum};
 use serde_json::{Map, Value, json};
 use sublet_tests::{
-    archive, committees,
+    archive, committees, first_answer,
     hostile::Role,
     infra, ingress,
     network::{Ended, conclude, with_network},
@@ -65,6 +65,7 @@ enum Part {
     Sizes,
     Archive,
     Start,
+    Run,
     Ingress,
 }
 
@@ -118,6 +119,9 @@ async fn run() -> anyhow::Result<Ended> {
     }
     if arguments.only == Some(Part::Start) {
         return Box::pin(with_network("start", &mut start::Bench)).await;
+    }
+    if arguments.only == Some(Part::Run) {
+        return Box::pin(with_network("run", &mut first_answer::Bench)).await;
     }
     if arguments.only == Some(Part::Ingress) {
         return Box::pin(with_network("ingress", &mut ingress::Bench)).await;

@@ -1,16 +1,12 @@
 //! The same market with a container, which gets a public address. Its image is a static busybox, sent from this host's Docker.
 
-use std::{fs, path::Path, time::Duration};
+use std::{path::Path, time::Duration};
 
 use anyhow::{Context as _, ensure};
-use sublet::{
-    devnet::{
-        Devnet, NodeProcess,
-        market::{OVERCOMMIT, SELLER_FUNDS, SLOW_START, deposit, offer_of, with_slow_boots},
-    },
-    offline::setup::{Backend, ProviderSetup},
+use sublet::devnet::{
+    Devnet, NodeProcess,
+    market::{SELLER_FUNDS, SLOW_START, deposit, emulated_host, ingress_sections, offer_of, with_slow_boots},
 };
-use sublet_adapter_hypervisor::Network;
 use sublet_api::types::OffersWanted;
 use sublet_base::port::free_port;
 use sublet_market::Resources;
@@ -23,14 +19,14 @@ use crate::{
 };
 
 /// `make demo` loads it into this host's Docker.
-const IMAGE: &str = "sublet-demo/busybox:1";
+pub(crate) const IMAGE: &str = "sublet-demo/busybox:1";
 const UNIT: Resources =
     Resources { vcpus: 1, memory_mib: 1024, disk_gib: 4, gpus: 0, disk_iops: 0, net_mbps: 0 };
 /// 0.001 CTK a second, in base units.
 const PRICE: u64 = 1_000_000_000_000_000;
-const SERVE: &str = "echo \"<h1>$GREETING</h1>\" >/tmp/index.html; exec httpd -f -h /tmp";
+pub(crate) const SERVE: &str = "echo \"<h1>$GREETING</h1>\" >/tmp/index.html; exec httpd -f -h /tmp";
 /// Under software emulation, on a host that does other things too.
-const STARTED_WITHIN: Duration = Duration::from_secs(1_200);
+pub(crate) const STARTED_WITHIN: Duration = Duration::from_secs(1_200);
 
 /// Runs a web server at a provider that comes for it, and fetches its page.
 ///
@@ -49,25 +45,15 @@ pub async fn run_container(
     story.step("its page is public; the container and its lease end", visit(buyer, &url)).await
 }
 
-async fn offer(net: &mut Devnet, buyer: &NodeProcess, images: &Path) -> anyhow::Result<((), Vec<String>)> {
-    let (images_dir, accel) = (images.to_path_buf(), "tcg".into());
-    let backend = Backend::Hypervisor {
-        images_dir,
-        capacity: UNIT,
-        overcommit: OVERCOMMIT,
-        accel,
-        network: Network::None,
-    };
-    let setup = ProviderSetup { claim_every: "30s".into(), backend };
-    let config = net.add_node("emil", SELLER_FUNDS, Some(setup)).await?.home().config();
-    let ingress = format!(
-        "\n[provider.ingress]\nhost = \"127.0.0.1\"\nlisten = \"127.0.0.1\"\nports = \"30000-30999\"\n\
-         http = {{ domain = \"emil.localhost\", listen = \"127.0.0.1:{}\" }}\n",
-        free_port()?
-    );
-    fs::write(&config, with_slow_boots(&fs::read_to_string(&config)?) + &ingress)?;
-    let emil = net.restart("emil", None)?;
-    emil.wait_until_up().await?;
+/// Starts the provider emil, and waits until the buyer has its offer.
+pub(crate) async fn offer(
+    net: &mut Devnet,
+    buyer: &NodeProcess,
+    images: &Path,
+) -> anyhow::Result<((), Vec<String>)> {
+    net.add_node("emil", SELLER_FUNDS, Some(emulated_host(images.to_path_buf(), UNIT))).await?;
+    let ingress = ingress_sections("emil", free_port()?);
+    let emil = net.reconfigure("emil", |config| with_slow_boots(&config) + &ingress).await?;
     deposit(&emil, SELLER_FUNDS).await?;
     let mut offer = offer_of(UNIT, PRICE, false);
     offer.terms.activate_within = SLOW_START;
@@ -83,7 +69,8 @@ async fn offer(net: &mut Devnet, buyer: &NodeProcess, images: &Path) -> anyhow::
     Ok(((), vec![offer.terms.traits.iter().collect::<Vec<_>>().join(" ")]))
 }
 
-async fn run(buyer: &NodeProcess) -> anyhow::Result<(String, Vec<String>)> {
+/// Starts the container `shop`, and returns its address.
+pub(crate) async fn run(buyer: &NodeProcess) -> anyhow::Result<(String, Vec<String>)> {
     let words = [
         "run",
         "-dy",
@@ -109,11 +96,16 @@ async fn run(buyer: &NodeProcess) -> anyhow::Result<(String, Vec<String>)> {
     Ok((url, said(&format!("sublet {}", shell(&words)), &(out.stderr + &out.stdout))))
 }
 
-async fn visit(buyer: &NodeProcess, url: &str) -> anyhow::Result<((), Vec<String>)> {
-    // The container runs before its web server listens.
+/// Waits for the page: the container runs before its web server listens.
+pub(crate) async fn first_page(url: &str) -> anyhow::Result<String> {
     let page =
         until("the container serves no page", STARTED_WITHIN, async || Ok(fetch(url).await.ok())).await?;
     ensure!(page.trim() == "<h1>hello</h1>", "the page is: {page}");
+    Ok(page)
+}
+
+async fn visit(buyer: &NodeProcess, url: &str) -> anyhow::Result<((), Vec<String>)> {
+    let page = first_page(url).await?;
     let removed = succeed(buyer.binary(), buyer.home().path(), &["container", "rm", "-y", "shop"]).await?;
     Ok(((), [said(&format!("curl {url}"), &page), said("sublet container rm -y shop", &removed)].concat()))
 }
