@@ -100,10 +100,10 @@ pub fn ingress_sections(host: &str, http_port: u16) -> String {
 /// Seconds within which an emulated host starts the image `docker`, even if it is busy.
 pub const SLOW_START: u32 = 600;
 
-/// A `node.toml` whose QEMU machines have nearly that long to boot.
+/// A `node.toml` whose QEMU machines have nearly that long to boot, and time to shut down.
 pub fn with_slow_boots(config: &str) -> String {
     let table = "[provider.hypervisor]\n";
-    config.replace(table, &format!("{table}boot_timeout = \"9m\"\n"))
+    config.replace(table, &format!("{table}boot_timeout = \"9m\"\nstop_timeout = \"2m\"\n"))
 }
 
 /// Posts an offer through a provider's node.

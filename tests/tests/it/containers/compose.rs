@@ -153,6 +153,8 @@ async fn a_project_keeps_its_domain_through_migration_and_replacement() {
     ));
     until_moved(&first);
     until_stock(7);
+    let log = std::fs::read_to_string(format!("{source}/node.log")).unwrap();
+    assert!(log.contains("stopped and packed") && !log.contains("did not shut down"), "{log}");
     passed("compose: a migration keeps the volume and the domain");
 
     let second = lease(&market);
