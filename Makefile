@@ -29,7 +29,7 @@ guest: tools ## Build the small image that tests and demo use, from Debian packa
 	@guest/build.sh $(SUBLET_IMAGES)/tiny
 
 .PHONY: debian-test
-debian-test: tools build ## Build Debian 12 and 13, boot them as tenants get them, install packages: some minutes under emulation
+debian-test: tools build ## Build Debian 12 and 13, boot them as tenants get them, install packages: about an hour under emulation
 	@guest/debian-12/build.sh $(SUBLET_IMAGES)/debian-12 && guest/debian-13/build.sh $(SUBLET_IMAGES)/debian-13
 	@$(NEXTEST) --ignore-default-filter --test-threads 1 --success-output final \
 	  -E 'test(/^(debian|warm)::/) | test(/^machines::packages::/)'
@@ -156,7 +156,7 @@ machine-test: tools guest build ## What a tenant gets of a machine, seen from in
 	@scripts/report-rows machine && scripts/report-tests machine
 
 .PHONY: soak
-soak: machine-test debian-test ## All that is tried of machines, also what is too slow for CI: a whole Debian, built twice; a quarter of an hour
+soak: machine-test debian-test ## All that is tried of machines, also what is too slow for CI: a whole Debian, built twice; more than an hour
 	@scripts/report-tests machine
 	@guest/debian-12/check.sh $(SUBLET_IMAGES)/debian-12
 
