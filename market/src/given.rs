@@ -55,12 +55,14 @@ pub const MEMORY: Given = Given { what: "the memory of a unit", least: 1, most: 
 /// A price or top rate, base units a second.
 pub const RATE: Given = count("a rate in base units a second");
 
-/// A port as people write it, `80`, `80/tcp` or `53/udp`: its number, and whether it is of UDP.
+/// A port as people write it, `80`, `80/tcp`, `53/udp` or `udp/53`: its number, and whether it is of UDP.
 ///
 /// # Errors
 /// It is none.
 pub fn parse_port(text: &str) -> Result<(u16, bool), String> {
-    let (number, protocol) = text.trim().rsplit_once('/').unwrap_or((text.trim(), "tcp"));
+    let (first, second) = text.trim().rsplit_once('/').unwrap_or((text.trim(), "tcp"));
+    let (number, protocol) =
+        if first.starts_with(char::is_alphabetic) { (second, first) } else { (first, second) };
     let is_udp = protocol.eq_ignore_ascii_case("udp");
     let number =
         number.parse().ok().filter(|number| *number > 0 && (is_udp || protocol.eq_ignore_ascii_case("tcp")));
@@ -115,6 +117,18 @@ mod tests {
             (MEMORY, 0, "the memory of a unit cannot be 0MiB: give at least 1MiB, for example 1MiB"),
         ] {
             assert_eq!(given.check(value).unwrap_err().to_string(), said);
+        }
+    }
+
+    #[test]
+    fn a_port_has_its_protocol_on_either_side() {
+        for (text, port) in
+            [("80", (80, false)), ("tcp/80", (80, false)), ("53/udp", (53, true)), ("UDP/53", (53, true))]
+        {
+            assert_eq!(parse_port(text), Ok(port));
+        }
+        for text in ["udp/53/udp", "udp/", "udp", "53/54", "sctp/53", "udp/0"] {
+            assert!(parse_port(text).unwrap_err().starts_with(&format!("{text:?} is no port")));
         }
     }
 

@@ -143,10 +143,9 @@ pub(crate) struct OpenPort {
     is_udp: bool,
 }
 
-/// A TCP port, `80`, or a UDP port, `53/udp`. `udp/53`, as `lease forward` writes it, is the same.
+/// A TCP port, `80`, or a UDP port, `53/udp`.
 pub(crate) fn port(text: &str) -> Result<OpenPort, String> {
-    let text = text.strip_prefix("udp/").map_or_else(|| text.to_owned(), |number| format!("{number}/udp"));
-    sublet_market::given::parse_port(&text).map(|(number, is_udp)| OpenPort { number, is_udp })
+    sublet_market::given::parse_port(text).map(|(number, is_udp)| OpenPort { number, is_udp })
 }
 
 /// The name of an image.
