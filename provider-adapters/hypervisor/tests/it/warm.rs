@@ -10,7 +10,7 @@ use std::{
 use sublet_adapter::{Adapter, LeaseOrder, conformance::Bench as _};
 use sublet_market::{Access, MachineSpec, Manifest, Resources};
 
-use crate::{bench::HypervisorBench, debian};
+use crate::{bench::HypervisorBench, debian, live};
 
 /// Each line must differ between two clones.
 const SECRETS: &str = "cat /etc/machine-id /etc/ssh/ssh_host_ed25519_key.pub /etc/hostname; \
@@ -94,6 +94,37 @@ async fn clones_share_no_secret(host: &Host) {
     let again = host.ssh(&debian::boot(&*host.adapter, &one).await, "hostname; cat /etc/machine-id").await;
     assert_eq!(again, format!("own\n{}", ours.lines().next().unwrap()), "a boot must not set it up anew");
     host.adapter.deprovision(one.lease).await.unwrap();
+}
+
+#[tokio::test]
+async fn a_clone_migrates_while_it_runs_and_boots_on_a_host_without_a_template() {
+    const IDENTITY: &str = "hostname; cat /etc/machine-id /root/note";
+    const BOOT: &str = "cat /proc/sys/kernel/random/boot_id";
+    let (host, _) = Host::start("debian-12").await;
+    let (there, first) = (debian::bench(host.image), host.order("traveller").await);
+    let access = debian::boot(&*host.adapter, &first).await;
+    assert!(host.is_warm(&first).await);
+    let identity = host.ssh(&access, &format!("echo kept >/root/note; {IDENTITY}")).await;
+    let boot = host.ssh(&access, BOOT).await;
+
+    let to = there.open();
+    let order = LeaseOrder { lease: there.order("arrived").await.lease, ..first.clone() };
+    let (gives, takes) = (host.adapter.mover().unwrap(), to.mover().unwrap());
+    let (leaves, comes) = (gives.live().unwrap(), takes.live().unwrap());
+    takes.expect(&order).await.unwrap();
+    assert_eq!(leaves.form(first.lease).await.unwrap(), comes.form(order.lease).await.unwrap());
+    let doors = comes.stand_by(&order, &leaves.traveller(first.lease).await.unwrap()).await.unwrap();
+    live::sends(&*host.adapter, &first, doors).await.unwrap();
+    comes.arrived(order.lease).await.unwrap();
+    gives.fence(first.lease, true).await.unwrap();
+    let moved = debian::boot(&*to, &order).await;
+    host.adapter.deprovision(first.lease).await.unwrap();
+    let settled = format!("while [ -e /run/sublet-warm ]; do sleep 1; done; sync; {BOOT}");
+    assert_eq!(host.ssh(&moved, &settled).await, boot);
+
+    there.crash(order.lease).await;
+    assert_eq!(host.ssh(&debian::boot(&*to, &order).await, IDENTITY).await, identity);
+    to.deprovision(order.lease).await.unwrap();
 }
 
 #[tokio::test]
