@@ -23,9 +23,19 @@ pub struct Outcome {
 
 /// Runs `sublet ARGS` on a home.
 pub async fn sublet(binary: &Path, home: &Path, args: &[&str]) -> anyhow::Result<Outcome> {
+    sublet_within(LIMIT, binary, home, args).await
+}
+
+/// The same with a limit of the caller's.
+pub async fn sublet_within(
+    limit: Duration,
+    binary: &Path,
+    home: &Path,
+    args: &[&str],
+) -> anyhow::Result<Outcome> {
     let mut command = Command::new(binary);
     command.arg("--home").arg(home).args(args);
-    run(command).await.with_context(|| format!("sublet {}", args.join(" ")))
+    run_within(limit, command).await.with_context(|| format!("sublet {}", args.join(" ")))
 }
 
 /// Runs `sublet ARGS` on a home; anything but exit code 0 is an error with what the command said.
@@ -35,9 +45,7 @@ pub async fn succeed(binary: &Path, home: &Path, args: &[&str]) -> anyhow::Resul
 
 /// The same on a node's home, with a limit of the caller's.
 pub async fn succeed_within(limit: Duration, node: &NodeProcess, args: &[&str]) -> anyhow::Result<String> {
-    let mut command = Command::new(node.binary());
-    command.args(args).env("SUBLET_HOME", node.home().path());
-    stdout_of(run_within(limit, command).await.with_context(|| format!("sublet {}", args.join(" ")))?, args)
+    stdout_of(sublet_within(limit, node.binary(), node.home().path(), args).await?, args)
 }
 
 fn stdout_of(outcome: Outcome, args: &[&str]) -> anyhow::Result<String> {

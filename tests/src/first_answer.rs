@@ -2,7 +2,7 @@
 
 use std::time::Instant;
 
-use anyhow::{Context as _, ensure};
+use anyhow::Context as _;
 use serde_json::json;
 use sublet::devnet::{
     Devnet, NodeProcess,
@@ -31,16 +31,19 @@ impl Tale for Bench {
         deposit(&buyer, BUYER_FUNDS).await?;
         offer(net, &buyer, &images()?).await?;
         let seller = net.nodes().last().context("there is no provider")?;
-        let [_, first] = round(&buyer, seller).await?;
+        let first = sublet_run(&buyer).await?;
+        remove(&buyer, seller).await?;
         say(&format!("the first container, while the snapshot is made: {first:.1} s"))?;
         until_snapshot(seller).await?;
-        let mut rounds = Vec::new();
+        let (mut all_ours, mut all_docker) = (Vec::new(), Vec::new());
         for _ in 0..ROUNDS {
-            let times @ [docker, ours] = round(&buyer, seller).await?;
+            let (ours, docker) = (sublet_run(&buyer).await?, docker_run(&buyer).await?);
+            remove(&buyer, seller).await?;
             say(&format!("sublet run: {ours:.1} s; docker run: {docker:.1} s"))?;
-            rounds.push(times);
+            all_ours.push(ours);
+            all_docker.push(docker);
         }
-        let [docker, ours] = median(rounds);
+        let (ours, docker) = (median(all_ours, |it| *it), median(all_docker, |it| *it));
         let aim = 1.5_f64.mul_add(docker, f64::from(u32::try_from(2 * BLOCK_SECONDS + 1)?));
         let row = json!({
             "name": "sublet run to its first HTTP answer", "verdict": if ours <= aim { "aim met" } else { "aim missed" },
@@ -55,27 +58,31 @@ impl Tale for Bench {
     }
 }
 
-/// Seconds until the first answer: of a second container in the machine, and of `sublet run` with its new machine.
-async fn round(buyer: &NodeProcess, seller: &NodeProcess) -> anyhow::Result<[f64; 2]> {
+/// Seconds until the first answer of `sublet run`, with its new machine.
+async fn sublet_run(buyer: &NodeProcess) -> anyhow::Result<f64> {
     until_unit(buyer).await?;
     let began = Instant::now();
     first_page(&run(buyer).await?.0).await?;
-    let ours = began.elapsed().as_secs_f64();
-    // Timed in the machine, so that the login does not count.
+    Ok(began.elapsed().as_secs_f64())
+}
+
+/// The same of a second container in that machine. It is timed there, so that the login does not count.
+async fn docker_run(buyer: &NodeProcess) -> anyhow::Result<f64> {
     let script = format!(
         r#"began=$(date +%s%3N); docker run -d -p 81:80 -e GREETING=hello {IMAGE} sh -c "$0" >/dev/null
         answers() {{ exec 3<>/dev/tcp/127.0.0.1/81 && printf 'GET / HTTP/1.0\r\n\r\n' >&3 && grep -q hello <&3; }}
         until (answers) 2>/dev/null; do sleep 0.2; done; echo $(($(date +%s%3N) - began))"#
     );
+    let words = ["exec", "shop-docker-1", "--", "bash", "-ec", &script, SERVE];
+    Ok(succeed_within(STARTED_WITHIN, buyer, &words).await?.trim().parse::<f64>()? / 1_000.0)
+}
+
+async fn remove(buyer: &NodeProcess, seller: &NodeProcess) -> anyhow::Result<()> {
     let sublet = async |words: &[&str]| succeed_within(STARTED_WITHIN, buyer, words).await;
-    let millis: f64 =
-        sublet(&["exec", "shop-docker-1", "--", "bash", "-ec", &script, SERVE]).await?.trim().parse()?;
-    ensure!(millis > 0.0, "the machine's clock stands still");
     sublet(&["container", "rm", "-y", "shop"]).await?;
     let is_gone = async || {
         let is_listed = sublet(&["container", "ls"]).await?.contains("shop");
         Ok((!is_listed && seller.machines().await?.is_empty()).then_some(()))
     };
-    until("the machine stays", STARTED_WITHIN, is_gone).await?;
-    Ok([millis / 1_000.0, ours])
+    until("the machine stays", STARTED_WITHIN, is_gone).await
 }

@@ -52,7 +52,8 @@ impl Tale for Bench {
                 times.push(time);
             }
         }
-        let ([cold_rented, cold], [warm_rented, warm]) = (median(cold), median(warm));
+        let ([cold_rented, cold], [warm_rented, warm]) =
+            (median(cold, |run| run[1]), median(warm, |run| run[1]));
         let ratio = cold / warm;
         let row = json!({
             "name": format!("bid to shell on {IMAGE}"), "verdict": if ratio >= MIN_RATIO { "pass" } else { "fail" },
@@ -119,8 +120,8 @@ async fn time_to_shell(buyer: &NodeProcess, seller: &NodeProcess, flag: &str) ->
     Ok([rented, shell].map(|time| time.as_secs_f64()))
 }
 
-/// The run in the middle, by its second figure.
-pub(crate) fn median(mut runs: Vec<[f64; 2]>) -> [f64; 2] {
-    runs.sort_by(|a, b| a[1].total_cmp(&b[1]));
+/// The run in the middle.
+pub(crate) fn median<T: Copy>(mut runs: Vec<T>, seconds: impl Fn(&T) -> f64) -> T {
+    runs.sort_by(|a, b| seconds(a).total_cmp(&seconds(b)));
     runs[runs.len() / 2]
 }

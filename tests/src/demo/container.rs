@@ -10,11 +10,10 @@ use sublet::devnet::{
 use sublet_api::types::OffersWanted;
 use sublet_base::port::free_port;
 use sublet_market::Resources;
-use tokio::process::Command;
 
 use super::{SOON, machine::fetch, said, shell};
 use crate::{
-    command::{run_within, succeed, until},
+    command::{sublet_within, succeed, until},
     story::Story,
 };
 
@@ -88,9 +87,7 @@ pub(crate) async fn run(buyer: &NodeProcess) -> anyhow::Result<(String, Vec<Stri
         "-c",
         SERVE,
     ];
-    let mut command = Command::new(buyer.binary());
-    command.args(words).env("SUBLET_HOME", buyer.home().path());
-    let out = run_within(STARTED_WITHIN, command).await?;
+    let out = sublet_within(STARTED_WITHIN, buyer.binary(), buyer.home().path(), &words).await?;
     ensure!(out.code == Some(0), "sublet run: {}", out.stderr);
     let url = out.stdout.lines().next().context("the container has no address")?.to_owned();
     Ok((url, said(&format!("sublet {}", shell(&words)), &(out.stderr + &out.stdout))))

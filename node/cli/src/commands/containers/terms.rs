@@ -122,6 +122,7 @@ impl MarketArgs {
     pub(super) fn new_machine(&self, needs: &Needs) -> anyhow::Result<Machine> {
         let minimum = self.minimum_unit(needs)?;
         let memory_mib = needs.memory_mib.map_or(DEFAULT_MEMORY_MIB, |_| minimum.memory_mib);
+        let (ports, udp_ports) = needs.ports.open.lists();
         Ok(Machine {
             unit: Resources {
                 memory_mib,
@@ -132,8 +133,8 @@ impl MarketArgs {
             traits: self.required_traits(needs)?,
             user_data: None,
             environment: BTreeMap::new(),
-            ports: needs.ports.open.tcp.iter().copied().collect(),
-            udp_ports: needs.ports.open.udp.iter().copied().collect(),
+            ports,
+            udp_ports,
             ssh_keys: Vec::new(),
         })
     }
