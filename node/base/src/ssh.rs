@@ -100,6 +100,17 @@ pub fn through_node(command: &mut Command, program: &Path, lease: B256) {
     command.env(SUBLET_PROGRAM, program).arg(connect).arg(format!("-oServerAliveInterval={KEEP_ALIVE}"));
 }
 
+/// A word that a POSIX shell takes as it is.
+#[must_use]
+pub fn quoted(word: &str) -> String {
+    format!("'{}'", word.replace('\'', r"'\''"))
+}
+
+/// Words as a shell command.
+pub fn shell_words<T: AsRef<str>>(words: &[T]) -> String {
+    words.iter().map(|word| quoted(word.as_ref())).collect::<Vec<_>>().join(" ")
+}
+
 /// On a full disk, who has logged in before can do so again.
 fn write_changed(path: &Path, text: &str) -> Result<(), HomeError> {
     if fs::read_to_string(path).is_ok_and(|written| written == text) {
@@ -131,6 +142,15 @@ mod tests {
 
     fn access(port: u16) -> Access {
         Access { user: "root".into(), host: "192.0.2.7".into(), port, host_key: "ssh-ed25519 AAAA".into() }
+    }
+
+    #[test]
+    fn a_word_arrives_as_it_is() {
+        for word in ["plain", "two words", "it's", "$HOME `id` \"x\" \\", ""] {
+            let said =
+                child::command("sh").arg("-c").arg(shell_words(&["printf", "%s", word])).output().unwrap();
+            assert_eq!(String::from_utf8(said.stdout).unwrap(), word);
+        }
     }
 
     #[test]

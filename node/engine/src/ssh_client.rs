@@ -122,8 +122,9 @@ impl SshClient for OpenSsh {
     ) -> Result<(), SshError> {
         let unreadable = |error| SshError::Local(format!("cannot read {}: {error}", file.display()));
         let input = tokio::fs::File::open(file).await.map_err(unreadable)?;
-        let limit =
-            LIMIT + Duration::from_secs(input.metadata().await.map_err(unreadable)?.len() / MIN_UPLOAD_RATE);
+        // As long again for the command's work on the file.
+        let limit = 2 * LIMIT
+            + Duration::from_secs(input.metadata().await.map_err(unreadable)?.len() / MIN_UPLOAD_RATE);
         output(self.command(known_hosts, access, command)?, input, limit).await.map(drop)
     }
 

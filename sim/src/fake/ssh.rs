@@ -19,7 +19,7 @@ use tokio::{
     time::timeout,
 };
 
-use super::{guest, machines::Machines, workload::UPLOAD};
+use super::{guest, machines::Machines};
 use crate::host::Host;
 
 const LOGIN_LIMIT: Duration = Duration::from_secs(30);
@@ -90,11 +90,11 @@ impl SshClient for FakeSsh {
         &self,
         name: &str,
         access: &Access,
-        _: &str,
+        command: &str,
         file: &std::path::Path,
     ) -> Result<(), SshError> {
         let bundle = std::fs::read(file).map_err(|error| SshError::Failed(error.to_string()))?;
-        self.run(name, access, UPLOAD, &bundle).await.map(drop)
+        self.run(name, access, command, &bundle).await.map(drop)
     }
 
     async fn host_key(&self, access: &Access) -> Option<String> {

@@ -2,27 +2,24 @@
 
 use serde::{Deserialize, Serialize};
 
-/// Stands in for the command by which the fake ssh client uploads a bundle.
-pub(super) const UPLOAD: &str = "upload ";
-
 /// The part of a disk that belongs to its workload.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub struct FakeWorkload {
     /// The bundle that runs.
     pub bundle: Option<String>,
     revision: Option<String>,
-    incoming: Option<String>,
 }
 
 impl FakeWorkload {
     /// What a command of the workloads' service prints; `None` for other commands.
     pub(super) fn run(&mut self, command: &str) -> Option<String> {
-        let first_word = |text: &str| text.split_whitespace().next().map(str::to_owned);
-        if let Some(bundle) = command.strip_prefix(UPLOAD) {
-            self.incoming = first_word(bundle);
-        } else if let Some((_, arguments)) = command.rsplit_once("exec bash agent.sh install ") {
-            if let Some(bundle) = self.incoming.take() {
-                (self.bundle, self.revision) = (Some(bundle), first_word(arguments));
+        if let Some((_, rest)) = command.rsplit_once("'agent.sh' 'install' ") {
+            // The fake ssh client appends the input to the command.
+            let words: Vec<&str> = rest.split_whitespace().map(|word| word.trim_matches('\'')).collect();
+            if let [revision, bytes, _container, bundle] = words[..]
+                && bytes.parse() == Ok(bundle.len())
+            {
+                (self.bundle, self.revision) = (Some(bundle.to_owned()), Some(revision.to_owned()));
             }
         } else if command.contains("[ -s revision ]") {
             let report = |revision| format!("revision {revision}\nstate ready\nhas_run true\n");

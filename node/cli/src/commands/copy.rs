@@ -10,9 +10,9 @@ use std::{
 };
 
 use anyhow::{Context as _, bail, ensure};
-use sublet_base::ssh;
+use sublet_base::ssh::{self, quoted};
 
-use super::machine::{quoted, ssh_command};
+use super::machine::ssh_command;
 use crate::context::Context;
 
 /// What the machine says first: whether a file or a folder follows.

@@ -105,14 +105,8 @@ pub(crate) async fn log_in(context: &Context, lease: &str, command: &[String]) -
 /// Replaces this process by a command on the machine, each of whose words arrives as it is.
 pub(crate) async fn execute(context: &Context, lease: &str, command: &[String]) -> anyhow::Result<()> {
     let mut program = ssh_command(context, lease).await?;
-    let words: Vec<String> = command.iter().map(|word| quoted(word)).collect();
-    let failed = program.arg("-T").arg(words.join(" ")).exec();
+    let failed = program.arg("-T").arg(ssh::shell_words(command)).exec();
     Err(failed).context(ssh::MISSING)
-}
-
-/// A word that a POSIX shell takes as it is.
-pub(crate) fn quoted(word: &str) -> String {
-    format!("'{}'", word.replace('\'', r"'\''"))
 }
 
 /// What leads to a machine.
@@ -325,15 +319,6 @@ mod tests {
         assert!(forward("udp/53").unwrap().is_udp && !forward("53").unwrap().is_udp);
         for wrong in ["", "0", "8080:", ":80", "8080:0", "8080:99999", "host:8080:80", "udp/", "53/udp"] {
             assert!(parsed(wrong).unwrap_err().contains("8080:80"), "{wrong}");
-        }
-    }
-
-    #[test]
-    fn a_word_arrives_as_it_is() {
-        for word in ["plain", "two words", "it's", "$HOME `id` \"x\" \\", ""] {
-            let said =
-                Command::new("sh").arg("-c").arg(format!("printf %s {}", quoted(word))).output().unwrap();
-            assert_eq!(String::from_utf8(said.stdout).unwrap(), word);
         }
     }
 }

@@ -42,6 +42,22 @@ fn an_update_loses_nothing_that_containers_have_written() {
 }
 
 #[test]
+fn a_bundle_that_is_cut_off_between_two_entries_is_not_installed() {
+    let script = r#"mkdir -p run var/lib etc/systemd/system/multi-user.target.wants && echo 1 >one && echo 2 >two
+        tar -cf whole one two && head -c 1024 whole >part
+        printf '#!/bin/sh\necho fake systemctl $1\n' >systemctl && chmod +x systemctl
+        agent=$(sed "s#/var/#$PWD/var/#g; s#/run/#$PWD/run/#g; s#/etc/#$PWD/etc/#g; s/^  sync$//" "$AGENT")
+        install() { PATH=$PWD:$PATH bash -c "$agent" agent.sh install $1 $(stat -c %s whole) web <$2 2>&1 || echo failed; }
+        install A part; install A whole; install A whole; install B part
+        cd var/lib/sublet; cat revision container bundle/two; [[ $(<agent.sh) == "$agent" ]]"#;
+    let refused = "the bundle has arrived only in part\nfailed\n";
+    assert_eq!(
+        shell(tempfile::tempdir().unwrap().path(), script),
+        format!("{refused}fake systemctl start\n{refused}A\nweb\n2\n")
+    );
+}
+
+#[test]
 fn a_report_does_not_wait_for_a_slow_fake_docker_and_the_next_one_has_its_answer() {
     let script = r#"mkdir -p run var/lib/sublet var/lib/docker/containers/one && mkfifo go
         echo 1 >var/lib/sublet/revision && echo ready >run/sublet-state

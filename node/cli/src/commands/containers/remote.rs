@@ -4,19 +4,10 @@ use std::{os::unix::process::CommandExt as _, process::Command};
 
 use anyhow::Context as _;
 use sublet_api::workloads::{WorkloadInfo, WorkloadState};
-use sublet_base::ssh;
+use sublet_base::ssh::{self, quoted, shell_words};
 
 use super::bundle::ON_MACHINE;
-use crate::{
-    commands::machine::{quoted, ssh_command},
-    context::Context,
-    errors::Refused,
-};
-
-/// Words as a shell command.
-pub(super) fn shell_words<T: AsRef<str>>(words: &[T]) -> String {
-    words.iter().map(|word| quoted(word.as_ref())).collect::<Vec<_>>().join(" ")
-}
+use crate::{commands::machine::ssh_command, context::Context, errors::Refused};
 
 /// The shell command that runs Compose on the machine's project.
 pub(super) fn compose<T: AsRef<str>>(arguments: &[T]) -> String {

@@ -9,7 +9,7 @@ use alloy_primitives::hex;
 use anyhow::{Context as _, ensure};
 use clap::Args;
 use sublet_api::workloads::WorkloadKind;
-use sublet_base::{home, text_file};
+use sublet_base::{home, ssh::shell_words, text_file};
 
 use super::{
     attach::{self, Streams},
@@ -17,7 +17,6 @@ use super::{
     launch::Launch,
     ports::{Mapping, Ports},
     progress,
-    remote::shell_words,
     terms::{self, MarketArgs, Needs, SYSTEM_MEMORY_MIB},
     workload_name,
 };

@@ -1,7 +1,8 @@
 #!/bin/bash
-# Runs as root in a workload's machine: agent.sh install REVISION [CONTAINER] | job | prepare
+# Runs as root in a workload's machine: agent.sh install REVISION BYTES [CONTAINER] | job | prepare
 #
-# `install` activates the bundle in `incoming`, and has systemd run `job` now and at each boot. The machine ends with CONTAINER.
+# `install` runs from `bash -c`, with a bundle of BYTES on stdin. It has systemd run `job` now and at each boot. The machine ends
+# with CONTAINER.
 # docs/design/containers.md describes bundles.
 set -euo pipefail
 export LC_ALL=C HOME=/root DOCKER_CONFIG=/var/lib/sublet/bundle/docker
@@ -9,15 +10,28 @@ readonly STATE=/run/sublet-state LIVE=/srv/sublet UNIT=sublet-workload.service
 # Seconds for which a created container waits for the client that starts it.
 readonly ATTACH_LIMIT=300
 
+# Unpacks stdin into `incoming`. tar alone accepts an archive that was cut off between two entries.
+receive() {
+  local copied
+  rm -rf incoming
+  mkdir incoming
+  if ! copied=$({ dd bs=64k 2>&3 | { tar -xpf - --numeric-owner -C incoming && cat >/dev/null; }; } 3>&1); then return 1; fi
+  [[ $copied == *$'\n'"$1 bytes"* ]] || { echo "the bundle has arrived only in part" >&2 && return 1; }
+}
+
 install() {
+  [[ -d /var/lib/sublet ]] || mkdir -m 700 /var/lib/sublet
   cd /var/lib/sublet
   # The node repeats a delivery that has taken too long, although it may still be running.
   exec 9>/run/sublet-delivery && flock 9
-  if [[ $(cat revision 2>/dev/null) == "$1" ]]; then exec rm -rf incoming; fi
-  systemctl stop $UNIT 2>/dev/null || true
+  if [[ -e revision && $(<revision) == "$1" ]]; then return 0; fi
+  receive "$2"
+  printf %s "$BASH_EXECUTION_STRING" >agent.new
+  mv agent.new agent.sh
+  if [[ -e /etc/systemd/system/$UNIT ]]; then systemctl stop $UNIT 2>/dev/null || true; fi
   rm -rf bundle revision exit log $STATE /run/sublet-containers
   mv incoming bundle
-  echo "${2:-}" >container
+  echo "${3:-}" >container
   cat >/etc/systemd/system/$UNIT <<F
 [Unit]
 Description=Containers of Sublet
@@ -68,7 +82,10 @@ prepare() {
     docker load --quiet --input bundle/images.tar
     rm bundle/images.tar
   fi
-  synchronise "$PWD/bundle/files" $LIVE "$PWD/sent" "$PWD/conflicts/$(date +%F-%H%M%S)"
+  # It starts some thirty processes, which takes seconds under emulation.
+  if [[ -d bundle/files || -s sent ]]; then
+    synchronise "$PWD/bundle/files" $LIVE "$PWD/sent" "$PWD/conflicts/$(date +%F-%H%M%S)"
+  fi
   sync && touch bundle/prepared
   rm -rf bundle/files
 }

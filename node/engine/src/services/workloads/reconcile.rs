@@ -3,6 +3,7 @@
 use std::{sync::Arc, time::Duration};
 
 use alloy_primitives::B256;
+use sublet_base::ssh;
 use sublet_runtime::JobEnd;
 use sublet_store::{Workload, WorkloadKind, WorkloadObservation, WorkloadPhase};
 use tokio::time::Instant;
@@ -19,9 +20,6 @@ use crate::{
 };
 
 const AGENT: &str = include_str!("agent.sh");
-/// Unpacks a bundle from stdin.
-const UNPACK: &str = "flock /run/sublet-delivery sh -c 'mkdir -p -m 700 /var/lib/sublet && cd /var/lib/sublet && rm -rf incoming && mkdir incoming && \
-                      exec tar -xpf - --numeric-owner -C incoming'";
 /// Between two steps of a workload that is starting. Each is a login.
 const STARTING_PAUSE: Duration = Duration::from_secs(2);
 /// Logins take at most a fraction of a slow machine's time: the pause is this many times the last step.
@@ -91,6 +89,10 @@ impl Workloads {
             let has_run = seen.has_run;
             *seen =
                 WorkloadObservation { phase, lease: Some(lease), has_run, ..WorkloadObservation::default() };
+            // A first machine has nothing to report, which saves a login.
+            if !has_run && self.bundles.path(workload.revision).is_file() {
+                return self.deliver(workload, lease, seen).await;
+            }
         }
         let report = Report::parse(&self.buyer.run_script(lease, report::SCRIPT).await?);
         if report.revision != Some(workload.revision) {
@@ -130,23 +132,19 @@ impl Workloads {
         }
         (seen.phase, seen.problem) = (WorkloadPhase::Starting, None);
         let bundle = self.bundles.path(workload.revision);
-        if !bundle.is_file() {
+        let Ok(bytes) = bundle.metadata().map(|file| file.len().to_string()) else {
             let problem = "its files are not in this home, as after a restore from backup: start it again";
             (seen.phase, seen.problem) = (WorkloadPhase::Failed, Some(problem.to_owned()));
             return Ok(());
-        }
-        if let Err(error) = self.buyer.upload(lease, UNPACK, &bundle).await {
+        };
+        let container = if workload.kind == WorkloadKind::Compose { "" } else { &workload.name };
+        let install =
+            ["bash", "-c", AGENT, "agent.sh", "install", &workload.revision.to_string(), &bytes, container];
+        if let Err(error) = self.buyer.upload(lease, &ssh::shell_words(&install), &bundle).await {
             let Some(cause) = report::full_disk(&error.to_string()) else { return Err(error) };
             (seen.phase, seen.problem) = (failed(workload, seen), Some(cause.to_owned()));
-            return Ok(());
         }
-        let container = if workload.kind == WorkloadKind::Compose { "" } else { &workload.name };
-        let install = format!(
-            "set -e; cd /var/lib/sublet; cat >agent.new <<'AGENT'\n{AGENT}AGENT\nmv agent.new agent.sh\n\
-             exec bash agent.sh install {} {container} </dev/null\n",
-            workload.revision
-        );
-        self.buyer.run_script(lease, &install).await.map(drop)
+        Ok(())
     }
 }
 
