@@ -28,6 +28,13 @@ const PAUSE_PER_STEP: u32 = 4;
 const SETTLED_PAUSE: Duration = Duration::from_secs(15);
 const LONGEST_PAUSE: Duration = Duration::from_secs(60);
 
+/// What a step has done.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Step {
+    Observed,
+    Delivered,
+}
+
 impl Workloads {
     /// A failure becomes the workload's problem, and is tried again.
     pub(super) async fn reconcile(self: Arc<Self>, workload: Workload, stop: CancellationToken) -> JobEnd {
@@ -38,21 +45,12 @@ impl Workloads {
         if let Err(error) = &done {
             seen.problem = Some(format!("cannot reach its machine: {error}"));
         }
-        let (phase, pause) = (seen.phase, began.elapsed() * PAUSE_PER_STEP);
+        let (phase, took) = (seen.phase, began.elapsed());
         if let Err(error) = self.record(&workload, seen) {
             tracing::warn!(workload = workload.name, %error, "cannot record what was seen of a workload");
             return JobEnd::Failed;
         }
-        match phase {
-            // A login that timed out has still cost a busy machine its time.
-            _ if done.is_err() && pause > SETTLED_PAUSE => JobEnd::Later(pause.min(LONGEST_PAUSE)),
-            _ if done.is_err() => JobEnd::Failed,
-            WorkloadPhase::Renting | WorkloadPhase::Booting | WorkloadPhase::Ended => JobEnd::Done,
-            WorkloadPhase::Starting => JobEnd::Later(pause.clamp(STARTING_PAUSE, LONGEST_PAUSE)),
-            WorkloadPhase::Running | WorkloadPhase::Failed => {
-                JobEnd::Later(pause.clamp(SETTLED_PAUSE, LONGEST_PAUSE))
-            }
-        }
+        next_step(phase, done.ok(), took)
     }
 
     /// Discards what was seen of a revision that is outdated by now.
@@ -75,12 +73,16 @@ impl Workloads {
         Ok(())
     }
 
-    async fn observe(&self, workload: &Workload, seen: &mut WorkloadObservation) -> Result<(), EngineError> {
+    async fn observe(
+        &self,
+        workload: &Workload,
+        seen: &mut WorkloadObservation,
+    ) -> Result<Step, EngineError> {
         let lease = match machine_of(&self.deployments.one(&workload.name)?) {
             Ok(lease) => lease,
             Err(phase) => {
                 (seen.phase, seen.problem) = (phase, None);
-                return Ok(());
+                return Ok(Step::Observed);
             }
         };
         if seen.lease != Some(lease) {
@@ -91,12 +93,12 @@ impl Workloads {
                 WorkloadObservation { phase, lease: Some(lease), has_run, ..WorkloadObservation::default() };
             // A first machine has nothing to report, which saves a login.
             if !has_run && self.bundles.path(workload.revision).is_file() {
-                return self.deliver(workload, lease, seen).await;
+                return self.deliver(workload, lease, seen).await.map(|()| Step::Delivered);
             }
         }
         let report = Report::parse(&self.buyer.run_script(lease, report::SCRIPT).await?);
         if report.revision != Some(workload.revision) {
-            return self.deliver(workload, lease, seen).await;
+            return self.deliver(workload, lease, seen).await.map(|()| Step::Delivered);
         }
         seen.has_run |= report.has_run;
         (seen.problem, seen.log) = (report.problem(), report.log);
@@ -117,7 +119,7 @@ impl Workloads {
                 }
             }
         }
-        Ok(())
+        Ok(Step::Observed)
     }
 
     async fn deliver(
@@ -148,6 +150,23 @@ impl Workloads {
     }
 }
 
+/// When to look again after a step, which is `None` if it has failed.
+fn next_step(phase: WorkloadPhase, step: Option<Step>, took: Duration) -> JobEnd {
+    let pause = took * PAUSE_PER_STEP;
+    match (phase, step) {
+        // A login that timed out has still cost a busy machine its time.
+        (_, None) if pause > SETTLED_PAUSE => JobEnd::Later(pause.min(LONGEST_PAUSE)),
+        (_, None) => JobEnd::Failed,
+        (WorkloadPhase::Renting | WorkloadPhase::Booting | WorkloadPhase::Ended, _) => JobEnd::Done,
+        // A large bundle takes long on a fast machine too.
+        (WorkloadPhase::Starting, Some(Step::Delivered)) => JobEnd::Later(STARTING_PAUSE),
+        (WorkloadPhase::Starting, _) => JobEnd::Later(pause.clamp(STARTING_PAUSE, LONGEST_PAUSE)),
+        (WorkloadPhase::Running | WorkloadPhase::Failed, _) => {
+            JobEnd::Later(pause.clamp(SETTLED_PAUSE, LONGEST_PAUSE))
+        }
+    }
+}
+
 /// The machine stays if its disk may have data, or if its owner can correct the project in place.
 fn failed(workload: &Workload, seen: &WorkloadObservation) -> WorkloadPhase {
     match workload.kind {
@@ -164,5 +183,20 @@ fn machine_of(status: &Status) -> Result<B256, WorkloadPhase> {
         [machine] => Ok(machine.lease),
         [] if current(MachineState::Starting).next().is_none() => Err(WorkloadPhase::Renting),
         _ => Err(WorkloadPhase::Booting),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_slow_login_postpones_the_next_one_and_a_long_upload_does_not() {
+        for (step, took, pause) in
+            [(Some(Step::Delivered), 20, 2), (Some(Step::Observed), 5, 20), (None, 30, 60)]
+        {
+            let end = next_step(WorkloadPhase::Starting, step, Duration::from_secs(took));
+            assert_eq!(end, JobEnd::Later(Duration::from_secs(pause)), "{step:?}");
+        }
     }
 }
