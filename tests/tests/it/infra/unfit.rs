@@ -17,7 +17,7 @@ async fn unfit_host(
 ) -> (NodeProcess, String) {
     let made = ask(founder, &[&["infra", "create", file, "-o", "json"][..], &QUICK].concat()).await;
     assert!(
-        made.stderr.contains("\"tinny\" of node is neither debian-12 nor debian-13 nor tiny"),
+        made.stderr.contains("\"tinny\" of node is neither debian-12 nor debian-13 nor docker nor tiny"),
         "{made:?}"
     );
     let made: Value = serde_json::from_str(&made.stdout).unwrap();
