@@ -77,7 +77,7 @@ fn block(home: &Home, program: &Path, machine: &Machine, known_hosts: &Path) -> 
 
 /// A path for the shell that ssh starts, after ssh has replaced what follows `%`.
 fn for_shell(path: &Path) -> String {
-    format!("'{}'", path.display().to_string().replace('\'', r"'\''").replace('%', "%%"))
+    ssh::quoted(&path.display().to_string()).replace('%', "%%")
 }
 
 /// A path as an option's value.

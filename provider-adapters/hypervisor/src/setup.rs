@@ -12,6 +12,7 @@ use std::fmt::Write as _;
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use sublet_adapter::LeaseOrder;
+use sublet_base::ssh::quoted;
 use sublet_market::manifest::{Environment, Files, Manifest};
 
 /// Writes one file: `put MODE PATH`, with its content on standard input. Nothing of the disk `$written` is written again.
@@ -35,7 +36,7 @@ pub(crate) fn for_init(order: &LeaseOrder) -> Option<String> {
         return None;
     }
     let variables: String =
-        manifest.env.iter().map(|(name, value)| format!("export {name}={}\n", quote(value))).collect();
+        manifest.env.iter().map(|(name, value)| format!("export {name}={}\n", quoted(value))).collect();
     let files = files(&manifest.files);
     // The disk may come from an earlier lease.
     let lease = hex::encode(order.lease);
@@ -85,7 +86,7 @@ fn files(files: &Files) -> String {
     for (path, file) in files {
         let content = STANDARD.encode(&file.content);
         // Writing to a string does not fail.
-        let _ = writeln!(script, "put {:04o} {} <<E\n{content}\nE", file.mode, quote(path));
+        let _ = writeln!(script, "put {:04o} {} <<E\n{content}\nE", file.mode, quoted(path));
     }
     script
 }
@@ -106,7 +107,7 @@ fn variables(all: &Environment) -> String {
     let sshd = list(&|name, value| format!(" \"{name}={}\"", escaped(value)));
     let systemd =
         list(&|name, value| format!("DefaultEnvironment=\"{name}={}\"\n", escaped(value).replace('%', "%%")));
-    let now = list(&|name, value| format!(" {}", quote(&format!("{name}={value}"))));
+    let now = list(&|name, value| format!(" {}", quoted(&format!("{name}={value}"))));
     format!(
         "cat >>/etc/environment <<'E'\n{pam}E\n\
          if [ -d /etc/ssh/sshd_config.d ]; then\n\
@@ -116,11 +117,6 @@ fn variables(all: &Environment) -> String {
          cat >/etc/systemd/system.conf.d/sublet-environment.conf <<'E'\n[Manager]\n{systemd}E\n\
          systemctl set-environment{now}\nfi\n"
     )
-}
-
-/// As one word of a shell, whatever is in it.
-fn quote(text: &str) -> String {
-    format!("'{}'", text.replace('\'', r"'\''"))
 }
 
 #[cfg(test)]

@@ -16,6 +16,7 @@ use sublet_api::{
     client::ApiClient,
     types::{BidInfo, LeaseInfo, PowerOrder},
 };
+use sublet_base::ssh;
 use sublet_market::{
     Power, SnapshotHead,
     amount::format_rate,
@@ -90,7 +91,7 @@ pub(crate) async fn download(
             format!(" --vcpus {} --memory {}MiB --units {units}", unit.vcpus, unit.memory_mib)
         });
         let rate = bid.as_ref().map_or_else(|| "PRICE".to_owned(), |bid| format_rate(bid.max_rate));
-        let file = format!("'{}'", to.display().to_string().replace('\'', r"'\''"));
+        let file = ssh::quoted(&to.display().to_string());
         let command =
             format!("bid post --from-snapshot {file}{} --max-rate '{rate}'", size.unwrap_or_default());
         format!("{} has the snapshot; go on with it elsewhere: {}", to.display(), context.command(&command))
