@@ -22,7 +22,7 @@ use crate::{
 const AGENT: &str = include_str!("agent.sh");
 /// Between two steps of a workload that is starting. Each is a login.
 const STARTING_PAUSE: Duration = Duration::from_secs(2);
-/// Logins take at most a fraction of a slow machine's time: the pause is this many times the last step.
+/// Logins take at most a fraction of a slow machine's time: the pause is this many times the last step, unless that was a delivery.
 const PAUSE_PER_STEP: u32 = 4;
 /// Between two steps of one that has started or failed.
 const SETTLED_PAUSE: Duration = Duration::from_secs(15);
@@ -91,14 +91,14 @@ impl Workloads {
             let has_run = seen.has_run;
             *seen =
                 WorkloadObservation { phase, lease: Some(lease), has_run, ..WorkloadObservation::default() };
-            // A first machine has nothing to report, which saves a login.
+            // A first machine has nothing to report, which saves a login. A restored home lacks the bundle, and has to ask.
             if !has_run && self.bundles.path(workload.revision).is_file() {
-                return self.deliver(workload, lease, seen).await.map(|()| Step::Delivered);
+                return self.deliver(workload, lease, seen).await;
             }
         }
         let report = Report::parse(&self.buyer.run_script(lease, report::SCRIPT).await?);
         if report.revision != Some(workload.revision) {
-            return self.deliver(workload, lease, seen).await.map(|()| Step::Delivered);
+            return self.deliver(workload, lease, seen).await;
         }
         seen.has_run |= report.has_run;
         (seen.problem, seen.log) = (report.problem(), report.log);
@@ -127,17 +127,17 @@ impl Workloads {
         workload: &Workload,
         lease: B256,
         seen: &mut WorkloadObservation,
-    ) -> Result<(), EngineError> {
+    ) -> Result<Step, EngineError> {
         // Sending it again would fail in the same way.
         if seen.phase == WorkloadPhase::Failed {
-            return Ok(());
+            return Ok(Step::Observed);
         }
         (seen.phase, seen.problem) = (WorkloadPhase::Starting, None);
         let bundle = self.bundles.path(workload.revision);
         let Ok(bytes) = bundle.metadata().map(|file| file.len().to_string()) else {
             let problem = "its files are not in this home, as after a restore from backup: start it again";
             (seen.phase, seen.problem) = (WorkloadPhase::Failed, Some(problem.to_owned()));
-            return Ok(());
+            return Ok(Step::Observed);
         };
         let container = if workload.kind == WorkloadKind::Compose { "" } else { &workload.name };
         let install =
@@ -146,7 +146,7 @@ impl Workloads {
             let Some(cause) = report::full_disk(&error.to_string()) else { return Err(error) };
             (seen.phase, seen.problem) = (failed(workload, seen), Some(cause.to_owned()));
         }
-        Ok(())
+        Ok(Step::Delivered)
     }
 }
 
