@@ -12,7 +12,7 @@ use sublet_market::Access;
 
 use crate::{
     bench::{HypervisorBench, IMAGE, repository},
-    live::sends,
+    live,
 };
 
 /// Denies that it has the video device, so that machines get the command line of release 34d856f3.
@@ -48,12 +48,8 @@ async fn order(bench: &HypervisorBench) -> LeaseOrder {
 async fn migrate(source: &HypervisorBench, destination: &HypervisorBench) -> Access {
     let (from, to) = (source.open(), destination.open());
     let (old, new) = (order(source).await, order(destination).await);
-    to.mover().unwrap().expect(&new).await.unwrap();
-    let (leaves, comes) = (from.mover().unwrap().live().unwrap(), to.mover().unwrap().live().unwrap());
-    assert_eq!(leaves.form(old.lease).await.unwrap(), comes.form(new.lease).await.unwrap());
-    let who = leaves.traveller(old.lease).await.unwrap();
-    sends(&*from, &old, comes.stand_by(&new, &who).await.unwrap()).await.unwrap();
-    comes.arrived(new.lease).await.unwrap();
+    live::prepare((&*from, &old), (&*to, &new)).await;
+    live::transfer((&*from, &old), (&*to, &new)).await;
     from.deprovision(old.lease).await.unwrap();
     to.provision(&new).await.unwrap().access.unwrap()
 }

@@ -26,11 +26,7 @@ async fn counted(bench: &HypervisorBench, access: &Access) -> (u64, String) {
     (number.parse().unwrap_or_else(|_| panic!("{said}")), boot.to_owned())
 }
 
-pub(crate) async fn sends(
-    host: &dyn Adapter,
-    order: &LeaseOrder,
-    Doors { disk, memory }: Doors,
-) -> Result<(), String> {
+async fn sends(host: &dyn Adapter, order: &LeaseOrder, Doors { disk, memory }: Doors) -> Result<(), String> {
     let live = host.mover().unwrap().live().unwrap();
     let all = async {
         live.copied(order.lease).await?;
@@ -43,6 +39,24 @@ pub(crate) async fn sends(
     .map_err(|error| error.to_string())
 }
 
+/// An adapter, and the machine's lease there.
+pub(crate) type Side<'a> = (&'a dyn Adapter, &'a LeaseOrder);
+
+/// Makes the target expect a machine of the source's form.
+pub(crate) async fn prepare(source: Side<'_>, target: Side<'_>) {
+    target.0.mover().unwrap().expect(target.1).await.unwrap();
+    let form = async |(host, order): Side<'_>| host.mover().unwrap().live().unwrap().form(order.lease).await;
+    assert_eq!(form(source).await.unwrap(), form(target).await.unwrap());
+}
+
+/// Copies disk and memory to the target. Both machines are paused afterwards.
+pub(crate) async fn transfer((source, first): Side<'_>, (target, order): Side<'_>) {
+    let identity = source.mover().unwrap().live().unwrap().traveller(first.lease).await.unwrap();
+    let receiver = target.mover().unwrap().live().unwrap();
+    sends(source, first, receiver.stand_by(order, &identity).await.unwrap()).await.unwrap();
+    receiver.arrived(order.lease).await.unwrap();
+}
+
 #[tokio::test]
 async fn a_machine_goes_over_while_it_runs_and_counts_on() {
     let (here, there) = (HypervisorBench::new(), HypervisorBench::new());
@@ -50,24 +64,19 @@ async fn a_machine_goes_over_while_it_runs_and_counts_on() {
     let first = here.order("first host").await;
     let access = from.provision(&first).await.unwrap().access.unwrap();
     here.ssh(&access, COUNT).await.unwrap();
-    let (gives, takes) = (from.mover().unwrap(), to.mover().unwrap());
-    let (leaves, comes) = (gives.live().unwrap(), takes.live().unwrap());
+    let gives = from.mover().unwrap();
     let order = LeaseOrder { manifest: first.manifest.clone(), ..there.order("second host").await };
-    takes.expect(&order).await.unwrap();
-    assert_eq!(leaves.form(first.lease).await.unwrap(), comes.form(order.lease).await.unwrap());
-    let who = leaves.traveller(first.lease).await.unwrap();
+    prepare((&*from, &first), (&*to, &order)).await;
 
     // Its taker is lost at the last moment: it goes on, as if nothing had been.
     let before = counted(&here, &access).await;
-    sends(&*from, &first, comes.stand_by(&order, &who).await.unwrap()).await.unwrap();
-    comes.arrived(order.lease).await.unwrap();
+    transfer((&*from, &first), (&*to, &order)).await;
     assert!(to.resume(order.lease).await.is_err(), "nobody has let it go");
-    leaves.stay(first.lease).await.unwrap();
+    gives.live().unwrap().stay(first.lease).await.unwrap();
     let after = counted(&here, &access).await;
     assert!(after.0 > before.0 && after.1 == before.1, "{before:?} {after:?}");
 
-    sends(&*from, &first, comes.stand_by(&order, &who).await.unwrap()).await.unwrap();
-    comes.arrived(order.lease).await.unwrap();
+    transfer((&*from, &first), (&*to, &order)).await;
     gives.fence(first.lease, true).await.unwrap();
     let moved = to.provision(&order).await.unwrap().access.unwrap();
     assert_eq!(moved.host_key, access.host_key);
@@ -89,14 +98,12 @@ async fn a_busy_machine_arrives_with_every_byte_of_its_memory() {
     let first = here.order("first host").await;
     let access = from.provision(&first).await.unwrap().access.unwrap();
     here.ssh(&access, WRITE).await.unwrap();
-    let (leaves, comes) = (from.mover().unwrap().live().unwrap(), to.mover().unwrap().live().unwrap());
+    let leaves = from.mover().unwrap().live().unwrap();
     let order = LeaseOrder { manifest: first.manifest.clone(), ..there.order("second host").await };
-    to.mover().unwrap().expect(&order).await.unwrap();
-    let who = leaves.traveller(first.lease).await.unwrap();
+    prepare((&*from, &first), (&*to, &order)).await;
     let mut lost = Vec::new();
     for _ in 0..3 {
-        sends(&*from, &first, comes.stand_by(&order, &who).await.unwrap()).await.unwrap();
-        comes.arrived(order.lease).await.unwrap();
+        transfer((&*from, &first), (&*to, &order)).await;
         // Both stand still.
         let mib = first.unit.memory_mib;
         let (left, come) = (here.memory(first.lease, mib), there.memory(order.lease, mib));

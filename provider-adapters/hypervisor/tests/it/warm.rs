@@ -109,14 +109,10 @@ async fn a_clone_migrates_while_it_runs_and_boots_on_a_host_without_a_template()
 
     let to = there.open();
     let order = LeaseOrder { lease: there.order("arrived").await.lease, ..first.clone() };
-    let (gives, takes) = (host.adapter.mover().unwrap(), to.mover().unwrap());
-    let (leaves, comes) = (gives.live().unwrap(), takes.live().unwrap());
-    takes.expect(&order).await.unwrap();
-    assert_eq!(leaves.form(first.lease).await.unwrap(), comes.form(order.lease).await.unwrap());
-    let doors = comes.stand_by(&order, &leaves.traveller(first.lease).await.unwrap()).await.unwrap();
-    live::sends(&*host.adapter, &first, doors).await.unwrap();
-    comes.arrived(order.lease).await.unwrap();
-    gives.fence(first.lease, true).await.unwrap();
+    let (source, target) = ((&*host.adapter, &first), (&*to, &order));
+    live::prepare(source, target).await;
+    live::transfer(source, target).await;
+    host.adapter.mover().unwrap().fence(first.lease, true).await.unwrap();
     let moved = debian::boot(&*to, &order).await;
     host.adapter.deprovision(first.lease).await.unwrap();
     let settled = format!("while [ -e /run/sublet-warm ]; do sleep 1; done; sync; {BOOT}");
