@@ -2,7 +2,7 @@
 
 use std::time::Instant;
 
-use anyhow::Context as _;
+use anyhow::{Context as _, ensure};
 use serde_json::json;
 use sublet::devnet::{
     Devnet, NodeProcess,
@@ -74,7 +74,9 @@ async fn docker_run(buyer: &NodeProcess) -> anyhow::Result<f64> {
         until (answers) 2>/dev/null; do sleep 0.2; done; echo $(($(date +%s%3N) - began))"#
     );
     let words = ["exec", "shop-docker-1", "--", "bash", "-ec", &script, SERVE];
-    Ok(succeed_within(STARTED_WITHIN, buyer, &words).await?.trim().parse::<f64>()? / 1_000.0)
+    let millis: f64 = succeed_within(STARTED_WITHIN, buyer, &words).await?.trim().parse()?;
+    ensure!(millis > 0.0, "the machine's clock stands still");
+    Ok(millis / 1_000.0)
 }
 
 async fn remove(buyer: &NodeProcess, seller: &NodeProcess) -> anyhow::Result<()> {

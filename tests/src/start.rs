@@ -120,8 +120,11 @@ async fn time_to_shell(buyer: &NodeProcess, seller: &NodeProcess, flag: &str) ->
     Ok([rented, shell].map(|time| time.as_secs_f64()))
 }
 
-/// The run in the middle.
-pub(crate) fn median<T: Copy>(mut runs: Vec<T>, seconds: impl Fn(&T) -> f64) -> T {
-    runs.sort_by(|a, b| seconds(a).total_cmp(&seconds(b)));
-    runs[runs.len() / 2]
+/// The run with the median `key`.
+///
+/// # Panics
+/// There is no run.
+pub fn median<T>(mut runs: Vec<T>, key: impl Fn(&T) -> f64) -> T {
+    runs.sort_by(|a, b| key(a).total_cmp(&key(b)));
+    runs.swap_remove(runs.len() / 2)
 }

@@ -13,6 +13,7 @@ use aws_sdk_ec2::{
 };
 use serde::Serialize;
 use sublet_moto::{IMAGE_DISK_GIB, IMAGE_ID};
+use sublet_tests::start::median;
 
 use super::{Cloud, PRICE, TYPE, rate};
 
@@ -33,11 +34,6 @@ struct Row {
     published_seconds: f64,
     /// What this market is to add at most on a machine that does nothing else: a fifth of that.
     target_seconds: f64,
-}
-
-fn median(mut times: Vec<f64>) -> f64 {
-    times.sort_by(f64::total_cmp);
-    times[times.len() / 2]
 }
 
 #[tokio::test]
@@ -62,7 +58,7 @@ async fn the_market_adds_a_fraction_of_what_was_published() {
             market.push(began.elapsed().as_secs_f64());
             cloud.end(&bid.id.to_string()).await;
         }
-        let (bare_seconds, market_seconds) = (median(bare), median(market));
+        let (bare_seconds, market_seconds) = (median(bare, |it| *it), median(market, |it| *it));
         rows.push(Row {
             scenario,
             bare_seconds,

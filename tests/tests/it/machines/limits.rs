@@ -11,6 +11,7 @@ use std::{fs, time::Duration};
 use sublet_adapter::Adapter as _;
 use sublet_tests::{
     load::{Counters, Load},
+    start,
     trial::Trial,
 };
 use tokio::time::sleep;
@@ -62,8 +63,7 @@ async fn median<T>(mut sample: impl AsyncFnMut() -> T, key: impl Fn(&T) -> f64) 
     for _ in 0..SAMPLES {
         samples.push(sample().await);
     }
-    samples.sort_by(|one, other| key(one).total_cmp(&key(other)));
-    samples.swap_remove(SAMPLES / 2)
+    start::median(samples, key)
 }
 
 /// What two machines use.
