@@ -161,6 +161,14 @@ impl World {
         }
     }
 
+    /// As [`Self::sabotage`], but the machine still accepts connections.
+    pub fn stall(&self, lease: B256) {
+        self.sabotage(lease);
+        for machine in self.machines().all.values_mut().filter(|machine| machine.order.lease == lease) {
+            machine.stalls = true;
+        }
+    }
+
     /// Ends a node and the machines on its host.
     pub fn cut_power(&self, node: &Node) {
         node.kill();

@@ -53,17 +53,27 @@ impl Jobs {
 
     /// Starts `step` for `id` unless one is running, the pause after a failure is not over, or too many run.
     pub fn start(self: &Arc<Self>, id: B256, step: impl Future<Output = JobEnd> + Send + 'static) {
+        let _ = self.try_start(id, step);
+    }
+
+    /// As [`Self::start`], for a caller that remembers what it has started. Returns false if `step` was dropped.
+    #[must_use]
+    pub fn try_start(
+        self: &Arc<Self>,
+        id: B256,
+        step: impl Future<Output = JobEnd> + Send + 'static,
+    ) -> bool {
         {
             let mut state = self.state.lock();
             let now = Instant::now();
             let stale = |job: &JobState| job.not_before.is_some_and(|at| now > at + FORGET_AFTER);
             state.retain(|_, job| job.running || !stale(job));
             if state.values().filter(|job| job.running).count() >= MOST_RUNNING || self.stop.is_cancelled() {
-                return;
+                return false;
             }
             let job = state.entry(id).or_default();
             if job.running || job.not_before.is_some_and(|at| now < at) {
-                return;
+                return false;
             }
             job.running = true;
         }
@@ -79,6 +89,7 @@ impl Jobs {
             };
             jobs.finish(id, end);
         });
+        true
     }
 
     /// Lets the next step for `id` start without a pause, also after one that is running now.
@@ -148,6 +159,16 @@ mod tests {
         jobs.finished().notified().await;
         jobs.start(id, async { unreachable!("within the pause") });
         assert!(!jobs.is_running(&id));
+    }
+
+    #[tokio::test]
+    async fn a_step_that_is_not_started_is_reported() {
+        let jobs = Jobs::new(CancellationToken::new());
+        let starts =
+            |n: usize| jobs.try_start(B256::left_padding_from(&n.to_be_bytes()), std::future::pending());
+        assert_eq!([starts(0), starts(0)], [true, false]);
+        assert!((1..MOST_RUNNING).all(starts));
+        assert!(!starts(MOST_RUNNING));
     }
 
     #[tokio::test]

@@ -105,6 +105,7 @@ impl FakeBackend {
                 .map(|disk| if is_fork { Disk { data: port.into(), ..disk } } else { disk }),
             retired: false,
             hangs: false,
+            stalls: false,
             ports: PortSet::of(&order.manifest),
             key_seed,
             access: Access { user: "root".into(), host: self.host.ip().to_string(), port, host_key },

@@ -27,11 +27,14 @@ const PADDING: u8 = 4;
 
 /// `all` has the machine. The caller may hold its lock.
 pub(super) fn connect(machine: &Machine, all: &Arc<Mutex<Machines>>) -> io::Result<Connection> {
-    if !machine.answers() {
+    let (client, mut server) = duplex(4_096);
+    if machine.answers() {
+        tokio::spawn(serve(BufReader::new(server), machine.clone(), Arc::clone(all)));
+    } else if machine.stalls {
+        tokio::spawn(async move { tokio::io::copy(&mut server, &mut tokio::io::sink()).await });
+    } else {
         return Err(ErrorKind::ConnectionRefused.into());
     }
-    let (client, server) = duplex(4_096);
-    tokio::spawn(serve(BufReader::new(server), machine.clone(), Arc::clone(all)));
     Ok(Box::new(client))
 }
 

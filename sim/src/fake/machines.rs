@@ -41,6 +41,8 @@ pub struct Machine {
     pub retired: bool,
     /// It answers nobody, although its backend reports nothing wrong.
     pub hangs: bool,
+    /// It accepts connections while it hangs, so that visitors wait.
+    pub(crate) stalls: bool,
     /// The ports that its backend forwards.
     pub ports: PortSet,
     pub(crate) key_seed: B256,

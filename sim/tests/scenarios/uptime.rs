@@ -25,3 +25,20 @@ fn a_stop_earns_no_credit_and_a_hung_machine_does() {
         Ok(())
     });
 }
+
+#[test]
+fn a_probe_that_lasts_into_the_next_slot_does_not_cost_that_slot_its_probe() {
+    scenario(async |world| {
+        world.validators().await?;
+        let providers = [world.provider("ada", "").await?];
+        let (_buyer, lease) =
+            rented(world, uptime(&providers, "100/40m/10s/3of5/11000ms/1%/10").await?).await?;
+        sleep(1_210).await;
+        world.stall(lease);
+        sleep(100).await;
+        // Eight probes of 11 s fit, one after the other. One in every second slot would make five at most.
+        let slots = world.lease(lease).credits / (i128::from(RATE) * 10);
+        assert!((7..=9).contains(&slots), "{slots} slots are credited");
+        Ok(())
+    });
+}

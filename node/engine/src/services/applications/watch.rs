@@ -244,21 +244,23 @@ impl WorkerWatch {
                 continue;
             }
             let is_drawn = committee_of(&committees, worker.id, slot, &terms).any(|(_, drawn)| drawn == key);
-            if !is_drawn || !self.is_first(worker.id, slot) {
+            if !is_drawn || self.has_looked(worker.id, slot) {
                 continue;
             }
             let node = watched.hosts.get(&worker.place.host).map(|host| host.node).unwrap_or_default();
-            let (watch, worker) = (Arc::clone(self), worker.clone());
+            let (watch, id, worker) = (Arc::clone(self), worker.id, worker.clone());
             let look =
                 Look { application: watched.application.clone(), epoch: watched.epoch, node, slot, length };
-            self.jobs.start(worker.id, async move { watch.look(&look, &worker).await });
+            if self.jobs.try_start(id, async move { watch.look(&look, &worker).await }) {
+                self.looked().insert(id, slot);
+            }
         }
         Ok(())
     }
 
     /// Nobody says two things of one slot.
-    fn is_first(&self, worker: B256, slot: u64) -> bool {
-        self.looked().insert(worker, slot).is_none_or(|last| last < slot)
+    fn has_looked(&self, worker: B256, slot: u64) -> bool {
+        self.looked().get(&worker).is_some_and(|last| *last >= slot)
     }
 
     fn looked(&self) -> MutexGuard<'_, HashMap<B256, u64>> {

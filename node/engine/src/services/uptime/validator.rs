@@ -6,6 +6,7 @@
 
 use std::{
     collections::{BTreeSet, HashMap},
+    future::pending,
     hash::{BuildHasher as _, RandomState},
     sync::{Arc, atomic::Ordering},
     time::Duration,
@@ -141,11 +142,13 @@ impl Validator {
             ..Memory::default()
         });
         let looking = async {
-            let mut runner = Runner::every(PASS, &stop);
-            while runner.next().await {
-                if let Err(error) = self.pass(&mut memory, began).await {
+            let (mut runner, mut is_behind) = (Runner::every(PASS, &stop), false);
+            while runner.next_or(self.until_free(is_behind)).await {
+                if let Err(error) = self.read_news(&mut memory).await {
                     tracing::warn!(%error, "cannot tell which machines to look at; trying again");
+                    continue;
                 }
+                is_behind = !self.start_looks(&mut memory, began).await;
             }
         };
         // Side by side: a transaction that waits for its block holds up no probe.
@@ -185,7 +188,12 @@ impl Validator {
         }
     }
 
-    async fn pass(self: &Arc<Self>, memory: &mut Memory, began: u64) -> Result<(), EngineError> {
+    /// A look that had to wait starts as soon as another ends, because its slot may be almost over.
+    async fn until_free(&self, is_behind: bool) {
+        if is_behind { self.jobs.finished().notified().await } else { pending().await }
+    }
+
+    async fn read_news(&self, memory: &mut Memory) -> Result<(), EngineError> {
         let news = self.core.chain.trust_news(memory.next_block, applied_block(&self.core)?).await?;
         let is_due = memory.next_block / STORED_EVERY < news.next_block / STORED_EVERY;
         memory.next_block = news.next_block;
@@ -201,7 +209,13 @@ impl Validator {
         if is_due {
             self.core.store.put_meta(&self.memory_key(), &memory.to_store())?;
         }
+        Ok(())
+    }
+
+    /// Starts the looks that are due. Returns false if one has to wait: a provider takes one probe of a lease at a time.
+    async fn start_looks(self: &Arc<Self>, memory: &mut Memory, began: u64) -> bool {
         let (now, key) = (self.core.now(), self.core.account.key());
+        let mut are_all_started = true;
         for (lease, watched) in &mut memory.watched {
             let terms = watched.terms;
             let slot = terms.slot_at(now);
@@ -212,13 +226,16 @@ impl Validator {
             }
             let is_drawn = self.uptime.is_drawn((*lease, slot), &terms, key).await;
             let Some(is_drawn) = contain(*lease, "read the committee of a slot", is_drawn) else { continue };
-            watched.last = slot;
             if watched.nodes.provider != self.core.node && is_drawn {
                 let (validator, lease, watched) = (Arc::clone(self), *lease, *watched);
-                self.jobs.start(lease, async move { validator.look(lease, watched, slot).await });
+                if !self.jobs.try_start(lease, async move { validator.look(lease, watched, slot).await }) {
+                    are_all_started = false;
+                    continue;
+                }
             }
+            watched.last = slot;
         }
-        Ok(())
+        are_all_started
     }
 
     /// When this node looks, in seconds of the slot. Nobody else can tell, so that a provider has to keep its promise all the time.
