@@ -55,6 +55,8 @@ const PRICE: u64 = 200_000_000_000_000;
 pub const ALL_HAVE_LOOKED: u64 = 591;
 /// What a validator needs: its stake, and some more.
 const VALIDATOR_FUNDS: u128 = 110 * BASE_UNITS_PER_CTK;
+/// The validators that say what they find.
+const HONEST: [&str; 5] = ["vera", "vito", "vivian", "volker", "vanda"];
 
 /// What was seen, for `reports/trust.json`.
 #[derive(Debug, Default, Serialize)]
@@ -181,7 +183,7 @@ impl Trust {
     /// Seven validators who have joined so long ago that they are drawn.
     async fn validators(&mut self, net: &mut Devnet) -> anyhow::Result<Arc<Liars>> {
         let mut honest = Vec::new();
-        for name in ["vera", "vito", "vivian", "volker", "vanda"] {
+        for name in HONEST {
             let path = net.add_node(name, VALIDATOR_FUNDS, None).await?.home().config();
             fs::write(&path, fs::read_to_string(&path)? + "\n[validator]\nstay = true\n")?;
             let node = net.restart(name, None)?;
@@ -221,6 +223,16 @@ impl Trust {
         liars.is_up.store(false, Ordering::Relaxed);
         // A validator may have seen the machine up in this slot, so the next one is the first that is down for all.
         go_to_next_slot(net, ALL_HAVE_LOOKED).await?;
+        // The quorum needs all five.
+        let found_down = format!("slot={} up=false", liars.slot(terms).await?);
+        for node in net.nodes().iter().filter(|node| HONEST.contains(&node.name())) {
+            until(&format!("{} does not find the machine down", node.name()), LIMIT, async || {
+                Ok(fs::read_to_string(node.home().path().join("node.log"))?
+                    .contains(&found_down)
+                    .then_some(()))
+            })
+            .await?;
+        }
         let credit = until("the outage is not credited", LIMIT, async || {
             let now = free().await?;
             Ok((now > before).then(|| now - before))
