@@ -24,6 +24,7 @@ use crate::{
     images,
     load::cpu_seconds,
     network::{Ended, Tale},
+    start::median,
     story::say,
     write_report,
 };
@@ -114,10 +115,7 @@ async fn medians(net: &mut Devnet, name: &str) -> anyhow::Result<[f64; 2]> {
     for _ in 0..ROUNDS {
         runs.push(run(net, name).await?);
     }
-    Ok([0, 1].map(|figure| {
-        runs.sort_by(|a, b| a[figure].total_cmp(&b[figure]));
-        runs[ROUNDS / 2][figure]
-    }))
+    Ok([0, 1].map(|figure| median(runs.clone(), |run| run[figure])[figure]))
 }
 
 /// The seconds until the node answers, and the CPU seconds of its next twelve, in which conditions and budget are polled.

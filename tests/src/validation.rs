@@ -15,7 +15,7 @@ use sublet_market::{
 };
 use sublet_p2p::{SharedBook, measuring::GossipCheck};
 
-use crate::samples::domain;
+use crate::{samples::domain, start::median};
 
 const NOW: u64 = 2_000_000_000;
 /// Offers that are live in the book; none is among those that are checked.
@@ -57,12 +57,9 @@ pub fn measure() -> anyhow::Result<Validated> {
         let validate = per_second(slice, |order| check.passes(&order.bytes, order.shard))?;
         slices.push([recover, validate, validate / recover]);
     }
-    let median = |which: usize| {
-        let mut values: Vec<f64> = slices.iter().map(|slice| slice[which]).collect();
-        values.sort_by(f64::total_cmp);
-        values[values.len() / 2]
-    };
-    Ok(Validated { recover_per_s: median(0), validate_per_s: median(1), validate_per_recover: median(2) })
+    let [recover_per_s, validate_per_s, validate_per_recover] =
+        [0, 1, 2].map(|figure| median(slices.clone(), |slice| slice[figure])[figure]);
+    Ok(Validated { recover_per_s, validate_per_s, validate_per_recover })
 }
 
 fn per_second(slice: &[Arrival], good: impl Fn(&Arrival) -> bool) -> anyhow::Result<f64> {

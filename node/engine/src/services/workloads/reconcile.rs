@@ -91,7 +91,7 @@ impl Workloads {
             let has_run = seen.has_run;
             *seen =
                 WorkloadObservation { phase, lease: Some(lease), has_run, ..WorkloadObservation::default() };
-            // A first machine has nothing to report, which saves a login. A restored home lacks the bundle, and has to ask.
+            // A first machine has nothing to report, which saves a login. A restored home may lack the bundle, and has to ask.
             if !has_run && self.bundles.path(workload.revision).is_file() {
                 return self.deliver(workload, lease, seen).await;
             }
