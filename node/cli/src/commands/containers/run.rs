@@ -24,6 +24,12 @@ use crate::{context::Context, output::note, values};
 
 /// The smallest limit that Docker accepts.
 const MIN_MEMORY_MIB: u32 = 6;
+/// Docker takes one option of each group for a mount.
+const MOUNT_OPTIONS: [&[&str]; 3] = [&["ro", "rw"], &["z", "Z"], &["consistent", "cached", "delegated"]];
+/// The further group for a path.
+const PATH_OPTIONS: &[&str] = &["private", "rprivate", "shared", "rshared", "slave", "rslave"];
+/// The further group for a volume.
+const VOLUME_OPTIONS: &[&str] = &["nocopy"];
 
 #[derive(Debug, Args)]
 pub(crate) struct Run {
@@ -196,17 +202,39 @@ fn volume(given: &str, bundle: &mut Bundle) -> anyhow::Result<String> {
         rest.starts_with('/') && (is_path || !source.contains(['/', '~'])),
         "--volume {given}: write it as NAME:/TARGET, or as ./PATH:/TARGET for a local path"
     );
+    let (target, options) = rest
+        .split_once(':')
+        .map_or((rest, Vec::new()), |(target, options)| (target, options.split(',').collect()));
+    ensure!(Path::new(target) != Path::new("/"), "--volume {given}: choose a target below /");
+    ensure!(
+        are_mount_options(&options, is_path),
+        "--volume {given}: Docker takes no such options here; write :ro or :rw after the target, or nothing"
+    );
     if !is_path {
+        ensure!(
+            !given.starts_with(':') && (source.is_empty() || is_volume_name(source)),
+            "--volume {given}: a volume's name has two or more letters, digits, _, . or -, and begins with a letter or digit"
+        );
         return Ok(given.to_owned());
     }
     let copy = bundle.mount(source.as_ref())?;
-    let is_read_only = rest.split([':', ',']).skip(1).any(|option| option == "ro");
-    if copy != source && !is_read_only && Path::new(source).exists() {
+    if copy != source && !options.contains(&"ro") && Path::new(source).exists() {
         note(format_args!(
             "warning: the container gets a copy of {source}; what it writes there does not come back"
         ));
     }
     Ok(format!("{copy}:{rest}"))
+}
+
+fn are_mount_options(options: &[&str], is_path: bool) -> bool {
+    let groups = MOUNT_OPTIONS.into_iter().chain([if is_path { PATH_OPTIONS } else { VOLUME_OPTIONS }]);
+    groups.filter(|group| options.iter().any(|option| group.contains(option))).count() == options.len()
+}
+
+fn is_volume_name(name: &str) -> bool {
+    name.len() > 1
+        && name.starts_with(|first: char| first.is_ascii_alphanumeric())
+        && name.chars().all(|one| one.is_ascii_alphanumeric() || "_.-".contains(one))
 }
 
 fn absolute_path(text: &str) -> Result<String, &'static str> {
@@ -254,10 +282,25 @@ mod tests {
     }
 
     #[test]
+    fn mounts_that_docker_takes_are_passed_on() {
+        for mount in ["/cache", "my_data.1:/d:rw,nocopy", "/var/run/docker.sock:/s:ro,z,rslave"] {
+            assert_eq!(arguments(&format!("-v {mount} img")), Ok(format!("--volume={mount}|--|img")));
+        }
+    }
+
+    #[test]
     fn what_docker_would_refuse_is_refused_before_a_machine_is_rented() {
         for (line, remedy) in [
             ("-v site/a:/srv img", "./PATH:/TARGET"),
             ("-v ./site img", "./PATH:/TARGET"),
+            ("-v ./site:/srv:rx img", ":ro or :rw"),
+            ("-v ./site:/srv:ro,rw img", ":ro or :rw"),
+            ("-v ./site:/srv:nocopy img", ":ro or :rw"),
+            ("-v data:/srv:ro:z img", ":ro or :rw"),
+            ("-v data:/ img", "below /"),
+            ("-v d:/srv img", "two or more"),
+            ("-v :/srv img", "two or more"),
+            ("-v da$ta:/srv img", "two or more"),
             ("-e =1 img", "NAME=VALUE"),
             ("-d --restart often img", "unless-stopped"),
             ("--cpus NaN img", "0.5"),
