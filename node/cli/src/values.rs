@@ -148,6 +148,11 @@ pub(crate) fn port(text: &str) -> Result<OpenPort, String> {
     sublet_market::given::parse_port(text).map(|(number, is_udp)| OpenPort { number, is_udp })
 }
 
+/// The ports in `udp/PORTS` or `PORTS/udp`.
+pub(crate) fn udp_ports(text: &str) -> Option<&str> {
+    text.strip_prefix("udp/").or_else(|| text.strip_suffix("/udp"))
+}
+
 /// The name of an image.
 pub(crate) fn image(text: &str) -> Result<String, String> {
     check_image(text).map(|()| text.to_owned()).map_err(|e| e.to_string())

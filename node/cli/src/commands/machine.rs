@@ -29,7 +29,7 @@ use super::{
     forward_limits::{ACCEPT_PAUSE, MOST_FORWARDED},
     udp,
 };
-use crate::{context::Context, errors::Refused, ids, output::note, target::Leases};
+use crate::{context::Context, errors::Refused, ids, output::note, target::Leases, values};
 
 /// What is read of stdin at a time, and how much of it waits.
 const CHUNK_BYTES: usize = 64 * 1_024;
@@ -48,11 +48,11 @@ pub(crate) struct Forward {
 }
 
 /// `8080:80`, `80` for the same port, `0.0.0.0:8080:80` to listen for others too; local port 0 takes a free one. With
-/// `udp/` before it, UDP ports.
+/// `udp/` before it or `/udp` after it, UDP ports.
 pub(crate) fn forward(text: &str) -> Result<Forward, String> {
     let wrong =
         || format!("'{text}' names no ports: expected LOCAL:REMOTE, for example 8080:80 or udp/5353:53");
-    let (is_udp, ports) = text.strip_prefix("udp/").map_or((false, text), |ports| (true, ports));
+    let (is_udp, ports) = values::udp_ports(text).map_or((false, text), |ports| (true, ports));
     let (local, remote) = ports.rsplit_once(':').unwrap_or((ports, ports));
     let remote = remote.parse::<u16>().ok().filter(|port| *port > 0).ok_or_else(wrong)?;
     let on_loopback = |port: u16| SocketAddr::from((Ipv4Addr::LOCALHOST, port));
@@ -316,8 +316,9 @@ mod tests {
             assert_eq!(parsed(text), Ok((local.to_owned(), remote)), "{text}");
         }
         assert_eq!(parsed("udp/5353:53"), Ok(("127.0.0.1:5353".to_owned(), 53)));
+        assert_eq!(forward("5353:53/udp"), forward("udp/5353:53"));
         assert!(forward("udp/53").unwrap().is_udp && !forward("53").unwrap().is_udp);
-        for wrong in ["", "0", "8080:", ":80", "8080:0", "8080:99999", "host:8080:80", "udp/", "53/udp"] {
+        for wrong in ["", "0", "8080:", ":80", "8080:0", "8080:99999", "host:8080:80", "udp/", "udp/53/udp"] {
             assert!(parsed(wrong).unwrap_err().contains("8080:80"), "{wrong}");
         }
     }

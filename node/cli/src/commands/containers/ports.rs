@@ -4,7 +4,7 @@ use std::{collections::BTreeSet, net::IpAddr};
 
 use sublet_market::{limits::SSH_PORT, ports::PortSet};
 
-use crate::errors::Refused;
+use crate::{errors::Refused, values};
 
 /// Container ports that are taken for HTTP unless they say otherwise.
 const HTTP_PORTS: [u16; 10] = [80, 3000, 4000, 5000, 5173, 7860, 8000, 8080, 8501, 8888];
@@ -26,7 +26,8 @@ impl Mapping {
     /// `[[ADDRESS:]MACHINE:]CONTAINER[/tcp|/udp|/http]`
     pub(super) fn parse(text: &str) -> Result<Self, String> {
         let parse = || {
-            let (ports, is_udp, is_http) = match text.rsplit_once('/') {
+            let udp = values::udp_ports(text).map(|ports| (ports, "udp"));
+            let (ports, is_udp, is_http) = match udp.or_else(|| text.rsplit_once('/')) {
                 None => (text, false, None),
                 Some((ports, "tcp")) => (ports, false, None),
                 Some((ports, "udp")) => (ports, true, None),
@@ -120,6 +121,11 @@ mod tests {
         assert_eq!(assigned, [81, 80, 5432, 9000, 3000, 8080, 5000, 80, 23]);
         assert_eq!((ports.open.tcp, ports.open.udp), ([23, 80, 81, 3000, 5432, 9000].into(), [80].into()));
         assert_eq!(ports.http, [80, 81, 9000].into());
+    }
+
+    #[test]
+    fn udp_may_stand_before_the_ports() {
+        assert_eq!(Mapping::parse("udp/5353:53").unwrap().flag(5353), "5353:53/udp");
     }
 
     #[test]
