@@ -34,7 +34,7 @@ pub(crate) struct Compose {
 enum Action {
     /// Rent a machine unless the project has one, send its files, build its images and start its services.
     Up(Box<Up>),
-    /// End the project's machine, which deletes its volumes.
+    /// End the project's machine with its volumes and output.
     Down {
         /// Accepted and not needed: the volumes always end with the machine.
         #[arg(long, short)]

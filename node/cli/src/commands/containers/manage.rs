@@ -20,7 +20,7 @@ pub(crate) enum Manage {
         /// The container or Compose project.
         name: String,
     },
-    /// Show its output. Of one that has ended, the last 40 lines are kept.
+    /// Show its output. Of a container that has exited, the last 40 lines are kept; of one that was removed, none.
     Logs {
         /// The container or Compose project.
         name: String,
@@ -28,7 +28,7 @@ pub(crate) enum Manage {
         #[arg(long, short)]
         follow: bool,
     },
-    /// End it with its machine, which deletes its volumes.
+    /// End it with its machine, its volumes and its output.
     Rm {
         /// The container or Compose project.
         name: String,
@@ -56,7 +56,9 @@ pub(super) async fn remove(context: &Context, workload: &WorkloadInfo, yes: bool
     if workload.state == WorkloadState::Ended {
         return context.output.print(workload, |_| format!("{name} has ended already"));
     }
-    note(format_args!("ends the machine of {name}, and deletes its volumes"));
+    note(format_args!(
+        "ends the machine of {name} with its volumes and output; the provider deletes the disk, after the time of `disk-kept` if its offer has one"
+    ));
     confirm(yes)?;
     let ended = context.client()?.remove_workload(name).await?;
     if matches!(workload.state, WorkloadState::Renting | WorkloadState::Booting) {
@@ -69,6 +71,12 @@ pub(super) async fn remove(context: &Context, workload: &WorkloadInfo, yes: bool
 
 async fn logs(context: &Context, workload: &WorkloadInfo, follow: bool) -> anyhow::Result<()> {
     if workload.state == WorkloadState::Ended {
+        if workload.exit_code.is_none() {
+            note(format_args!(
+                "the output of {} has ended with its machine; only the log of its start is kept",
+                workload.name
+            ));
+        }
         return context.output.print(&workload.log, |lines| lines.join("\n"));
     }
     let words: Vec<&str> = ["logs"].into_iter().chain(follow.then_some("--follow")).collect();

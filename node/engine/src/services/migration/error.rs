@@ -15,8 +15,8 @@ pub(crate) enum MigrationError {
     #[error("the machine is moving already: see `sublet bid show {bid}`")]
     UnderWay { bid: B256 },
     #[error(
-        "the deployment {deployment} decides where this machine runs, and would rent another one: give its group the policy \
-         sublet.policies.Migration"
+        "the deployment {deployment} decides where this machine runs. It migrates a container or a Compose project when its \
+         provider drains the host; in a deployment file, give the group the policy sublet.policies.Migration"
     )]
     Managed { deployment: String },
     #[error("the machine is stopped: run `sublet lease start {id}` first")]
