@@ -41,6 +41,13 @@ containers-test: tools guest build ## sublet run and sublet compose, with Docker
 	@export SUBLET_CONTAINER_FIXTURES=$(FIXTURES) && \
 	  $(NEXTEST) --ignore-default-filter $(ONLY) -E 'test(/^(containers|addresses)::/)' && scripts/report-rows containers
 
+.PHONY: volumes-test
+volumes-test: tools guest build ## Volumes with restic in real machines, and PostgreSQL whose provider is killed: reports/volumes.json (ONLY=postgres chooses by name)
+	@guest/docker/build.sh $(SUBLET_IMAGES)/docker && scripts/container-fixtures $(FIXTURES)
+	@scripts/docker-up debian:bookworm-slim && rm -rf reports/volumes
+	@export SUBLET_CONTAINER_FIXTURES=$(FIXTURES) && \
+	  $(NEXTEST) --ignore-default-filter $(ONLY) -E 'test(/^volumes::/)' && scripts/report-rows volumes
+
 .PHONY: qemu-10-test
 qemu-10-test: tools guest build ## The tests of the QEMU adapter on QEMU 10, from Debian's backports; needs root
 	@runner=$$($(RUNNER)) && scripts/with-qemu-10 $$runner nextest run --locked --workspace --profile report \
@@ -200,7 +207,7 @@ test-all: ## The same, then every other suite; needs root
 .PHONY: stress-test
 stress-test: tools guest build ## Each end-to-end test 20 times beside two busy loops, to find races; many hours (TIMES=3; ONLY=moves:: chooses by name)
 	@runner=$$($(RUNNER)) && scripts/under-load $(or $(TIMES),20) $$runner nextest run --locked --workspace --profile report \
-	  --ignore-default-filter $(ONLY) -E 'binary_id(sublet-tests::it) - test(/^(machines::packages|containers)::|guides::incus_/)'
+	  --ignore-default-filter $(ONLY) -E 'binary_id(sublet-tests::it) - test(/^(machines::packages|containers|volumes::machines)::|guides::incus_/)'
 
 .PHONY: examples-test
 examples-test: tools guest build ## The examples of the README and the manual, as typed, on sublet devnet
@@ -209,7 +216,7 @@ examples-test: tools guest build ## The examples of the README and the manual, a
 .PHONY: long-test
 long-test: tools guest build ## The tests that make test leaves out, but for those of Debian, Docker, Incus and RPC profiles (ONLY=moves:: chooses by name)
 	@$(NEXTEST) --ignore-default-filter $(ONLY) \
-	  -E 'all() - default() - binary_id(sublet-adapter-incus::it) - test(/^(debian|warm|containers|machines::packages|chains::profiles::each)::|guides::incus_/)'
+	  -E 'all() - default() - binary_id(sublet-adapter-incus::it) - test(/^(debian|warm|containers|volumes::machines|machines::packages|chains::profiles::each)::|guides::incus_/)'
 
 .PHONY: install-test
 install-test: tools ## cargo install --git of the last commit, then a machine on sublet devnet, outside the checkout

@@ -22,6 +22,7 @@ node_types:
       paid_ahead: { type: string, required: false, description: how far ahead a machine is kept paid }
       user_data: { type: string, required: false, description: what a machine does at its first start }
       environment: { type: map, required: false, entry_schema: { type: string } }
+      volumes: { type: map, required: false, entry_schema: { type: string }, description: the mount point of each volume }
       ports: { type: list, required: false, entry_schema: { type: string }, description: 'as in "80" or "53/udp"' }
       ssh_keys: { type: list, required: false, entry_schema: { type: string }, description: who may log in }
       traits: { type: list, required: false, entry_schema: { type: string }, description: "as in region=eu-north-1" }

@@ -109,7 +109,7 @@ export const containers = [
     for (const text of ['exit code 3', 'no input']) await card('job').getByText(text).waitFor();
 
     await card('shop').getByRole('button', { name: 'Remove' }).click();
-    await page.getByRole('dialog').getByText('volumes are deleted').waitFor();
+    await page.getByRole('dialog').getByText('disk is deleted').waitFor();
     assert.deepEqual(removed, []);
     await page.getByRole('dialog').getByRole('button', { name: 'Remove' }).click();
     await card('shop').waitFor({ state: 'detached' });

@@ -8,6 +8,7 @@ import { promisify } from 'node:util';
 
 import { applications } from './applications.mjs';
 import { addresses, containers } from './containers.mjs';
+import { volumes } from './volumes.mjs';
 import { bills, deployments } from './money.mjs';
 import { until } from './network.mjs';
 import { go, number } from './page.mjs';
@@ -196,6 +197,7 @@ export const steps = [
   ...bills,
 
   ...containers,
+  ...volumes,
 
   ...deployments,
 

@@ -15,6 +15,8 @@ source "$here/lib.sh"
 PACKAGES=systemd,systemd-sysv,systemd-resolved,systemd-timesyncd,libpam-systemd,dbus,udev,linux-image-cloud-amd64,initramfs-tools,lz4,zstd
 PACKAGES=$PACKAGES,cloud-init,cloud-guest-utils,e2fsprogs,openssh-server,openssh-sftp-server,sudo
 PACKAGES=$PACKAGES,ca-certificates,curl,iproute2,iputils-ping,less,nano,netbase,procps,python3-minimal,rsync,wireguard-tools
+# For volumes.
+PACKAGES=$PACKAGES,btrfs-progs,restic
 # The file system of a new machine; it grows to the lease's size at the first boot.
 ROOT_SIZE=1900M
 # tool:package that has it

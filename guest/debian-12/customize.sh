@@ -92,6 +92,7 @@ fi
 # Only what a QEMU guest needs, and fast to unpack under emulation.
 printf 'virtio_pci\nvirtio_blk\next4\n' >>"$root/etc/initramfs-tools/modules"
 sed -i 's/^MODULES=.*/MODULES=list/; s/^COMPRESS=.*/COMPRESS=lz4/' "$root/etc/initramfs-tools/initramfs.conf"
+rm -f "$root"/usr/share/initramfs-tools/hooks/btrfs "$root"/usr/share/initramfs-tools/scripts/local-premount/btrfs
 chroot "$root" update-initramfs -u
 chroot "$root" systemctl --quiet enable systemd-networkd systemd-resolved systemd-timesyncd ssh serial-getty@ttyS0
 chroot "$root" systemctl --quiet mask e2scrub_reap.service apt-daily.timer apt-daily-upgrade.timer

@@ -4,6 +4,8 @@ use serde::{Deserialize, Serialize};
 use sublet_identity::Requirements;
 use sublet_market::{labels::Labels, on_failure::OnFailure, text_number};
 
+use crate::volume::Mounts;
+
 /// Which providers a bid accepts, and how its lease is managed. No order carries it.
 ///
 /// The field names are those of the local API and of the store.
@@ -28,6 +30,9 @@ pub struct BidPolicy {
     /// What bills are sorted by.
     #[serde(skip_serializing_if = "Labels::is_empty")]
     pub labels: Labels,
+    /// The volumes that the node mounts in the machine and backs up.
+    #[serde(skip_serializing_if = "Mounts::is_empty")]
+    pub volumes: Mounts,
 }
 
 impl BidPolicy {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use crate::{BidPolicy, Change, Template};
+use crate::{BidPolicy, Change, Template, volume::Mounts};
 
 /// The settings of a deployment that stand beside its [`Template`].
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -16,6 +16,9 @@ pub struct Extras {
     /// By group: which providers its machines are rented from. Groups that accept all have no entry.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     providers: BTreeMap<String, BidPolicy>,
+    /// By group: the volumes of its one machine.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    volumes: BTreeMap<String, Mounts>,
 }
 
 impl Extras {
@@ -29,6 +32,23 @@ impl Extras {
     #[must_use]
     pub fn providers_of(&self, group: &str) -> BidPolicy {
         self.providers.get(group).cloned().unwrap_or_default()
+    }
+
+    /// The volumes of a group.
+    #[must_use]
+    pub fn volumes_of(&self, group: &str) -> Mounts {
+        self.volumes.get(group).cloned().unwrap_or_default()
+    }
+
+    /// The names and mount points of all groups' volumes.
+    pub fn volumes(&self) -> impl Iterator<Item = (&String, &String)> {
+        self.volumes.values().flatten()
+    }
+
+    /// Replaces the volumes of a group.
+    pub fn set_volumes(&mut self, group: &str, mounts: Mounts) {
+        self.volumes.insert(group.to_owned(), mounts);
+        self.volumes.retain(|_, mounts| !mounts.is_empty());
     }
 
     /// Gives a group the provider criteria of `policy`.
@@ -51,6 +71,7 @@ impl Template {
         let differs = same.filter(|(name, _)| {
             extras.paid_ahead_of(name) != old_extras.paid_ahead_of(name)
                 || extras.providers_of(name) != old_extras.providers_of(name)
+                || extras.volumes_of(name) != old_extras.volumes_of(name)
         });
         changes.extend(differs.map(|(name, _)| Change::Keep { group: name.clone() }));
         changes

@@ -38,6 +38,7 @@ pub mod scaling;
 pub mod specification;
 mod text;
 pub mod user_data;
+pub mod volume;
 mod write;
 mod yaml;
 

@@ -282,6 +282,11 @@ fn node(name: &str, group: &Group, extras: &Extras) -> Out {
     if paid_ahead > 0 {
         properties.push(("paid_ahead", Out::Text(format_duration(paid_ahead.into()))));
     }
+    let mounts: Vec<_> =
+        extras.volumes_of(name).into_iter().map(|(name, path)| (name, Out::Text(path))).collect();
+    if !mounts.is_empty() {
+        properties.push(("volumes", Out::Map(mounts)));
+    }
     if group.min_points > 0 {
         properties.push(("min_points", number(group.min_points)));
     }

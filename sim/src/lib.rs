@@ -12,6 +12,7 @@
 //! assert!(history.violation.is_none());
 //! ```
 
+mod backups;
 mod client;
 mod clock;
 mod dice;
@@ -32,7 +33,10 @@ mod world;
 
 pub use self::{
     clock::{MONTH, elapsed, now, sleep},
-    fake::machines::{Disk, Machine, Machines},
+    fake::{
+        machines::{Disk, FakeVolume, Machine, Machines},
+        restic::Targets,
+    },
     features::{credentials, ingress, uptime},
     history::{History, Violation},
     host::{Host, Power, State},

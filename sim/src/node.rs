@@ -27,7 +27,7 @@ use tokio_util::sync::CancellationToken;
 use crate::{
     fake::{
         backend::FakeBackend, chain::FakeChain, disk::FakeDisk, machines::Machines, network::FakeNetwork,
-        rpc::FakeRpc, ssh::FakeSsh,
+        restic::FakeRestic, rpc::FakeRpc, ssh::FakeSsh,
     },
     history,
     host::{Host, Power},
@@ -207,8 +207,20 @@ impl Installation {
             })
         });
         let (ssh, counters) = (Arc::new(FakeSsh::new(host, &outside.machines)), Metrics::new()?.counters());
-        let parts =
-            Parts { wallet: wallet.clone().into(), chain, store, backend, ssh, domains: None, counters };
+        let restic = Arc::new(FakeRestic {
+            host: host.clone(),
+            targets: Arc::clone(&outside.machines.lock().targets),
+        });
+        let parts = Parts {
+            wallet: wallet.clone().into(),
+            chain,
+            store,
+            backend,
+            ssh,
+            restic,
+            domains: None,
+            counters,
+        };
         let join = |peers| outside.network.clone().join(host.clone(), peers);
         let (state, mut tasks) =
             engines::start(home, &config, parts, join, &CancellationToken::new()).await?;

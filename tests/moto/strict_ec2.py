@@ -15,6 +15,7 @@ What is added to moto:
   - spot instances cannot be stopped, and a security group ends after the instances that use it;
   - in a subnet that is not a default one, only a network interface that asks gets a public address; security groups are
     named in the interface or beside it, never both;
+  - S3 checks presigned URLs too, and lists one object a page;
   - CreateImage tags snapshots;
   - POST /strict/requests answers with the requests since its last call, for the IAM evaluator in iam/;
   - POST /strict/faults {"action", "code", "status", "message", "times", "delay", "carried_out"} orders errors.
@@ -37,7 +38,7 @@ from xml.sax.saxutils import escape
 os.environ["MOTO_ENABLE_AMI_VALIDATION"] = "true"
 os.environ["MOTO_EC2_ENABLE_INSTANCE_TYPE_VALIDATION"] = "true"
 
-from botocore.auth import SigV4Auth  # noqa: E402
+from botocore.auth import S3SigV4QueryAuth, SigV4Auth  # noqa: E402
 from botocore.awsrequest import AWSRequest  # noqa: E402
 from botocore.credentials import Credentials  # noqa: E402
 from botocore.session import Session  # noqa: E402
@@ -347,6 +348,18 @@ def refusal(environ, body):
     return None
 
 
+def is_presigned(environ):
+    """Whether a URL for S3 carries the right signature."""
+    query = {name: values[0] for name, values in parse_qs(environ["QUERY_STRING"], keep_blank_values=True).items()}
+    signature = query.pop("X-Amz-Signature")
+    access_key, _, region, *_ = query["X-Amz-Credential"].split("/")
+    request = AWSRequest(environ["REQUEST_METHOD"], f"http://{environ['HTTP_HOST']}{environ['PATH_INFO']}", params=query)
+    request.context["timestamp"] = query["X-Amz-Date"]
+    auth = S3SigV4QueryAuth(Credentials(ACCESS_KEY, SECRET_KEY), "s3", region)
+    expected = auth.signature(auth.string_to_sign(request, auth.canonical_request(request)), request)
+    return (access_key, signature) == (ACCESS_KEY, expected)
+
+
 RESOURCE_PARAMETER = re.compile(r".*Id(\.\d+)?")
 
 
@@ -393,11 +406,21 @@ class Strict:
             status, headers, text = metadata(environ)  # noqa: F821, of strict_market.py
             start_response(status, headers)
             return [text.encode()]
+        if "/s3/aws4_request" in environ.get("HTTP_AUTHORIZATION", "") or "X-Amz-Signature=" in environ["QUERY_STRING"]:
+            return self.serve_s3(environ, start_response, body)
         refused = refusal(environ, body)
         if environ.get("HTTP_SMITHY_PROTOCOL"):
             serve = lambda *request: self.serve(*request, refused)
             return serve_cbor(serve, environ, start_response, body)  # noqa: F821, of smithy_cbor.py
         return self.serve(environ, start_response, body, refused)
+
+    def serve_s3(self, environ, start_response, body):
+        is_signed = not refusal(environ, body) if "HTTP_AUTHORIZATION" in environ else is_presigned(environ)
+        if not is_signed:
+            return xml_error(start_response, 403, "SignatureDoesNotMatch", "The signature does not match")
+        if "list-type=2" in environ["QUERY_STRING"]:
+            environ["QUERY_STRING"] = "max-keys=1&" + environ["QUERY_STRING"]
+        return self.app(environ, start_response)
 
     def serve(self, environ, start_response, body, refused):
         # Services with the JSON protocol (KMS) name the action in a header: TrentService.Sign.

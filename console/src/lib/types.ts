@@ -34,5 +34,6 @@ export type {
   UsageChain,
   UsageEntry,
   Wallet,
+  VolumeInfo as Volume,
   WorkloadInfo as Workload,
 } from './schema';

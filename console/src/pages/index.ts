@@ -18,6 +18,7 @@ import Overview from './Overview.svelte';
 import Provider from './Provider.svelte';
 import Rent from './Rent.svelte';
 import Usage from './Usage.svelte';
+import Volumes from './Volumes.svelte';
 
 interface Page {
   show: Component;
@@ -33,6 +34,7 @@ export const pages = {
   rent: { show: Rent, menu: true },
   machine: { show: Machine, menu: false },
   containers: { show: Containers, menu: true },
+  volumes: { show: Volumes, menu: true },
   deployments: { show: Deployments, menu: true },
   deployment: { show: Deployment, menu: false, under: 'deployments' },
   deploy: { show: Deploy, menu: false, under: 'deployments' },

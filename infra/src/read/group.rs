@@ -11,7 +11,7 @@ use super::{
     names::plain_name,
     providers,
     values::Values,
-    waits_for,
+    volumes, waits_for,
 };
 use crate::{
     DocumentError, Extras,
@@ -66,6 +66,9 @@ pub(super) fn read(
     let min_points = properties.read("min_points", |node| values.number(node));
     let restart = properties.read("restart", |node| values.parse(node, read_restart));
     let machine = read_machine(&values, &mut properties, unit, os.as_ref());
+    let mounts =
+        properties.read("volumes", |node| volumes::read(&values, node, (&machine, instances), extras));
+    extras.set_volumes(&plain_name(name), mounts.unwrap_or_default());
     let texts = machine.environment.values().chain(&machine.user_data);
     let waited: BTreeSet<String> = texts.flat_map(waits_for).map(str::to_owned).collect();
     Some(Group {

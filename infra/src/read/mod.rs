@@ -11,6 +11,7 @@ pub(crate) mod names;
 mod policies;
 mod providers;
 pub(crate) mod values;
+mod volumes;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -79,7 +80,7 @@ impl Template {
         let read = Reading::of(text, &ReadOptions::new(name, inputs)).map_err(first)?;
         if read.extras != Extras::default() {
             return Err(DocumentError::whole(
-                "a Template cannot hold paid_ahead or provider criteria: use Reading::of",
+                "a Template cannot hold paid_ahead, volumes or provider criteria: use Reading::of",
             ));
         }
         Ok(read.template)

@@ -14,6 +14,7 @@ mod market;
 mod money;
 mod node;
 mod parameter;
+mod volumes;
 mod workloads;
 
 pub use self::{
@@ -26,6 +27,7 @@ pub use self::{
     market::*,
     money::*,
     node::*,
+    volumes::*,
     workloads::*,
 };
 
@@ -40,6 +42,7 @@ pub fn all() -> impl Iterator<Item = Description> {
         money::all(),
         deployments::all(),
         workloads::all(),
+        volumes::all(),
         access::all(),
     ]
     .into_iter()

@@ -222,4 +222,6 @@ pub struct MigrateOptions {
 pub struct PostBidExtras {
     /// Whether the machine must boot, and not start from a memory snapshot.
     pub cold_boot: bool,
+    /// The mount point of each volume, by its name. A volume that does not exist is created.
+    pub volumes: BTreeMap<String, String>,
 }

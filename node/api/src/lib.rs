@@ -29,4 +29,5 @@ pub mod nets;
 pub mod reach;
 pub mod schema;
 pub mod types;
+pub mod volumes;
 pub mod workloads;

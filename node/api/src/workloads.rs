@@ -20,7 +20,7 @@ pub struct WorkloadRequest {
     /// Ports to open on the machine, beside those of the document. Unlike those, they can change without a new machine.
     #[serde(default)]
     pub ports: PortLists,
-    /// After how many seconds from now the workload ends, with its volumes. Without it, an update keeps the end that is set.
+    /// After how many seconds from now the workload ends. Without it, an update keeps the end that is set.
     #[serde(default)]
     pub seconds: Option<u32>,
     /// The machine's ports that get a public HTTP address.
@@ -33,7 +33,7 @@ pub struct WorkloadRequest {
     #[serde(default)]
     #[schemars(with = "Option<schema::B256>")]
     pub via: Option<B256>,
-    /// Whether an update may replace the machine, which deletes its volumes.
+    /// Whether an update may replace the machine, which deletes its disk.
     #[serde(default)]
     pub replace_machine: bool,
 }

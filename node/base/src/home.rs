@@ -280,6 +280,16 @@ impl Home {
         self.0.join("certificates")
     }
 
+    /// The default target for the backups of volumes.
+    pub fn volumes(&self) -> PathBuf {
+        self.0.join("volumes")
+    }
+
+    /// restic's cache for checking them.
+    pub fn volume_cache(&self) -> PathBuf {
+        self.0.join("volume-cache")
+    }
+
     /// The folder for the bundles of containers.
     pub fn workloads(&self) -> PathBuf {
         self.0.join("workloads")

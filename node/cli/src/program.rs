@@ -9,7 +9,7 @@ use crate::{
     commands::{
         about, address, audit, bid, budget, console, containers::Containers, credential, deploy, events,
         everyday, grant, lease, leases, net, offer, org, peer, power, provider, rent, ssh_config, status,
-        token, top, usage, wallet,
+        token, top, usage, volumes, wallet,
     },
     context::{Context, default_home},
     examples, legacy,
@@ -66,6 +66,9 @@ enum Command {
     /// Public web addresses of machines, also under your own domain.
     #[command(subcommand)]
     Address(address::Address),
+    /// Volumes: data that is backed up, and outlives its machine.
+    #[command(subcommand)]
+    Volume(Box<volumes::Volumes>),
     /// Wallet: address, balances, passphrase, deposit, withdraw, operator keys.
     #[command(subcommand)]
     Wallet(wallet::Wallet),
@@ -199,6 +202,7 @@ impl Cli {
                 Command::Ps(command) => command.run(&context).await,
                 Command::Everyday(command) => command.run(&context).await,
                 Command::Address(command) => command.run(&context).await,
+                Command::Volume(command) => Box::pin(command.run(&context)).await,
                 Command::Wallet(command) => Box::pin(command.run(&context)).await,
                 Command::Provider(command) => command.run(&context).await,
                 Command::Offer(command) => command.run(&context).await,

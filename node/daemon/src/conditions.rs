@@ -6,9 +6,12 @@ use sublet_engine::{
     EngineError,
     buyer::{Shortfall, fund::ending_in},
     provider::{MARKET_V1, Provider, TRIAL_BOOT, TRIAL_BOOT_FAILED},
-    services::deployments::{MachineState, Status},
+    services::{
+        deployments::{MachineState, Status},
+        volumes::{VolumePhase, VolumeStatus},
+    },
 };
-use sublet_market::{LeaseState, REMADE};
+use sublet_market::{LeaseState, REMADE, amount::format_duration};
 use sublet_store::{ChainLease, Incident, Promise, PublicAddress, Purchase, StoreError, Workload};
 
 use crate::{http::leases::Records, state::ApiState, text::time};
@@ -16,7 +19,7 @@ use crate::{http::leases::Records, state::ApiState, text::time};
 /// A chain that has shown no new block for so long is down, seconds.
 const CHAIN_DOWN_AFTER: u64 = 120;
 /// Kinds that come and go by themselves, or that the owner has caused: they are shown, and raise no alert.
-pub(crate) const QUIET: [&str; 8] = [
+pub(crate) const QUIET: [&str; 9] = [
     "deployment_changing",
     "draining",
     "history_cut",
@@ -25,6 +28,7 @@ pub(crate) const QUIET: [&str; 8] = [
     "machine_remade",
     "machine_stopped",
     TRIAL_BOOT,
+    "volume_moving",
 ];
 
 /// A condition that ends with its cause.
@@ -83,6 +87,7 @@ pub(crate) fn of_node(state: &ApiState) -> Result<Vec<Condition>, EngineError> {
     all.extend(state.deployments.all()?.iter().filter_map(of_deployment));
     all.extend(state.workloads.all()?.into_iter().filter_map(of_workload));
     all.extend(state.services.addresses.all()?.iter().filter_map(of_address));
+    all.extend(state.services.volumes.all()?.iter().filter_map(|status| of_volume(status, state.core.now())));
     all.extend(state.buyer.shortfalls()?.into_iter().map(of_shortfall));
     all.extend(state.provider.iter().flat_map(|provider| of_offers(provider)));
     all.sort_by_key(|one| std::cmp::Reverse(one.severity));
@@ -277,6 +282,35 @@ fn of_workload(Workload { name, observed, .. }: Workload) -> Option<Condition> {
     let what = format!("{name}: {}", observed.problem?);
     let remedy = format!("sublet container show {name}");
     Some(condition(Severity::Problem, ("container_problem", name), what, remedy))
+}
+
+fn of_volume(VolumeStatus { volume, phase, .. }: &VolumeStatus, now: u64) -> Option<Condition> {
+    let (name, unsaved) = (&volume.name, volume.unsaved_since().map_or(0, |since| now.saturating_sub(since)));
+    let (severity, kind, what) = match (volume.problem.as_ref().or(volume.check_problem.as_ref()), phase) {
+        (Some(problem), _) => (Severity::Problem, "volume_problem", problem.clone()),
+        (None, VolumePhase::Attached | VolumePhase::Closing)
+            if unsaved > 2 * u64::from(volume.policy.every) =>
+        {
+            (
+                Severity::Warning,
+                "backup_overdue",
+                format!("it has had no backup for {}", format_duration(unsaved)),
+            )
+        }
+        (None, VolumePhase::Restoring) => {
+            (Severity::Note, "volume_moving", "it is being restored".to_owned())
+        }
+        (None, VolumePhase::Closing) => {
+            (Severity::Note, "volume_moving", "a lease waits for its last backup".to_owned())
+        }
+        (None, _) => return None,
+    };
+    Some(condition(
+        severity,
+        (kind, name),
+        format!("the volume {name}: {what}"),
+        format!("sublet volume show {name}"),
+    ))
 }
 
 fn of_address(address: &PublicAddress) -> Option<Condition> {

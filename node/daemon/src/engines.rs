@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use sublet_adapter::backend::Backend;
+use sublet_backup::Restic;
 use sublet_base::home::Home;
 use sublet_chain::{self as chain, Chain, WatchConfig};
 use sublet_engine::{
@@ -48,6 +49,8 @@ pub struct Parts {
     pub backend: Option<Arc<dyn Backend>>,
     /// Logs in to machines.
     pub ssh: Arc<dyn SshClient>,
+    /// Keeps the backups of volumes.
+    pub restic: Arc<dyn Restic>,
     /// DNS and certificates, for an ingress that serves buyers' domains.
     pub domains: Option<Arc<dyn Domains>>,
     /// The engines' metrics.
@@ -58,7 +61,7 @@ pub struct Parts {
 pub async fn start<F: Future<Output = Result<(P2p, mpsc::Receiver<Inbound>), P2pError>>>(
     home: &Home,
     config: &Config,
-    Parts { wallet, chain, store, backend, ssh, domains, counters }: Parts,
+    Parts { wallet, chain, store, backend, ssh, restic, domains, counters }: Parts,
     join: impl FnOnce(P2pConfig) -> F,
     stop: &CancellationToken,
 ) -> Result<(ApiState, JoinSet<()>), NodeError> {
@@ -75,7 +78,8 @@ pub async fn start<F: Future<Output = Result<(P2p, mpsc::Receiver<Inbound>), P2p
     }));
     let peers = p2p_config(home, config, &chain, Arc::clone(&shared))?;
     let (p2p, inbound) = join(peers).await?;
-    let core = Core::new(Ports { chain, p2p, store, ssh }, shared, (wallet, config.wallet.maker), counters);
+    let core =
+        Core::new(Ports { chain, p2p, store, ssh, restic }, shared, (wallet, config.wallet.maker), counters);
     core.refresh_maker(core.account.maker()).await?;
     if !core.chain.signs_for(core.account.maker(), core.account.key()).await? {
         tracing::warn!(
@@ -137,6 +141,7 @@ fn spawn(state: &ApiState, inbound: mpsc::Receiver<Inbound>) -> Result<JoinSet<(
     tasks.spawn(Arc::clone(deployments).run(stop.clone()));
     tasks.spawn(Arc::clone(workloads).run(stop.clone()));
     tasks.spawn(Arc::clone(&services.addresses).run(stop.clone()));
+    tasks.spawn(Arc::clone(&services.volumes).run(stop.clone()));
     if let Some(routes) = &services.routes {
         tasks.spawn(Arc::clone(routes).run(stop.clone()));
     }

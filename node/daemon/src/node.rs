@@ -4,6 +4,7 @@
 use std::{sync::Arc, time::Duration};
 
 use sublet_adapter::{Owner, backend::Backend};
+use sublet_backup::SystemRestic;
 use sublet_base::home::Home;
 use sublet_engine::{
     services::applications::{Orchestrator, OrchestratorSettings},
@@ -93,7 +94,8 @@ pub async fn run(
     };
     let (ssh, counters) = (Arc::new(OpenSsh(home.clone())), metrics.counters());
     let domains = ingress.as_ref().and_then(ingress::HttpIngress::domains);
-    let parts = Parts { wallet, chain, store, backend: adapter, ssh, domains, counters };
+    let restic = Arc::new(SystemRestic::new(home.volume_cache()));
+    let parts = Parts { wallet, chain, store, backend: adapter, ssh, restic, domains, counters };
     let join = |peers| p2p::spawn(peers, inner.clone());
     let (state, mut tasks) = engines::start(home, &config, parts, join, &inner).await?;
     // A stop through the API is no failure.

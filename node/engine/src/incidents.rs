@@ -17,6 +17,8 @@ pub const DISK_NOT_RESTORED: &str = "disk_not_restored";
 pub const PORTS_CHANGED: &str = "ports_changed";
 /// A container in the background exited with an error, and its machine was given up.
 pub const CONTAINER_EXITED: &str = "container_exited";
+/// A volume has left its machine without a last backup.
+pub const VOLUME_BEHIND: &str = "volume_behind";
 /// The chain shows a lease of this node that its store did not have.
 pub const LEASE_ADOPTED: &str = "lease_adopted";
 /// A lease that this node served cost some of its bond.

@@ -99,6 +99,8 @@ pub struct Ports {
     pub store: Store,
     /// Logs in to machines.
     pub ssh: Arc<dyn ssh_client::SshClient>,
+    /// Keeps the backups of volumes.
+    pub restic: Arc<dyn sublet_backup::Restic>,
 }
 
 /// What both engines and the API share.
@@ -111,6 +113,8 @@ pub struct Core {
     pub store: Store,
     /// Logs in to machines.
     pub ssh: Arc<dyn ssh_client::SshClient>,
+    /// Keeps the backups of volumes.
+    pub restic: Arc<dyn sublet_backup::Restic>,
     /// This node's libp2p identity, as orders name it.
     pub node: B256,
     /// Wakes the engines for an early pass.
@@ -157,7 +161,7 @@ impl Wake {
 impl Core {
     /// Puts the parts together.
     pub fn new(
-        Ports { chain, p2p, store, ssh }: Ports,
+        Ports { chain, p2p, store, ssh, restic }: Ports,
         shared: Arc<SharedBook>,
         (wallet, maker): (WalletSigner, Option<Address>),
         counters: Arc<Counters>,
@@ -172,6 +176,7 @@ impl Core {
             p2p,
             store,
             ssh,
+            restic,
             node,
             wake: Wake::default(),
             counters,

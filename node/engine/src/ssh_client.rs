@@ -43,6 +43,15 @@ pub enum SshError {
     Timeout(Duration),
 }
 
+/// A loopback port of a machine that leads to an address of this host, as with `ssh -R`.
+#[derive(Debug, Clone, Copy)]
+pub struct ReverseForward {
+    /// In the machine.
+    pub port: u16,
+    /// Here.
+    pub to: SocketAddr,
+}
+
 /// An ssh client with the home's key, and the sockets that it uses.
 #[async_trait]
 pub trait SshClient: Send + Sync {
@@ -59,6 +68,16 @@ pub trait SshClient: Send + Sync {
         access: &Access,
         command: &str,
         input: &[u8],
+    ) -> Result<String, SshError>;
+
+    /// The same with a forward, and for as long as the machine answers.
+    async fn run_forwarding(
+        &self,
+        known_hosts: &str,
+        access: &Access,
+        command: &str,
+        input: &[u8],
+        forward: ReverseForward,
     ) -> Result<String, SshError>;
 
     /// Runs a command with a file as its input.
@@ -78,11 +97,17 @@ pub trait SshClient: Send + Sync {
 pub struct OpenSsh(pub Home);
 
 impl OpenSsh {
-    fn command(&self, known_hosts: &str, access: &Access, command: &str) -> Result<Command, SshError> {
+    fn command(
+        &self,
+        known_hosts: &str,
+        access: &Access,
+        options: &[String],
+        command: &str,
+    ) -> Result<Command, SshError> {
         let program =
             ssh::command(&self.0, known_hosts, access).map_err(|error| SshError::Local(error.to_string()))?;
         let mut program = Command::from(program);
-        program.args(["-oBatchMode=yes", "-T", command]);
+        program.args(options).args(["-oBatchMode=yes", "-T", command]);
         Ok(program)
     }
 }
@@ -110,7 +135,23 @@ impl SshClient for OpenSsh {
         command: &str,
         input: &[u8],
     ) -> Result<String, SshError> {
-        output(self.command(known_hosts, access, command)?, input, LIMIT).await
+        output(self.command(known_hosts, access, &[], command)?, input, LIMIT).await
+    }
+
+    async fn run_forwarding(
+        &self,
+        known_hosts: &str,
+        access: &Access,
+        command: &str,
+        input: &[u8],
+        forward: ReverseForward,
+    ) -> Result<String, SshError> {
+        let options = [
+            format!("-R127.0.0.1:{}:{}", forward.port, forward.to),
+            "-oExitOnForwardFailure=yes".to_owned(),
+            format!("-oServerAliveInterval={}", LIMIT.as_secs()),
+        ];
+        output(self.command(known_hosts, access, &options, command)?, input, Duration::MAX).await
     }
 
     async fn upload(
@@ -125,7 +166,7 @@ impl SshClient for OpenSsh {
         // As long again for the command's work on the file.
         let limit = 2 * LIMIT
             + Duration::from_secs(input.metadata().await.map_err(unreadable)?.len() / MIN_UPLOAD_RATE);
-        output(self.command(known_hosts, access, command)?, input, limit).await.map(drop)
+        output(self.command(known_hosts, access, &[], command)?, input, limit).await.map(drop)
     }
 
     async fn host_key(&self, access: &Access) -> Option<String> {
@@ -147,6 +188,9 @@ async fn output(
 ) -> Result<String, SshError> {
     match tokio::time::timeout(limit, answer(program, input)).await {
         Ok(Ok((true, output, _))) => Ok(output),
+        Ok(Ok((false, _, errors))) if errors.trim().is_empty() => {
+            Err(SshError::Failed("it ended early".to_owned()))
+        }
         Ok(Ok((false, _, errors))) => Err(SshError::Failed(errors.trim().to_owned())),
         Ok(Err(error)) => Err(SshError::Local(format!("{}: {error}", ssh::MISSING))),
         Err(_) => Err(SshError::Timeout(limit)),

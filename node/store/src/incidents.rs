@@ -9,7 +9,7 @@ use super::{Row, Store, StoreError};
 pub struct Incident {
     /// One of the events in docs/alerts.md.
     pub kind: String,
-    /// The id of the lease that it is about.
+    /// The id of the lease that it is about, or a volume's name and a time.
     pub subject: String,
     /// When it was noticed, Unix seconds of chain time.
     pub at: u64,

@@ -39,6 +39,7 @@ mod sublets;
 mod uptime;
 mod usage;
 mod verified;
+mod volumes;
 mod workloads;
 
 use std::{path::Path, sync::Arc};
@@ -67,6 +68,9 @@ pub use self::records::{ChainLease, Decline, Ending, LeaseEnd, OfferTemplate, Pr
 pub use self::sublets::{Host, SUBLET, Sublease, is_sublet};
 pub use self::uptime::WeightedTime;
 pub use self::usage::{UsageAnchor, UsageLog};
+pub use self::volumes::{
+    TrustedFiles, Volume, VolumeBackup, VolumeCatalog, VolumeHolder, VolumePolicy, VolumeTarget,
+};
 pub use self::workloads::{Workload, WorkloadDomain, WorkloadKind, WorkloadObservation, WorkloadPhase};
 
 /// The version of the tables and records below; what each one changed is told in the module `migrate`.

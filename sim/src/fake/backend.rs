@@ -126,7 +126,7 @@ impl Backend for FakeBackend {
     }
 
     fn facts(&self, _: Option<&Resources>) -> Vec<String> {
-        ["arch=x86_64", "image=tiny", "net=internet"].map(String::from).into()
+        ["arch=x86_64", "image=debian-12", "image=tiny", "net=internet"].map(String::from).into()
     }
 
     fn capabilities(&self) -> Capabilities<'_> {
@@ -149,7 +149,11 @@ impl Backend for FakeBackend {
     }
 
     async fn validate(&self, _: &Spec, manifest: &Manifest) -> Result<(), AdapterError> {
-        if manifest.image.starts_with("tiny") { Ok(()) } else { Err(refused("there is no such image")) }
+        if ["tiny", "debian-12"].iter().any(|image| manifest.image.starts_with(image)) {
+            Ok(())
+        } else {
+            Err(refused("there is no such image"))
+        }
     }
 
     async fn provision(&self, order: &LeaseOrder) -> Result<Instance, AdapterError> {
@@ -172,6 +176,7 @@ impl Backend for FakeBackend {
                     boots: 0,
                     snapshots: Vec::new(),
                     workload: FakeWorkload::default(),
+                    volumes: [].into(),
                 };
                 machine.disk.get_or_insert(empty);
                 machine.parcel = None;
@@ -254,7 +259,7 @@ impl KeptDisks for FakeBackend {
     async fn kept(&self) -> Result<Vec<KeptDisk>, AdapterError> {
         Ok(self.own(true, |it| KeptDisk {
             lease: it.order.lease,
-            image: "tiny".into(),
+            image: it.image(),
             disk_gib: instance(it).total.disk_gib,
         }))
     }

@@ -17,7 +17,10 @@ use tokio::io::{
     AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader, DuplexStream, duplex,
 };
 
-use super::machines::{Machine, Machines};
+use super::{
+    machines::{Machine, Machines},
+    volume::FakeAgent,
+};
 
 const VERSION: &str = "SSH-2.0-fake";
 /// Message numbers of RFC 4253 and RFC 5656.
@@ -49,7 +52,8 @@ async fn serve(
     if !line.starts_with("SSH-") {
         let key = (machine.host.number, machine.order.lease);
         let of_workload = all.lock().all.get_mut(&key).and_then(|it| it.disk.as_mut()?.workload.run(&line));
-        let output = of_workload.unwrap_or_else(|| output(&machine, &line));
+        let of_volume = FakeAgent { script: &line, machines: &all, key }.run().await;
+        let output = of_volume.or(of_workload).unwrap_or_else(|| output(&machine, &line));
         return stream.write_all(format!("{}\n{output}", machine.access.host_key).as_bytes()).await;
     }
     let theirs = read_packet(&mut stream).await?;

@@ -1,13 +1,17 @@
 //! The machines and disks of all hosts: the truth that nodes are compared with.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 use alloy::primitives::B256;
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use sublet_adapter::{InstanceState, LeaseOrder};
 use sublet_market::{Access, Snapshot, ports::PortSet};
 
-use super::workload::FakeWorkload;
+use super::{restic::Targets, workload::FakeWorkload};
 use crate::{
     clock,
     history::{self, short},
@@ -24,6 +28,16 @@ pub struct Disk {
     pub(crate) snapshots: Vec<Snapshot>,
     /// What a node has sent to it.
     pub workload: FakeWorkload,
+    /// By name.
+    pub volumes: BTreeMap<String, FakeVolume>,
+}
+
+/// A volume on a disk.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub struct FakeVolume {
+    /// Stands for the content: the number of each write.
+    pub writes: Vec<u64>,
+    pub(crate) marks: Vec<String>,
 }
 
 /// A machine, or only its kept disk.
@@ -65,6 +79,11 @@ impl Machine {
         self.order.manifest.hostname.as_deref().unwrap_or_default()
     }
 
+    /// Its image's name, without a digest.
+    pub(crate) fn image(&self) -> String {
+        self.order.manifest.image.split('@').next().unwrap_or_default().to_owned()
+    }
+
     /// See [`Disk::data`].
     pub fn data(&self) -> Option<u64> {
         self.disk.as_ref().map(|disk| disk.data)
@@ -95,6 +114,8 @@ pub struct Machines {
     pub(crate) made: u16,
     /// The numbers of hosts on which no machine boots. The first node has the number 1.
     pub broken: BTreeSet<u8>,
+    /// Where their volumes are backed up.
+    pub targets: Arc<Mutex<Targets>>,
 }
 
 impl Machines {

@@ -38,8 +38,10 @@ impl Migration for FakeBackend {
 #[async_trait]
 impl Mover for FakeBackend {
     async fn stands_on(&self, lease: B256) -> Result<SnapshotHead, AdapterError> {
-        let disk_gib = self.with(lease, |machine| machine.order.total().unwrap_or_default().disk_gib).await?;
-        Ok(SnapshotHead { image: format!("tiny@sha256:{:x}", B256::repeat_byte(1)), disk_gib })
+        let (image, disk_gib) = self
+            .with(lease, |machine| (machine.image(), machine.order.total().unwrap_or_default().disk_gib))
+            .await?;
+        Ok(SnapshotHead { image: format!("{image}@sha256:{:x}", B256::repeat_byte(1)), disk_gib })
     }
 
     async fn pack(&self, lease: B256) -> Result<Packed, AdapterError> {

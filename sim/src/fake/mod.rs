@@ -8,6 +8,8 @@ mod guest;
 pub(crate) mod machines;
 mod migration;
 pub(crate) mod network;
+pub(crate) mod restic;
 pub(crate) mod rpc;
 pub(crate) mod ssh;
+mod volume;
 pub(crate) mod workload;

@@ -12,7 +12,7 @@ use async_trait::async_trait;
 use futures::{StreamExt as _, channel::mpsc, stream::BoxStream};
 use parking_lot::Mutex;
 use sublet_adapter::Connection;
-use sublet_engine::ssh_client::{SshClient, SshError};
+use sublet_engine::ssh_client::{ReverseForward, SshClient, SshError};
 use sublet_market::Access;
 use tokio::{
     io::{AsyncReadExt as _, AsyncWriteExt as _, duplex},
@@ -84,6 +84,18 @@ impl SshClient for FakeSsh {
             Ok(_) => Err(SshError::Failed("Host key verification failed.".into())),
             Err(error) => Err(SshError::Failed(error.to_string())),
         }
+    }
+
+    /// The fake agent finds its session by the URL's token.
+    async fn run_forwarding(
+        &self,
+        name: &str,
+        access: &Access,
+        command: &str,
+        input: &[u8],
+        _: ReverseForward,
+    ) -> Result<String, SshError> {
+        self.run(name, access, command, input).await
     }
 
     async fn upload(

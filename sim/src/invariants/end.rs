@@ -55,6 +55,11 @@ async fn leftover(world: &World) -> anyhow::Result<Option<String>> {
                 return Ok(Some(format!("{} still lists in {list}: {item}", node.host.name)));
             }
         }
+        if let Some(volume) =
+            node.get::<Vec<Value>>("volumes").await?.iter().find(|it| it["state"] != "detached")
+        {
+            return Ok(Some(format!("{} still has a volume attached: {volume}", node.host.name)));
+        }
         if let Some(amount) =
             node.get::<Value>("wallet").await?["reserved"].as_str().filter(|amount| *amount != "0")
         {

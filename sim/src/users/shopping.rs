@@ -37,6 +37,7 @@ pub(crate) enum Action {
     Address,
     Ports,
     Workload,
+    Volume,
 }
 
 pub(crate) struct Shopper<'a> {
@@ -70,20 +71,22 @@ impl<'a> Shopper<'a> {
             let _ = match dice::pick(actions).filter(|_| dice::chance(75)) {
                 _ if self.buyer.node.api().is_none() => Ok(()),
                 Some(action) => self.act(*action).await,
-                None => self.rent().await.map(drop),
+                None => self.rent(&Value::Null).await.map(drop),
             };
             sleep(dice::between(0..=if dice::chance(30) { 5 } else { 60 })).await;
         }
     }
 
-    async fn rent(&mut self) -> anyhow::Result<B256> {
+    async fn rent(&mut self, more: &Value) -> anyhow::Result<B256> {
         self.rented += 1;
         let usual = json!({
             "duration": 60 * dice::between(5..=20), "top_up_budget": (RATE * 300 * dice::between(0..=2)).to_string(),
             "on_failure": dice::pick(["end", "rebid"]), "allow_evacuation": dice::chance(50),
         });
         let options = self.features.iter().filter(|_| dice::chance(50)).fold(usual, super::merged);
-        self.buyer.rent(&format!("{}{:02}", self.buyer.node.host.name, self.rented), options).await
+        self.buyer
+            .rent(&format!("{}{:02}", self.buyer.node.host.name, self.rented), super::merged(options, more))
+            .await
     }
 
     /// A lease of a machine that the user rented by hand.
@@ -121,12 +124,13 @@ impl<'a> Shopper<'a> {
                 ("open-ports", json!({ verb: { "tcp": [dice::between(80..=81)] } }))
             }
             Action::Workload => return self.compose().await,
+            Action::Volume => return self.use_volume().await,
             Action::Anchor => return self.post("usage/anchor", Value::Null).await,
             Action::Acknowledge => return self.post("conditions/acknowledge", json!({})).await,
             Action::Withdraw => return self.move_money().await,
             Action::Deploy => return self.deploy().await,
             Action::Cancel => {
-                let bid = self.rent().await?;
+                let bid = self.rent(&Value::Null).await?;
                 sleep(dice::between(0..=5)).await;
                 return self.cancel(bid).await;
             }
@@ -136,6 +140,15 @@ impl<'a> Shopper<'a> {
 
     async fn post(&self, path: &str, body: Value) -> anyhow::Result<()> {
         act(&self.buyer.node, path, body.to_string(), self.buyer.node.post(path, body)).await.map(drop)
+    }
+
+    /// Backs a volume up, or rents a machine for one that has none.
+    async fn use_volume(&mut self) -> anyhow::Result<()> {
+        let name = format!("{}{}", self.buyer.node.host.name, dice::between(1..=2));
+        if self.post(&format!("volumes/{name}/backups"), Value::Null).await.is_err() {
+            self.rent(&json!({ "image": "debian-12", "volumes": { name: "/data" } })).await?;
+        }
+        Ok(())
     }
 
     async fn remove_address(&self) -> anyhow::Result<()> {

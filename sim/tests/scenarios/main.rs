@@ -10,6 +10,7 @@ mod ports;
 mod power;
 mod sales;
 mod uptime;
+mod volumes;
 mod workloads;
 
 use alloy::primitives::B256;

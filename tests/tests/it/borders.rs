@@ -14,7 +14,7 @@ const FLOORS: [&[&str]; 11] = [
     &["sublet-base", "sublet-contracts", "sublet-cloud-aws", "sublet-infra"],
     &["sublet-adapter", "sublet-signer-kms"],
     &["sublet-adapter-hypervisor", "sublet-adapter-aws", "sublet-adapter-incus"],
-    &["sublet-keys", "sublet-chain", "sublet-p2p", "sublet-store"],
+    &["sublet-keys", "sublet-chain", "sublet-p2p", "sublet-store", "sublet-backup"],
     &["sublet-runtime"],
     &["sublet-engine"],
     &["sublet-api"],
@@ -159,6 +159,7 @@ fn the_core_names_no_service_and_touches_none_of_their_tables() {
         "Attested",
         "UsageLog",
         "UsageAnchor",
+        "<Volume>",
     ];
     let mut found = files_with("engine", &names);
     found.retain(|file| !file.starts_with("services/"));

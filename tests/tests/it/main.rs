@@ -69,4 +69,5 @@ mod trials;
 mod up;
 mod usage;
 mod verify;
+mod volumes;
 mod wrong_size;

@@ -190,3 +190,9 @@ pub(crate) async fn until_inspected(buyer: &NodeProcess) {
         async || Ok(told(buyer, &["peer", "history"]).await.to_string().contains("\"worked\"").then_some(()));
     until("the buyer's node does not log in", SOON, has_worked).await.unwrap();
 }
+
+/// Adds a row to a report for a case whose assertions have held.
+pub(crate) fn passed(report: &str, name: &str) {
+    let file: String = name.chars().filter(|c| c.is_alphanumeric() || *c == ' ').collect();
+    sublet_tests::record(report, &file, &serde_json::json!({ "name": name, "verdict": "passed" })).unwrap();
+}

@@ -22,7 +22,7 @@ endpoints! {
     /// - command: `sublet container show`
     workload(name: &str): GET "/v1/workloads/{name}", needs Read => Json WorkloadInfo;
 
-    /// End a container or Compose project, with its machine and volumes
+    /// End a container or Compose project, with its machine
     /// - response: the Workload
     /// - command: `sublet container rm`, `sublet compose down`
     remove_workload(name: &str): DELETE "/v1/workloads/{name}", needs Trade => Json WorkloadInfo;

@@ -2,13 +2,17 @@
 
 use alloy_primitives::B256;
 use clap::Args;
-use sublet_api::types::{EndCost, EndedLease};
+use sublet_api::{
+    types::{EndCost, EndedLease},
+    volumes::{VolumeInfo, VolumeState},
+};
 
+use super::volumes;
 use crate::{
     ask::confirm,
     context::Context,
     formats::Ending,
-    offline::{native::Native, unlock::PassphraseArgs},
+    offline::{native::Native, stored_leases, unlock::PassphraseArgs},
     output::{note, short},
     target::Target,
     values,
@@ -39,10 +43,15 @@ impl End {
             } else {
                 price(id, &cost)
             });
-            confirm(self.yes)?;
         }
+        let (saved, lost) = target.volumes(context, id, ending).await?;
+        lost.iter().for_each(|warning| note(format_args!("warning: {warning}")));
+        confirm(self.yes || (!cost.forfeits() && lost.is_empty()))?;
         note("waiting for the chain…");
         let done = target.end(id, ending, &cost).await?;
+        if let (Target::Node(client), EndedLease::Queued { .. }) = (&target, &done) {
+            volumes::wait::until_saved(client, &saved).await?;
+        }
         let native = Native::of(context);
         context.output.print(&done, |done| match done {
             EndedLease::Sent(tx) => format!(
@@ -52,6 +61,7 @@ impl End {
                 native.format(tx.fee.0),
                 id
             ),
+            EndedLease::Queued { .. } if !saved.is_empty() => format!("the node closes the lease now; see sublet lease show {id}"),
             EndedLease::Queued { .. } => format!(
                 "the machine has not started yet: the node ends the lease as soon as it can; see sublet lease show {id}"
             ),
@@ -84,6 +94,33 @@ fn price_on_market_v1(id: B256, cost: &EndCost) -> String {
 }
 
 impl Target {
+    /// The volumes in a lease's machine that get a last backup, and a warning for each other one.
+    async fn volumes(
+        &self,
+        context: &Context,
+        id: B256,
+        ending: Ending,
+    ) -> anyhow::Result<(Vec<VolumeInfo>, Vec<String>)> {
+        let Self::Node(client) = self else {
+            let names = stored_leases::mounted_volumes(context, id).into_iter();
+            let warning = |name| {
+                format!(
+                    "without a node, the volume {name} gets no last backup: run `sublet node start` first"
+                )
+            };
+            return Ok((Vec::new(), names.map(warning).collect()));
+        };
+        let all = volumes::wait::of_lease(client, Some(id))
+            .await?
+            .into_iter()
+            .filter(|volume| volume.state != VolumeState::Restoring);
+        let (saved, lost): (Vec<_>, Vec<_>) =
+            all.partition(|volume| ending == Ending::Close && volume.state != VolumeState::Stopped);
+        let warning =
+            |volume| format!("{}; only closing a running machine makes another", volumes::text::loss(volume));
+        Ok((saved, lost.iter().map(warning).collect()))
+    }
+
     async fn cost(&self, id: B256, ending: Ending) -> anyhow::Result<EndCost> {
         match self {
             Self::Node(client) => Ok(match ending {

@@ -47,4 +47,5 @@ pub(crate) mod top_up;
 pub(crate) mod trial_boot;
 pub(crate) mod udp;
 pub(crate) mod usage;
+pub(crate) mod volumes;
 pub(crate) mod wallet;

@@ -9,7 +9,10 @@ use sublet_api::types::{LeaseInfo, NewSnapshot, PowerOrder, Role};
 use sublet_base::wall;
 use sublet_market::{Power, Snapshot};
 
-use super::parcel::{self, Parcel};
+use super::{
+    parcel::{self, Parcel},
+    volumes,
+};
 use crate::{
     ask::confirm,
     context::Context,
@@ -177,6 +180,9 @@ fn list(id: B256, all: &[Snapshot]) -> String {
 pub(crate) async fn switch(context: &Context, lease: &str, power: Power) -> anyhow::Result<()> {
     let id = context.lease_id(lease).await?;
     let client = context.client()?;
+    if power == Power::Stop {
+        volumes::wait::back_up_all(&client, id).await?;
+    }
     note(match power {
         Power::Start => "starting the machine…",
         Power::Stop => "stopping the machine…",

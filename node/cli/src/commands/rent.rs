@@ -9,11 +9,13 @@ use sublet_api::types::Amount;
 use sublet_market::{TradeTerms, amount::format_duration, sla::SlaTerms};
 
 use super::{
+    bid_text,
     default_image::{self, ImageIsDefault},
     fitting::{CHOOSE_IMAGE, Estimate, Wish},
     follow::{self, Wait},
     quote::{self, cost},
     start::StartArgs,
+    volumes,
 };
 use crate::{
     ask::confirm,
@@ -51,7 +53,7 @@ pub(crate) struct Rent {
     image_is_default: ImageIsDefault,
     #[command(flatten)]
     start: StartArgs,
-    /// Skip the confirmation. Without --image the machine then boots tiny, and otherwise Debian where an offer has it.
+    /// Skip the confirmation. Without --image and --volume the machine then boots tiny, and otherwise Debian where an offer has it.
     #[arg(long, short, help_heading = "Behaviour")]
     yes: bool,
 }
@@ -78,16 +80,19 @@ impl Rent {
                 );
             }
         }
-        quote::retain_acceptable(&mut offers, &self.start.policy()?);
-        // Scripts pass --yes, and keep the default that they were written for.
+        let policy = self.start.policy()?;
+        quote::retain_acceptable(&mut offers, &policy);
+        // Scripts pass --yes, and keep the default that they were written for. That one cannot mount volumes.
         if self.image_is_default.0
-            && !self.yes
+            && (!self.yes || !policy.volumes.is_empty())
             && let Some(debian) = default_image::with_debian(&wish, &offers, peers, self.max_rate)
         {
-            note(format_args!(
-                "choosing {0}, which an offer has; with --yes, pass --image {0} to get it",
-                debian.image
-            ));
+            if policy.volumes.is_empty() {
+                note(format_args!(
+                    "choosing {0}, which an offer has; with --yes, pass --image {0} to get it",
+                    debian.image
+                ));
+            }
             wish = debian;
         }
         let estimate = quote::estimate(&wish, &offers, peers, self.max_rate)?;
@@ -103,7 +108,9 @@ impl Rent {
             quote::deposit(&client, Amount(missing)).await?;
         }
         let name = bid.machine.name.as_deref();
-        follow::place(context, &client, client.post_bid(&bid), name, Wait::WhileThereIsHope).await
+        let posted = follow::post(&client, client.post_bid(&bid), Wait::WhileThereIsHope).await?;
+        volumes::wait::until_mounted(&client, posted.id, &policy.volumes).await?;
+        context.output.print(&posted, |posted| bid_text::running(context, posted, name))
     }
 
     /// All that somebody should know before saying yes.

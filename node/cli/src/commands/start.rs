@@ -59,6 +59,9 @@ pub(crate) struct StartArgs {
     /// `app.conf:/etc/app.conf:0600`. May be given several times; all together have room for 56 KiB.
     #[arg(long = "file", value_name = "LOCAL:REMOTE", help_heading = "Machine")]
     files: Vec<String>,
+    /// Volume to mount and back up, for example data:/srv; a new name creates one. May be given several times.
+    #[arg(long = "volume", short = 'v', value_name = "NAME:PATH", help_heading = "Machine")]
+    volumes: Vec<String>,
     /// Boot the machine, instead of starting it from a memory snapshot of its image. Slower, but it then shares no address space
     /// layout with other machines.
     #[arg(long, help_heading = "Machine")]
@@ -110,6 +113,12 @@ impl StartArgs {
         policy.on_failure = self.on_failure;
         policy.allow_evacuation = self.allow_evacuation;
         policy.labels = self.labels()?;
+        for given in &self.volumes {
+            let (name, path) =
+                given.split_once(':').with_context(|| format!("--volume {given}: write it as NAME:/PATH"))?;
+            let earlier = policy.volumes.insert(name.to_owned(), path.trim_end_matches('/').to_owned());
+            ensure!(earlier.is_none(), "--volume names {name} twice: mount it once");
+        }
         Ok(policy)
     }
 

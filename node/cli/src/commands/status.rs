@@ -8,11 +8,12 @@ use sublet_api::{
     types::{
         Acknowledge, Amount, Condition, LeaseInfo, OfferInfo, OffersWanted, Role, Severity, Status, Wallet,
     },
+    volumes::VolumeInfo,
 };
 use sublet_base::wall;
 use sublet_market::amount::format_about;
 
-use super::money;
+use super::{money, volumes};
 use crate::{
     context::Context,
     errors::Shown,
@@ -50,6 +51,7 @@ pub(crate) struct Standing {
     rents: Side,
     sells: Side,
     offers: usize,
+    volumes: Vec<VolumeInfo>,
     needs: Vec<Condition>,
 }
 
@@ -167,9 +169,10 @@ pub(crate) async fn look(context: &Context) -> anyhow::Result<Standing> {
     let wallet = wallet.ok();
     needs.extend(wallet.iter().flat_map(|wallet| of_wallet(wallet, running)));
     excuse_free_gas(context, &mut needs).await;
-    let mut offers = 0;
+    let (mut offers, mut volumes) = (0, Vec::new());
     if let (Some(client), Some(node)) = (&client, &node) {
         needs.extend(of_node(node));
+        volumes = volumes::wait::all(client).await?;
         if node.provider {
             let mine: Vec<OfferInfo> = client.offers(&OffersWanted::default()).await?;
             let mine: Vec<OfferInfo> = mine.into_iter().filter(|offer| offer.mine).collect();
@@ -180,7 +183,7 @@ pub(crate) async fn look(context: &Context) -> anyhow::Result<Standing> {
     needs.sort_by_key(|need| std::cmp::Reverse(need.severity));
     let well = needs.iter().all(|need| need.severity == Severity::Note);
     let (rents, sells) = (side(&leases, Role::Buyer), side(&leases, Role::Provider));
-    Ok(Standing { well, node, wallet, rents, sells, offers, needs })
+    Ok(Standing { well, node, wallet, rents, sells, offers, volumes, needs })
 }
 
 async fn excuse_free_gas(context: &Context, needs: &mut Vec<Condition>) {
@@ -310,6 +313,7 @@ pub(crate) fn text(standing: &Standing, native: Native) -> String {
             format!("{}; {total} earned so far; {} offers", machines(sells), standing.offers),
         ));
     }
+    rows.extend(standing.volumes.iter().map(|volume| ("volume", volumes::text::summary(volume))));
     let needs = standing.needs.iter().map(|need| {
         let word = match need.severity {
             Severity::Note => "note",

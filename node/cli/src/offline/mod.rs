@@ -36,7 +36,7 @@ mod public_faucet;
 mod reader;
 mod sender;
 pub mod setup;
-mod stored_leases;
+pub(crate) mod stored_leases;
 pub(crate) mod unlock;
 pub(crate) mod up;
 mod usage_verifier;

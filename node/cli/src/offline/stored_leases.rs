@@ -13,7 +13,7 @@ use sublet_market::{
     MarketEvent,
     usage::{UsageChain, UsageProof},
 };
-use sublet_store::{ChainLease, LeaseEnd, Store, StoreError};
+use sublet_store::{ChainLease, LeaseEnd, Store, StoreError, Volume};
 use tempfile::TempDir;
 
 use crate::{context::Context, output::note};
@@ -106,6 +106,17 @@ impl StoredLeases {
     fn records(&self) -> Records<'_> {
         Records { store: &self.store, maker: self.maker, services: None, now: wall::unix_seconds() }
     }
+}
+
+/// The names of the volumes in a lease's machine. A store that cannot be read must not keep its owner from ending the lease.
+pub(crate) fn mounted_volumes(context: &Context, lease: B256) -> Vec<String> {
+    let path = context.home.store();
+    let all =
+        path.exists().then(|| Store::open(&path)?.all::<Volume>()).and_then(Result::ok).unwrap_or_default();
+    let is_mounted = |volume: &Volume| {
+        volume.holder.as_ref().is_some_and(|it| it.lease == lease && it.mounted_at.is_some())
+    };
+    all.into_iter().filter(is_mounted).map(|volume| volume.name).collect()
 }
 
 fn record_of(LeaseHistory { id, mut view, events }: LeaseHistory) -> ChainLease {

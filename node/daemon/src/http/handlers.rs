@@ -7,7 +7,7 @@ use super::{
     MAX_BODY_BYTES, MAX_DOCUMENT_BODY_BYTES, addresses, applications, bids, bills, book, conditions,
     credentials, deployments, drain, end_cost, error::ApiError, grants, health, leases, machine, nets,
     offers, openapi, operations, peers, ports, reach, routes::Routes, status, store, terminal, tunnel, usage,
-    wallet, workloads,
+    volumes, wallet, workloads,
 };
 use crate::state::ApiState;
 
@@ -140,6 +140,17 @@ fn of_deployments() -> Routes<ApiState> {
         .serve(api::apply_workload(), workloads::apply)
         .serve(api::workload(), workloads::show)
         .serve(api::remove_workload(), workloads::remove)
+        .serve(api::volumes(), volumes::list)
+        .serve(api::volume(), volumes::show)
+        .serve(api::create_volume(), volumes::create)
+        .serve(api::change_volume(), volumes::change)
+        .serve(api::back_up_volume(), volumes::back_up)
+        .serve(api::restore_volume(), volumes::restore)
+        .serve(api::check_volume(), volumes::check)
+        .serve(api::detach_volume(), volumes::detach)
+        .serve(api::export_volume(), volumes::export)
+        .serve(api::forget_volume(), volumes::forget)
+        .serve(api::delete_volume(), volumes::delete)
 }
 
 fn of_access() -> Routes<ApiState> {

@@ -42,6 +42,7 @@ mod terminal;
 mod tunnel;
 mod usage;
 pub mod visitors;
+mod volumes;
 pub mod waiting;
 pub mod wallet;
 mod workloads;

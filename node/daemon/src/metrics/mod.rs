@@ -21,6 +21,7 @@ mod routers;
 mod state;
 mod sync;
 mod values;
+mod volumes;
 
 use std::sync::Arc;
 

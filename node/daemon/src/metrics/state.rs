@@ -17,6 +17,7 @@ use super::{
     network::NetworkMetrics,
     resources::ResourceGauges,
     values::whole,
+    volumes::VolumeMetrics,
 };
 
 /// The network task answers within microseconds; a page must not wait for one that hangs.
@@ -28,6 +29,7 @@ pub(super) struct State {
     network: NetworkMetrics,
     money: MoneyMetrics,
     disk: DiskMetrics,
+    volumes: VolumeMetrics,
     head: IntGauge,
     head_seen: IntGauge,
     watched: IntGauge,
@@ -45,6 +47,7 @@ impl State {
             network: NetworkMetrics::new(new)?,
             money: MoneyMetrics::new(new)?,
             disk: DiskMetrics::new(new)?,
+            volumes: VolumeMetrics::new(new)?,
             head: new.gauge(
                 "sublet_chain_head_timestamp_seconds",
                 "Time of the newest block that was seen, in chain time.",
@@ -83,7 +86,11 @@ impl State {
         self.head.set(whole(newest.head.timestamp));
         self.head_seen.set(whole(wall::unix_seconds()).saturating_sub(whole(newest.age().as_secs())));
         self.watched.set(whole(core.seen.watched_until()));
-        for read in [self.refresh_trades(core, provider).await, self.money.refresh(core).await] {
+        for read in [
+            self.refresh_trades(core, provider).await,
+            self.money.refresh(core).await,
+            self.volumes.refresh(core),
+        ] {
             if let Err(error) = read {
                 tracing::warn!(%error, "some metrics could not be read and keep their last values");
             }

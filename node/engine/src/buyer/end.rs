@@ -21,7 +21,7 @@ use crate::{
 pub enum Ended {
     /// The transaction is mined.
     Sent(TxReport),
-    /// The machine has not started yet: the transaction follows as soon as the chain takes it.
+    /// The machine has not started yet, or a service still needs it: the transaction follows later.
     Queued,
 }
 
@@ -51,12 +51,11 @@ impl Buyer {
         }
         let view = self.core.chain.undisputed_lease(id).await?.view;
         match (view.state, ending) {
-            (LeaseState::Active, _) => {}
+            (LeaseState::Active, _) if ending == Ending::Reject || !self.is_close_delayed(id)? => {}
             (LeaseState::None | LeaseState::Opened, Ending::Close) if self.is_taken(id)? => {
-                self.note_ending(id, Some(ending))?;
-                self.core.wake.buyer.notify_one();
-                return Ok(Ended::Queued);
+                return self.queue_close(id);
             }
+            (LeaseState::Active, _) => return self.queue_close(id),
             (LeaseState::Opened, Ending::Close) => {
                 return Err(LeaseError::NotStartedAndUnrecorded { id }.into());
             }
@@ -71,6 +70,24 @@ impl Buyer {
         let ended = self.ending.send(&self.core, call(ending, id), id, note).await;
         self.core.wake.buyer.notify_one();
         ended.map(Ended::Sent)
+    }
+
+    fn queue_close(&self, id: B256) -> Result<Ended, EngineError> {
+        self.note_ending(id, Some(Ending::Close))?;
+        self.core.wake.buyer.notify_one();
+        Ok(Ended::Queued)
+    }
+
+    fn is_close_delayed(&self, id: B256) -> Result<bool, EngineError> {
+        self.core
+            .store
+            .get::<Purchase>(id.as_slice())?
+            .map_or(Ok(false), |purchase| self.is_end_delayed(&purchase, Ending::Close))
+    }
+
+    /// Whether a service still needs the machine of a lease that is to end.
+    pub(super) fn is_end_delayed(&self, purchase: &Purchase, ending: Ending) -> Result<bool, EngineError> {
+        self.hooks.iter().try_fold(false, |any, hook| Ok(any || hook.delays_end(purchase, ending)?))
     }
 
     /// Lets a lease end, or its bid be cancelled, by the engine's own steps: nobody waits for the chain.

@@ -6,9 +6,9 @@ use alloy_primitives::B256;
 use async_trait::async_trait;
 use sublet_infra::BidPolicy;
 use sublet_market::{Quote, Rule, Traits};
-use sublet_store::{ChainLease, Decline, Purchase, Store, StoreError};
+use sublet_store::{ChainLease, Decline, Ending, Purchase, Store, StoreError};
 
-use super::{Buyer, ask::Answer};
+use super::{Buyer, NewBid, ask::Answer};
 use crate::EngineError;
 
 /// The rule that a service applies to offers, and why an offer fails it, given a bid's declines so far.
@@ -27,6 +27,21 @@ pub(crate) struct Draft<'a> {
 /// Every hook is asked. By default it has nothing to add.
 #[async_trait]
 pub(crate) trait BuyerHook: Send + Sync {
+    /// Refuses a bid before anything is signed, or returns what its owner should know.
+    fn admit_bid(&self, _new: &NewBid) -> Result<Vec<String>, EngineError> {
+        Ok(Vec::new())
+    }
+
+    /// Whether a lease that is to end must stay active for now.
+    fn delays_end(&self, _purchase: &Purchase, _ending: Ending) -> Result<bool, EngineError> {
+        Ok(false)
+    }
+
+    /// The provider of a lease has announced that its machine will stop.
+    fn on_notice(&self, _lease: B256) -> Result<(), EngineError> {
+        Ok(())
+    }
+
     /// Completes the traits that a bid requires.
     async fn bid_traits(&self, traits: Traits) -> Result<Traits, EngineError> {
         Ok(traits)

@@ -11,6 +11,13 @@ use sublet_market::{
 use super::Buyer;
 
 impl Buyer {
+    /// Tells the services that a provider will stop a machine.
+    pub(crate) fn pass_on_notice(&self, lease: B256) {
+        if let Err(error) = self.hooks.iter().try_for_each(|hook| hook.on_notice(lease)) {
+            tracing::warn!(%lease, %error, "cannot act on a provider's notice");
+        }
+    }
+
     /// Answers the notice that the peer `node` has sent.
     pub(crate) fn take_notice(&self, node: B256, notice: &MaintenanceNotice) -> Reply {
         let no = |why: &str| Reply::Refused(why.to_owned());
@@ -22,6 +29,7 @@ impl Buyer {
         else {
             return no("this node has leased no such machine from you");
         };
+        self.pass_on_notice(notice.lease);
         let Some(stated) = purchase.offer.and_then(|offer| offer.order.traits.seconds(MAINTENANCE)) else {
             return no("the offer stated no maintenance");
         };

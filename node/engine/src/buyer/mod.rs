@@ -263,10 +263,13 @@ impl Buyer {
                 access_due,
                 lost: self.machines.verdict(purchase, chain_age).is_some(),
             });
-            if step == Step::TopUp && access_due {
+            let ending = purchase.ending.filter(|_| step == Step::End);
+            let is_delayed = ending.map_or(Ok(false), |ending| self.is_end_delayed(purchase, ending))?;
+            if (step == Step::TopUp || is_delayed) && access_due {
                 self.start(Step::FetchAccess, purchase.id);
             }
-            if step != Step::Wait && !(step == Step::End && self.ending.contains(&purchase.id)) {
+            if step != Step::Wait && !is_delayed && !(step == Step::End && self.ending.contains(&purchase.id))
+            {
                 self.start(step, purchase.id);
             }
         }

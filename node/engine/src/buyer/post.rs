@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use alloy_primitives::{Address, B256};
 use sublet_base::{failpoint, login_keys};
-use sublet_infra::BidPolicy;
+use sublet_infra::{BidPolicy, volume::delay_user_data};
 use sublet_market::{
     Bid, Explanation, Ignored, MachineSpec, Manifest, Order as _, OrderMessage, Spec, Token, TradeTerms,
     labels::check_labels, limits::MAX_PORTS, sla::arbiter_of,
@@ -79,7 +79,7 @@ impl NewBid {
     }
 
     /// The lease whose machine or disk this bid takes over.
-    pub(super) fn predecessor(&self) -> Option<B256> {
+    pub(crate) fn predecessor(&self) -> Option<B256> {
         self.continues.or(self.migrate_from).or(self.disk_of)
     }
 }
@@ -106,6 +106,7 @@ struct Drafted {
     means: Means,
     /// For validators, base units.
     deposit: u128,
+    warnings: Vec<String>,
 }
 
 impl Buyer {
@@ -114,12 +115,11 @@ impl Buyer {
     /// # Errors
     /// It would be refused for another reason.
     pub async fn check_bid(&self, new: &NewBid) -> Result<BidCosts, EngineError> {
-        let Drafted { bid, means, spec, deposit, .. } = self.drafted(new).await?;
+        let Drafted { bid, means, spec, deposit, mut warnings, .. } = self.drafted(new).await?;
         let needed = bid.budget().max(self.floor).saturating_add(means.reserved);
         let needed = needed.saturating_add(self.renewal_reserve()?);
         let draft =
             Draft { traits: &spec.traits, max_rate: bid.max_rate, deposit, free: means.account.free, needed };
-        let mut warnings = Vec::new();
         for hook in &self.hooks {
             warnings.extend(hook.warnings(&draft).await?);
         }
@@ -143,8 +143,9 @@ impl Buyer {
             new.migrate_from.map(|old| self.core.store.find::<Purchase>(old.as_slice())).transpose()?;
         let manifest = manifest_of(new, source.flatten().as_ref())?;
         let hash = manifest.hash().map_err(EngineError::input)?;
-        let mut traits = terms.traits.clone();
+        let (mut traits, mut warnings) = (terms.traits.clone(), Vec::new());
         for hook in &self.hooks {
+            warnings.extend(hook.admit_bid(new)?);
             traits = hook.bid_traits(traits).await?;
         }
         let spec = Spec { unit: terms.unit, units: terms.units, traits, manifest: hash };
@@ -156,7 +157,7 @@ impl Buyer {
         let is_renewed = new.policy.top_up_budget > 0 || new.claim.is_some();
         let deposit = self.deposit(&spec.traits, bid.max_rate, (!is_renewed).then_some(bid.duration));
         self.check_budget_of_bid(&bid, deposit)?;
-        Ok(Drafted { bid, spec, manifest, only, net, means, deposit })
+        Ok(Drafted { bid, spec, manifest, only, net, means, deposit, warnings })
     }
 
     /// Signs a bid, keeps it, gossips it and starts asking. Refuses at once what cannot be paid for.
@@ -164,7 +165,7 @@ impl Buyer {
         self.core.chain.wake().await;
         self.limit_inherited_budget(&mut new).await?;
         let _turn = self.core.turns.next().await;
-        let Drafted { bid, spec, manifest, only, net, means, deposit } = self.drafted(&new).await?;
+        let Drafted { bid, spec, manifest, only, net, means, deposit, .. } = self.drafted(&new).await?;
         self.check_funds(&bid, &means).await?;
         let without_gas = !self.core.account.has_gas().await?;
         let id = bid.digest(&self.core.chain.domain());
@@ -341,6 +342,10 @@ fn manifest_of(new: &NewBid, source: Option<&Purchase>) -> Result<Manifest, Engi
     (manifest.disk_of, manifest.migrate_from) = (new.disk_of, new.migrate_from);
     if let Some(source) = source {
         (manifest.ports, manifest.udp_ports) = source.open_ports().lists();
+    }
+    // A resold machine's user data waits for its tenant's volumes.
+    if let Some(text) = manifest.user_data.as_mut().filter(|_| new.serves.is_none()) {
+        *text = delay_user_data(text, &new.policy.volumes).map_err(EngineError::input)?;
     }
     let Manifest { ports, udp_ports, .. } = &mut manifest;
     // A deployment may grow, and not every provider opens ports later: it is ready for a network from the start.

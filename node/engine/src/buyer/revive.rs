@@ -35,6 +35,12 @@ impl Buyer {
             // A successor has the name by now.
             new.machine.name = Some(format!("{name:.59}-old"));
         }
+        // A successor keeps the volumes that it has. The disk's own versions can then be read beside them.
+        for other in
+            self.core.store.all::<Purchase>()?.iter().filter(|other| other.id != id && other.ending.is_none())
+        {
+            new.policy.volumes.retain(|name, _| !other.policy.volumes.contains_key(name));
+        }
         // It has been done on that disk.
         new.machine.user_data = None;
         if let Some(max_rate) = max_rate {

@@ -4,15 +4,19 @@ use std::path::Path;
 
 use alloy_primitives::B256;
 use sublet_base::ssh;
-use sublet_market::{Access, limits::SSH_PORT, text::clean};
+use sublet_market::{Access, TunnelRefusal, limits::SSH_PORT, text::clean};
 use tokio::sync::Semaphore;
 
-use super::{Buyer, inspect};
-use crate::{EngineError, error::AccessError};
+use super::{Buyer, inspect, tunnel::Door};
+use crate::{
+    EngineError,
+    error::AccessError,
+    ssh_client::{ReverseForward, SshError},
+};
 
 /// Scripts that run at a time: each is a process of ssh.
 const MAX_SCRIPTS: usize = 8;
-/// The first lines of a failed upload's errors name the cause.
+/// The first lines of a failed command's errors name the cause.
 const ERROR_LINES: usize = 2;
 
 static SCRIPTS: Semaphore = Semaphore::const_new(MAX_SCRIPTS);
@@ -22,7 +26,7 @@ impl Buyer {
     pub(crate) async fn run_script(&self, lease: B256, script: &str) -> Result<String, EngineError> {
         let access = self.own_access(lease)?;
         let _permit = SCRIPTS.acquire().await;
-        let listener = self.tunnels.door(lease, SSH_PORT).await?;
+        let listener = self.ssh_listener(lease).await?;
         let output = inspect::run(&*self.core.ssh, lease, &access, listener.place, script).await;
         Ok(output.map_err(|output| AccessError::Command { output })?)
     }
@@ -30,12 +34,30 @@ impl Buyer {
     /// Runs a command with a file as its input.
     pub(crate) async fn upload(&self, lease: B256, command: &str, file: &Path) -> Result<(), EngineError> {
         let access = self.own_access(lease)?;
-        let listener = self.tunnels.door(lease, SSH_PORT).await?;
+        let listener = self.ssh_listener(lease).await?;
         let (command, access) = (inspect::as_root(&access, command), inspect::at(&access, listener.place));
-        self.core.ssh.upload(&ssh::known_hosts(lease), &access, &command, file).await.map_err(|error| {
-            let lines: Vec<String> = error.to_string().lines().take(ERROR_LINES).map(clean).collect();
-            AccessError::Command { output: lines.join("; ") }.into()
-        })
+        self.core.ssh.upload(&ssh::known_hosts(lease), &access, &command, file).await.map_err(failed)
+    }
+
+    /// What a script for `sh` prints that uses a forward. The caller limits its time.
+    pub(crate) async fn run_forwarding(
+        &self,
+        lease: B256,
+        script: &str,
+        forward: ReverseForward,
+    ) -> Result<String, EngineError> {
+        let access = self.own_access(lease)?;
+        let listener = self.ssh_listener(lease).await?;
+        let (command, access) = (inspect::as_root(&access, "sh"), inspect::at(&access, listener.place));
+        self.core
+            .ssh
+            .run_forwarding(&ssh::known_hosts(lease), &access, &command, script.as_bytes(), forward)
+            .await
+            .map_err(failed)
+    }
+
+    async fn ssh_listener(&self, lease: B256) -> Result<Door, EngineError> {
+        self.tunnels.door(lease, SSH_PORT).await.map_err(about_login)
     }
 
     fn own_access(&self, lease: B256) -> Result<Access, EngineError> {
@@ -44,5 +66,32 @@ impl Buyer {
             return Err(AccessError::NoLoginKey.into());
         }
         Ok(purchase.access.ok_or(AccessError::NoLoginNow)?)
+    }
+}
+
+fn failed(error: SshError) -> EngineError {
+    let lines: Vec<String> = error.to_string().lines().take(ERROR_LINES).map(clean).collect();
+    AccessError::Command { output: lines.join("; ") }.into()
+}
+
+/// The refusal's own advice is for a port of the user's.
+fn about_login(error: EngineError) -> EngineError {
+    match error {
+        EngineError::Access(AccessError::TunnelNotReady(TunnelRefusal::NoAnswer)) => {
+            AccessError::LoginUnanswered.into()
+        }
+        error => error,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_machine_that_does_not_answer_is_not_blamed_on_the_users_service() {
+        let problem = |refusal| about_login(AccessError::TunnelNotReady(refusal).into()).to_string();
+        assert!(problem(TunnelRefusal::NoAnswer).contains("booting or migrating"));
+        assert!(problem(TunnelRefusal::Busy).contains("too many connections"));
     }
 }

@@ -20,6 +20,8 @@ pub enum AccessError {
     NoLoginKey,
     #[error("the machine cannot be logged in to now: try again in a moment")]
     NoLoginNow,
+    #[error("its ssh server does not answer; it may be booting or migrating")]
+    LoginUnanswered,
     #[error("the machine does not say what it uses")]
     NoUsage,
     #[error("the organisation is made; see `sublet org list` for its address")]
@@ -112,6 +114,7 @@ impl AccessError {
             Self::Console { .. }
             | Self::Load { .. }
             | Self::NoLoginNow
+            | Self::LoginUnanswered
             | Self::NoUsage
             | Self::OrganisationUnseen
             | Self::BuyerBusy { .. }

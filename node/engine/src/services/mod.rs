@@ -10,6 +10,7 @@ pub mod resale;
 pub mod routes;
 pub mod uptime;
 pub mod usage;
+pub mod volumes;
 pub mod workloads;
 
 use std::sync::Arc;
@@ -28,6 +29,7 @@ use self::{
     routes::{RouteSettings, Routes},
     uptime::UptimeService,
     usage::{anchors::Anchors, receipts::Receipts, recorder::Recorder},
+    volumes::{Volumes, hooks::VolumeHook},
 };
 use crate::{
     Core,
@@ -56,6 +58,8 @@ pub struct Services {
     pub migrations: Migrations,
     /// Uptime promises.
     pub uptime: Arc<UptimeService>,
+    /// Volumes and their backups.
+    pub volumes: Arc<Volumes>,
     /// Anchors of usage records.
     pub anchors: Arc<Anchors>,
     pub(crate) receipts: Receipts,
@@ -79,7 +83,8 @@ impl Services {
             Arc::new(UptimeService::new(Arc::clone(core), move |attestation| listener.hear(attestation)));
         let applications = Arc::new(Applications { uptime: Arc::clone(&uptime), workers });
         let recorder = Arc::new(Recorder::new(Arc::clone(core)));
-        let hooks: Vec<Arc<dyn BuyerHook>> = vec![uptime.clone(), credentials.clone()];
+        let hooks: Vec<Arc<dyn BuyerHook>> =
+            vec![uptime.clone(), credentials.clone(), Arc::new(VolumeHook(Arc::clone(core)))];
         let manager = Box::new(DeployedMachines(core.store.clone()));
         let buyer = Buyer::new(
             Arc::clone(core),
@@ -105,6 +110,7 @@ impl Services {
         let routes = provider.clone().zip(ingress);
         Arc::new(Self {
             addresses: Arc::new(Addresses::new(Arc::clone(core), Arc::clone(&buyer), stop.clone())),
+            volumes: Volumes::new(Arc::clone(core), Arc::clone(&buyer), stop.clone()),
             routes: routes
                 .map(|(provider, settings)| Arc::new(Routes::new(Arc::clone(core), provider, settings))),
             buyer,

@@ -133,12 +133,7 @@ async fn a_project_keeps_its_domain_through_migration_and_replacement() {
     until_stock(7);
     passed("compose: a project answers over HTTPS under its own domain");
 
-    let provider = |lease: &str| {
-        let address: alloy::primitives::Address =
-            market.json(&format!("lease show {lease}"))["provider"].as_str().unwrap().parse().unwrap();
-        let is_it = |node: &&sublet::devnet::NodeProcess| node.address().is_ok_and(|own| own == address);
-        market.net.nodes().iter().find(is_it).unwrap().home().path().display().to_string()
-    };
+    let provider = |lease: &str| market.provider_of(lease).home().path().display().to_string();
     let until_moved = |from: &str| {
         market.until(&format!(
             "sublet -o json container show shop | jq -e '.lease != \"{from}\" and .state == \"running\"'"
@@ -158,15 +153,20 @@ async fn a_project_keeps_its_domain_through_migration_and_replacement() {
     passed("compose: a migration keeps the volume and the domain");
 
     let second = lease(&market);
-    market.shell(&format!("rm -r app && sublet --home {} close -y {second}", provider(&second)));
+    market.shell(&format!(
+        "rm -r app && sublet volume backup shop_data && sublet --home {} close -y {second}",
+        provider(&second)
+    ));
     until_moved(&second);
-    until_stock(-1);
-    passed("compose: a lost machine is replaced, and the project starts on it under its domain");
+    until_stock(7);
+    passed(
+        "compose: a lost machine is replaced, and the project starts on it with its volume under its domain",
+    );
 
     assert_eq!(
         market.try_shell("sublet compose down").code,
         Some(4),
-        "it must ask before it deletes volumes"
+        "it must ask before it deletes the disk"
     );
     market.shell("sublet compose down -y");
     market.finish().await;

@@ -43,9 +43,9 @@ const FAST_UNDER_EMULATION: &str = "quiet norandmaps tsc=nowatchdog";
 /// A Debian boots and starts Docker under emulation, beside other tests.
 const LIMIT: Duration = Duration::from_secs(1500);
 
-pub(super) struct Market {
-    pub(super) net: Devnet,
-    pub(super) buyer: NodeProcess,
+pub(crate) struct Market {
+    pub(crate) net: Devnet,
+    pub(crate) buyer: NodeProcess,
     pub(super) authority: Authority,
     _internet: Internet,
     /// The user's home folder, with `bin`, `.docker` and the working folder `shop`.
@@ -59,7 +59,7 @@ fn fixtures() -> PathBuf {
 
 impl Market {
     /// Only the first provider has an ingress. It is a gateway, and serves domains.
-    pub(super) async fn start(providers: &[&str]) -> Self {
+    pub(crate) async fn start(providers: &[&str]) -> Self {
         assert!(images().unwrap().join("docker/image.toml").exists(), "run `make containers-test`");
         let (mut internet, user) = (Internet::connect().unwrap(), tempfile::tempdir().unwrap());
         let (root, mut net) = devnet_with_blocks(Duration::from_secs(1)).await;
@@ -88,14 +88,14 @@ impl Market {
     }
 
     /// An executable file in the working folder.
-    pub(super) fn write(&self, name: &str, text: &str) {
+    pub(crate) fn write(&self, name: &str, text: &str) {
         let path = self.user.path().join("shop").join(name);
         fs::create_dir_all(path.parent().unwrap()).and_then(|()| fs::write(&path, text)).unwrap();
         fs::set_permissions(path, fs::Permissions::from_mode(0o755)).unwrap();
     }
 
     /// Types a line into the user's shell, in which `$R` is the registry.
-    pub(super) fn try_shell(&self, line: &str) -> Outcome {
+    pub(crate) fn try_shell(&self, line: &str) -> Outcome {
         let (home, began) = (self.user.path(), Instant::now());
         let mut shell = Command::new("timeout");
         shell.args([&LIMIT.as_secs().to_string(), "bash", "-c", line]).current_dir(home.join("shop"));
@@ -111,18 +111,24 @@ impl Market {
     }
 
     /// What a line prints that must succeed.
-    pub(super) fn shell(&self, line: &str) -> String {
+    pub(crate) fn shell(&self, line: &str) -> String {
         let Outcome { code, stdout, stderr } = self.try_shell(line);
         assert_eq!(code, Some(0), "{line}: {stderr}\n{}", self.buyer.log_tail());
         stdout.trim().to_owned()
     }
 
-    pub(super) fn json(&self, arguments: &str) -> Value {
+    pub(crate) fn json(&self, arguments: &str) -> Value {
         serde_json::from_str(&self.shell(&format!("sublet -o json {arguments}"))).unwrap()
     }
 
+    pub(crate) fn provider_of(&self, lease: &str) -> NodeProcess {
+        let address: alloy::primitives::Address =
+            self.json(&format!("lease show {lease}"))["provider"].as_str().unwrap().parse().unwrap();
+        self.net.nodes().iter().find(|node| node.address().is_ok_and(|own| own == address)).unwrap().clone()
+    }
+
     /// Waits until a line succeeds, and returns what it prints.
-    pub(super) fn until(&self, line: &str) -> String {
+    pub(crate) fn until(&self, line: &str) -> String {
         self.shell(&format!("until out=$({line} 2>&1); do sleep 2; done; echo \"$out\""))
     }
 
@@ -143,7 +149,7 @@ impl Market {
     }
 
     /// Nothing is rented any more, and no bundle is left.
-    pub(super) async fn finish(self) {
+    pub(crate) async fn finish(self) {
         self.until("sublet -o json deploy show | jq -e 'length == 0'");
         self.until("sublet -o json address ls | jq -e 'length == 0'");
         assert_eq!(self.json("container ls"), json!([]));
@@ -155,8 +161,7 @@ impl Market {
 
 /// Adds a row to `reports/containers.json` for a case whose assertions have held.
 pub(super) fn passed(name: &str) {
-    let file: String = name.chars().filter(|c| c.is_alphanumeric() || *c == ' ').collect();
-    sublet_tests::record("containers", &file, &json!({ "name": name, "verdict": "passed" })).unwrap();
+    crate::support::passed("containers", name);
 }
 
 fn ingress(authority: &Authority) -> String {

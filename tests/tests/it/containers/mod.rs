@@ -2,5 +2,5 @@
 
 mod agent;
 mod compose;
-mod market;
+pub(crate) mod market;
 mod run;

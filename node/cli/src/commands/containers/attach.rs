@@ -9,7 +9,7 @@ use tokio::signal::unix::{SignalKind, signal};
 
 use super::{launch::Confirmed, progress, remote};
 use crate::{
-    commands::follow::Signals,
+    commands::{follow::Signals, volumes::wait},
     context::Context,
     errors::{Exited, Interrupted},
     output::note,
@@ -47,7 +47,9 @@ pub(super) async fn run(
     };
     // An interrupted request may not have made the workload.
     if code.is_some() || client.workloads().await?.iter().any(|one| one.name == name) {
-        client.remove_workload(name).await.with_context(|| format!("cannot end the lease of {name}"))?;
+        let ended =
+            client.remove_workload(name).await.with_context(|| format!("cannot end the lease of {name}"))?;
+        wait::until_saved(&client, &wait::of_lease(&client, ended.lease).await?).await?;
     }
     match code {
         None => Err(Interrupted(format!("{name} was stopped, and its lease ends")).into()),

@@ -18,7 +18,7 @@ use super::{
     project::text,
     remote,
     terms::{self, MarketArgs},
-    workload_name,
+    volumes, workload_name,
 };
 use crate::{context::Context, errors::Refused, output::note, values};
 
@@ -34,9 +34,9 @@ pub(crate) struct Compose {
 enum Action {
     /// Rent a machine unless the project has one, send its files, build its images and start its services.
     Up(Box<Up>),
-    /// End the project's machine with its volumes and output.
+    /// End the project's machine, after a last backup of its volumes.
     Down {
-        /// Accepted and not needed: the volumes always end with the machine.
+        /// Also delete the project's volumes and all their backups, except external ones and those with a name of their own.
         #[arg(long, short)]
         volumes: bool,
         /// Skip the confirmation.
@@ -88,7 +88,7 @@ struct Up {
     /// Memory of the machine; by default what the services state and 384MiB more, or 1GiB.
     #[arg(long, value_parser = values::memory, value_name = "SIZE", help_heading = "Machine")]
     memory: Option<u32>,
-    /// If the project's machine was rented without the size, a trait or a port, rent another. This deletes the volumes.
+    /// If the project's machine was rented without the size, a trait or a port, rent another. It gets only the volumes that are backed up.
     #[arg(long, help_heading = "Machine")]
     replace_machine: bool,
     #[command(flatten)]
@@ -101,9 +101,7 @@ impl Compose {
         let json = (context.output != crate::Output::Text).then_some("--format=json");
         let (verb, Arguments { all }) = match self.action {
             Action::Up(up) => return up.run(context, &self.files).await,
-            Action::Down { yes, .. } => {
-                return manage::remove(context, &find(context, &self.files).await?, yes).await;
-            }
+            Action::Down { volumes, yes } => return down(context, &self.files, volumes, yes).await,
             Action::Config(arguments) => {
                 return Err(self.files.config()?.args(json).args(arguments.all).exec().into());
             }
@@ -120,6 +118,26 @@ impl Compose {
     }
 }
 
+async fn down(
+    context: &Context,
+    files: &ComposeFiles,
+    deletes_volumes: bool,
+    yes: bool,
+) -> anyhow::Result<()> {
+    let (client, workload) = (context.client()?, find(context, files).await?);
+    let own = if deletes_volumes { volumes::owned(&files.resolve()?.0) } else { Vec::new() };
+    let mut deleted = client.volumes().await?;
+    deleted.retain(|volume| own.contains(&volume.name));
+    for volume in &deleted {
+        note(format_args!("DELETES THE VOLUME {} and all its backups", volume.name));
+    }
+    manage::remove(context, &workload, yes).await?;
+    for volume in deleted {
+        client.delete_volume(&volume.name).await?;
+    }
+    Ok(())
+}
+
 async fn find(context: &Context, files: &ComposeFiles) -> anyhow::Result<WorkloadInfo> {
     let project = files.name().context("name the project with -p, or use `sublet container`")?;
     let (name, all) = (workload_name(&project), context.client()?.workloads().await?);
@@ -130,13 +148,16 @@ async fn find(context: &Context, files: &ComposeFiles) -> anyhow::Result<Workloa
 
 impl Up {
     async fn run(mut self, context: &Context, files: &ComposeFiles) -> anyhow::Result<()> {
-        context.running().await?;
+        let existing: Vec<String> =
+            context.running().await?.volumes().await?.into_iter().map(|volume| volume.name).collect();
         let mut project = files.resolve()?;
         self.take_defaults(&project.0["x-sublet"])?;
         let name = workload_name(project.name());
         files.check_sections()?;
+        let mounts = volumes::bind(&mut project.0, &existing);
         project.check()?;
         let mut needs = project.needs()?;
+        needs.volumes = mounts;
         needs.vcpus = self.cpus.map(terms::round_up).or(needs.vcpus);
         needs.memory_mib = self.memory.or(needs.memory_mib);
         let directory = files.directory()?;
@@ -144,7 +165,7 @@ impl Up {
         let mut bundle = Bundle::new(&context.home, &directory)?;
         let variables = files.variables(&project.secret_variables())?;
         let images = project.pack(&variables, &mut bundle)?;
-        bundle.add_bytes("start", self.script().as_bytes(), 0o600)?;
+        bundle.add_bytes("start", (volumes::wait(&needs.volumes) + &self.script()).as_bytes(), 0o600)?;
         let Self { market, replace_machine, detach, wait, .. } = self;
         let launch = Launch {
             name: name.clone(),

@@ -18,7 +18,7 @@ pub(super) async fn open_ports(client: &ApiClient, lease: B256, wanted: &PortSet
         client.change_ports(lease, &ChangePorts { open: (&open).into(), ..ChangePorts::default() }).await;
     opened.map(drop).map_err(|error| {
         Refused(format!(
-            "cannot open the new ports: {error}; the project is unchanged. --replace-machine rents a machine with them, which deletes the volumes"
+            "cannot open the new ports: {error}; the project is unchanged. --replace-machine rents a machine with them, which gets only the volumes that are backed up"
         ))
         .into()
     })

@@ -28,6 +28,7 @@ use super::{
     images::Images,
     kept_machine::{offers_ingress, open_ports},
     terms::{self, DOCKER, INGRESS, INTERNET, MarketArgs, Needs},
+    volumes,
 };
 use crate::{
     ask::confirm,
@@ -84,9 +85,13 @@ impl Launch {
         self.needs.pulls = provider.provide(images, &mut bundle).await?;
         let packed = bundle.finish()?;
         self.needs.bundle_bytes = packed.bytes;
+        if before.is_none() || self.replace_machine {
+            self.needs.volume_bytes = volumes::size(&client, &self.needs.volumes).await?;
+        }
         let is_new = before.is_none();
         let (mut reading, is_kept) = self.deployment(before)?;
         self.market.update(&mut reading);
+        reading.extras.set_volumes(DOCKER, self.needs.volumes.clone());
         let origin = std::mem::replace(&mut reading.template.description, self.origin.clone());
         if !is_new && origin != self.origin {
             note(format_args!(
@@ -106,14 +111,17 @@ impl Launch {
         self.tell(&reading, &request, &packed);
         let end = request.seconds.map(|seconds| format!("in {}", format_duration(seconds.into())));
         if let Some(end) = end.or_else(|| Some(format!("at {}", values::time(ends_at?)))) {
-            note(format_args!("  it ends {end} at the latest, and its volumes are deleted then"));
+            note(format_args!("  it ends {end} at the latest, and its disk is deleted then"));
         }
         // The plan does not know of the deposit that follows.
         let warnings =
             plan.warnings.iter().filter(|warning| missing == 0 || !warning.contains("no offer fits"));
         warnings.for_each(|warning| note(format_args!("  warning: {warning}")));
         for lost in &plan.extras.lost_disks {
-            note(format_args!("  DELETES THE VOLUMES on {}", lost.host_name));
+            note(format_args!(
+                "  DELETES THE DISK of {}; only volumes with backups are carried over",
+                lost.host_name
+            ));
         }
         confirm(self.market.yes || (plan.changes.is_empty() && request.seconds.is_none()))?;
         if let Some(lease) = kept {
@@ -202,7 +210,7 @@ impl Launch {
         }
         if !self.replace_machine {
             return Err(Refused(format!(
-                "the machine of {} lacks {}: pass --replace-machine to rent another, which deletes the project's volumes",
+                "the machine of {} lacks {}: pass --replace-machine to rent another, which gets only the volumes that are backed up",
                 self.name,
                 lacks.join(", ")
             ))

@@ -1,11 +1,15 @@
 //! `sublet container`
 
 use clap::Subcommand;
-use sublet_api::workloads::{WorkloadInfo, WorkloadKind, WorkloadState};
+use sublet_api::{
+    volumes::VolumeState,
+    workloads::{WorkloadInfo, WorkloadKind, WorkloadState},
+};
 
 use super::{remote, terms::DOCKER, workload_name};
 use crate::{
     ask::confirm,
+    commands::volumes,
     context::Context,
     output::{facts, note, table},
 };
@@ -28,7 +32,7 @@ pub(crate) enum Manage {
         #[arg(long, short)]
         follow: bool,
     },
-    /// End it with its machine, its volumes and its output.
+    /// End it with its machine and its output, after a last backup of its volumes.
     Rm {
         /// The container or Compose project.
         name: String,
@@ -57,10 +61,16 @@ pub(super) async fn remove(context: &Context, workload: &WorkloadInfo, yes: bool
         return context.output.print(workload, |_| format!("{name} has ended already"));
     }
     note(format_args!(
-        "ends the machine of {name} with its volumes and output; the provider deletes the disk, after the time of `disk-kept` if its offer has one"
+        "ends the machine of {name} with its output and all data outside backed-up volumes; the provider deletes the disk, after the time of `disk-kept` if its offer has one"
     ));
+    let client = context.client()?;
+    let mounted = volumes::wait::of_lease(&client, workload.lease).await?;
+    for volume in mounted.iter().filter(|volume| volume.state == VolumeState::Stopped) {
+        note(format_args!("warning: the machine is stopped, so {}", volumes::text::loss(volume)));
+    }
     confirm(yes)?;
-    let ended = context.client()?.remove_workload(name).await?;
+    let ended = client.remove_workload(name).await?;
+    volumes::wait::until_saved(&client, &mounted).await?;
     if matches!(workload.state, WorkloadState::Renting | WorkloadState::Booting) {
         note(
             "a machine that is starting can be closed only once it runs: keep the node running until `sublet ps` no longer lists it",

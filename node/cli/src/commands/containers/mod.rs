@@ -21,6 +21,7 @@ mod registry;
 mod remote;
 mod run;
 mod terms;
+mod volumes;
 
 use alloy_primitives::{hex, keccak256};
 use clap::Subcommand;

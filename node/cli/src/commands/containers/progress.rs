@@ -4,12 +4,13 @@ use std::time::{Duration, Instant};
 
 use sublet_api::{
     client::ApiClient,
+    volumes::VolumeState,
     workloads::{WorkloadInfo, WorkloadState},
 };
 
 use super::{addresses, launch::Confirmed};
 use crate::{
-    commands::follow::Signals,
+    commands::{follow::Signals, volumes::wait},
     context::Context,
     errors::{Exited, Interrupted, Refused},
     output::note,
@@ -63,7 +64,17 @@ pub(super) async fn start(client: &ApiClient, launch: &Confirmed) -> anyhow::Res
             }
             WorkloadState::Renting => ("asking providers", client.deployment(&name).await?.base.trouble),
             WorkloadState::Booting => ("the provider is starting the machine", None),
-            _ => ("starting the containers", workload.problem.clone()),
+            _ => match wait::of_lease(client, workload.lease)
+                .await?
+                .into_iter()
+                .find(|one| one.state == VolumeState::Restoring)
+            {
+                Some(volume) => (
+                    "mounting the volumes",
+                    volume.problem.map(|problem| format!("{}: {problem}", volume.name)),
+                ),
+                None => ("starting the containers", workload.problem.clone()),
+            },
         };
         let stage = problem.map_or_else(|| stage.to_owned(), |problem| format!("{stage}: {problem}"));
         if workload.state != WorkloadState::Renting {

@@ -15,6 +15,7 @@ use super::{
     dockerignore::DockerIgnore,
     ports::{Mapping, Ports},
     terms::{self, Needs, SYSTEM_MEMORY_MIB},
+    volumes,
 };
 use crate::output::note;
 
@@ -60,7 +61,10 @@ impl Project {
             );
         }
         for (name, one) in all("networks").chain(all("volumes")) {
-            if one["external"] == true || local_path(&one["driver_opts"]["device"]).is_some() {
+            if one["external"] == true
+                || local_path(&one["driver_opts"]["device"])
+                    .is_some_and(|path| !path.starts_with(volumes::FOLDER))
+            {
                 note(format_args!(
                     "warning: {name} must exist on the machine, and a new machine does not have it"
                 ));

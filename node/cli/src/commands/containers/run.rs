@@ -10,6 +10,7 @@ use anyhow::{Context as _, ensure};
 use clap::Args;
 use sublet_api::workloads::WorkloadKind;
 use sublet_base::{home, ssh::shell_words, text_file};
+use sublet_infra::volume::check_name;
 
 use super::{
     attach::{self, Streams},
@@ -18,7 +19,7 @@ use super::{
     ports::{Mapping, Ports},
     progress,
     terms::{self, MarketArgs, Needs, SYSTEM_MEMORY_MIB},
-    workload_name,
+    volumes, workload_name,
 };
 use crate::{context::Context, output::note, values};
 
@@ -57,7 +58,7 @@ pub(crate) struct Run {
     /// Port to open: 80, 8080:80 or 53/udp. Usual HTTP ports and 9000/http get a public address, 3000/private does not.
     #[arg(long, short, value_parser = Mapping::parse, value_name = "PORT")]
     publish: Vec<Mapping>,
-    /// A volume of the machine, data:/data, or a copy of a local path, ./site:/srv:ro. May be given several times.
+    /// A volume that is backed up, data:/data, or a copy of a local path, ./site:/srv:ro. May be given several times.
     #[arg(long, short, value_name = "SOURCE:TARGET")]
     volume: Vec<String>,
     /// Working directory in the container.
@@ -108,9 +109,12 @@ impl Run {
         let (ports, assigned) = Ports::assign(&self.publish)?;
         let create = shell_words(&self.arguments(&assigned, &mut bundle)?);
         let start = if self.detach { format!("docker start {name} >/dev/null\n") } else { String::new() };
+        let named = self.volume.iter().filter_map(|given| Some(given.split_once(':')?.0));
+        let mounts = named.filter(|source| check_name(source).is_ok()).map(volumes::mount_of).collect();
+        let prepare = volumes::wait(&mounts) + &volumes::create(&mounts);
         // It runs again at each boot.
         let script = format!(
-            "docker container inspect {name} >/dev/null 2>&1 || docker create --name {name} {create} >/dev/null\n{start}"
+            "{prepare}docker container inspect {name} >/dev/null 2>&1 || docker create --name {name} {create} >/dev/null\n{start}"
         );
         bundle.add_bytes("start", script.as_bytes(), 0o600)?;
         let memory_mib = self.memory.map(|mib| mib.saturating_add(SYSTEM_MEMORY_MIB));
@@ -123,6 +127,7 @@ impl Run {
                 memory_mib,
                 gpus: self.gpus.unwrap_or(0),
                 ports,
+                volumes: mounts,
                 ..Needs::default()
             },
             origin: format!("the container {name}"),
@@ -212,8 +217,8 @@ fn volume(given: &str, bundle: &mut Bundle) -> anyhow::Result<String> {
     );
     if !is_path {
         ensure!(
-            !given.starts_with(':') && (source.is_empty() || is_volume_name(source)),
-            "--volume {given}: a volume's name has two or more letters, digits, _, . or -, and begins with a letter or digit"
+            !given.starts_with(':') && (source.is_empty() || check_name(source).is_ok()),
+            "--volume {given}: a volume's name has two or more letters, digits, _, . or -, at most 100, and begins with a letter or digit"
         );
         return Ok(given.to_owned());
     }
@@ -229,12 +234,6 @@ fn volume(given: &str, bundle: &mut Bundle) -> anyhow::Result<String> {
 fn are_mount_options(options: &[&str], is_path: bool) -> bool {
     let groups = MOUNT_OPTIONS.into_iter().chain([if is_path { PATH_OPTIONS } else { VOLUME_OPTIONS }]);
     groups.filter(|group| options.iter().any(|option| group.contains(option))).count() == options.len()
-}
-
-fn is_volume_name(name: &str) -> bool {
-    name.len() > 1
-        && name.starts_with(|first: char| first.is_ascii_alphanumeric())
-        && name.chars().all(|one| one.is_ascii_alphanumeric() || "_.-".contains(one))
 }
 
 fn absolute_path(text: &str) -> Result<String, &'static str> {

@@ -3,7 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use clap::Args;
-use sublet_infra::{BidPolicy, Budget, Group, Instances, Prefer, Reading, Restart, Template, model::Machine};
+use sublet_infra::{
+    BidPolicy, Budget, Group, Instances, Prefer, Reading, Restart, Template, model::Machine, volume::Mounts,
+};
 use sublet_market::{Resources, TraitError, Traits, limits::MIN_DURATION_SECONDS, sla::SlaTerms};
 
 use super::{addresses::AddressArgs, images::Pulls, ports::Ports};
@@ -54,7 +56,7 @@ pub(super) struct MarketArgs {
     /// Keep the machine paid this far ahead, so that it outlasts a sleeping node; by default it is paid hour by hour.
     #[arg(long, value_parser = values::lease_duration, value_name = "DURATION", help_heading = "Price and funds")]
     pub(super) paid_ahead: Option<u32>,
-    /// End after this time, with all volumes, for example 8h. A new machine is paid that far in advance.
+    /// End after this time, for example 8h. A new machine is paid that far in advance.
     #[arg(long = "for", value_parser = values::lease_duration, value_name = "DURATION", help_heading = "Price and funds")]
     pub(super) duration: Option<u32>,
     /// The most to spend in all. The machine ends when it is used up.
@@ -82,6 +84,9 @@ pub(super) struct Needs {
     pub(super) ports: Ports,
     pub(super) pulls: Pulls,
     pub(super) bundle_bytes: u64,
+    pub(super) volumes: Mounts,
+    /// The size of their newest backups.
+    pub(super) volume_bytes: u64,
 }
 
 impl MarketArgs {
@@ -102,7 +107,9 @@ impl MarketArgs {
 
     /// The smallest machine that will do.
     pub(super) fn minimum_unit(&self, needs: &Needs) -> Result<Resources, Refused> {
-        let disk_gib = gib(needs.transferred()).saturating_add(SYSTEM_DISK_GIB).max(MIN_UNIT.disk_gib);
+        let disk_gib = gib(needs.transferred().saturating_add(needs.volume_bytes))
+            .saturating_add(SYSTEM_DISK_GIB)
+            .max(MIN_UNIT.disk_gib);
         if self.disk.is_some_and(|disk| disk < disk_gib) {
             return Err(Refused(format!(
                 "the system, the images and the files need more disk: pass --disk {}GiB, or leave it out",
@@ -177,7 +184,10 @@ impl Needs {
     }
 
     fn usual_disk_gib(&self) -> u32 {
-        let images = gib(self.transferred().saturating_mul(UNPACKED_FACTOR));
+        let images = gib(self
+            .transferred()
+            .saturating_mul(UNPACKED_FACTOR)
+            .saturating_add(self.volume_bytes.saturating_mul(2)));
         images.saturating_add(2 * SYSTEM_DISK_GIB).max(DEFAULT_DISK_GIB)
     }
 }

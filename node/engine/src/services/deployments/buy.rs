@@ -119,6 +119,7 @@ impl Deployments {
         if !self.may_buy(deployment, &host)? {
             return Ok(());
         }
+        new.policy.volumes = deployment.extras.volumes_of(wish.group);
         new.policy.labels.insert("deployment".to_owned(), template.name.clone());
         let spending = self.spending_without(deployment, known, None)?;
         let seconds = self

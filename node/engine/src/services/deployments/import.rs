@@ -40,6 +40,7 @@ impl Deployments {
             let group = group_name(&template, purchase.manifest.hostname.as_deref());
             template.groups.insert(group.clone(), self.group_of(&purchase)?);
             extras.set_providers(&group, &purchase.policy);
+            extras.set_volumes(&group, purchase.policy.volumes.clone());
             taken.push((group, purchase));
         }
         // What would not be read from a file is not taken from here either.

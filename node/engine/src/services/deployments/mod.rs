@@ -46,8 +46,10 @@ use self::{
     sight::Known,
 };
 use crate::{
-    Core, EngineError, PASS_INTERVAL, buyer::Buyer, incidents::MACHINE_LOST,
-    services::deployments::error::DeploymentError,
+    Core, EngineError, PASS_INTERVAL,
+    buyer::Buyer,
+    incidents::MACHINE_LOST,
+    services::{deployments::error::DeploymentError, volumes},
 };
 
 pub use self::alarms::Alarms;
@@ -162,7 +164,11 @@ impl Deployments {
             .iter()
             .filter(|one| one.purchase.ending.is_none() && fund::is_outdated_bid(&deployment, one));
         let withdrawn = outdated.try_for_each(|one| self.release(&deployment, &known, one.machine.lease));
-        let cheaper = self.cheaper(&deployment, &known)?;
+        let mut cheaper = self.cheaper(&deployment, &known)?;
+        // No saving is worth the only current copy of a volume.
+        for lease in volumes::without_last_backup(&self.core)? {
+            cheaper.remove(&lease);
+        }
         let seen: Vec<_> = known.iter().map(|one| self.seen(&deployment, one, &cheaper)).collect();
         let mut failed = Ok(());
         if deployment.ending {
@@ -270,6 +276,7 @@ impl Deployments {
         if before.is_none() && store.all::<Deployment>()?.len() >= MOST_DEPLOYMENTS {
             return Err(DeploymentError::TooMany { max: MOST_DEPLOYMENTS }.into());
         }
+        volumes::admit_deployment(&self.core, &name, &extras)?;
         let lacks_net = has_net(&template) && store.get::<Net>(name.as_bytes())?.is_none();
         if lacks_net {
             self.buyer.create_net(&name)?;

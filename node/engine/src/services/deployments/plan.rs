@@ -78,6 +78,12 @@ impl Deployments {
         );
         let mut warnings: Vec<String> =
             before.iter().flat_map(|before| lifted(&before.template, &template)).collect();
+        warnings.extend(crate::services::volumes::admit_deployment(&self.core, &template.name, &extras)?);
+        for (name, _) in before.iter().filter(|one| !one.ending).flat_map(|one| one.extras.volumes()) {
+            if extras.volumes().all(|(kept, _)| kept != name) {
+                warnings.push(format!("the volume {name} gets a last backup, and is then detached"));
+            }
+        }
         let after = Deployment { extras, ..applied(before, template, self.core.now()) };
         let lost_disks = self.lost_disks(&after, &mut warnings)?;
         for change in &mut changes {

@@ -77,6 +77,7 @@ impl Migrations {
         let Some((purchase, lease)) = store.get::<Purchase>(id.as_slice())?.zip(lease) else {
             return no("this node has leased no such machine from you");
         };
+        self.buyer.pass_on_notice(id);
         if how == Evacuation::Move && self.buyer.manager().evacuate(id)? {
             return Ok(MoveAnswer::Noted);
         }

@@ -21,7 +21,7 @@ pub(super) enum WorkloadError {
     PortInUse { name: String },
     #[error("the domain {domain} needs a port of its own among http_ports")]
     DomainWithoutPort { domain: String },
-    #[error("this replaces the machine of {name} and deletes its volumes: set replace_machine to allow it")]
+    #[error("this replaces the machine of {name} and deletes its disk: set replace_machine to allow it")]
     LosesDisk { name: String },
     #[error(
         "cannot take the bundle {file:?}: {why}; write it as upload-NAME into the home's folder `workloads`"

@@ -4,7 +4,6 @@ use std::{sync::Arc, time::Duration};
 
 use alloy_primitives::B256;
 use sublet_base::ssh;
-use sublet_market::TunnelRefusal;
 use sublet_runtime::JobEnd;
 use sublet_store::{Workload, WorkloadKind, WorkloadObservation, WorkloadPhase};
 use tokio::time::Instant;
@@ -16,7 +15,6 @@ use super::{
 };
 use crate::{
     EngineError,
-    error::AccessError,
     incidents::CONTAINER_EXITED,
     services::deployments::{MachineState, Status},
 };
@@ -45,7 +43,7 @@ impl Workloads {
             return JobEnd::Done;
         };
         if let Err(error) = &done {
-            seen.problem = Some(unreachable_because(error));
+            seen.problem = Some(format!("cannot reach its machine: {error}"));
         }
         let (phase, took) = (seen.phase, began.elapsed());
         if let Err(error) = self.record(&workload, seen) {
@@ -152,16 +150,6 @@ impl Workloads {
     }
 }
 
-fn unreachable_because(error: &EngineError) -> String {
-    match error {
-        // The refusal's own advice is for a port of the user's, and this is the login.
-        EngineError::Access(AccessError::TunnelNotReady(TunnelRefusal::NoAnswer)) => {
-            "cannot reach its machine, which may be booting or migrating: the node keeps trying".to_owned()
-        }
-        _ => format!("cannot reach its machine: {error}"),
-    }
-}
-
 /// When to look again after a step, which is `None` if it has failed.
 fn next_step(phase: WorkloadPhase, step: Option<Step>, took: Duration) -> JobEnd {
     let pause = took * PAUSE_PER_STEP;
@@ -201,13 +189,6 @@ fn machine_of(status: &Status) -> Result<B256, WorkloadPhase> {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn a_machine_that_does_not_answer_is_not_blamed_on_the_users_service() {
-        let problem = |refusal| unreachable_because(&AccessError::TunnelNotReady(refusal).into());
-        assert!(problem(TunnelRefusal::NoAnswer).contains("booting or migrating"));
-        assert!(problem(TunnelRefusal::Busy).contains("too many connections"));
-    }
 
     #[test]
     fn a_slow_login_postpones_the_next_one_and_a_long_upload_does_not() {

@@ -1,0 +1,74 @@
+<script lang="ts">
+  import { get, post } from '../lib/api';
+  import { bytes, duration } from '../lib/format';
+  import { mayTrade } from '../lib/scope';
+  import { t } from '../lib/texts';
+  import type { Volume } from '../lib/types';
+  import { watching } from '../lib/watching';
+  import Act from '../parts/Act.svelte';
+  import Command from '../parts/Command.svelte';
+  import Pill from '../parts/Pill.svelte';
+
+  const EVERY_MS = 3_000;
+
+  let all = $state.raw<Volume[] | undefined>();
+  let problem = $state('');
+  let mayChange = $state(false);
+
+  async function read(): Promise<void> {
+    try {
+      [all, problem] = [await get<Volume[]>('/v1/volumes'), ''];
+    } catch (error) {
+      problem = (error as Error).message;
+    }
+  }
+  $effect(() => watching(EVERY_MS, () => void read()));
+  void mayTrade().then((may) => (mayChange = may));
+
+  async function backUp(name: string): Promise<void> {
+    await post(`/v1/volumes/${encodeURIComponent(name)}/backups`);
+    await read();
+  }
+</script>
+
+<div class="stack">
+  <h1>{t.pages.volumes}</h1>
+  {#if problem}<div class="notice bad"><p>{problem}</p></div>{/if}
+  {#each all ?? [] as one (one.name)}
+    {@const newest = one.backups.at(-1)}
+    {@const trouble = one.problem ?? one.check_problem}
+    <article class="card stack" data-test="volume">
+      <div class="row apart">
+        <div class="row">
+          <h2>{one.name}</h2>
+          <Pill text={t.volumes.state[one.state]} kind={trouble ? 'warn' : one.state === 'attached' ? 'good' : ''} />
+          {#if one.lease}<a href="#/machine/{one.lease}">{one.machine ?? t.pages.machine}</a>{/if}
+        </div>
+        {#if one.pending}
+          <span class="soft">{t.working}</span>
+        {:else if mayChange && one.state === 'attached'}
+          <Act kind="small" run={() => backUp(one.name)}>{t.volumes.backUp}</Act>
+        {/if}
+      </div>
+      <p>{newest ? t.volumes.newest(duration(one.backup_age ?? 0), bytes(newest.bytes)) : t.volumes.noBackup}</p>
+      <p class="soft">{t.volumes.kept(one.backups.length, one.repository)}</p>
+      {#if trouble}<div class="notice"><p>{trouble}</p></div>{/if}
+    </article>
+  {:else}
+    {#if all}
+      <div class="card stack">
+        <h2>{t.volumes.none}</h2>
+        <p class="soft">{t.volumes.noneHint}</p>
+        <Command text="sublet rent --name db -v data:/srv/data" />
+      </div>
+    {:else if !problem}
+      <p class="card soft">{t.working}</p>
+    {/if}
+  {/each}
+</div>
+
+<style>
+  article {
+    overflow-wrap: anywhere;
+  }
+</style>

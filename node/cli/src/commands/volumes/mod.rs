@@ -1,0 +1,147 @@
+//! `sublet volume`
+
+mod restore;
+mod settings;
+pub(crate) mod text;
+pub(crate) mod wait;
+
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context as _, bail, ensure};
+use clap::Subcommand;
+use sublet_api::volumes::{Secret, VolumeRequest};
+use sublet_base::text_file;
+
+use self::settings::SettingsArgs;
+use crate::{ask::confirm, context::Context, output::note};
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum Volumes {
+    /// Create a volume, or adopt the backups that the target has under its name.
+    Create {
+        /// What `-v` calls it.
+        #[arg(value_parser = name)]
+        name: String,
+        #[command(flatten)]
+        settings: SettingsArgs,
+        /// The output of `sublet volume export`, or the key alone, for backups that another home has made.
+        #[arg(long, value_name = "FILE")]
+        key_file: Option<PathBuf>,
+    },
+    /// List the volumes, with the age of their newest backups.
+    #[command(visible_alias = "ls")]
+    List,
+    /// Show a volume and its backups.
+    Show(Named),
+    /// Change a volume's target, schedule, retention or commands.
+    Set {
+        #[command(flatten)]
+        volume: Named,
+        #[command(flatten)]
+        settings: SettingsArgs,
+    },
+    /// Make a backup now, and wait for it.
+    Backup(Named),
+    /// Go back to an earlier backup, or write one into a local folder.
+    Restore(restore::Restore),
+    /// Read all backups to find damage, and delete the data that none of them uses.
+    Check(Named),
+    /// Print the repository and its key as shell variables, for stock restic.
+    Export(Named),
+    /// Let a lease that you have closed end without the volume's last backup.
+    Detach {
+        #[command(flatten)]
+        volume: Named,
+        /// Skip the confirmation.
+        #[arg(long, short)]
+        yes: bool,
+    },
+    /// Delete a volume with all its backups.
+    #[command(visible_alias = "rm")]
+    Delete {
+        #[command(flatten)]
+        volume: Named,
+        /// Leave the backups in the target, where `sublet volume create` finds them again.
+        #[arg(long)]
+        keep_backups: bool,
+        /// Skip the confirmation.
+        #[arg(long, short)]
+        yes: bool,
+    },
+}
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct Named {
+    /// The volume.
+    #[arg(value_parser = name)]
+    name: String,
+}
+
+fn name(text: &str) -> Result<String, String> {
+    sublet_infra::volume::check_name(text).map(|()| text.to_owned()).map_err(|error| error.to_string())
+}
+
+impl Volumes {
+    pub(crate) async fn run(self, context: &Context) -> anyhow::Result<()> {
+        let (client, output) = (context.client()?, context.output);
+        match self {
+            Self::Create { name, settings, key_file } => {
+                let mut request = VolumeRequest::default();
+                (request.name, request.settings) = (name, settings.resolve()?);
+                request.key = key_file.as_deref().map(read_key).transpose()?;
+                output.print(&client.create_volume(&request).await?, text::shown)
+            }
+            Self::List => output.print(&client.volumes().await?, |all| text::listed(all)),
+            Self::Show(Named { name }) => output.print(&client.volume(&name).await?, text::shown),
+            Self::Set { volume, settings } => {
+                output.print(&client.change_volume(&volume.name, &settings.resolve()?).await?, text::shown)
+            }
+            Self::Backup(Named { name }) => {
+                output.print(&wait::backup(&client, &name).await?, text::backed_up)
+            }
+            Self::Restore(command) => command.run(context).await,
+            Self::Check(Named { name }) => {
+                let volume = wait::while_pending(&client, client.check_volume(&name).await?).await?;
+                if let Some(problem) = &volume.check_problem {
+                    bail!("the volume {name}: {problem}");
+                }
+                output.print(&volume, |_| format!("the backups of {name} are whole"))
+            }
+            Self::Export(Named { name }) => output.print(&client.export_volume(&name).await?, text::exported),
+            Self::Detach { volume: Named { name }, yes } => {
+                note(text::loss(&client.volume(&name).await?));
+                confirm(yes)?;
+                output.print(&client.detach_volume(&name).await?, |_| format!("{name} is detached"))
+            }
+            Self::Delete { volume: Named { name }, keep_backups, yes } => {
+                let volume = client.volume(&name).await?;
+                let verb = if keep_backups { "leaves" } else { "DELETES" };
+                note(format_args!(
+                    "deletes the volume {name}, and {verb} its {} backup(s) in {}",
+                    volume.backups.len(),
+                    volume.repository
+                ));
+                confirm(yes)?;
+                let deleted = if keep_backups {
+                    client.forget_volume(&name).await
+                } else {
+                    client.delete_volume(&name).await
+                };
+                output.print(&deleted?, |_| format!("{name} is deleted"))
+            }
+        }
+    }
+}
+
+fn read_key(file: &Path) -> anyhow::Result<Secret> {
+    let text = text_file::read(file, text_file::USUAL_LIMIT)
+        .with_context(|| format!("cannot read {}", file.display()))?;
+    let exported = text.lines().find_map(|line| Some(line.split_once("RESTIC_PASSWORD=")?.1));
+    let key = exported.unwrap_or(&text).trim().trim_matches(['\'', '"']);
+    ensure!(
+        !key.is_empty(),
+        "{} has no key: save the output of `sublet volume export` in it",
+        file.display()
+    );
+    Ok(Secret(key.to_owned()))
+}

@@ -1,0 +1,72 @@
+//! `sublet volume restore`
+
+use std::{
+    fs, io,
+    path::{Path, PathBuf},
+};
+
+use anyhow::{Context as _, ensure};
+use sublet_api::volumes::{VolumeBackup, VolumeExport, VolumeInfo};
+use sublet_base::child;
+
+use crate::{context::Context, errors::Refused, values};
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct Restore {
+    /// The volume.
+    name: String,
+    /// The backup's id or its first digits, from `sublet volume show`. With --into, by default the current one.
+    #[arg(required_unless_present = "into")]
+    backup: Option<String>,
+    /// Write the files into this new folder, and leave the volume as it is.
+    #[arg(long, value_name = "FOLDER")]
+    into: Option<PathBuf>,
+}
+
+impl Restore {
+    pub(super) async fn run(self, context: &Context) -> anyhow::Result<()> {
+        let (client, name) = (context.client()?, &self.name);
+        let volume = client.volume(name).await?;
+        let backup = self.chosen(&volume)?;
+        let time = values::time(backup.at);
+        let Some(folder) = &self.into else {
+            let volume = client.restore_volume(name, &backup.id).await?;
+            return context.output.print(&volume, |_| format!("{name} goes on from its backup of {time}"));
+        };
+        write_files(&client.export_volume(name).await?, &backup.id, folder)?;
+        context.output.print(backup, |_| format!("{} has the files of {name} as of {time}", folder.display()))
+    }
+
+    fn chosen<'a>(&self, volume: &'a VolumeInfo) -> Result<&'a VolumeBackup, Refused> {
+        let name = &self.name;
+        let Some(given) = &self.backup else {
+            return volume.backups.last().ok_or_else(|| {
+                Refused(format!("{name} has no backup yet: see `sublet volume show {name}`"))
+            });
+        };
+        match volume.backups.iter().filter(|backup| backup.id.starts_with(given)).collect::<Vec<_>>()[..] {
+            [backup] => Ok(backup),
+            _ => Err(Refused(format!(
+                "{given:?} does not name one backup of {name}: see `sublet volume show {name}`"
+            ))),
+        }
+    }
+}
+
+/// The folder appears only once it is whole.
+fn write_files(export: &VolumeExport, snapshot: &str, folder: &Path) -> anyhow::Result<()> {
+    ensure!(folder.symlink_metadata().is_err(), "{} exists: name a new folder", folder.display());
+    let folder = std::path::absolute(folder)?;
+    let cannot_write = || format!("cannot create {}", folder.display());
+    let partial = tempfile::tempdir_in(folder.parent().unwrap_or(&folder)).with_context(cannot_write)?;
+    let mut restic = child::command("restic");
+    restic.args(["restore", snapshot, "--no-lock", "--no-cache", "--quiet", "--target"]).arg(partial.path());
+    restic.envs(export.environment.iter().map(|(name, value)| (name, &value.0))).stdout(io::stderr());
+    let status = restic.status().context("cannot run restic: install it with `apt-get install restic`")?;
+    let data = partial.path().join("data");
+    ensure!(
+        status.success() && data.symlink_metadata().is_ok_and(|data| data.is_dir()),
+        "restic could not restore the backup: see its errors above, and run `sublet volume check`"
+    );
+    fs::rename(data, &folder).with_context(cannot_write)
+}

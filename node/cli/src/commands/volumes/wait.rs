@@ -1,0 +1,137 @@
+//! Follows volumes while the node works on them. Ctrl-C ends only the waiting.
+
+use std::time::Duration;
+
+use alloy_primitives::B256;
+use anyhow::{bail, ensure};
+use sublet_api::{
+    client::{ApiClient, ClientError},
+    volumes::{VolumeInfo, VolumeState},
+};
+use sublet_infra::volume::Mounts;
+
+use super::text;
+use crate::{commands::follow::Signals, errors::Interrupted, output::note};
+
+const POLL: Duration = Duration::from_millis(300);
+
+async fn pause(signals: &mut Signals) -> Result<(), Interrupted> {
+    tokio::select! {
+        () = tokio::time::sleep(POLL) => Ok(()),
+        _ = signals.next() => Err(Interrupted("the node goes on, so keep it running: see `sublet volume list`".into())),
+    }
+}
+
+fn newest(volume: &VolumeInfo) -> Option<String> {
+    volume.backups.last().map(|backup| backup.id.clone())
+}
+
+/// A node of an earlier release has no such route, and no volumes.
+pub(crate) async fn all(client: &ApiClient) -> Result<Vec<VolumeInfo>, ClientError> {
+    match client.volumes().await {
+        Err(ClientError::Refused(no)) if no.code == "not_found" => Ok(Vec::new()),
+        all => all,
+    }
+}
+
+/// The volumes that a lease's machine has.
+pub(crate) async fn of_lease(
+    client: &ApiClient,
+    lease: Option<B256>,
+) -> Result<Vec<VolumeInfo>, ClientError> {
+    Ok(all(client).await?.into_iter().filter(|volume| lease.is_some() && volume.lease == lease).collect())
+}
+
+pub(super) async fn while_pending(client: &ApiClient, mut volume: VolumeInfo) -> anyhow::Result<VolumeInfo> {
+    let mut signals = Signals::new()?;
+    while volume.pending {
+        pause(&mut signals).await?;
+        volume = client.volume(&volume.name).await?;
+    }
+    Ok(volume)
+}
+
+pub(super) async fn backup(client: &ApiClient, name: &str) -> anyhow::Result<VolumeInfo> {
+    let asked = client.back_up_volume(name).await?;
+    let (before, volume) = (newest(&asked), while_pending(client, asked).await?);
+    if let Some(problem) = &volume.problem {
+        bail!("the volume {name}: {problem}");
+    }
+    ensure!(
+        newest(&volume) != before,
+        "the machine of {name} has stopped before the backup: see `sublet status`"
+    );
+    Ok(volume)
+}
+
+/// Backs up the volumes of a machine that is about to stop. A failure is only a warning, because its disk stays.
+pub(crate) async fn back_up_all(client: &ApiClient, lease: B256) -> anyhow::Result<()> {
+    for volume in of_lease(client, Some(lease)).await?.iter().filter(|one| one.state == VolumeState::Attached)
+    {
+        note(format_args!("backing up the volume {}…", volume.name));
+        match backup(client, &volume.name).await {
+            Ok(volume) => note(text::backed_up(&volume)),
+            Err(error) if error.is::<Interrupted>() => {
+                return Err(error.context("the machine was not stopped"));
+            }
+            Err(error) => note(format_args!("warning: {error}")),
+        }
+    }
+    Ok(())
+}
+
+/// Waits until a new machine has its volumes.
+pub(crate) async fn until_mounted(client: &ApiClient, lease: B256, mounts: &Mounts) -> anyhow::Result<()> {
+    let mut signals = Signals::new()?;
+    for (name, path) in mounts {
+        note(format_args!("mounting the volume {name} at {path}…"));
+        loop {
+            match client
+                .volumes()
+                .await?
+                .into_iter()
+                .find(|one| one.name == *name && one.lease == Some(lease))
+            {
+                Some(volume) if volume.state != VolumeState::Restoring => break,
+                Some(VolumeInfo { problem: Some(problem), .. }) => {
+                    bail!(
+                        "the volume {name}: {problem}; the machine is still rented, and `sublet close {lease}` ends it"
+                    );
+                }
+                _ => ensure!(
+                    client.lease(lease).await?.ended.is_none(),
+                    "the lease has ended: see `sublet status`"
+                ),
+            }
+            pause(&mut signals).await?;
+        }
+    }
+    Ok(())
+}
+
+/// Waits for the last backups of a lease that is closing. `volumes` are those that it had before.
+pub(crate) async fn until_saved(client: &ApiClient, volumes: &[VolumeInfo]) -> anyhow::Result<()> {
+    let mut signals = Signals::new()?;
+    for before in
+        volumes.iter().filter(|one| matches!(one.state, VolumeState::Attached | VolumeState::Closing))
+    {
+        let (name, mut shown) = (&before.name, None);
+        note(format_args!(
+            "making the last backup of the volume {name}; `sublet volume detach {name}` ends the lease without it…"
+        ));
+        let mut volume = client.volume(name).await?;
+        while volume.lease == before.lease {
+            if let Some(problem) = volume.problem.filter(|problem| shown.as_ref() != Some(problem)) {
+                note(format_args!(
+                    "warning: {problem}\n  the lease ends without this backup after about ten minutes"
+                ));
+                shown = Some(problem);
+            }
+            pause(&mut signals).await?;
+            volume = client.volume(name).await?;
+        }
+        ensure!(!volume.behind, "the lease ends, but {}", text::loss(&volume));
+        note(text::backed_up(&volume));
+    }
+    Ok(())
+}

@@ -1,0 +1,170 @@
+//! Volumes.
+
+use axum::{
+    Extension, Json,
+    extract::{Path, State},
+    http::StatusCode,
+};
+use sublet_api::{
+    types::Scope,
+    volumes::{
+        BucketLogin, Secret, VolumeBackup, VolumeExport, VolumeInfo, VolumeRequest, VolumeSettings,
+        VolumeState,
+    },
+};
+use sublet_engine::{
+    EngineError,
+    services::volumes::{VolumeChange, VolumePhase, VolumeStatus},
+};
+use sublet_store::{Volume, VolumeTarget};
+
+use super::{access::Caller, error::ApiError};
+use crate::state::ApiState;
+
+type Answer = Result<Json<VolumeInfo>, ApiError>;
+
+pub(super) async fn list(
+    State(state): State<ApiState>,
+    Extension(caller): Extension<Caller>,
+) -> Result<Json<Vec<VolumeInfo>>, ApiError> {
+    Ok(Json(
+        state.services.volumes.all()?.into_iter().map(|status| info(&state, status, caller.scope)).collect(),
+    ))
+}
+
+pub(super) async fn show(
+    State(state): State<ApiState>,
+    Extension(caller): Extension<Caller>,
+    Path(name): Path<String>,
+) -> Answer {
+    Ok(Json(info(&state, state.services.volumes.one(&name)?, caller.scope)))
+}
+
+pub(super) async fn create(State(state): State<ApiState>, Json(body): Json<VolumeRequest>) -> Answer {
+    let (change, key) = (change_of(body.settings)?, body.key.map(|key| key.0));
+    changed(&state, state.services.volumes.create(&body.name, change, key).await)
+}
+
+pub(super) async fn change(
+    State(state): State<ApiState>,
+    Path(name): Path<String>,
+    Json(body): Json<VolumeSettings>,
+) -> Answer {
+    changed(&state, state.services.volumes.change(&name, change_of(body)?).await)
+}
+
+pub(super) async fn back_up(State(state): State<ApiState>, Path(name): Path<String>) -> Answer {
+    changed(&state, state.services.volumes.request_backup(&name))
+}
+
+pub(super) async fn restore(
+    State(state): State<ApiState>,
+    Path((name, backup)): Path<(String, String)>,
+) -> Answer {
+    changed(&state, state.services.volumes.roll_back(&name, &backup).await)
+}
+
+pub(super) async fn check(State(state): State<ApiState>, Path(name): Path<String>) -> Answer {
+    changed(&state, state.services.volumes.request_check(&name))
+}
+
+pub(super) async fn detach(State(state): State<ApiState>, Path(name): Path<String>) -> Answer {
+    changed(&state, state.services.volumes.detach(&name))
+}
+
+pub(super) async fn forget(State(state): State<ApiState>, Path(name): Path<String>) -> Answer {
+    changed(&state, state.services.volumes.delete(&name, true).await)
+}
+
+pub(super) async fn delete(State(state): State<ApiState>, Path(name): Path<String>) -> Answer {
+    changed(&state, state.services.volumes.delete(&name, false).await)
+}
+
+pub(super) async fn export(
+    State(state): State<ApiState>,
+    Path(name): Path<String>,
+) -> Result<Json<VolumeExport>, ApiError> {
+    let VolumeStatus { volume, repository, .. } = state.services.volumes.one(&name)?;
+    if volume.key.is_empty() {
+        return Err(invalid("the volume has no repository yet: see `sublet volume show`"));
+    }
+    let mut variables = vec![("RESTIC_REPOSITORY", repository), ("RESTIC_PASSWORD", volume.key)];
+    if let VolumeTarget::Bucket { region, access_key, secret_key, .. } = volume.target {
+        variables.extend([
+            ("AWS_DEFAULT_REGION", region),
+            ("AWS_ACCESS_KEY_ID", access_key),
+            ("AWS_SECRET_ACCESS_KEY", secret_key),
+        ]);
+    }
+    let mut export = VolumeExport::default();
+    export.environment.extend(variables.into_iter().map(|(name, value)| (name.to_owned(), Secret(value))));
+    Ok(Json(export))
+}
+
+fn invalid(text: &str) -> ApiError {
+    ApiError::new(StatusCode::BAD_REQUEST, "invalid", text)
+}
+
+fn change_of(settings: VolumeSettings) -> Result<VolumeChange, ApiError> {
+    let VolumeSettings { target, login, every, keep_last, keep_hourly, keep_daily, before, after, .. } =
+        settings;
+    let target = match (target.as_deref().and_then(|target| target.strip_prefix("s3:")), login) {
+        (Some(url), Some(BucketLogin { region, access_key, secret_key, .. })) => {
+            Some(VolumeTarget::Bucket { url: url.to_owned(), region, access_key, secret_key: secret_key.0 })
+        }
+        (None, None) => target.map(VolumeTarget::Folder),
+        _ => {
+            return Err(invalid(
+                "a target that begins with s3: and a login go together: give both or neither",
+            ));
+        }
+    };
+    Ok(VolumeChange { target, every, keep_last, keep_hourly, keep_daily, before, after })
+}
+
+fn changed(state: &ApiState, status: Result<VolumeStatus, EngineError>) -> Answer {
+    Ok(Json(info(state, status?, Scope::Trade)))
+}
+
+fn info(
+    state: &ApiState,
+    VolumeStatus { volume, phase, machine, repository }: VolumeStatus,
+    scope: Scope,
+) -> VolumeInfo {
+    let mut info = VolumeInfo::default();
+    (info.settings, info.machine, info.repository) = (settings_of(&volume, scope), machine, repository);
+    info.state = match phase {
+        VolumePhase::Detached => VolumeState::Detached,
+        VolumePhase::Restoring => VolumeState::Restoring,
+        VolumePhase::Attached => VolumeState::Attached,
+        VolumePhase::Stopped => VolumeState::Stopped,
+        VolumePhase::Closing => VolumeState::Closing,
+    };
+    for stored in &volume.catalog.backups {
+        let mut backup = VolumeBackup::default();
+        (backup.id, backup.at, backup.bytes, backup.sent) =
+            (format!("{:x}", stored.snapshot), stored.at, stored.bytes, stored.sent);
+        info.backups.push(backup);
+    }
+    info.backup_age = info.backups.last().map(|backup| state.core.now().saturating_sub(backup.at));
+    info.behind = volume.is_behind;
+    info.pending = volume.check_requests > 0 || (volume.backup_requests > 0 && phase != VolumePhase::Stopped);
+    (info.lease, info.path) = volume.holder.map(|holder| (holder.lease, holder.path)).unzip();
+    (info.name, info.problem, info.check_problem) = (volume.name, volume.problem, volume.check_problem);
+    info
+}
+
+fn settings_of(Volume { target, policy, .. }: &Volume, scope: Scope) -> VolumeSettings {
+    let mut settings = VolumeSettings::default();
+    settings.target = match target {
+        VolumeTarget::Home => None,
+        VolumeTarget::Folder(path) => Some(path.clone()),
+        VolumeTarget::Bucket { url, .. } => Some(format!("s3:{url}")),
+    };
+    (settings.every, settings.keep_last) = (Some(policy.every), Some(policy.keep_last));
+    (settings.keep_hourly, settings.keep_daily) = (Some(policy.keep_hourly), Some(policy.keep_daily));
+    // Commands have passwords.
+    let shown = |command: &String| (scope != Scope::Read && !command.is_empty()).then(|| command.clone());
+    (settings.before, settings.after) = (shown(&policy.before), shown(&policy.after));
+    settings
+}

@@ -1,0 +1,147 @@
+#!/bin/sh
+# Runs as root in a machine with a volume. The node sends it with the variables below and a last line `main attach` or
+# `main backup`. It prints one line, which agent.rs reads. docs/design/volumes.md describes the layout.
+set -eu
+: "${NAME:?}" "${MOUNT:?}" "${MARK:?}" "${ANCESTOR?}" "${SNAPSHOT?}" "${BEFORE?}" "${AFTER?}" "${IS_LAST?}"
+export RESTIC_REPOSITORY RESTIC_PASSWORD LC_ALL=C PATH="$PATH:/usr/sbin:/sbin"
+ROOT=/var/lib/sublet-volumes
+POOL=$ROOT/pool
+OWN=$POOL/$NAME
+CACHE=$ROOT/cache/$NAME
+LOG=$ROOT/$NAME.log
+# Without the volumes the machine still boots, so that its owner can log in.
+AT_BOOT=nofail,x-systemd.before=local-fs.target
+
+has() { command -v "$1" >/dev/null; }
+
+answer() { trap - EXIT && echo "sublet-volume $*" >&3 && exit 0; }
+
+failed() {
+  if grep -qi 'no space left' "$LOG" || [ "$(stat -f -c %a $ROOT)" -lt 256 ]; then answer disk-full; fi
+  if grep -q 'wrong password' "$LOG"; then answer wrong-key; fi
+  answer "${1:-failed}"
+}
+
+# Packs are staged on the disk, because /tmp may be memory.
+run_restic() { TMPDIR=$CACHE restic --cache-dir "$CACHE" "$@"; }
+
+drop() { [ ! -e "$1" ] || btrfs subvolume delete "$1"; }
+
+# set_fstab MOUNT_POINT LINE
+set_fstab() {
+  { awk -v at="$1" '$2 != at' /etc/fstab && echo "$2"; } >/etc/fstab.sublet
+  sync /etc/fstab.sublet
+  mv /etc/fstab.sublet /etc/fstab
+}
+
+prepare_pool() {
+  if ! has restic || ! has mkfs.btrfs; then
+    { apt-get update && DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends restic btrfs-progs; } ||
+      failed no-tools
+  fi
+  if [ ! -e $POOL.img ]; then
+    truncate -s "$(df --output=size -B1 $ROOT | tail -n 1)" $POOL.new
+    mkfs.btrfs --quiet --force --metadata single $POOL.new
+    mv $POOL.new $POOL.img
+  fi
+  mkdir -p $POOL
+  mountpoint -q $POOL || mount -t btrfs -o loop,noatime,discard=async $POOL.img $POOL || failed no-mount
+  set_fstab $POOL "$POOL.img $POOL btrfs loop,noatime,discard=async,$AT_BOOT 0 0"
+}
+
+# A process would go on writing to the files that a mount hides.
+require_unused() {
+  if find /proc/[0-9]*/cwd /proc/[0-9]*/fd -lname "$MOUNT" -o -lname "$MOUNT/*" 2>/dev/null | grep -q .; then answer in-use; fi
+}
+
+stop_containers() {
+  [ -e "/var/lib/docker/volumes/$NAME" ] || return 0
+  docker ps --quiet --filter "volume=$NAME" | tee -a "$OWN/stopped" | xargs -r docker stop
+}
+
+# Makes `live` anew: from the snapshot, or for a new volume from what the folder has.
+restore() {
+  drop "$OWN/incoming"
+  btrfs subvolume create "$OWN/incoming"
+  if [ -n "$SNAPSHOT" ]; then
+    { run_restic restore "$SNAPSHOT" --no-lock --quiet --target "$OWN/incoming" && [ -d "$OWN/incoming/data" ]; } || failed unreadable
+  else
+    cp -a "$MOUNT/." "$OWN/incoming/data"
+  fi
+  echo "$MARK" >"$OWN/incoming/marks"
+  sync -f "$OWN/incoming"
+  if [ -e "$OWN/live" ]; then mv "$OWN/live" "$OWN/superseded-$(date +%F-%H%M%S)"; fi
+  mv "$OWN/incoming" "$OWN/live"
+}
+
+is_mounted() { [ "$(stat -L -c %d:%i "$MOUNT")" = "$(stat -c %d:%i "$OWN/live/data")" ]; }
+
+attach() {
+  plain=/var/lib/docker/volumes/$NAME
+  if [ "$MOUNT" = "/mnt/volumes/$NAME" ] && [ -e "$plain" ] && ! grep -qs "$MOUNT" "$plain/opts.json"; then answer docker-has-it; fi
+  flock 8
+  prepare_pool
+  flock -u 8
+  mkdir -p "$OWN" "$MOUNT"
+  if [ -e "$OWN/live" ]; then btrfs property set -ts "$OWN/live" ro false; fi
+  if ! { grep -qsxF "$MARK" "$OWN/live/marks" && is_mounted; }; then
+    require_unused
+    if mountpoint -q "$MOUNT"; then
+      findmnt -no FSROOT "$MOUNT" | grep -q '/live/data$' || answer in-use
+      stop_containers
+      umount "$MOUNT" || answer in-use
+    fi
+    # Nothing can start on the empty folder: neither during the restore, nor after a boot without the volume.
+    chattr +i "$MOUNT/." || true
+    grep -qsxF "$MARK" "$OWN/live/marks" || restore
+    flock 8
+    set_fstab "$MOUNT" "$OWN/live/data $MOUNT none bind,x-systemd.requires-mounts-for=$POOL,$AT_BOOT 0 0"
+    sync
+    mount --bind "$OWN/live/data" "$MOUNT"
+  fi
+  if [ -s "$OWN/stopped" ]; then xargs docker start <"$OWN/stopped" || true; fi
+  rm -f "$OWN/stopped"
+  answer ok 0
+}
+
+hook() { [ -z "$1" ] || env -u RESTIC_REPOSITORY -u RESTIC_PASSWORD timeout -k 10 300 sh -c "$1" 3>&- 8>&- 9>&-; }
+
+take_snapshot() {
+  btrfs property set -ts "$OWN/live" ro false && echo "$MARK" >>"$OWN/live/marks" || return 1
+  if [ -n "$IS_LAST" ]; then
+    systemctl stop sublet-workload.service || true
+    stop_containers || true
+    # A later write fails, instead of being lost.
+    sync -f "$OWN/live" && btrfs property set -ts "$OWN/live" ro true || return 1
+  fi
+  btrfs subvolume snapshot -r "$OWN/live" "$OWN/frozen"
+}
+
+backup() {
+  [ -e $POOL.img ] || answer missing
+  mountpoint -q $POOL || mount $POOL || failed no-mount
+  [ -e "$OWN/live" ] || answer missing
+  [ -z "$ANCESTOR" ] || grep -qxF "$ANCESTOR" "$OWN/live/marks" || answer missing
+  mountpoint -q "$MOUNT" || mount "$MOUNT" || true
+  drop "$OWN/frozen"
+  outcome=ok
+  # Its service may have ended by the last backup, which must be made all the same.
+  if hook "$BEFORE" || [ -n "$IS_LAST" ]; then take_snapshot || outcome=failed; else outcome=before-failed; fi
+  hook "$AFTER" || [ -n "$IS_LAST" ] || [ $outcome != ok ] || outcome=after-failed
+  [ -e "$OWN/frozen" ] || failed $outcome
+  summary=$(cd "$OWN/frozen" && run_restic backup --json --quiet --host sublet ${SNAPSHOT:+--parent "$SNAPSHOT"} data)
+  drop "$OWN/frozen"
+  answer $outcome "$(echo "$summary" | sed -n 's/.*"total_bytes_processed":\([0-9]*\).*/\1/p')"
+}
+
+main() {
+  exec 3>&1
+  if [ ! -d /run/systemd/system ]; then answer no-tools; fi
+  cd /
+  { mkdir -p "$CACHE" && chmod 700 $ROOT && touch "$LOG"; } || answer disk-full
+  exec 8>/run/sublet-volumes.lock 9>"/run/sublet-volume-$NAME.lock"
+  # The restic of a transfer that was cut off would retry for a quarter of an hour.
+  flock -n 9 || { pkill -KILL -f "^restic --cache-dir $CACHE " || true; flock -w 60 9; } || answer busy
+  trap failed EXIT
+  "$1" </dev/null >"$LOG" 2>&1
+}

@@ -1,0 +1,171 @@
+//! The next step for a volume, as a pure function.
+
+use alloy_primitives::B256;
+use sublet_store::{Volume, VolumeHolder};
+
+use super::machines::{Machine, State};
+
+/// How long a closing lease is paid for while its last backup fails, seconds.
+const LAST_BACKUP_PATIENCE: u64 = 600;
+/// A backup is to be complete this long before a lease's funds end, seconds.
+const EXPIRY_MARGIN: u64 = 30;
+/// A smaller amount of new data is not worth a prune, bytes.
+const MIN_PRUNE_BYTES: u64 = 256 << 20;
+/// All data is read at least this often, seconds.
+const CHECK_EVERY: u64 = 30 * 86_400;
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) enum Step {
+    Wait,
+    /// Gives the volume to a machine, or follows its machine's migration.
+    Assign(VolumeHolder),
+    /// Takes it from the machine of this lease without a further backup.
+    Abandon(B256),
+    Run(Work),
+}
+
+/// A step that uses the repository.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Work {
+    /// Creates the repository, or reads its catalog.
+    Open,
+    Attach,
+    Backup,
+    /// The last backup of a machine that runs on without the volume.
+    Detach,
+    /// The last backup of a closing lease.
+    Close,
+    Check,
+}
+
+/// `is_open` says whether this process has read the target's catalog.
+pub(super) fn decide(volume: &Volume, machines: &[Machine], is_open: bool, now: u64) -> Step {
+    let idle = |least_bytes: u64| match () {
+        () if is_check_due(volume, least_bytes, now) => Step::Run(Work::Check),
+        () if !is_open => Step::Run(Work::Open),
+        () => Step::Wait,
+    };
+    let Some(holder) = &volume.holder else {
+        let mut running = machines.iter().filter(|one| one.state == State::Running);
+        let wanted = running.find_map(|one| Some((one.lease, one.mounts.get(&volume.name)?.clone())));
+        return wanted.map_or_else(
+            || idle(0),
+            |(lease, path)| Step::Assign(VolumeHolder { lease, path, ..VolumeHolder::default() }),
+        );
+    };
+    let machine = machines.iter().find(|one| one.lease == holder.lease);
+    let has_arrived = |one: &&Machine| {
+        one.earlier.contains(&holder.lease) && ![State::Starting, State::Gone].contains(&one.state)
+    };
+    if let Some(next) =
+        machines.iter().rfind(has_arrived).filter(|_| machine.is_none_or(|old| old.state.is_ending()))
+    {
+        return Step::Assign(VolumeHolder { lease: next.lease, failed_for: 0, ..holder.clone() });
+    }
+    let Some(machine) = machine else { return Step::Abandon(holder.lease) };
+    let is_wanted = machine.mounts.get(&volume.name) == Some(&holder.path);
+    match (machine.state, holder.mounted_at.is_some()) {
+        (State::Closing, true) if holder.failed_for < LAST_BACKUP_PATIENCE => Step::Run(Work::Close),
+        // The machine may have mounted it although its answer was lost.
+        (State::Closing, false) if holder.failed_for == 0 => Step::Run(Work::Close),
+        (State::Closing | State::Gone, _) => Step::Abandon(holder.lease),
+        (_, false) if !is_wanted => Step::Abandon(holder.lease),
+        (State::Starting | State::Stopped, _) => idle(0),
+        _ if volume.check_requests > 0 => Step::Run(Work::Check),
+        (State::Running, false) => Step::Run(Work::Attach),
+        (State::Running, true) if !is_wanted => Step::Run(Work::Detach),
+        // A prune would discard what a failed backup has sent, from which the next one resumes.
+        (State::Running, true) => match idle(if volume.problem.is_some() { machine.disk_bytes } else { 0 }) {
+            check @ Step::Run(Work::Check) => check,
+            _ if is_backup_due(volume, holder, machine, now) => Step::Run(Work::Backup),
+            step => step,
+        },
+    }
+}
+
+/// When the repository has doubled, so that checks read at most twice what backups write.
+fn is_check_due(volume: &Volume, least_bytes: u64, now: u64) -> bool {
+    volume.check_requests > 0
+        || volume.unchecked_bytes >= volume.checked_bytes.max(least_bytes).max(MIN_PRUNE_BYTES)
+        || now >= volume.checked_at.saturating_add(CHECK_EVERY)
+}
+
+fn is_backup_due(volume: &Volume, holder: &VolumeHolder, machine: &Machine, now: u64) -> bool {
+    let (since, every) = (volume.unsaved_since().unwrap_or(0), u64::from(volume.policy.every));
+    // It begins early enough to be complete when the newest one is an interval old.
+    let slowest = volume.catalog.backups.iter().rev().take(3).map(|backup| backup.seconds).max();
+    let lead = slowest.map_or(every / 2, |seconds| seconds.saturating_mul(2));
+    let scheduled = since.saturating_add(every - lead.clamp(every / 10, every * 3 / 4));
+    let before_expiry = machine
+        .funded_until
+        .saturating_sub(slowest.map_or(EXPIRY_MARGIN, |_| lead).saturating_add(EXPIRY_MARGIN));
+    volume.backup_requests > 0
+        || [scheduled, before_expiry, holder.notice_at].into_iter().any(|at| since < at && at <= now)
+}
+
+#[cfg(test)]
+mod tests {
+    use sublet_store::VolumeBackup;
+
+    use super::*;
+
+    fn machine(number: u8, state: State) -> Machine {
+        let mounts = [("data".to_owned(), "/data".to_owned())].into();
+        Machine {
+            lease: B256::with_last_byte(number),
+            mounts,
+            state,
+            funded_until: 9_000,
+            disk_bytes: 4 << 30,
+            ..Machine::default()
+        }
+    }
+
+    /// Mounted in machine 1, with a backup that began at 1,000 and took 20 s.
+    fn volume() -> Volume {
+        let holder = VolumeHolder {
+            lease: B256::with_last_byte(1),
+            path: "/data".into(),
+            mounted_at: Some(0),
+            ..VolumeHolder::default()
+        };
+        let mut volume = Volume { name: "data".into(), holder: Some(holder), ..Volume::default() };
+        volume.catalog.backups.push(VolumeBackup { at: 1_000, seconds: 20, ..VolumeBackup::default() });
+        volume
+    }
+
+    #[test]
+    fn a_backup_is_complete_before_the_interval_or_the_funds_end() {
+        let first = |funded_until| {
+            let machines = [Machine { funded_until, ..machine(1, State::Running) }];
+            (1_000..2_000).find(|now| decide(&volume(), &machines, true, *now) == Step::Run(Work::Backup))
+        };
+        assert_eq!((first(9_000), first(1_200)), (Some(1_260), Some(1_130)));
+    }
+
+    #[test]
+    fn a_successor_waits_for_the_last_backup_unless_it_is_the_same_machine() {
+        let step = |old, next: &Machine| decide(&volume(), &[machine(1, old), next.clone()], true, 1_001);
+        let (old, mut next) = (B256::with_last_byte(1), machine(2, State::Running));
+        assert_eq!(step(State::Running, &next), Step::Wait);
+        assert_eq!(step(State::Closing, &next), Step::Run(Work::Close));
+        assert_eq!(step(State::Gone, &next), Step::Abandon(old));
+        next.earlier.push(old);
+        assert_eq!(step(State::Running, &next), Step::Wait, "the migration is not complete");
+        assert_eq!(
+            step(State::Closing, &next),
+            Step::Assign(VolumeHolder { lease: next.lease, ..volume().holder.unwrap() })
+        );
+    }
+
+    #[test]
+    fn what_failed_backups_have_sent_is_pruned_only_once_it_exceeds_the_disk() {
+        let step = |gib: u64, problem: Option<&str>| {
+            let volume =
+                Volume { unchecked_bytes: gib << 30, problem: problem.map(String::from), ..volume() };
+            decide(&volume, &[machine(1, State::Running)], true, 2_000)
+        };
+        let steps = [step(1, None), step(1, Some("cut")), step(4, Some("cut"))];
+        assert_eq!(steps, [Work::Check, Work::Backup, Work::Check].map(Step::Run));
+    }
+}

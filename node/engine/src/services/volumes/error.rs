@@ -1,0 +1,72 @@
+//! [`VolumeError`].
+
+use sublet_backup::BackupError;
+
+use super::agent::AgentError;
+use crate::error::{Kind, ServiceError};
+
+/// Why a volume cannot be used or changed.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum VolumeError {
+    #[error("there is no volume {name:?}: see `sublet volume list`")]
+    Unknown { name: String },
+    #[error("the volume {name} exists: change it with `sublet volume set {name}`")]
+    Exists { name: String },
+    #[error("the volume {name} is in use by {user}: end that first")]
+    InUse { name: String, user: String },
+    #[error("the volume {name} is mounted in no running machine, so there is nothing new to back up")]
+    NotMounted { name: String },
+    #[error("no ending lease waits for a backup of {name}: close its machine to detach it")]
+    NotEnding { name: String },
+    #[error("{given:?} does not name one backup of {name}: see `sublet volume show {name}`")]
+    UnknownBackup { name: String, given: String },
+    #[error("{what} must be from {minimum} to {maximum}")]
+    OutOfRange { what: &'static str, minimum: u64, maximum: u64 },
+    #[error(
+        "its backups are not at {place}: mount that again, or name another target with `sublet volume set --to`"
+    )]
+    RepositoryMissing { place: String },
+    #[error("{place} has no backups for this key: check the name and the target")]
+    NothingToAdopt { place: String },
+    #[error("{error}; --keep-backups deletes only the volume")]
+    NotDeleted { error: Box<Self> },
+    #[error(
+        "its later backups are in {place}: name the folder or bucket above that with `sublet volume set --to`"
+    )]
+    Moved { place: String },
+    #[error("{place} holds another repository: choose another name or target")]
+    ForeignRepository { place: String },
+    #[error(
+        "{place} lacks the newest backup, and no running machine has the volume: copy the repository there first"
+    )]
+    WouldLoseData { place: String },
+    #[error(
+        "it has had data, but its target has no backup, so the machine waits: name the earlier target with `sublet volume set --to`"
+    )]
+    NoBackup,
+    #[error("the transfer was cut off ({why}): the node tries again, and earlier backups are whole")]
+    CutOff { why: String },
+    #[error("its machine has reported a backup, but has not sent exactly one: the node tries again")]
+    NotOneSnapshot,
+    #[error(transparent)]
+    Backup(#[from] BackupError),
+    #[error(transparent)]
+    Agent(#[from] AgentError),
+    #[error(transparent)]
+    Store(#[from] sublet_store::StoreError),
+    #[error(transparent)]
+    Home(#[from] sublet_base::home::HomeError),
+    #[error(transparent)]
+    Engine(#[from] crate::EngineError),
+}
+
+impl ServiceError for VolumeError {
+    fn kind(&self) -> Kind {
+        match self {
+            Self::Unknown { .. } | Self::UnknownBackup { .. } => Kind::NotFound,
+            Self::Store(_) | Self::Home(_) => Kind::Internal,
+            Self::Engine(error) => error.kind(),
+            _ => Kind::Invalid,
+        }
+    }
+}

@@ -1,0 +1,112 @@
+//! Refuses bids whose volumes are taken, and keeps a closing lease until its last backup.
+
+use std::sync::Arc;
+
+use alloy_primitives::B256;
+use sublet_infra::{Extras, volume};
+use sublet_store::{ChainLease, Ending, Purchase, Volume};
+
+use super::{
+    error::VolumeError,
+    machines::{self, State},
+};
+use crate::{
+    Core, EngineError,
+    buyer::{NewBid, hooks::BuyerHook},
+};
+
+/// A provider that repeats its notice causes one backup in this time, seconds.
+const NOTICE_PAUSE: u64 = 60;
+
+pub(crate) struct VolumeHook(pub(crate) Arc<Core>);
+
+/// Fails if a deployment's volumes are in use elsewhere. Returns what its owner should know.
+pub(crate) fn admit_deployment(core: &Core, name: &str, extras: &Extras) -> Result<Vec<String>, EngineError> {
+    Ok(admit(core, extras.volumes().map(|(volume, _)| volume), (Some(name), None))?)
+}
+
+/// The leases whose volumes would probably get no last backup if they were closed now.
+pub(crate) fn without_last_backup(core: &Core) -> Result<Vec<B256>, EngineError> {
+    let mut leases = Vec::new();
+    for volume in core.store.all::<Volume>()? {
+        let Some(holder) = volume.holder else { continue };
+        if volume.problem.is_some()
+            || core.store.get::<Purchase>(holder.lease.as_slice())?.is_some_and(|it| it.stopped)
+        {
+            leases.push(holder.lease);
+        }
+    }
+    Ok(leases)
+}
+
+/// `own` is the deployment or the predecessor that may have the volumes already.
+fn admit<'a>(
+    core: &Core,
+    names: impl Iterator<Item = &'a String>,
+    own: (Option<&str>, Option<B256>),
+) -> Result<Vec<String>, VolumeError> {
+    let mut warnings = Vec::new();
+    for name in names {
+        core.restic.require_program()?;
+        if let Some(user) = machines::user_of(&core.store, name, own)? {
+            return Err(VolumeError::InUse { name: name.clone(), user });
+        }
+        warnings.extend(match core.store.get::<Volume>(name.as_bytes())? {
+            None => Some(format!(
+                "the volume {name} is new; it is backed up into this node's home while the node runs"
+            )),
+            Some(known) => {
+                known.problem.or(known.check_problem).map(|why| format!("the volume {name}: {why}"))
+            }
+        });
+    }
+    Ok(warnings)
+}
+
+impl BuyerHook for VolumeHook {
+    fn admit_bid(&self, new: &NewBid) -> Result<Vec<String>, EngineError> {
+        volume::check(&new.policy.volumes, &new.machine.image).map_err(EngineError::input)?;
+        // A deployment's volumes were admitted with its document.
+        if new.claim.is_some() {
+            return Ok(Vec::new());
+        }
+        Ok(admit(&self.0, new.policy.volumes.keys(), (None, new.predecessor()))?)
+    }
+
+    fn delays_end(&self, purchase: &Purchase, ending: Ending) -> Result<bool, EngineError> {
+        let holders = self.0.store.all::<Volume>()?.into_iter().filter_map(|volume| volume.holder);
+        let earlier = machines::earlier_leases(&self.0.store, purchase)?;
+        let mut has_one = false;
+        for holder in holders {
+            // The volume follows a migration in the next pass after the old lease's end.
+            let follows = earlier.contains(&holder.lease)
+                && self
+                    .0
+                    .store
+                    .get::<Purchase>(holder.lease.as_slice())?
+                    .is_none_or(|old| old.ending.is_some());
+            has_one |= holder.lease == purchase.id || follows;
+        }
+        let is_paid = self
+            .0
+            .store
+            .get::<ChainLease>(purchase.id.as_slice())?
+            .is_some_and(|lease| lease.view.is_paid(self.0.now()));
+        Ok(has_one && is_paid && State::of(purchase, Some(ending)) == State::Closing)
+    }
+
+    fn on_notice(&self, lease: B256) -> Result<(), EngineError> {
+        let now = self.0.now();
+        for volume in self.0.store.all::<Volume>()? {
+            if volume
+                .holder
+                .is_some_and(|holder| holder.lease == lease && now >= holder.notice_at + NOTICE_PAUSE)
+            {
+                self.0.store.update::<Volume>(volume.name.as_bytes(), |volume| {
+                    volume.holder.iter_mut().for_each(|holder| holder.notice_at = now);
+                })?;
+            }
+        }
+        Ok(())
+    }
+}

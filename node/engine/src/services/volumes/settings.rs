@@ -1,0 +1,56 @@
+//! The settings that an owner can give a volume.
+
+use std::ops::RangeInclusive;
+
+use sublet_backup::BackupError;
+use sublet_store::{VolumePolicy, VolumeTarget};
+
+use super::error::VolumeError;
+
+/// Settings to change. The others stay as they are; see [`VolumePolicy`].
+#[derive(Default)]
+#[expect(missing_docs, reason = "the fields are those of the stored record")]
+pub struct VolumeChange {
+    pub target: Option<VolumeTarget>,
+    pub every: Option<u32>,
+    pub keep_last: Option<u16>,
+    pub keep_hourly: Option<u16>,
+    pub keep_daily: Option<u16>,
+    pub before: Option<String>,
+    pub after: Option<String>,
+}
+
+impl VolumeChange {
+    /// Checks the change, and returns the policy that results.
+    pub(super) fn applied_to(&self, old: VolumePolicy) -> Result<VolumePolicy, VolumeError> {
+        if matches!(&self.target, Some(VolumeTarget::Folder(path)) if !path.starts_with('/')) {
+            return Err(BackupError::BadLocation.into());
+        }
+        let policy = VolumePolicy {
+            every: self.every.unwrap_or(old.every),
+            keep_last: self.keep_last.unwrap_or(old.keep_last),
+            keep_hourly: self.keep_hourly.unwrap_or(old.keep_hourly),
+            keep_daily: self.keep_daily.unwrap_or(old.keep_daily),
+            before: self.before.clone().unwrap_or(old.before),
+            after: self.after.clone().unwrap_or(old.after),
+        };
+        within("the interval, in seconds,", policy.every.into(), 30..=7 * 86_400)?;
+        within("the number of newest backups to keep", policy.keep_last.into(), 1..=400)?;
+        within(
+            "the number of hourly or daily backups to keep",
+            policy.keep_hourly.max(policy.keep_daily).into(),
+            0..=400,
+        )?;
+        within(
+            "the length of a command, in bytes,",
+            policy.before.len().max(policy.after.len()) as u64,
+            0..=4_096,
+        )?;
+        Ok(policy)
+    }
+}
+
+fn within(what: &'static str, value: u64, range: RangeInclusive<u64>) -> Result<(), VolumeError> {
+    let (minimum, maximum) = (*range.start(), *range.end());
+    if range.contains(&value) { Ok(()) } else { Err(VolumeError::OutOfRange { what, minimum, maximum }) }
+}

@@ -1,0 +1,115 @@
+//! restic and its storage. The sessions and their rights are the real ones.
+
+use std::{
+    collections::BTreeMap,
+    net::{Ipv4Addr, SocketAddr},
+    ops::Range,
+    sync::{Arc, Weak},
+    time::Duration,
+};
+
+use alloy::primitives::B256;
+use async_trait::async_trait;
+use parking_lot::Mutex;
+use sublet_backup::{BackupError, Kind, Location, Object, Objects, Restic, Session, Task};
+
+use crate::{backups::check_change, host::Host};
+
+/// The backup targets of all hosts.
+#[derive(Debug, Default)]
+pub struct Targets {
+    /// By the last two parts of their paths, such as `volumes/data`.
+    pub repositories: BTreeMap<String, BTreeMap<Object, Vec<u8>>>,
+    /// They take no more snapshots.
+    pub full: bool,
+    /// Machines add an unreadable index to each backup.
+    pub poisoned: bool,
+    /// Numbers the writes.
+    pub(crate) writes: u64,
+    pub(super) sessions: Vec<Weak<Session>>,
+}
+
+#[derive(Clone)]
+pub(crate) struct FakeRestic {
+    pub(crate) host: Host,
+    pub(crate) targets: Arc<Mutex<Targets>>,
+}
+
+#[async_trait]
+impl Restic for FakeRestic {
+    fn require_program(&self) -> Result<(), BackupError> {
+        Ok(())
+    }
+
+    fn open(&self, location: &Location) -> Result<Arc<dyn Objects>, BackupError> {
+        let Location::Folder(path) = location else { return Err(BackupError::BadLocation) };
+        let name: Vec<_> =
+            path.iter().skip(path.iter().count() - 2).map(|part| part.to_string_lossy()).collect();
+        Ok(Arc::new(FakeObjects { restic: self.clone(), name: name.join("/") }))
+    }
+
+    async fn serve(&self, session: &Arc<Session>) -> Result<SocketAddr, BackupError> {
+        let sessions = &mut self.targets.lock().sessions;
+        sessions.retain(|session| session.strong_count() > 0);
+        sessions.push(Arc::downgrade(session));
+        Ok((Ipv4Addr::LOCALHOST, 0).into())
+    }
+
+    async fn run(&self, objects: &Arc<dyn Objects>, key: &str, task: Task) -> Result<(), BackupError> {
+        tokio::time::sleep(Duration::from_secs(1)).await;
+        if task == Task::Init {
+            objects.put(Object::Config, key.into(), 0).await
+        } else if objects.get(Object::Config, None).await? != Some(key.into()) {
+            Err(BackupError::WrongKey)
+        } else if task != Task::Open && !objects.list(Kind::Index).await?.is_empty() {
+            Err(BackupError::Damaged { why: "an index is unreadable".into() })
+        } else {
+            Ok(())
+        }
+    }
+}
+
+struct FakeObjects {
+    restic: FakeRestic,
+    name: String,
+}
+
+impl FakeObjects {
+    async fn with<T>(
+        &self,
+        work: impl FnOnce(&mut BTreeMap<Object, Vec<u8>>) -> T,
+    ) -> Result<T, BackupError> {
+        self.restic.host.delay(5).await;
+        Ok(work(self.restic.targets.lock().repositories.entry(self.name.clone()).or_default()))
+    }
+}
+
+#[async_trait]
+impl Objects for FakeObjects {
+    async fn get(&self, object: Object, _: Option<Range<u64>>) -> Result<Option<Vec<u8>>, BackupError> {
+        self.with(|files| files.get(&object).cloned()).await
+    }
+
+    async fn size(&self, object: Object) -> Result<Option<u64>, BackupError> {
+        self.with(|files| files.get(&object).map(|content| content.len() as u64)).await
+    }
+
+    async fn put(&self, object: Object, content: Vec<u8>, reserve: u64) -> Result<(), BackupError> {
+        if self.restic.host.state().disk_full || (reserve > 0 && self.restic.targets.lock().full) {
+            return Err(BackupError::Full);
+        }
+        self.with(|files| check_change(&self.name, files, |files| _ = files.insert(object, content))).await
+    }
+
+    async fn delete(&self, object: Object) -> Result<(), BackupError> {
+        self.with(|files| check_change(&self.name, files, |files| _ = files.remove(&object))).await
+    }
+
+    async fn list(&self, kind: Kind) -> Result<BTreeMap<B256, u64>, BackupError> {
+        let entry = |(object, content): (&Object, &Vec<u8>)| match object {
+            Object::Hashed(its, id) if *its == kind => Some((*id, content.len() as u64)),
+            _ => None,
+        };
+        self.with(|files| files.iter().filter_map(entry).collect()).await
+    }
+}
