@@ -29,7 +29,7 @@ use crate::{
     shared::{Shared, joined},
     state::{Record, StateDir, Wanted},
     transfer,
-    warm::Templates,
+    warm::templates::Templates,
 };
 
 /// Runs one QEMU machine per lease on this host.

@@ -13,7 +13,7 @@ use crate::{
     config::{Accel, HypervisorConfig},
     space::{OnTheWay, Space},
     state::StateDir,
-    warm::Templates,
+    warm::templates::Templates,
 };
 
 /// One adapter's state; its steps are implemented beside what they are about.

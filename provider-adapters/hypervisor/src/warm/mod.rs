@@ -7,16 +7,13 @@
 
 mod clone;
 mod template;
+pub(crate) mod templates;
 
-use std::{collections::HashMap, fs::File, io, time::SystemTime};
+use std::{fs::File, io, time::SystemTime};
 
 use alloy_primitives::{B256, keccak256};
 use sublet_adapter::AdapterError;
 use sublet_market::Resources;
-use tokio::{
-    sync::{Mutex, Semaphore},
-    time::Instant,
-};
 
 use crate::{
     accel,
@@ -28,22 +25,9 @@ use crate::{
     state::{KEPT_PREFIX, Record, StateDir},
 };
 
-const FOLDER: &str = ".warm";
 /// The state of a template's memory and devices, as QEMU's migration writes it.
 const MEMORY: &str = "memory";
 const AGENT: &str = include_str!("agent.py");
-
-/// The templates of one host.
-#[derive(Debug)]
-pub(crate) struct Templates {
-    /// How many are kept; 0 turns warm starts off.
-    keep: usize,
-    state: StateDir,
-    /// When each was last tried. Held while one is made.
-    attempts: Mutex<HashMap<B256, Instant>>,
-    /// As many as may boot at once, but apart: a restore does not wait for a boot.
-    restores: Semaphore,
-}
 
 /// What a machine must have in common with its template.
 #[derive(Debug, Clone)]
@@ -66,17 +50,6 @@ impl Shape {
 struct Template {
     disk: File,
     memory: File,
-}
-
-impl Templates {
-    pub(crate) fn new(machines: &StateDir, keep: usize, at_once: usize) -> Self {
-        Self {
-            keep,
-            state: StateDir::new(machines.root().join(FOLDER)),
-            attempts: Mutex::default(),
-            restores: Semaphore::new(at_once),
-        }
-    }
 }
 
 /// Opens a template, which counts as a use.

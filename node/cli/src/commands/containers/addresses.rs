@@ -9,11 +9,13 @@ use sublet_api::{
 };
 use sublet_market::route::{DOMAINS, GATEWAY};
 
-use super::{ports::Ports, terms::INGRESS};
+use super::ports::Ports;
 use crate::{
     commands::address::{self, Tls},
     errors::Refused,
 };
+
+pub(super) const INGRESS: &str = "ingress=http";
 
 /// As a value of `--domain` or `--via`, it drops what an earlier `up` has set.
 const NONE: &str = "none";

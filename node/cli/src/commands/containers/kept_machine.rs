@@ -4,7 +4,7 @@ use alloy_primitives::B256;
 use sublet_api::{client::ApiClient, types::ChangePorts};
 use sublet_market::{LeaseState, ports::PortSet};
 
-use super::terms::INGRESS;
+use super::addresses::INGRESS;
 use crate::{commands::quote, errors::Refused};
 
 /// Opens what a running machine lacks, before its containers give up their old ports.

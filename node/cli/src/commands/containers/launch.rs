@@ -23,11 +23,11 @@ use sublet_market::{
 use tempfile::NamedTempFile;
 
 use super::{
-    addresses::Addresses,
+    addresses::{Addresses, INGRESS},
     bundle::{Bundle, Packed},
     images::Images,
     kept_machine::{offers_ingress, open_ports},
-    terms::{self, DOCKER, INGRESS, INTERNET, MarketArgs, Needs},
+    terms::{self, DOCKER, INTERNET, MarketArgs, Needs},
     volumes,
 };
 use crate::{

@@ -14,7 +14,6 @@ use crate::{commands::credential::RequireArgs, errors::Refused, values};
 /// The stock image with Docker, and the name of the deployment's only group.
 pub(super) const DOCKER: &str = "docker";
 pub(super) const INTERNET: &str = "net=internet";
-pub(super) const INGRESS: &str = "ingress=http";
 /// An image with Docker, NVIDIA's driver and its container toolkit. It is no stock image: providers bring their own.
 pub(super) const DOCKER_GPU: &str = "docker-gpu";
 /// What the system and Docker take of a machine's memory.

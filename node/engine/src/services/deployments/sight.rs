@@ -17,7 +17,6 @@ use super::{
     Deployments,
     back_off::failures_after,
     decide::{Seen, State},
-    time_limit::outlasts,
 };
 use crate::{
     EngineError,
@@ -121,6 +120,11 @@ fn state_of(purchase: &Purchase, lease: Option<&ChainLease>, watched_until: u64)
         _ if purchase.reached => State::Up,
         _ => State::Starting,
     }
+}
+
+/// Whether a deployment is to run beyond a chain time.
+fn outlasts(deployment: &Deployment, time: u32) -> bool {
+    deployment.limit.as_ref().is_none_or(|limit| limit.ends_at > time.into())
 }
 
 impl Deployments {

@@ -24,11 +24,6 @@ pub(super) fn seconds_to_pay(deployment: &Deployment, from: u64) -> u32 {
     left.and_then(|left| left.try_into().ok()).unwrap_or(u32::MAX)
 }
 
-/// Whether a deployment is to run beyond a chain time.
-pub(super) fn outlasts(deployment: &Deployment, time: u32) -> bool {
-    deployment.limit.as_ref().is_none_or(|limit| limit.ends_at > time.into())
-}
-
 impl Deployments {
     /// Postpones the end by what the owner has topped up by hand, and says whether it has come.
     pub(super) fn is_over(&self, deployment: &Deployment, known: &[Known]) -> Result<bool, EngineError> {
