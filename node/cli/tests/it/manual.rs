@@ -52,7 +52,7 @@ fn words(line: &str) -> Vec<String> {
     for c in line.chars() {
         match c {
             '"' => (quoted, begun) = (!quoted, true),
-            '#' if !quoted && !begun => break,
+            '#' | '>' if !quoted && !begun => break,
             ' ' if !quoted => {
                 if begun {
                     words.push(std::mem::take(&mut word));
