@@ -309,7 +309,7 @@ fn of_volume(VolumeStatus { volume, phase, .. }: &VolumeStatus, now: u64) -> Opt
         severity,
         (kind, name),
         format!("the volume {name}: {what}"),
-        format!("sublet volume show {name}"),
+        format!("sublet volume {} {name}", if volume.check_problem.is_some() { "check" } else { "show" }),
     ))
 }
 

@@ -12,6 +12,15 @@ fn with_volume() -> Value {
     json!({ "image": "debian-12", "volumes": { "data": "/data" }, "duration": 1_800, "on_failure": "rebid" })
 }
 
+/// A node template with the volume.
+fn group(script: &str) -> Value {
+    json!({
+        "type": "sublet.nodes.Machine",
+        "properties": { "max_price": "3.6 CTK/h", "image": "debian-12", "user_data": script, "volumes": { "data": "/data" } },
+        "capabilities": { "host": { "properties": { "num_cpus": 1, "mem_size": "512 MiB", "disk_size": "2 GiB" } } },
+    })
+}
+
 async fn volume(buyer: &Buyer<'_>) -> VolumeInfo {
     buyer.node.get("volumes/data").await.unwrap()
 }
@@ -175,12 +184,7 @@ fn a_changed_deployment_hands_its_volume_on_and_a_providers_notice_causes_a_back
         let ada = world.provider("ada", "").await?;
         let buyer = world.buyer("kim", "").await?;
         for script in ["#!/bin/sh\none", "#!/bin/sh\ntwo"] {
-            let machine = json!({
-                "type": "sublet.nodes.Machine",
-                "properties": { "max_price": "3.6 CTK/h", "image": "debian-12", "user_data": script, "volumes": { "data": "/data" } },
-                "capabilities": { "host": { "properties": { "num_cpus": 1, "mem_size": "512 MiB", "disk_size": "2 GiB" } } },
-            });
-            buyer.apply("shop", json!({ "node_templates": { "web": machine } }), None).await?;
+            buyer.apply("shop", json!({ "node_templates": { "web": group(script) } }), None).await?;
             sleep(70).await;
         }
         let script = answering(world)[0].order.manifest.user_data.clone().unwrap();
@@ -238,5 +242,24 @@ fn a_home_from_before_a_change_of_target_is_sent_to_the_new_one() {
         sleep(20).await;
         assert_eq!(writes(world), [1, 2, 3]);
         Ok(())
+    });
+}
+
+#[test]
+fn a_group_waits_for_the_volume_of_the_one_that_it_depends_on() {
+    scenario(async |world| {
+        world.provider("ada", "").await?;
+        let buyer = world.buyer("kim", "").await?;
+        buyer.node.post("volumes", json!({ "name": "data" })).await?;
+        let repositories = std::mem::take(&mut world.machines().targets.lock().repositories);
+        let mut web = group("#!/bin/sh");
+        (web["properties"]["volumes"], web["requirements"]) = (json!({}), json!([{ "dependency": "db" }]));
+        buyer
+            .apply("shop", json!({ "node_templates": { "db": group("#!/bin/sh"), "web": web } }), None)
+            .await?;
+        sleep(80).await;
+        assert_eq!(answering(world).len(), 1);
+        world.machines().targets.lock().repositories = repositories;
+        world.until("the second machine", 60, || answering(world).len() == 2).await
     });
 }

@@ -154,7 +154,7 @@ impl Deploy {
                     1 => ("the machine".to_owned(), "its disk"),
                     count => (format!("{count} machines"), "their disks"),
                 };
-                note(format!("ends {machines} of {name}, with all that is on {disks}"));
+                note(format!("ends {machines} of {name}, with all that is on {disks} outside volumes"));
                 confirm(yes)?;
                 let ending: FullDeployment = client.destroy_deployment(&name).await?;
                 let ending = if watch { follow(&client, ending, |_| false).await? } else { ending };

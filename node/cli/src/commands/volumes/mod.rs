@@ -89,7 +89,11 @@ impl Volumes {
                 let mut request = VolumeRequest::default();
                 (request.name, request.settings) = (name, settings.resolve()?);
                 request.key = key_file.as_deref().map(read_key).transpose()?;
-                output.print(&client.create_volume(&request).await?, text::shown)
+                let volume = client.create_volume(&request).await?;
+                if !volume.backups.is_empty() {
+                    note("the target has backups under this name, which the volume adopts");
+                }
+                output.print(&volume, text::shown)
             }
             Self::List => output.print(&client.volumes().await?, |all| text::listed(all)),
             Self::Show(Named { name }) => output.print(&client.volume(&name).await?, text::shown),

@@ -44,7 +44,12 @@ impl Restore {
                 Refused(format!("{name} has no backup yet: see `sublet volume show {name}`"))
             });
         };
-        match volume.backups.iter().filter(|backup| backup.id.starts_with(given)).collect::<Vec<_>>()[..] {
+        match volume
+            .backups
+            .iter()
+            .filter(|backup| !given.is_empty() && backup.id.starts_with(given))
+            .collect::<Vec<_>>()[..]
+        {
             [backup] => Ok(backup),
             _ => Err(Refused(format!(
                 "{given:?} does not name one backup of {name}: see `sublet volume show {name}`"
@@ -58,7 +63,9 @@ fn write_files(export: &VolumeExport, snapshot: &str, folder: &Path) -> anyhow::
     ensure!(folder.symlink_metadata().is_err(), "{} exists: name a new folder", folder.display());
     let folder = std::path::absolute(folder)?;
     let cannot_write = || format!("cannot create {}", folder.display());
-    let partial = tempfile::tempdir_in(folder.parent().unwrap_or(&folder)).with_context(cannot_write)?;
+    let parent = folder.parent().unwrap_or(&folder);
+    let partial =
+        fs::create_dir_all(parent).and_then(|()| tempfile::tempdir_in(parent)).with_context(cannot_write)?;
     let mut restic = child::command("restic");
     restic.args(["restore", snapshot, "--no-lock", "--no-cache", "--quiet", "--target"]).arg(partial.path());
     restic.envs(export.environment.iter().map(|(name, value)| (name, &value.0))).stdout(io::stderr());

@@ -29,7 +29,10 @@ fn age(volume: &VolumeInfo) -> String {
 }
 
 fn problems(volume: &VolumeInfo) -> impl Iterator<Item = &String> {
-    volume.problem.iter().chain(&volume.check_problem)
+    volume
+        .problem
+        .iter()
+        .chain(volume.check_problem.iter().filter(|_| volume.check_problem != volume.problem))
 }
 
 pub(super) fn listed(all: &[VolumeInfo]) -> String {

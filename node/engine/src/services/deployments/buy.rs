@@ -28,6 +28,7 @@ use crate::{
     EngineError,
     buyer::{NewBid, leave::price_of_reject},
     error::LocalError,
+    services::volumes,
     services::{
         deployments::error::DeploymentError, migration::tracker::Tracker, uptime::validators_deposit,
     },
@@ -76,7 +77,7 @@ impl Deployments {
         let template = &deployment.template;
         let Some(group) = template.groups.get(wish.group) else { return Ok(()) };
         let host = template.host_name(wish.group, wish.number);
-        if !self.may_buy(deployment, &host)? {
+        if !self.may_buy(deployment, &host)? || volumes::are_awaited(&self.core, deployment, group)? {
             return Ok(());
         }
         let Some((user_data, env)) = texts(template, group, known) else {

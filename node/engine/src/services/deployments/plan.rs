@@ -79,13 +79,26 @@ impl Deployments {
         let mut warnings: Vec<String> =
             before.iter().flat_map(|before| lifted(&before.template, &template)).collect();
         warnings.extend(crate::services::volumes::admit_deployment(&self.core, &template.name, &extras)?);
-        for (name, _) in before.iter().filter(|one| !one.ending).flat_map(|one| one.extras.volumes()) {
-            if extras.volumes().all(|(kept, _)| kept != name) {
-                warnings.push(format!("the volume {name} gets a last backup, and is then detached"));
+        for (name, path) in before.iter().filter(|one| !one.ending).flat_map(|one| one.extras.volumes()) {
+            match extras.volumes().find(|(kept, _)| *kept == name) {
+                None => warnings.push(format!("the volume {name} gets a last backup, and is then detached")),
+                Some((_, new)) if new != path => {
+                    warnings.push(format!("the volume {name} moves from {path} to {new}"))
+                }
+                Some(_) => {}
             }
         }
         let after = Deployment { extras, ..applied(before, template, self.core.now()) };
         let lost_disks = self.lost_disks(&after, &mut warnings)?;
+        for (name, _) in lost_disks
+            .iter()
+            .filter(|lost| lost.replaced)
+            .flat_map(|lost| after.extras.volumes_of(&lost.group))
+        {
+            warnings.push(format!(
+                "the volume {name} keeps its data, and is unavailable while it moves to the new machine"
+            ));
+        }
         for change in &mut changes {
             // An update that is taken back replaces nothing.
             if let Change::Replace { group } = change

@@ -81,11 +81,11 @@ pub(super) enum AgentError {
     )]
     Unreadable,
     #[error(
-        "the command before its snapshot failed, so no backup was made: correct it with `sublet volume set`"
+        "the command before its snapshot failed, so no backup was made: see the volume's log in the machine's /var/lib/sublet-volumes, and `sublet volume set`"
     )]
     BeforeFailed,
     #[error(
-        "it was backed up, but the command after its snapshot failed: correct it with `sublet volume set`"
+        "it was backed up, but the command after its snapshot failed: see the volume's log in the machine's /var/lib/sublet-volumes, and `sublet volume set`"
     )]
     AfterFailed,
     #[error("its machine is still busy with an earlier attempt: the node tries again")]
@@ -101,6 +101,7 @@ pub(super) fn parse(output: &str) -> Result<Done, AgentError> {
     Err(match outcome {
         "ok" => return Ok(Done { bytes, warning: None }),
         "after-failed" => return Ok(Done { bytes, warning: Some(AgentError::AfterFailed) }),
+        "before-failed-at-close" => return Ok(Done { bytes, warning: Some(AgentError::BeforeFailed) }),
         "missing" => AgentError::Missing,
         "disk-full" => AgentError::DiskFull,
         "wrong-key" => AgentError::WrongKey,

@@ -27,9 +27,9 @@ run_restic() { TMPDIR=$CACHE restic --cache-dir "$CACHE" "$@"; }
 
 drop() { [ ! -e "$1" ] || btrfs subvolume delete "$1"; }
 
-# set_fstab MOUNT_POINT LINE
+# set_fstab SOURCE MOUNT_POINT TYPE_AND_OPTIONS
 set_fstab() {
-  { awk -v at="$1" '$2 != at' /etc/fstab && echo "$2"; } >/etc/fstab.sublet
+  { awk -v from="$1" -v at="$2" '$1 != from && $2 != at' /etc/fstab && echo "$1 $2 $3,$AT_BOOT 0 0"; } >/etc/fstab.sublet
   sync /etc/fstab.sublet
   mv /etc/fstab.sublet /etc/fstab
 }
@@ -46,7 +46,7 @@ prepare_pool() {
   fi
   mkdir -p $POOL
   mountpoint -q $POOL || mount -t btrfs -o loop,noatime,discard=async $POOL.img $POOL || failed no-mount
-  set_fstab $POOL "$POOL.img $POOL btrfs loop,noatime,discard=async,$AT_BOOT 0 0"
+  set_fstab $POOL.img $POOL "btrfs loop,noatime,discard=async"
 }
 
 # A process would go on writing to the files that a mount hides.
@@ -95,7 +95,9 @@ attach() {
     chattr +i "$MOUNT/." || true
     grep -qsxF "$MARK" "$OWN/live/marks" || restore
     flock 8
-    set_fstab "$MOUNT" "$OWN/live/data $MOUNT none bind,x-systemd.requires-mounts-for=$POOL,$AT_BOOT 0 0"
+    # An earlier mount point would look like a leftover copy.
+    awk -v from="$OWN/live/data" '$1 == from { print $2 }' /etc/fstab | xargs -r umount --lazy || true
+    set_fstab "$OWN/live/data" "$MOUNT" "none bind,x-systemd.requires-mounts-for=$POOL"
     sync
     mount --bind "$OWN/live/data" "$MOUNT"
   fi
@@ -125,13 +127,14 @@ backup() {
   mountpoint -q "$MOUNT" || mount "$MOUNT" || true
   drop "$OWN/frozen"
   outcome=ok
+  hook "$BEFORE" || outcome=before-failed${IS_LAST:+-at-close}
   # Its service may have ended by the last backup, which must be made all the same.
-  if hook "$BEFORE" || [ -n "$IS_LAST" ]; then take_snapshot || outcome=failed; else outcome=before-failed; fi
-  hook "$AFTER" || [ -n "$IS_LAST" ] || [ $outcome != ok ] || outcome=after-failed
-  [ -e "$OWN/frozen" ] || failed $outcome
+  [ "$outcome" = before-failed ] || take_snapshot || outcome=failed
+  hook "$AFTER" || [ -n "$IS_LAST" ] || [ "$outcome" != ok ] || outcome=after-failed
+  [ -e "$OWN/frozen" ] || failed "$outcome"
   summary=$(cd "$OWN/frozen" && run_restic backup --json --quiet --host sublet ${SNAPSHOT:+--parent "$SNAPSHOT"} data)
   drop "$OWN/frozen"
-  answer $outcome "$(echo "$summary" | sed -n 's/.*"total_bytes_processed":\([0-9]*\).*/\1/p')"
+  answer "$outcome" "$(echo "$summary" | sed -n 's/.*"total_bytes_processed":\([0-9]*\).*/\1/p')"
 }
 
 main() {

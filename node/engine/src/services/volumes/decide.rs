@@ -9,6 +9,8 @@ use super::machines::{Machine, State};
 const LAST_BACKUP_PATIENCE: u64 = 600;
 /// A backup is to be complete this long before a lease's funds end, seconds.
 const EXPIRY_MARGIN: u64 = 30;
+/// After a failure, a backup is due once the newest is this old, whatever the interval; seconds.
+const RETRY_FROM_AGE: u64 = 300;
 /// A smaller amount of new data is not worth a prune, bytes.
 const MIN_PRUNE_BYTES: u64 = 256 << 20;
 /// All data is read at least this often, seconds.
@@ -100,6 +102,7 @@ fn is_backup_due(volume: &Volume, holder: &VolumeHolder, machine: &Machine, now:
         .funded_until
         .saturating_sub(slowest.map_or(EXPIRY_MARGIN, |_| lead).saturating_add(EXPIRY_MARGIN));
     volume.backup_requests > 0
+        || (volume.problem.is_some() && now >= since.saturating_add(RETRY_FROM_AGE))
         || [scheduled, before_expiry, holder.notice_at].into_iter().any(|at| since < at && at <= now)
 }
 
@@ -132,6 +135,15 @@ mod tests {
         let mut volume = Volume { name: "data".into(), holder: Some(holder), ..Volume::default() };
         volume.catalog.backups.push(VolumeBackup { at: 1_000, seconds: 20, ..VolumeBackup::default() });
         volume
+    }
+
+    #[test]
+    fn a_failed_backup_is_repeated_before_a_long_interval_is_over() {
+        let (mut volume, machines) = (volume(), [machine(1, State::Running)]);
+        volume.policy.every = 86_400;
+        assert_eq!(decide(&volume, &machines, true, 1_300), Step::Wait);
+        volume.problem = Some("cut".into());
+        assert_eq!(decide(&volume, &machines, true, 1_300), Step::Run(Work::Backup));
     }
 
     #[test]

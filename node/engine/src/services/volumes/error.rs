@@ -31,7 +31,7 @@ pub(super) enum VolumeError {
     #[error("{error}; --keep-backups deletes only the volume")]
     NotDeleted { error: Box<Self> },
     #[error(
-        "its later backups are in {place}: name the folder or bucket above that with `sublet volume set --to`"
+        "its later backups are in {place}: choose that target or this older one with `sublet volume set --to`, or delete the volume to start empty"
     )]
     Moved { place: String },
     #[error("{place} holds another repository: choose another name or target")]

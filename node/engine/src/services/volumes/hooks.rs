@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use alloy_primitives::B256;
-use sublet_infra::{Extras, volume};
-use sublet_store::{ChainLease, Ending, Purchase, Volume};
+use sublet_infra::{Extras, Group, volume};
+use sublet_store::{ChainLease, Deployment, Ending, Purchase, Volume};
 
 use super::{
     error::VolumeError,
@@ -23,6 +23,16 @@ pub(crate) struct VolumeHook(pub(crate) Arc<Core>);
 /// Fails if a deployment's volumes are in use elsewhere. Returns what its owner should know.
 pub(crate) fn admit_deployment(core: &Core, name: &str, extras: &Extras) -> Result<Vec<String>, EngineError> {
     Ok(admit(core, extras.volumes().map(|(volume, _)| volume), (Some(name), None))?)
+}
+
+/// Whether a group depends on one whose volumes are not mounted yet.
+pub(crate) fn are_awaited(core: &Core, deployment: &Deployment, group: &Group) -> Result<bool, EngineError> {
+    for (name, _) in group.after.iter().flat_map(|other| deployment.extras.volumes_of(other)) {
+        if core.store.get::<Volume>(name.as_bytes())?.and_then(|volume| volume.holder?.mounted_at).is_none() {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
 
 /// The leases whose volumes would probably get no last backup if they were closed now.

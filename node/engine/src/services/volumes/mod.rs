@@ -23,7 +23,7 @@ use sublet_runtime::Jobs;
 use sublet_store::{Purchase, Volume, VolumeBackup, VolumeTarget};
 use tokio_util::sync::CancellationToken;
 
-pub(super) use self::hooks::{admit_deployment, without_last_backup};
+pub(super) use self::hooks::{admit_deployment, are_awaited, without_last_backup};
 pub use self::settings::VolumeChange;
 use self::{error::VolumeError, machines::State, reconciler::Reconciler, records::Records, worker::Worker};
 use crate::{Core, EngineError, buyer::Buyer, random};

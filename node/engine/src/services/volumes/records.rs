@@ -76,6 +76,17 @@ impl Records {
         Ok(())
     }
 
+    /// Reports, once, that a volume's backups lack something from the chain time `since` on.
+    pub(super) fn raise(&self, name: &str, since: u64, what: &str) -> Result<(), VolumeError> {
+        Ok(self.0.store.raise(&Incident {
+            kind: VOLUME_BEHIND.to_owned(),
+            subject: format!("{name}@{since}"),
+            at: self.0.now(),
+            what: format!("the volume {name} {what}"),
+            remedy: format!("sublet volume show {name}"),
+        })?)
+    }
+
     /// Takes a volume from a machine that makes no further backup, and reports what that may lose.
     pub(super) fn abandon(&self, name: &str, lease: B256) -> Result<Volume, VolumeError> {
         let volume = self.get(name)?;
@@ -85,13 +96,12 @@ impl Records {
         if let Some(since) = volume.unsaved_since() {
             let machine =
                 self.0.store.find::<Purchase>(lease.as_slice())?.map(|it| it.called()).unwrap_or_default();
-            let (at, subject) = (self.0.now(), format!("{name}@{since}"));
-            let time = format_duration(at.saturating_sub(since));
-            let what = format!(
-                "the volume {name} has left {machine} without a last backup: it lacks what was written in up to {time} before that"
-            );
-            let remedy = format!("sublet volume show {name}");
-            self.0.store.raise(&Incident { kind: VOLUME_BEHIND.to_owned(), subject, at, what, remedy })?;
+            let time = format_duration(self.0.now().saturating_sub(since));
+            self.raise(
+                name,
+                since,
+                &format!("has left {machine} without a last backup: it may lack the writes of {time}"),
+            )?;
         }
         self.update(name, |volume| {
             volume.is_behind |= volume.unsaved_since().is_some();

@@ -185,6 +185,13 @@ impl Worker {
             };
             repository.acknowledge(backup, volume).await?;
             failpoint::reach(&["volume.backup.acknowledged"]);
+            if done.warning == Some(AgentError::BeforeFailed) {
+                self.records.raise(
+                    &volume.name,
+                    at,
+                    "has its last backup, but lacks what the failed command before it was to write",
+                )?;
+            }
             done.warning
                 .filter(|_| work == Work::Backup)
                 .map_or(Ok(()), |warning| Err(VolumeError::from(warning)))
