@@ -263,3 +263,19 @@ fn a_group_waits_for_the_volume_of_the_one_that_it_depends_on() {
         world.until("the second machine", 60, || answering(world).len() == 2).await
     });
 }
+
+#[test]
+fn a_backup_that_only_the_targets_catalog_lists_counts_after_a_crash() {
+    scenario(async |world| {
+        world.provider("ada", "").await?;
+        let (buyer, lease) = backed_up(world).await?;
+        buyer.node.host.state().crash_at = Some(("volume.backup.acknowledged".into(), 1));
+        buyer.node.post("volumes/data/backups", Value::Null).await?;
+        world.until("the crash", 20, || buyer.node.host.state().power == Power::Off).await?;
+        world.sabotage(lease);
+        buyer.node.start()?;
+        sleep(20).await;
+        assert_eq!(volume(&buyer).await.backups.len(), 2);
+        Ok(())
+    });
+}

@@ -204,6 +204,8 @@ async fn an_address_has_a_certificate_and_a_domain_and_follows_its_machine() {
     site.shell("sublet address rm web1-443").await;
     assert_ne!(site.try_shell(PRIVATE_PAGE).await.code, Some(0));
     site.refuses("sublet address add web1 443", "no HTTP ingress").await;
+    // A gateway is found by its offer, which is sold out until the machine's old lease has ended.
+    site.until("sublet -o json offer list --trait ingress=gateway | jq -e 'length > 0'").await;
     let through = site
         .add(&format!("443 --via {} --domain own.apps.test --tls passthrough", gate.address().unwrap()))
         .await;

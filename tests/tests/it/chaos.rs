@@ -107,9 +107,12 @@ fn the_table_knows_every_named_place_in_the_sources() {
         collect(&root().join(folder), &mut places);
     }
     assert!(places.len() >= 15, "only {places:?}");
-    // An older store, a deployment, a worker and anchored records are no matters of a trade: their own tests end the node there.
+    // An older store, a deployment, a worker, a volume and anchored records are no matters of a trade: their own tests end the
+    // node there.
     places.retain(|place| {
-        !["store.migrate.", "deploy.", "anchor.", "infra."].iter().any(|own| place.starts_with(own))
+        !["store.migrate.", "deploy.", "anchor.", "infra.", "volume."]
+            .iter()
+            .any(|own| place.starts_with(own))
     });
     for place in places {
         let is_known = CASES.iter().any(|case| case.failpoint == place)
