@@ -58,3 +58,20 @@ fn a_restored_provider_starts_no_machine_for_a_lease_that_has_ended() {
         Ok(())
     });
 }
+
+#[test]
+fn a_restored_home_adopts_the_lease_of_a_bid_that_it_takes_for_expired() {
+    scenario(async |world| {
+        let buyer = world.buyer("kim", "").await?;
+        let lease = buyer.rent("web", json!({})).await?;
+        let home = buyer.node.backup();
+        world.provider("ada", "").await?;
+        world.until_running(lease).await?;
+        sleep(150).await;
+        buyer.node.restore(home)?;
+        sleep(30).await;
+        let bid: sublet_api::types::BidInfo = buyer.node.get(&format!("bids/{lease}")).await?;
+        assert_eq!(bid.phase.as_str(), "leased");
+        Ok(())
+    });
+}

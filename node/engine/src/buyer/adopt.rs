@@ -19,14 +19,18 @@ use crate::{EngineError, error::LeaseError, incidents::LEASE_ADOPTED};
 const NO_SIGNATURE: [u8; 65] = [27; 65];
 
 impl Buyer {
-    /// Open leases of this buyer without a purchase.
+    /// Open leases of this buyer without a purchase, or whose bid was closed before the node had read of its settlement.
     fn unknown_leases(&self) -> Result<Vec<ChainLease>, EngineError> {
         let mut unknown = Vec::new();
         for lease in self.core.store.all::<ChainLease>()? {
             let is_ours =
                 (lease.view.buyer, lease.buyer_node()) == (self.core.account.maker(), Some(self.core.node));
             let is_open = matches!(lease.view.state, LeaseState::Opened | LeaseState::Active);
-            if is_ours && is_open && self.core.store.find::<Purchase>(lease.id.as_slice())?.is_none() {
+            let is_unsettled = |it: Purchase| matches!(it.phase, BuyerPhase::Expired | BuyerPhase::Cancelled);
+            if is_ours
+                && is_open
+                && self.core.store.find::<Purchase>(lease.id.as_slice())?.is_none_or(is_unsettled)
+            {
                 unknown.push(lease);
             }
         }
@@ -43,7 +47,12 @@ impl Buyer {
             );
             let remedy = format!("look at it with `sublet ssh {id}`, or end it with `sublet close {id}`");
             self.core.raise(LEASE_ADOPTED, id, what, remedy)?;
-            self.core.store.put(&self.rebuilt(&lease)?)?;
+            let reopen = |purchase: &mut Purchase| purchase.phase = BuyerPhase::Settled;
+            if !self.core.store.restore(id.as_slice(), reopen)?
+                && self.core.store.update(id.as_slice(), reopen)?.is_none()
+            {
+                self.core.store.put(&self.rebuilt(&lease)?)?;
+            }
         }
         Ok(())
     }
