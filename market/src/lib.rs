@@ -61,6 +61,7 @@ pub mod shard;
 pub mod signature;
 pub mod sla;
 pub mod stop;
+pub mod storage;
 pub mod terms;
 pub mod text;
 pub mod text_file;

@@ -9,6 +9,7 @@ use crate::{
     Offer, Resources, Traits,
     given::{self, OutOfBounds},
     manifest::{Environment, Files},
+    storage::is_storage,
     text_number,
 };
 
@@ -68,7 +69,9 @@ impl OfferTerms {
     /// # Errors
     /// The first value that is out of bounds.
     pub fn check(&self) -> Result<(), OutOfBounds> {
-        self.unit.check_unit()?;
+        if !is_storage(&self.unit, &self.traits) {
+            self.unit.check_unit()?;
+        }
         given::UNITS.check(self.units)?;
         given::RATE.check(self.price_per_second)?;
         given::BOND.check(self.bond_seconds)?;
@@ -226,7 +229,9 @@ impl TradeTerms {
     /// # Errors
     /// The first value that is out of bounds.
     pub fn check(&self) -> Result<(), OutOfBounds> {
-        self.unit.check_unit()?;
+        if !is_storage(&self.unit, &self.traits) {
+            self.unit.check_unit()?;
+        }
         given::UNITS.check(self.units)?;
         given::RATE.check(self.max_rate)?;
         given::LEASE.check(self.duration)?;

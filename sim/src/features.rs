@@ -16,6 +16,7 @@ pub(crate) enum Feature {
     PrivateNetwork,
     Resale,
     Ingress,
+    Storage,
 }
 
 /// A new validator can be drawn from the third following epoch on, and a lease is checked from the second.
@@ -75,6 +76,18 @@ pub(crate) async fn private_network(buyers: &[Buyer<'_>]) -> anyhow::Result<Valu
         buyer.node.post("nets", json!({ "name": "office" })).await?;
     }
     Ok(json!({ "net": "office" }))
+}
+
+/// Adds three providers of storage, and moves each buyer's first volume there.
+pub(crate) async fn storage<'a>(world: &'a World, buyers: &[Buyer<'_>]) -> anyhow::Result<Vec<Provider<'a>>> {
+    let mut providers = Vec::new();
+    for name in ["sam", "sue", "sid"] {
+        providers.push(world.storage_provider(name).await?);
+    }
+    for buyer in buyers {
+        buyer.create_on_market(&format!("{}1", buyer.node.host.name), crate::dice::between(1..=2)).await?;
+    }
+    Ok(providers)
 }
 
 pub(crate) fn resale(reseller: &Provider<'_>) -> Value {

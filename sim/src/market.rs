@@ -84,6 +84,10 @@ async fn populate<'a>(
             Feature::Credentials => features::credentials(&buyers[0], &providers[..2]).await?,
             Feature::PrivateNetwork => features::private_network(&buyers).await?,
             Feature::Ingress => serde_json::json!({ "ports": [80] }),
+            Feature::Storage => {
+                providers.extend(features::storage(world, &buyers).await?);
+                serde_json::Value::Null
+            }
             Feature::Resale => {
                 providers.push(world.reseller("rex").await?);
                 features::resale(&providers[providers.len() - 1])
@@ -115,6 +119,7 @@ pub async fn random_market(world: &World, settings: Settings) -> anyhow::Result<
     sleep(CALM).await;
     invariants::check_addresses(world).await?;
     invariants::check_workloads(world).await?;
+    invariants::check_copies(world).await?;
     for _ in 0..20 {
         if try_join_all(shoppers.iter().map(Shopper::end_everything)).await?.iter().all(|count| *count == 0) {
             break;

@@ -26,8 +26,10 @@ use crate::{
     shaper::{Relay, Shape},
 };
 
+mod restore;
 mod sealed;
 
+pub use restore::restore;
 pub use sealed::sealed;
 
 /// What is written at a time, and what the copying parts hold.
@@ -155,6 +157,15 @@ impl Peer {
         bootstrap: &[Multiaddr],
         external: Option<Multiaddr>,
     ) -> anyhow::Result<Self> {
+        Self::serving(listen, bootstrap, external, |stream| drop(tokio::spawn(machine(stream)))).await
+    }
+
+    async fn serving(
+        listen: &str,
+        bootstrap: &[Multiaddr],
+        external: Option<Multiaddr>,
+        serve: impl Fn(TunnelStream) + Send + 'static,
+    ) -> anyhow::Result<Self> {
         let mut config = P2pConfig::new(Keypair::generate_ed25519(), domain());
         config.listen = vec![listen.parse()?];
         config.bootstrap = bootstrap.to_vec();
@@ -165,7 +176,7 @@ impl Peer {
         tokio::spawn(async move {
             while let Some(came) = inbound.recv().await {
                 if let Inbound::Tunnel(tunnel) = came {
-                    tokio::spawn(machine(tunnel.stream));
+                    serve(tunnel.stream);
                 }
             }
         });

@@ -118,3 +118,8 @@ export const held = (lease: Lease, now: number): bigint =>
   lease.state === 'active' ? BigInt(lease.rate) * BigInt(Math.max(0, lease.funded_until - now)) : 0n;
 
 export const isOpen = (lease: Lease): boolean => lease.state === 'opened' || lease.state === 'active';
+
+export const isStorageOffer = (offer: Offer): boolean => offer.unit.vcpus === 0;
+
+/** Whether a buyer's lease holds a volume's backups, by the name and label that its node gives those. */
+export const isStorageLease = (lease: Lease): boolean => !lease.access && !!lease.labels?.volume && !!lease.name?.startsWith('storage-');

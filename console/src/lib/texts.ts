@@ -312,6 +312,12 @@ export const t = {
     noBackup: 'No backup yet',
     kept: (count: number, repository: string) => `${count} ${count === 1 ? 'backup' : 'backups'} in ${repository}`,
     backUp: 'Back up now',
+    copies: (current: number, wanted: number, used: string, gib: number) => `Rented copies: ${current} of ${wanted}, with ${used} of ${gib} GiB used`,
+    copyState: { renting: 'renting', filling: 'filling', current: 'current', failing: 'failing', damaged: 'damaged' },
+    paidUntil: (time: string) => `paid until ${time}`,
+    offered: (gib: number) => `${gib} GiB of storage`,
+    price: 'Price of a GiB a month',
+    perMonth: '/month a GiB',
   },
   deployments: {
     title: 'Deployments',

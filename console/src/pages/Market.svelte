@@ -17,7 +17,7 @@
   let sort = $state<keyof typeof t.market.sorts>('price');
 
   const symbol = $derived(node.status?.symbol ?? '');
-  const live = $derived((node.offers ?? []).filter((offer) => offer.digest));
+  const live = $derived((node.offers ?? []).filter((offer) => offer.digest && offer.unit.vcpus > 0));
   const regions = $derived(values(live, 'region'));
   const images = $derived(values(live, 'image'));
 

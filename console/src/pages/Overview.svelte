@@ -1,6 +1,6 @@
 <script lang="ts">
   import { decimal, duration, hourly } from '../lib/format';
-  import { held, isOpen } from '../lib/market';
+  import { held, isOpen, isStorageLease } from '../lib/market';
   import { node } from '../lib/node.svelte';
   import { t } from '../lib/texts';
   import { type BrowserWallet, approve } from '../lib/wallet';
@@ -14,7 +14,8 @@
   const symbol = $derived(node.status?.symbol ?? '');
   const mine = $derived(node.leases.filter((lease) => lease.role === 'buyer'));
   const running = $derived(mine.filter(isOpen));
-  const past = $derived(mine.filter((lease) => !isOpen(lease)));
+  const past = $derived(mine.filter((lease) => !isOpen(lease) && !isStorageLease(lease)));
+  const machines = $derived(running.filter((lease) => !isStorageLease(lease)));
   // Bids on their way to a machine: the chain knows nothing of them yet.
   const coming = $derived(
     node.bids.filter(
@@ -105,10 +106,10 @@
         <span class="soft">{hourly(bid.rate ?? bid.max_rate)} {symbol}{t.perHour}</span>
       </a>
     {/each}
-    {#each running as lease (lease.id)}
+    {#each machines as lease (lease.id)}
       <LeaseCard {lease} />
     {/each}
-    {#if !running.length && !coming.length}
+    {#if !machines.length && !coming.length}
       <div class="card empty stack">
         <h3>{t.overview.noMachines}</h3>
         <p class="soft">{t.overview.noMachinesHint(node.status?.book.offers ?? 0)}</p>

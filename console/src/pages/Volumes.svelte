@@ -1,6 +1,6 @@
 <script lang="ts">
   import { get, post } from '../lib/api';
-  import { bytes, duration } from '../lib/format';
+  import { bytes, duration, short, time } from '../lib/format';
   import { mayTrade } from '../lib/scope';
   import { t } from '../lib/texts';
   import type { Volume } from '../lib/types';
@@ -36,7 +36,7 @@
   {#if problem}<div class="notice bad"><p>{problem}</p></div>{/if}
   {#each all ?? [] as one (one.name)}
     {@const newest = one.backups.at(-1)}
-    {@const trouble = one.problem ?? one.check_problem}
+    {@const trouble = one.problem ?? one.check_problem ?? one.storage?.problem}
     <article class="card stack" data-test="volume">
       <div class="row apart">
         <div class="row">
@@ -52,6 +52,20 @@
       </div>
       <p>{newest ? t.volumes.newest(duration(one.backup_age ?? 0), bytes(newest.bytes)) : t.volumes.noBackup}</p>
       <p class="soft">{t.volumes.kept(one.backups.length, one.repository)}</p>
+      {#if one.storage}
+        {@const current = one.storage.copies.filter((copy) => copy.state === 'current').length}
+        {#if one.settings.copies}
+          <p>{t.volumes.copies(current, one.settings.copies, bytes(one.storage.used_bytes), one.settings.size_gib ?? 0)}</p>
+        {/if}
+        {#each one.storage.copies as copy (copy.lease)}
+          <div class="row" data-test="copy">
+            <Pill text={t.volumes.copyState[copy.state]} kind={copy.error || copy.leaving ? 'warn' : copy.state === 'current' ? 'good' : ''} />
+            {#if copy.provider}<span>{short(copy.provider)}</span>{/if}
+            {#if copy.paid_until}<span class="soft">{t.volumes.paidUntil(time(copy.paid_until))}</span>{/if}
+            <span class="soft">{copy.leaving ?? copy.error}</span>
+          </div>
+        {/each}
+      {/if}
       {#if trouble}<div class="notice"><p>{trouble}</p></div>{/if}
     </article>
   {:else}

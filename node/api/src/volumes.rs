@@ -2,11 +2,11 @@
 
 use std::{collections::BTreeMap, fmt};
 
-use alloy_primitives::B256;
+use alloy_primitives::{Address, B256};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::schema;
+use crate::{schema, types::Amount};
 
 /// A text that `Debug` does not show.
 #[derive(Clone, Default, Serialize, Deserialize, JsonSchema)]
@@ -38,11 +38,19 @@ pub struct VolumeRequest {
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct VolumeSettings {
-    /// An absolute path on the node's host, or `s3:https://HOST/BUCKET[/PREFIX]`. By default the home's folder `volumes`.
+    /// `market`, an absolute path on the node's host, or `s3:https://HOST/BUCKET[/PREFIX]`. By default the home's folder `volumes`.
     pub target: Option<String>,
     /// The access key for a bucket. No answer has it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub login: Option<BucketLogin>,
+    /// On the market: how many providers hold a copy, 1 to 5. By default 1.
+    pub copies: Option<u8>,
+    /// On the market: the size of each copy in GiB. By default 10.
+    pub size_gib: Option<u32>,
+    /// On the market: the highest price of one GiB, base units a second. It has no default.
+    pub max_price: Option<Amount>,
+    /// On the market: how far ahead storage is paid, seconds. It is renewed at half of that. By default 30 days.
+    pub prepay: Option<u32>,
     /// The age that the newest backup should not exceed, seconds.
     pub every: Option<u32>,
     /// How many of the newest backups are kept.
@@ -119,6 +127,68 @@ pub struct VolumeInfo {
     pub problem: Option<String>,
     /// Why the last check failed, with the remedy.
     pub check_problem: Option<String>,
+    /// Its rented storage.
+    pub storage: Option<StorageInfo>,
+}
+
+/// The storage that is rented for a volume.
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
+#[non_exhaustive]
+pub struct StorageInfo {
+    /// Its bids and leases.
+    pub copies: Vec<CopyInfo>,
+    /// What the backups take of each copy, bytes.
+    pub used_bytes: u64,
+    /// Whether the backups are still being copied to the target in the settings.
+    pub moving: bool,
+    /// Until when a copy with the newest backup is paid, Unix seconds of chain time.
+    pub paid_until: Option<u64>,
+    /// Why a copy cannot be rented or filled, with the remedy.
+    pub problem: Option<String>,
+}
+
+/// How a copy stands.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum CopyState {
+    /// Its lease has not begun.
+    #[default]
+    Renting,
+    /// It lacks the newest backup.
+    Filling,
+    /// It has the newest backup.
+    Current,
+    /// Its provider does not serve it.
+    Failing,
+    /// Its provider has lost data.
+    Damaged,
+}
+
+/// One bid or lease for storage.
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
+#[non_exhaustive]
+pub struct CopyInfo {
+    /// Its id.
+    #[schemars(with = "schema::B256")]
+    pub lease: B256,
+    /// Who holds it.
+    #[schemars(with = "Option<schema::Address>")]
+    pub provider: Option<Address>,
+    /// How it stands.
+    pub state: CopyState,
+    /// Its size in GiB.
+    pub size_gib: u32,
+    /// What it costs, base units a second; 0 before its lease.
+    pub rate: Amount,
+    /// Until when it is paid, Unix seconds of chain time; 0 before its lease has begun.
+    pub paid_until: u64,
+    /// Whether its provider has the order to make backups while this node is off.
+    pub unattended: bool,
+    /// Why it is to be replaced.
+    pub leaving: Option<String>,
+    /// Why its last poll failed.
+    pub error: Option<String>,
 }
 
 /// A backup that the node has checked and acknowledged.
@@ -142,3 +212,8 @@ pub struct VolumeExport {
     /// `RESTIC_REPOSITORY`, `RESTIC_PASSWORD`, and a bucket's variables.
     pub environment: BTreeMap<String, Secret>,
 }
+
+/// The size of a copy, unless the settings name one.
+pub const DEFAULT_SIZE_GIB: u32 = 10;
+/// How far ahead storage is paid, unless the settings say so; seconds.
+pub const DEFAULT_PREPAY: u32 = 30 * 86_400;

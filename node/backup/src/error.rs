@@ -7,11 +7,19 @@ pub enum BackupError {
     #[error("volumes need restic 0.14 or later on the node's host: install it with `apt-get install restic`")]
     NoRestic,
     #[error(
-        "the target is neither an absolute path nor a bucket: write /FOLDER or s3:https://HOST/BUCKET[/PREFIX]"
+        "the target is neither an absolute path nor a bucket: write market, /FOLDER or s3:https://HOST/BUCKET[/PREFIX]"
     )]
     BadLocation,
     #[error("the backup target is full: free some space there; earlier backups are whole")]
     Full,
+    #[error(
+        "the rented storage is full: rent more with `sublet volume set --size`; earlier backups are whole"
+    )]
+    StorageFull,
+    #[error("a storage provider does not serve its copy ({why}): the node tries again")]
+    Provider { why: String },
+    #[error("no copy is complete yet: the node is filling one")]
+    NoWholeCopy,
     #[error("cannot use {place}: {why}; check that it is mounted, and that the node's user may write there")]
     Folder { place: String, why: String },
     #[error("cannot use the bucket: {why}; check its address, its region and the access key")]

@@ -66,6 +66,21 @@ impl Objects for Folder {
     }
 }
 
+/// The bytes that backups may still add to a folder's file system.
+pub(crate) fn free_bytes(folder: &Path) -> io::Result<u64> {
+    Ok(available(folder)?.saturating_sub(crate::session::RESERVE))
+}
+
+fn available(folder: &Path) -> io::Result<u64> {
+    let space = statvfs(folder)?;
+    // Some network file systems report no size.
+    Ok(if space.blocks() == 0 {
+        u64::MAX
+    } else {
+        space.blocks_available().saturating_mul(space.fragment_size())
+    })
+}
+
 fn if_found<T>(result: io::Result<T>) -> io::Result<Option<T>> {
     match result {
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
@@ -84,10 +99,7 @@ fn write(path: &Path, content: &[u8], reserve: u64) -> io::Result<()> {
     let folder = path.parent().ok_or(ErrorKind::InvalidInput)?;
     let new_folders = folder.ancestors().take_while(|one| !one.exists()).count();
     DirBuilder::new().recursive(true).mode(0o700).create(folder)?;
-    let space = statvfs(folder)?;
-    let free = space.blocks_available().saturating_mul(space.fragment_size());
-    // Some network file systems report no size.
-    if space.blocks() > 0 && free < reserve.saturating_add(content.len() as u64) {
+    if available(folder)? < reserve.saturating_add(content.len() as u64) {
         return Err(ErrorKind::StorageFull.into());
     }
     let mut file = NamedTempFile::new_in(folder)?;
@@ -104,7 +116,7 @@ fn list(folder: &Path) -> io::Result<BTreeMap<B256, u64>> {
         if entry.file_type()?.is_dir() {
             all.extend(list(&entry.path())?);
         } else if let Some(id) = entry.file_name().to_str().and_then(|name| name.parse().ok()) {
-            all.insert(id, entry.metadata()?.len());
+            all.extend(if_found(entry.metadata())?.map(|file| (id, file.len())));
         }
     }
     Ok(all)

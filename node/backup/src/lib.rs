@@ -1,4 +1,5 @@
-//! restic repositories in a folder or an S3 bucket, served over restic's REST protocol. See docs/design/volumes.md.
+//! restic repositories in a folder, an S3 bucket or rented storage, served over restic's REST protocol.
+//! See docs/design/volumes.md.
 //!
 //! A client never gets the storage's credentials. It gets a [`Session`], which decides what it may do.
 //!
@@ -17,16 +18,25 @@
 
 mod error;
 mod folder;
+mod mirror;
 mod objects;
+mod quota;
+mod remote;
 mod rest;
 mod restic;
 mod s3;
 mod session;
+mod unattended;
 
 pub use self::{
     error::BackupError,
-    objects::{Kind, Object, Objects},
+    mirror::{Commit, CommitKey, Findings, Mirror, Replica},
+    objects::{File, Inventory, Kind, Object, Objects},
+    quota::{Quota, usable},
+    remote::Remote,
+    rest::serve_stream,
     restic::{Location, Restic, SystemRestic, Task},
     s3::S3Location,
-    session::{Refusal, Rights, Session, Traffic},
+    session::{RESERVE, Refusal, Rights, Session, Traffic},
+    unattended::{Link, Receipt, Schedule},
 };

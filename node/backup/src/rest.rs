@@ -1,4 +1,4 @@
-//! Version 2 of restic's REST protocol, on a loopback port.
+//! Version 2 of restic's REST protocol, on a loopback port or on one stream.
 
 use std::{
     convert::Infallible,
@@ -6,29 +6,99 @@ use std::{
     net::{Ipv4Addr, SocketAddr},
     ops::Range,
     sync::Arc,
+    time::Duration,
 };
 
 use alloy_primitives::keccak256;
 use axum::{
-    body::{Body, to_bytes},
+    body::{Body, Bytes, HttpBody as _, to_bytes},
     http::{
         Method, Request, StatusCode,
         header::{CONTENT_LENGTH, CONTENT_TYPE, RANGE},
     },
     response::{IntoResponse as _, Response},
 };
-use hyper::{body::Incoming, server::conn::http1, service::service_fn};
-use hyper_util::rt::TokioIo;
+use hyper::{
+    body::Incoming,
+    server::conn::{http1, http2},
+    service::service_fn,
+};
+use hyper_util::rt::{TokioExecutor, TokioIo};
 use serde_json::{Value, json};
-use tokio::{net::TcpListener, task::JoinSet};
+use tokio::{
+    io::{AsyncRead, AsyncWrite},
+    net::TcpListener,
+    sync::{Semaphore, SemaphorePermit},
+    task::JoinSet,
+    time::timeout,
+};
 
 use crate::{Kind, Object, Refusal, Session};
 
 const VERSION_2: &str = "application/vnd.x.restic.rest.v2";
 /// restic's packs have about 16 MiB. A larger one holds the listing of a folder with a million files.
-const MAX_FILE_BYTES: usize = 96 << 20;
+pub(crate) const MAX_FILE_BYTES: usize = 96 << 20;
 /// Each may hold one file in memory. restic uses five, and one for locks.
 const MAX_CONNECTIONS: usize = 12;
+/// The same for the requests on one stream.
+const MAX_REQUESTS: u32 = 6;
+/// HTTP/2's flow control window, and its largest frame; bytes.
+pub(crate) const WINDOW: u32 = 8 << 20;
+pub(crate) const FRAME: u32 = 256 << 10;
+const REQUEST_LIMIT: Duration = Duration::from_secs(1_200);
+
+/// MiB for the files of all streams. Those below one MiB do not wait for it.
+static MEMORY: Semaphore = Semaphore::const_new(1_024);
+
+/// Serves a session over HTTP/2 on a stream whose other end is known, until either ends. restic's rclone backend speaks this.
+pub async fn serve_stream(
+    session: Arc<Session>,
+    stream: impl AsyncRead + AsyncWrite + Send + Unpin + 'static,
+) {
+    let mut http = http2::Builder::new(TokioExecutor::new());
+    http.initial_stream_window_size(WINDOW).initial_connection_window_size(WINDOW).max_frame_size(FRAME);
+    let served = Arc::clone(&session);
+    let service =
+        service_fn(move |request: Request<Incoming>| respond_within_memory(Arc::clone(&served), request));
+    let connection =
+        http.max_concurrent_streams(MAX_REQUESTS).serve_connection(TokioIo::new(stream), service);
+    tokio::select! {
+        biased;
+        () = session.ended() => {}
+        _ = connection => {}
+    }
+}
+
+/// A response's bytes, which keep their share of [`MEMORY`] until they are sent.
+struct Reserved {
+    bytes: Bytes,
+    _permit: Option<SemaphorePermit<'static>>,
+}
+
+impl AsRef<[u8]> for Reserved {
+    fn as_ref(&self) -> &[u8] {
+        &self.bytes
+    }
+}
+
+async fn respond_within_memory(
+    session: Arc<Session>,
+    request: Request<Incoming>,
+) -> Result<Response, axum::Error> {
+    let path = request.uri().path().trim_start_matches('/').to_owned();
+    let bytes = match (request.method(), Object::from_url_path(&path)) {
+        (&Method::GET, Some(object)) => session.size(object).await.unwrap_or(0),
+        (&Method::GET, None) => 0,
+        _ => request.body().size_hint().exact().unwrap_or(u64::MAX),
+    };
+    let mib = u32::try_from(bytes.min(MAX_FILE_BYTES as u64) >> 20).unwrap_or_default();
+    let _permit = MEMORY.acquire_many(mib).await.ok();
+    let Ok(response) =
+        timeout(REQUEST_LIMIT, respond(session, Some(path), request)).await.map_err(axum::Error::new)?;
+    let (head, body) = response.into_parts();
+    let reserved = Reserved { bytes: to_bytes(body, usize::MAX).await?, _permit };
+    Ok(Response::from_parts(head, Bytes::from_owner(reserved).into()))
+}
 
 /// Serves a session until it ends.
 pub(crate) async fn serve(session: Arc<Session>) -> io::Result<SocketAddr> {
@@ -50,46 +120,55 @@ async fn accept(listener: TcpListener, session: &Arc<Session>) {
         // A client repeats a request whose connection is closed, but would wait for ever behind idle ones.
         if connections.len() < MAX_CONNECTIONS && stream.set_nodelay(true).is_ok() {
             let session = Arc::clone(session);
-            let service = service_fn(move |request| respond(Arc::clone(&session), request));
+            let service = service_fn(move |request| {
+                respond(Arc::clone(&session), after_token(&session, &request), request)
+            });
             connections.spawn(http1::Builder::new().serve_connection(TokioIo::new(stream), service));
         }
     }
 }
 
-async fn respond(session: Arc<Session>, request: Request<Incoming>) -> Result<Response, Infallible> {
-    Ok(route(&session, request).await.unwrap_or_else(|refusal| {
+/// The rest of a path that begins with the session's token.
+fn after_token(session: &Session, request: &Request<Incoming>) -> Option<String> {
+    let (token, path) = request.uri().path().trim_start_matches('/').split_once('/')?;
+    // Comparing hashes leaks no prefix through timing.
+    (keccak256(token) == keccak256(format!("{:x}", session.token))).then(|| path.to_owned())
+}
+
+async fn respond(
+    session: Arc<Session>,
+    path: Option<String>,
+    request: Request<Incoming>,
+) -> Result<Response, Infallible> {
+    let Some(path) = path else { return Ok(StatusCode::FORBIDDEN.into_response()) };
+    Ok(route(&session, &path, request).await.unwrap_or_else(|refusal| {
         match refusal {
             Refusal::Forbidden => StatusCode::FORBIDDEN,
             Refusal::NotFound => StatusCode::NOT_FOUND,
             Refusal::Malformed => StatusCode::BAD_REQUEST,
+            Refusal::Full => StatusCode::INSUFFICIENT_STORAGE,
+            Refusal::Failed => StatusCode::INTERNAL_SERVER_ERROR,
         }
         .into_response()
     }))
 }
 
-async fn route(session: &Session, request: Request<Incoming>) -> Result<Response, Refusal> {
-    let path = request.uri().path().to_owned();
-    let (token, path) = path.trim_start_matches('/').split_once('/').ok_or(Refusal::Forbidden)?;
-    // Comparing hashes leaks no prefix through timing.
-    if keccak256(token) != keccak256(format!("{:x}", session.token)) {
-        return Err(Refusal::Forbidden);
+async fn route(session: &Session, path: &str, request: Request<Incoming>) -> Result<Response, Refusal> {
+    if let Some(object) = Object::from_url_path(path) {
+        return file(session, object, request).await;
     }
-    let kind = |name: &str| Kind::ALL.into_iter().find(|kind| kind.folder() == name).ok_or(Refusal::NotFound);
+
     match (request.method().clone(), path.split_once('/').unwrap_or((path, ""))) {
         // The node runs one session at a time, so locks are discarded. A stored one could block pruning for ever.
         (Method::GET, ("locks", "")) => Ok(listing([])),
         (Method::POST | Method::DELETE, ("locks", _)) | (Method::POST, ("", "")) => {
             body(request).await.map(|_| ().into_response())
         }
-        (_, ("config", "")) => file(session, Object::Config, request).await,
         (Method::GET, (folder, "")) => {
-            let files = session.list(kind(folder)?).await?.into_iter();
+            let files = session.list(Kind::of_folder(folder).ok_or(Refusal::NotFound)?).await?.into_iter();
             Ok(listing(files.map(|(id, size)| json!({ "name": format!("{id:x}"), "size": size }))))
         }
-        (_, (folder, name)) => {
-            let object = Object::Hashed(kind(folder)?, name.parse().map_err(|_| Refusal::NotFound)?);
-            file(session, object, request).await
-        }
+        _ => Err(Refusal::NotFound),
     }
 }
 

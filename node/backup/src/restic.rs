@@ -1,9 +1,9 @@
 //! Runs the host's restic on a repository.
 
 use std::{
-    env,
+    env, io,
     net::SocketAddr,
-    path::PathBuf,
+    path::{Path, PathBuf},
     process::{Output, Stdio},
     sync::Arc,
 };
@@ -39,6 +39,8 @@ pub enum Task {
     ReadAll,
     /// Deletes the data that no snapshot uses.
     Prune,
+    /// The same without repacking, so that it needs almost no space.
+    PruneWholePacks,
 }
 
 /// Storage, server and program; a simulator has its own.
@@ -49,6 +51,9 @@ pub trait Restic: Send + Sync {
 
     /// The storage at a location, which is not contacted yet.
     fn open(&self, location: &Location) -> Result<Arc<dyn Objects>, BackupError>;
+
+    /// The bytes that backups may still add to an existing folder.
+    fn free_bytes(&self, folder: &Path) -> io::Result<u64>;
 
     /// Serves a session on a new loopback address until it ends.
     async fn serve(&self, session: &Arc<Session>) -> Result<SocketAddr, BackupError>;
@@ -86,6 +91,10 @@ impl Restic for SystemRestic {
         })
     }
 
+    fn free_bytes(&self, folder: &Path) -> io::Result<u64> {
+        crate::folder::free_bytes(folder)
+    }
+
     async fn serve(&self, session: &Arc<Session>) -> Result<SocketAddr, BackupError> {
         rest::serve(Arc::clone(session)).await.map_err(BackupError::local)
     }
@@ -98,6 +107,7 @@ impl Restic for SystemRestic {
             Task::Check => (&["check", "--with-cache", "--cleanup-cache", "--no-lock"], Rights::Read),
             Task::ReadAll => (&["check", "--read-data", "--no-lock"], Rights::Read),
             Task::Prune => (&["prune"], Rights::Owner),
+            Task::PruneWholePacks => (&["prune", "--max-repack-size=0"], Rights::Owner),
         };
         tokio::fs::create_dir_all(&self.cache).await.map_err(BackupError::local)?;
         let (session, _open) = Session::new(Arc::clone(objects), rights, u64::MAX)?;

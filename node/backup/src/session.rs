@@ -4,19 +4,18 @@ use std::{collections::BTreeMap, ops::Range, sync::Arc};
 
 use alloy_primitives::B256;
 use parking_lot::Mutex;
-use ring::digest::{SHA256, digest};
 use tokio::sync::RwLock;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
-use crate::{BackupError, Kind, Object, Objects};
+use crate::{BackupError, Kind, Object, Objects, objects::sha256};
 
 /// Bytes that an appending client must leave free, for pruning and for a node's store on the same disk.
-const RESERVE: u64 = 256 << 20;
+pub const RESERVE: u64 = 256 << 20;
 /// Bytes of the allowance that each request takes, so that empty requests are bounded too.
 const REQUEST_COST: u64 = 4 << 10;
 
 /// What a client may do.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Rights {
     /// Read.
     Read,
@@ -24,6 +23,8 @@ pub enum Rights {
     Append,
     /// Also write keys and the configuration, and delete.
     Owner,
+    /// Also use the files that are not restic's. Such a client is told of the storage's errors, and its session goes on.
+    Tenant,
 }
 
 /// Why a request was not carried out.
@@ -35,6 +36,10 @@ pub enum Refusal {
     NotFound,
     /// The request is malformed, or a file does not have the hash that names it.
     Malformed,
+    /// The storage is full.
+    Full,
+    /// The storage has failed.
+    Failed,
 }
 
 /// Bytes of file content.
@@ -107,7 +112,7 @@ impl Session {
 
     /// Reads a file or a range of it.
     pub async fn get(&self, object: Object, range: Option<Range<u64>>) -> Result<Vec<u8>, Refusal> {
-        self.admit(object != Object::Catalog, 0)?;
+        self.admit(self.reaches(object), 0)?;
         let content = self.or_end(self.objects.get(object, range).await)?.ok_or(Refusal::NotFound)?;
         self.spend(content.len() as u64)?;
         self.state.lock().traffic.read += content.len() as u64;
@@ -115,7 +120,7 @@ impl Session {
     }
 
     pub(crate) async fn size(&self, object: Object) -> Result<u64, Refusal> {
-        self.admit(object != Object::Catalog, 0)?;
+        self.admit(self.reaches(object), 0)?;
         self.or_end(self.objects.size(object).await)?.ok_or(Refusal::NotFound)
     }
 
@@ -127,14 +132,14 @@ impl Session {
     /// Writes a file. Its name must be its hash, so no write changes an existing one.
     pub async fn put(&self, object: Object, content: Vec<u8>) -> Result<(), Refusal> {
         let writing = Arc::clone(&self.writes).read_owned().await;
-        let (is_owner, bytes) = (self.rights == Rights::Owner, content.len() as u64);
+        let (is_owner, bytes) = (self.rights >= Rights::Owner, content.len() as u64);
         let is_allowed = match object {
-            Object::Catalog => false,
             Object::Config | Object::Hashed(Kind::Key, _) => is_owner,
             Object::Hashed(..) => self.rights != Rights::Read,
+            _ => self.reaches(object),
         };
         self.admit(is_allowed, bytes)?;
-        if matches!(object, Object::Hashed(_, id) if digest(&SHA256, &content).as_ref() != id.as_slice()) {
+        if matches!(object, Object::Hashed(_, id) if sha256(&content) != id) {
             return Err(Refusal::Malformed);
         }
         self.state.lock().traffic.written += bytes;
@@ -149,8 +154,12 @@ impl Session {
 
     /// Deletes a file.
     pub async fn delete(&self, object: Object) -> Result<(), Refusal> {
-        self.admit(self.rights == Rights::Owner && object != Object::Catalog, 0)?;
+        self.admit(self.rights >= Rights::Owner && self.reaches(object), 0)?;
         self.or_end(self.objects.delete(object).await)
+    }
+
+    fn reaches(&self, object: Object) -> bool {
+        matches!(object, Object::Config | Object::Hashed(..)) || self.rights == Rights::Tenant
     }
 
     fn admit(&self, is_allowed: bool, bytes: u64) -> Result<(), Refusal> {
@@ -170,6 +179,9 @@ impl Session {
 
     fn or_end<T>(&self, result: Result<T, BackupError>) -> Result<T, Refusal> {
         result.map_err(|error| {
+            if self.rights == Rights::Tenant {
+                return if error == BackupError::Full { Refusal::Full } else { Refusal::Failed };
+            }
             self.state.lock().error.get_or_insert(error);
             self.ended.cancel();
             Refusal::Forbidden

@@ -6,6 +6,7 @@ use alloy_primitives::keccak256;
 use sublet_adapter::{AdapterError, Owner, backend::Backend};
 use sublet_adapter_hypervisor::Hypervisor;
 use sublet_adapter_incus::Incus;
+use sublet_engine::services::storage::NoMachines;
 
 use crate::config::{Config, ProviderConfig};
 
@@ -38,6 +39,7 @@ pub fn open(config: &ProviderConfig, owner: Owner) -> Result<Arc<dyn Backend>, A
         Some(hypervisor) => {
             Ok(Arc::new(Hypervisor::with_warm_starts(hypervisor.clone(), owner, config.warm_starts)?))
         }
+        None if config.storage.is_some() => Ok(Arc::new(NoMachines)),
         None => Err(AdapterError::configuration(
             "the provider section names no backend",
             "add [provider.hypervisor], [provider.incus] or [provider.aws] to node.toml",

@@ -19,7 +19,8 @@ use crate::{http::leases::Records, state::ApiState, text::time};
 /// A chain that has shown no new block for so long is down, seconds.
 const CHAIN_DOWN_AFTER: u64 = 120;
 /// Kinds that come and go by themselves, or that the owner has caused: they are shown, and raise no alert.
-pub(crate) const QUIET: [&str; 9] = [
+pub(crate) const QUIET: [&str; 10] = [
+    "copies_changing",
     "deployment_changing",
     "draining",
     "history_cut",
@@ -87,7 +88,11 @@ pub(crate) fn of_node(state: &ApiState) -> Result<Vec<Condition>, EngineError> {
     all.extend(state.deployments.all()?.iter().filter_map(of_deployment));
     all.extend(state.workloads.all()?.into_iter().filter_map(of_workload));
     all.extend(state.services.addresses.all()?.iter().filter_map(of_address));
-    all.extend(state.services.volumes.all()?.iter().filter_map(|status| of_volume(status, state.core.now())));
+    for status in state.services.volumes.all()? {
+        all.extend(
+            of_volume(&status, state.core.now()).into_iter().chain(of_storage(&status, state.core.now())),
+        );
+    }
     all.extend(state.buyer.shortfalls()?.into_iter().map(of_shortfall));
     all.extend(state.provider.iter().flat_map(|provider| of_offers(provider)));
     all.sort_by_key(|one| std::cmp::Reverse(one.severity));
@@ -215,7 +220,9 @@ fn of_purchase(records: &Records<'_>, lease: &ChainLease, purchase: &Purchase) -
             let what = format!("its provider wants it to go, and it cannot: {why}");
             add(Severity::Warning, "evacuation_blocked", &what, &format!("lease migrate {called}"));
         }
-        if let Some(left) = ending_in(&lease.view, purchase.bid.order.duration, now) {
+        if let Some(left) =
+            ending_in(&lease.view, purchase.bid.order.duration, now).filter(|_| !purchase.is_storage())
+        {
             let what = format!("the funds end in {left} s, and its machine with them");
             add(Severity::Warning, "lease_ends_soon", &what, &format!("lease top-up {called} --for 10m"));
         }
@@ -311,6 +318,42 @@ fn of_volume(VolumeStatus { volume, phase, .. }: &VolumeStatus, now: u64) -> Opt
         format!("the volume {name}: {what}"),
         format!("sublet volume {} {name}", if volume.check_problem.is_some() { "check" } else { "show" }),
     ))
+}
+
+fn of_storage(VolumeStatus { volume, copies, .. }: &VolumeStatus, now: u64) -> Vec<Condition> {
+    let Some(plan) = volume.plan() else { return Vec::new() };
+    let (name, mut all) = (&volume.name, Vec::new());
+    let mut add = |severity, kind, what: String, verb: &str, flag: &str| {
+        all.push(condition(
+            severity,
+            (kind, name),
+            format!("the volume {name}: {what}"),
+            format!("sublet volume {verb} {name}{flag}"),
+        ));
+    };
+    let good = copies.iter().filter(|it| it.is_current() && it.leaving.is_none()).count();
+    let count = format!("{good} of its {} copies are in place", plan.copies);
+    let fault =
+        copies.iter().find_map(|it| it.record.error.as_deref().or(it.leaving.filter(|_| it.record.has_lost)));
+    match volume.storage.problem.as_deref().or(fault) {
+        Some(why) => add(Severity::Warning, "copies_short", format!("{count}; {why}"), "show", ""),
+        None if good < plan.copies.into() => add(Severity::Note, "copies_changing", count, "show", ""),
+        None => {}
+    }
+    let paid_until = copies.iter().filter(|it| it.record.serial > 0).filter_map(|it| it.paid_until).min();
+    if let Some(until) = paid_until.filter(|until| *until < now + u64::from(plan.prepay) * 2 / 5) {
+        let what = format!("a copy was not renewed, and is DELETED at {}", time(until));
+        add(Severity::Problem, "storage_ends_soon", what, "show", "");
+    }
+    let percent = volume.storage.used.saturating_mul(100) / (u64::from(plan.gib.max(1)) << 30);
+    if percent >= 80 {
+        let (what, flag) = (
+            format!("its storage is {percent} % full, and backups stop at 90 %"),
+            format!(" --size {}GiB", plan.gib * 2),
+        );
+        add(Severity::Warning, "storage_nearly_full", what, "set", &flag);
+    }
+    all
 }
 
 fn of_address(address: &PublicAddress) -> Option<Condition> {

@@ -20,6 +20,7 @@ mod problem;
 mod provider;
 mod routers;
 mod settings;
+mod storage;
 mod token;
 mod validator;
 
@@ -49,6 +50,7 @@ pub use self::{
     overrides::Override,
     provider::ProviderConfig,
     routers::RelaySection,
+    storage::{BucketConfig, StorageConfig},
     validator::ValidatorConfig,
 };
 

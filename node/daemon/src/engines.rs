@@ -16,6 +16,7 @@ use sublet_engine::{
         credentials::Credentials,
         deployments::Deployments,
         routes::Domains,
+        storage::StorageHost,
         uptime::{self, Validator},
         usage::anchors,
         workloads::Workloads,
@@ -89,9 +90,15 @@ pub async fn start<F: Future<Output = Result<(P2p, mpsc::Receiver<Inbound>), P2p
              then nothing is bought or sold"
         );
     }
+    let settings = config.provider.as_ref().map(|it| it.storage.clone().unwrap_or_default().settings(home));
+    let storage = settings.transpose()?.map(|it| StorageHost::open(&core, home, it)).transpose()?;
+    let backend = storage.as_ref().zip(backend).map(|(storage, machines)| storage.beside(machines));
     let state = assemble(core, home, config, backend, domains, stop);
     state.buyer.note_restore()?;
-    let tasks = spawn(&state, inbound)?;
+    let mut tasks = spawn(&state, inbound)?;
+    if let Some(storage) = storage {
+        tasks.spawn(storage.run(stop.clone()));
+    }
     Ok((state, tasks))
 }
 

@@ -46,7 +46,12 @@ pub enum IntegrityError {
 /// [`IntegrityError::MachinesMissing`].
 pub fn check_machines(store: &Store, state_dir: &Path) -> Result<(), IntegrityError> {
     let mut promises = store.all::<Promise>()?;
-    promises.retain(|promise| promise.holds_capacity() && promise.instance.is_some() && !promise.is_sublet());
+    promises.retain(|promise| {
+        promise.holds_capacity()
+            && promise.instance.is_some()
+            && !promise.is_sublet()
+            && !promise.is_storage()
+    });
     // Folders of 34d856f3 have no marker yet.
     let is_there = |promise: &Promise| state_dir.join(hex::encode(promise.id)).exists();
     if promises.is_empty() || state_dir.join(MARKER).exists() || promises.iter().any(is_there) {

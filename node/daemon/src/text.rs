@@ -7,6 +7,9 @@ use sublet_market::{
 
 /// `1 vCPU, 512MiB, 1GiB disk`, and what else there is of it.
 pub fn describe(unit: &Resources) -> String {
+    if *unit == sublet_market::storage::UNIT {
+        return "1 GiB of storage".to_owned();
+    }
     let mut text =
         format!("{} vCPU, {}, {} disk", unit.vcpus, format_mib(unit.memory_mib), format_gib(unit.disk_gib));
     for (count, what) in [(unit.gpus, "GPU"), (unit.disk_iops, "IOPS"), (unit.net_mbps, "Mbit/s")] {

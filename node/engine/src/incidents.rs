@@ -19,6 +19,8 @@ pub const PORTS_CHANGED: &str = "ports_changed";
 pub const CONTAINER_EXITED: &str = "container_exited";
 /// A volume has left its machine without a last backup.
 pub const VOLUME_BEHIND: &str = "volume_behind";
+/// A storage lease with a copy of a volume's backups has failed.
+pub const COPY_LOST: &str = "copy_lost";
 /// The chain shows a lease of this node that its store did not have.
 pub const LEASE_ADOPTED: &str = "lease_adopted";
 /// A lease that this node served cost some of its bond.

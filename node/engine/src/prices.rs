@@ -72,7 +72,7 @@ impl Prices {
         let sold = || book.offer(offer).filter(|signed| signed.order.price_per_second == *rate);
         let Some((unit, units)) = asked.or_else(|| Some((sold()?.order.unit, 1))) else { return };
         let mut known = self.known();
-        if known.iter().rev().any(|price| price.lease == *id) {
+        if unit == sublet_market::storage::UNIT || known.iter().rev().any(|price| price.lease == *id) {
             return;
         }
         let price_per_second = rate / u64::from(units.max(1));

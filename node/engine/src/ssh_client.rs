@@ -19,7 +19,7 @@ use sublet_market::Access;
 use tokio::{
     io::{AsyncRead, AsyncReadExt as _},
     net::{TcpListener, TcpStream},
-    process::Command,
+    process::{Child, Command},
 };
 
 /// A login takes seconds where the CPU is emulated.
@@ -78,6 +78,15 @@ pub trait SshClient: Send + Sync {
         command: &str,
         input: &[u8],
         forward: ReverseForward,
+    ) -> Result<String, SshError>;
+
+    /// Runs a command whose input and output are a stream, for as long as the machine answers. Returns its standard error.
+    async fn run_piped(
+        &self,
+        known_hosts: &str,
+        access: &Access,
+        command: &str,
+        stream: Connection,
     ) -> Result<String, SshError>;
 
     /// Runs a command with a file as its input.
@@ -154,6 +163,19 @@ impl SshClient for OpenSsh {
         output(self.command(known_hosts, access, &options, command)?, input, Duration::MAX).await
     }
 
+    async fn run_piped(
+        &self,
+        known_hosts: &str,
+        access: &Access,
+        command: &str,
+        stream: Connection,
+    ) -> Result<String, SshError> {
+        let options =
+            [format!("-oServerAliveInterval={}", LIMIT.as_secs()), "-oUpdateHostKeys=no".to_owned()];
+        let errors = pipe(self.command(known_hosts, access, &options, command)?, stream).await;
+        errors.map_err(|error| SshError::Local(format!("{}: {error}", ssh::MISSING)))
+    }
+
     async fn upload(
         &self,
         known_hosts: &str,
@@ -197,15 +219,36 @@ async fn output(
     }
 }
 
-/// Whether the program succeeded, its output and its errors.
-async fn answer(
-    mut program: Command,
-    mut input: impl AsyncRead + Unpin,
-) -> io::Result<(bool, String, String)> {
+fn spawn(mut program: Command) -> io::Result<Child> {
     program.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).kill_on_drop(true);
     // The node's own environment may hold passphrases.
     program.env_clear().envs(std::env::var_os("PATH").map(|path| ("PATH", path)));
-    let mut child = program.spawn()?;
+    program.spawn()
+}
+
+/// Connects the program's input and output to a stream, and returns its errors.
+async fn pipe(program: Command, stream: Connection) -> io::Result<String> {
+    let (mut child, mut text) = (spawn(program)?, Vec::new());
+    let pipes = child.stdin.take().zip(child.stdout.take()).zip(child.stderr.take());
+    let ((mut input, mut output), errors) = pipes.ok_or(io::ErrorKind::BrokenPipe)?;
+    let (mut reader, mut writer) = tokio::io::split(stream);
+    let carry = async {
+        // The input is closed when the stream ends. The program reports a broken pipe.
+        let inward = async move { tokio::io::copy(&mut reader, &mut input).await };
+        let _ = tokio::join!(inward, tokio::io::copy(&mut output, &mut writer));
+        std::future::pending().await
+    };
+    let mut errors = errors.take(MOST_ANSWERED);
+    tokio::select! {
+        read = errors.read_to_end(&mut text) => read?,
+        never = carry => never,
+    };
+    Ok(String::from_utf8_lossy(&text).into_owned())
+}
+
+/// Whether the program succeeded, its output and its errors.
+async fn answer(program: Command, mut input: impl AsyncRead + Unpin) -> io::Result<(bool, String, String)> {
+    let mut child = spawn(program)?;
     let stdin = child.stdin.take();
     let write = async {
         if let Some(mut stdin) = stdin {

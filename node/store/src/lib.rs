@@ -69,7 +69,8 @@ pub use self::sublets::{Host, SUBLET, Sublease, is_sublet};
 pub use self::uptime::WeightedTime;
 pub use self::usage::{UsageAnchor, UsageLog};
 pub use self::volumes::{
-    TrustedFiles, Volume, VolumeBackup, VolumeCatalog, VolumeHolder, VolumePolicy, VolumeTarget,
+    StoragePlan, TrustedFiles, Volume, VolumeBackup, VolumeCatalog, VolumeCopy, VolumeHolder, VolumePolicy,
+    VolumeStorage, VolumeTarget,
 };
 pub use self::workloads::{Workload, WorkloadDomain, WorkloadKind, WorkloadObservation, WorkloadPhase};
 

@@ -130,7 +130,7 @@ impl Promise {
 
     /// What this promise takes of the host's capacity while it lasts: nothing where the machine is on another one.
     pub fn resources(&self) -> Resources {
-        if self.is_sublet() { Resources::default() } else { self.machine() }
+        if self.is_sublet() || self.is_storage() { Resources::default() } else { self.machine() }
     }
 
     /// How large its machine is.
@@ -392,6 +392,11 @@ impl Purchase {
         self.manifest.hostname.clone().unwrap_or_else(|| self.id.to_string().chars().take(10).collect())
     }
 
+    /// Whether it is for storage, and has no machine.
+    pub fn is_storage(&self) -> bool {
+        self.spec.unit == sublet_market::storage::UNIT
+    }
+
     /// True until it is over for good.
     pub fn is_open(&self) -> bool {
         use BuyerPhase::{Accepted, Leased, Seeking, Settled};
@@ -473,6 +478,12 @@ impl Promise {
     #[must_use]
     pub fn is_sublet(&self) -> bool {
         is_sublet(&self.offer.order.traits)
+    }
+
+    /// Whether it is for storage, and has no machine.
+    #[must_use]
+    pub fn is_storage(&self) -> bool {
+        self.offer.order.unit == sublet_market::storage::UNIT
     }
 }
 

@@ -1,8 +1,8 @@
 //! Volumes: data that this node backs up from one machine, and restores into the next.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-use alloy_primitives::{B64, B256};
+use alloy_primitives::{Address, B64, B256};
 use serde::{Deserialize, Serialize};
 
 use crate::Row;
@@ -15,6 +15,12 @@ pub struct Volume {
     pub name: String,
     /// Where its backups go.
     pub target: VolumeTarget,
+    /// The target that its backups are being copied to, if one of the two is the market.
+    pub next_target: Option<VolumeTarget>,
+    /// Counts the changes of its settings. It is at least the chain time of the last one, so that it survives a restore.
+    pub revision: u64,
+    /// What is rented for it.
+    pub storage: VolumeStorage,
     /// When they are made, and which are kept.
     pub policy: VolumePolicy,
     /// The password of its restic repository; empty until that is opened.
@@ -39,12 +45,14 @@ pub struct Volume {
     pub unchecked_bytes: u64,
     /// Why the last step failed, with the remedy.
     pub problem: Option<String>,
+    /// Whether that step only polled its storage, so that the next poll may clear the problem.
+    pub is_poll_problem: bool,
     /// Why the last check failed, with the remedy.
     pub check_problem: Option<String>,
 }
 
-/// A folder or a bucket.
-#[derive(Clone, Default, Serialize, Deserialize)]
+/// A folder, a bucket, or rented storage.
+#[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum VolumeTarget {
     /// The home's own folder, wherever the home is.
@@ -63,6 +71,69 @@ pub enum VolumeTarget {
         /// Its secret.
         secret_key: String,
     },
+    /// Storage leases.
+    Market(StoragePlan),
+}
+
+/// The storage that the owner has ordered.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct StoragePlan {
+    /// How many providers hold the repository.
+    pub copies: u8,
+    /// The size of each copy.
+    pub gib: u32,
+    /// Base units for one GiB and second.
+    pub max_price: u64,
+    /// How far ahead a lease is paid at most, seconds.
+    pub prepay: u32,
+}
+
+/// The state of a volume's rented storage. Times are chain time.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct VolumeStorage {
+    /// Its bids and leases, oldest first.
+    pub copies: Vec<VolumeCopy>,
+    /// Providers that have failed it, and until when they are not asked.
+    pub avoid: BTreeMap<Address, u64>,
+    /// What the repository takes of each copy, bytes.
+    pub used: u64,
+    /// When the copies are next examined.
+    pub due_at: u64,
+    /// Whether the home was restored, so that a copy may be newer than this record.
+    pub is_restored: bool,
+    /// The hash of the script for unattended backups that its machine has.
+    pub installed: B256,
+    /// Why a copy cannot be rented or filled, with the remedy.
+    pub problem: Option<String>,
+}
+
+/// One bid or lease for storage. Times are chain time.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct VolumeCopy {
+    /// Its id.
+    pub lease: B256,
+    /// The serial of the last catalog that its provider has acknowledged; 0 before it is filled.
+    pub serial: u64,
+    /// Whether it had the newest backup at the last poll.
+    pub is_current: bool,
+    /// Whether its provider has the order to make backups while this node is off.
+    pub is_scheduled: bool,
+    /// Whether its provider has lost data.
+    pub has_lost: bool,
+    /// The files that it lists and cannot deliver.
+    pub corrupt: BTreeSet<B256>,
+    /// Why the last poll failed.
+    pub error: Option<String>,
+    /// For how long this node has seen it fail, seconds.
+    pub failed_for: u64,
+    /// When it was last polled.
+    pub polled_at: u64,
+    /// When it last delivered a sample.
+    pub sampled_at: u64,
+    /// When its provider last asked for it to leave.
+    pub notice_at: u64,
 }
 
 /// Schedule, retention and hooks.
@@ -109,6 +180,8 @@ pub struct VolumeCatalog {
     pub trusted: Option<TrustedFiles>,
     /// The repository that has the later backups.
     pub moved_to: Option<String>,
+    /// The lease and mount point of the machine whose unattended backups count.
+    pub unattended: Option<(B256, String)>,
 }
 
 /// Files of a restic repository, by name.
@@ -158,6 +231,19 @@ pub struct VolumeHolder {
 }
 
 impl Volume {
+    /// The storage that it has or is to get.
+    pub fn plan(&self) -> Option<StoragePlan> {
+        match (&self.target, &self.next_target) {
+            (VolumeTarget::Market(plan), _) | (_, Some(VolumeTarget::Market(plan))) => Some(*plan),
+            _ => None,
+        }
+    }
+
+    /// Whether its backups are in rented storage.
+    pub fn is_on_market(&self) -> bool {
+        matches!(self.target, VolumeTarget::Market(_))
+    }
+
     /// The chain time after which its machine's writes are in no backup; `None` if it is not mounted.
     pub fn unsaved_since(&self) -> Option<u64> {
         let mounted_at = self.holder.as_ref()?.mounted_at?;

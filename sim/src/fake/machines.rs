@@ -35,6 +35,9 @@ pub struct Disk {
 /// A volume on a disk.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub struct FakeVolume {
+    /// The storage leases whose providers may ask for a backup, and what signs their receipts.
+    pub(super) copies: String,
+    pub(super) secret: String,
     /// Stands for the content: the number of each write.
     pub writes: Vec<u64>,
     pub(crate) marks: Vec<String>,

@@ -16,7 +16,7 @@ use sublet_backup::{BackupError, Kind, Location, Object, Objects, Restic, Sessio
 use crate::{backups::check_change, host::Host};
 
 /// The backup targets of all hosts.
-#[derive(Debug, Default)]
+#[derive(Default)]
 pub struct Targets {
     /// By the last two parts of their paths, such as `volumes/data`.
     pub repositories: BTreeMap<String, BTreeMap<Object, Vec<u8>>>,
@@ -27,6 +27,26 @@ pub struct Targets {
     /// Numbers the writes.
     pub(crate) writes: u64,
     pub(super) sessions: Vec<Weak<Session>>,
+    /// The standard streams of storage providers' logins, by their orders.
+    pub(super) pipes: BTreeMap<String, sublet_adapter::Connection>,
+    /// The writes of every snapshot that a machine has made.
+    pub(crate) snapshots: BTreeMap<B256, Vec<u64>>,
+}
+
+impl Targets {
+    /// What the provider of a storage lease has.
+    pub fn of_lease(&mut self, lease: B256) -> Option<&mut BTreeMap<Object, Vec<u8>>> {
+        self.repositories
+            .iter_mut()
+            .find(|(name, _)| name.ends_with(&format!("/{lease:x}")))
+            .map(|(_, files)| files)
+    }
+}
+
+impl std::fmt::Debug for Targets {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_list().entries(self.repositories.keys()).finish()
+    }
 }
 
 #[derive(Clone)]
@@ -46,6 +66,10 @@ impl Restic for FakeRestic {
         let name: Vec<_> =
             path.iter().skip(path.iter().count() - 2).map(|part| part.to_string_lossy()).collect();
         Ok(Arc::new(FakeObjects { restic: self.clone(), name: name.join("/") }))
+    }
+
+    fn free_bytes(&self, _: &std::path::Path) -> std::io::Result<u64> {
+        Ok(if self.host.state().disk_full { 0 } else { 1 << 40 })
     }
 
     async fn serve(&self, session: &Arc<Session>) -> Result<SocketAddr, BackupError> {
@@ -103,6 +127,11 @@ impl Objects for FakeObjects {
 
     async fn delete(&self, object: Object) -> Result<(), BackupError> {
         self.with(|files| check_change(&self.name, files, |files| _ = files.remove(&object))).await
+    }
+
+    /// Its owner has deleted or moved it, which [`crate::invariants`] judge.
+    async fn clear(&self) -> Result<(), BackupError> {
+        self.with(BTreeMap::clear).await
     }
 
     async fn list(&self, kind: Kind) -> Result<BTreeMap<B256, u64>, BackupError> {

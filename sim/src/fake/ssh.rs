@@ -98,6 +98,17 @@ impl SshClient for FakeSsh {
         self.run(name, access, command, input).await
     }
 
+    async fn run_piped(
+        &self,
+        name: &str,
+        access: &Access,
+        command: &str,
+        stream: Connection,
+    ) -> Result<String, SshError> {
+        self.machines.lock().targets.lock().pipes.insert(command.to_owned(), stream);
+        self.run(name, access, command, &[]).await
+    }
+
     async fn upload(
         &self,
         name: &str,

@@ -2,10 +2,10 @@
 
 use std::{sync::Weak, time::Duration};
 
-use alloy::primitives::B256;
+use alloy::primitives::{B64, B256};
 use parking_lot::Mutex;
 use ring::digest::{SHA256, digest};
-use sublet_backup::{Kind, Object, Session};
+use sublet_backup::{Kind, Object, Objects as _, Receipt, Remote, Session};
 
 use super::machines::{FakeVolume, Machines};
 
@@ -21,6 +21,16 @@ pub(super) struct FakeAgent<'a> {
 impl FakeAgent<'_> {
     /// What the agent prints; `None` for other commands.
     pub(super) async fn run(&self) -> Option<String> {
+        let pipe = self.machines.lock().targets.lock().pipes.remove(self.script.trim());
+        if let Some(pipe) = pipe {
+            return self.unattended(Remote::over(pipe).await.ok()?).await;
+        }
+        if let Some(copies) = self.variable("COPIES") {
+            let secret = self.script.split_once(r"SECRET='\''")?.1.split('\'').next()?;
+            return self
+                .with(|volume| (volume.copies, volume.secret) = (copies.into(), secret.into()))
+                .map(|()| String::new());
+        }
         let token = self.variable("RESTIC_REPOSITORY")?.rsplit('/').nth(1)?;
         let sessions = self.machines.lock().targets.lock().sessions.clone();
         let outcome =
@@ -55,7 +65,8 @@ impl FakeAgent<'_> {
             let Ok(restored) = serde_json::from_slice(&content) else { return Some("unreadable") };
             writes = restored;
         }
-        self.with(|volume| *volume = FakeVolume { writes, marks: vec![mark] }).and(Some("ok"))
+        self.with(|volume| *volume = FakeVolume { writes, marks: vec![mark], ..FakeVolume::default() })
+            .and(Some("ok"))
     }
 
     async fn back_up(&self, session: &Session) -> Option<&'static str> {
@@ -63,18 +74,49 @@ impl FakeAgent<'_> {
         if !self.with(|volume| volume.marks.iter().any(|mark| ancestor.is_empty() || mark == ancestor))? {
             return Some("missing");
         }
-        let (mark, targets) = (self.variable("MARK")?.to_owned(), self.machines.lock().targets.clone());
-        targets.lock().writes += 1;
-        let content = self.with(|volume| {
-            volume.marks.push(mark);
-            volume.writes.push(targets.lock().writes);
-            serde_json::json!(volume.writes).to_string().into_bytes()
-        })?;
-        tokio::time::sleep(TRANSFER).await;
-        let (id, poison) = (B256::from_slice(digest(&SHA256, &content).as_ref()), targets.lock().poisoned);
+        if self.variable("IS_LAST")? == "yes" {
+            self.with(|volume| volume.copies.clear())?;
+        }
+        let (id, content) = self.snapshot(self.variable("MARK")?).await?;
+        let poison = self.machines.lock().targets.lock().poisoned;
         for kind in poison.then_some(Kind::Index).into_iter().chain([Kind::Snapshot]) {
             session.put(Object::Hashed(kind, id), content.clone()).await.ok()?;
         }
         Some("ok")
+    }
+
+    async fn snapshot(&self, mark: &str) -> Option<(B256, Vec<u8>)> {
+        let targets = self.machines.lock().targets.clone();
+        targets.lock().writes += 1;
+        let writes = self.with(|volume| {
+            volume.marks.push(mark.to_owned());
+            volume.writes.push(targets.lock().writes);
+            volume.writes.clone()
+        })?;
+        let content = serde_json::json!(writes).to_string().into_bytes();
+        let id = B256::from_slice(digest(&SHA256, &content).as_ref());
+        targets.lock().snapshots.insert(id, writes);
+        tokio::time::sleep(TRANSFER).await;
+        Some((id, content))
+    }
+
+    /// Answers a storage provider's order with a receipt.
+    async fn unattended(&self, repository: Remote) -> Option<String> {
+        let [copy, ancestor, parent] = self.script.split_whitespace().collect::<Vec<_>>()[..] else {
+            return None;
+        };
+        let volumes = self.machines.lock().all.get(&self.key)?.disk.as_ref()?.volumes.clone();
+        let (name, volume) = volumes
+            .iter()
+            .find(|(_, it)| it.copies.contains(copy) && it.marks.iter().any(|mark| mark == ancestor))?;
+        let (mark, at) =
+            (B64::from(self.machines.lock().targets.lock().writes).to_string(), crate::clock::now());
+        let (id, content) = FakeAgent { script: &format!("NAME='{name}'"), ..*self }.snapshot(&mark).await?;
+        repository.put(Object::Hashed(Kind::Snapshot, id), content, 0).await.ok()?;
+        crate::history::count("backup.unattended");
+        Some(Receipt::sign(
+            &format!("sublet-receipt {ancestor} {parent} {mark} {id:x} {at} 0"),
+            &volume.secret,
+        ))
     }
 }

@@ -40,6 +40,15 @@ async fn leftover(world: &World) -> anyhow::Result<Option<String>> {
             machine.name()
         )));
     }
+    let targets = world.machines().targets.clone();
+    if let Some(id) = world
+        .ledger()
+        .leases
+        .keys()
+        .find(|id| targets.lock().of_lease(**id).is_some_and(|files| !files.is_empty()))
+    {
+        return Ok(Some(format!("the data of {} is still stored", short(*id))));
+    }
     for node in world.nodes() {
         for list in [
             "leases?open=true",

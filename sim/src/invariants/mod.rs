@@ -1,6 +1,7 @@
 //! What must hold in every history.
 
 mod addresses;
+mod copies;
 mod disks;
 mod end;
 mod money;
@@ -15,7 +16,8 @@ use alloy::primitives::B256;
 use crate::{clock, model::deployment_of, world::World};
 
 pub(crate) use self::{
-    addresses::check_addresses, end::check_end, status::watch_statuses, workloads::check_workloads,
+    addresses::check_addresses, copies::check_copies, end::check_end, status::watch_statuses,
+    workloads::check_workloads,
 };
 
 /// Seconds in which a buyer's node repeats every route and asks every workload's machine, with a margin.

@@ -44,6 +44,7 @@ struct Watch {
     shown: BTreeSet<(String, String)>,
     /// What it concealed at the last look. One look may fall between a warning and the incident that follows it.
     suspicion: Option<String>,
+    backups: super::copies::Acknowledged,
 }
 
 impl Watch {
@@ -62,6 +63,7 @@ impl Watch {
                 world.model().account(node.address).told.insert(subject.clone(), clock::now());
             }
         }
+        self.backups.check(world, node).await;
         let unknown = unknown_lease(world, node).await;
         let earlier = self.suspicion.take();
         self.suspicion = concealed(world, node, &conditions).or(unknown);

@@ -31,6 +31,18 @@ fn amount(value: &Value) -> i128 {
 }
 
 impl Buyer<'_> {
+    /// Creates a volume on rented storage, which is paid an hour ahead.
+    pub async fn create_on_market(&self, name: &str, copies: u64) -> anyhow::Result<Value> {
+        let settings = json!({ "target": "market", "copies": copies, "max_price": (RATE / 1_000).to_string(), "prepay": 3_600, "every": 120 });
+        act(
+            &self.node,
+            "volume",
+            name,
+            self.node.post("volumes", json!({ "name": name, "settings": settings })),
+        )
+        .await
+    }
+
     /// Bids for one unit for ten minutes, unless `options` replace fields of the request.
     pub async fn rent(&self, name: &str, options: Value) -> anyhow::Result<B256> {
         let usual = json!({

@@ -40,6 +40,14 @@ impl World {
         Ok(provider)
     }
 
+    /// Adds a provider that offers storage, and no machines.
+    pub async fn storage_provider(&self, name: &str) -> anyhow::Result<Provider<'_>> {
+        let mut provider = self.provider(name, "").await?;
+        provider.node.delete(&format!("offers/{}", provider.series)).await?;
+        provider.series = provider.offer_storage().await?;
+        Ok(provider)
+    }
+
     async fn seller(&self, name: &str, settings: &str, units: u32) -> anyhow::Result<Provider<'_>> {
         let settings = format!(
             "[provider]\ntrial_boot = false\nunknown_buyers_percent = 100\nkeep_disk_for = '{KEEP_DISKS}s'\n{settings}\n\
@@ -63,6 +71,12 @@ impl Provider<'_> {
         let offer =
             act(&self.node, "offer", &options, self.node.post("offers", merged(usual, &options))).await?;
         Ok(offer["series"].as_str().context("an offer has a series")?.to_owned())
+    }
+
+    /// Offers 100 GiB.
+    pub async fn offer_storage(&self) -> anyhow::Result<String> {
+        let price = (RATE / 1_000).to_string();
+        self.offer(json!({ "unit": sublet_market::storage::UNIT, "units": 100, "traits": [sublet_market::storage::TRAIT], "price_per_second": price })).await
     }
 
     pub(crate) async fn reprice(&self) -> anyhow::Result<Value> {

@@ -210,6 +210,11 @@ impl<'a> Shopper<'a> {
         for deployment in &deployments {
             let _ = self.buyer.destroy(&deployment.name).await;
         }
+        let mut volumes: Vec<sublet_api::volumes::VolumeInfo> = node.get("volumes").await?;
+        volumes.retain(|volume| volume.storage.is_some());
+        for volume in &volumes {
+            let _ = node.delete(&format!("volumes/{}", volume.name)).await;
+        }
         let mut bids: Vec<BidInfo> = node.get("bids?phase=seeking").await?;
         bids.extend(node.get::<Vec<BidInfo>>("bids?phase=accepted").await?);
         for bid in &bids {
@@ -220,6 +225,6 @@ impl<'a> Shopper<'a> {
         for lease in &leases {
             let _ = self.buyer.order(lease.id, "close", Value::Null).await;
         }
-        Ok(deployments.len() + bids.len() + leases.len())
+        Ok(deployments.len() + volumes.len() + bids.len() + leases.len())
     }
 }

@@ -9,6 +9,7 @@ mod migration;
 mod ports;
 mod power;
 mod sales;
+mod storage;
 mod uptime;
 mod volumes;
 mod workloads;

@@ -8,7 +8,7 @@ use sublet_sim::{Buyer, Power, World, sleep};
 
 use crate::{answering, id_of, rented, scenario, status};
 
-fn with_volume() -> Value {
+pub(crate) fn with_volume() -> Value {
     json!({ "image": "debian-12", "volumes": { "data": "/data" }, "duration": 1_800, "on_failure": "rebid" })
 }
 
@@ -21,18 +21,18 @@ fn group(script: &str) -> Value {
     })
 }
 
-async fn volume(buyer: &Buyer<'_>) -> VolumeInfo {
+pub(crate) async fn volume(buyer: &Buyer<'_>) -> VolumeInfo {
     buyer.node.get("volumes/data").await.unwrap()
 }
 
-async fn back_up(buyer: &Buyer<'_>) -> VolumeInfo {
+pub(crate) async fn back_up(buyer: &Buyer<'_>) -> VolumeInfo {
     buyer.node.post("volumes/data/backups", Value::Null).await.unwrap();
     sleep(10).await;
     volume(buyer).await
 }
 
 /// A buyer whose machine has the volume, with one backup.
-async fn backed_up(world: &World) -> anyhow::Result<(Buyer<'_>, B256)> {
+pub(crate) async fn backed_up(world: &World) -> anyhow::Result<(Buyer<'_>, B256)> {
     let (buyer, lease) = rented(world, with_volume()).await?;
     sleep(15).await;
     assert_eq!(back_up(&buyer).await.backups.len(), 1);
@@ -40,7 +40,7 @@ async fn backed_up(world: &World) -> anyhow::Result<(Buyer<'_>, B256)> {
 }
 
 /// Closes a lease, and rents the next machine at once.
-async fn replace(world: &World, buyer: &Buyer<'_>, lease: B256) -> anyhow::Result<B256> {
+pub(crate) async fn replace(world: &World, buyer: &Buyer<'_>, lease: B256) -> anyhow::Result<B256> {
     assert_eq!(buyer.order(lease, "close", Value::Null).await?, json!({ "queued": lease }));
     let next = buyer.rent("next", with_volume()).await?;
     world.until_running(next).await?;
@@ -49,7 +49,7 @@ async fn replace(world: &World, buyer: &Buyer<'_>, lease: B256) -> anyhow::Resul
 }
 
 /// In the one machine that answers.
-fn writes(world: &World) -> Vec<u64> {
+pub(crate) fn writes(world: &World) -> Vec<u64> {
     let [machine] = &answering(world)[..] else { panic!("not one machine") };
     machine.disk.as_ref().unwrap().volumes["data"].writes.clone()
 }

@@ -224,6 +224,15 @@ async fn carry(figures: &mut Map<String, Value>) -> anyhow::Result<()> {
             ("tunnel_far_mib_per_s", json!(far.round())),
             ("tunnel_far_to_link", json!(rounded(far / plain, 3))),
         ],
+    )?;
+    say("restic restores 1 GiB from a local server, and from rented storage…")?;
+    let [local, rented] = tunnel::restore().await?;
+    tell(
+        figures,
+        [
+            ("restore_local_mib_per_s", json!(local.round())),
+            ("restore_rented_to_local", json!(rounded(rented / local, 3))),
+        ],
     )
 }
 

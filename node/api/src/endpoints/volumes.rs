@@ -1,12 +1,20 @@
 //! Endpoints for volumes.
 
 use super::declare::endpoints;
-use crate::volumes::{VolumeExport, VolumeInfo, VolumeRequest, VolumeSettings};
+use crate::{
+    types::OfferInfo,
+    volumes::{VolumeExport, VolumeInfo, VolumeRequest, VolumeSettings},
+};
 
 endpoints! {
+    /// The offers of storage, the cheapest first
+    /// - response: list of Offer, whose unit is one GiB
+    /// - command: `sublet offer list --storage`
+    storage_offers(): GET "/v1/storage/offers", needs Read => Json Vec<OfferInfo>;
+
     /// Volumes
     /// - response: list of Volume: `{"name","state","lease","machine","path","repository","settings","backups","backup_age",
-    ///   "behind","pending","problem","check_problem"}`
+    ///   "behind","pending","problem","check_problem","storage"}`
     /// - command: `sublet volume list`
     volumes(): GET "/v1/volumes", needs Read => Json Vec<VolumeInfo>;
 

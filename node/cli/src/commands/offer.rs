@@ -1,11 +1,16 @@
 //! `sublet offer`
 
-use clap::{Args, Subcommand};
+use clap::{Args, Subcommand, builder::ArgPredicate};
 use sublet_api::{
     client::ApiClient,
     types::{ChangeOffer, OfferInfo, OffersWanted, PostOffer, TrialInfo},
 };
-use sublet_market::{OfferTerms, amount::format_hourly, sla::SlaTerms};
+use sublet_market::{
+    OfferTerms,
+    amount::{format_hourly, format_monthly},
+    sla::SlaTerms,
+    storage,
+};
 
 use super::offers::{Which, earns};
 use crate::{
@@ -59,12 +64,18 @@ pub(crate) struct Post {
     #[arg(long, default_value = "1", value_parser = values::units)]
     #[arg(value_name = "N", help_heading = "Machine")]
     units: u32,
-    /// Price of one unit, for example 0.0025/s or 9/h.
+    /// Sell so much disk for backups instead of machines, for example 500GiB. A unit is then one GiB, and the defaults are a bond of
+    /// 1d and leases of up to 366d.
+    #[arg(long, value_parser = values::disk, value_name = "SIZE", help_heading = "Storage")]
+    #[arg(conflicts_with_all = ["vcpus", "memory", "disk", "gpus", "disk_iops", "net_mbps", "units", "uptime"])]
+    storage: Option<u32>,
+    /// Price of one unit, for example 0.0025/s, 9/h or 0.01/month.
     #[arg(long, value_parser = values::rate, value_name = "PRICE", help_heading = "Price and funds")]
     price: u64,
     /// Bond that you lock for a lease, as time at its rate, at most 1d.
     #[arg(long, default_value = "10m", value_parser = values::bond)]
     #[arg(value_name = "DURATION", help_heading = "Price and funds")]
+    #[arg(default_value_if("storage", ArgPredicate::IsPresent, "1d"))]
     bond: u32,
     /// Shortest lease, at least 5m.
     #[arg(long, default_value = "5m", value_parser = values::lease_duration)]
@@ -73,6 +84,7 @@ pub(crate) struct Post {
     /// Longest lease, with all extensions, at most 366d.
     #[arg(long, default_value = "30d", value_parser = values::lease_duration)]
     #[arg(value_name = "DURATION", help_heading = "Time")]
+    #[arg(default_value_if("storage", ArgPredicate::IsPresent, "366d"))]
     max_duration: u32,
     /// Longest time from settlement to the running machine, from 1m to 30m.
     #[arg(long, default_value = "5m", value_parser = values::activate_within)]
@@ -91,32 +103,46 @@ pub(crate) struct Post {
     traits: Vec<String>,
 }
 
+impl Post {
+    fn terms(mut self) -> anyhow::Result<OfferTerms> {
+        self.traits.extend(self.storage.map(|_| storage::TRAIT.to_owned()));
+        Ok(OfferTerms {
+            unit: if self.storage.is_some() { storage::UNIT } else { self.unit.resources() },
+            units: self.storage.unwrap_or(self.units),
+            price_per_second: self.price,
+            bond_seconds: self.bond,
+            min_duration: self.min_duration,
+            max_duration: self.max_duration,
+            activate_within: self.activate_within,
+            burn: self.burn,
+            traits: values::with_uptime(self.traits, self.uptime)?,
+        })
+    }
+}
+
+/// What is offered, at which price.
+fn summary(terms: &OfferTerms) -> String {
+    if terms.unit == storage::UNIT {
+        return format!("{} GiB of storage at {} a GiB", terms.units, format_monthly(terms.price_per_second));
+    }
+    format!("{} × ({}) at {}", terms.units, describe(&terms.unit), format_hourly(terms.price_per_second))
+}
+
 impl Offer {
     pub(crate) async fn run(self, context: &Context) -> anyhow::Result<()> {
         match self {
             Self::Post(post) => {
-                crate::offline::doctor::before_offer(context)?;
+                if post.storage.is_none() {
+                    crate::offline::doctor::before_offer(context)?;
+                }
                 let client = context.client()?;
-                let terms = OfferTerms {
-                    unit: post.unit.resources(),
-                    units: post.units,
-                    price_per_second: post.price,
-                    bond_seconds: post.bond,
-                    min_duration: post.min_duration,
-                    max_duration: post.max_duration,
-                    activate_within: post.activate_within,
-                    burn: post.burn,
-                    traits: values::with_uptime(post.traits, post.uptime)?,
-                };
-                let body = PostOffer { terms };
+                let body = PostOffer { terms: post.terms()? };
                 let offer: OfferInfo = client.post_offer(&body).await?;
                 super::trial_boot::wait(&client, &offer.series).await?;
                 context.output.print(&offer, |offer| {
                     format!(
-                        "offered {} × ({}) at {}: {} a month with all units leased; series {}",
-                        offer.terms.units,
-                        describe(&offer.terms.unit),
-                        format_hourly(offer.terms.price_per_second),
+                        "offered {}: {} a month with all units leased; series {}",
+                        summary(&offer.terms),
                         earns(offer),
                         offer.series
                     )
@@ -128,10 +154,9 @@ impl Offer {
                 let series = whole(&client, series, true).await?;
                 let body = ChangeOffer { price_per_second: price, units };
                 let offer: OfferInfo = client.change_offer(&series, &body).await?;
-                context.output.print(&offer, |offer| {
-                    let (units, price) = (offer.terms.units, format_hourly(offer.terms.price_per_second));
-                    format!("series {series} is {units} × ({}) at {price} now", describe(&offer.terms.unit))
-                })
+                context
+                    .output
+                    .print(&offer, |offer| format!("series {series} is {} now", summary(&offer.terms)))
             }
             Self::Try { series } => {
                 let client = context.client()?;

@@ -32,6 +32,9 @@ pub(crate) struct Which {
     /// Only this node's own offers.
     #[arg(long)]
     mine: bool,
+    /// Offers of storage instead of machines. Their unit is one GiB.
+    #[arg(long, conflicts_with_all = ["image", "memory", "vcpus"])]
+    storage: bool,
     /// Only those with this trait, for example region=eu-north-1; may be given several times.
     #[arg(long = "trait", value_parser = values::one_trait, value_name = "KEY=VALUE")]
     traits: Vec<String>,
@@ -64,7 +67,12 @@ pub(crate) struct Which {
 
 impl Which {
     pub(crate) async fn run(self, context: &Context) -> anyhow::Result<()> {
-        let all: Vec<OfferInfo> = context.client()?.offers(&OffersWanted::default()).await?;
+        let client = context.client()?;
+        let all = if self.storage {
+            client.storage_offers().await?
+        } else {
+            client.offers(&OffersWanted::default()).await?
+        };
         let had = all.len();
         let offers = self.of(all)?;
         context.output.print(&offers, |offers| match (offers.is_empty(), had) {

@@ -156,7 +156,7 @@ pub(super) async fn deposit(client: &ApiClient, amount: Amount) -> anyhow::Resul
 }
 
 /// Whether the wallet has so much, and what sends it.
-async fn can_deposit(context: &Context, wallet: &Wallet, missing: u128) -> Result<(), Refused> {
+pub(super) async fn can_deposit(context: &Context, wallet: &Wallet, missing: u128) -> Result<(), Refused> {
     if missing > wallet.wallet.0 {
         return Err(Refused(format!(
             "this needs {} in the Market; {} is free there and {} in the wallet {}: get {} more (on a devnet, `sublet \

@@ -112,6 +112,14 @@ pub(super) async fn post_offer(node: &NodeProcess, offer: &PostOffer) -> Result<
     Ok(())
 }
 
+/// An offer of storage at about 0.01 tokens for a GiB and month.
+pub fn storage_offer(gib: u32) -> Result<PostOffer, sublet_market::TraitError> {
+    let mut offer = offer_of(sublet_market::storage::UNIT, 3_858_024_691, false);
+    (offer.terms.units, offer.terms.max_duration) = (gib, sublet_market::limits::MAX_DURATION_SECONDS);
+    offer.terms.traits = sublet_market::Traits::new([sublet_market::storage::TRAIT])?;
+    Ok(offer)
+}
+
 /// An offer of one unit with the market's usual terms.
 pub fn offer_of(unit: Resources, price_per_second: u64, burn: bool) -> PostOffer {
     let terms = OfferTerms {

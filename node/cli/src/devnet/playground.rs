@@ -26,7 +26,7 @@ use super::{
     CONFIRMATIONS, Devnet, DevnetError, DevnetOptions, NodeProcess,
     market::{
         BUYER_FUNDS, SELLER_FUNDS, SELLERS, SLOW_START, deposit, emulated_host, ingress_sections, offer_of,
-        post_offer, with_slow_boots,
+        post_offer, storage_offer, with_slow_boots,
     },
 };
 use crate::offline::{
@@ -41,6 +41,8 @@ const HOST_UNIT: Resources =
     Resources { vcpus: 1, memory_mib: 1024, disk_gib: 4, gpus: 0, disk_iops: 0, net_mbps: 0 };
 /// Machines of each host: one host alone can run the example deployment and take one more by migration.
 const HOST_UNITS: u32 = 4;
+/// What each small seller offers for backups.
+const STORAGE_GIB: u32 = 10;
 /// Disk capacity of a host as a multiple of what it offers: each machine may have three snapshots.
 const DISK_FACTOR: u32 = 4;
 /// 9 CTK/h, in base units a second.
@@ -116,6 +118,10 @@ pub(crate) async fn start_nodes(net: &mut Devnet, images: &Path) -> anyhow::Resu
 
     for seller in &SELLERS {
         post_offer(node(net, seller.name)?, &seller.offer()).await?;
+        // A disk that is nearly full must not keep the network from starting.
+        if let Err(error) = post_offer(node(net, seller.name)?, &storage_offer(STORAGE_GIB)?).await {
+            crate::output::note(format_args!("warning: {} offers no storage: {error}", seller.name));
+        }
     }
     // One after the other: the first offer with these uptime terms deploys their contract.
     for host in HOSTS {

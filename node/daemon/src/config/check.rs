@@ -112,10 +112,10 @@ impl UsageConfig {
 
 impl ProviderConfig {
     fn check(&self) -> Result<(), Problem> {
-        if self.backends() != 1 {
+        if self.backends() > 1 || (self.backends() == 0 && self.storage.is_none()) {
             return wrong(
                 "provider",
-                "needs one backend: [provider.hypervisor], [provider.incus] or [provider.aws]",
+                "needs one backend: [provider.hypervisor], [provider.incus] or [provider.aws]; or only [provider.storage]",
             );
         }
         time("provider.settle_within", self.settle_within, 5 * SECOND, 300 * SECOND, 30 * SECOND)?;

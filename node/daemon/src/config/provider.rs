@@ -10,7 +10,7 @@ use sublet_adapter_incus::IncusConfig;
 use sublet_identity::Requirements;
 use sublet_market::amount::ctk;
 
-use super::{human, ingress::IngressConfig, overflow::OverflowConfig};
+use super::{human, ingress::IngressConfig, overflow::OverflowConfig, storage::StorageConfig};
 
 /// `[provider]`
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -74,6 +74,9 @@ pub struct ProviderConfig {
     /// Machines of other providers that are let once this host is full.
     #[serde(default)]
     pub overflow: Option<OverflowConfig>,
+    /// Where the data of storage leases is kept.
+    #[serde(default)]
+    pub storage: Option<StorageConfig>,
     /// This host is a spot instance of AWS, and is emptied when that takes it back.
     #[cfg(feature = "aws")]
     #[serde(default)]

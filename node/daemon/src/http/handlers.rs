@@ -140,6 +140,7 @@ fn of_deployments() -> Routes<ApiState> {
         .serve(api::apply_workload(), workloads::apply)
         .serve(api::workload(), workloads::show)
         .serve(api::remove_workload(), workloads::remove)
+        .serve(api::storage_offers(), offers::list_storage)
         .serve(api::volumes(), volumes::list)
         .serve(api::volume(), volumes::show)
         .serve(api::create_volume(), volumes::create)

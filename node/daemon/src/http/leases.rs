@@ -289,7 +289,7 @@ pub fn info(records: &Records<'_>, lease: ChainLease) -> Result<LeaseInfo, Store
     let warning = purchase.as_ref().and_then(|purchase| warning(records, &lease, purchase));
     let warning = warning.or_else(|| purchase.as_ref()?.remade.then(|| REMADE.to_owned()));
     let access = purchase.as_ref().and_then(|p| p.access.clone());
-    let access = access.or_else(|| promise.as_ref().and_then(|p| p.access.clone()));
+    let access = access.or_else(|| promise.as_ref().filter(|p| !p.is_storage())?.access.clone());
     let console = match (&purchase, &promise) {
         (Some(purchase), _) => purchase.console.clone(),
         (None, promise) => promise.as_ref().map(|p| p.console.clone()).unwrap_or_default(),

@@ -12,7 +12,7 @@ use axum::{
 use sublet_api::types::{
     AttestedUptime, CancelledOffer, ChangeOffer, OfferInfo, OffersWanted, PostOffer, Selling, TrialInfo,
 };
-use sublet_market::{Offer, OfferTerms, Resources, sla::Uptime};
+use sublet_market::{Offer, OfferTerms, Resources, sla::Uptime, storage};
 use sublet_store::OfferTemplate;
 
 use super::{error::ApiError, parts::part};
@@ -23,13 +23,29 @@ pub(super) async fn list(
     uri: Uri,
     Query(wanted): Query<OffersWanted>,
 ) -> Result<Response, ApiError> {
+    let mut offers = all(&state, wanted.taken)?;
+    // Released programs take every other node's offer here for one of machines.
+    offers.retain(|offer| {
+        is_wanted(&offer.terms, &wanted) && (offer.mine || offer.terms.unit != storage::UNIT)
+    });
+    Ok(part(&uri, wanted.limit, wanted.after.as_deref(), offers, place))
+}
+
+pub(super) async fn list_storage(State(state): State<ApiState>) -> Result<Json<Vec<OfferInfo>>, ApiError> {
+    let mut offers = all(&state, false)?;
+    offers.retain(|offer| storage::is_storage(&offer.terms.unit, &offer.terms.traits));
+    Ok(Json(offers))
+}
+
+/// The cheapest first.
+fn all(state: &ApiState, with_taken: bool) -> Result<Vec<OfferInfo>, ApiError> {
     let core = &state.core;
     let mine = core.account.maker();
     let uptimes = state.services.uptime.uptimes()?;
     let refusals = state.provider.as_ref().map(|p| p.refusals()).unwrap_or_default();
     let mut offers: Vec<OfferInfo> = {
         let book = core.market.book();
-        let taken = book.taken().filter(|(_, signed)| wanted.taken && signed.order.provider != mine);
+        let taken = book.taken().filter(|(_, signed)| with_taken && signed.order.provider != mine);
         book.offers()
             .filter(|(_, signed)| signed.order.units > 0)
             .chain(taken)
@@ -44,13 +60,12 @@ pub(super) async fn list(
     let shown: Vec<String> = offers.iter().filter(|o| o.mine).map(|o| o.series.clone()).collect();
     for template in core.store.all::<OfferTemplate>()?.iter().filter(|t| !t.cancelled) {
         if !shown.contains(&series_name(template.series)) {
-            offers.push(unannounced(&state, template, &refusals));
+            offers.push(unannounced(state, template, &refusals));
         }
     }
-    offers.retain(|offer| is_wanted(&offer.terms, &wanted));
     let order = |offer: &OfferInfo| (offer.terms.price_per_second, offer.digest);
     offers.sort_by(|a, b| order(a).cmp(&order(b)).then_with(|| a.series.cmp(&b.series)));
-    Ok(part(&uri, wanted.limit, wanted.after.as_deref(), offers, place))
+    Ok(offers)
 }
 
 /// Where an offer stands in the list: by price, and by digest among equals.

@@ -6,20 +6,22 @@ use axum::{
     http::StatusCode,
 };
 use sublet_api::{
-    types::Scope,
+    types::{Amount, Scope},
     volumes::{
-        BucketLogin, Secret, VolumeBackup, VolumeExport, VolumeInfo, VolumeRequest, VolumeSettings,
-        VolumeState,
+        BucketLogin, CopyInfo, CopyState, DEFAULT_PREPAY, DEFAULT_SIZE_GIB, Secret, StorageInfo,
+        VolumeBackup, VolumeExport, VolumeInfo, VolumeRequest, VolumeSettings, VolumeState,
     },
 };
 use sublet_engine::{
     EngineError,
-    services::volumes::{VolumeChange, VolumePhase, VolumeStatus},
+    services::volumes::{CopyStatus, VolumeChange, VolumePhase, VolumeStatus},
 };
-use sublet_store::{Volume, VolumeTarget};
+use sublet_store::{StoragePlan, Volume, VolumeTarget};
 
 use super::{access::Caller, error::ApiError};
 use crate::state::ApiState;
+
+const MARKET: &str = "market";
 
 type Answer = Result<Json<VolumeInfo>, ApiError>;
 
@@ -84,7 +86,7 @@ pub(super) async fn export(
     State(state): State<ApiState>,
     Path(name): Path<String>,
 ) -> Result<Json<VolumeExport>, ApiError> {
-    let VolumeStatus { volume, repository, .. } = state.services.volumes.one(&name)?;
+    let VolumeStatus { volume, repository, .. } = state.services.volumes.export(&name).await?;
     if volume.key.is_empty() {
         return Err(invalid("the volume has no repository yet: see `sublet volume show`"));
     }
@@ -106,12 +108,31 @@ fn invalid(text: &str) -> ApiError {
 }
 
 fn change_of(settings: VolumeSettings) -> Result<VolumeChange, ApiError> {
-    let VolumeSettings { target, login, every, keep_last, keep_hourly, keep_daily, before, after, .. } =
-        settings;
+    let max_price = settings.max_price.map(|price| u64::try_from(price.0).unwrap_or(u64::MAX));
+    let VolumeSettings {
+        copies,
+        size_gib: gib,
+        prepay,
+        target,
+        login,
+        every,
+        keep_last,
+        keep_hourly,
+        keep_daily,
+        before,
+        after,
+        ..
+    } = settings;
     let target = match (target.as_deref().and_then(|target| target.strip_prefix("s3:")), login) {
         (Some(url), Some(BucketLogin { region, access_key, secret_key, .. })) => {
             Some(VolumeTarget::Bucket { url: url.to_owned(), region, access_key, secret_key: secret_key.0 })
         }
+        (None, None) if target.as_deref() == Some(MARKET) => Some(VolumeTarget::Market(StoragePlan {
+            copies: 1,
+            gib: DEFAULT_SIZE_GIB,
+            max_price: 0,
+            prepay: DEFAULT_PREPAY,
+        })),
         (None, None) => target.map(VolumeTarget::Folder),
         _ => {
             return Err(invalid(
@@ -119,7 +140,19 @@ fn change_of(settings: VolumeSettings) -> Result<VolumeChange, ApiError> {
             ));
         }
     };
-    Ok(VolumeChange { target, every, keep_last, keep_hourly, keep_daily, before, after })
+    Ok(VolumeChange {
+        target,
+        copies,
+        gib,
+        max_price,
+        prepay,
+        every,
+        keep_last,
+        keep_hourly,
+        keep_daily,
+        before,
+        after,
+    })
 }
 
 fn changed(state: &ApiState, status: Result<VolumeStatus, EngineError>) -> Answer {
@@ -128,7 +161,7 @@ fn changed(state: &ApiState, status: Result<VolumeStatus, EngineError>) -> Answe
 
 fn info(
     state: &ApiState,
-    VolumeStatus { volume, phase, machine, repository }: VolumeStatus,
+    VolumeStatus { volume, phase, machine, repository, copies }: VolumeStatus,
     scope: Scope,
 ) -> VolumeInfo {
     let mut info = VolumeInfo::default();
@@ -147,6 +180,7 @@ fn info(
         info.backups.push(backup);
     }
     info.backup_age = info.backups.last().map(|backup| state.core.now().saturating_sub(backup.at));
+    info.storage = (volume.plan().is_some() || !copies.is_empty()).then(|| storage_of(&volume, copies));
     info.behind = volume.is_behind;
     info.pending = volume.check_requests > 0 || (volume.backup_requests > 0 && phase != VolumePhase::Stopped);
     (info.lease, info.path) = volume.holder.map(|holder| (holder.lease, holder.path)).unzip();
@@ -154,9 +188,38 @@ fn info(
     info
 }
 
-fn settings_of(Volume { target, policy, .. }: &Volume, scope: Scope) -> VolumeSettings {
+fn storage_of(volume: &Volume, copies: Vec<CopyStatus>) -> StorageInfo {
+    let mut info = StorageInfo::default();
+    (info.used_bytes, info.moving, info.problem) =
+        (volume.storage.used, volume.next_target.is_some(), volume.storage.problem.clone());
+    info.paid_until = copies.iter().filter(|it| it.is_current()).filter_map(|it| it.paid_until).max();
+    for status in copies {
+        let mut copy = CopyInfo::default();
+        copy.state = match &status.record {
+            record if record.has_lost => CopyState::Damaged,
+            record if record.error.is_some() => CopyState::Failing,
+            _ if status.paid_until.is_none() => CopyState::Renting,
+            _ if status.is_current() => CopyState::Current,
+            _ => CopyState::Filling,
+        };
+        (copy.lease, copy.provider, copy.size_gib) = (status.record.lease, status.provider, status.gib);
+        (copy.rate, copy.paid_until) = (Amount(status.rate.into()), status.paid_until.unwrap_or(0));
+        (copy.unattended, copy.error, copy.leaving) =
+            (status.record.is_scheduled, status.record.error, status.leaving.map(Into::into));
+        info.copies.push(copy);
+    }
+    info
+}
+
+fn settings_of(Volume { target, next_target, policy, .. }: &Volume, scope: Scope) -> VolumeSettings {
     let mut settings = VolumeSettings::default();
-    settings.target = match target {
+    settings.target = match next_target.as_ref().unwrap_or(target) {
+        VolumeTarget::Market(plan) => {
+            (settings.copies, settings.size_gib, settings.prepay) =
+                (Some(plan.copies), Some(plan.gib), Some(plan.prepay));
+            settings.max_price = Some(Amount(plan.max_price.into()));
+            Some(MARKET.to_owned())
+        }
         VolumeTarget::Home => None,
         VolumeTarget::Folder(path) => Some(path.clone()),
         VolumeTarget::Bucket { url, .. } => Some(format!("s3:{url}")),

@@ -56,6 +56,12 @@ impl Buyer {
         let (Some(lease), Some(node)) = (lease, node) else { return Ok(JobEnd::Later(FIRST_PAUSE)) };
         let purchase = self.purchase_of(id)?;
         let word = self.checked(node, &lease, self.ask_state(&purchase, node).await).await?;
+        if purchase.adopted
+            && !purchase.reached
+            && matches!(&word, Word::Runs(access) if *access == sublet_market::storage::access())
+        {
+            return self.note_storage(id).map(|()| JobEnd::Done);
+        }
         if !matches!(word, Word::Runs(_))
             && ((word.has_left() && self.handovers.recall(self, id)?)
                 || self.handovers.is_moving(self, id)?)

@@ -20,7 +20,7 @@ const NO_SIGNATURE: [u8; 65] = [27; 65];
 
 impl Buyer {
     /// Open leases of this buyer without a purchase, or whose bid was closed before the node had read of its settlement.
-    fn unknown_leases(&self) -> Result<Vec<ChainLease>, EngineError> {
+    pub(crate) fn unknown_leases(&self) -> Result<Vec<ChainLease>, EngineError> {
         let mut unknown = Vec::new();
         for lease in self.core.store.all::<ChainLease>()? {
             let is_ours =
@@ -87,6 +87,15 @@ impl Buyer {
         Ok(Purchase { phase: BuyerPhase::Leased, adopted: true, ..purchase })
     }
 
+    /// Records that an adopted lease is for storage.
+    pub(super) fn note_storage(&self, id: B256) -> Result<(), EngineError> {
+        self.machines.forget(&id);
+        self.update(id, |purchase| {
+            (purchase.spec.unit, purchase.trouble) = (sublet_market::storage::UNIT, None);
+            purchase.manifest.hostname = Some(format!("storage-{}", alloy_primitives::hex::encode(&id[..3])));
+        })
+    }
+
     /// Asks the machine of an adopted lease for its name. The next poll asks again if it does not answer.
     pub(super) async fn learn_name(&self, id: B256, access: &Access) -> Result<(), EngineError> {
         let Ok(door) = self.tunnels.door(id, SSH_PORT).await else { return Ok(()) };
@@ -123,8 +132,14 @@ impl Buyer {
     }
 }
 
+/// Refuses a lease of storage.
+pub(super) fn require_machine(purchase: &Purchase) -> Result<(), EngineError> {
+    if purchase.is_storage() { Err(LeaseError::IsStorage.into()) } else { Ok(()) }
+}
+
 /// Refuses what needs the terms of the original bid.
 pub(crate) fn require_terms(purchase: &Purchase) -> Result<(), EngineError> {
+    require_machine(purchase)?;
     if !purchase.adopted {
         return Ok(());
     }

@@ -40,6 +40,7 @@ impl Buyer {
     /// # Errors
     /// The lease is over or unknown, or the chain does not take the transaction.
     pub async fn end(&self, id: B256, ending: Ending) -> Result<Ended, EngineError> {
+        self.hooks.iter().try_for_each(|hook| hook.admit_end(id))?;
         let _entry = self.ending.enter(id);
         // Who has used the machine expects the money back when this returns, and the activation is on its way.
         if self.core.store.get::<Purchase>(id.as_slice())?.is_some_and(|purchase| purchase.access.is_some()) {

@@ -32,6 +32,16 @@ pub(crate) trait BuyerHook: Send + Sync {
         Ok(Vec::new())
     }
 
+    /// Refuses its owner's order to end a lease.
+    fn admit_end(&self, _lease: B256) -> Result<(), EngineError> {
+        Ok(())
+    }
+
+    /// The home has just been restored from a backup.
+    fn on_restore(&self) -> Result<(), EngineError> {
+        Ok(())
+    }
+
     /// Whether a lease that is to end must stay active for now.
     fn delays_end(&self, _purchase: &Purchase, _ending: Ending) -> Result<bool, EngineError> {
         Ok(false)

@@ -18,8 +18,8 @@ fn loss(purchase: &Purchase, reason: EndReason, is_deployed: bool) -> Option<(&'
     let was_to_be_renewed =
         is_deployed || purchase.policy.top_up_budget >= u128::from(purchase.bid.order.max_rate);
     let (kind, cause) = match (&purchase.failure, reason) {
-        // The provider engine answers for what is resold.
-        _ if purchase.serves.is_some() => return None,
+        // The provider engine answers for what is resold, and a volume for its storage.
+        _ if purchase.serves.is_some() || purchase.is_storage() => return None,
         (Some(failure), _) => (MACHINE_LOST, format!("this node ended its lease: {failure}")),
         _ if purchase.ending.is_some() => return None,
         (None, EndReason::Aborted | EndReason::ProviderClosed) => {

@@ -252,7 +252,7 @@ impl Buyer {
         }
         let chain_age = self.core.chain.newest().age();
         for (purchase, lease) in &open {
-            let access_due = self.machines.is_due(purchase.id);
+            let access_due = !purchase.is_storage() && self.machines.is_due(purchase.id);
             let step = decide(&Facts {
                 purchase,
                 lease: lease.as_ref().map(|lease| &lease.view),

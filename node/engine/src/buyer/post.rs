@@ -349,7 +349,9 @@ fn manifest_of(new: &NewBid, source: Option<&Purchase>) -> Result<Manifest, Engi
     }
     let Manifest { ports, udp_ports, .. } = &mut manifest;
     // A deployment may grow, and not every provider opens ports later: it is ready for a network from the start.
-    let may_join = new.claim.is_some() && ports.len().saturating_add(udp_ports.len()) < MAX_PORTS;
+    let may_join = new.claim.is_some()
+        && new.terms.unit != sublet_market::storage::UNIT
+        && ports.len().saturating_add(udp_ports.len()) < MAX_PORTS;
     if (new.net.is_some() || may_join)
         && let Err(at) = udp_ports.binary_search(&nets::PORT)
     {

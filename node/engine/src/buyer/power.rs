@@ -14,7 +14,7 @@ use sublet_market::{
 use sublet_store::{ChainLease, Purchase};
 use tokio::time::{Instant, sleep};
 
-use super::{Buyer, machine_report::Word, machines::Trouble};
+use super::{Buyer, adopt::require_machine, machine_report::Word, machines::Trouble};
 use crate::{
     EngineError,
     error::{AccessError, LeaseError},
@@ -99,7 +99,7 @@ impl Buyer {
     /// [`Buyer::running`] for a lease that begins just now: its machine can be reached a moment before it is billed.
     pub(crate) async fn started(&self, id: B256) -> Result<(Purchase, B256), EngineError> {
         self.until_billed(id).await?;
-        self.running(id)
+        self.running(id).and_then(|running| require_machine(&running.0).map(|()| running))
     }
 
     /// Gives a lease that is opened some blocks to become active.

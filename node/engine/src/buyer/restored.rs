@@ -27,6 +27,7 @@ impl Buyer {
                 (p.from_backup, p.topped_up_to) = (true, p.topped_up_to.max(funded_until))
             })?;
         }
+        self.hooks.iter().try_for_each(|hook| hook.on_restore())?;
         fs::remove_file(&path)
             .map_err(|source| LocalError::Home(HomeError::Io { action: "remove", path, source }).into())
     }

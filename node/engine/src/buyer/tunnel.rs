@@ -243,6 +243,9 @@ impl Buyer {
             return self.tunnels.open(lease, TunnelTarget::Port(port)).await;
         }
         let purchase = self.core.store.find::<Purchase>(lease.as_slice())?;
+        purchase
+            .iter()
+            .try_for_each(|it| if it.is_storage() { Err(LeaseError::IsStorage) } else { Ok(()) })?;
         let access = purchase.and_then(|purchase| purchase.access).filter(|_| port == SSH_PORT);
         let has_own = access.as_ref().is_some_and(|access| access.port == SSH_PORT);
         let mut silent = None;

@@ -18,6 +18,8 @@ pub enum LeaseError {
          download` and `sublet bid post --from-snapshot` while it runs"
     )]
     TermsUnknown { id: B256 },
+    #[error("this is a lease of storage, which has no machine: see `sublet volume list`")]
+    IsStorage,
     #[error(
         "the machine has not started yet, and this node has lost its record of the bid: nothing is billed; run `sublet lease \
          close {id}` again once `sublet lease show {id}` says that it is active"
@@ -73,6 +75,7 @@ impl LeaseError {
         match self {
             Self::NothingToEnd
             | Self::OnlyBuyerRejects
+            | Self::IsStorage
             | Self::TermsUnknown { .. }
             | Self::NotStartedAndUnrecorded { .. }
             | Self::NotStarted { .. }

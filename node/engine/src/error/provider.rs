@@ -18,6 +18,12 @@ pub enum ProviderError {
          docs/configuration.md"
     )]
     ReservedTrait,
+    #[error("the trait {key} is for machines: leave it out of an offer of storage")]
+    NotForStorage { key: &'static str },
+    #[error(
+        "the disk has room for {max} GiB of storage: offer less, or set provider.storage.dir in node.toml"
+    )]
+    TooMuchStorage { max: u32 },
     #[error(
         "this node does not receive the bids for the region {region}: add it to p2p.shards in node.toml, or leave the list \
          empty to follow all"
@@ -64,6 +70,8 @@ impl ProviderError {
             }
             Self::StillRemoving { .. } | Self::PaymentUnknown | Self::NoticeRefused(_) => Kind::Unavailable,
             Self::ReservedTrait
+            | Self::NotForStorage { .. }
+            | Self::TooMuchStorage { .. }
             | Self::RegionNotFollowed { .. }
             | Self::UntaggedInstance { .. }
             | Self::UnitTooLarge { .. }

@@ -268,6 +268,7 @@ impl Provider {
         let sold = Spec { unit: offer.unit, traits: offer.traits.clone(), ..request.spec.clone() };
         let need =
             sold.total().ok_or_else(|| decline(DeclineCode::Malformed, "units × resources is too large"))?;
+        let need = if offer.unit == sublet_market::storage::UNIT { Resources::default() } else { need };
         let capacity = self.adapter.capacity().await.map_err(|e| busy(&e))?;
         let free = commitments::free(capacity, commitments, &self.unexplained());
         let series = request.offer.signed.order.series;

@@ -51,7 +51,9 @@ use sublet_adapter::{
     support::LeaseLocks,
 };
 use sublet_base::home::Home;
-use sublet_market::{MoveProgress, OfferTerms, Order as _, Resources, Shard, shard::regions_of};
+use sublet_market::{
+    MoveProgress, OfferTerms, Order as _, Resources, Shard, Traits, shard::regions_of, storage,
+};
 use sublet_runtime::{JobEnd, Jobs, Runner};
 use sublet_store::{ChainLease, OfferTemplate, Promise, is_sublet};
 use tokio::time::Instant;
@@ -384,12 +386,7 @@ impl Provider {
         if is_sublet(&terms.traits) {
             return Err(ProviderError::ReservedTrait.into());
         }
-        let own = terms.traits.iter().map(ToOwned::to_owned);
-        let largest = terms.unit.checked_mul(terms.units).unwrap_or(terms.unit);
-        let traits =
-            offer_traits(self.adapter.as_ref(), Some(&largest)).into_iter().chain(self.disks.offered());
-        let traits = traits.chain(self.ingress.offered()).chain(self.maintenance_offered()).chain(own);
-        terms.traits = offers::within_limit(traits)?;
+        terms.traits = self.traits_of(&terms)?;
         for hook in &self.hooks {
             terms.traits = hook.offer_traits(terms.traits).await?;
         }
@@ -399,6 +396,36 @@ impl Provider {
         self.core.store.put(&template)?;
         self.note_offers_changed();
         Ok(template)
+    }
+
+    /// The operator's traits with those of the host.
+    fn traits_of(&self, terms: &OfferTerms) -> Result<Traits, EngineError> {
+        if terms.unit == storage::UNIT {
+            let is_of_machines = |key: &str| terms.traits.value(key).is_some();
+            return match ["image", "uptime"].into_iter().find(|key| is_of_machines(key)) {
+                Some(key) => Err(ProviderError::NotForStorage { key }.into()),
+                None => Ok(terms.traits.clone()),
+            };
+        }
+        let own = terms.traits.iter().map(ToOwned::to_owned);
+        let largest = terms.unit.checked_mul(terms.units).unwrap_or(terms.unit);
+        let traits =
+            offer_traits(self.adapter.as_ref(), Some(&largest)).into_iter().chain(self.disks.offered());
+        let traits = traits.chain(self.ingress.offered()).chain(self.maintenance_offered()).chain(own);
+        offers::within_limit(traits)
+    }
+
+    async fn check_size(&self, OfferTerms { unit, units, .. }: &OfferTerms) -> Result<(), EngineError> {
+        if *unit == storage::UNIT {
+            let max = self.adapter.capabilities().storage()?.capacity_gib().await?;
+            return if *units > max { Err(ProviderError::TooMuchStorage { max }.into()) } else { Ok(()) };
+        }
+        let capacity = self.adapter.capacity().await?;
+        match capacity.units_of(unit) {
+            max if *units <= max => Ok(()),
+            0 => Err(ProviderError::UnitTooLarge { capacity }.into()),
+            max => Err(ProviderError::TooManyUnits { units: *units, max, capacity }.into()),
+        }
     }
 
     pub(super) async fn check_template(&self, template: &OfferTemplate) -> Result<(), EngineError> {
@@ -415,15 +442,7 @@ impl Provider {
             return Err(ProviderError::RegionNotFollowed { region: region.to_owned() }.into());
         }
         self.core.account.require_gas().await?;
-        let capacity = self.adapter.capacity().await?;
-        let (units, most) = (template.terms.units, capacity.units_of(&template.terms.unit));
-        if units > most {
-            return Err(match most {
-                0 => ProviderError::UnitTooLarge { capacity },
-                max => ProviderError::TooManyUnits { units, max, capacity },
-            }
-            .into());
-        }
+        self.check_size(&template.terms).await?;
         let bond = u128::from(template.terms.price_per_second) * u128::from(template.terms.bond_seconds);
         let needed = bond.max(self.config.floor);
         let free = self.core.refresh_maker(self.core.account.maker()).await?.free;

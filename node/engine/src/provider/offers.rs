@@ -357,8 +357,8 @@ impl Provider {
         free: &Resources,
     ) -> Result<u32, EngineError> {
         let left = self.units_left(template.series, commitments)?;
-        // A partner's machine takes no room here.
-        if is_sublet(&template.terms.traits) {
+        // A partner's machine takes no room here, and storage has its own.
+        if is_sublet(&template.terms.traits) || template.terms.unit == sublet_market::storage::UNIT {
             return Ok(left);
         }
         Ok(left.min(free.units_of(&template.terms.unit)))

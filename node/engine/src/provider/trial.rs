@@ -126,6 +126,9 @@ impl Provider {
         }
         let live = self.offers.by_digest(&offer, self.core.now()).ok_or(TunnelRefusal::NotYours)?;
         let offer = &live.signed.order;
+        if offer.unit == sublet_market::storage::UNIT {
+            return Err(TunnelRefusal::Closed);
+        }
         self.may_try(node, voucher, offer).await?;
         if !self.free_capacity().await.map_err(|e| busy(&e))?.covers(&offer.unit) {
             return Err(busy(&"all is let"));

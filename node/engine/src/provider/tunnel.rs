@@ -219,7 +219,10 @@ impl Gate<'_> {
                 (machine.map(key_exchange::door), TunnelRefusal::NoAnswer)
             }
             TunnelTarget::Trial | TunnelTarget::Sealed => return Err(TunnelRefusal::Malformed),
-            TunnelTarget::Snapshots => (Ok(transfer::counter(adapter, lease)), TunnelRefusal::NoAnswer),
+            TunnelTarget::Snapshots => {
+                let repository = adapter.capabilities().storage.and_then(|it| it.open(lease).transpose());
+                (repository.unwrap_or_else(|| Ok(transfer::counter(adapter, lease))), TunnelRefusal::NoAnswer)
+            }
         };
         let machine = connected.map_err(|error| {
             tracing::debug!(%lease, ?target, %error, "cannot connect to a machine");

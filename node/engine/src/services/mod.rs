@@ -8,6 +8,7 @@ pub mod deployments;
 pub mod migration;
 pub mod resale;
 pub mod routes;
+pub mod storage;
 pub mod uptime;
 pub mod usage;
 pub mod volumes;

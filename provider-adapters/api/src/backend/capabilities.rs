@@ -4,7 +4,7 @@ use sublet_market::traits::{LIVE, TAKES_BUILDS};
 
 use super::{
     access::{Isolation, PortChanges, SerialConsole, Udp},
-    disks::{FreeSpace, KeptDisks, SnapshotTransfer, Snapshots},
+    disks::{FreeSpace, KeptDisks, SnapshotTransfer, Snapshots, Storage},
     lifecycle::{Interruptions, Migration, PreBoot, Watchdog},
     metering::{BulkMeter, Meter},
     selling::{Catalog, Diagnostics, ImageRevisions},
@@ -54,6 +54,7 @@ capabilities! {
         "copy what matters with `sublet lease cp`";
     kept_disks: KeptDisks, "keeps no disks", USE_ANOTHER;
     free_space: FreeSpace, "does not know its free space", USE_ANOTHER;
+    storage: Storage, "sells no storage", USE_ANOTHER;
 }
 
 impl Capabilities<'_> {

@@ -73,3 +73,13 @@ pub trait FreeSpace: Sync {
     /// The backend cannot be queried.
     async fn is_out_of_space(&self) -> Result<bool, AdapterError>;
 }
+
+/// Leases of [storage](sublet_market::storage), which have no machine and take none of the backend's capacity.
+#[async_trait]
+pub trait Storage: Sync {
+    /// How many GiB all such leases may have together.
+    async fn capacity_gib(&self) -> Result<u32, AdapterError>;
+
+    /// A stream on which the lease's buyer reaches its repository. `None` for a lease of a machine.
+    fn open(&self, lease: B256) -> Result<Option<crate::Connection>, AdapterError>;
+}

@@ -19,7 +19,7 @@ use crate::{AdapterError, Connection, Finding, Instance, LeaseOrder};
 pub use self::{
     access::{Isolation, PortChanges, SerialConsole, Udp},
     capabilities::Capabilities,
-    disks::{FreeSpace, KeptDisks, SnapshotTransfer, Snapshots},
+    disks::{FreeSpace, KeptDisks, SnapshotTransfer, Snapshots, Storage},
     lifecycle::{Interruptions, Migration, PreBoot, Watchdog},
     metering::{BulkMeter, Meter},
     selling::{Catalog, Diagnostics, ImageRevisions},

@@ -1,8 +1,12 @@
 //! Volumes in real machines.
 
 use serde_json::Value;
+use sublet_moto::{ACCESS_KEY, REGION, SECRET_KEY};
 
-use super::passed;
+use super::{
+    passed,
+    storage::{add_seller, bucket},
+};
 use crate::{containers::market::Market, machines::is_host, support::reconfigured};
 
 /// Seconds.
@@ -156,5 +160,56 @@ async fn a_small_change_of_a_large_volume_sends_little() {
     let sent = newest(&market.json("volume backup data"))["sent"].as_u64().unwrap();
     assert!(((1 << 30) / 100..=(1 << 30) / 20).contains(&sent), "{sent} bytes");
     passed(&format!("changing 1 % of 1 GiB in four places sends {} MiB", sent.div_ceil(1 << 20)));
+    market.net.down().await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn backups_go_on_while_the_buyers_node_is_off() {
+    if !is_host("volumes::machines::backups_go_on_while_the_buyers_node_is_off") {
+        return;
+    }
+    let (mut market, moto) = (Market::start(&["ada"]).await, bucket().await);
+    let sam = add_seller(&mut market.net, "sam", "0.01/month", None).await.home().path().to_owned();
+    market.until("sublet -o json offer list --storage | jq -e 'length == 1'");
+    market.shell(&format!(
+        "sublet wallet deposit 20 && export AWS_ACCESS_KEY_ID={ACCESS_KEY} AWS_SECRET_ACCESS_KEY={SECRET_KEY} &&
+         sublet volume create data --to s3:{}/backups --region {REGION} --every 1h --before 'date +%s >>/data/times' &&
+         sublet rent -y --name one --image docker --memory 1G --disk 4G -v data:/data &&
+         sublet exec one -- sh -c 'head -c 20M /dev/urandom >/data/file' && sublet volume backup data",
+        moto.endpoint()
+    ));
+    passed("a machine backs up into a bucket");
+    market.shell("sublet volume set data --to market --size 1GiB -y && sublet volume backup data && sublet volume set data --every 90s");
+    market.until("sublet -o json volume show data | jq -e '.storage.copies[0].unattended'");
+
+    let as_provider = format!(
+        "ssh -F/dev/null -oBatchMode=yes -oStrictHostKeyChecking=no -oUserKnownHostsFile=/dev/null -i {:?} \
+         -oProxyCommand='sublet lease connect one 22' $(sublet -o json lease show one | jq -r .access.user)@one",
+        sublet_base::home::Home::new(&sam).ssh_key()
+    );
+    let command = market.try_shell(&format!("{as_provider} cat /data/times"));
+    assert_eq!((command.code, &*command.stdout), (Some(1), ""));
+    assert!(market.try_shell(&format!("{as_provider} -W 127.0.0.1:22")).stderr.contains("prohibited"));
+    passed("a storage provider's key runs no command and forwards no port");
+
+    let sum =
+        market.shell("sublet exec one -- sh -c 'head -c 20M /dev/urandom >>/data/file; md5sum </data/file'");
+    market.until(&format!("jq -e '.schedule.every == 90' {sam:?}/storage/*/*.json"));
+    market.buyer.kill();
+    let off_at: u64 = market.shell("date +%s").parse().unwrap();
+    market.until(&format!("jq -e '.receipts | length >= 2' {sam:?}/storage/*/*.json"));
+    let ada = market.net.nodes()[0].clone();
+    ada.kill();
+    assert_eq!(ada.remove_machines().await, Vec::<String>::new());
+    market.buyer = market.net.restart("buyer", None).unwrap();
+    market.buyer.wait_until_up().await.unwrap();
+    market.shell("sublet reject one -y && sublet volume check data && sublet volume show data");
+    market.net.restart("ada", None).unwrap().wait_until_up().await.unwrap();
+    market.until("sublet -o json offer list | jq -e '.[0].units == 2'");
+    market.shell("sublet rent -y --name two --image docker --memory 1G --disk 4G -v data:/data");
+    assert_eq!(market.shell("sublet exec two -- sh -c 'md5sum </data/file'"), sum);
+    let times = market.shell("sublet exec two -- cat /data/times");
+    assert!(times.lines().filter(|time| time.parse::<u64>().unwrap() > off_at).count() >= 2, "{times}");
+    passed("backups go on while the buyer's node is off, and the next machine gets the last of them");
     market.net.down().await.unwrap();
 }

@@ -8,7 +8,7 @@ use sublet_backup::{
     BackupError, Kind, Location, Object, Objects, Restic as _, Rights, S3Location, Session, SystemRestic,
     Task,
 };
-use sublet_moto::{ACCESS_KEY, Moto, MotoOptions, REGION, SECRET_KEY};
+use sublet_moto::{ACCESS_KEY, REGION, SECRET_KEY};
 use sublet_tests::command;
 use tempfile::TempDir;
 use tokio::process::Command;
@@ -78,8 +78,8 @@ async fn a_machine_can_only_append_to_a_folder() {
         (Method::POST, format!("data/{pack:x}"), StatusCode::BAD_REQUEST),
         (Method::POST, format!("keys/{hash:x}"), StatusCode::FORBIDDEN),
         (Method::POST, "config".into(), StatusCode::FORBIDDEN),
-        (Method::GET, "sublet.json".into(), StatusCode::NOT_FOUND),
-        (Method::GET, "data/..%2fsublet.json".into(), StatusCode::NOT_FOUND),
+        (Method::GET, "sublet.json".into(), StatusCode::FORBIDDEN),
+        (Method::GET, "data/..%2fsublet.json".into(), StatusCode::FORBIDDEN),
         (Method::GET, "../another-token/config".into(), StatusCode::FORBIDDEN),
     ] {
         let answer = http.request(method.clone(), format!("{base}{path}")).body("x").send().await.unwrap();
@@ -115,17 +115,7 @@ async fn a_machine_can_only_append_to_a_folder() {
 
 #[tokio::test]
 async fn stock_restic_restores_what_the_node_has_put_into_a_bucket() {
-    let moto = Moto::start(MotoOptions::default()).await.unwrap();
-    moto.aws_cli(&[
-        "s3api",
-        "create-bucket",
-        "--bucket",
-        "backups",
-        "--create-bucket-configuration",
-        &format!("LocationConstraint={REGION}"),
-    ])
-    .await
-    .unwrap();
+    let moto = super::storage::bucket().await;
     let at = |bucket: &str, secret: &str| {
         let url = format!("{}/{bucket}/shop/data", moto.endpoint());
         Location::S3(S3Location {

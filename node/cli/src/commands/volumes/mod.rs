@@ -2,6 +2,7 @@
 
 mod restore;
 mod settings;
+mod storage;
 pub(crate) mod text;
 pub(crate) mod wait;
 
@@ -9,7 +10,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, bail, ensure};
 use clap::Subcommand;
-use sublet_api::volumes::{Secret, VolumeRequest};
+use sublet_api::volumes::{Secret, VolumeInfo, VolumeRequest, VolumeSettings};
 use sublet_base::text_file;
 
 use self::settings::SettingsArgs;
@@ -86,19 +87,17 @@ impl Volumes {
         let (client, output) = (context.client()?, context.output);
         match self {
             Self::Create { name, settings, key_file } => {
-                let mut request = VolumeRequest::default();
-                (request.name, request.settings) = (name, settings.resolve()?);
-                request.key = key_file.as_deref().map(read_key).transpose()?;
-                let volume = client.create_volume(&request).await?;
-                if !volume.backups.is_empty() {
-                    note("the target has backups under this name, which the volume adopts");
-                }
+                let volume = create(context, name, settings, key_file.as_deref()).await?;
                 output.print(&volume, text::shown)
             }
             Self::List => output.print(&client.volumes().await?, |all| text::listed(all)),
             Self::Show(Named { name }) => output.print(&client.volume(&name).await?, text::shown),
             Self::Set { volume, settings } => {
-                output.print(&client.change_volume(&volume.name, &settings.resolve()?).await?, text::shown)
+                let settings = settings
+                    .confirmed(context, &client, &client.volume(&volume.name).await?.settings)
+                    .await?;
+                let volume = client.change_volume(&volume.name, &settings).await?;
+                output.print(&wait::until_moved(&client, volume).await?, text::shown)
             }
             Self::Backup(Named { name }) => {
                 output.print(&wait::backup(&client, &name).await?, text::backed_up)
@@ -109,7 +108,7 @@ impl Volumes {
                 if let Some(problem) = &volume.check_problem {
                     bail!("the volume {name}: {problem}");
                 }
-                output.print(&volume, |_| format!("the backups of {name} are whole"))
+                output.print(&volume, text::checked)
             }
             Self::Export(Named { name }) => output.print(&client.export_volume(&name).await?, text::exported),
             Self::Detach { volume: Named { name }, yes } => {
@@ -135,6 +134,26 @@ impl Volumes {
             }
         }
     }
+}
+
+async fn create(
+    context: &Context,
+    name: String,
+    settings: SettingsArgs,
+    key_file: Option<&Path>,
+) -> anyhow::Result<VolumeInfo> {
+    let (client, mut request) = (context.client()?, VolumeRequest::default());
+    // Before anything is deposited.
+    if client.volumes().await?.iter().any(|volume| volume.name == name) {
+        bail!("the volume {name} exists: change it with `sublet volume set {name}`");
+    }
+    (request.name, request.key) = (name, key_file.map(read_key).transpose()?);
+    request.settings = settings.confirmed(context, &client, &VolumeSettings::default()).await?;
+    let volume = client.create_volume(&request).await?;
+    if !volume.backups.is_empty() {
+        note("the target has backups under this name, which the volume adopts");
+    }
+    wait::until_moved(&client, volume).await
 }
 
 fn read_key(file: &Path) -> anyhow::Result<Secret> {

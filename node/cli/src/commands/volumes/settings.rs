@@ -1,14 +1,19 @@
 //! The flags of `volume create` and `volume set`.
 
 use anyhow::{Context as _, ensure};
-use sublet_api::volumes::{BucketLogin, Secret, VolumeSettings};
+use sublet_api::{
+    client::ApiClient,
+    types::Amount,
+    volumes::{BucketLogin, Secret, VolumeSettings},
+};
 
-use crate::values;
+use super::storage::{self, MARKET};
+use crate::{commands::quote, context::Context, values};
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct SettingsArgs {
-    /// Where backups go: a folder, or `s3:https://HOST/BUCKET` with the key in `AWS_ACCESS_KEY_ID` and `AWS_SECRET_ACCESS_KEY`. A new
-    /// volume's default is the folder volumes in the home.
+    /// Where backups go: `market` for rented storage, a folder, or `s3:https://HOST/BUCKET` with the key in `AWS_ACCESS_KEY_ID` and
+    /// `AWS_SECRET_ACCESS_KEY`. A new volume's default is the folder volumes in the home.
     #[arg(long, value_name = "TARGET")]
     to: Option<String>,
     /// The bucket's region; by default `AWS_REGION`, `AWS_DEFAULT_REGION`, or us-east-1.
@@ -32,22 +37,70 @@ pub(crate) struct SettingsArgs {
     /// Shell command that runs after each snapshot, even a failed one; '' removes it.
     #[arg(long, value_name = "COMMAND")]
     after: Option<String>,
+    /// How many providers hold a copy, from 1 to 5; 1 at first. For a volume without a target it implies --to market.
+    #[arg(long, value_parser = clap::value_parser!(u8).range(1..=5), value_name = "N", help_heading = "Rented storage")]
+    copies: Option<u8>,
+    /// The size of each copy, up to 4TiB; 10GiB at first.
+    #[arg(long, value_parser = size, value_name = "SIZE", help_heading = "Rented storage")]
+    size: Option<u32>,
+    /// The highest price of one GiB, such as 0.02/month; by default from today's offers.
+    #[arg(long, value_parser = values::rate, value_name = "PRICE", help_heading = "Rented storage")]
+    max_price: Option<u64>,
+    /// How far ahead it is paid, from 1h to 366d; 30d at first. The node renews it at half of that.
+    #[arg(long, value_parser = prepay, value_name = "DURATION", help_heading = "Rented storage")]
+    prepay: Option<u32>,
+    /// Skip the confirmation of its cost.
+    #[arg(long, short, help_heading = "Rented storage")]
+    yes: bool,
+}
+
+fn size(text: &str) -> Result<u32, String> {
+    Some(values::disk(text)?)
+        .filter(|gib| (1..=4_096).contains(gib))
+        .ok_or_else(|| "write a size from 1GiB to 4TiB".into())
+}
+
+fn prepay(text: &str) -> Result<u32, String> {
+    Some(values::duration(text)?)
+        .filter(|seconds| (3_600..=366 * 86_400).contains(seconds))
+        .ok_or_else(|| "write a time from 1h to 366d".into())
 }
 
 impl SettingsArgs {
-    pub(super) fn resolve(self) -> anyhow::Result<VolumeSettings> {
+    /// The change to `old`. The cost of its storage is confirmed, and deposited.
+    pub(super) async fn confirmed(
+        self,
+        context: &Context,
+        client: &ApiClient,
+        old: &VolumeSettings,
+    ) -> anyhow::Result<VolumeSettings> {
+        let (yes, mut new) = (self.yes, self.resolve()?);
+        if new.copies.is_some() && old.target.is_none() {
+            new.target.get_or_insert_with(|| MARKET.to_owned());
+        }
+        if let Some(missing) = storage::quote(context, client, old, &mut new, yes).await? {
+            quote::deposit(client, missing).await?;
+        }
+        Ok(new)
+    }
+
+    fn resolve(self) -> anyhow::Result<VolumeSettings> {
         let mut settings = VolumeSettings::default();
+        (settings.copies, settings.size_gib, settings.prepay) = (self.copies, self.size, self.prepay);
+        settings.max_price = self.max_price.map(|price| Amount(price.into()));
         (settings.every, settings.before, settings.after) = (self.every, self.before, self.after);
         (settings.keep_last, settings.keep_hourly, settings.keep_daily) =
             (self.keep_last, self.keep_hourly, self.keep_daily);
         let Some(target) = self.to else { return Ok(settings) };
-        if target.starts_with("s3:http://") || target.starts_with("s3:https://") {
+        if target == MARKET {
+            settings.target = Some(target);
+        } else if target.starts_with("s3:http://") || target.starts_with("s3:https://") {
             (settings.target, settings.login) = (Some(target), Some(login(self.region)?));
         } else {
             let first = target.split('/').next().unwrap_or_default();
             ensure!(
                 !target.is_empty() && !first.contains([':', '~']),
-                "--to takes a folder's path, or a bucket as s3:https://HOST/BUCKET[/PREFIX]"
+                "--to takes market, a folder's path, or a bucket as s3:https://HOST/BUCKET[/PREFIX]"
             );
             settings.target = Some(std::path::absolute(target)?.display().to_string());
         }

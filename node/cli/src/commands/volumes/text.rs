@@ -1,12 +1,12 @@
 //! Volumes as people read them.
 
 use indicatif::HumanBytes;
-use sublet_api::volumes::{VolumeExport, VolumeInfo};
+use sublet_api::volumes::{CopyInfo, CopyState, VolumeExport, VolumeInfo};
 use sublet_base::ssh::quoted;
-use sublet_market::amount::format_duration;
+use sublet_market::amount::{format_duration, format_monthly};
 
 use crate::{
-    output::{facts, table},
+    output::{facts, short, table},
     values,
 };
 
@@ -18,7 +18,48 @@ fn state(volume: &VolumeInfo) -> String {
 }
 
 pub(crate) fn summary(volume: &VolumeInfo) -> String {
-    format!("{}, {}; last backup: {}", volume.name, state(volume), age(volume))
+    let copies = copies(volume).map(|copies| format!("; copies: {copies}")).unwrap_or_default();
+    format!("{}, {}; last backup: {}{copies}", volume.name, state(volume), age(volume))
+}
+
+fn copies(volume: &VolumeInfo) -> Option<String> {
+    let storage = volume.storage.as_ref()?;
+    let current = storage.copies.iter().filter(|copy| copy.state == CopyState::Current).count();
+    let paid =
+        storage.paid_until.map(|until| format!(", paid until {}", values::time(until))).unwrap_or_default();
+    Some(format!("{current} of {}{paid}", volume.settings.copies?))
+}
+
+fn monthly(rate: u128) -> String {
+    format_monthly(u64::try_from(rate).unwrap_or(u64::MAX))
+}
+
+fn storage(VolumeInfo { settings, storage, .. }: &VolumeInfo) -> Option<String> {
+    Some(format!(
+        "{} of {} GiB used; at most {} a GiB, paid up to {} ahead",
+        HumanBytes(storage.as_ref()?.used_bytes),
+        settings.size_gib?,
+        monthly(settings.max_price?.0),
+        format_duration(settings.prepay?.into())
+    ))
+}
+
+fn copy_row(copy: &CopyInfo) -> Vec<String> {
+    let leaving = copy.leaving.as_ref().map(|why| format!("to be replaced: {why}"));
+    let unattended = copy.unattended.then(|| "gets backups while this node is off".to_owned());
+    vec![
+        format!("{:.10}", copy.lease.to_string()),
+        copy.provider.as_ref().map(short).unwrap_or_default(),
+        format!("{:?}", copy.state).to_lowercase(),
+        if copy.rate.0 > 0 { monthly(copy.rate.0) } else { String::new() },
+        if copy.paid_until > 0 { values::time(copy.paid_until) } else { String::new() },
+        leaving.or(copy.error.clone()).or(unattended).unwrap_or_default(),
+    ]
+}
+
+pub(super) fn checked(volume: &VolumeInfo) -> String {
+    let copies = copies(volume).map(|copies| format!("; copies: {copies}")).unwrap_or_default();
+    format!("the backups of {} are whole{copies}", volume.name)
 }
 
 fn age(volume: &VolumeInfo) -> String {
@@ -33,6 +74,7 @@ fn problems(volume: &VolumeInfo) -> impl Iterator<Item = &String> {
         .problem
         .iter()
         .chain(volume.check_problem.iter().filter(|_| volume.check_problem != volume.problem))
+        .chain(volume.storage.iter().flat_map(|storage| &storage.problem))
 }
 
 pub(super) fn listed(all: &[VolumeInfo]) -> String {
@@ -47,11 +89,13 @@ pub(super) fn listed(all: &[VolumeInfo]) -> String {
             one.machine.clone().unwrap_or_default(),
             size.unwrap_or_default(),
             age(one),
+            copies(one).unwrap_or_default(),
         ]
     });
     let problems =
         all.iter().flat_map(|one| problems(one).map(|problem| format!("\n{}: {problem}", one.name)));
-    table(&["name", "state", "machine", "size", "last backup"], rows) + &problems.collect::<String>()
+    table(&["name", "state", "machine", "size", "last backup", "copies"], rows)
+        + &problems.collect::<String>()
 }
 
 pub(super) fn shown(volume: &VolumeInfo) -> String {
@@ -64,6 +108,12 @@ pub(super) fn shown(volume: &VolumeInfo) -> String {
         ("machine", volume.machine.clone()),
         ("mounted at", volume.path.clone()),
         ("repository", Some(volume.repository.clone())),
+        (
+            "moving to",
+            settings.target.clone().filter(|_| volume.storage.as_ref().is_some_and(|it| it.moving)),
+        ),
+        ("storage", storage(volume)),
+        ("copies", copies(volume)),
         ("every", settings.every.map(|seconds| format_duration(seconds.into()))),
         ("keeps", Some(format!("the last {last}, {hourly} hourly, {daily} daily"))),
         ("before", settings.before.clone()),
@@ -71,8 +121,15 @@ pub(super) fn shown(volume: &VolumeInfo) -> String {
         ("last backup", Some(age(volume))),
     ];
     let rows = rows.into_iter().filter_map(|(name, value)| Some((name, value?)));
-    let head =
+    let mut head =
         facts(&rows.chain(problems(volume).map(|problem| ("problem", problem.clone()))).collect::<Vec<_>>());
+    if let Some(storage) = volume.storage.as_ref().filter(|it| !it.copies.is_empty()) {
+        head += "\n\n";
+        head += &table(
+            &["lease", "provider", "state", "price", "paid until", ""],
+            storage.copies.iter().map(copy_row),
+        );
+    }
     if volume.backups.is_empty() {
         return head;
     }

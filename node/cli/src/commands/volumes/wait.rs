@@ -6,7 +6,7 @@ use alloy_primitives::B256;
 use anyhow::{bail, ensure};
 use sublet_api::{
     client::{ApiClient, ClientError},
-    volumes::{VolumeInfo, VolumeState},
+    volumes::{CopyState, VolumeInfo, VolumeState},
 };
 use sublet_infra::volume::Mounts;
 
@@ -47,6 +47,28 @@ pub(super) async fn while_pending(client: &ApiClient, mut volume: VolumeInfo) ->
     while volume.pending {
         pause(&mut signals).await?;
         volume = client.volume(&volume.name).await?;
+    }
+    Ok(volume)
+}
+
+/// Waits until the backups are in a new target. On the market, that is with all copies.
+pub(super) async fn until_moved(client: &ApiClient, mut volume: VolumeInfo) -> anyhow::Result<VolumeInfo> {
+    if !volume.storage.as_ref().is_some_and(|storage| storage.moving) {
+        return Ok(volume);
+    }
+    note("setting up the new target, and copying the backups there…");
+    let (mut signals, name) = (Signals::new()?, volume.name.clone());
+    while let Some(storage) = &volume.storage {
+        let current = storage.copies.iter().filter(|copy| copy.state == CopyState::Current).count();
+        if !storage.moving && volume.settings.copies.is_some_and(|wanted| current >= wanted.into()) {
+            break;
+        }
+        let error = storage.copies.iter().find_map(|copy| copy.error.as_ref());
+        if let Some(problem) = storage.problem.as_ref().or(error).or(volume.problem.as_ref()) {
+            bail!("the volume {name}: {problem}; the node keeps trying: see `sublet volume show {name}`");
+        }
+        pause(&mut signals).await?;
+        volume = client.volume(&name).await?;
     }
     Ok(volume)
 }

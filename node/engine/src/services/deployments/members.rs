@@ -33,7 +33,11 @@ impl Deployments {
     /// its disk.
     pub(super) fn place_adopted(&self, deployment: &Deployment) -> Result<(), EngineError> {
         let (store, template) = (&self.core.store, &deployment.template);
-        for purchase in store.all::<Purchase>()?.iter().filter(|one| one.adopted && one.ending.is_none()) {
+        for purchase in store
+            .all::<Purchase>()?
+            .iter()
+            .filter(|one| one.adopted && !one.is_storage() && one.ending.is_none())
+        {
             let Some(host) = purchase.manifest.hostname.as_ref() else { continue };
             let mut places = template.groups.iter().flat_map(|(name, group)| {
                 (1..=wanted(deployment, name)).map(move |number| (name, group, number))

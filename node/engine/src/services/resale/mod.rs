@@ -168,7 +168,12 @@ impl Resale {
         let capacity = self.own.capacity().await?;
         let commitments = Commitments::read(&self.core.store)?;
         let free = commitments::free(capacity, &commitments, &Resources::default());
-        let templates = self.core.store.all::<OfferTemplate>()?.into_iter();
+        let templates = self
+            .core
+            .store
+            .all::<OfferTemplate>()?
+            .into_iter()
+            .filter(|it| it.terms.unit != sublet_market::storage::UNIT);
         let own: Vec<_> =
             templates.filter(|template| !template.cancelled && !is_sublet(&template.terms.traits)).collect();
         let is_left = |template: &OfferTemplate| {

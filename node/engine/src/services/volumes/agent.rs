@@ -5,6 +5,7 @@ use sublet_base::ssh::quoted;
 use sublet_store::{Volume, VolumeHolder};
 
 const SCRIPT: &str = include_str!("agent.sh");
+const INSTALLER: &str = include_str!("install.sh");
 
 /// What the machine is to do.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -29,8 +30,13 @@ pub(super) struct Order<'a> {
 
 impl Order<'_> {
     pub(super) fn script(&self, repository: &str) -> String {
+        let verb = if self.action == Action::Attach { "attach" } else { "backup" };
+        format!("{}{SCRIPT}main {verb}\n", self.variables(repository))
+    }
+
+    fn variables(&self, repository: &str) -> String {
         let Volume { name, key, policy, .. } = self.volume;
-        let variables = [
+        assign(&[
             ("NAME", name.as_str()),
             ("MOUNT", &self.holder.path),
             ("MARK", &self.mark.to_string()),
@@ -41,11 +47,32 @@ impl Order<'_> {
             ("IS_LAST", if self.action == Action::LastBackup { "yes" } else { "" }),
             ("RESTIC_REPOSITORY", repository),
             ("RESTIC_PASSWORD", key),
-        ]
-        .map(|(name, value)| format!("{name}={}\n", quoted(value)));
-        let verb = if self.action == Action::Attach { "attach" } else { "backup" };
-        format!("{}{SCRIPT}main {verb}\n", variables.concat())
+        ])
     }
+}
+
+fn assign(variables: &[(&str, &str)]) -> String {
+    variables.iter().map(|(name, value)| format!("{name}={}\n", quoted(value))).collect()
+}
+
+/// The script that lets storage providers ask for backups. `logins` are the leases of their copies, and their ssh keys.
+pub(super) fn installer(
+    volume: &Volume,
+    holder: &VolumeHolder,
+    user: &str,
+    secret: &str,
+    logins: &[(B256, String)],
+) -> String {
+    let order =
+        Order { action: Action::Backup, volume, holder, mark: B64::ZERO, ancestor: None, snapshot: None };
+    let more = assign(&[("SECRET", secret), ("EVERY", &volume.policy.every.to_string())]);
+    let agent = format!("{}{more}{SCRIPT}unattended \"$@\"\n", order.variables("rclone:"));
+    let copies: Vec<_> = volume.storage.copies.iter().map(|copy| format!("{:x}", copy.lease)).collect();
+    let variables =
+        assign(&[("NAME", &volume.name), ("LOGIN", user), ("COPIES", &copies.join(" ")), ("AGENT", &agent)]);
+    let admissions: String =
+        logins.iter().map(|(copy, key)| format!("admit {copy:x} {}\n", quoted(key))).collect();
+    format!("{variables}{INSTALLER}{admissions}")
 }
 
 /// An order that was carried out.
@@ -57,7 +84,7 @@ pub(super) struct Done {
 
 /// What the machine reports. It quotes no output, which may have secrets.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-pub(super) enum AgentError {
+pub(crate) enum AgentError {
     #[error("its machine's disk lacks its current data, so it is restored again")]
     Missing,
     #[error("its machine's disk is full: delete files there, or rent a larger one with --disk")]

@@ -1,6 +1,7 @@
 #!/bin/sh
 # Runs as root in a machine with a volume. The node sends it with the variables below and a last line `main attach` or
-# `main backup`. It prints one line, which agent.rs reads. docs/design/volumes.md describes the layout.
+# `main backup`, or installs it with `unattended`.
+# It prints one line, which agent.rs reads. docs/design/volumes.md describes the layout.
 set -eu
 : "${NAME:?}" "${MOUNT:?}" "${MARK:?}" "${ANCESTOR?}" "${SNAPSHOT?}" "${BEFORE?}" "${AFTER?}" "${IS_LAST?}"
 export RESTIC_REPOSITORY RESTIC_PASSWORD LC_ALL=C PATH="$PATH:/usr/sbin:/sbin"
@@ -9,6 +10,8 @@ POOL=$ROOT/pool
 OWN=$POOL/$NAME
 CACHE=$ROOT/cache/$NAME
 LOG=$ROOT/$NAME.log
+FROZEN=$OWN/frozen
+UNATTENDED=$ROOT/unattended
 # Without the volumes the machine still boots, so that its owner can log in.
 AT_BOOT=nofail,x-systemd.before=local-fs.target
 
@@ -106,7 +109,7 @@ attach() {
   answer ok 0
 }
 
-hook() { [ -z "$1" ] || env -u RESTIC_REPOSITORY -u RESTIC_PASSWORD timeout -k 10 300 sh -c "$1" 3>&- 8>&- 9>&-; }
+hook() { [ -z "$1" ] || env -u RESTIC_REPOSITORY -u RESTIC_PASSWORD timeout -k 10 300 sh -c "$1" 3>&- 5<&- 6>&- 7>&- 8>&- 9>&-; }
 
 take_snapshot() {
   btrfs property set -ts "$OWN/live" ro false && echo "$MARK" >>"$OWN/live/marks" || return 1
@@ -116,25 +119,62 @@ take_snapshot() {
     # A later write fails, instead of being lost.
     sync -f "$OWN/live" && btrfs property set -ts "$OWN/live" ro true || return 1
   fi
-  btrfs subvolume snapshot -r "$OWN/live" "$OWN/frozen"
+  btrfs subvolume snapshot -r "$OWN/live" "$FROZEN"
 }
 
-backup() {
+freeze() {
   [ -e $POOL.img ] || answer missing
   mountpoint -q $POOL || mount $POOL || failed no-mount
   [ -e "$OWN/live" ] || answer missing
   [ -z "$ANCESTOR" ] || grep -qxF "$ANCESTOR" "$OWN/live/marks" || answer missing
   mountpoint -q "$MOUNT" || mount "$MOUNT" || true
-  drop "$OWN/frozen"
+  drop "$FROZEN"
   outcome=ok
   hook "$BEFORE" || outcome=before-failed${IS_LAST:+-at-close}
   # Its service may have ended by the last backup, which must be made all the same.
   [ "$outcome" = before-failed ] || take_snapshot || outcome=failed
   hook "$AFTER" || [ -n "$IS_LAST" ] || [ "$outcome" != ok ] || outcome=after-failed
-  [ -e "$OWN/frozen" ] || failed "$outcome"
-  summary=$(cd "$OWN/frozen" && run_restic backup --json --quiet --host sublet ${SNAPSHOT:+--parent "$SNAPSHOT"} data)
-  drop "$OWN/frozen"
-  answer "$outcome" "$(echo "$summary" | sed -n 's/.*"total_bytes_processed":\([0-9]*\).*/\1/p')"
+  [ -e "$FROZEN" ] || failed "$outcome"
+}
+
+send() {
+  summary=$(cd "$FROZEN" && run_restic backup --json --quiet --host sublet "$@" data)
+  drop "$FROZEN"
+  bytes=$(echo "$summary" | sed -n 's/.*"total_bytes_processed":\([0-9]*\).*/\1/p')
+}
+
+backup() {
+  [ -z "$IS_LAST" ] || rm -rf "$UNATTENDED/volumes/${NAME:?}"
+  freeze
+  send ${SNAPSHOT:+--parent "$SNAPSHOT"}
+  answer "$outcome" "$bytes"
+}
+
+keyed_hash() { printf '%s %s' "${SECRET:?}" "$1" | sha256sum | cut -c-64; }
+
+# unattended COPY MARK SNAPSHOT: a backup that a storage provider asks for. Its repository is on the standard streams, and it gets
+# a receipt on standard error. It has its own snapshot and cache, so that it can hold up no other backup.
+unattended() {
+  copy=$UNATTENDED/volumes/$NAME/$1 now=$(date +%s) ANCESTOR=$2 MARK=0x$(od -An -N8 -tx8 /dev/urandom | tr -d ' ')
+  CACHE=$copy/cache LOG=$copy/log FROZEN=$OWN/frozen-$1
+  exec 3>&2 5<&0 6>&1 7>"$copy/lock" 9>"/run/sublet-volume-$NAME.lock" </dev/null
+  [ -z "$(find "$copy/began" -newermt "-$((${EVERY:?} / 2)) seconds" 2>/dev/null)" ] || answer busy
+  flock -n 7 || { pkill -KILL -f "^restic --cache-dir $CACHE " || true; flock -w 60 7; } || answer busy
+  { flock -w 60 9 && [ -e "$copy" ]; } || answer busy
+  exec >"$LOG" 2>&1
+  trap 'drop "$FROZEN" || true; failed' EXIT
+  mkdir -p "$CACHE" && touch "$copy/began"
+  freeze
+  exec 9>&-
+  # Without a parent restic would choose one, which the receipt does not name.
+  case $3 in *[!0]*) parent=--parent=$3 ;; *) parent=--force ;; esac
+  send "$parent" -o rclone.program=sh -o "rclone.args=$UNATTENDED/bridge"
+  # restic 0.14 prints only the first digits of the id.
+  id=$(echo "$summary" | sed -n 's/.*"snapshot_id":"\([0-9a-f]*\)".*/\1/p')
+  id=$(find "$CACHE" -path "*/snapshots/*/${id:?}*" -printf %f)
+  receipt="sublet-receipt $2 $3 $MARK ${id:?} $now $bytes"
+  echo "$receipt $(keyed_hash "$(keyed_hash "$receipt")")" >&3
+  answer "$outcome" "$bytes"
 }
 
 main() {

@@ -31,6 +31,8 @@ pub(super) enum Step {
 pub(super) enum Work {
     /// Creates the repository, or reads its catalog.
     Open,
+    /// The same for a volume with rented storage, whose copies are due to be examined.
+    Poll,
     Attach,
     Backup,
     /// The last backup of a machine that runs on without the volume.
@@ -44,6 +46,7 @@ pub(super) enum Work {
 pub(super) fn decide(volume: &Volume, machines: &[Machine], is_open: bool, now: u64) -> Step {
     let idle = |least_bytes: u64| match () {
         () if is_check_due(volume, least_bytes, now) => Step::Run(Work::Check),
+        () if has_storage(volume) && (!is_open || now >= volume.storage.due_at) => Step::Run(Work::Poll),
         () if !is_open => Step::Run(Work::Open),
         () => Step::Wait,
     };
@@ -85,9 +88,17 @@ pub(super) fn decide(volume: &Volume, machines: &[Machine], is_open: bool, now: 
     }
 }
 
-/// When the repository has doubled, so that checks read at most twice what backups write.
+pub(super) fn has_storage(volume: &Volume) -> bool {
+    volume.plan().is_some() || !volume.storage.copies.is_empty()
+}
+
+/// When the repository has doubled, so that checks read at most twice what backups write; or when backups have taken half
+/// of the room that rented storage had.
 fn is_check_due(volume: &Volume, least_bytes: u64, now: u64) -> bool {
+    let usable = volume.plan().map_or(u64::MAX, |plan| sublet_backup::usable(u64::from(plan.gib) << 30));
     volume.check_requests > 0
+        || volume.unchecked_bytes
+            >= usable.saturating_sub(volume.storage.used).max(usable / 20).max(least_bytes)
         || volume.unchecked_bytes >= volume.checked_bytes.max(least_bytes).max(MIN_PRUNE_BYTES)
         || now >= volume.checked_at.saturating_add(CHECK_EVERY)
 }
@@ -95,7 +106,15 @@ fn is_check_due(volume: &Volume, least_bytes: u64, now: u64) -> bool {
 fn is_backup_due(volume: &Volume, holder: &VolumeHolder, machine: &Machine, now: u64) -> bool {
     let (since, every) = (volume.unsaved_since().unwrap_or(0), u64::from(volume.policy.every));
     // It begins early enough to be complete when the newest one is an interval old.
-    let slowest = volume.catalog.backups.iter().rev().take(3).map(|backup| backup.seconds).max();
+    let slowest = volume
+        .catalog
+        .backups
+        .iter()
+        .rev()
+        .take(3)
+        .map(|backup| backup.seconds)
+        .filter(|seconds| *seconds > 0)
+        .max();
     let lead = slowest.map_or(every / 2, |seconds| seconds.saturating_mul(2));
     let scheduled = since.saturating_add(every - lead.clamp(every / 10, every * 3 / 4));
     let before_expiry = machine

@@ -7,7 +7,7 @@ use crate::error::{Kind, ServiceError};
 
 /// Why a volume cannot be used or changed.
 #[derive(Debug, thiserror::Error)]
-pub(super) enum VolumeError {
+pub(crate) enum VolumeError {
     #[error("there is no volume {name:?}: see `sublet volume list`")]
     Unknown { name: String },
     #[error("the volume {name} exists: change it with `sublet volume set {name}`")]
@@ -48,6 +48,40 @@ pub(super) enum VolumeError {
     CutOff { why: String },
     #[error("its machine has reported a backup, but has not sent exactly one: the node tries again")]
     NotOneSnapshot,
+    #[error("copies, size, price and prepaid time are settings of rented storage: add --to market")]
+    NotOnMarket,
+    #[error("rented storage needs a highest price for one GiB: set max_price")]
+    NoPrice,
+    #[error("the backups need {gib} GiB: pass at least that as --size")]
+    TooSmall { gib: u64 },
+    #[error("storage is rented for a volume: use `sublet volume create --to market`")]
+    StorageByHand,
+    #[error(
+        "no further provider offers {gib} GiB on its terms, apart from its machine's and those that have failed it: see `sublet \
+         offer list --storage`, and raise --max-price or lower --copies with `sublet volume set`"
+    )]
+    NoStorageOffer { gib: u32 },
+    #[error(
+        "a copy that may have its newest backup does not answer, and the node waits for up to 15 minutes: {why}"
+    )]
+    CopySilent { why: String },
+    #[error(
+        "no copy that answers is whole and has its newest backup: see \"When copies are lost\" in docs/storage.md"
+    )]
+    CopiesLost,
+    #[error(
+        "the restored home is still looking for its copies: wait, and check that the node follows the chain"
+    )]
+    Recovering,
+    #[error("this home's ssh key does not open the storage: restore that key, or close the lease")]
+    ForeignCopy,
+    #[error("its machine cannot be set up for backups while this node is off ({why}): the node tries again")]
+    NotInstalled { why: String },
+    #[error(
+        "this would delete the last copy of the backups of {name}: move them with `sublet volume set {name} --to FOLDER`, or run \
+         `sublet volume delete {name}`"
+    )]
+    LastCopy { name: String },
     #[error(transparent)]
     Backup(#[from] BackupError),
     #[error(transparent)]

@@ -4,11 +4,13 @@ use std::sync::Arc;
 
 use alloy_primitives::B256;
 use sublet_infra::{Extras, Group, volume};
+use sublet_market::amount::format_monthly;
 use sublet_store::{ChainLease, Deployment, Ending, Purchase, Volume};
 
 use super::{
     error::VolumeError,
     machines::{self, State},
+    market::copies,
 };
 use crate::{
     Core, EngineError,
@@ -55,7 +57,7 @@ fn admit<'a>(
     names: impl Iterator<Item = &'a String>,
     own: (Option<&str>, Option<B256>),
 ) -> Result<Vec<String>, VolumeError> {
-    let mut warnings = Vec::new();
+    let (mut warnings, mut costs) = (Vec::new(), Vec::new());
     for name in names {
         core.restic.require_program()?;
         if let Some(user) = machines::user_of(&core.store, name, own)? {
@@ -66,11 +68,19 @@ fn admit<'a>(
                 "the volume {name} is new; it is backed up into this node's home while the node runs"
             )),
             Some(known) => {
+                let rate =
+                    copies::of(core, &known)?.iter().map(|copy| copy.rate).fold(0, u64::saturating_add);
+                if rate > 0 {
+                    costs.push(format!(
+                        "the storage of the volume {name} costs another {}, also after the machine ends",
+                        format_monthly(rate)
+                    ));
+                }
                 known.problem.or(known.check_problem).map(|why| format!("the volume {name}: {why}"))
             }
         });
     }
-    Ok(warnings)
+    Ok([warnings, costs].concat())
 }
 
 impl BuyerHook for VolumeHook {
@@ -80,7 +90,33 @@ impl BuyerHook for VolumeHook {
         if new.claim.is_some() {
             return Ok(Vec::new());
         }
+        if new.terms.unit == sublet_market::storage::UNIT {
+            return Err(VolumeError::StorageByHand.into());
+        }
         Ok(admit(&self.0, new.policy.volumes.keys(), (None, new.predecessor()))?)
+    }
+
+    fn admit_end(&self, lease: B256) -> Result<(), EngineError> {
+        for volume in self.0.store.all::<Volume>()?.into_iter().filter(|it| it.is_on_market() && it.has_data)
+        {
+            let (this, others): (Vec<_>, Vec<_>) =
+                copies::of(&self.0, &volume)?.into_iter().partition(|it| it.record.lease == lease);
+            if this.iter().any(|it| it.record.serial > 0)
+                && !others.iter().any(copies::CopyStatus::is_current)
+            {
+                return Err(VolumeError::LastCopy { name: volume.name }.into());
+            }
+        }
+        Ok(())
+    }
+
+    fn on_restore(&self) -> Result<(), EngineError> {
+        for volume in self.0.store.all::<Volume>()?.iter().filter(|it| it.plan().is_some()) {
+            self.0
+                .store
+                .update::<Volume>(volume.name.as_bytes(), |volume| volume.storage.is_restored = true)?;
+        }
+        Ok(())
     }
 
     fn delays_end(&self, purchase: &Purchase, ending: Ending) -> Result<bool, EngineError> {
@@ -108,6 +144,21 @@ impl BuyerHook for VolumeHook {
     fn on_notice(&self, lease: B256) -> Result<(), EngineError> {
         let now = self.0.now();
         for volume in self.0.store.all::<Volume>()? {
+            if volume
+                .storage
+                .copies
+                .iter()
+                .any(|copy| copy.lease == lease && now >= copy.notice_at + NOTICE_PAUSE)
+            {
+                self.0.store.update::<Volume>(volume.name.as_bytes(), |Volume { storage, .. }| {
+                    storage
+                        .copies
+                        .iter_mut()
+                        .filter(|copy| copy.lease == lease)
+                        .for_each(|copy| copy.notice_at = now);
+                    storage.due_at = 0;
+                })?;
+            }
             if volume
                 .holder
                 .is_some_and(|holder| holder.lease == lease && now >= holder.notice_at + NOTICE_PAUSE)

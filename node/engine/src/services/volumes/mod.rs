@@ -3,11 +3,15 @@
 mod agent;
 mod decide;
 mod error;
+mod export;
 pub(super) mod hooks;
+mod keys;
 mod machines;
+mod market;
 mod reconciler;
 mod records;
 mod repository;
+mod retarget;
 mod retention;
 mod settings;
 mod transfer;
@@ -24,8 +28,19 @@ use sublet_store::{Purchase, Volume, VolumeBackup, VolumeTarget};
 use tokio_util::sync::CancellationToken;
 
 pub(super) use self::hooks::{admit_deployment, are_awaited, without_last_backup};
-pub use self::settings::VolumeChange;
-use self::{error::VolumeError, machines::State, reconciler::Reconciler, records::Records, worker::Worker};
+use self::{
+    error::VolumeError,
+    export::Exports,
+    machines::State,
+    market::{Poll, copies, recovery::Recovery},
+    reconciler::Reconciler,
+    records::Records,
+    worker::Worker,
+};
+pub use self::{
+    market::copies::{CopyStatus, of as copies_of},
+    settings::VolumeChange,
+};
 use crate::{Core, EngineError, buyer::Buyer, random};
 
 /// Where a volume's data is.
@@ -53,6 +68,8 @@ pub struct VolumeStatus {
     pub machine: Option<String>,
     /// Its repository, as restic names it.
     pub repository: String,
+    /// Its rented storage.
+    pub copies: Vec<CopyStatus>,
 }
 
 /// What an owner can do with volumes. Each method fails for an unknown name.
@@ -60,6 +77,7 @@ pub struct Volumes {
     records: Records,
     worker: Arc<Worker>,
     jobs: Arc<Jobs>,
+    exports: Exports,
 }
 
 impl Volumes {
@@ -67,11 +85,17 @@ impl Volumes {
         let records = Records(core);
         let worker = Worker {
             records: records.clone(),
+            recovery: Recovery::new(Arc::clone(&buyer), records.clone()),
             buyer,
             locks: LeaseLocks::default(),
             opened: Mutex::default(),
         };
-        Arc::new(Self { records, worker: Arc::new(worker), jobs: Jobs::new(stop) })
+        Arc::new(Self {
+            records,
+            worker: Arc::new(worker),
+            jobs: Jobs::new(stop),
+            exports: Exports::default(),
+        })
     }
 
     /// Attaches and backs up volumes until `stop`.
@@ -102,7 +126,8 @@ impl Volumes {
                 (_, Some(State::Closing | State::Gone) | None) => VolumePhase::Closing,
             };
         let (_, repository) = repository::locate(self.worker.buyer.home(), &volume);
-        Ok(VolumeStatus { volume, phase, machine: purchase.map(|it| it.called()), repository })
+        let copies = copies::of(&self.records.0, &volume)?;
+        Ok(VolumeStatus { volume, phase, copies, machine: purchase.map(|it| it.called()), repository })
     }
 
     /// Creates a volume, or adopts the backups that the target has under its name. Another home's need their `key`.
@@ -119,7 +144,15 @@ impl Volumes {
         }
         let mut volume = self.records.blank(name);
         volume.policy = change.applied_to(volume.policy)?;
-        (volume.target, volume.key) = (change.target.unwrap_or_default(), key.unwrap_or_default());
+        (volume.revision, volume.key) = (self.records.0.now(), key.unwrap_or_default());
+        match change.new_target(None)?.unwrap_or_default() {
+            // It begins in the home, so that it works before its storage is rented.
+            VolumeTarget::Market(plan) => {
+                retarget::check_plan(&self.worker.buyer, &volume, plan)?;
+                volume.next_target = Some(VolumeTarget::Market(plan));
+            }
+            target => volume.target = target,
+        }
         let mut repository = self.worker.repository(&volume)?;
         // With a key its owner expects backups, so a mistyped target must not become an empty volume.
         if !volume.key.is_empty() && !repository.inspect().await?.1 {
@@ -131,47 +164,34 @@ impl Volumes {
         self.status(volume)
     }
 
-    /// Changes settings. An earlier target keeps its backups.
+    /// Changes settings. An earlier folder or bucket keeps its backups.
     pub async fn change(&self, name: &str, change: VolumeChange) -> Result<VolumeStatus, EngineError> {
-        let policy = change.applied_to(self.records.get(name)?.policy)?;
-        if let Some(target) = change.target {
-            self.retarget(name, target).await?;
+        let old = self.records.get(name)?;
+        let (target, policy) = (change.new_target(old.plan())?, change.applied_to(old.policy)?);
+        if let Some(target) = target {
+            let _lock = self.worker.locks.lock(keccak256(name)).await;
+            let VolumeStatus { volume, phase, .. } = self.one(name)?;
+            let can_back_up = matches!(phase, VolumePhase::Attached | VolumePhase::Closing);
+            retarget::change(&self.worker, volume, target, can_back_up).await?;
         }
-        self.request(name, |volume| volume.policy = policy)
+        let now = self.records.0.now();
+        self.request(name, |volume| {
+            (volume.policy, volume.revision, volume.storage.due_at) =
+                (policy, now.max(volume.revision + 1), 0);
+        })
     }
 
-    async fn retarget(&self, name: &str, target: VolumeTarget) -> Result<(), EngineError> {
-        let _lock = self.worker.locks.lock(keccak256(name)).await;
-        let VolumeStatus { volume, phase, .. } = self.one(name)?;
-        let mut repository = self.worker.repository(&Volume { target: target.clone(), ..volume.clone() })?;
-        let there = repository.inspect().await?.0.unwrap_or_default();
-        let has_newest = there.serial > volume.catalog.serial
-            || volume.catalog.backups.last().is_none_or(|newest| there.backups.contains(newest));
-        let can_back_up = matches!(phase, VolumePhase::Attached | VolumePhase::Closing);
-        if !has_newest && !can_back_up {
-            return Err(VolumeError::WouldLoseData { place: repository.place }.into());
-        }
-        repository.adopt_or_create(self.worker.buyer.home()).await?;
-        let saved = repository.save(|catalog| {
-            (catalog.moved_to, catalog.serial) = (None, catalog.serial.max(volume.catalog.serial))
-        });
-        saved.await.map_err(VolumeError::from)?;
-        let bytes = repository.size().await.map_err(VolumeError::from)?;
-        self.records.update(name, |volume| {
-            repository.copy_to(volume);
-            (volume.target, volume.checked_bytes, volume.unchecked_bytes, volume.problem) =
-                (target, bytes, 0, None);
-            volume.backup_requests += u32::from(can_back_up);
-            volume.check_requests += u32::from(volume.check_problem.is_some());
-        })?;
-        // For a home that is restored from before this change. The old target may be gone, which that home then reports.
-        if let Ok(mut old) = self.worker.repository(&volume)
-            && old.place != repository.place
-            && old.refresh().await.is_ok()
+    /// A volume whose `repository` stock restic can read. For one on the market, that is a port of this node.
+    pub async fn export(&self, name: &str) -> Result<VolumeStatus, EngineError> {
+        let mut status = self.one(name)?;
+        if status.volume.is_on_market()
+            && let Some(poll) = Poll::begin(&self.worker.buyer, &status.volume).await?
         {
-            let _ = old.save(|catalog| catalog.moved_to = Some(repository.place)).await;
+            let mut repository = poll.choose(&self.worker.buyer, &status.volume)?;
+            repository.refresh().await.map_err(|_| VolumeError::CopiesLost)?;
+            status.repository = self.exports.serve(&*self.records.0.restic, name, repository.objects).await?;
         }
-        Ok(())
+        Ok(status)
     }
 
     /// Asks for a backup now.
@@ -202,8 +222,8 @@ impl Volumes {
                 VolumeError::InUse { name: name.to_owned(), user: machine.unwrap_or_default() }.into()
             );
         }
-        let mut repository = self.worker.repository(&volume)?;
-        repository.refresh().await?;
+        let mut poll = Poll::begin(&self.worker.buyer, &volume).await?;
+        let mut repository = self.worker.open(&volume, poll.as_mut(), false).await?;
         let backups = &repository.catalog.backups;
         let fitting: Vec<_> =
             backups.iter().filter(|it| format!("{:x}", it.snapshot).starts_with(given)).collect();
@@ -215,11 +235,12 @@ impl Volumes {
         let saved = repository.save(|catalog| {
             catalog.backups.retain(|backup| backup.snapshot != chosen.snapshot);
             catalog.backups.push(chosen);
+            catalog.unattended = None;
         });
         saved.await.map_err(VolumeError::from)?;
         self.request(name, |volume| {
             repository.copy_to(volume);
-            volume.problem = None;
+            (volume.problem, volume.storage.due_at) = (None, 0);
         })
     }
 
@@ -238,10 +259,15 @@ impl Volumes {
         if let Some(user) = machines::user_of(store, name, (None, None))?.or(status.machine.clone()) {
             return Err(VolumeError::InUse { name: name.to_owned(), user }.into());
         }
-        if !keeps_backups && !status.volume.key.is_empty() {
+        if status.volume.is_on_market() {
+            if keeps_backups && !status.copies.is_empty() {
+                return Err(VolumeError::LastCopy { name: name.to_owned() }.into());
+            }
+        } else if !keeps_backups && !status.volume.key.is_empty() {
             let destroyed = self.worker.repository(&status.volume)?.destroy().await;
             destroyed.map_err(|error| VolumeError::NotDeleted { error: Box::new(error) })?;
         }
+        self.worker.renter().release_all(&status.volume)?;
         store.remove::<Volume>(name.as_bytes())?;
         Ok(status)
     }

@@ -1,10 +1,11 @@
 //! The pass over all volumes.
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 use alloy_primitives::keccak256;
 use sublet_runtime::{JobEnd, Jobs, Runner};
 use sublet_store::Volume;
+use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use super::{
@@ -15,6 +16,8 @@ use super::{
 };
 use crate::PASS_INTERVAL;
 
+const LEASES_INTERVAL: Duration = Duration::from_secs(5);
+
 pub(super) struct Reconciler<'a> {
     pub(super) worker: &'a Arc<Worker>,
     pub(super) jobs: &'a Arc<Jobs>,
@@ -24,7 +27,14 @@ pub(super) struct Reconciler<'a> {
 impl Reconciler<'_> {
     pub(super) async fn run(self) {
         let mut runner = Runner::every(PASS_INTERVAL, &self.stop).draining(self.jobs);
+        let mut tended_at = Instant::now();
         while runner.next().await {
+            if tended_at.elapsed() >= LEASES_INTERVAL {
+                tended_at = Instant::now();
+                if let Err(error) = self.tend_leases() {
+                    tracing::warn!(%error, "cannot look after the storage leases; trying again");
+                }
+            }
             if let Err(error) = self.pass() {
                 tracing::warn!(%error, "a pass over the volumes failed; the next one tries again");
             }
@@ -47,6 +57,24 @@ impl Reconciler<'_> {
         Ok(())
     }
 
+    /// It needs no volume's lock, so that a long transfer delays no renewal.
+    fn tend_leases(&self) -> Result<(), VolumeError> {
+        for lease in self.worker.recovery.unclaimed()? {
+            let (worker, stop) = (Arc::clone(self.worker), self.stop.clone());
+            self.jobs.start(lease, async move {
+                let Some(Err(error)) =
+                    stop.run_until_cancelled(worker.recovery.claim(lease, &worker.locks)).await
+                else {
+                    return JobEnd::Done;
+                };
+                tracing::warn!(%lease, %error, "cannot tell which volume a storage lease belongs to");
+                JobEnd::Failed
+            });
+        }
+        let volumes = self.worker.records.0.store.all::<Volume>()?;
+        Ok(volumes.iter().try_for_each(|volume| self.worker.renter().renew(volume))?)
+    }
+
     fn tend(&self, volume: &Volume, machines: &[Machine]) -> Result<(), VolumeError> {
         let (records, name) = (&self.worker.records, &volume.name);
         match self.worker.next_step(volume, machines) {
@@ -63,7 +91,7 @@ impl Reconciler<'_> {
             Step::Abandon(lease) => records.abandon(name, lease)?,
             Step::Assign(holder) => records.update(name, |stored| {
                 if stored.holder == volume.holder {
-                    (stored.holder, stored.problem) = (Some(holder), None);
+                    (stored.holder, stored.problem, stored.storage.due_at) = (Some(holder), None, 0);
                 }
             })?,
         };

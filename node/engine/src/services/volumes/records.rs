@@ -4,13 +4,13 @@ use std::sync::Arc;
 
 use alloy_primitives::B256;
 use sublet_market::amount::format_duration;
-use sublet_store::{Incident, Purchase, Volume};
+use sublet_store::{Incident, Purchase, Volume, VolumeCopy};
 
 use super::{decide::Work, error::VolumeError, repository::Repository};
 use crate::{Core, incidents::VOLUME_BEHIND};
 
 #[derive(Clone)]
-pub(super) struct Records(pub(super) Arc<Core>);
+pub(crate) struct Records(pub(super) Arc<Core>);
 
 impl Records {
     /// A volume with the default settings, which is not stored yet.
@@ -27,6 +27,38 @@ impl Records {
             .store
             .update(name.as_bytes(), change)?
             .ok_or_else(|| VolumeError::Unknown { name: name.to_owned() })
+    }
+
+    pub(super) fn update_copy(
+        &self,
+        name: &str,
+        lease: B256,
+        change: impl FnOnce(&mut VolumeCopy),
+    ) -> Result<(), VolumeError> {
+        self.update(name, |volume| {
+            _ = volume.storage.copies.iter_mut().find(|it| it.lease == lease).map(change)
+        })
+        .map(drop)
+    }
+
+    /// Records backups that were made after the chain time `since`, while this node was off. A loss that it has reported is smaller.
+    pub(super) fn note_adopted(
+        &self,
+        name: &str,
+        repository: &Repository,
+        since: u64,
+        bytes: u64,
+    ) -> Result<(), VolumeError> {
+        self.update(name, |volume| {
+            repository.copy_to(volume);
+            volume.unchecked_bytes = volume.unchecked_bytes.saturating_add(bytes);
+        })?;
+        let newest = repository.catalog.backups.last().map_or(since, |backup| backup.at);
+        self.0.store.update::<Incident>(&Incident::key_of(VOLUME_BEHIND, &format!("{name}@{since}")), |incident| {
+            let time = format_duration(incident.at.saturating_sub(newest));
+            incident.what = format!("the volume {name} has lost its machine while this node was off: it may lack the writes of {time}");
+        })?;
+        Ok(())
     }
 
     /// Takes over the target's catalog. A restored home may learn from it that the volume has gone on in another machine.
@@ -58,6 +90,15 @@ impl Records {
                 (volume.checked_at, volume.unchecked_bytes, volume.check_problem) = (now, 0, problem);
                 return;
             }
+            // A poll says nothing about the machine's last transfer.
+            if work == Work::Poll
+                && volume.holder.is_some()
+                && volume.problem.is_some()
+                && !volume.is_poll_problem
+            {
+                return;
+            }
+            volume.is_poll_problem = work == Work::Poll;
             volume.backup_requests = volume.backup_requests.saturating_sub(before.backup_requests);
             if volume.holder.as_ref().map(|holder| holder.lease) != lease {
                 return;

@@ -2,15 +2,15 @@
 
 use std::{collections::BTreeSet, sync::Arc};
 
-use alloy_primitives::{B256, hex};
-use ring::hmac;
-use sublet_backup::{BackupError, Kind, Location, Object, Objects, Restic, S3Location, Task};
+use alloy_primitives::{B64, B256};
+use sublet_backup::{BackupError, Kind, Link, Location, Object, Objects, Restic, S3Location, Task};
 use sublet_base::home::Home;
 use sublet_store::{TrustedFiles, Volume, VolumeBackup, VolumeCatalog, VolumeTarget};
 
-use super::{error::VolumeError, retention};
+use super::{error::VolumeError, keys, retention};
+use crate::Core;
 
-pub(super) struct Repository {
+pub(crate) struct Repository {
     restic: Arc<dyn Restic>,
     pub(super) objects: Arc<dyn Objects>,
     /// As restic names it.
@@ -18,28 +18,36 @@ pub(super) struct Repository {
     pub(super) key: String,
     /// As it was last read or written.
     pub(super) catalog: VolumeCatalog,
+    /// On the market serials follow the clock, so that of two copies that were written apart the later one wins.
+    min_serial: u64,
 }
 
-/// Where a volume's repository is, and how restic names that.
-pub(super) fn locate(home: &Home, volume: &Volume) -> (Location, String) {
+/// What rented storage is called as a target.
+pub(super) const MARKET: &str = "market";
+
+/// Where a volume's repository is, unless it is on the market, and how restic names that.
+pub(super) fn locate(home: &Home, volume: &Volume) -> (Option<Location>, String) {
     let folder = match volume.target.clone() {
         VolumeTarget::Home => std::path::absolute(home.volumes()).unwrap_or_else(|_| home.volumes()),
+        VolumeTarget::Market(_) => return (None, MARKET.to_owned()),
         VolumeTarget::Folder(path) => path.into(),
         VolumeTarget::Bucket { url, region, access_key, secret_key } => {
             let url = format!("{}/{}", url.trim_end_matches('/'), volume.name);
             let place = format!("s3:{url}");
-            return (Location::S3(S3Location { url, region, access_key, secret_key }), place);
+            return (Some(Location::S3(S3Location { url, region, access_key, secret_key })), place);
         }
     };
     let path = folder.join(&volume.name);
     let place = path.display().to_string();
-    (Location::Folder(path), place)
+    (Some(Location::Folder(path)), place)
 }
 
-/// Derived, so that a home from any backup can open a volume that was created later.
-fn derive_key(home: &Home, id: B256) -> Result<String, VolumeError> {
-    let secret = hmac::Key::new(hmac::HMAC_SHA256, home.ssh_seed()?.as_slice());
-    Ok(hex::encode(hmac::sign(&secret, &[b"sublet volume key 1".as_slice(), id.as_slice()].concat())))
+/// The newest backup, or what stands for it in a new volume. A disk with its mark has the current data.
+pub(super) fn newest_link(catalog: &VolumeCatalog) -> Link {
+    match catalog.backups.last() {
+        Some(backup) => Link { mark: backup.mark, snapshot: backup.snapshot },
+        None => Link { mark: B64::from_slice(&catalog.id[..B64::len_bytes()]), snapshot: B256::ZERO },
+    }
 }
 
 impl Repository {
@@ -47,7 +55,52 @@ impl Repository {
     pub(super) fn of(restic: &Arc<dyn Restic>, home: &Home, volume: &Volume) -> Result<Self, VolumeError> {
         let (location, place) = locate(home, volume);
         let (key, catalog) = (volume.key.clone(), volume.catalog.clone());
-        Ok(Self { restic: Arc::clone(restic), objects: restic.open(&location)?, place, key, catalog })
+        Ok(Self {
+            restic: Arc::clone(restic),
+            objects: restic.open(&location.ok_or(BackupError::BadLocation)?)?,
+            place,
+            key,
+            catalog,
+            min_serial: 0,
+        })
+    }
+
+    pub(super) fn on_market(
+        core: &Core,
+        objects: Arc<dyn Objects>,
+        key: &str,
+        catalog: VolumeCatalog,
+    ) -> Self {
+        let (restic, place, key) = (Arc::clone(&core.restic), MARKET.to_owned(), key.to_owned());
+        Self { restic, objects, place, key, catalog, min_serial: core.now().saturating_mul(1_000) }
+    }
+
+    /// Creates it anew in emptied storage. The newest backup stays listed until there is another.
+    pub(super) async fn restart(&mut self) -> Result<(), BackupError> {
+        self.run(Task::Init).await?;
+        self.save(|catalog| {
+            (catalog.backups, catalog.trusted) = (Vec::from_iter(catalog.backups.pop()), None)
+        })
+        .await
+    }
+
+    /// Marks an empty target as this volume's, before its backups are copied there from the market.
+    pub(super) async fn claim(&self) -> Result<(), VolumeError> {
+        match self.inspect().await? {
+            (Some(_), _) => Ok(()),
+            (None, false) if self.objects.inventory().await?.is_empty() => {
+                let catalog = VolumeCatalog {
+                    id: self.catalog.id,
+                    moved_to: Some(MARKET.to_owned()),
+                    ..VolumeCatalog::default()
+                };
+                Ok(self
+                    .objects
+                    .put(Object::Catalog, serde_json::json!(catalog).to_string().into_bytes(), 0)
+                    .await?)
+            }
+            (None, _) => Err(VolumeError::ForeignRepository { place: self.place.clone() }),
+        }
     }
 
     pub(super) fn copy_to(&self, volume: &mut Volume) {
@@ -77,7 +130,7 @@ impl Repository {
             None => self.save(|catalog| *catalog = VolumeCatalog { id, ..VolumeCatalog::default() }).await?,
         }
         if self.key.is_empty() {
-            self.key = derive_key(home, self.catalog.id)?;
+            self.key = keys::password(home, self.catalog.id)?;
         }
         if is_used {
             return Ok(self.run(Task::Open).await?);
@@ -105,10 +158,19 @@ impl Repository {
     pub(super) async fn save(&mut self, change: impl FnOnce(&mut VolumeCatalog)) -> Result<(), BackupError> {
         let mut catalog = self.catalog.clone();
         change(&mut catalog);
-        catalog.serial = catalog.serial.saturating_add(1);
+        catalog.serial = catalog.serial.saturating_add(1).max(self.min_serial);
         self.objects.put(Object::Catalog, serde_json::json!(catalog).to_string().into_bytes(), 0).await?;
         self.catalog = catalog;
         Ok(())
+    }
+
+    /// From now on, no backup counts that the volume's last machine makes unattended.
+    pub(super) async fn end_unattended(&mut self) -> Result<(), BackupError> {
+        if self.catalog.unattended.is_none() {
+            Ok(())
+        } else {
+            self.save(|catalog| catalog.unattended = None).await
+        }
     }
 
     /// Records which files exist before a machine may add some. Returns the parent for its backup.
@@ -131,14 +193,25 @@ impl Repository {
         backup: VolumeBackup,
         volume: &Volume,
     ) -> Result<(), VolumeError> {
-        let (mut files, before) = (self.files().await?, self.catalog.trusted.clone().unwrap_or_default());
+        let (files, before) = (self.files().await?, self.catalog.trusted.clone().unwrap_or_default());
         let [snapshot] = Vec::from_iter(&files.snapshots - &before.snapshots)[..] else {
             return Err(VolumeError::NotOneSnapshot);
         };
+        self.adopt_backups(vec![VolumeBackup { snapshot, ..backup }], volume).await?;
+        Ok(self.discard_untrusted().await?)
+    }
+
+    /// Checks the repository, and lists new backups that it has. Those that expire are left to [`Self::discard_untrusted`].
+    pub(super) async fn adopt_backups(
+        &mut self,
+        new: Vec<VolumeBackup>,
+        volume: &Volume,
+    ) -> Result<(), BackupError> {
         self.run(Task::Check).await?;
+        let mut files = self.files().await?;
         self.save(|catalog| {
-            files.snapshots.retain(|id| catalog.backups.iter().all(|backup| backup.snapshot != *id));
-            catalog.backups.push(VolumeBackup { snapshot, ..backup });
+            catalog.backups.extend(new);
+            catalog.backups.iter().for_each(|backup| _ = files.snapshots.remove(&backup.snapshot));
             // In a damaged repository, an old backup may be the only whole one.
             if volume.check_problem.is_none() {
                 retention::apply(&mut catalog.backups, &volume.policy);
@@ -146,8 +219,7 @@ impl Repository {
             files.snapshots.extend(catalog.backups.iter().map(|backup| backup.snapshot));
             catalog.trusted = Some(files);
         })
-        .await?;
-        Ok(self.discard_untrusted().await?)
+        .await
     }
 
     /// Deletes forgotten snapshots, and those of a failed backup. Its indexes stay if they are sound, so that the next one resumes.
@@ -178,7 +250,15 @@ impl Repository {
             return Err(BackupError::Damaged { why: format!("{lost} of them are missing") });
         }
         self.run(Task::ReadAll).await?;
-        self.run(Task::Prune).await?;
+        if self.place == MARKET {
+            // Space is free only after a commit, and repacking needs some.
+            self.run(Task::PruneWholePacks).await?;
+            self.save(|_| ()).await?;
+        }
+        match self.run(Task::Prune).await {
+            Ok(()) | Err(BackupError::StorageFull) => {}
+            Err(error) => return Err(error),
+        }
         self.size().await
     }
 
@@ -192,11 +272,7 @@ impl Repository {
         if self.inspect().await?.0.is_none() {
             return Err(VolumeError::RepositoryMissing { place: self.place.clone() });
         }
-        for kind in Kind::ALL {
-            self.delete(kind, self.names(kind).await?).await?;
-        }
-        self.objects.delete(Object::Config).await?;
-        Ok(self.objects.delete(Object::Catalog).await?)
+        Ok(self.objects.clear().await?)
     }
 
     async fn run(&self, task: Task) -> Result<(), BackupError> {

@@ -3,7 +3,8 @@
 use std::ops::RangeInclusive;
 
 use sublet_backup::BackupError;
-use sublet_store::{VolumePolicy, VolumeTarget};
+use sublet_market::limits::MAX_DURATION_SECONDS;
+use sublet_store::{StoragePlan, VolumePolicy, VolumeTarget};
 
 use super::error::VolumeError;
 
@@ -11,7 +12,12 @@ use super::error::VolumeError;
 #[derive(Default)]
 #[expect(missing_docs, reason = "the fields are those of the stored record")]
 pub struct VolumeChange {
+    /// For the market, its plan has the defaults.
     pub target: Option<VolumeTarget>,
+    pub copies: Option<u8>,
+    pub gib: Option<u32>,
+    pub max_price: Option<u64>,
+    pub prepay: Option<u32>,
     pub every: Option<u32>,
     pub keep_last: Option<u16>,
     pub keep_hourly: Option<u16>,
@@ -21,6 +27,36 @@ pub struct VolumeChange {
 }
 
 impl VolumeChange {
+    /// Checks the change of target or storage, and returns the target that results. `None` if it has none.
+    pub(super) fn new_target(&self, old: Option<StoragePlan>) -> Result<Option<VolumeTarget>, VolumeError> {
+        let changes_plan =
+            self.copies.is_some() || self.gib.or(self.prepay).is_some() || self.max_price.is_some();
+        let old = match (&self.target, old) {
+            (Some(VolumeTarget::Market(defaults)), old) => old.unwrap_or(*defaults),
+            (target, _) if !changes_plan => return Ok(target.clone()),
+            (None, Some(old)) => old,
+            _ => return Err(VolumeError::NotOnMarket),
+        };
+        let plan = StoragePlan {
+            copies: self.copies.unwrap_or(old.copies),
+            gib: self.gib.unwrap_or(old.gib),
+            max_price: self.max_price.unwrap_or(old.max_price),
+            prepay: self.prepay.unwrap_or(old.prepay),
+        };
+        if plan.max_price == 0 {
+            return Err(VolumeError::NoPrice);
+        }
+        within("the number of copies", plan.copies.into(), 1..=5)?;
+        within("the size, in GiB,", plan.gib.into(), 1..=4_096)?;
+        within(
+            "the highest price, in base units a second,",
+            plan.max_price,
+            1..=u64::MAX / u64::from(plan.gib),
+        )?;
+        within("the prepaid time, in seconds,", plan.prepay.into(), 3_600..=MAX_DURATION_SECONDS.into())?;
+        Ok(Some(VolumeTarget::Market(plan)))
+    }
+
     /// Checks the change, and returns the policy that results.
     pub(super) fn applied_to(&self, old: VolumePolicy) -> Result<VolumePolicy, VolumeError> {
         if matches!(&self.target, Some(VolumeTarget::Folder(path)) if !path.starts_with('/')) {

@@ -20,6 +20,8 @@ const BASE_SECONDS: u64 = 900;
 const MIN_TRANSFER_RATE: u64 = 32 << 10;
 /// And the time to read the whole disk at this rate.
 const MIN_READ_RATE: u64 = 16 << 20;
+/// A backup counts for this much towards the next prune, which also merges its small files.
+const MIN_COUNTED_BYTES: u64 = 512 << 10;
 pub(super) const LEFT: &str = "the volume has left that machine";
 const WATCH_EVERY: Duration = Duration::from_secs(1);
 
@@ -45,7 +47,8 @@ impl Transfer<'_> {
         };
         let (finished, sent) = (session.finish().await, session.traffic().written);
         self.buyer.core().store.update::<Volume>(self.order.volume.name.as_bytes(), |volume| {
-            volume.unchecked_bytes = volume.unchecked_bytes.saturating_add(sent);
+            volume.unchecked_bytes =
+                volume.unchecked_bytes.saturating_add(if sent > 0 { sent.max(MIN_COUNTED_BYTES) } else { 0 });
         })?;
         finished?;
         Ok((agent::parse(&output.map_err(|why| VolumeError::CutOff { why })?)?, sent))

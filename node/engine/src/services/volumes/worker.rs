@@ -13,11 +13,12 @@ use tokio::time::Instant;
 
 use super::{
     agent::{Action, AgentError, Order},
-    decide::{Step, Work, decide},
+    decide::{Step, Work, decide, has_storage},
     error::VolumeError,
     machines::{self, Machine},
+    market::{Poll, recovery::Recovery, renter::Renter, upkeep::Upkeep},
     records::Records,
-    repository::Repository,
+    repository::{Repository, newest_link},
     transfer::{LEFT, Transfer},
 };
 use crate::{buyer::Buyer, random};
@@ -37,6 +38,7 @@ pub(super) struct Worker {
     pub(super) locks: LeaseLocks,
     /// The ids of the volumes whose catalogs this process has read.
     pub(super) opened: Mutex<HashSet<B256>>,
+    pub(super) recovery: Recovery,
 }
 
 impl Worker {
@@ -57,6 +59,32 @@ impl Worker {
         Repository::of(&self.buyer.core().restic, self.buyer.home(), volume)
     }
 
+    pub(super) fn renter(&self) -> Renter<'_> {
+        Renter { buyer: &self.buyer, records: &self.records }
+    }
+
+    fn upkeep(&self) -> Upkeep<'_> {
+        Upkeep { buyer: &self.buyer, records: &self.records, recovery: &self.recovery }
+    }
+
+    /// The repository with its newest catalog, in whichever target. See [`Upkeep::open`] for `may_restart`.
+    pub(super) async fn open(
+        &self,
+        volume: &Volume,
+        poll: Option<&mut Poll>,
+        may_restart: bool,
+    ) -> Result<Repository, VolumeError> {
+        if let Some(poll) = poll.filter(|_| volume.is_on_market()) {
+            return Box::pin(self.upkeep().open(poll, volume, may_restart)).await;
+        }
+        let mut repository = self.repository(volume)?;
+        if volume.key.is_empty() {
+            repository.adopt_or_create(self.buyer.home()).await?;
+        }
+        repository.refresh().await?;
+        Ok(repository)
+    }
+
     /// Records a volume that a machine wants and nobody has created.
     pub(super) async fn declare(&self, name: &str) -> Result<JobEnd, VolumeError> {
         let _lock = self.locks.lock(keccak256(name)).await;
@@ -75,7 +103,13 @@ impl Worker {
         let lease = volume.holder.as_ref().map(|holder| holder.lease);
         let disk_bytes = machines.iter().find(|one| Some(one.lease) == lease).map_or(0, |one| one.disk_bytes);
         let began = Instant::now();
-        let error = Box::pin(self.perform(work, &volume, disk_bytes)).await.err();
+        let (mut poll, mut error) = match Box::pin(Poll::begin(&self.buyer, &volume)).await {
+            Ok(poll) => (poll, None),
+            Err(error) => (None, Some(error)),
+        };
+        if error.is_none() {
+            error = Box::pin(self.perform(work, &volume, poll.as_mut(), disk_bytes)).await.err();
+        }
         let pause = match &error {
             _ if work == Work::Close => MIN_PAUSE,
             Some(VolumeError::Agent(AgentError::Unreadable)) => UNREADABLE_PAUSE,
@@ -84,6 +118,10 @@ impl Worker {
         let problem = error.as_ref().map(ToString::to_string);
         if let Some(problem) = problem.as_ref().filter(|_| problem != volume.problem) {
             tracing::warn!(volume = name, ?work, problem, "a step of a volume failed");
+        }
+        // Before the outcome, for which a command may be waiting.
+        if let Some(poll) = &poll {
+            self.records.update(name, |volume| poll.record_losses(volume))?;
         }
         self.records.note_outcome(
             &volume,
@@ -94,21 +132,38 @@ impl Worker {
         if let (Some(VolumeError::Agent(AgentError::Missing)), Some(lease)) = (&error, lease) {
             self.records.abandon(name, lease)?;
         }
+        if has_storage(&volume) {
+            Box::pin(self.upkeep().finish(name, poll)).await?;
+        }
         Ok(error.map_or(JobEnd::Done, |_| JobEnd::Later(pause)))
     }
 
-    async fn perform(&self, work: Work, volume: &Volume, disk_bytes: u64) -> Result<(), VolumeError> {
-        let mut repository = self.repository(volume)?;
+    async fn perform(
+        &self,
+        work: Work,
+        volume: &Volume,
+        mut poll: Option<&mut Poll>,
+        disk_bytes: u64,
+    ) -> Result<(), VolumeError> {
         self.opened.lock().remove(&volume.catalog.id);
-        if volume.key.is_empty() {
-            repository.adopt_or_create(self.buyer.home()).await?;
-        }
-        repository.refresh().await?;
+        let is_backup =
+            matches!(work, Work::Backup | Work::Detach | Work::Close) && volume.unsaved_since().is_some();
+        let mut repository = self.open(volume, poll.as_deref_mut(), is_backup).await?;
         let known = self.records.take_catalog(&volume.name, &repository)?;
         self.opened.lock().insert(known.catalog.id);
+        match (work, poll.filter(|_| volume.is_on_market())) {
+            (Work::Poll, Some(poll)) if !poll.is_whole(&known.catalog) => {
+                return Err(VolumeError::CopiesLost);
+            }
+            (Work::Attach, Some(poll)) if !poll.lists_newest(&known.catalog) => {
+                return Err(VolumeError::CopiesLost);
+            }
+            (Work::Check, Some(poll)) if volume.check_requests > 0 => Upkeep::verify(poll).await,
+            _ => {}
+        }
         let done = match (work, &volume.holder) {
             (Work::Check, _) => self.check(&known, &mut repository).await,
-            (Work::Open, _) | (_, None) => return Ok(()),
+            (Work::Open | Work::Poll, _) | (_, None) => return Ok(()),
             _ if known.holder.is_none() => Err(VolumeError::CutOff { why: LEFT.to_owned() }),
             (Work::Attach, Some(holder)) => self.attach((&known, holder), &mut repository, disk_bytes).await,
             (_, Some(holder)) => self.back_up(work, (&known, holder), &mut repository, disk_bytes).await,
@@ -138,6 +193,7 @@ impl Worker {
             Ok(()) | Err(BackupError::Full) => {}
             Err(error) => return Err(error.into()),
         }
+        repository.end_unattended().await?;
         let snapshot = volume.catalog.backups.last().map(|backup| backup.snapshot);
         if snapshot.is_none() && volume.has_data {
             return Err(VolumeError::NoBackup);
@@ -146,7 +202,7 @@ impl Worker {
             action: Action::Attach,
             volume,
             holder,
-            mark: current_mark(volume),
+            mark: newest_link(&volume.catalog).mark,
             ancestor: None,
             snapshot,
         };
@@ -166,7 +222,7 @@ impl Worker {
         let action = if work == Work::Close { Action::LastBackup } else { Action::Backup };
         // A mounted disk need not have the mark of a backup that is older than the mount: that may be another target's.
         let is_known = holder.mounted_at <= volume.catalog.backups.last().map(|backup| backup.at);
-        let ancestor = is_known.then(|| current_mark(volume));
+        let ancestor = is_known.then(|| newest_link(&volume.catalog).mark);
         let order =
             Order { action, volume, holder, mark, ancestor, snapshot: repository.begin_backup().await? };
         let made = async {
@@ -184,6 +240,9 @@ impl Worker {
                 path,
             };
             repository.acknowledge(backup, volume).await?;
+            if work != Work::Backup {
+                repository.end_unattended().await?;
+            }
             failpoint::reach(&["volume.backup.acknowledged"]);
             if done.warning == Some(AgentError::BeforeFailed) {
                 self.records.raise(
@@ -203,12 +262,4 @@ impl Worker {
         }
         made
     }
-}
-
-/// The mark of a disk that has the volume's current data.
-fn current_mark(Volume { catalog, .. }: &Volume) -> B64 {
-    catalog
-        .backups
-        .last()
-        .map_or_else(|| B64::from_slice(&catalog.id[..B64::len_bytes()]), |backup| backup.mark)
 }

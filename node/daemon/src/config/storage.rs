@@ -1,0 +1,48 @@
+//! `[provider.storage]`: where the data of storage leases is kept.
+
+use std::path::PathBuf;
+
+use serde::{Deserialize, Serialize};
+use sublet_backup::S3Location;
+use sublet_base::home::{Home, HomeError, files::read_secret};
+use sublet_engine::services::storage::StorageSettings;
+
+/// Every provider may sell storage. With this section, it needs no backend for machines.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+pub struct StorageConfig {
+    /// Relative to the home.
+    pub dir: PathBuf,
+    /// Has the data in place of the folder.
+    pub bucket: Option<BucketConfig>,
+}
+
+/// An S3-compatible bucket.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct BucketConfig {
+    /// `https://HOST/BUCKET[/PREFIX]`
+    pub url: String,
+    /// The region that requests are signed for.
+    pub region: String,
+    /// The access key's id.
+    pub access_key: String,
+    /// A file with its secret, relative to the home.
+    pub secret_key_file: PathBuf,
+}
+
+impl Default for StorageConfig {
+    fn default() -> Self {
+        Self { dir: "storage".into(), bucket: None }
+    }
+}
+
+impl StorageConfig {
+    pub(crate) fn settings(self, home: &Home) -> Result<StorageSettings, HomeError> {
+        let bucket = self.bucket.map(|BucketConfig { url, region, access_key, secret_key_file }| {
+            let secret_key = read_secret(&home.path().join(secret_key_file))?.trim().to_owned();
+            Ok(S3Location { url: url.trim_start_matches("s3:").to_owned(), region, access_key, secret_key })
+        });
+        Ok(StorageSettings { dir: home.path().join(self.dir), bucket: bucket.transpose()? })
+    }
+}

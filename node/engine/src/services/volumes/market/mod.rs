@@ -1,0 +1,13 @@
+//! The buyer's side of storage leases. See docs/design/storage.md.
+
+mod choice;
+pub(super) mod copies;
+mod migration;
+mod plan;
+mod poll;
+pub(super) mod recovery;
+pub(super) mod renter;
+mod unattended;
+pub(super) mod upkeep;
+
+pub(super) use self::poll::Poll;
