@@ -22,7 +22,7 @@ RUN apt-get update -qq && /guest/build.sh --install /images/tiny
 FROM debian:bookworm-slim AS base
 RUN apt-get update -qq \
     && DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends \
-        ca-certificates curl openssh-client qemu-system-x86 qemu-utils tini \
+        ca-certificates curl openssh-client qemu-system-x86 qemu-utils restic tini \
     && rm -rf /var/lib/apt/lists/* \
     && useradd --uid 10001 --no-create-home --home-dir /var/lib/sublet sublet \
     && install -d -o sublet -g sublet /var/lib/sublet /deployment

@@ -28,7 +28,7 @@ use serde_json::{Value, json};
 use tokio::{
     io::{AsyncRead, AsyncWrite},
     net::TcpListener,
-    sync::{Semaphore, SemaphorePermit},
+    sync::{Semaphore, oneshot},
     task::JoinSet,
     time::timeout,
 };
@@ -45,6 +45,7 @@ const MAX_REQUESTS: u32 = 6;
 /// HTTP/2's flow control window, and its largest frame; bytes.
 pub(crate) const WINDOW: u32 = 8 << 20;
 pub(crate) const FRAME: u32 = 256 << 10;
+/// A stream ends if one request and its response take longer.
 const REQUEST_LIMIT: Duration = Duration::from_secs(1_200);
 
 /// MiB for the files of all streams. Those below one MiB do not wait for it.
@@ -57,9 +58,10 @@ pub async fn serve_stream(
 ) {
     let mut http = http2::Builder::new(TokioExecutor::new());
     http.initial_stream_window_size(WINDOW).initial_connection_window_size(WINDOW).max_frame_size(FRAME);
-    let served = Arc::clone(&session);
-    let service =
-        service_fn(move |request: Request<Incoming>| respond_within_memory(Arc::clone(&served), request));
+    let (served, memory) = (Arc::clone(&session), Arc::new(Semaphore::new(MAX_FILE_BYTES >> 20)));
+    let service = service_fn(move |request: Request<Incoming>| {
+        respond_within_memory(Arc::clone(&served), Arc::clone(&memory), request)
+    });
     let connection =
         http.max_concurrent_streams(MAX_REQUESTS).serve_connection(TokioIo::new(stream), service);
     tokio::select! {
@@ -72,7 +74,7 @@ pub async fn serve_stream(
 /// A response's bytes, which keep their share of [`MEMORY`] until they are sent.
 struct Reserved {
     bytes: Bytes,
-    _permit: Option<SemaphorePermit<'static>>,
+    _unsent: oneshot::Sender<()>,
 }
 
 impl AsRef<[u8]> for Reserved {
@@ -81,8 +83,10 @@ impl AsRef<[u8]> for Reserved {
     }
 }
 
+/// `own_memory` is the share of [`MEMORY`] that one stream may take.
 async fn respond_within_memory(
     session: Arc<Session>,
+    own_memory: Arc<Semaphore>,
     request: Request<Incoming>,
 ) -> Result<Response, axum::Error> {
     let path = request.uri().path().trim_start_matches('/').to_owned();
@@ -92,11 +96,17 @@ async fn respond_within_memory(
         _ => request.body().size_hint().exact().unwrap_or(u64::MAX),
     };
     let mib = u32::try_from(bytes.min(MAX_FILE_BYTES as u64) >> 20).unwrap_or_default();
-    let _permit = MEMORY.acquire_many(mib).await.ok();
-    let Ok(response) =
-        timeout(REQUEST_LIMIT, respond(session, Some(path), request)).await.map_err(axum::Error::new)?;
+    let permits = (own_memory.acquire_many_owned(mib).await, MEMORY.acquire_many(mib).await);
+    let ((_unsent, sent), watched) = (oneshot::channel(), Arc::clone(&session));
+    tokio::spawn(async move {
+        if timeout(REQUEST_LIMIT, sent).await.is_err() {
+            let _ = watched.finish().await;
+        }
+        drop(permits);
+    });
+    let Ok(response) = respond(session, Some(path), request).await;
     let (head, body) = response.into_parts();
-    let reserved = Reserved { bytes: to_bytes(body, usize::MAX).await?, _permit };
+    let reserved = Reserved { bytes: to_bytes(body, usize::MAX).await?, _unsent };
     Ok(Response::from_parts(head, Bytes::from_owner(reserved).into()))
 }
 

@@ -17,6 +17,8 @@ const REQUEST_COST: u64 = 4 << 10;
 /// What a client may do.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Rights {
+    /// Read, and go on after the storage's errors.
+    Browse,
     /// Read.
     Read,
     /// Also add packs, indexes and snapshots.
@@ -135,7 +137,7 @@ impl Session {
         let (is_owner, bytes) = (self.rights >= Rights::Owner, content.len() as u64);
         let is_allowed = match object {
             Object::Config | Object::Hashed(Kind::Key, _) => is_owner,
-            Object::Hashed(..) => self.rights != Rights::Read,
+            Object::Hashed(..) => self.rights >= Rights::Append,
             _ => self.reaches(object),
         };
         self.admit(is_allowed, bytes)?;
@@ -179,8 +181,12 @@ impl Session {
 
     fn or_end<T>(&self, result: Result<T, BackupError>) -> Result<T, Refusal> {
         result.map_err(|error| {
-            if self.rights == Rights::Tenant {
-                return if error == BackupError::Full { Refusal::Full } else { Refusal::Failed };
+            if matches!(self.rights, Rights::Browse | Rights::Tenant) {
+                return match error {
+                    BackupError::Full => Refusal::Full,
+                    BackupError::Damaged { .. } => Refusal::NotFound,
+                    _ => Refusal::Failed,
+                };
             }
             self.state.lock().error.get_or_insert(error);
             self.ended.cancel();

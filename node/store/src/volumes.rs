@@ -78,7 +78,7 @@ pub enum VolumeTarget {
 /// The storage that the owner has ordered.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StoragePlan {
-    /// How many providers hold the repository.
+    /// How many providers hold the repository. With 0, its leases run out and none is rented.
     pub copies: u8,
     /// The size of each copy.
     pub gib: u32,
@@ -102,6 +102,8 @@ pub struct VolumeStorage {
     pub due_at: u64,
     /// Whether the home was restored, so that a copy may be newer than this record.
     pub is_restored: bool,
+    /// When the volume went to another target without its backups. The copies stay until it has a later one.
+    pub left_at: Option<u64>,
     /// The hash of the script for unattended backups that its machine has.
     pub installed: B256,
     /// Why a copy cannot be rented or filled, with the remedy.

@@ -2,7 +2,7 @@
 
 use alloy::primitives::B256;
 use serde_json::{Value, json};
-use sublet_api::volumes::{CopyInfo, CopyState, VolumeState};
+use sublet_api::volumes::{CopyInfo, CopyState, VolumeInfo, VolumeState};
 use sublet_backup::{Kind, Object};
 use sublet_market::EndReason;
 use sublet_sim::{Buyer, Provider, World, sleep};
@@ -258,6 +258,43 @@ fn storage_is_renewed_sampled_and_billed_until_its_volume_is_deleted() {
             buyer.node.get::<Value>(&format!("leases/{}", copy.lease)).await?["labels"],
             json!({ "volume": "data" })
         );
+        Ok(())
+    });
+}
+
+#[test]
+fn the_history_on_a_silent_only_copy_outlives_its_replacement() {
+    scenario(async |world| {
+        let market = market(world, 1).await?;
+        let (buyer, first) = (&market.buyer, volume(&market.buyer).await.backups[0].id.clone());
+        let old = &current(buyer).await[0];
+        market.holder(old).node.kill();
+        sleep(1_150).await;
+        assert!(current(buyer).await[0].lease != old.lease && volume(buyer).await.backup_age < Some(120));
+        market.holder(old).node.start()?;
+        sleep(90).await;
+        let [_, kept] = &buyer.node.get::<Vec<VolumeInfo>>("volumes").await?[..] else { panic!() };
+        let copy = &kept.storage.as_ref().unwrap().copies[0];
+        assert_eq!((&kept.backups[0].id, copy.lease, copy.state), (&first, old.lease, CopyState::Current));
+        assert_eq!(status(&buyer.node).await, ["volume_behind"]);
+        Ok(())
+    });
+}
+
+#[test]
+fn a_move_to_a_folder_waits_out_a_short_outage() {
+    scenario(async |world| {
+        let market = market(world, 1).await?;
+        let (buyer, first) = (&market.buyer, volume(&market.buyer).await.backups[0].id.clone());
+        let provider = &market.holder(&current(buyer).await[0]).node;
+        provider.kill();
+        back_up(buyer).await;
+        sleep(30).await;
+        set(buyer, json!({ "target": "/mnt/backups" })).await?;
+        provider.start()?;
+        sleep(90).await;
+        let moved = volume(buyer).await;
+        assert_eq!((&*moved.repository, &moved.backups[0].id), ("/mnt/backups/data", &first));
         Ok(())
     });
 }

@@ -15,9 +15,13 @@ use std::{
 
 use alloy_primitives::B256;
 use async_trait::async_trait;
-use futures::future::join_all;
+use futures::{
+    FutureExt as _,
+    future::{BoxFuture, join_all},
+};
 use parking_lot::Mutex;
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep};
+use tokio_util::sync::CancellationToken;
 
 pub use self::{
     commit::{Commit, CommitKey},
@@ -31,6 +35,11 @@ use crate::{
 
 /// Only a whole file can be checked, and restic reads a pack in pieces.
 const CACHED_FILES: usize = 6;
+/// So many files are read back from a copy that was just filled.
+const FIRST_SAMPLES: usize = 4;
+/// Once one copy has taken a write, the others have this time, and this multiple of its own.
+const STRAGGLER_TIME: Duration = Duration::from_secs(30);
+const STRAGGLER_FACTOR: u32 = 4;
 /// How long a commit waits for deletions. The next one does the rest.
 const TRIM_LIMIT: Duration = Duration::from_secs(15);
 
@@ -70,6 +79,11 @@ impl Mirror {
         self.state.lock().files.values().copied().map(charge).sum()
     }
 
+    /// Whether a copy could hold these files too.
+    pub fn has_room_for(&self, files: &Inventory) -> bool {
+        self.used() + files.values().copied().map(charge).sum::<u64>() <= self.quota
+    }
+
     /// Whether each of these files is on some copy.
     pub fn has_all(&self, files: &Inventory) -> bool {
         files.iter().all(|(file, size)| self.replicas.iter().any(|replica| replica.has(*file, *size)))
@@ -79,6 +93,7 @@ impl Mirror {
     /// `deadline`, and returns whether it is done.
     pub async fn repair(&self, source: &dyn Objects, deadline: Instant) -> Result<bool, BackupError> {
         let files = self.state().files;
+        self.make_room(&files).await?;
         // A copy whose surplus never ends must leave time for the others.
         self.trim(deadline - deadline.duration_since(Instant::now()) / 2).await;
         for (&file, &size) in &files {
@@ -94,9 +109,32 @@ impl Mirror {
                 return Ok(false);
             }
         }
+        let new: Vec<_> = self.writers().into_iter().filter(|replica| replica.commit().is_none()).collect();
         self.commit(self.writers()).await?;
+        // Its predecessor is deleted next.
+        for replica in new {
+            let mut seed = B256::ZERO;
+            getrandom::fill(seed.as_mut_slice()).map_err(BackupError::local)?;
+            replica.sample(seed, FIRST_SAMPLES).await;
+        }
         self.trim(deadline).await;
-        Ok(true)
+        if self.writers().is_empty() { Err(self.why_none()) } else { Ok(true) }
+    }
+
+    /// A copy that has missed a prune may lack the room for both states. It gives up its own while another has the newer one.
+    async fn make_room(&self, wanted: &Inventory) -> Result<(), BackupError> {
+        let is_safe = self.writers().iter().any(|it| it.commit().is_some_and(|its| its.files == *wanted));
+        for replica in self.replicas.iter().filter(|it| is_safe && it.is_sound() && !it.has_all(wanted)) {
+            let Some(mut own) = replica.commit().map(Arc::unwrap_or_clone) else { continue };
+            let outdated = own.files.iter().filter(|(file, _)| !wanted.contains_key(file));
+            if outdated.map(|(_, size)| charge(*size)).sum::<u64>() + self.used() > self.quota {
+                own.files
+                    .retain(|file, _| matches!(file.0, Kind::Pack | Kind::Key) && wanted.contains_key(file));
+                let sealed = self.key.seal(&own)?;
+                replica.write_commit(&Arc::new(own), &sealed).await;
+            }
+        }
+        Ok(())
     }
 
     /// Gives one of its files to a copy. `None` if that fails.
@@ -119,15 +157,35 @@ impl Mirror {
     async fn commit(&self, to: Vec<&Replica>) -> Result<(), BackupError> {
         let commit = Arc::new(self.state());
         let sealed = self.key.seal(&commit)?;
-        self.require_one(join_all(to.iter().map(|replica| replica.write_commit(&commit, &sealed))).await)
+        self.require_one(to.into_iter().map(|it| (it, it.write_commit(&commit, &sealed).boxed())).collect())
+            .await
     }
 
-    fn require_one(&self, outcomes: Vec<Option<()>>) -> Result<(), BackupError> {
-        outcomes
-            .into_iter()
-            .flatten()
-            .next()
-            .ok_or_else(|| self.first_error().unwrap_or(BackupError::NoWholeCopy))
+    /// Runs writes side by side, and gives up those that are far slower than the first to succeed.
+    async fn require_one(
+        &self,
+        writes: Vec<(&Replica, BoxFuture<'_, Option<()>>)>,
+    ) -> Result<(), BackupError> {
+        let (began, has_one, mut all) = (Instant::now(), &CancellationToken::new(), Vec::new());
+        for (replica, write) in writes {
+            all.push(async move {
+                let too_late = async {
+                    has_one.cancelled().await;
+                    sleep(STRAGGLER_TIME + began.elapsed() * STRAGGLER_FACTOR).await;
+                };
+                tokio::select! {
+                    biased;
+                    done = write => done.iter().for_each(|()| has_one.cancel()),
+                    () = too_late => replica.note_error(BackupError::Provider { why: "it is far slower than another".into() }),
+                }
+            });
+        }
+        join_all(all).await;
+        if has_one.is_cancelled() { Ok(()) } else { Err(self.why_none()) }
+    }
+
+    fn why_none(&self) -> BackupError {
+        self.first_error().unwrap_or(BackupError::NoWholeCopy)
     }
 
     fn first_error(&self) -> Option<BackupError> {
@@ -154,8 +212,10 @@ impl Mirror {
         if self.used() + charge(size) > if is_backup { usable(self.quota) } else { self.quota } {
             return Err(BackupError::StorageFull);
         }
-        let writers = self.writers();
-        self.require_one(join_all(writers.iter().map(|replica| replica.write(file, content.clone()))).await)?;
+        self.require_one(
+            self.writers().into_iter().map(|it| (it, it.write(file, content.clone()).boxed())).collect(),
+        )
+        .await?;
         self.state.lock().files.insert(file, size);
         Ok(())
     }
@@ -227,3 +287,6 @@ impl Objects for Mirror {
         Ok(files.iter().filter(|((its, _), _)| *its == kind).map(|((_, id), size)| (*id, *size)).collect())
     }
 }
+
+#[cfg(test)]
+mod tests;

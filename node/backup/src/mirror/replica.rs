@@ -19,7 +19,7 @@ pub struct Findings {
     pub has_lost: bool,
     /// The files that it lists and cannot deliver.
     pub corrupt: BTreeSet<B256>,
-    /// The request that has failed. It gets no further one.
+    /// The request that has failed. It gets no further one, but is still read if it is only full.
     pub error: Option<BackupError>,
 }
 
@@ -69,6 +69,10 @@ impl Replica {
     /// Records a loss that only the caller can see, such as an outdated commit.
     pub fn note_loss(&self) {
         self.state.lock().findings.has_lost = true;
+    }
+
+    pub(super) fn note_error(&self, error: BackupError) {
+        self.state.lock().findings.error = Some(error);
     }
 
     /// Whether nothing speaks against it.
@@ -157,10 +161,10 @@ impl Replica {
 
     /// Makes a request of it unless one has failed, and records a failure.
     pub async fn request<T>(&self, request: impl Future<Output = Result<T, BackupError>>) -> Option<T> {
-        if self.state.lock().findings.error.is_some() {
+        if self.state.lock().findings.error.as_ref().is_some_and(|error| *error != BackupError::StorageFull) {
             return None;
         }
-        request.await.map_err(|error| self.state.lock().findings.error = Some(error)).ok()
+        request.await.map_err(|error| self.note_error(error)).ok()
     }
 }
 

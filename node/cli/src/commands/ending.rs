@@ -102,13 +102,7 @@ impl Target {
         ending: Ending,
     ) -> anyhow::Result<(Vec<VolumeInfo>, Vec<String>)> {
         let Self::Node(client) = self else {
-            let names = stored_leases::mounted_volumes(context, id).into_iter();
-            let warning = |name| {
-                format!(
-                    "without a node, the volume {name} gets no last backup: run `sublet node start` first"
-                )
-            };
-            return Ok((Vec::new(), names.map(warning).collect()));
+            return Ok((Vec::new(), stored_leases::volume_losses(context, id)));
         };
         let all = volumes::wait::of_lease(client, Some(id))
             .await?

@@ -122,13 +122,15 @@ async fn endpoints(config: &Config) -> anyhow::Result<Vec<Result<EndpointSight, 
 
 fn of_host(context: &Context, config: &Config) -> Vec<Finding> {
     let machines = config.provider.as_ref().and_then(|provider| provider.hypervisor.as_ref());
+    let storage = config.provider.as_ref().and_then(|provider| provider.storage.as_ref());
     let folders: Vec<PathBuf> = [context.home.path().to_path_buf()]
         .into_iter()
         .chain(machines.map(|hypervisor| hypervisor.state_dir.clone()))
+        .chain(storage.map(|storage| context.home.path().join(&storage.dir)).filter(|dir| dir.exists()))
         .collect();
     let mut found = vec![host::disk(&folders)];
     // Whoever rents can sleep: the machines are elsewhere.
-    found.extend(machines.map(|_| host::sleep(Path::new("/"))));
+    found.extend((machines.is_some() || storage.is_some()).then(|| host::sleep(Path::new("/"))));
     found
 }
 
@@ -150,6 +152,9 @@ async fn machines(context: &Context, config: &Config, provider: &ProviderConfig)
         }
     };
     let checked = match backend::open(provider, owner) {
+        Ok(adapter) if adapter.kind() == "storage" => {
+            return Finding::ok("machines", "none: this node sells only storage");
+        }
         Ok(adapter) => adapter.check().await,
         Err(error) => Err(error),
     };

@@ -108,15 +108,26 @@ impl StoredLeases {
     }
 }
 
-/// The names of the volumes in a lease's machine. A store that cannot be read must not keep its owner from ending the lease.
-pub(crate) fn mounted_volumes(context: &Context, lease: B256) -> Vec<String> {
+/// What the end of a lease would cost volumes. A store that cannot be read must not keep its owner from ending the lease.
+pub(crate) fn volume_losses(context: &Context, lease: B256) -> Vec<String> {
     let path = context.home.store();
     let all =
         path.exists().then(|| Store::open(&path)?.all::<Volume>()).and_then(Result::ok).unwrap_or_default();
     let is_mounted = |volume: &Volume| {
         volume.holder.as_ref().is_some_and(|it| it.lease == lease && it.mounted_at.is_some())
     };
-    all.into_iter().filter(is_mounted).map(|volume| volume.name).collect()
+    let loss = |volume: &Volume| {
+        let is_copy = volume.storage.copies.iter().any(|copy| copy.lease == lease);
+        let what = if is_copy {
+            "loses this copy of its backups, which may be the last"
+        } else {
+            "gets no last backup"
+        };
+        (is_copy || is_mounted(volume)).then(|| {
+            format!("without a node, the volume {} {what}: run `sublet node start` first", volume.name)
+        })
+    };
+    all.iter().filter_map(loss).collect()
 }
 
 fn record_of(LeaseHistory { id, mut view, events }: LeaseHistory) -> ChainLease {

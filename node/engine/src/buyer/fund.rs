@@ -51,13 +51,16 @@ impl Told {
 pub(super) fn due_top_up(purchase: &Purchase, lease: &LeaseView, now: u64) -> u32 {
     let duration = purchase.bid.order.duration;
     let left = u64::from(lease.funded_until).saturating_sub(now);
-    let is_due = ending_in(lease, duration, now).is_some() || left < u64::from(purchase.paid_ahead);
+    let is_due = (ending_in(lease, duration, now).is_some() && !purchase.is_storage())
+        || left < u64::from(purchase.paid_ahead);
     if !is_due || !lease.is_paid(now) || left <= TOP_UP_MARGIN || purchase.phase != BuyerPhase::Leased {
         return 0;
     }
     let affordable = purchase.policy.top_up_budget.checked_div(u128::from(lease.rate)).unwrap_or(0);
     let affordable = u32::try_from(affordable).unwrap_or(u32::MAX);
-    duration.min(affordable).min(lease.max_end.saturating_sub(lease.funded_until))
+    // The prepaid time of storage may have been raised since its bid.
+    let step = if purchase.is_storage() { purchase.paid_ahead } else { duration };
+    step.min(affordable).min(lease.max_end.saturating_sub(lease.funded_until))
 }
 
 /// Whether a lease can be topped up by `secs` at `now` (chain time) with what is `free` in the Market; `beside` says what

@@ -203,7 +203,7 @@ async fn backups_go_on_while_the_buyers_node_is_off() {
     assert_eq!(ada.remove_machines().await, Vec::<String>::new());
     market.buyer = market.net.restart("buyer", None).unwrap();
     market.buyer.wait_until_up().await.unwrap();
-    market.shell("sublet reject one -y && sublet volume check data && sublet volume show data");
+    market.shell("sublet lease reject one -y && sublet volume check data && sublet volume show data");
     market.net.restart("ada", None).unwrap().wait_until_up().await.unwrap();
     market.until("sublet -o json offer list | jq -e '.[0].units == 2'");
     market.shell("sublet rent -y --name two --image docker --memory 1G --disk 4G -v data:/data");

@@ -118,6 +118,9 @@ impl Volumes {
             }
             Self::Delete { volume: Named { name }, keep_backups, yes } => {
                 let volume = client.volume(&name).await?;
+                if let Some(machine) = &volume.machine {
+                    bail!("the volume {name} is in use by {machine}: end that first");
+                }
                 let verb = if keep_backups { "leaves" } else { "DELETES" };
                 note(format_args!(
                     "deletes the volume {name}, and {verb} its {} backup(s) in {}",

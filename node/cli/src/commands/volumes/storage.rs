@@ -108,7 +108,8 @@ pub(super) async fn quote(
         format_duration((wish.prepay / 2).into()),
     ));
     // One more, so that a copy can be replaced before its own lease is refunded.
-    let stay = old.copies.filter(|_| old.size_gib == Some(wish.gib)).unwrap_or(0);
+    let stay =
+        old.copies.filter(|_| old.size_gib == Some(wish.gib) && old.prepay >= Some(wish.prepay)).unwrap_or(0);
     let leases = u128::from(wish.copies.saturating_sub(stay)) + 1;
     let escrow =
         (u128::from(max_price) * u128::from(wish.gib)).saturating_mul(u128::from(wish.prepay) * leases);

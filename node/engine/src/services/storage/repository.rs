@@ -186,6 +186,11 @@ impl Leased {
         Ok(())
     }
 
+    /// Its data, unless its disk was unmounted: the buyer would take an empty folder for a loss.
+    fn mounted(&self) -> Result<&Quota, BackupError> {
+        self.folder.with_extension("json").metadata().map(|_| &*self.data).map_err(local)
+    }
+
     /// The buyer's node is back, and makes the backups itself.
     async fn yield_to_buyer(&self) {
         self.clients.lock().buyer_seen_at = Some(Instant::now());
@@ -218,12 +223,12 @@ impl Objects for Leased {
                 self.yield_to_buyer().await;
                 Ok(Some(self.record.lock().receipts.join("\n").into_bytes()))
             }
-            _ => self.data.get(object, range).await,
+            _ => self.mounted()?.get(object, range).await,
         }
     }
 
     async fn size(&self, object: Object) -> Result<Option<u64>, BackupError> {
-        self.data.size(object).await
+        self.mounted()?.size(object).await
     }
 
     async fn put(&self, object: Object, content: Vec<u8>, reserve: u64) -> Result<(), BackupError> {
@@ -232,7 +237,7 @@ impl Objects for Leased {
                 self.set_schedule(Some(serde_json::from_slice(&content).map_err(local)?)).await
             }
             Object::Schedule | Object::Receipts | Object::LoginKey => Err(local("it cannot be written")),
-            _ => self.data.put(object, content, reserve).await.inspect_err(|error| {
+            _ => self.mounted()?.put(object, content, reserve).await.inspect_err(|error| {
                 tracing::warn!(lease = %self.lease, %error, "cannot store a buyer's file");
             }),
         }
@@ -242,11 +247,11 @@ impl Objects for Leased {
         if object == Object::Schedule {
             self.set_schedule(None).await
         } else {
-            self.data.delete(object).await
+            self.mounted()?.delete(object).await
         }
     }
 
     async fn list(&self, kind: Kind) -> Result<BTreeMap<B256, u64>, BackupError> {
-        self.data.list(kind).await
+        self.mounted()?.list(kind).await
     }
 }

@@ -24,7 +24,7 @@ impl Exports {
         name: &str,
         objects: Arc<dyn Objects>,
     ) -> Result<String, VolumeError> {
-        let (session, open) = Session::new(objects, Rights::Read, u64::MAX)?;
+        let (session, open) = Session::new(objects, Rights::Browse, u64::MAX)?;
         let url = session.url(restic.serve(&session).await?.port());
         let task = tokio::spawn(async move {
             let _open = open;

@@ -92,7 +92,8 @@ fn mounts_of(
 ) -> Result<(Option<String>, Mounts), StoreError> {
     let mut mounts = purchase.policy.volumes.clone();
     // A restored home does not know the bid, but the catalog names the machine.
-    for volume in volumes.iter().filter(|_| purchase.adopted) {
+    for volume in volumes.iter().filter(|it| purchase.adopted && it.plan().is_none_or(|plan| plan.copies > 0))
+    {
         let made_here = volume.catalog.backups.last().filter(|backup| backup.lease == purchase.id);
         mounts.extend(made_here.map(|backup| (volume.name.clone(), backup.path.clone())));
     }

@@ -52,6 +52,10 @@ impl Records {
         self.update(name, |volume| {
             repository.copy_to(volume);
             volume.unchecked_bytes = volume.unchecked_bytes.saturating_add(bytes);
+            // Most of them expire at once, and the next backup may need their room.
+            if volume.plan().is_some_and(|plan| bytes >= (u64::from(plan.gib) << 30) / 20) {
+                volume.checked_at = 0;
+            }
         })?;
         let newest = repository.catalog.backups.last().map_or(since, |backup| backup.at);
         self.0.store.update::<Incident>(&Incident::key_of(VOLUME_BEHIND, &format!("{name}@{since}")), |incident| {

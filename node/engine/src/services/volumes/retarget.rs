@@ -5,10 +5,7 @@ use sublet_store::{StoragePlan, Volume, VolumeTarget};
 
 use super::{
     error::VolumeError,
-    market::{
-        copies::{self, CopyStatus},
-        renter,
-    },
+    market::{copies, renter},
     worker::Worker,
 };
 use crate::buyer::Buyer;
@@ -39,7 +36,7 @@ pub(super) async fn change(
         }
         check_plan(&worker.buyer, &volume, plan)?;
     } else if volume.is_on_market()
-        && copies::of(&worker.records.0, &volume)?.iter().any(CopyStatus::is_current)
+        && copies::of(&worker.records.0, &volume)?.iter().any(|it| it.record.serial > 0 && !it.has_failed())
     {
         worker.repository(&Volume { target: target.clone(), ..volume.clone() })?.claim().await?;
     } else {
@@ -84,6 +81,7 @@ async fn switch(
         (volume.target, volume.checked_bytes, volume.unchecked_bytes, volume.problem) =
             (target, bytes, 0, None);
         volume.next_target = None;
+        volume.storage.left_at = (!has_newest).then(|| worker.records.0.now());
         volume.backup_requests += u32::from(can_back_up);
         volume.check_requests += u32::from(volume.check_problem.is_some());
     })?;

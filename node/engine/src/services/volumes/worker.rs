@@ -36,15 +36,19 @@ pub(super) struct Worker {
     pub(super) buyer: Arc<Buyer>,
     /// By the hash of a volume's name. It is held while the repository is used.
     pub(super) locks: LeaseLocks,
-    /// The ids of the volumes whose catalogs this process has read.
-    pub(super) opened: Mutex<HashSet<B256>>,
+    /// The names of the volumes whose catalogs this process has read.
+    pub(super) opened: Mutex<HashSet<String>>,
     pub(super) recovery: Recovery,
 }
 
 impl Worker {
     pub(super) fn next_step(&self, volume: &Volume, machines: &[Machine]) -> Step {
-        match decide(volume, machines, self.opened.lock().contains(&volume.catalog.id), self.records.0.now())
-        {
+        match decide(
+            volume,
+            machines,
+            self.opened.lock().contains(&volume.name) && !volume.key.is_empty(),
+            self.records.0.now(),
+        ) {
             Step::Run(Work::Backup)
                 if volume.backup_requests == 0
                     && volume.holder.as_ref().is_some_and(|it| self.buyer.is_migrating(it.lease)) =>
@@ -145,12 +149,12 @@ impl Worker {
         mut poll: Option<&mut Poll>,
         disk_bytes: u64,
     ) -> Result<(), VolumeError> {
-        self.opened.lock().remove(&volume.catalog.id);
+        self.opened.lock().remove(&volume.name);
         let is_backup =
             matches!(work, Work::Backup | Work::Detach | Work::Close) && volume.unsaved_since().is_some();
         let mut repository = self.open(volume, poll.as_deref_mut(), is_backup).await?;
         let known = self.records.take_catalog(&volume.name, &repository)?;
-        self.opened.lock().insert(known.catalog.id);
+        self.opened.lock().insert(known.name.clone());
         match (work, poll.filter(|_| volume.is_on_market())) {
             (Work::Poll, Some(poll)) if !poll.is_whole(&known.catalog) => {
                 return Err(VolumeError::CopiesLost);

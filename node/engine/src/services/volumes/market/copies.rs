@@ -29,6 +29,16 @@ pub struct CopyStatus {
 }
 
 impl CopyStatus {
+    /// Whether the volume no longer counts on it.
+    pub(crate) fn has_failed(&self) -> bool {
+        self.record.has_lost || self.record.failed_for >= PATIENCE
+    }
+
+    /// Whether its provider wants it to leave, at the chain time `now`.
+    pub(super) fn is_unwanted(&self, now: u64) -> bool {
+        now < self.record.notice_at + NOTICE_HOLDS
+    }
+
     /// Whether it has answered the last poll, and had the newest backup.
     pub fn is_current(&self) -> bool {
         self.record.is_current && self.record.error.is_none() && self.paid_until.is_some()
@@ -86,7 +96,7 @@ fn why_leaving(
     let reasons = [
         (copy.record.has_lost, "its provider has lost data"),
         (copy.record.failed_for >= PATIENCE, "its provider has failed for 15 minutes"),
-        (now < copy.record.notice_at + NOTICE_HOLDS, "its provider drains its host"),
+        (copy.is_unwanted(now), "its provider drains its host"),
         (copy.provider.is_some_and(|it| hosts.contains(&it)), "its provider also runs the machine"),
         (copy.gib != plan.gib, "it has another size"),
         (copy.rate > plan.max_price.saturating_mul(copy.gib.into()), "it costs more than the highest price"),

@@ -29,15 +29,11 @@ pub(super) async fn to_market(
     if !poll.mirror.replicas().iter().any(Replica::is_sound) {
         return Ok(true);
     }
-    // After a crash or a restore of the home, the market may be ahead.
-    if poll.newest_serial(volume.catalog.id) > volume.catalog.serial {
-        return switch(records, &volume.name, &volume.catalog);
-    }
     let mut old = Repository::of(&buyer.core().restic, buyer.home(), volume)?;
-    let is_readable = old.refresh().await;
-    // Its machine then begins a new history.
-    if (is_readable.is_err() || volume.check_problem.is_some()) && volume.unsaved_since().is_some() {
-        return switch(records, &volume.name, &volume.catalog);
+    let (is_readable, serial) = (old.refresh().await, poll.newest_serial(volume.catalog.id));
+    // A restored home may not know that the backups have moved.
+    if serial > old.catalog.serial || (serial == old.catalog.serial && is_readable.is_err()) {
+        return switch(records, &volume.name, &old.catalog);
     }
     is_readable?;
     poll.mirror.reset(Commit {
@@ -98,6 +94,7 @@ fn switch(records: &Records, name: &str, catalog: &VolumeCatalog) -> Result<bool
         .update(name, |volume| {
             if let Some(target) = volume.next_target.take() {
                 (volume.target, volume.catalog) = (target, catalog.clone());
+                volume.storage.left_at = None;
             }
         })
         .map(|_| false)

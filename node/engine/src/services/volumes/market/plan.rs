@@ -10,7 +10,8 @@ pub(super) struct Changes {
     pub(super) rent: bool,
 }
 
-/// A copy ends only while another has the newest backup, or if it has never been filled. At most one more than `wanted` is paid.
+/// A copy ends only while another has the newest backup, or if it has never been filled. At most one more than `wanted` is paid,
+/// or two while none has that backup.
 pub(super) fn decide(copies: &[CopyStatus], wanted: usize) -> Changes {
     let mut ranked: Vec<_> = copies.iter().collect();
     // The most valuable first. The sort is stable, so the older of two stays.
@@ -33,7 +34,9 @@ pub(super) fn decide(copies: &[CopyStatus], wanted: usize) -> Changes {
         }
     }
     // One bid at a time, so that no two go to one provider.
-    changes.rent = staying < wanted && kept <= wanted && copies.iter().all(|it| it.provider.is_some());
+    changes.rent = staying < wanted
+        && kept <= wanted + usize::from(current == 0)
+        && copies.iter().all(|it| it.provider.is_some());
     changes
 }
 
@@ -73,6 +76,8 @@ mod tests {
             ("cs", 2, &[], true),
             ("csf", 2, &[1], false),
             ("d", 1, &[], true),
+            ("sd", 1, &[], true),
+            ("sds", 1, &[], false),
             ("sf", 1, &[], false),
         ] {
             let end = end.iter().copied().map(B256::repeat_byte).collect();

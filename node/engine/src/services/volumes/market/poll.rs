@@ -16,7 +16,9 @@ use super::{
     copies::{self, PATIENCE},
 };
 use crate::{
+    EngineError,
     buyer::Buyer,
+    error::AccessError,
     services::volumes::{error::VolumeError, keys, records::Records, repository::Repository},
 };
 
@@ -36,7 +38,14 @@ pub(crate) struct Poll {
 }
 
 pub(super) async fn connect(buyer: &Buyer, lease: B256) -> Result<Remote, VolumeError> {
-    Ok(Remote::over(Box::pin(buyer.open(lease, TunnelTarget::Snapshots)).await?).await?)
+    // The tunnel's own messages speak of a machine.
+    let why = match Box::pin(buyer.open(lease, TunnelTarget::Snapshots)).await {
+        Ok(stream) => return Ok(Remote::over(stream).await?),
+        Err(EngineError::Access(AccessError::TunnelFailed { .. })) => "its node cannot be reached".to_owned(),
+        Err(EngineError::Access(AccessError::TunnelNotReady(_))) => "it is not ready".to_owned(),
+        Err(error) => error.to_string(),
+    };
+    Err(BackupError::Provider { why }.into())
 }
 
 async fn open(
@@ -79,12 +88,28 @@ impl Poll {
                 Err(error) => silent.insert(copy.record.lease, error.to_string()),
             };
         }
-        let mirror = Arc::new(Mirror::new(replicas, key, u64::from(plan.gib) << 30));
+        // A larger size counts once a copy of that size is filled.
+        let gib = active
+            .iter()
+            .filter(|it| it.record.is_current)
+            .map(|it| it.gib)
+            .max()
+            .unwrap_or(plan.gib)
+            .min(plan.gib);
+        let mirror = Arc::new(Mirror::new(replicas, key, u64::from(gib) << 30));
         Ok(Some(Self { mirror, receipts, silent, is_chosen: false }))
     }
 
     pub(super) fn has_asked(&self, lease: B256) -> bool {
         self.receipts.contains_key(&lease) || self.silent.contains_key(&lease)
+    }
+
+    /// Why a copy has not answered, or has failed since.
+    pub(super) fn why_failed(&self, lease: B256) -> Option<String> {
+        match self.mirror.replicas().iter().find(|it| it.id == lease) {
+            Some(replica) => replica.findings().error.map(|error| error.to_string()),
+            None => self.silent.get(&lease).cloned(),
+        }
     }
 
     /// Of the catalogs with this id.
@@ -139,7 +164,8 @@ impl Poll {
         let commits = self.commits();
         let own = commits.iter().filter(|commit| catalog_of(commit).id == volume.catalog.id);
         let newest = own.filter_map(|commit| Settings::of(commit)).max_by_key(|it| it.revision);
-        let Some(newest) = newest.filter(|it| it.revision > volume.revision) else {
+        let Some(newest) = newest.filter(|it| volume.storage.is_restored && it.revision > volume.revision)
+        else {
             return Ok(volume.clone());
         };
         records.update(&volume.name, |volume| {
@@ -163,14 +189,13 @@ impl Poll {
     pub(super) fn record(&self, volume: &mut Volume, now: u64) {
         let is_on_market = volume.is_on_market();
         for copy in &mut volume.storage.copies {
-            let mut error = self.silent.get(&copy.lease).cloned();
+            let error = self.why_failed(copy.lease);
             copy.is_current = false;
             if let Some(replica) = self.mirror.replicas().iter().find(|it| it.id == copy.lease) {
                 let (found, commit) = (replica.findings(), replica.commit().unwrap_or_default());
                 copy.is_current = is_on_market && !found.has_lost && holds_newest(&commit, &volume.catalog);
                 (copy.serial, copy.has_lost, copy.corrupt) =
                     (copy.serial.max(catalog_of(&commit).serial), found.has_lost, found.corrupt);
-                error = found.error.map(|error| error.to_string());
             }
             let counted = copy.failed_for + now.saturating_sub(copy.polled_at).min(MAX_COUNTED);
             copy.failed_for = if error.is_some() && copy.error.is_some() { counted } else { 0 };

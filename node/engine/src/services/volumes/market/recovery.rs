@@ -82,7 +82,7 @@ impl Recovery {
     /// Another volume may have its name by now.
     fn name_for(&self, Settings { name, .. }: &Settings, id: B256) -> Result<String, VolumeError> {
         let all = self.records.0.store.all::<Volume>()?;
-        Ok(match all.iter().find(|it| it.catalog.id == id) {
+        Ok(match all.iter().filter(|it| it.catalog.id == id).max_by_key(|it| it.name == *name) {
             Some(known) => known.name.clone(),
             None if all.iter().any(|it| it.name == *name) => format!("{name:.90}-{}", hex::encode(&id[..4])),
             None => name.clone(),

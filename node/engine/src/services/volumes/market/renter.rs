@@ -23,7 +23,8 @@ use crate::{
 /// The label by which bills show a lease's volume.
 pub(super) const LABEL: &str = "volume";
 const BID_LIFE: u32 = 120;
-/// For how long a provider is not asked after its lease has failed, and after it has lost data; seconds.
+/// For how long a provider is not asked after it has declined, after its lease has failed, and after it has lost data; seconds.
+const AVOID_DECLINED: u64 = 300;
 const AVOID_FAILED: u64 = 3_600;
 const AVOID_LOST: u64 = 30 * 86_400;
 
@@ -61,11 +62,13 @@ pub(crate) struct Renter<'a> {
 impl Renter<'_> {
     /// Lets the buyer pay another half of the prepaid time when half is left. It is allowed earlier, so that missing funds show.
     pub(crate) fn renew(&self, volume: &Volume) -> Result<(), EngineError> {
-        let Some(half) = volume.plan().map(|plan| plan.prepay / 2) else { return Ok(()) };
+        let Some(half) = volume.plan().filter(|plan| plan.copies > 0).map(|plan| plan.prepay / 2) else {
+            return Ok(());
+        };
         let soon = self.records.0.now() + u64::from(half + half / 5);
         for copy in copies::of(&self.records.0, volume)? {
             let (lease, rate) = (copy.record.lease, u128::from(copy.rate));
-            let has_failed = copy.record.has_lost || copy.record.failed_for >= PATIENCE;
+            let has_failed = copy.has_failed() && !copy.record.is_current;
             if !has_failed
                 && copy.paid_until.is_some_and(|until| until < soon)
                 && self.buyer.purchase_of(lease)?.policy.top_up_budget < rate
@@ -84,11 +87,19 @@ impl Renter<'_> {
     /// Brings the number of copies to the wanted one. The caller holds the volume's lock, and has just polled them.
     pub(super) async fn adjust(&self, name: &str) -> Result<(), VolumeError> {
         let volume = self.forget_ended(self.records.get(name)?)?;
-        let all = copies::of(&self.records.0, &volume)?;
+        let mut all = copies::of(&self.records.0, &volume)?;
         let Some(plan) = volume.plan() else {
-            let awaits_backup = volume.has_data && volume.catalog.backups.is_empty();
+            let awaits_backup =
+                volume.catalog.backups.last().map(|backup| backup.at) < volume.storage.left_at;
             return if awaits_backup { Ok(()) } else { self.release_all(&volume) };
         };
+        if plan.copies == 0 {
+            return Ok(());
+        }
+        // It may have been filled after the home was saved.
+        for copy in all.iter_mut().filter(|it| volume.storage.is_restored && it.record.error.is_some()) {
+            copy.record.serial = copy.record.serial.max(1);
+        }
         // A new copy is filled from another, from the earlier target or from the machine.
         let has_source = !volume.is_on_market()
             || !volume.has_data
@@ -106,8 +117,12 @@ impl Renter<'_> {
 
     async fn rent(&self, volume: &Volume, plan: StoragePlan, all: &[CopyStatus]) -> Result<(), VolumeError> {
         // A provider may replace its own copy by a larger or longer one.
-        let is_taken =
-            |it: &&CopyStatus| it.leaving.is_none() || it.record.has_lost || it.record.error.is_some();
+        let is_taken = |it: &&CopyStatus| {
+            it.leaving.is_none()
+                || it.record.has_lost
+                || it.record.error.is_some()
+                || it.is_unwanted(self.records.0.now())
+        };
         let mut avoid = copies::hosts(&self.records.0, volume)?;
         avoid.extend(all.iter().filter(is_taken).filter_map(|copy| copy.provider));
         avoid.extend(volume.storage.avoid.keys());
@@ -150,7 +165,7 @@ impl Renter<'_> {
             AVOID_FAILED
         } else {
             self.buyer.release(record.lease)?;
-            0
+            if record.notice_at > 0 { AVOID_FAILED } else { 0 }
         };
         self.forget(&volume.name, record.lease, provider.map(|provider| (provider, avoid_for))).map(drop)
     }
@@ -162,8 +177,12 @@ impl Renter<'_> {
         ended.retain(|copy| open.iter().all(|it| it.record.lease != copy.lease));
         for copy in ended {
             let lease = core.store.find::<ChainLease>(copy.lease.as_slice())?;
-            let is_ordered =
-                core.store.find::<Purchase>(copy.lease.as_slice())?.is_some_and(|it| it.ending.is_some());
+            let purchase = core.store.find::<Purchase>(copy.lease.as_slice())?;
+            let is_ordered = purchase.as_ref().is_some_and(|it| it.ending.is_some());
+            // Otherwise the next bid would expire in the same way, and nobody would be told.
+            for decline in purchase.iter().filter(|_| lease.is_none()).flat_map(|it| &it.declines) {
+                self.forget(&volume.name, copy.lease, Some((decline.provider, AVOID_DECLINED)))?;
+            }
             let has_run_out = lease
                 .as_ref()
                 .and_then(|it| it.end.as_ref())

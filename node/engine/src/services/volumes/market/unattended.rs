@@ -94,7 +94,7 @@ impl Unattended<'_> {
         Ok(())
     }
 
-    /// Reads a copy's new files, and adds them to the mirror. Returns their size, or `None` if one is missing.
+    /// Reads a copy's new files, and adds them to the mirror. Returns their size, or `None` if one is missing or they are too large.
     async fn include(
         &self,
         replica: &Replica,
@@ -114,6 +114,9 @@ impl Unattended<'_> {
         let snapshots = snapshots.collect::<Option<Vec<_>>>()?;
         new.retain(|file, _| matches!(file.0, Kind::Pack | Kind::Index) && !state.files.contains_key(file));
         new.extend(snapshots);
+        if !mirror.has_room_for(&new) {
+            return None;
+        }
         for file in new.keys() {
             replica.read(*file).await?;
         }

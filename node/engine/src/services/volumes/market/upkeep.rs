@@ -2,11 +2,19 @@
 
 use std::time::Duration;
 
+use alloy_primitives::hex;
 use sublet_backup::{Commit, Replica};
-use sublet_store::{Volume, VolumeStorage};
+use sublet_store::{StoragePlan, Volume, VolumeCatalog, VolumeCopy, VolumeStorage, VolumeTarget};
 use tokio::time::Instant;
 
-use super::{Poll, copies, migration, recovery::Recovery, renter::Renter, unattended::Unattended};
+use super::{
+    Poll,
+    copies::{self, PATIENCE},
+    migration,
+    recovery::Recovery,
+    renter::Renter,
+    unattended::Unattended,
+};
 use crate::{
     buyer::Buyer,
     services::volumes::{error::VolumeError, keys, records::Records, repository::Repository},
@@ -45,13 +53,7 @@ impl Upkeep<'_> {
         let is_complete = !state.config.is_empty() && poll.mirror.has_all(&state.files);
         let is_empty = !volume.has_data && repository.catalog.backups.is_empty();
         if !is_complete && (may_restart || is_empty) && poll.mirror.replicas().iter().any(Replica::is_sound) {
-            if let Some(newest) = repository.catalog.backups.last() {
-                self.records.raise(
-                    &volume.name,
-                    newest.at,
-                    "has no whole copy of its earlier backups, and begins a new history from its machine",
-                )?;
-            }
+            self.end_history(poll, volume)?;
             poll.mirror.reset(Commit { settings: state.settings, ..Commit::default() });
             repository.restart().await?;
         } else if state.config.is_empty() || (!is_complete && may_restart) {
@@ -60,12 +62,57 @@ impl Upkeep<'_> {
         repository.refresh().await?;
         self.records.take_catalog(&volume.name, &repository)?;
         self.unattended(poll).adopt(volume, &mut repository).await?;
+        self.require_unattended(poll, volume, &repository.catalog)?;
         self.records.update(&volume.name, |volume| {
             repository.copy_to(volume);
             volume.storage.is_restored = false;
         })?;
         poll.is_chosen = true;
         Ok(repository)
+    }
+
+    /// Reports that a volume begins a new history. Silent copies may still have the old one, so they become a volume of their own.
+    fn end_history(&self, poll: &Poll, volume: &Volume) -> Result<(), VolumeError> {
+        let Some((newest, plan)) = volume.catalog.backups.last().zip(volume.plan()) else { return Ok(()) };
+        let is_kept =
+            |copy: &VolumeCopy| copy.serial > 0 && !copy.has_lost && poll.why_failed(copy.lease).is_some();
+        let copies: Vec<_> = volume.storage.copies.iter().filter(|copy| is_kept(copy)).cloned().collect();
+        let mut what =
+            "has no whole copy of its earlier backups, and begins a new history from its machine".to_owned();
+        if let Some(first) = copies.first() {
+            let name = format!("{:.85}-old-{}", volume.name, hex::encode(&first.lease[..3]));
+            what += &format!("; if their provider returns while it is paid, they are in the volume {name}");
+            self.records.0.store.put(&Volume {
+                target: VolumeTarget::Market(StoragePlan { copies: 0, ..plan }),
+                storage: VolumeStorage { copies, ..VolumeStorage::default() },
+                key: volume.key.clone(),
+                catalog: VolumeCatalog { unattended: None, ..volume.catalog.clone() },
+                has_data: true,
+                ..self.records.blank(&name)
+            })?;
+        }
+        self.records.raise(&volume.name, newest.at, &what)?;
+        self.records
+            .update(&volume.name, |volume| volume.storage.copies.retain(|copy| !is_kept(copy)))
+            .map(drop)
+    }
+
+    /// Fails while a copy that does not answer may have backups that a lost machine made unattended.
+    fn require_unattended(
+        &self,
+        poll: &Poll,
+        volume: &Volume,
+        catalog: &VolumeCatalog,
+    ) -> Result<(), VolumeError> {
+        let age = self.records.0.now().saturating_sub(catalog.backups.last().map_or(0, |backup| backup.at));
+        let has_gap = catalog.unattended.is_some()
+            && volume.unsaved_since().is_none()
+            && age > u64::from(volume.policy.every) + PATIENCE;
+        let mut awaited =
+            volume.storage.copies.iter().filter(|it| has_gap && it.is_scheduled && it.failed_for < PATIENCE);
+        awaited
+            .find_map(|copy| poll.why_failed(copy.lease))
+            .map_or(Ok(()), |why| Err(VolumeError::CopySilent { why }))
     }
 
     fn unattended<'a>(&'a self, poll: &'a Poll) -> Unattended<'a> {
@@ -144,7 +191,11 @@ impl Upkeep<'_> {
     async fn sample(&self, volume: &Volume, poll: &Poll) -> Result<(), VolumeError> {
         let now = self.records.0.now();
         for copy in volume.storage.copies.iter().filter(|copy| now >= copy.sampled_at + SAMPLE_EVERY) {
-            let Some(replica) = poll.mirror.replicas().iter().find(|it| it.id == copy.lease && it.is_sound())
+            let Some(replica) = poll
+                .mirror
+                .replicas()
+                .iter()
+                .find(|it| it.id == copy.lease && it.is_sound() && it.commit().is_some())
             else {
                 continue;
             };
