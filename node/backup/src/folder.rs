@@ -89,8 +89,11 @@ fn if_found<T>(result: io::Result<T>) -> io::Result<Option<T>> {
 }
 
 fn read(path: &Path, range: Range<u64>) -> io::Result<Vec<u8>> {
-    let (mut file, mut content) = (File::open(path)?, Vec::new());
-    file.seek(SeekFrom::Start(range.start.min(file.metadata()?.len())))?;
+    let mut file = File::open(path)?;
+    let length = file.metadata()?.len();
+    let mut content =
+        Vec::with_capacity(usize::try_from(range.end.min(length).saturating_sub(range.start)).unwrap_or(0));
+    file.seek(SeekFrom::Start(range.start.min(length)))?;
     file.take(range.end.saturating_sub(range.start)).read_to_end(&mut content)?;
     Ok(content)
 }

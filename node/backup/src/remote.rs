@@ -5,9 +5,10 @@ use std::{collections::BTreeMap, ops::Range, time::Duration};
 use alloy_primitives::B256;
 use async_trait::async_trait;
 use axum::{
-    body::{Body, to_bytes},
+    body::Body,
     http::{Method, Request, Response, StatusCode, header::CONTENT_LENGTH},
 };
+use futures::TryStreamExt as _;
 use hyper::{
     body::{Body as _, Incoming},
     client::conn::http2,
@@ -46,6 +47,20 @@ async fn within<T, E: ToString>(
     timeout(limit, work).await.map_err(|_| failed("it is too slow"))?.map_err(failed)
 }
 
+/// Each frame is copied at once, so that the connection can use its buffer again.
+async fn collect(body: Incoming) -> Result<Vec<u8>, axum::Error> {
+    let mut all =
+        Vec::with_capacity(usize::try_from(body.size_hint().lower()).unwrap_or(0).min(MAX_FILE_BYTES));
+    let mut frames = Body::new(body).into_data_stream();
+    while let Some(frame) = frames.try_next().await? {
+        if all.len() + frame.len() > MAX_FILE_BYTES {
+            return Err(axum::Error::new("its answer is too long"));
+        }
+        all.extend_from_slice(&frame);
+    }
+    Ok(all)
+}
+
 impl Remote {
     /// The stream is closed when this is dropped.
     pub async fn over(
@@ -82,7 +97,7 @@ impl Remote {
     async fn read(&self, path: &str) -> Result<Option<Vec<u8>>, BackupError> {
         let Some(response) = self.send(Method::GET, path, Vec::new()).await? else { return Ok(None) };
         let body = response.into_body();
-        Ok(Some(within(body.size_hint().lower(), to_bytes(Body::new(body), MAX_FILE_BYTES)).await?.into()))
+        within(body.size_hint().lower(), collect(body)).await.map(Some)
     }
 }
 

@@ -79,7 +79,7 @@ async fn a_machine_can_only_append_to_a_folder() {
         (Method::POST, format!("keys/{hash:x}"), StatusCode::FORBIDDEN),
         (Method::POST, "config".into(), StatusCode::FORBIDDEN),
         (Method::GET, "sublet.json".into(), StatusCode::FORBIDDEN),
-        (Method::GET, "data/..%2fsublet.json".into(), StatusCode::FORBIDDEN),
+        (Method::GET, "data/..%2fsublet.json".into(), StatusCode::NOT_FOUND),
         (Method::GET, "../another-token/config".into(), StatusCode::FORBIDDEN),
     ] {
         let answer = http.request(method.clone(), format!("{base}{path}")).body("x").send().await.unwrap();
