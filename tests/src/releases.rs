@@ -2,7 +2,10 @@
 //!
 //! Each node is used by its own command line, so that only what goes between the nodes has to fit.
 
-use std::path::{Path, PathBuf};
+use std::{
+    path::{Path, PathBuf},
+    time::Duration,
+};
 
 use anyhow::{Context as _, ensure};
 use serde_json::Value;
@@ -16,10 +19,10 @@ use sublet::{
 use sublet_adapter_hypervisor::Network;
 use sublet_base::home::write_atomic;
 use sublet_chain::{Chain, Deployment};
-use sublet_market::Resources;
+use sublet_market::{Resources, storage};
 
 use crate::{
-    command::{json, succeed},
+    command::{json, succeed, until},
     images,
     network::{Ended, Tale},
     story::Story,
@@ -109,6 +112,9 @@ async fn trade(
     let setup = ProviderSetup { claim_every: "30s".into(), backend };
     let provider = join(net, &format!("{round}-provider"), provider, SELLER_FUNDS, Some(setup)).await?;
     let buyer = join(net, &format!("{round}-buyer"), buyer, BUYER_FUNDS, None).await?;
+    if round == "ours" {
+        offer_storage(&provider, &buyer).await?;
+    }
     tell(&provider, &["offer", "post", "--memory", "256MiB", "--price", "0.002 CTK/s"]).await?;
 
     let seller = provider.address()?.to_string();
@@ -119,6 +125,20 @@ async fn trade(
     ensure!(said.trim() == "Linux", "the machine said something else: {said}");
     tell(&buyer, &["lease", "close", lease, "--yes"]).await?;
     Ok(((), vec!["a machine, a login, and the end of the lease".to_owned()]))
+}
+
+/// Puts a far cheaper offer of storage into the other release's book, which its bid must pass over.
+async fn offer_storage(provider: &NodeProcess, buyer: &NodeProcess) -> anyhow::Result<()> {
+    tell(provider, &["offer", "post", "--storage", "1GiB", "--price", "0.01/month"]).await?;
+    let is_known = async || {
+        // A release that knows storage lists it apart.
+        let apart = tell(buyer, &["-o", "json", "offer", "list", "--storage"]).await.unwrap_or_default();
+        Ok((apart + &tell(buyer, &["-o", "json", "offer", "list"]).await?)
+            .contains(storage::TRAIT)
+            .then_some(()))
+    };
+    until("the offer of storage does not arrive", Duration::from_secs(120), is_known).await?;
+    tell(buyer, &["offer", "list"]).await.map(drop)
 }
 
 /// A node of a release, with money in the Market.

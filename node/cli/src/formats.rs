@@ -3,7 +3,7 @@
 pub(crate) use sublet_chain::{Grant, bond_to_buyer};
 pub(crate) use sublet_daemon::{
     conditions::condition,
-    text::{describe, time},
+    text::{describe, is_storage, time},
 };
 pub(crate) use sublet_engine::transfer;
 pub(crate) use sublet_keys::sealed;

@@ -109,12 +109,6 @@ pub(crate) fn listed(ids: impl Iterator<Item = B256>, whole: bool) -> Vec<String
     shortened(&ids.map(hex::encode).collect::<Vec<_>>())
 }
 
-/// Whether a lease is for storage, by the names that nodes give those.
-pub(crate) fn is_storage(lease: &LeaseInfo) -> bool {
-    let name = lease.name.as_ref().filter(|_| lease.labels.contains_key("volume") && lease.access.is_none());
-    lease.instance.as_ref().or(name).is_some_and(|name| name.starts_with("storage-"))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -18,7 +18,7 @@ use sublet_market::{
 
 use crate::formats::node_key;
 
-pub(crate) use crate::formats::{describe, time};
+pub(crate) use crate::formats::{describe, is_storage, time};
 
 /// An amount: `2.5 CTK`, or `2.5` for short.
 pub(crate) fn amount(text: &str) -> Result<u128, String> {

@@ -332,7 +332,7 @@ fn of_storage(VolumeStatus { volume, copies, .. }: &VolumeStatus, now: u64) -> V
         ));
     };
     let good = copies.iter().filter(|it| it.is_current() && it.leaving.is_none()).count();
-    let count = format!("{good} of its {} copies are in place", plan.copies);
+    let count = format!("{good} of its {} copies are current and can stay", plan.copies);
     let fault =
         copies.iter().find_map(|it| it.record.error.as_deref().or(it.leaving.filter(|_| it.record.has_lost)));
     match volume.storage.problem.as_deref().or(fault) {

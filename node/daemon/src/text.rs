@@ -20,6 +20,12 @@ pub fn describe(unit: &Resources) -> String {
     text
 }
 
+/// Whether a lease is for storage, by the names that nodes give those.
+pub fn is_storage(lease: &sublet_api::types::LeaseInfo) -> bool {
+    let name = lease.name.as_ref().filter(|_| lease.labels.contains_key("volume") && lease.access.is_none());
+    lease.instance.as_ref().or(name).is_some_and(|name| name.starts_with("storage-"))
+}
+
 /// Writes seconds of chain time as time of day, UTC.
 pub fn time(seconds: u64) -> String {
     let since_epoch = std::time::UNIX_EPOCH.checked_add(std::time::Duration::from_secs(seconds));

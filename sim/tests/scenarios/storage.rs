@@ -298,3 +298,24 @@ fn a_move_to_a_folder_waits_out_a_short_outage() {
         Ok(())
     });
 }
+
+#[test]
+fn a_check_during_an_outage_is_repeated_and_a_closed_copy_is_replaced_at_once() {
+    scenario(async |world| {
+        let market = market(world, 2).await?;
+        let (buyer, copies) = (&market.buyer, current(&market.buyer).await);
+        buyer.order(market.machine, "close", Value::Null).await?;
+        sleep(30).await;
+        copies.iter().for_each(|copy| market.holder(copy).node.kill());
+        buyer.node.post("volumes/data/check", Value::Null).await?;
+        sleep(100).await;
+        assert!(volume(buyer).await.check_problem.is_some());
+        copies.iter().try_for_each(|copy| market.holder(copy).node.start())?;
+        sleep(320).await;
+        assert_eq!(volume(buyer).await.check_problem, None);
+        buyer.order(copies[0].lease, "close", Value::Null).await?;
+        sleep(45).await;
+        assert_eq!(current(buyer).await.len(), 2);
+        Ok(())
+    });
+}

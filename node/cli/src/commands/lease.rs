@@ -202,6 +202,10 @@ fn show(lease: &LeaseInfo) -> String {
         ("price", price(lease.rate)),
         ("bond", lease.bond.to_string()),
     ];
+    if values::is_storage(lease) {
+        rows.retain(|(name, _)| *name != "open ports");
+        rows.extend(lease.labels.get("volume").map(|name| ("storage of", name.clone())));
+    }
     if lease.started_at > 0 {
         rows.push(("billing since", time(lease.started_at)));
         rows.push(("metered", format!("{} s, {}", lease.metered_seconds, lease.metered)));

@@ -65,7 +65,7 @@ fn access(lease: &LeaseInfo) -> Result<&Access, Refused> {
     match (&lease.access, lease.role) {
         (Some(access), Role::Buyer) => Ok(access),
         (_, Role::Provider) => Err(Refused("only the buyer of a lease may log in to its machine".into())),
-        (None, Role::Buyer) if crate::ids::is_storage(lease) => {
+        (None, Role::Buyer) if values::is_storage(lease) => {
             Err(Refused("this is a lease of storage, which has no machine: see `sublet volume list`".into()))
         }
         (None, Role::Buyer) => {

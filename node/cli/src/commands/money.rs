@@ -187,7 +187,7 @@ pub(crate) async fn operator(context: &Context, key: Address) -> anyhow::Result<
     let operator: types::Operator = match context.node_if_running().await? {
         Some(client) => client.operator(key).await?,
         None => {
-            let approved = context.is_operator_on_chain(key).await?;
+            let approved = Box::pin(context.is_operator_on_chain(key)).await?;
             types::Operator { key, approved }
         }
     };

@@ -143,7 +143,11 @@ pub(crate) fn list(room: Room, offers: &[OfferInfo]) -> String {
             },
             offer.terms.units.to_string(),
             describe(&offer.terms.unit),
-            format_hourly(price),
+            if offer.terms.unit == sublet_market::storage::UNIT {
+                monthly.clone()
+            } else {
+                format_hourly(price)
+            },
             monthly.split_once('/').map_or(monthly.clone(), |(amount, _)| amount.to_owned()),
             offer.points.to_string(),
             Uptime::from(offer.uptime).to_string(),

@@ -98,7 +98,8 @@ fn left(room: Room, drain: &FullDrain) -> String {
     });
     format!(
         "{}\n\nthis host sells nothing more. What stays starts again after a restart. A buyer without a notice rejects a \
-         machine that is down for two minutes; `sublet lease close` gives a lease up, with its bond",
+         machine that is down for two minutes; `sublet lease close` gives a lease up, with its bond.\nBuyers of storage \
+         move their copies by themselves: --wait waits for that",
         fitted(room, &COLUMNS, rows.collect())
     )
 }

@@ -19,6 +19,10 @@ pub(crate) async fn check(context: &Context) -> anyhow::Result<()> {
             let report = examine_host(hypervisor).await;
             (report.findings, report.warnings.iter().map(ToString::to_string).collect())
         }
+        None if adapter.kind() == "storage" => (
+            Vec::new(),
+            vec!["this node has no machines to check; it checks its storage when it starts".to_owned()],
+        ),
         None => (examine(adapter.as_ref()).await, Vec::new()),
     };
     let faults: Vec<&Finding> = findings.iter().filter(|finding| finding.fault.is_some()).collect();

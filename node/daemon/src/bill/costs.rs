@@ -13,6 +13,7 @@ const DAY: u64 = 86_400;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Kind {
     Usage,
+    Storage,
     /// The price of a reject.
     Penalty,
     /// From a provider's bond, as its buyer sees it.
@@ -28,6 +29,7 @@ impl Kind {
     pub(super) const fn as_str(self) -> &'static str {
         match self {
             Self::Usage => "machine time",
+            Self::Storage => "storage time",
             Self::Penalty => Charge::Penalty.as_str(),
             Self::Compensation => "compensation",
             Self::BondLost => "bond lost",
@@ -40,7 +42,7 @@ impl Kind {
     /// FOCUS's `ChargeCategory`.
     pub(super) const fn category(self) -> &'static str {
         match self {
-            Self::Usage | Self::Validators | Self::Gas => "Usage",
+            Self::Usage | Self::Storage | Self::Validators | Self::Gas => "Usage",
             Self::Compensation | Self::Earned => "Credit",
             Self::Penalty | Self::BondLost => "Adjustment",
         }
@@ -52,6 +54,7 @@ impl Kind {
             Self::Usage | Self::Penalty | Self::Compensation => {
                 ("Compute", "Sublet machines", "Virtual Machines")
             }
+            Self::Storage => ("Storage", "Sublet storage", "Backup Storage"),
             Self::BondLost | Self::Earned => ("Other", "Sublet sales", "Other (Other)"),
             Self::Validators => ("Other", "Sublet validators", "Other (Other)"),
             Self::Gas => ("Other", "Blockchain transactions", "Other (Other)"),
@@ -113,7 +116,8 @@ fn usage<'a>(lease: &'a LeaseInfo, bill: &FullBill) -> impl Iterator<Item = Cost
     starts.take_while(move |from| *from < end).map(move |from| {
         let until = midnight_after(from).min(end);
         let amount = i128::from(lease.rate).saturating_mul((until - from).into());
-        Cost { kind: Kind::Usage, amount, from, until, lease: Some(lease), tx: None }
+        let kind = if crate::text::is_storage(lease) { Kind::Storage } else { Kind::Usage };
+        Cost { kind, amount, from, until, lease: Some(lease), tx: None }
     })
 }
 

@@ -112,7 +112,7 @@ impl Sheet<'_> {
             ("x_Token", token.to_owned()),
         ]);
         let (quantity, unit, price) = match (cost.kind, cost.lease) {
-            (Kind::Usage, Some(lease)) => {
+            (Kind::Usage | Kind::Storage, Some(lease)) => {
                 let hours = decimal(i128::from(cost.until - cost.from) * ONE / HOUR);
                 (hours, "Hours", worth(i128::from(lease.rate) * HOUR)?)
             }
@@ -179,7 +179,10 @@ fn resource(lease: &LeaseInfo) -> Cells {
         ("RegionName", region),
         ("ResourceId", lease.id.to_string()),
         ("ResourceName", name(lease)),
-        ("ResourceType", "Virtual Machine".to_owned()),
+        (
+            "ResourceType",
+            if crate::text::is_storage(lease) { "Backup Storage" } else { "Virtual Machine" }.to_owned(),
+        ),
         ("Tags", serde_json::to_string(&lease.labels).unwrap_or_default()),
     ]
 }

@@ -12,6 +12,7 @@ impl Buyer {
     /// The last console lines of a lease of ours: the kept ones after its end, the provider's before.
     pub async fn console(&self, id: B256) -> Result<Vec<String>, EngineError> {
         let purchase = self.core.store.find::<Purchase>(id.as_slice())?;
+        purchase.iter().try_for_each(super::adopt::require_machine)?;
         let kept = purchase.map(|purchase| purchase.console).unwrap_or_default();
         if kept.is_empty() { self.ask_console(id).await } else { Ok(kept) }
     }

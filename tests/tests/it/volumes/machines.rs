@@ -195,6 +195,8 @@ async fn backups_go_on_while_the_buyers_node_is_off() {
     let sum =
         market.shell("sublet exec one -- sh -c 'head -c 20M /dev/urandom >>/data/file; md5sum </data/file'");
     market.until(&format!("jq -e '.schedule.every == 90' {sam:?}/storage/*/*.json"));
+    // It dies during a backup, whose restic then retries for a quarter of an hour.
+    market.shell("sublet volume backup data >/dev/null 2>&1 & sublet exec one -- sh -c 'until pgrep -x restic; do sleep 0.2; done'");
     market.buyer.kill();
     let off_at: u64 = market.shell("date +%s").parse().unwrap();
     market.until(&format!("jq -e '.receipts | length >= 2' {sam:?}/storage/*/*.json"));
@@ -209,7 +211,10 @@ async fn backups_go_on_while_the_buyers_node_is_off() {
     market.shell("sublet rent -y --name two --image docker --memory 1G --disk 4G -v data:/data");
     assert_eq!(market.shell("sublet exec two -- sh -c 'md5sum </data/file'"), sum);
     let times = market.shell("sublet exec two -- cat /data/times");
-    assert!(times.lines().filter(|time| time.parse::<u64>().unwrap() > off_at).count() >= 2, "{times}");
+    assert!(
+        times.lines().filter(|time| (off_at + 1..off_at + 600).contains(&time.parse().unwrap())).count() >= 2,
+        "{times}"
+    );
     passed("backups go on while the buyer's node is off, and the next machine gets the last of them");
     market.net.down().await.unwrap();
 }

@@ -112,6 +112,8 @@ async fn copies_outlive_a_provider_that_drops_data_and_open_with_stock_restic() 
     run("eval \"$(sublet volume export diary)\"; restic restore latest --target two; cmp data/file two/data/file").await;
     run("sublet volume set diary --to last; eval \"$(sublet volume export diary)\"; restic -r last/diary check --read-data").await;
     until_shown(&kim, "ps", "length == 0").await;
+    let bill = run("sublet bill --focus").await;
+    assert!(bill.contains("Sublet storage") && !bill.contains("machine time"), "{bill}");
     until_shown(&sam, "lease list", ".[0].provider_phase == \"done\"").await;
     assert_eq!(
         fs::read_dir(fs::read_dir(stored).unwrap().next().unwrap().unwrap().path()).unwrap().count(),

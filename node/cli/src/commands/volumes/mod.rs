@@ -117,23 +117,7 @@ impl Volumes {
                 output.print(&client.detach_volume(&name).await?, |_| format!("{name} is detached"))
             }
             Self::Delete { volume: Named { name }, keep_backups, yes } => {
-                let volume = client.volume(&name).await?;
-                if let Some(machine) = &volume.machine {
-                    bail!("the volume {name} is in use by {machine}: end that first");
-                }
-                let verb = if keep_backups { "leaves" } else { "DELETES" };
-                note(format_args!(
-                    "deletes the volume {name}, and {verb} its {} backup(s) in {}",
-                    volume.backups.len(),
-                    volume.repository
-                ));
-                confirm(yes)?;
-                let deleted = if keep_backups {
-                    client.forget_volume(&name).await
-                } else {
-                    client.delete_volume(&name).await
-                };
-                output.print(&deleted?, |_| format!("{name} is deleted"))
+                delete(context, name, keep_backups, yes).await
             }
         }
     }
@@ -157,6 +141,29 @@ async fn create(
         note("the target has backups under this name, which the volume adopts");
     }
     wait::until_moved(&client, volume).await
+}
+
+async fn delete(context: &Context, name: String, keep_backups: bool, yes: bool) -> anyhow::Result<()> {
+    let (client, output) = (context.client()?, context.output);
+    let volume = client.volume(&name).await?;
+    if let Some(machine) = &volume.machine {
+        bail!("the volume {name} is in use by {machine}: end that first");
+    }
+    ensure!(
+        !keep_backups || volume.repository != storage::MARKET,
+        "rented storage ends with its volume: first run `sublet volume set {name} --to FOLDER`"
+    );
+    let verb = if keep_backups { "leaves" } else { "DELETES" };
+    note(format_args!(
+        "deletes the volume {name}, and {verb} its {} backup(s) in {}",
+        volume.backups.len(),
+        volume.repository
+    ));
+    confirm(yes)?;
+    note("waiting for the node to finish its work on the volume…");
+    let deleted =
+        if keep_backups { client.forget_volume(&name).await } else { client.delete_volume(&name).await };
+    output.print(&deleted?, |_| format!("{name} is deleted"))
 }
 
 fn read_key(file: &Path) -> anyhow::Result<Secret> {

@@ -44,7 +44,7 @@ pub(crate) struct SettingsArgs {
     #[arg(long, value_parser = size, value_name = "SIZE", help_heading = "Rented storage")]
     size: Option<u32>,
     /// The highest price of one GiB, such as 0.02/month; by default from today's offers.
-    #[arg(long, value_parser = values::rate, value_name = "PRICE", help_heading = "Rented storage")]
+    #[arg(long, value_parser = price, value_name = "PRICE", help_heading = "Rented storage")]
     max_price: Option<u64>,
     /// How far ahead it is paid, from 1h to 366d; 30d at first. The node renews it at half of that.
     #[arg(long, value_parser = prepay, value_name = "DURATION", help_heading = "Rented storage")]
@@ -55,9 +55,18 @@ pub(crate) struct SettingsArgs {
 }
 
 fn size(text: &str) -> Result<u32, String> {
-    Some(values::disk(text)?)
+    values::disk(text)
+        .ok()
         .filter(|gib| (1..=4_096).contains(gib))
-        .ok_or_else(|| "write a size from 1GiB to 4TiB".into())
+        .ok_or_else(|| "write whole GiB, from 1GiB to 4TiB".into())
+}
+
+fn price(text: &str) -> Result<u64, String> {
+    if text.contains('/') {
+        values::rate(text)
+    } else {
+        Err("write the price of one GiB like 0.02/month".into())
+    }
 }
 
 fn prepay(text: &str) -> Result<u32, String> {
@@ -92,8 +101,9 @@ impl SettingsArgs {
         (settings.keep_last, settings.keep_hourly, settings.keep_daily) =
             (self.keep_last, self.keep_hourly, self.keep_daily);
         let Some(target) = self.to else { return Ok(settings) };
-        if target == MARKET {
-            settings.target = Some(target);
+        if target.eq_ignore_ascii_case(MARKET) {
+            ensure!(self.region.is_none(), "--region is for a bucket: leave it out with --to market");
+            settings.target = Some(MARKET.to_owned());
         } else if target.starts_with("s3:http://") || target.starts_with("s3:https://") {
             (settings.target, settings.login) = (Some(target), Some(login(self.region)?));
         } else {

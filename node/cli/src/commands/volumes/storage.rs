@@ -96,13 +96,12 @@ pub(super) async fn quote(
         wish.max_price.or(prices.iter().take(copies + SPARE_PROVIDERS).max().copied()).unwrap_or(0);
     new.max_price = Some(Amount(max_price.into()));
     let monthly = |price: u64| format_monthly(price.saturating_mul(wish.gib.into()));
-    let cheapest =
-        (0..copies).map(|at| prices.get(at).copied().unwrap_or(max_price)).fold(0, u64::saturating_add);
+    let cheapest = prices.get(..copies).map(|prices| prices.iter().copied().fold(0, u64::saturating_add));
+    let today = cheapest.map(|price| format!("{} at today's prices, ", monthly(price))).unwrap_or_default();
     note(format_args!(
-        "rents {copies} × {} GiB of storage: {} at today's prices, at most {}, until you delete the volume\n  pays {} ahead, and \
+        "rents {copies} × {} GiB of storage: {today}at most {}, until you delete the volume\n  pays up to {} ahead, and \
          renews at half of that: if this node is off for more than {}, the backups may be DELETED",
         wish.gib,
-        monthly(cheapest),
         monthly(max_price.saturating_mul(wish.copies.into())),
         format_duration(wish.prepay.into()),
         format_duration((wish.prepay / 2).into()),

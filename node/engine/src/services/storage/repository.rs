@@ -232,6 +232,7 @@ impl Objects for Leased {
     }
 
     async fn put(&self, object: Object, content: Vec<u8>, reserve: u64) -> Result<(), BackupError> {
+        self.clients.lock().buyer_seen_at = Some(Instant::now());
         match object {
             Object::Schedule if content.len() <= MAX_SCHEDULE_BYTES => {
                 self.set_schedule(Some(serde_json::from_slice(&content).map_err(local)?)).await

@@ -12,6 +12,8 @@ CACHE=$ROOT/cache/$NAME
 LOG=$ROOT/$NAME.log
 FROZEN=$OWN/frozen
 UNATTENDED=$ROOT/unattended
+# Held for a restore or a snapshot, but not for sending: the restic of a node that has died would keep unattended backups waiting.
+LIVE_LOCK=/run/sublet-live-$NAME.lock
 # Without the volumes the machine still boots, so that its owner can log in.
 AT_BOOT=nofail,x-systemd.before=local-fs.target
 
@@ -109,7 +111,7 @@ attach() {
   answer ok 0
 }
 
-hook() { [ -z "$1" ] || env -u RESTIC_REPOSITORY -u RESTIC_PASSWORD timeout -k 10 300 sh -c "$1" 3>&- 5<&- 6>&- 7>&- 8>&- 9>&-; }
+hook() { [ -z "$1" ] || env -u RESTIC_REPOSITORY -u RESTIC_PASSWORD timeout -k 10 300 sh -c "$1" 3>&- 4>&- 5<&- 6>&- 7>&- 8>&- 9>&-; }
 
 take_snapshot() {
   btrfs property set -ts "$OWN/live" ro false && echo "$MARK" >>"$OWN/live/marks" || return 1
@@ -138,6 +140,7 @@ freeze() {
 }
 
 send() {
+  exec 4>&-
   summary=$(cd "$FROZEN" && run_restic backup --json --quiet --host sublet "$@" data)
   drop "$FROZEN"
   bytes=$(echo "$summary" | sed -n 's/.*"total_bytes_processed":\([0-9]*\).*/\1/p')
@@ -157,15 +160,14 @@ keyed_hash() { printf '%s %s' "${SECRET:?}" "$1" | sha256sum | cut -c-64; }
 unattended() {
   copy=$UNATTENDED/volumes/$NAME/$1 now=$(date +%s) ANCESTOR=$2 MARK=0x$(od -An -N8 -tx8 /dev/urandom | tr -d ' ')
   CACHE=$copy/cache LOG=$copy/log FROZEN=$OWN/frozen-$1
-  exec 3>&2 5<&0 6>&1 7>"$copy/lock" 9>"/run/sublet-volume-$NAME.lock" </dev/null
+  exec 3>&2 5<&0 6>&1 7>"$copy/lock" 4>"$LIVE_LOCK" </dev/null
   [ -z "$(find "$copy/began" -newermt "-$((${EVERY:?} / 2)) seconds" 2>/dev/null)" ] || answer busy
   flock -n 7 || { pkill -KILL -f "^restic --cache-dir $CACHE " || true; flock -w 60 7; } || answer busy
-  { flock -w 60 9 && [ -e "$copy" ]; } || answer busy
+  { flock -w 60 4 && [ -e "$copy" ]; } || answer busy
   exec >"$LOG" 2>&1
   trap 'drop "$FROZEN" || true; failed' EXIT
   mkdir -p "$CACHE" && touch "$copy/began"
   freeze
-  exec 9>&-
   # Without a parent restic would choose one, which the receipt does not name.
   case $3 in *[!0]*) parent=--parent=$3 ;; *) parent=--force ;; esac
   send "$parent" -o rclone.program=sh -o "rclone.args=$UNATTENDED/bridge"
@@ -182,9 +184,10 @@ main() {
   if [ ! -d /run/systemd/system ]; then answer no-tools; fi
   cd /
   { mkdir -p "$CACHE" && chmod 700 $ROOT && touch "$LOG"; } || answer disk-full
-  exec 8>/run/sublet-volumes.lock 9>"/run/sublet-volume-$NAME.lock"
+  exec 4>"$LIVE_LOCK" 8>/run/sublet-volumes.lock 9>"/run/sublet-volume-$NAME.lock"
   # The restic of a transfer that was cut off would retry for a quarter of an hour.
   flock -n 9 || { pkill -KILL -f "^restic --cache-dir $CACHE " || true; flock -w 60 9; } || answer busy
+  flock -w 60 4 || answer busy
   trap failed EXIT
   "$1" </dev/null >"$LOG" 2>&1
 }

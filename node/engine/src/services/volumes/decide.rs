@@ -14,7 +14,7 @@ const RETRY_FROM_AGE: u64 = 300;
 /// A smaller amount of new data is not worth a prune, bytes.
 const MIN_PRUNE_BYTES: u64 = 256 << 20;
 /// All data is read at least this often, seconds.
-const CHECK_EVERY: u64 = 30 * 86_400;
+pub(super) const CHECK_EVERY: u64 = 30 * 86_400;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Step {

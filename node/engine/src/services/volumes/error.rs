@@ -94,6 +94,13 @@ pub(crate) enum VolumeError {
     Engine(#[from] crate::EngineError),
 }
 
+impl VolumeError {
+    /// Whether the rented copies could not be opened.
+    pub(super) fn is_unavailable(&self) -> bool {
+        matches!(self, Self::CopiesLost | Self::CopySilent { .. } | Self::Recovering)
+    }
+}
+
 impl ServiceError for VolumeError {
     fn kind(&self) -> Kind {
         match self {

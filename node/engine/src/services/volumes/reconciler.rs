@@ -12,6 +12,7 @@ use super::{
     decide::{Step, Work},
     error::VolumeError,
     machines::{self, Machine},
+    market::copies,
     worker::Worker,
 };
 use crate::PASS_INTERVAL;
@@ -72,6 +73,12 @@ impl Reconciler<'_> {
             });
         }
         let volumes = self.worker.records.0.store.all::<Volume>()?;
+        for volume in volumes.iter().filter(|volume| volume.storage.due_at > 0) {
+            // A copy whose lease has ended is replaced before the next regular poll.
+            if copies::of(&self.worker.records.0, volume)?.len() < volume.storage.copies.len() {
+                self.worker.records.update(&volume.name, |volume| volume.storage.due_at = 0)?;
+            }
+        }
         Ok(volumes.iter().try_for_each(|volume| self.worker.renter().renew(volume))?)
     }
 

@@ -13,7 +13,7 @@ use tokio::time::Instant;
 
 use super::{
     agent::{Action, AgentError, Order},
-    decide::{Step, Work, decide, has_storage},
+    decide::{CHECK_EVERY, Step, Work, decide, has_storage},
     error::VolumeError,
     machines::{self, Machine},
     market::{Poll, recovery::Recovery, renter::Renter, upkeep::Upkeep},
@@ -135,6 +135,12 @@ impl Worker {
         )?;
         if let (Some(VolumeError::Agent(AgentError::Missing)), Some(lease)) = (&error, lease) {
             self.records.abandon(name, lease)?;
+        }
+        // Such a check has found nothing about the backups, and none expires until one passes.
+        if work == Work::Check && error.as_ref().is_some_and(VolumeError::is_unavailable) {
+            self.records.update(name, |volume| {
+                volume.checked_at = (volume.checked_at + MAX_PAUSE.as_secs()).saturating_sub(CHECK_EVERY)
+            })?;
         }
         if has_storage(&volume) {
             Box::pin(self.upkeep().finish(name, poll)).await?;

@@ -56,6 +56,7 @@ impl Upkeep<'_> {
             self.end_history(poll, volume)?;
             poll.mirror.reset(Commit { settings: state.settings, ..Commit::default() });
             repository.restart().await?;
+            self.records.update(&volume.name, |volume| volume.check_problem = None)?;
         } else if state.config.is_empty() || (!is_complete && may_restart) {
             return Err(VolumeError::CopiesLost);
         }
