@@ -240,10 +240,10 @@ export const steps = [
     const page = await context.newPage();
     await page.goto(await net.link(await net.providerOf('web1')));
     await go(page, 'Provider');
-    await page.getByTestId('own-offer').waitFor();
+    await page.getByTestId('own-offer').getByText('10 GiB of storage').waitFor();
     await until('earnings', 20, async () => (await number(page.locator('.big').first())) > 0);
     await page.getByText('agrees with the chain').waitFor();
-    const offer = page.getByTestId('own-offer').first();
+    const offer = page.getByTestId('own-offer').filter({ hasNotText: 'of storage' });
     const price = await number(offer.locator('b'));
     for (const wanted of [price + 1, price]) {
       await offer.getByRole('button', { name: 'Change' }).click();
