@@ -151,7 +151,10 @@ export const steps = [
   ['its provider watches what it uses', async ({ browser, net, check, picture }) => {
     const context = await browser.newContext({ viewport: { width: 1240, height: 860 } });
     const page = await context.newPage();
-    await page.goto(await net.link(await net.providerOf('web1')));
+    // Several providers ask the same price, and only some of them sell storage by themselves.
+    const home = await net.providerOf('web1');
+    await net.at(home, 'offer', 'post', '--storage', '1GiB', '--price', '0.02/month');
+    await page.goto(await net.link(home));
     await go(page, 'Provider');
     await page.getByTestId('lease').getByRole('link').first().click();
     const line = page.locator('polyline').first();
@@ -240,7 +243,7 @@ export const steps = [
     const page = await context.newPage();
     await page.goto(await net.link(await net.providerOf('web1')));
     await go(page, 'Provider');
-    await page.getByTestId('own-offer').getByText('10 GiB of storage').waitFor();
+    await page.getByTestId('own-offer').getByText('1 GiB of storage').waitFor();
     await until('earnings', 20, async () => (await number(page.locator('.big').first())) > 0);
     await page.getByText('agrees with the chain').waitFor();
     const offer = page.getByTestId('own-offer').filter({ hasNotText: 'of storage' });
