@@ -37,7 +37,8 @@ pub enum BackupError {
 }
 
 impl BackupError {
-    pub(crate) fn local(error: impl ToString) -> Self {
+    /// A failure on this host.
+    pub fn local(error: impl ToString) -> Self {
         Self::Local { why: error.to_string() }
     }
 }

@@ -116,6 +116,8 @@ pub struct VolumeStorage {
 pub struct VolumeCopy {
     /// Its id.
     pub lease: B256,
+    /// Its size.
+    pub gib: u32,
     /// The serial of the last catalog that its provider has acknowledged; 0 before it is filled.
     pub serial: u64,
     /// Whether it had the newest backup at the last poll.

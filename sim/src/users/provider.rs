@@ -23,7 +23,7 @@ pub struct Provider<'a> {
     /// The user's node.
     pub node: Rc<Node>,
     /// Of its first offer.
-    series: String,
+    pub series: String,
     world: &'a World,
 }
 

@@ -129,6 +129,12 @@ fn is_rejected_and_replaced(fault: &str) {
             now[1].provider != bad.provider && tamper(world, &now[1], |files| files.contains_key(&newest))
         );
         assert_eq!(status(&buyer.node).await, ["copy_lost"]);
+        if fault == "drop" {
+            for (settings, copies) in [(json!({ "copies": 3 }), 2), (json!({ "target": "market" }), 3)] {
+                set(&buyer, settings).await?;
+                assert_eq!(current(&buyer).await.len(), copies, "only the target's name lifts the ban");
+            }
+        }
         Ok(())
     });
 }
@@ -189,6 +195,25 @@ fn a_home_from_before_the_volume_finds_it_with_its_settings() {
         assert!(leases.iter().all(|copy| end_of(world, copy).is_none()));
         replace(world, &buyer, machine).await?;
         assert!(writes(world).starts_with(&before));
+        Ok(())
+    });
+}
+
+#[test]
+fn a_home_that_is_restored_during_a_resize_completes_it() {
+    scenario(async |world| {
+        let Market { buyer, stores, empty_store, .. } = market(world, 1).await?;
+        for store in &stores {
+            store.node.delete(&format!("offers/{}", store.series)).await?;
+        }
+        set(&buyer, json!({ "size_gib": 20 })).await?;
+        let old = back_up(&buyer).await.storage.unwrap().copies.remove(0);
+        buyer.node.restore(empty_store)?;
+        sleep(90).await;
+        assert_eq!(current(&buyer).await[0].size_gib, old.size_gib);
+        world.storage_provider("sid").await?;
+        world.until("the small copy's end", 300, || end_of(world, &old).is_some()).await?;
+        assert_eq!(current(&buyer).await[0].size_gib, 20);
         Ok(())
     });
 }

@@ -100,6 +100,12 @@ async fn copies_outlive_a_provider_that_drops_data_and_open_with_stock_restic() 
     passed("storage is quoted and rented in a folder and a bucket, and its provider sees no name or content");
 
     let stored = sam.home().path().join("storage");
+    fs::rename(&stored, root.path().join("unmounted")).unwrap();
+    let refused = ask(&sam, &["offer", "post", "--storage", "1GiB", "--price", "1/month"]).await;
+    assert!(refused.stderr.contains("cannot use the storage") && !stored.exists(), "{}", refused.stderr);
+    fs::rename(root.path().join("unmounted"), &stored).unwrap();
+    passed("a provider whose disk is unmounted sells no storage, and makes no empty folder in its place");
+
     let lease = run(&format!("cd {stored:?}/*/*/; dd if=/dev/zero of=$(ls -S data/*/* | head -n 1) count=1 conv=notrunc; basename $PWD")).await;
     run("sublet volume restore diary --into one; cmp data/file one/file").await;
     add_seller(&mut net, "sid", "0.011/month", None).await;

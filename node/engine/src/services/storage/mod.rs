@@ -106,6 +106,14 @@ impl StorageHost {
         Ok(all)
     }
 
+    /// Creates the folder, unless it should have leases: then its disk is unmounted, and a new one would pass for their loss.
+    fn prepare_folder(&self) -> Result<(), AdapterError> {
+        let dir = &self.place.dir;
+        let ready =
+            if self.leases.lock().is_empty() { fs::create_dir_all(dir) } else { dir.metadata().map(drop) };
+        ready.map_err(|error| self.folder_error(&error))
+    }
+
     fn folder_error(&self, error: &io::Error) -> AdapterError {
         unusable(format!("{}: {error}", self.place.dir.display()))
     }
@@ -139,6 +147,7 @@ impl StorageHost {
     }
 
     fn create(&self, lease: B256, gib: u32) -> Result<Arc<Leased>, AdapterError> {
+        self.prepare_folder()?;
         let mut leases = self.leases.lock();
         if let Some(known) = leases.get(&lease) {
             return Ok(Arc::clone(known));
@@ -172,8 +181,8 @@ impl StorageHost {
 #[async_trait]
 impl Storage for StorageHost {
     async fn capacity_gib(&self) -> Result<u32, AdapterError> {
-        let free =
-            fs::create_dir_all(&self.place.dir).and_then(|()| self.core.restic.free_bytes(&self.place.dir));
+        self.prepare_folder()?;
+        let free = self.core.restic.free_bytes(&self.place.dir);
         let mut bytes = free.map_err(|error| self.folder_error(&error))?;
         if self.place.bucket.is_some() {
             // A bucket has no limit, but it must answer.

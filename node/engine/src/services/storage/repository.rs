@@ -63,10 +63,6 @@ pub(super) fn unusable(error: impl Display) -> AdapterError {
     )
 }
 
-fn local(error: impl Display) -> BackupError {
-    BackupError::Local { why: error.to_string() }
-}
-
 impl Leased {
     pub(super) fn new(
         lease: B256,
@@ -117,7 +113,7 @@ impl Leased {
         let mut record = self.record.lock();
         change(&mut record);
         write_atomic(&self.folder.with_extension("json"), &serde_json::json!(*record).to_string(), 0o600)
-            .map_err(local)
+            .map_err(BackupError::local)
     }
 
     /// A stream for the buyer's node.
@@ -188,7 +184,7 @@ impl Leased {
 
     /// Its data, unless its disk was unmounted: the buyer would take an empty folder for a loss.
     fn mounted(&self) -> Result<&Quota, BackupError> {
-        self.folder.with_extension("json").metadata().map(|_| &*self.data).map_err(local)
+        self.folder.with_extension("json").metadata().map(|_| &*self.data).map_err(BackupError::local)
     }
 
     /// The buyer's node is back, and makes the backups itself.
@@ -218,7 +214,7 @@ async fn finish(session: Weak<Session>) {
 impl Objects for Leased {
     async fn get(&self, object: Object, range: Option<Range<u64>>) -> Result<Option<Vec<u8>>, BackupError> {
         match object {
-            Object::LoginKey => fs::read(self.home.ssh_public_key()).map(Some).map_err(local),
+            Object::LoginKey => fs::read(self.home.ssh_public_key()).map(Some).map_err(BackupError::local),
             Object::Receipts => {
                 self.yield_to_buyer().await;
                 Ok(Some(self.record.lock().receipts.join("\n").into_bytes()))
@@ -235,9 +231,11 @@ impl Objects for Leased {
         self.clients.lock().buyer_seen_at = Some(Instant::now());
         match object {
             Object::Schedule if content.len() <= MAX_SCHEDULE_BYTES => {
-                self.set_schedule(Some(serde_json::from_slice(&content).map_err(local)?)).await
+                self.set_schedule(Some(serde_json::from_slice(&content).map_err(BackupError::local)?)).await
             }
-            Object::Schedule | Object::Receipts | Object::LoginKey => Err(local("it cannot be written")),
+            Object::Schedule | Object::Receipts | Object::LoginKey => {
+                Err(BackupError::local("it cannot be written"))
+            }
             _ => self.mounted()?.put(object, content, reserve).await.inspect_err(|error| {
                 tracing::warn!(lease = %self.lease, %error, "cannot store a buyer's file");
             }),

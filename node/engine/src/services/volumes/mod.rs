@@ -178,6 +178,9 @@ impl Volumes {
         self.request(name, |volume| {
             (volume.policy, volume.revision, volume.storage.due_at) =
                 (policy, now.max(volume.revision + 1), 0);
+            if matches!(change.target, Some(VolumeTarget::Market(_))) {
+                volume.storage.avoid.clear();
+            }
         })
     }
 

@@ -48,7 +48,6 @@ pub(super) async fn change(
             volume.storage.problem = None;
             if volume.is_on_market() && matches!(target, VolumeTarget::Market(_)) {
                 (volume.target, volume.next_target) = (target, None);
-                volume.storage.avoid.clear();
             } else {
                 volume.next_target = Some(target);
             }

@@ -1,5 +1,8 @@
 //! Which of the copies' commits a volume goes on from.
 
+use std::collections::BTreeMap;
+
+use alloy_primitives::B256;
 use serde::{Deserialize, Serialize};
 use sublet_backup::{Commit, Kind};
 use sublet_store::{StoragePlan, Volume, VolumeBackup, VolumeCatalog, VolumePolicy};
@@ -12,13 +15,16 @@ pub(super) struct Settings {
     pub(super) revision: u64,
     pub(super) policy: VolumePolicy,
     pub(super) plan: StoragePlan,
+    /// The GiB of each lease, which differ from the plan's during a resize.
+    pub(super) sizes: BTreeMap<B256, u32>,
 }
 
 impl Settings {
     pub(super) fn encode(volume: &Volume) -> String {
         let Volume { name, key, revision, policy, .. } = volume.clone();
-        serde_json::json!(Self { name, key, revision, policy, plan: volume.plan().unwrap_or_default() })
-            .to_string()
+        let sizes = volume.storage.copies.iter().map(|copy| (copy.lease, copy.gib)).collect();
+        let plan = volume.plan().unwrap_or_default();
+        serde_json::json!(Self { name, key, revision, policy, plan, sizes }).to_string()
     }
 
     pub(super) fn of(commit: &Commit) -> Option<Self> {

@@ -96,16 +96,21 @@ impl Recovery {
         settings: Settings,
         catalog: VolumeCatalog,
     ) -> Result<(), VolumeError> {
+        let gib = settings.sizes.get(&lease).copied().unwrap_or(settings.plan.gib);
         self.buyer.update(lease, |purchase| {
             if purchase.adopted {
-                (purchase.spec.units, purchase.bid.order.duration) =
-                    (settings.plan.gib, settings.plan.prepay);
+                (purchase.spec.units, purchase.bid.order.duration) = (gib, settings.plan.prepay);
                 purchase.policy.labels.insert(LABEL.to_owned(), name.to_owned());
             }
         })?;
         let store = &self.records.0.store;
         let mut volume = store.get(name.as_bytes())?.unwrap_or_else(|| self.records.blank(name));
-        volume.storage.copies.push(VolumeCopy { lease, serial: catalog.serial, ..VolumeCopy::default() });
+        volume.storage.copies.push(VolumeCopy {
+            lease,
+            gib,
+            serial: catalog.serial,
+            ..VolumeCopy::default()
+        });
         (volume.storage.is_restored, volume.storage.due_at) = (true, 0);
         if !volume.is_on_market() && catalog.serial >= volume.catalog.serial {
             (volume.target, volume.next_target) = (VolumeTarget::Market(settings.plan), None);

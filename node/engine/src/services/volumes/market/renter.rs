@@ -30,12 +30,15 @@ const AVOID_LOST: u64 = 30 * 86_400;
 
 /// Makes a bid a copy of the volume with this name.
 #[derive(Debug)]
-struct CopyOf(String);
+struct CopyOf {
+    name: String,
+    gib: u32,
+}
 
 impl Claim for CopyOf {
     fn record(&self, store: &Store, lease: B256) -> Result<(), StoreError> {
-        let copy = VolumeCopy { lease, ..VolumeCopy::default() };
-        store.update::<Volume>(self.0.as_bytes(), |volume| volume.storage.copies.push(copy)).map(drop)
+        let copy = VolumeCopy { lease, gib: self.gib, ..VolumeCopy::default() };
+        store.update::<Volume>(self.name.as_bytes(), |volume| volume.storage.copies.push(copy)).map(drop)
     }
 }
 
@@ -134,7 +137,7 @@ impl Renter<'_> {
         machine.name = Some(format!("storage-{}", hex::encode(random::<3>()?)));
         policy.on_failure = OnFailure::Keep;
         policy.labels.insert(LABEL.to_owned(), volume.name.clone());
-        let claim: Arc<dyn Claim> = Arc::new(CopyOf(volume.name.clone()));
+        let claim: Arc<dyn Claim> = Arc::new(CopyOf { name: volume.name.clone(), gib: plan.gib });
         let new = NewBid { avoid, claim: Some(claim), ..NewBid::new(terms(plan)?, machine, policy) };
         let quotes = self.buyer.quotes_for(&new.terms, &new.policy)?;
         // An unfunded bid finds no offer either, and is refused with the better message.
