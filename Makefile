@@ -48,6 +48,12 @@ volumes-test: tools guest build ## Volumes with restic in real machines, and Pos
 	@export SUBLET_CONTAINER_FIXTURES=$(FIXTURES) && \
 	  $(NEXTEST) --ignore-default-filter $(ONLY) -E 'test(/^volumes::/)' && scripts/report-rows volumes
 
+.PHONY: jobs-test
+jobs-test: tools guest build ## Batch jobs in real machines, with providers that die or lie: reports/jobs.json (ONLY=thousand chooses by name)
+	@guest/docker/build.sh $(SUBLET_IMAGES)/docker && scripts/container-fixtures $(FIXTURES) && rm -rf reports/jobs
+	@export SUBLET_CONTAINER_FIXTURES=$(FIXTURES) && \
+	  $(NEXTEST) --ignore-default-filter $(ONLY) -E 'test(/^jobs::/)' && scripts/report-rows jobs
+
 .PHONY: qemu-10-test
 qemu-10-test: tools guest build ## The tests of the QEMU adapter on QEMU 10, from Debian's backports; needs root
 	@runner=$$($(RUNNER)) && scripts/with-qemu-10 $$runner nextest run --locked --workspace --profile report \
@@ -207,7 +213,7 @@ test-all: ## The same, then every other suite; needs root
 .PHONY: stress-test
 stress-test: tools guest build ## Each end-to-end test 20 times beside two busy loops, to find races; many hours (TIMES=3; ONLY=moves:: chooses by name)
 	@runner=$$($(RUNNER)) && scripts/under-load $(or $(TIMES),20) $$runner nextest run --locked --workspace --profile report \
-	  --ignore-default-filter $(ONLY) -E 'binary_id(sublet-tests::it) - test(/^(machines::packages|containers|volumes::machines)::|guides::incus_/)'
+	  --ignore-default-filter $(ONLY) -E 'binary_id(sublet-tests::it) - test(/^(machines::packages|containers|volumes::machines|jobs::containers)::|guides::incus_/)'
 
 .PHONY: examples-test
 examples-test: tools guest build ## The examples of the README and the manual, as typed, on sublet devnet
@@ -216,7 +222,7 @@ examples-test: tools guest build ## The examples of the README and the manual, a
 .PHONY: long-test
 long-test: tools guest build ## The tests that make test leaves out, but for those of Debian, Docker, Incus and RPC profiles (ONLY=moves:: chooses by name)
 	@$(NEXTEST) --ignore-default-filter $(ONLY) \
-	  -E 'all() - default() - binary_id(sublet-adapter-incus::it) - test(/^(debian|warm|containers|volumes::machines|machines::packages|chains::profiles::each)::|guides::incus_/)'
+	  -E 'all() - default() - binary_id(sublet-adapter-incus::it) - test(/^(debian|warm|containers|volumes::machines|jobs|machines::packages|chains::profiles::each)::|guides::incus_/)'
 
 .PHONY: install-test
 install-test: tools ## cargo install --git of the last commit, then a machine on sublet devnet, outside the checkout

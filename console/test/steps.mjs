@@ -8,6 +8,7 @@ import { promisify } from 'node:util';
 
 import { applications } from './applications.mjs';
 import { addresses, containers } from './containers.mjs';
+import { jobs } from './jobs.mjs';
 import { volumes } from './volumes.mjs';
 import { bills, deployments } from './money.mjs';
 import { until } from './network.mjs';
@@ -200,6 +201,7 @@ export const steps = [
   ...bills,
 
   ...containers,
+  ...jobs,
   ...volumes,
 
   ...deployments,

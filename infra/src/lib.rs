@@ -32,6 +32,7 @@ mod expression;
 mod extras;
 mod findings;
 mod instances;
+pub mod job;
 pub mod model;
 mod read;
 pub mod scaling;

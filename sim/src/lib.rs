@@ -22,6 +22,7 @@ mod features;
 mod history;
 mod host;
 mod invariants;
+mod large_job;
 mod ledger;
 mod market;
 mod model;
@@ -34,12 +35,14 @@ mod world;
 pub use self::{
     clock::{MONTH, elapsed, now, sleep},
     fake::{
+        job::{Conduct, FakeJobs},
         machines::{Disk, FakeVolume, Machine, Machines},
         restic::Targets,
     },
     features::{credentials, ingress, uptime},
     history::{History, Violation},
     host::{Host, Power, State},
+    large_job::large_job,
     ledger::Lease,
     market::{Settings, random_market},
     node::Node,

@@ -7,7 +7,7 @@ use std::{
 };
 
 use clap::Parser;
-use sublet_sim::{Settings, random_market, simulate};
+use sublet_sim::{Settings, large_job, random_market, simulate};
 use tracing_subscriber::{EnvFilter, fmt::format::Writer};
 
 /// Simulates a market, prints its history, and fails if an invariant was broken
@@ -17,6 +17,9 @@ struct Arguments {
     seed: u64,
     #[command(flatten)]
     settings: Settings,
+    /// Run one job of this size in place of a random market
+    #[arg(long, num_args = 2, value_names = ["TASKS", "MACHINES"])]
+    job: Vec<u32>,
     /// Print the result as JSON
     #[arg(long)]
     json: bool,
@@ -26,7 +29,7 @@ struct Arguments {
 }
 
 fn main() -> anyhow::Result<ExitCode> {
-    let Arguments { seed, settings, json, log } = Arguments::parse();
+    let Arguments { seed, settings, job, json, log } = Arguments::parse();
     let timer: fn(&mut Writer<'_>) -> fmt::Result =
         |line| write!(line, "{:7.1}", sublet_sim::elapsed().as_secs_f64());
     tracing_subscriber::fmt()
@@ -35,7 +38,10 @@ fn main() -> anyhow::Result<ExitCode> {
         .with_ansi(false)
         .with_writer(io::stderr)
         .init();
-    let history = simulate(seed, async move |world| random_market(world, settings).await);
+    let history = simulate(seed, async move |world| match job[..] {
+        [tasks, machines] => large_job(world, tasks, machines).await,
+        _ => random_market(world, settings).await,
+    });
     let mut out = io::stdout().lock();
     if json {
         serde_json::to_writer(out, &history)?;

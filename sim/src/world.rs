@@ -116,6 +116,11 @@ impl World {
         true
     }
 
+    /// Where users keep their files, beside the homes.
+    pub(crate) fn folder(&self) -> &std::path::Path {
+        self.folder.path()
+    }
+
     pub(crate) fn nodes(&self) -> Vec<Rc<Node>> {
         self.nodes.borrow().clone()
     }

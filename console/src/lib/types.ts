@@ -34,6 +34,9 @@ export type {
   UsageChain,
   UsageEntry,
   Wallet,
+  JobInfo as Job,
+  TaskInfo as Task,
+  TaskLog,
   VolumeInfo as Volume,
   WorkloadInfo as Workload,
 } from './schema';

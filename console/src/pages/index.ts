@@ -11,6 +11,7 @@ import Deploy from './Deploy.svelte';
 import Deployment from './Deployment.svelte';
 import Deployments from './Deployments.svelte';
 import Identity from './Identity.svelte';
+import Jobs from './Jobs.svelte';
 import Machine from './Machine.svelte';
 import Market from './Market.svelte';
 import Network from './Network.svelte';
@@ -34,6 +35,7 @@ export const pages = {
   rent: { show: Rent, menu: true },
   machine: { show: Machine, menu: false },
   containers: { show: Containers, menu: true },
+  jobs: { show: Jobs, menu: true },
   volumes: { show: Volumes, menu: true },
   deployments: { show: Deployments, menu: true },
   deployment: { show: Deployment, menu: false, under: 'deployments' },

@@ -8,6 +8,7 @@ mod addresses;
 mod declare;
 mod deployments;
 mod description;
+mod jobs;
 mod leases;
 mod machines;
 mod market;
@@ -22,6 +23,7 @@ pub use self::{
     addresses::*,
     deployments::*,
     description::{Description, Endpoint, Format, Needs, Shape},
+    jobs::*,
     leases::*,
     machines::*,
     market::*,
@@ -43,6 +45,7 @@ pub fn all() -> impl Iterator<Item = Description> {
         deployments::all(),
         workloads::all(),
         volumes::all(),
+        jobs::all(),
         access::all(),
     ]
     .into_iter()

@@ -25,6 +25,7 @@ pub mod events;
 pub mod extras;
 pub mod hello;
 pub mod infra;
+pub mod jobs;
 pub mod nets;
 pub mod reach;
 pub mod schema;

@@ -280,6 +280,11 @@ impl Home {
         self.0.join("certificates")
     }
 
+    /// The bundles and logs of batch jobs.
+    pub fn jobs(&self) -> PathBuf {
+        self.0.join("jobs")
+    }
+
     /// The default target for the backups of volumes.
     pub fn volumes(&self) -> PathBuf {
         self.0.join("volumes")

@@ -8,11 +8,12 @@ use sublet_engine::{
     provider::{MARKET_V1, Provider, TRIAL_BOOT, TRIAL_BOOT_FAILED},
     services::{
         deployments::{MachineState, Status},
+        jobs::JobStatus,
         volumes::{VolumePhase, VolumeStatus},
     },
 };
 use sublet_market::{LeaseState, REMADE, amount::format_duration};
-use sublet_store::{ChainLease, Incident, Promise, PublicAddress, Purchase, StoreError, Workload};
+use sublet_store::{ChainLease, Incident, JobHalt, Promise, PublicAddress, Purchase, StoreError, Workload};
 
 use crate::{http::leases::Records, state::ApiState, text::time};
 
@@ -87,6 +88,7 @@ pub(crate) fn of_node(state: &ApiState) -> Result<Vec<Condition>, EngineError> {
     }
     all.extend(state.deployments.all()?.iter().filter_map(of_deployment));
     all.extend(state.workloads.all()?.into_iter().filter_map(of_workload));
+    all.extend(state.services.jobs.views().open()?.into_iter().filter_map(of_job));
     all.extend(state.services.addresses.all()?.iter().filter_map(of_address));
     for status in state.services.volumes.all()? {
         all.extend(
@@ -253,6 +255,7 @@ fn kept_disks(records: &Records<'_>) -> Result<Vec<Condition>, StoreError> {
                 && next.manifest.disk_of.or(next.manifest.migrate_from) == Some(purchase.id)
         };
         if purchase.reached
+            && !purchase.pooled
             && purchase.serves.is_none()
             && !records.store.past_successors(purchase.id)?.iter().chain(&open).any(has_disk)
         {
@@ -289,6 +292,20 @@ fn of_workload(Workload { name, observed, .. }: Workload) -> Option<Condition> {
     let what = format!("{name}: {}", observed.problem?);
     let remedy = format!("sublet container show {name}");
     Some(condition(Severity::Problem, ("container_problem", name), what, remedy))
+}
+
+fn of_job(JobStatus { job, problem, .. }: JobStatus) -> Option<Condition> {
+    let name = &job.name;
+    let (severity, kind, what, verb) = match job.progress.halt {
+        Some(JobHalt::Paused(why)) => (Severity::Problem, "job_paused", format!("is paused: {why}"), "retry"),
+        _ => (Severity::Warning, "job_waiting", format!("lacks machines: {}", problem?), "show"),
+    };
+    Some(condition(
+        severity,
+        (kind, name),
+        format!("the job {name} {what}"),
+        format!("sublet job {verb} {name}"),
+    ))
 }
 
 fn of_volume(VolumeStatus { volume, phase, .. }: &VolumeStatus, now: u64) -> Option<Condition> {

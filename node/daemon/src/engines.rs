@@ -149,6 +149,7 @@ fn spawn(state: &ApiState, inbound: mpsc::Receiver<Inbound>) -> Result<JoinSet<(
     tasks.spawn(Arc::clone(workloads).run(stop.clone()));
     tasks.spawn(Arc::clone(&services.addresses).run(stop.clone()));
     tasks.spawn(Arc::clone(&services.volumes).run(stop.clone()));
+    tasks.spawn(Arc::clone(&services.jobs).run());
     if let Some(routes) = &services.routes {
         tasks.spawn(Arc::clone(routes).run(stop.clone()));
     }

@@ -26,6 +26,7 @@ mod error;
 mod file;
 mod incidents;
 mod index;
+mod jobs;
 mod journal;
 mod lookups;
 mod maintenance;
@@ -58,6 +59,10 @@ pub use self::error::StoreError;
 use self::file::StoreFile;
 pub use self::incidents::Incident;
 pub use self::index::IndexKey;
+pub use self::jobs::{
+    Job, JobCommand, JobHalt, JobLimits, JobMachine, JobProgress, JobTask, ProviderFault, TaskInput, TaskRun,
+    TaskState,
+};
 pub use self::journal::ClosedStore;
 pub use self::maintenance::Maintenance;
 pub use self::moves::{Arrival, Departure, Source};

@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use sublet_adapter::{InstanceState, LeaseOrder};
 use sublet_market::{Access, Snapshot, ports::PortSet};
 
-use super::{restic::Targets, workload::FakeWorkload};
+use super::{job::FakeJobs, restic::Targets, workload::FakeWorkload};
 use crate::{
     clock,
     history::{self, short},
@@ -117,6 +117,8 @@ pub struct Machines {
     pub(crate) made: u16,
     /// The numbers of hosts on which no machine boots. The first node has the number 1.
     pub broken: BTreeSet<u8>,
+    /// What they do with tasks.
+    pub jobs: FakeJobs,
     /// Where their volumes are backed up.
     pub targets: Arc<Mutex<Targets>>,
 }

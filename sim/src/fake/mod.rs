@@ -5,6 +5,7 @@ pub(crate) mod chain;
 pub(crate) mod disk;
 mod evm;
 mod guest;
+pub(crate) mod job;
 pub(crate) mod machines;
 mod migration;
 pub(crate) mod network;

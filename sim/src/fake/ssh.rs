@@ -19,7 +19,7 @@ use tokio::{
     time::timeout,
 };
 
-use super::{guest, machines::Machines};
+use super::{guest, job, machines::Machines};
 use crate::host::Host;
 
 const LOGIN_LIMIT: Duration = Duration::from_secs(30);
@@ -36,12 +36,24 @@ impl FakeSsh {
         Self { host: host.clone(), machines: Arc::clone(machines), listeners: Mutex::default() }
     }
 
-    /// The server's host key and the command's output.
-    async fn log_in(&self, access: &Access, command: &str) -> io::Result<(String, String)> {
+    async fn send(&self, access: &Access, command: &str) -> io::Result<Connection> {
         let mut stream = self
             .connect(SocketAddr::new(access.host.parse().map_err(io::Error::other)?, access.port))
             .await?;
         stream.write_all(format!("{}\n", command.replace('\n', ";")).as_bytes()).await?;
+        Ok(stream)
+    }
+
+    async fn carry_job(&self, access: &Access, slots: &str, mut client: Connection) -> io::Result<String> {
+        let mut server = self.send(access, &format!("{}{slots}", job::LOGIN)).await?;
+        // The server's banner.
+        while server.read_u8().await? != b'\n' {}
+        tokio::io::copy_bidirectional(&mut client, &mut server).await.map(|_| String::new())
+    }
+
+    /// The server's host key and the command's output.
+    async fn log_in(&self, access: &Access, command: &str) -> io::Result<(String, String)> {
+        let mut stream = self.send(access, command).await?;
         let mut answer = String::new();
         timeout(LOGIN_LIMIT, stream.read_to_string(&mut answer)).await??;
         let mut parts = answer.splitn(3, '\n').skip(1).map(String::from);
@@ -105,6 +117,12 @@ impl SshClient for FakeSsh {
         command: &str,
         stream: Connection,
     ) -> Result<String, SshError> {
+        if let Some(slots) = command.split_once(job::LOGIN).and_then(|(_, rest)| rest.split(' ').next()) {
+            return self
+                .carry_job(access, slots, stream)
+                .await
+                .map_err(|error| SshError::Failed(error.to_string()));
+        }
         self.machines.lock().targets.lock().pipes.insert(command.to_owned(), stream);
         self.run(name, access, command, &[]).await
     }

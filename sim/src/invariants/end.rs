@@ -24,6 +24,9 @@ pub(crate) async fn check_end(world: &World, limit: u64) -> anyhow::Result<()> {
     }
     for node in world.nodes() {
         check_bill(world, &node).await?;
+        for job in node.get::<Vec<_>>("jobs").await? {
+            super::jobs::check_job(world, &node, &job).await?;
+        }
     }
     Ok(())
 }

@@ -4,6 +4,7 @@ mod addresses;
 mod copies;
 mod disks;
 mod end;
+mod jobs;
 mod money;
 mod service;
 mod status;
@@ -16,7 +17,11 @@ use alloy::primitives::B256;
 use crate::{clock, model::deployment_of, world::World};
 
 pub(crate) use self::{
-    addresses::check_addresses, copies::check_copies, end::check_end, status::watch_statuses,
+    addresses::check_addresses,
+    copies::check_copies,
+    end::check_end,
+    jobs::{check_job, check_jobs_advance},
+    status::watch_statuses,
     workloads::check_workloads,
 };
 

@@ -2,6 +2,7 @@
 
 pub(crate) mod buyer;
 pub(crate) mod deployments;
+mod jobs;
 pub(crate) mod provider;
 pub(crate) mod shopping;
 mod workloads;

@@ -48,11 +48,17 @@ impl World {
         Ok(provider)
     }
 
-    async fn seller(&self, name: &str, settings: &str, units: u32) -> anyhow::Result<Provider<'_>> {
+    pub(crate) async fn seller(
+        &self,
+        name: &str,
+        settings: &str,
+        units: u32,
+    ) -> anyhow::Result<Provider<'_>> {
         let settings = format!(
             "[provider]\ntrial_boot = false\nunknown_buyers_percent = 100\nkeep_disk_for = '{KEEP_DISKS}s'\n{settings}\n\
              [provider.hypervisor]\nimages_dir = 'images'\nstate_dir = 'machines'\n\
-             capacity = {{ vcpus = {units}, memory_mib = 6144, disk_gib = 200 }}\n"
+             capacity = {{ vcpus = {units}, memory_mib = {}, disk_gib = 200 }}\n",
+            1_024 * units.max(6)
         );
         let mut provider =
             Provider { node: self.node(name, &settings, 500).await?, series: String::new(), world: self };

@@ -6,6 +6,7 @@ use serde_json::{Value, json};
 use sublet_api::{
     addresses::AddressInfo,
     deployments::DeploymentInfo,
+    jobs::{JobInfo, JobState},
     types::{BidInfo, LeaseInfo},
 };
 
@@ -38,6 +39,7 @@ pub(crate) enum Action {
     Ports,
     Workload,
     Volume,
+    Job,
 }
 
 pub(crate) struct Shopper<'a> {
@@ -125,6 +127,7 @@ impl<'a> Shopper<'a> {
             }
             Action::Workload => return self.compose().await,
             Action::Volume => return self.use_volume().await,
+            Action::Job => return self.buyer.use_jobs().await,
             Action::Anchor => return self.post("usage/anchor", Value::Null).await,
             Action::Acknowledge => return self.post("conditions/acknowledge", json!({})).await,
             Action::Withdraw => return self.move_money().await,
@@ -210,6 +213,11 @@ impl<'a> Shopper<'a> {
         for deployment in &deployments {
             let _ = self.buyer.destroy(&deployment.name).await;
         }
+        let mut jobs: Vec<JobInfo> = node.get("jobs").await?;
+        jobs.retain(|job| matches!(job.state, JobState::Running | JobState::Paused));
+        for job in &jobs {
+            let _ = self.buyer.cancel_job(&job.name).await;
+        }
         let mut volumes: Vec<sublet_api::volumes::VolumeInfo> = node.get("volumes").await?;
         volumes.retain(|volume| volume.storage.is_some());
         for volume in &volumes {
@@ -225,6 +233,6 @@ impl<'a> Shopper<'a> {
         for lease in &leases {
             let _ = self.buyer.order(lease.id, "close", Value::Null).await;
         }
-        Ok(deployments.len() + volumes.len() + bids.len() + leases.len())
+        Ok(deployments.len() + jobs.len() + volumes.len() + bids.len() + leases.len())
     }
 }

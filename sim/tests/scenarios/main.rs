@@ -4,6 +4,7 @@
 mod addresses;
 mod credentials;
 mod funds;
+mod jobs;
 mod losses;
 mod migration;
 mod ports;

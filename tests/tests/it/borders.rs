@@ -160,6 +160,7 @@ fn the_core_names_no_service_and_touches_none_of_their_tables() {
         "UsageLog",
         "UsageAnchor",
         "<Volume>",
+        "JobMachine",
     ];
     let mut found = files_with("engine", &names);
     found.retain(|file| !file.starts_with("services/"));
@@ -170,7 +171,11 @@ fn the_core_names_no_service_and_touches_none_of_their_tables() {
 #[test]
 fn only_the_lists_that_users_ask_for_read_a_whole_archive() {
     let found = ["engine", "daemon"].map(|name| files_with(name, &["all_and_past"]));
-    assert_eq!(found.concat(), ["http/bids.rs", "http/leases.rs"], "give the store an index instead");
+    assert_eq!(
+        found.concat(),
+        ["http/bids.rs", "http/jobs.rs", "http/leases.rs"],
+        "give the store an index instead"
+    );
 }
 
 #[test]

@@ -46,6 +46,11 @@ mod pages {
     }
 
     #[test]
+    fn jobs_runs_as_typed() {
+        run_page("docs/jobs.md").finish();
+    }
+
+    #[test]
     fn federation_runs_as_typed() {
         run_page("docs/federation.md").finish();
     }

@@ -35,6 +35,7 @@ mod hostile;
 mod identity;
 mod infra;
 mod interrupt;
+mod jobs;
 mod keystore;
 #[cfg(feature = "cloud")]
 mod kms;

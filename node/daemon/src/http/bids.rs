@@ -79,7 +79,7 @@ pub(super) async fn check(
     })))
 }
 
-fn new(mut body: BidRequest) -> Result<NewBid, ApiError> {
+pub(super) fn new(mut body: BidRequest) -> Result<NewBid, ApiError> {
     let checked =
         body.machine.user_data.as_deref().filter(|text| !text.is_empty()).map(user_data::check).transpose();
     body.machine.user_data =

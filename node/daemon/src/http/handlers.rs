@@ -5,7 +5,7 @@ use sublet_api::endpoints as api;
 
 use super::{
     MAX_BODY_BYTES, MAX_DOCUMENT_BODY_BYTES, addresses, applications, bids, bills, book, conditions,
-    credentials, deployments, drain, end_cost, error::ApiError, grants, health, leases, machine, nets,
+    credentials, deployments, drain, end_cost, error::ApiError, grants, health, jobs, leases, machine, nets,
     offers, openapi, operations, peers, ports, reach, routes::Routes, status, store, terminal, tunnel, usage,
     volumes, wallet, workloads,
 };
@@ -19,9 +19,22 @@ pub(super) fn all() -> Routes<ApiState> {
         .merge(of_machines())
         .merge(of_leases())
         .merge(of_deployments().layer(DefaultBodyLimit::max(MAX_DOCUMENT_BODY_BYTES)))
+        .merge(of_jobs().layer(DefaultBodyLimit::max(jobs::MAX_BODY_BYTES)))
         .merge(of_access())
         .fallback(|| async { ApiError::not_found("no such path: see docs/api.md") })
         .layer(DefaultBodyLimit::max(MAX_BODY_BYTES))
+}
+
+fn of_jobs() -> Routes<ApiState> {
+    Routes::new()
+        .serve(api::jobs(), jobs::list)
+        .serve(api::start_job(), jobs::start)
+        .serve(api::job(), jobs::show)
+        .serve(api::job_tasks(), jobs::tasks)
+        .serve(api::task_log(), jobs::log)
+        .serve(api::cancel_job(), jobs::cancel)
+        .serve(api::retry_job(), jobs::retry)
+        .serve(api::remove_job(), jobs::remove)
 }
 
 fn of_node() -> Routes<ApiState> {

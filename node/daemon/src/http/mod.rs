@@ -22,6 +22,7 @@ mod grants;
 mod handlers;
 mod health;
 mod hello;
+mod jobs;
 pub mod leases;
 mod legacy;
 pub mod listener;

@@ -10,6 +10,7 @@
 mod book;
 pub mod disk;
 pub mod http;
+mod jobs;
 mod money;
 mod network;
 mod openmetrics;

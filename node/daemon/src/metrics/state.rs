@@ -13,6 +13,7 @@ use sublet_store::{Promise, Purchase};
 use super::{
     book::BookMetrics,
     disk::{DiskMetrics, Places},
+    jobs::JobMetrics,
     money::MoneyMetrics,
     network::NetworkMetrics,
     resources::ResourceGauges,
@@ -29,6 +30,7 @@ pub(super) struct State {
     network: NetworkMetrics,
     money: MoneyMetrics,
     disk: DiskMetrics,
+    jobs: JobMetrics,
     volumes: VolumeMetrics,
     head: IntGauge,
     head_seen: IntGauge,
@@ -47,6 +49,7 @@ impl State {
             network: NetworkMetrics::new(new)?,
             money: MoneyMetrics::new(new)?,
             disk: DiskMetrics::new(new)?,
+            jobs: JobMetrics::new(new)?,
             volumes: VolumeMetrics::new(new)?,
             head: new.gauge(
                 "sublet_chain_head_timestamp_seconds",
@@ -89,6 +92,7 @@ impl State {
         for read in [
             self.refresh_trades(core, provider).await,
             self.money.refresh(core).await,
+            self.jobs.refresh(core),
             self.volumes.refresh(core),
         ] {
             if let Err(error) = read {

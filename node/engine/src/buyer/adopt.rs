@@ -137,9 +137,12 @@ pub(super) fn require_machine(purchase: &Purchase) -> Result<(), EngineError> {
     if purchase.is_storage() { Err(LeaseError::IsStorage.into()) } else { Ok(()) }
 }
 
-/// Refuses what needs the terms of the original bid.
+/// Refuses what needs the terms of the original bid, or would be paid outside a job's budget.
 pub(crate) fn require_terms(purchase: &Purchase) -> Result<(), EngineError> {
     require_machine(purchase)?;
+    if purchase.pooled {
+        return Err(LeaseError::IsPooled.into());
+    }
     if !purchase.adopted {
         return Ok(());
     }

@@ -39,6 +39,7 @@ mod restored;
 mod revive;
 mod sealed;
 mod seek;
+mod settlements;
 mod shell;
 mod stops;
 pub(crate) mod successor;
@@ -136,6 +137,7 @@ pub struct Buyer {
     refusals: Refusals,
     /// Uses of roles that were.
     uses: Uses,
+    settlements: settlements::Settlements,
     hooks: Vec<Arc<dyn BuyerHook>>,
     manager: Box<dyn Manager>,
     handovers: Box<dyn Handovers>,
@@ -174,6 +176,7 @@ impl Buyer {
             carried: Carried::default(),
             refusals: Refusals::default(),
             uses: Uses::default(),
+            settlements: settlements::Settlements::default(),
             handovers,
         })
     }
@@ -401,8 +404,7 @@ impl Buyer {
         if let Err(no) = check_settle(orders.0, id, orders.1, &buyer, &provider, self.core.now()) {
             return self.note_refused(id, &accept.order, no.name(), &no.to_string());
         }
-        let call = Call::Settle { bid: purchase.bid, accept: accept.clone() };
-        match self.core.account.execute(call).await {
+        match self.settlements.send(&self.core, (purchase.bid, accept.clone()), purchase.pooled).await {
             Ok(report) => {
                 tracing::info!(lease = %id, tx = %report.hash, gas = report.gas_used, "settled");
                 self.update(id, |p| {

@@ -56,6 +56,8 @@ pub struct NewBid {
     pub serves: Option<Sublease>,
     /// Set if a service manages the machine.
     pub claim: Option<Arc<dyn Claim>>,
+    /// See [`Purchase::pooled`].
+    pub pooled: bool,
 }
 
 impl NewBid {
@@ -75,6 +77,7 @@ impl NewBid {
             live_move: None,
             serves: None,
             claim: None,
+            pooled: false,
         }
     }
 
@@ -181,6 +184,7 @@ impl Buyer {
             live_move: new.live_move,
             serves: new.serves,
             source: new.source,
+            pooled: new.pooled,
             validators_deposit: Some(deposit),
             ..Purchase::new(id, bid, spec, manifest)
         };
@@ -350,6 +354,7 @@ fn manifest_of(new: &NewBid, source: Option<&Purchase>) -> Result<Manifest, Engi
     let Manifest { ports, udp_ports, .. } = &mut manifest;
     // A deployment may grow, and not every provider opens ports later: it is ready for a network from the start.
     let may_join = new.claim.is_some()
+        && !new.pooled
         && new.terms.unit != sublet_market::storage::UNIT
         && ports.len().saturating_add(udp_ports.len()) < MAX_PORTS;
     if (new.net.is_some() || may_join)

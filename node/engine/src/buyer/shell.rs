@@ -3,6 +3,7 @@
 use std::path::Path;
 
 use alloy_primitives::B256;
+use sublet_adapter::Connection;
 use sublet_base::ssh;
 use sublet_market::{Access, TunnelRefusal, limits::SSH_PORT, text::clean};
 use tokio::sync::Semaphore;
@@ -33,9 +34,7 @@ impl Buyer {
 
     /// Runs a command with a file as its input.
     pub(crate) async fn upload(&self, lease: B256, command: &str, file: &Path) -> Result<(), EngineError> {
-        let access = self.own_access(lease)?;
-        let listener = self.ssh_listener(lease).await?;
-        let (command, access) = (inspect::as_root(&access, command), inspect::at(&access, listener.place));
+        let (_listener, command, access) = self.root_login(lease, command).await?;
         self.core.ssh.upload(&ssh::known_hosts(lease), &access, &command, file).await.map_err(failed)
     }
 
@@ -46,14 +45,30 @@ impl Buyer {
         script: &str,
         forward: ReverseForward,
     ) -> Result<String, EngineError> {
-        let access = self.own_access(lease)?;
-        let listener = self.ssh_listener(lease).await?;
-        let (command, access) = (inspect::as_root(&access, "sh"), inspect::at(&access, listener.place));
+        let (_listener, command, access) = self.root_login(lease, "sh").await?;
         self.core
             .ssh
             .run_forwarding(&ssh::known_hosts(lease), &access, &command, script.as_bytes(), forward)
             .await
             .map_err(failed)
+    }
+
+    /// Runs a command whose input and output are a stream, and returns its errors. The caller limits its time.
+    pub(crate) async fn run_piped(
+        &self,
+        lease: B256,
+        command: &str,
+        stream: Connection,
+    ) -> Result<String, EngineError> {
+        let (_listener, command, access) = self.root_login(lease, command).await?;
+        self.core.ssh.run_piped(&ssh::known_hosts(lease), &access, &command, stream).await.map_err(failed)
+    }
+
+    /// A command and an address for ssh. The address works while the listener is held.
+    async fn root_login(&self, lease: B256, command: &str) -> Result<(Door, String, Access), EngineError> {
+        let (access, listener) = (self.own_access(lease)?, Box::pin(self.ssh_listener(lease)).await?);
+        let through = inspect::at(&access, listener.place);
+        Ok((listener, inspect::as_root(&access, command), through))
     }
 
     async fn ssh_listener(&self, lease: B256) -> Result<Door, EngineError> {

@@ -21,6 +21,10 @@ pub enum LeaseError {
     #[error("this is a lease of storage, which has no machine: see `sublet volume list`")]
     IsStorage,
     #[error(
+        "this machine belongs to a job, whose tasks run elsewhere once it is closed: see `sublet job list`"
+    )]
+    IsPooled,
+    #[error(
         "the machine has not started yet, and this node has lost its record of the bid: nothing is billed; run `sublet lease \
          close {id}` again once `sublet lease show {id}` says that it is active"
     )]
@@ -76,6 +80,7 @@ impl LeaseError {
             Self::NothingToEnd
             | Self::OnlyBuyerRejects
             | Self::IsStorage
+            | Self::IsPooled
             | Self::TermsUnknown { .. }
             | Self::NotStartedAndUnrecorded { .. }
             | Self::NotStarted { .. }

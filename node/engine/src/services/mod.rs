@@ -5,6 +5,7 @@ pub mod addresses;
 pub mod applications;
 pub mod credentials;
 pub mod deployments;
+pub mod jobs;
 pub mod migration;
 pub mod resale;
 pub mod routes;
@@ -25,6 +26,7 @@ use self::{
     applications::{Applications, Workers},
     credentials::Credentials,
     deployments::manager::DeployedMachines,
+    jobs::{BatchJobs, hooks::JobHook},
     migration::{Migrations, host::Host, tenant::Tenant},
     resale::{Resale, ResaleSettings},
     routes::{RouteSettings, Routes},
@@ -55,6 +57,8 @@ pub struct Services {
     pub applications: Arc<Applications>,
     /// Verifiable credentials.
     pub credentials: Arc<Credentials>,
+    /// Batch jobs.
+    pub jobs: Arc<BatchJobs>,
     /// Migrations.
     pub migrations: Migrations,
     /// Uptime promises.
@@ -84,8 +88,12 @@ impl Services {
             Arc::new(UptimeService::new(Arc::clone(core), move |attestation| listener.hear(attestation)));
         let applications = Arc::new(Applications { uptime: Arc::clone(&uptime), workers });
         let recorder = Arc::new(Recorder::new(Arc::clone(core)));
-        let hooks: Vec<Arc<dyn BuyerHook>> =
-            vec![uptime.clone(), credentials.clone(), Arc::new(VolumeHook(Arc::clone(core)))];
+        let hooks: Vec<Arc<dyn BuyerHook>> = vec![
+            uptime.clone(),
+            credentials.clone(),
+            Arc::new(VolumeHook(Arc::clone(core))),
+            Arc::new(JobHook(core.store.clone())),
+        ];
         let manager = Box::new(DeployedMachines(core.store.clone()));
         let buyer = Buyer::new(
             Arc::clone(core),
@@ -111,6 +119,7 @@ impl Services {
         let routes = provider.clone().zip(ingress);
         Arc::new(Self {
             addresses: Arc::new(Addresses::new(Arc::clone(core), Arc::clone(&buyer), stop.clone())),
+            jobs: BatchJobs::new(Arc::clone(&buyer), stop.clone()),
             volumes: Volumes::new(Arc::clone(core), Arc::clone(&buyer), stop.clone()),
             routes: routes
                 .map(|(provider, settings)| Arc::new(Routes::new(Arc::clone(core), provider, settings))),

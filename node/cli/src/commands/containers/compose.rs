@@ -226,7 +226,7 @@ impl Up {
             }
             "traits" => {
                 for one in value.as_array().context("write a list, such as [region=eu-north-1]")? {
-                    market.traits.push(parsed(one, values::one_trait)?);
+                    market.offers.traits.push(parsed(one, values::one_trait)?);
                 }
             }
             "domain" if market.addresses.domain.is_empty() => {

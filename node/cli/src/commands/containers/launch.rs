@@ -81,7 +81,7 @@ impl Launch {
         let workload = client.workloads().await?.into_iter().find(|one| one.name == self.name);
         let (lease, ends_at) = workload.as_ref().map(|one| (one.lease, one.ends_at)).unwrap_or_default();
         let mut addresses = self.market.addresses.resolve(&client, workload, &mut self.needs.ports).await?;
-        let provider = Images::new(self.market.platform(), self.market.send_images);
+        let provider = Images::new(self.market.offers.platform(), self.market.send_images);
         self.needs.pulls = provider.provide(images, &mut bundle).await?;
         let packed = bundle.finish()?;
         self.needs.bundle_bytes = packed.bytes;
@@ -318,11 +318,8 @@ impl Launch {
             }
         }
         let wish = wish(&[])?;
-        let estimate = quote::estimate(&wish, offers, peers, self.market.max_rate).map_err(|Refused(why)| {
-            let is_offline = self.needs.pulls.any && !offers.iter().any(|offer| offer.terms.traits.contains(INTERNET));
-            let remedy = "; no machine here can pull images: `docker pull` them on this host, and pass --send-images";
-            Refused(if is_offline { why + remedy } else { why })
-        })?;
+        let estimate = quote::estimate(&wish, offers, peers, self.market.max_rate)
+            .map_err(|Refused(why)| self.needs.refusal(why, offers))?;
         Ok((wish, estimate))
     }
 

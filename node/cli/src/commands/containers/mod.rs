@@ -1,4 +1,4 @@
-//! Containers: `sublet run`, `compose`, `container` and `docker-context`. See docs/design/containers.md.
+//! Containers: `sublet run`, `compose`, `container`, `job` and `docker-context`. See docs/design/containers.md.
 
 mod addresses;
 mod attach;
@@ -10,6 +10,7 @@ mod docker_config;
 mod docker_context;
 mod dockerignore;
 mod images;
+mod job;
 mod kept_machine;
 mod launch;
 mod manage;
@@ -21,6 +22,7 @@ mod registry;
 mod remote;
 mod run;
 mod terms;
+mod variables;
 mod volumes;
 
 use alloy_primitives::{hex, keccak256};
@@ -41,6 +43,9 @@ pub(crate) enum Containers {
     /// List, inspect and end what `run` and `compose` have started.
     #[command(subcommand)]
     Container(manage::Manage),
+    /// Batch jobs: many tasks on a pool of machines, within a budget.
+    #[command(subcommand)]
+    Job(job::Job),
     /// Let your own `docker` work on a rented machine.
     DockerContext(docker_context::DockerContext),
 }
@@ -51,6 +56,7 @@ impl Containers {
             Self::Run(command) => command.run(context).await,
             Self::Compose(command) => command.run(context).await,
             Self::Container(command) => command.run(context).await,
+            Self::Job(command) => Box::pin(command.run(context)).await,
             Self::DockerContext(command) => command.run(context).await,
         }
     }

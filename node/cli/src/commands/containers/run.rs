@@ -1,15 +1,12 @@
 //! `sublet run`
 
-use std::{
-    io::IsTerminal as _,
-    path::{Path, PathBuf},
-};
+use std::{io::IsTerminal as _, path::Path};
 
 use alloy_primitives::hex;
-use anyhow::{Context as _, ensure};
+use anyhow::ensure;
 use clap::Args;
 use sublet_api::workloads::WorkloadKind;
-use sublet_base::{home, ssh::shell_words, text_file};
+use sublet_base::{home, ssh::shell_words};
 use sublet_infra::volume::check_name;
 
 use super::{
@@ -19,6 +16,7 @@ use super::{
     ports::{Mapping, Ports},
     progress,
     terms::{self, MarketArgs, Needs, SYSTEM_MEMORY_MIB},
+    variables::Variables,
     volumes, workload_name,
 };
 use crate::{context::Context, output::note, values};
@@ -49,12 +47,8 @@ pub(crate) struct Run {
     /// What the container is called; by default a random name.
     #[arg(long, value_name = "NAME")]
     name: Option<String>,
-    /// Environment variable; `NAME` alone takes the value that it has here. May be given several times.
-    #[arg(long, short, value_name = "NAME=VALUE")]
-    env: Vec<String>,
-    /// File with one such variable on each line; may be given several times.
-    #[arg(long, value_name = "FILE")]
-    env_file: Vec<PathBuf>,
+    #[command(flatten)]
+    variables: Variables,
     /// Port to open: 80, 8080:80 or 53/udp. Usual HTTP ports and 9000/http get a public address, 3000/private does not.
     #[arg(long, short, value_parser = Mapping::parse, value_name = "PORT")]
     publish: Vec<Mapping>,
@@ -157,7 +151,7 @@ impl Run {
             ("memory", self.memory.map(|mib| format!("{mib}m"))),
         ];
         all.extend(options.into_iter().filter_map(|(flag, value)| Some(format!("--{flag}={}", value?))));
-        all.extend(self.variables()?.iter().map(|variable| format!("--env={variable}")));
+        all.extend(self.variables.resolve(Path::new(""))?.iter().map(|variable| format!("--env={variable}")));
         all.extend(
             self.publish.iter().zip(ports).map(|(one, port)| format!("--publish={}", one.flag(*port))),
         );
@@ -172,29 +166,6 @@ impl Run {
         }
         all.push("--".into());
         all.extend(self.image_and_command.iter().cloned());
-        Ok(all)
-    }
-
-    /// As `NAME=VALUE`, those of the files first. A name that has no value here either is left out, as Docker does.
-    fn variables(&self) -> anyhow::Result<Vec<String>> {
-        let mut given = Vec::new();
-        for file in &self.env_file {
-            let text = text_file::read(file, text_file::USUAL_LIMIT);
-            let text = text.with_context(|| format!("cannot read {}", file.display()))?;
-            let lines =
-                text.lines().map(str::trim_start).filter(|line| !line.is_empty() && !line.starts_with('#'));
-            given.extend(lines.map(str::to_owned));
-        }
-        let mut all = Vec::new();
-        for variable in given.iter().chain(&self.env) {
-            let name = variable.split('=').next().unwrap_or_default();
-            ensure!(
-                !name.is_empty() && !name.contains(char::is_whitespace),
-                "{name:?} cannot name a variable of --env or --env-file: write NAME=VALUE, without spaces in the name"
-            );
-            let inherited = || std::env::var(name).ok().map(|value| format!("{name}={value}"));
-            all.extend(if name == variable { inherited() } else { Some(variable.clone()) });
-        }
         Ok(all)
     }
 }

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use clap::Args;
+use sublet_api::types::OfferInfo;
 use sublet_infra::{
     BidPolicy, Budget, Group, Instances, Prefer, Reading, Restart, Template, model::Machine, volume::Mounts,
 };
@@ -17,9 +18,9 @@ pub(super) const INTERNET: &str = "net=internet";
 /// An image with Docker, NVIDIA's driver and its container toolkit. It is no stock image: providers bring their own.
 pub(super) const DOCKER_GPU: &str = "docker-gpu";
 /// What the system and Docker take of a machine's memory.
-pub(super) const SYSTEM_MEMORY_MIB: u32 = 384;
+pub(super) const SYSTEM_MEMORY_MIB: u32 = sublet_infra::job::reserved_memory_mib(true);
 /// The smallest machine that boots the image.
-const MIN_UNIT: Resources =
+pub(super) const MIN_UNIT: Resources =
     Resources { vcpus: 1, memory_mib: 512, disk_gib: 3, gpus: 0, disk_iops: 0, net_mbps: 0 };
 const DEFAULT_MEMORY_MIB: u32 = 1024;
 const DEFAULT_DISK_GIB: u32 = 4;
@@ -35,20 +36,11 @@ pub(super) struct MarketArgs {
     /// Disk of the machine; by default 4GiB, or more for large images.
     #[arg(long, value_parser = values::disk, value_name = "SIZE", help_heading = "Machine")]
     pub(super) disk: Option<u32>,
-    /// A trait that the offer must have; may be given several times.
-    #[arg(long = "trait", value_parser = values::one_trait, value_name = "KEY=VALUE", help_heading = "Machine")]
-    pub(super) traits: Vec<String>,
+    #[command(flatten)]
+    pub(super) offers: OfferArgs,
     /// Uptime that the provider must promise, in percent of each day, in the words of its offer.
     #[arg(long, value_name = "PERCENT", help_heading = "Machine")]
     uptime: Option<SlaTerms>,
-    /// Uptime that validators must have found of the provider's machines in thirty days, in percent.
-    #[arg(long, value_parser = values::percent, value_name = "PERCENT", help_heading = "Machine")]
-    min_uptime: Option<u16>,
-    #[command(flatten)]
-    require: RequireArgs,
-    /// Refuse machines that their provider resells.
-    #[arg(long, help_heading = "Machine")]
-    no_sublet: bool,
     /// The most to pay, for example 9/h; by default as for `sublet rent`.
     #[arg(long, value_parser = values::rate, value_name = "PRICE", help_heading = "Price and funds")]
     pub(super) max_rate: Option<u64>,
@@ -74,6 +66,50 @@ pub(super) struct MarketArgs {
     pub(super) yes: bool,
 }
 
+/// The flags that choose among offers, which jobs have too.
+#[derive(Debug, Args)]
+pub(super) struct OfferArgs {
+    /// A trait that the offer must have; may be given several times.
+    #[arg(long = "trait", value_parser = values::one_trait, value_name = "KEY=VALUE", help_heading = "Machine")]
+    pub(super) traits: Vec<String>,
+    /// Uptime that validators must have found of the provider's machines in thirty days, in percent.
+    #[arg(long, value_parser = values::percent, value_name = "PERCENT", help_heading = "Machine")]
+    min_uptime: Option<u16>,
+    #[command(flatten)]
+    require: RequireArgs,
+    /// Refuse machines that their provider resells.
+    #[arg(long, help_heading = "Machine")]
+    no_sublet: bool,
+}
+
+impl OfferArgs {
+    /// The images' platform.
+    pub(super) fn platform(&self) -> &'static str {
+        if self.traits.iter().any(|one| one == "arch=aarch64") { "linux/arm64" } else { "linux/amd64" }
+    }
+
+    /// The given traits, the architecture, and what pulling needs.
+    pub(super) fn traits(&self, needs: &Needs) -> Vec<String> {
+        let mut all: BTreeSet<String> = self.traits.iter().cloned().collect();
+        if !all.iter().any(|one| one.starts_with("arch=")) {
+            all.insert("arch=x86_64".into());
+        }
+        all.extend(needs.pulls.any.then(|| INTERNET.into()));
+        all.into_iter().collect()
+    }
+
+    /// The criteria for providers, on top of earlier ones.
+    pub(super) fn policy(&self, mut policy: BidPolicy) -> BidPolicy {
+        let require = self.require.requirements();
+        if !require.is_empty() {
+            policy.require = require;
+        }
+        policy.min_uptime_bps = self.min_uptime.unwrap_or(policy.min_uptime_bps);
+        policy.no_sublet |= self.no_sublet;
+        policy
+    }
+}
+
 /// What the containers need of their machine.
 #[derive(Debug, Default)]
 pub(super) struct Needs {
@@ -89,19 +125,9 @@ pub(super) struct Needs {
 }
 
 impl MarketArgs {
-    /// The images' platform.
-    pub(super) fn platform(&self) -> &'static str {
-        if self.traits.iter().any(|one| one == "arch=aarch64") { "linux/arm64" } else { "linux/amd64" }
-    }
-
     /// The traits that the machine cannot do without.
     pub(super) fn required_traits(&self, needs: &Needs) -> Result<Traits, TraitError> {
-        let mut all: BTreeSet<String> = self.traits.iter().cloned().collect();
-        if !all.iter().any(|one| one.starts_with("arch=")) {
-            all.insert("arch=x86_64".into());
-        }
-        all.extend(needs.pulls.any.then(|| INTERNET.into()));
-        values::with_uptime(all.into_iter().collect(), self.uptime)
+        values::with_uptime(self.offers.traits(needs), self.uptime)
     }
 
     /// The smallest machine that will do.
@@ -161,28 +187,25 @@ impl MarketArgs {
         for (name, group) in &mut template.groups {
             group.max_rate = self.max_rate.unwrap_or(group.max_rate);
             extras.paid_ahead.extend(self.paid_ahead.map(|seconds| (name.clone(), seconds)));
-            extras.set_providers(name, &self.policy(extras.providers_of(name)));
+            extras.set_providers(name, &self.offers.policy(extras.providers_of(name)));
         }
-    }
-
-    /// The criteria for providers, on top of earlier ones.
-    pub(super) fn policy(&self, mut policy: BidPolicy) -> BidPolicy {
-        let require = self.require.requirements();
-        if !require.is_empty() {
-            policy.require = require;
-        }
-        policy.min_uptime_bps = self.min_uptime.unwrap_or(policy.min_uptime_bps);
-        policy.no_sublet |= self.no_sublet;
-        policy
     }
 }
 
 impl Needs {
+    /// Adds a remedy to the reason for which no offer fits.
+    pub(super) fn refusal(&self, why: String, offers: &[OfferInfo]) -> Refused {
+        let is_offline = self.pulls.any && !offers.iter().any(|offer| offer.terms.traits.contains(INTERNET));
+        let remedy =
+            "; no machine here can pull images: `docker pull` them on this host, and pass --send-images";
+        Refused(if is_offline { why + remedy } else { why })
+    }
+
     fn transferred(&self) -> u64 {
         self.pulls.bytes.saturating_add(self.bundle_bytes)
     }
 
-    fn usual_disk_gib(&self) -> u32 {
+    pub(super) fn usual_disk_gib(&self) -> u32 {
         let images = gib(self
             .transferred()
             .saturating_mul(UNPACKED_FACTOR)
@@ -192,7 +215,7 @@ impl Needs {
 }
 
 /// Rounded up.
-fn gib(bytes: u64) -> u32 {
+pub(super) fn gib(bytes: u64) -> u32 {
     bytes.div_ceil(1 << 30).try_into().unwrap_or(u32::MAX)
 }
 

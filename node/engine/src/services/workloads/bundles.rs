@@ -14,10 +14,10 @@ use super::error::WorkloadError;
 /// Begins the name of a file that a client has written, and that is no bundle yet.
 const UPLOAD_PREFIX: &str = "upload-";
 
-pub(super) struct Bundles(PathBuf);
+pub(crate) struct Bundles(PathBuf);
 
 impl Bundles {
-    pub(super) fn of(home: &Home) -> Self {
+    pub(crate) fn of(home: &Home) -> Self {
         Self(home.workloads())
     }
 
@@ -36,6 +36,15 @@ impl Bundles {
             fs::rename(upload, self.path(revision))?;
             File::open(&self.0)?.sync_all()
         })
+    }
+
+    /// Makes an upload a file of another service, in the same home.
+    pub(crate) fn move_to(&self, file: &str, path: &Path) -> Result<(), crate::EngineError> {
+        self.sync(file)?;
+        Ok(self.with_upload(file, |upload| {
+            fs::rename(upload, path)?;
+            path.parent().map_or(Ok(()), |folder| File::open(folder)?.sync_all())
+        })?)
     }
 
     /// No file but an upload can be named: bundles go to providers.

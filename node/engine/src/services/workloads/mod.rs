@@ -3,7 +3,7 @@
 //! The deployment rents, pays and replaces the machine. This service sends the workload's bundle to whichever machine lacks it,
 //! publishes its ports, and ends the deployment when a single container has exited.
 
-mod bundles;
+pub(super) mod bundles;
 mod error;
 mod publish;
 mod reconcile;

@@ -1,0 +1,51 @@
+//! Endpoints for batch jobs.
+
+use super::declare::endpoints;
+use crate::jobs::{JobInfo, JobRequest, JobRetry, TaskInfo, TaskLog, TasksWanted};
+
+endpoints! {
+    /// Jobs, the newest first
+    /// - response: list of Job: `{"name","state","created_at","out","tasks","done","failed","running","leases","machines","spent",
+    ///   "budget","seconds_left","problem","avoided"}`
+    /// - command: `sublet job list`
+    jobs(): GET "/v1/jobs", needs Read => Json Vec<JobInfo>;
+
+    /// Start a job, which reads and writes files on the node's host
+    /// - request: `{"name":"a","command":["gzip","-c","{in}"],"tasks":[{"name":"1","input":"/data/1"}],"out":"/data/out",
+    ///   "budget":"…","machine":BID,"options":{"machines":4}}`, up to 64 MiB
+    /// - response: the Job
+    /// - command: `sublet job run`
+    start_job(): POST "/v1/jobs", needs Wallet, body JobRequest => Json JobInfo;
+
+    /// A job
+    /// - response: Job
+    /// - command: `sublet job show`, `sublet job wait`
+    job(name: &str): GET "/v1/jobs/{name}", needs Read => Json JobInfo;
+
+    /// A job's tasks
+    /// - request: `?state=failed&after=99&limit=100`
+    /// - response: list of `{"number","name","state","provider","exit_code","millis","failures","verified","outputs","problem"}`
+    /// - command: `sublet job show --tasks`
+    job_tasks(name: &str): GET "/v1/jobs/{name}/tasks", needs Read, query TasksWanted => Json Vec<TaskInfo>;
+
+    /// What the last run of a task has printed
+    /// - response: `{"task","text"}`
+    /// - command: `sublet job logs`
+    task_log(name: &str, task: &str): GET "/v1/jobs/{name}/tasks/{task}/log", needs Trade => Json TaskLog;
+
+    /// End a job's tasks and leases
+    /// - response: the Job
+    /// - command: `sublet job cancel`
+    cancel_job(name: &str): POST "/v1/jobs/{name}/cancel", needs Trade => Json JobInfo;
+
+    /// Let a job go on, and run its failed tasks again
+    /// - request: `{"budget":"…","machines":8}`
+    /// - response: the Job
+    /// - command: `sublet job retry`
+    retry_job(name: &str): POST "/v1/jobs/{name}/retry", needs Trade, body JobRetry => Json JobInfo;
+
+    /// Delete a job's records and logs, but not its results
+    /// - response: the Job as it was
+    /// - command: `sublet job rm`
+    remove_job(name: &str): DELETE "/v1/jobs/{name}", needs Trade => Json JobInfo;
+}

@@ -1,0 +1,246 @@
+//! Batch jobs: many independent tasks on a pool of machines.
+
+use alloy_primitives::Address;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::{
+    schema,
+    types::{Amount, BidRequest, PostBid},
+};
+
+/// `POST /v1/jobs`
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct JobRequest {
+    /// Lower-case letters, digits and hyphens.
+    pub name: String,
+    /// The program and its arguments, with the placeholders `{in}`, `{out}`, `{name}`, `{shared}` and `{1}` to `{99}`.
+    pub command: Vec<String>,
+    /// What differs from run to run.
+    pub tasks: Vec<TaskRequest>,
+    /// The absolute path of the folder for the results, on the node's host.
+    pub out: String,
+    /// The most that all its leases may cost.
+    pub budget: Amount,
+    /// The smallest machine and its highest price. `duration` is the time that is paid at once. The node adds its own ssh key.
+    #[schemars(with = "PostBid")]
+    pub machine: BidRequest,
+    /// All else.
+    #[serde(default)]
+    pub options: JobOptions,
+}
+
+impl JobRequest {
+    /// A job with the default options.
+    #[must_use]
+    pub fn new(
+        name: String,
+        command: Vec<String>,
+        tasks: Vec<TaskRequest>,
+        out: String,
+        budget: Amount,
+        machine: BidRequest,
+    ) -> Self {
+        Self { name, command, tasks, out, budget, machine, options: JobOptions::default() }
+    }
+}
+
+/// The parts of a job that have defaults.
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+#[non_exhaustive]
+pub struct JobOptions {
+    /// The container image, for machines with Docker. Without one, the program runs in the machine itself.
+    pub image: Option<String>,
+    /// Variables, as `NAME=VALUE`.
+    pub environment: Vec<String>,
+    /// A bundle as for a workload, whose `files` are `{shared}`.
+    pub bundle: Option<String>,
+    /// The most machines at a time; 1 by default.
+    pub machines: Option<u32>,
+    /// Thousandths of a CPU for each task; 1000 by default.
+    pub millicpus: Option<u32>,
+    /// The memory of each task.
+    pub memory_mib: Option<u32>,
+    /// Seconds after which a run fails.
+    pub timeout: Option<u32>,
+    /// The largest output of one task; 4096 by default.
+    pub max_output_mib: Option<u32>,
+    /// Further runs of a task that fails; 2 by default.
+    pub retries: Option<u8>,
+    /// The share of tasks that another provider repeats, in 1/10,000.
+    pub verify_bps: u16,
+    /// Do not start a slow task a second time.
+    pub no_duplicates: bool,
+    /// Do not pause when many tasks fail in a row.
+    pub keep_going: bool,
+    /// Only check the request.
+    pub dry_run: bool,
+}
+
+/// One task of a new job.
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct TaskRequest {
+    /// Unique in the job. Its results' names begin with it.
+    pub name: String,
+    /// The absolute path of the file for `{in}`, on the node's host.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub input: Option<String>,
+    /// For `{1}`, `{2}` and so on.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub parameters: Vec<String>,
+}
+
+/// `POST /v1/jobs/{name}/retry`. What is not given stays as it is.
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+#[non_exhaustive]
+pub struct JobRetry {
+    /// A higher budget, which includes what is spent.
+    pub budget: Option<Amount>,
+    /// The most machines at a time.
+    pub machines: Option<u32>,
+    /// The share of tasks that another provider repeats, in 1/10,000.
+    pub verify_bps: Option<u16>,
+    /// Do not pause when many tasks fail in a row.
+    pub keep_going: bool,
+    /// Do not run failed tasks again.
+    pub skip_failed: bool,
+}
+
+/// How far a job is.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum JobState {
+    /// It has tasks left, and rents machines for them.
+    #[default]
+    Running,
+    /// Its last leases are ending.
+    Closing,
+    /// It waits for its owner.
+    Paused,
+    /// Each task has its result.
+    Done,
+    /// Some tasks have failed, and the others are done.
+    Failed,
+    /// Its owner has ended it.
+    Cancelled,
+}
+
+/// A job.
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
+#[non_exhaustive]
+pub struct JobInfo {
+    /// Its name.
+    pub name: String,
+    /// How far it is.
+    pub state: JobState,
+    /// Unix seconds of chain time.
+    pub created_at: u64,
+    /// The folder of its results.
+    pub out: String,
+    /// All tasks.
+    pub tasks: u32,
+    /// Those with a result.
+    pub done: u32,
+    /// Those that were given up.
+    pub failed: u32,
+    /// Those that run.
+    pub running: usize,
+    /// Its open bids and leases.
+    pub leases: usize,
+    /// The machines among them that are ready for tasks.
+    pub machines: usize,
+    /// What it has cost so far.
+    pub spent: Amount,
+    /// The most that it may cost.
+    pub budget: Amount,
+    /// An estimate, once three tasks have ended.
+    pub seconds_left: Option<u64>,
+    /// Why it is paused, or lacks machines.
+    pub problem: Option<String>,
+    /// The providers that get no more of its tasks.
+    pub avoided: Vec<AvoidedProvider>,
+}
+
+/// A provider that a job avoids.
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
+#[non_exhaustive]
+pub struct AvoidedProvider {
+    /// Its account.
+    #[schemars(with = "schema::Address")]
+    pub provider: Address,
+    /// Whether two others have agreed on another output. Otherwise it has failed at work that others have done.
+    pub wrong_output: bool,
+}
+
+/// How far a task is.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum TaskState {
+    /// It waits for a machine.
+    #[default]
+    Waiting,
+    /// A machine runs it.
+    Running,
+    /// Its result is delivered.
+    Done,
+    /// It was given up.
+    Failed,
+}
+
+/// The query of `GET /v1/jobs/{name}/tasks`.
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+#[non_exhaustive]
+pub struct TasksWanted {
+    /// Only those in this state.
+    pub state: Option<TaskState>,
+    /// Only those with a higher number.
+    pub after: Option<u32>,
+    /// So many at most.
+    pub limit: Option<u32>,
+}
+
+/// A task.
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
+#[non_exhaustive]
+pub struct TaskInfo {
+    /// Its position in the request, from 0.
+    pub number: u32,
+    /// Its name.
+    pub name: String,
+    /// How far it is.
+    pub state: TaskState,
+    /// Of its last run.
+    #[schemars(with = "Option<schema::Address>")]
+    pub provider: Option<Address>,
+    /// Of its last run.
+    pub exit_code: Option<u8>,
+    /// How long that took with its transfers, if the node has seen all of it.
+    pub millis: Option<u64>,
+    /// How many of its runs have failed.
+    pub failures: usize,
+    /// Whether two providers have agreed on its result.
+    pub verified: bool,
+    /// Its files and folders in the job's folder.
+    pub outputs: Vec<String>,
+    /// Why its last run has failed.
+    pub problem: Option<String>,
+}
+
+/// What the last run of a task has printed.
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
+#[non_exhaustive]
+pub struct TaskLog {
+    /// The task's name.
+    pub task: String,
+    /// The last 32 KiB.
+    pub text: String,
+}

@@ -1,0 +1,39 @@
+//! Puts a job's budget into the Market, so that it runs to its end unattended. Amounts are base units.
+
+use sublet_api::{client::ApiClient, types::Amount};
+use sublet_market::{Token, amount::format_about};
+
+use crate::{commands::quote, context::Context, output::note};
+
+/// Prints and returns what to deposit: `minimum`, or as much of the budget as the wallet can.
+pub(super) async fn missing(
+    context: &Context,
+    client: &ApiClient,
+    budget: u128,
+    minimum: u128,
+) -> anyhow::Result<u128> {
+    let wallet = client.wallet().await?.base;
+    let free = wallet.free.0.saturating_sub(wallet.reserved.unwrap_or_default().0);
+    // Bids count only while the floor stays free.
+    let wanted = Token::adopted()
+        .payable(budget.saturating_add(wallet.floor.0).saturating_sub(free))
+        .min(wallet.wallet.0);
+    let can_send = wallet.operator.is_none() && quote::can_deposit(context, &wallet, wanted).await.is_ok();
+    let missing = minimum.max(if can_send { wanted } else { 0 });
+    if missing > 0 {
+        note(format_args!("  moves {} from the wallet into the Market first", format_about(missing)));
+    }
+    if let available = free.saturating_add(missing)
+        && available < budget
+    {
+        note(format_args!(
+            "  warning: the Market has only {} for it: see `sublet wallet balance`",
+            format_about(available)
+        ));
+    }
+    Ok(missing)
+}
+
+pub(super) async fn deposit(client: &ApiClient, amount: u128) -> anyhow::Result<()> {
+    if amount == 0 { Ok(()) } else { quote::deposit(client, Amount(amount)).await }
+}

@@ -1,0 +1,94 @@
+//! The smallest machine for a job's tasks, and its price.
+
+use clap::Args;
+use sublet_api::{client::ApiClient, types::BidRequest};
+use sublet_infra::{BidPolicy, job::reserved_memory_mib};
+use sublet_market::{MachineSpec, Resources};
+
+use crate::{
+    commands::{
+        containers::terms::{self, DOCKER, DOCKER_GPU, Needs, OfferArgs},
+        fitting::{Estimate, Wish},
+        quote,
+    },
+    context::Context,
+    errors::Refused,
+    values,
+};
+
+/// A machine has a task's input, the next one's, and an output that is assumed to be as large, with its archive.
+const INPUT_FACTOR: u64 = 4;
+const DEFAULT_PREPAY: u32 = 600;
+
+#[derive(Debug, Args)]
+#[command(next_help_heading = "Machine")]
+pub(super) struct MachineArgs {
+    /// The machines' image. Without --image, the command runs in it directly, as root.
+    #[arg(long, value_parser = values::image, value_name = "IMAGE")]
+    pub(super) machine_image: Option<String>,
+    /// CPUs of each task; 1 by default. A machine runs as many tasks as fit.
+    #[arg(long, value_parser = terms::cpus, value_name = "N")]
+    pub(super) cpus: Option<f64>,
+    /// Memory of each task.
+    #[arg(long, short, value_parser = values::memory, value_name = "SIZE")]
+    pub(super) memory: Option<u32>,
+    /// GPUs of each task, which then has its machine to itself.
+    #[arg(long, value_parser = terms::gpus, value_name = "N")]
+    gpus: Option<u32>,
+    /// Disk of each machine; by default enough for the image and four times the largest input.
+    #[arg(long, value_parser = values::disk, value_name = "SIZE")]
+    disk: Option<u32>,
+    #[command(flatten)]
+    pub(super) offers: OfferArgs,
+    /// The most to pay for one machine, for example 9/h; by default as for `sublet rent`.
+    #[arg(long, value_parser = values::rate, value_name = "PRICE", help_heading = "Price and funds")]
+    max_rate: Option<u64>,
+    /// The time for which a machine is paid at once; 10m by default. Tasks outlast a node that is off for half of it.
+    #[arg(long, value_parser = values::lease_duration, value_name = "DURATION", help_heading = "Price and funds")]
+    prepay: Option<u32>,
+}
+
+impl MachineArgs {
+    fn wish(&self, has_docker: bool, needs: &Needs, largest_input: u64) -> anyhow::Result<Wish> {
+        let (gpus, reserved) = (self.gpus.unwrap_or(0), reserved_memory_mib(has_docker));
+        let files = largest_input.saturating_mul(INPUT_FACTOR);
+        let (minimum_memory, disk_gib) = match has_docker {
+            true => (
+                terms::MIN_UNIT.memory_mib,
+                needs.usual_disk_gib().saturating_add(terms::gib(files).saturating_sub(1)),
+            ),
+            false => (0, terms::gib(files.saturating_add(2 * needs.bundle_bytes)).max(1)),
+        };
+        let unit = Resources {
+            vcpus: self.cpus.map_or(1, terms::round_up),
+            memory_mib: self.memory.unwrap_or(0).saturating_add(reserved).max(minimum_memory),
+            disk_gib: self.disk.unwrap_or(disk_gib),
+            gpus,
+            ..Resources::default()
+        };
+        let image =
+            self.machine_image.as_deref().unwrap_or(if gpus > 0 { DOCKER_GPU } else { DOCKER }).to_owned();
+        let traits = values::with_uptime(self.offers.traits(needs), None)?;
+        Ok(Wish { unit, traits, image, image_hint: "", duration: self.prepay.unwrap_or(DEFAULT_PREPAY) })
+    }
+
+    /// The bid for one machine, by today's offers.
+    pub(super) async fn bid(
+        &self,
+        context: &Context,
+        client: &ApiClient,
+        has_docker: bool,
+        needs: &Needs,
+        largest_input: u64,
+    ) -> anyhow::Result<(BidRequest, Estimate)> {
+        let (wish, policy) =
+            (self.wish(has_docker, needs, largest_input)?, self.offers.policy(BidPolicy::default()));
+        let (mut offers, peers) = quote::heard(client).await?;
+        quote::retain_acceptable(&mut offers, &policy);
+        let estimate = quote::estimate(&wish, &offers, peers, self.max_rate)
+            .map_err(|Refused(why)| needs.refusal(why, &offers))?;
+        let machine =
+            MachineSpec::new(wish.image.clone(), values::public_keys(&[context.home.ssh_public_key()])?);
+        Ok((BidRequest::new(quote::terms(&wish, &estimate)?, machine, policy), estimate))
+    }
+}

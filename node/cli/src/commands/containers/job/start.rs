@@ -1,0 +1,226 @@
+//! `sublet job run`
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fs,
+    path::{Path, PathBuf},
+};
+
+use alloy_primitives::hex;
+use anyhow::{Context as _, ensure};
+use clap::{Args, CommandFactory as _, Parser};
+use sublet_api::{
+    client::ApiClient,
+    jobs::{JobOptions, JobRequest},
+    types::Amount,
+};
+use sublet_base::home;
+
+use super::{
+    file, funds,
+    machine::MachineArgs,
+    tasks::{Sources, text_of},
+    wait,
+};
+use crate::{
+    ask::confirm,
+    commands::{
+        containers::{
+            bundle::{Bundle, Packed},
+            images::Images,
+            terms::{Needs, round_up},
+            variables::Variables,
+        },
+        fitting::Estimate,
+        quote,
+    },
+    context::Context,
+    errors::Refused,
+    output::note,
+    values,
+};
+
+#[derive(Debug, Args)]
+pub(crate) struct Start {
+    /// Read the job from a TOML file, whose keys are these flags. Only --detach and --yes go with it.
+    #[arg(long, short, value_name = "FILE", conflicts_with_all = Spec::flags())]
+    file: Option<PathBuf>,
+    /// Do not wait for its end.
+    #[arg(long, short)]
+    detach: bool,
+    /// Skip the confirmation.
+    #[arg(long, short)]
+    yes: bool,
+    #[command(flatten)]
+    spec: Spec,
+}
+
+#[derive(Debug, Parser)]
+struct Spec {
+    /// The program and its arguments, with the placeholders {in}, {out}, {name}, {shared}, {1}, {2} and so on. Without {out},
+    /// its standard output is the result.
+    #[arg(last = true, value_name = "COMMAND")]
+    command: Vec<String>,
+    /// What the job is called; by default a random name.
+    #[arg(long, value_name = "NAME")]
+    name: Option<String>,
+    /// The container image in which each task runs.
+    #[arg(long, value_name = "IMAGE")]
+    image: Option<String>,
+    /// Send the image from this host's Docker, so that machines pull nothing and get no registry login.
+    #[arg(long, alias = "send-image", requires = "image")]
+    send_images: bool,
+    /// The folder for the results; by default one with the job's name.
+    #[arg(long, value_name = "FOLDER")]
+    out: Option<PathBuf>,
+    /// A file or folder that each task finds in {shared}; may be given several times.
+    #[arg(long, value_name = "PATH")]
+    share: Vec<PathBuf>,
+    #[command(flatten)]
+    variables: Variables,
+    /// The most to spend in all; required. The job pauses there.
+    #[arg(long, value_parser = values::some_amount, value_name = "AMOUNT", help_heading = "Price and funds")]
+    budget: Option<u128>,
+    /// The most machines at a time; 1 by default.
+    #[arg(long, value_name = "N", help_heading = "Machine")]
+    machines: Option<u32>,
+    /// Further runs of a task that fails; 2 by default.
+    #[arg(long, value_name = "N", help_heading = "Failures")]
+    retries: Option<u8>,
+    /// A run fails after this time.
+    #[arg(long, value_parser = values::duration, value_name = "DURATION", help_heading = "Failures")]
+    timeout: Option<u32>,
+    /// A run with a larger output fails; 4GiB by default.
+    #[arg(long, value_parser = values::memory, value_name = "SIZE", help_heading = "Failures")]
+    max_output: Option<u32>,
+    /// The share of tasks that another provider repeats, for example 10%. Their outputs must be equal.
+    #[arg(long, value_parser = values::percent, value_name = "PERCENT", help_heading = "Failures")]
+    verify: Option<u16>,
+    /// Do not start a slow task a second time.
+    #[arg(long, help_heading = "Failures")]
+    no_duplicates: bool,
+    /// Do not pause when ten tasks in a row have failed.
+    #[arg(long, help_heading = "Failures")]
+    keep_going: bool,
+    #[command(flatten)]
+    sources: Sources,
+    #[command(flatten)]
+    machine: MachineArgs,
+}
+
+impl Start {
+    pub(super) async fn run(self, context: &Context, client: &ApiClient) -> anyhow::Result<()> {
+        let (spec, base) = match &self.file {
+            Some(path) => (file::read(path)?, std::path::absolute(path)?.with_file_name("").canonicalize()?),
+            None => (self.spec, std::env::current_dir()?),
+        };
+        let (mut request, estimate, packed) = spec.request(context, client, &base).await?;
+        client.start_job(&request).await?;
+        let check = quote::check(context, client, &request.machine).await?;
+        print_quote(&request, &estimate, &packed)?;
+        quote::print_extras(&check);
+        let missing = funds::missing(context, client, request.budget.0, check.missing.0).await?;
+        confirm(self.yes)?;
+        funds::deposit(client, missing).await?;
+        let upload = (spec.image.is_some() || !spec.share.is_empty())
+            .then(|| packed.upload(&context.home))
+            .transpose()?;
+        request.options.bundle =
+            upload.as_ref().and_then(|file| Some(file.path().file_name()?.display().to_string()));
+        request.options.dry_run = false;
+        wait::follow(context, client, client.start_job(&request).await?, self.detach).await
+    }
+}
+
+impl Spec {
+    fn flags() -> Vec<clap::Id> {
+        Self::command().get_arguments().map(|flag| flag.get_id().clone()).collect()
+    }
+
+    /// The request for a dry run. Paths are relative to `base`.
+    async fn request(
+        &self,
+        context: &Context,
+        client: &ApiClient,
+        base: &Path,
+    ) -> anyhow::Result<(JobRequest, Estimate, Packed)> {
+        ensure!(!self.command.is_empty(), "name the command after --, as in `-- gzip -c {{in}}`");
+        let budget = self.budget.context("a job needs a limit: pass --budget AMOUNT")?;
+        ensure!(
+            self.image.is_some() || self.machine.machine_image.is_some(),
+            "name the tasks' container image with --image, or a machine's image with --machine-image"
+        );
+        let name = self.name.clone().unwrap_or(format!("job-{}", hex::encode(&home::random()?[..3])));
+        let (tasks, options) = (self.sources.tasks(base)?, self.options(base)?);
+        let (packed, needs) = self.pack(context, base).await?;
+        let largest = input_sizes(&tasks).into_values().max().unwrap_or(0);
+        let (bid, estimate) =
+            self.machine.bid(context, client, self.image.is_some(), &needs, largest).await?;
+        let out = text_of(&base.join(self.out.as_deref().unwrap_or(name.as_ref())))?.to_owned();
+        let mut request = JobRequest::new(name, self.command.clone(), tasks, out, Amount(budget), bid);
+        request.options = options;
+        Ok((request, estimate, packed))
+    }
+
+    fn options(&self, base: &Path) -> anyhow::Result<JobOptions> {
+        let mut all = JobOptions::default();
+        (all.image, all.environment) = (self.image.clone(), self.variables.resolve(base)?);
+        (all.millicpus, all.memory_mib) =
+            (self.machine.cpus.map(|cpus| round_up((cpus * 1_000.0).round())), self.machine.memory);
+        (all.machines, all.retries, all.timeout, all.max_output_mib) =
+            (self.machines, self.retries, self.timeout, self.max_output);
+        (all.verify_bps, all.no_duplicates, all.keep_going, all.dry_run) =
+            (self.verify.unwrap_or(0), self.no_duplicates, self.keep_going, true);
+        Ok(all)
+    }
+
+    /// The shared files, and what a machine needs to get the image.
+    async fn pack(&self, context: &Context, base: &Path) -> anyhow::Result<(Packed, Needs)> {
+        let (mut bundle, mut names) = (Bundle::new(&context.home, base)?, BTreeSet::new());
+        for path in self.share.iter().map(|path| base.join(path)) {
+            let name = path.file_name().filter(|name| names.insert(name.to_os_string()));
+            let name = name.with_context(|| {
+                format!("--share {}: it needs a name of its own in {{shared}}", path.display())
+            })?;
+            bundle.add_tree(&path, &Path::new("files").join(name), None)?;
+            bundle.disclose_path(&path);
+        }
+        let images = Images::new(self.machine.offers.platform(), self.send_images);
+        let pulls = images.provide(&self.image.iter().cloned().collect(), &mut bundle).await?;
+        let packed = bundle.finish()?;
+        let needs = Needs { pulls, bundle_bytes: packed.bytes, ..Needs::default() };
+        Ok((packed, needs))
+    }
+}
+
+/// The node reports a file that cannot be read.
+fn input_sizes(tasks: &[sublet_api::jobs::TaskRequest]) -> BTreeMap<&String, u64> {
+    let paths: BTreeSet<_> = tasks.iter().filter_map(|task| task.input.as_ref()).collect();
+    paths.into_iter().map(|path| (path, fs::metadata(path).map_or(0, |file| file.len()))).collect()
+}
+
+fn print_quote(request: &JobRequest, estimate: &Estimate, packed: &Packed) -> Result<(), Refused> {
+    let JobRequest { name, tasks, out, budget, machine, options, .. } = request;
+    if options.verify_bps > 0 && estimate.providers < 2 {
+        return Err(Refused(
+            "--verify needs two providers, and one fits: raise --max-rate, or leave it out".into(),
+        ));
+    }
+    note(format_args!(
+        "{name}: {} task(s) on up to {} machine(s) with at least {}\n{}\n  spends at most {budget}, and pauses there\n  \
+         results go to {out}, while your node runs",
+        tasks.len(),
+        options.machines.unwrap_or(1),
+        values::describe(&machine.terms.unit),
+        quote::prices(estimate)
+    ));
+    let inputs = Some(input_sizes(tasks)).filter(|sizes| !sizes.is_empty());
+    let inputs = inputs.map(|sizes| {
+        format!("{} input file(s) with {}", sizes.len(), indicatif::HumanBytes(sizes.values().sum()))
+    });
+    let sent: Vec<_> = inputs.into_iter().chain(packed.disclosed.iter().cloned()).collect();
+    if !sent.is_empty() {
+        note(format_args!("  providers can read: {}", sent.join(", ")));
+    }
+    Ok(())
+}

@@ -1,0 +1,33 @@
+//! How jobs take part in the buyer's decisions.
+
+use alloy_primitives::B256;
+use sublet_store::{Job, JobHalt, JobMachine, Store, StoreError};
+
+use crate::{
+    EngineError,
+    buyer::hooks::{BuyerHook, Claim},
+};
+
+pub(crate) struct JobHook(pub(crate) Store);
+
+impl BuyerHook for JobHook {
+    /// A restored job would spend its budget again.
+    fn on_restore(&self) -> Result<(), EngineError> {
+        for mut job in self.0.all::<Job>()?.into_iter().filter(|job| job.progress.is_running()) {
+            let why = "the home was restored, and knows neither the results nor the costs since its backup";
+            job.progress.halt = Some(JobHalt::Paused(why.to_owned()));
+            self.0.put(&job)?;
+        }
+        Ok(())
+    }
+
+    fn on_notice(&self, lease: B256) -> Result<(), EngineError> {
+        Ok(self.0.update::<JobMachine>(lease.as_slice(), |machine| machine.has_notice = true).map(drop)?)
+    }
+}
+
+impl Claim for JobMachine {
+    fn record(&self, store: &Store, lease: B256) -> Result<(), StoreError> {
+        store.put(&Self { lease, ..self.clone() })
+    }
+}

@@ -1,0 +1,143 @@
+//! The lines that the node and `agent.sh` exchange. The machine is not trusted.
+
+use std::fmt;
+
+use alloy_primitives::B256;
+use sublet_base::ssh::shell_words;
+use sublet_market::text::clean;
+use sublet_store::{Job, JobCommand, JobTask};
+
+use super::{
+    command::{self, ROOT},
+    error::JobError,
+};
+
+const AGENT: &str = include_str!("agent.sh");
+/// The end of a task's log that is kept.
+pub(super) const LOG_BYTES: u64 = 32 << 10;
+
+/// One run of a task: a serial number in the upper half, and the task's number in the lower.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct AttemptId(pub(super) u64);
+
+impl AttemptId {
+    pub(super) fn new(serial: u32, task: u32) -> Self {
+        Self(u64::from(serial) << 32 | u64::from(task))
+    }
+
+    pub(super) fn task(self) -> u32 {
+        (self.0 & 0xffff_ffff) as u32
+    }
+}
+
+impl fmt::Display for AttemptId {
+    /// The agent starts tasks in the order of these names.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{:020}", self.0)
+    }
+}
+
+/// Names a file by its content.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct Blob {
+    pub(super) sha256: B256,
+    pub(super) bytes: u64,
+}
+
+impl Blob {
+    fn parse((sha256, bytes): (&str, &str)) -> Option<Self> {
+        Some(Self { sha256: sha256.parse().ok()?, bytes: bytes.parse().ok()? })
+    }
+}
+
+impl fmt::Display for Blob {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{:x}-{}", self.sha256, self.bytes)
+    }
+}
+
+/// A line from the agent.
+#[derive(Debug)]
+pub(super) enum Event {
+    HasBlob(Blob),
+    HasAttempt(AttemptId),
+    /// It lacks the bundle and the image.
+    Empty,
+    Ready,
+    /// It could not get them.
+    Unfit(String),
+    Alive,
+    /// A tar archive follows. The status is an exit code, or why there is none.
+    Result {
+        attempt: AttemptId,
+        status: Result<u8, &'static str>,
+        archive: Blob,
+    },
+}
+
+impl Event {
+    pub(super) fn parse(line: &str) -> Option<Self> {
+        Some(match line.split_whitespace().collect::<Vec<_>>()[..] {
+            ["blob", name] => Self::HasBlob(Blob::parse(name.split_once('-')?)?),
+            ["has", attempt] => Self::HasAttempt(AttemptId(attempt.parse().ok()?)),
+            ["empty"] => Self::Empty,
+            ["ready"] => Self::Ready,
+            ["unfit", ref why @ ..] => Self::Unfit(clean(&why.join(" "))),
+            ["alive"] => Self::Alive,
+            ["result", attempt, status, bytes, sha256] => Self::Result {
+                attempt: AttemptId(attempt.parse().ok()?),
+                status: match status {
+                    "timeout" => Err("it ran longer than --timeout"),
+                    "large" => Err("its output is larger than --max-output"),
+                    "full" => {
+                        Err("its input and output do not fit on the machine, which needs a larger --disk")
+                    }
+                    code => Ok(code.parse().ok()?),
+                },
+                archive: Blob::parse((sha256, bytes))?,
+            },
+            _ => return None,
+        })
+    }
+}
+
+/// The largest archive of a result, which also has the log and tar's padding.
+pub(super) fn max_archive_bytes(command: &JobCommand) -> u64 {
+    (u64::from(command.max_output_mib) << 20) + 2 * LOG_BYTES
+}
+
+/// The login's command, which installs the agent and begins a session.
+pub(super) fn login(command: &JobCommand, slots: u32) -> String {
+    let kind = if command.image.is_some() { "container" } else { "program" };
+    let script = format!(
+        "mkdir -p -m 700 {ROOT} && cd {ROOT} && printf %s \"$0\" >agent.$$ && mv agent.$$ agent.sh && \
+         exec sh agent.sh session {slots} {kind} {} {}",
+        command.timeout,
+        max_archive_bytes(command)
+    );
+    shell_words(&["sh", "-c", &script, AGENT])
+}
+
+fn or_dash(value: Option<impl ToString>) -> String {
+    value.map_or_else(|| "-".to_owned(), |value| value.to_string())
+}
+
+pub(super) fn prepare_order(command: &JobCommand, bundle: Option<Blob>) -> String {
+    format!("prepare {} {}\n", or_dash(bundle), or_dash(command.image.as_ref()))
+}
+
+pub(super) fn run_order(
+    job: &Job,
+    task: &JobTask,
+    attempt: AttemptId,
+    input: Option<Blob>,
+) -> Result<String, JobError> {
+    let words = command::arguments(&job.command, job.terms.unit.gpus > 0, task, &attempt.to_string())?;
+    let mut order = format!("run {attempt} {} {}\n", or_dash(input), words.len());
+    let paths = [command::input_name(task).map(String::from), command::stdout_path(&job.command, task)];
+    for word in paths.map(Option::unwrap_or_default).iter().chain(&words) {
+        order += &word.replace('\\', r"\0134").replace('\n', r"\0012");
+        order.push('\n');
+    }
+    Ok(order)
+}

@@ -1,0 +1,143 @@
+//! Spends a job's budget on bids and top-ups. Amounts are base units.
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use alloy_primitives::{Address, hex};
+use sublet_market::{TradeTerms, amount::format_about, limits::MIN_DURATION_SECONDS};
+use sublet_store::{Job, JobMachine};
+
+use super::{
+    leases::{Lease, Stage},
+    sizing::{self, Candidate},
+};
+use crate::{
+    EngineError,
+    buyer::{Buyer, NewBid},
+    random,
+};
+
+/// The shortest top-up that is worth a transaction, seconds.
+const MIN_TOP_UP: u64 = 60;
+
+/// Lasts for one pass.
+pub(super) struct Renter<'a> {
+    buyer: &'a Buyer,
+    job: &'a Job,
+    leases: &'a [Lease],
+    /// What no lease has cost or can still cost.
+    free: u128,
+}
+
+pub(super) fn bid_of(job: &Job) -> NewBid {
+    NewBid::new(job.terms.clone(), job.machine.clone(), job.policy.clone())
+}
+
+impl<'a> Renter<'a> {
+    /// `unspent` is the budget without what ended leases have cost.
+    pub(super) fn new(buyer: &'a Buyer, job: &'a Job, leases: &'a [Lease], unspent: u128) -> Self {
+        Self {
+            buyer,
+            job,
+            leases,
+            free: leases.iter().map(|it| it.committed).fold(unspent, u128::saturating_sub),
+        }
+    }
+
+    fn seconds_at(&self, rate: u64) -> u64 {
+        u64::try_from(self.free / u128::from(rate.max(1))).unwrap_or(u64::MAX)
+    }
+
+    /// For how many more seconds a lease could be paid.
+    pub(super) fn time_left(&self, lease: &Lease) -> u64 {
+        lease.paid.map_or(u64::MAX, |(until, latest)| {
+            until
+                .saturating_add(self.seconds_at(lease.rate))
+                .min(latest)
+                .saturating_sub(self.buyer.core().now())
+        })
+    }
+
+    /// Pays the prepaid time again when half of it is left.
+    pub(super) fn renew(&mut self, lease: &Lease) -> Result<(), EngineError> {
+        let prepay = self.job.terms.duration;
+        let soon = self.buyer.core().now() + u64::from(prepay / 2);
+        let Some((until, latest)) = lease.paid.filter(|(until, _)| *until < soon) else { return Ok(()) };
+        let seconds = self.seconds_at(lease.rate).min(prepay.into()).min(latest.saturating_sub(until));
+        if seconds < MIN_TOP_UP {
+            return Ok(());
+        }
+        let cost = u128::from(lease.rate) * u128::from(seconds);
+        self.free -= cost;
+        self.buyer.grant(lease.machine.lease, cost, prepay / 2)
+    }
+
+    /// The offers that fit, without the machines that this job's open bids will take.
+    pub(super) fn offers(&self) -> Result<Vec<Candidate>, EngineError> {
+        let (Job { terms, policy, command, .. }, mut bids) = (self.job, BTreeMap::<Address, u32>::new());
+        for lease in self.leases.iter().filter(|it| it.stage == Stage::Bidding) {
+            *bids.entry(lease.machine.provider).or_default() += 1;
+        }
+        let candidates = self.buyer.quotes_for(terms, policy)?.into_iter().filter_map(|quote| {
+            let (provider, unit) = (quote.offer.order.provider, quote.offer.order.unit);
+            // Tasks would share the GPUs.
+            let slots =
+                if terms.unit.gpus > 0 { 1 } else { sizing::slots(command, &unit.checked_mul(terms.units)?) };
+            let machines = quote
+                .offer
+                .order
+                .units
+                .checked_div(terms.units)?
+                .saturating_sub(bids.get(&provider).copied().unwrap_or(0));
+            Some(Candidate {
+                provider,
+                unit,
+                rate: quote.rate,
+                slots,
+                min_duration: quote.offer.order.min_duration,
+                machines,
+            })
+        });
+        Ok(candidates.collect())
+    }
+
+    /// Why there may be no offer.
+    pub(super) async fn lack_of_funds(&self) -> Result<Option<String>, EngineError> {
+        let missing = self.buyer.check_bid(&bid_of(self.job)).await?.missing;
+        Ok((missing > 0).then(|| {
+            format!(
+                "a machine needs {} more in the Market: run `sublet wallet deposit`",
+                format_about(missing)
+            )
+        }))
+    }
+
+    /// Bids for one machine, if the budget pays for it and for a task of `task_seconds` on it. An only one may be paid less far ahead.
+    pub(super) async fn rent(
+        &mut self,
+        offer: &Candidate,
+        task_seconds: u64,
+        is_only: bool,
+    ) -> Result<Option<JobMachine>, EngineError> {
+        let (Candidate { provider, unit, rate, slots, .. }, prepay) = (*offer, self.job.terms.duration);
+        let minimum = if is_only { MIN_DURATION_SECONDS.max(offer.min_duration) } else { prepay };
+        let affordable = self.seconds_at(rate);
+        if affordable < task_seconds.max(minimum.into()) {
+            return Ok(None);
+        }
+        let duration = u32::try_from(affordable).unwrap_or(u32::MAX).min(prepay);
+        let machine = JobMachine {
+            job: self.job.id,
+            provider,
+            slots,
+            bid_at: self.buyer.core().now(),
+            ..JobMachine::default()
+        };
+        let mut new = bid_of(self.job);
+        new.terms = TradeTerms { unit, max_rate: rate, duration, provider: Some(provider), ..new.terms };
+        new.machine.name = Some(format!("{}-{}", self.job.name, hex::encode(random::<4>()?)));
+        (new.claim, new.pooled) = (Some(Arc::new(machine.clone())), true);
+        self.free -= u128::from(rate) * u128::from(duration);
+        let lease = self.buyer.post_bid(new).await?.0.id;
+        Ok(Some(JobMachine { lease, ..machine }))
+    }
+}

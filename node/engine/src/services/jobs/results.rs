@@ -1,0 +1,181 @@
+//! A job's folder of results. An output arrives in a hidden folder there, is recorded, and is then renamed into place.
+
+use std::{
+    collections::HashMap,
+    fs::{self, File},
+    io::{self, ErrorKind},
+    path::{Path, PathBuf},
+};
+
+use nix::sys::statvfs::statvfs;
+use sublet_store::{JobTask, TaskState};
+
+use super::{
+    archive::{self, Output},
+    error::JobError,
+};
+
+/// Results leave this much of their disk free.
+const RESERVE_BYTES: u64 = 256 << 20;
+
+pub(super) struct Results {
+    folder: PathBuf,
+    incoming: PathBuf,
+    /// The tasks' numbers by their names.
+    names: HashMap<String, u32>,
+}
+
+/// The hidden folder of one run. It is deleted with this value, unless it may be recorded.
+pub(super) struct Staged {
+    pub(super) id: u64,
+    pub(super) is_kept: bool,
+    path: PathBuf,
+}
+
+impl Staged {
+    /// Where the archive is to be written.
+    pub(super) fn archive(&self) -> PathBuf {
+        self.path.with_extension("tar")
+    }
+
+    pub(super) fn unpack(&self, log: &mut Vec<u8>) -> io::Result<Output> {
+        let output = archive::unpack(File::open(self.archive())?, &self.path, log)?;
+        File::open(self.path.join(".."))?.sync_all().map(|()| output)
+    }
+}
+
+impl Drop for Staged {
+    fn drop(&mut self) {
+        // `Results::recover` deletes what is left.
+        let _ = fs::remove_file(self.archive());
+        let _ = if self.is_kept { fs::remove_dir(&self.path) } else { fs::remove_dir_all(&self.path) };
+    }
+}
+
+/// Deletes a file or folder, if it exists.
+pub(super) fn remove(path: &Path) -> io::Result<()> {
+    match path.symlink_metadata() {
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
+        Ok(found) if found.is_dir() => fs::remove_dir_all(path),
+        _ => fs::remove_file(path),
+    }
+}
+
+pub(super) fn require_room(folder: &Path, bytes: u64) -> io::Result<()> {
+    let disk = statvfs(folder)?;
+    let free = disk.blocks_available().saturating_mul(disk.fragment_size());
+    // Some network file systems report no size.
+    if disk.blocks() == 0 || free >= bytes.saturating_add(RESERVE_BYTES) {
+        return Ok(());
+    }
+    Err(io::Error::other("its disk is nearly full: free some space"))
+}
+
+impl Results {
+    pub(super) fn new(folder: &Path, job: u64, tasks: &[JobTask]) -> Self {
+        let names = tasks.iter().map(|task| (task.name.clone(), task.number)).collect();
+        // Results may be shared, and the rest of the id stays secret.
+        Self { folder: folder.to_owned(), incoming: folder.join(format!(".sublet-{:04x}", job >> 48)), names }
+    }
+
+    /// The task with the longest name that an entry begins with, up to a separator.
+    fn owner(&self, entry: &str) -> Option<u32> {
+        let ends = entry.rmatch_indices(|c: char| !c.is_alphanumeric()).map(|(at, _)| at);
+        [entry.len()].into_iter().chain(ends).find_map(|end| self.names.get(&entry[..end]).copied())
+    }
+
+    /// Refuses a folder that has something under the name of a task.
+    pub(super) fn check_unused(&self) -> Result<(), JobError> {
+        let mut entries = fs::read_dir(&self.folder).into_iter().flatten().flatten();
+        let used = entries.find(|entry| self.owner(&entry.file_name().to_string_lossy()).is_some());
+        used.map_or(Ok(()), |entry| Err(JobError::ResultExists { path: entry.path() }))
+    }
+
+    /// Why a task may not deliver this output.
+    pub(super) fn objection(&self, task: u32, output: &Output) -> Option<String> {
+        if output.entries.is_empty() {
+            return Some("it wrote nothing to {out}".to_owned());
+        }
+        output.entries.iter().find_map(|entry| match (self.owner(entry), self.folder.join(entry)) {
+            (None, _) => {
+                Some(format!("it wrote {entry:?}, which does not begin with {{out}} and a separator"))
+            }
+            (Some(other), _) if other != task => Some(format!(
+                "it wrote {entry:?}, which is named for another task: write into a folder {{out}}"
+            )),
+            (_, path) => path.symlink_metadata().is_ok().then(|| JobError::ResultExists { path }.to_string()),
+        })
+    }
+
+    pub(super) fn stage(&self, id: u64) -> Staged {
+        Staged { id, is_kept: false, path: self.incoming.join(id.to_string()) }
+    }
+
+    /// Makes the folder agree with a task's record: delivers its staged output, or deletes one that no longer counts.
+    pub(super) fn apply(&self, task: &JobTask) -> io::Result<()> {
+        let staged = self.incoming.join(task.last.unwrap_or_default().staged.to_string());
+        task.outputs.iter().try_for_each(|entry| match (staged.join(entry), self.folder.join(entry)) {
+            (_, to) if task.state != TaskState::Done => remove(&to),
+            (from, _) if !from.try_exists()? => Ok(()),
+            (_, to) if to.symlink_metadata().is_ok() => {
+                Err(io::Error::other(JobError::ResultExists { path: to }))
+            }
+            (from, to) => fs::rename(from, to),
+        })
+    }
+
+    /// Completes what a crash has interrupted, and deletes the hidden folder. The folder itself must exist: its disk may be unmounted.
+    pub(super) fn recover(&self, tasks: &[JobTask]) -> io::Result<()> {
+        tasks.iter().try_for_each(|task| self.apply(task))?;
+        File::open(&self.folder)?.sync_all()?;
+        remove(&self.incoming)
+    }
+
+    /// Lets results arrive.
+    pub(super) fn open(&self) -> io::Result<()> {
+        require_room(&self.folder, 0)?;
+        fs::create_dir(&self.incoming)?;
+        File::open(&self.folder)?.sync_all()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use sublet_store::TaskRun;
+
+    use super::*;
+
+    fn tasks(names: &[&str]) -> Vec<JobTask> {
+        (0..)
+            .zip(names)
+            .map(|(number, name)| JobTask { number, name: (*name).into(), ..JobTask::default() })
+            .collect()
+    }
+
+    #[test]
+    fn each_name_belongs_to_one_task_at_most() {
+        let results = Results::new(Path::new("/"), 0, &tasks(&["1", "10", "1-a"]));
+        let owners = ["1", "1.tar.gz", "10.png", "1-a.png", "1-ab", "100", ".bashrc", "1é"]
+            .map(|it| results.owner(it));
+        assert_eq!(owners, [Some(0), Some(0), Some(1), Some(2), Some(0), None, None, None]);
+        assert!(require_room(&std::env::temp_dir(), u64::MAX).is_err());
+    }
+
+    #[test]
+    fn after_a_crash_exactly_the_recorded_outputs_are_delivered() {
+        let (folder, mut tasks) =
+            (tempfile::tempdir().unwrap(), tasks(&["recorded", "unrecorded", "withdrawn"]));
+        for path in [".sublet-0000/7/recorded.b", ".sublet-0000/8/unrecorded", "withdrawn", "other"] {
+            fs::create_dir_all(folder.path().join(path)).unwrap();
+        }
+        // The first was delivered, and its owner has moved it away.
+        (tasks[0].state, tasks[0].outputs) =
+            (TaskState::Done, vec!["recorded.a".into(), "recorded.b".into()]);
+        (tasks[0].last, tasks[2].outputs) =
+            (Some(TaskRun { staged: 7, ..TaskRun::default() }), vec!["withdrawn".into()]);
+        Results::new(folder.path(), 0, &tasks).recover(&tasks).unwrap();
+        let mut left: Vec<_> = fs::read_dir(&folder).unwrap().map(|it| it.unwrap().file_name()).collect();
+        left.sort();
+        assert_eq!(left, ["other", "recorded.b"]);
+    }
+}

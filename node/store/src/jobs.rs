@@ -1,0 +1,296 @@
+//! Batch jobs, their tasks and their machines. Amounts are base units.
+
+use std::{collections::BTreeMap, path::PathBuf};
+
+use alloy_primitives::{Address, B256};
+use serde::{Deserialize, Serialize};
+use sublet_infra::BidPolicy;
+use sublet_market::{MachineSpec, TradeTerms, text_number};
+
+use crate::{Row, Store, StoreError, definition, encode};
+
+/// A job. It is archived while it neither runs nor is paused.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct Job {
+    /// Unique among all jobs.
+    pub name: String,
+    /// Random and secret: it also decides which tasks are verified.
+    pub id: u64,
+    /// Chain time.
+    pub created_at: u64,
+    /// What each task runs.
+    pub command: JobCommand,
+    /// Where its results go.
+    pub out: PathBuf,
+    /// The smallest machine, its highest price, and how far ahead it is paid.
+    pub terms: TradeTerms,
+    /// What its machines boot.
+    pub machine: MachineSpec,
+    /// Which providers it accepts.
+    pub policy: BidPolicy,
+    /// Whether the home has a bundle for it.
+    pub has_bundle: bool,
+    /// What its owner allows.
+    pub limits: JobLimits,
+    /// How far it is.
+    pub progress: JobProgress,
+}
+
+/// What each task runs, and what it needs.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct JobCommand {
+    /// The program and its arguments, with placeholders.
+    pub words: Vec<String>,
+    /// The container image. Without one, the program runs in the machine itself.
+    pub image: Option<String>,
+    /// As `NAME=VALUE`.
+    pub environment: Vec<String>,
+    /// Thousandths of a CPU.
+    pub millicpus: u32,
+    /// 0 for no limit.
+    pub memory_mib: u32,
+    /// Seconds; 0 for none.
+    pub timeout: u32,
+    /// Of one task's output.
+    pub max_output_mib: u32,
+}
+
+/// What a job may spend and repeat.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct JobLimits {
+    /// For all its leases.
+    #[serde(with = "text_number")]
+    pub budget: u128,
+    /// At a time.
+    pub machines: u32,
+    /// Further runs of a task that fails.
+    pub retries: u8,
+    /// The share of tasks that another provider repeats, in 1/10,000.
+    pub verify_bps: u16,
+    /// A slow task is not started a second time.
+    pub no_duplicates: bool,
+    /// It does not pause when many tasks fail in a row.
+    pub keep_going: bool,
+}
+
+/// How far a job is.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct JobProgress {
+    /// Why it rents nothing although tasks are left.
+    pub halt: Option<JobHalt>,
+    /// All tasks.
+    pub tasks: u32,
+    /// Those with a result.
+    pub done: u32,
+    /// Those that were given up.
+    pub failed: u32,
+    /// What its ended leases have cost.
+    #[serde(with = "text_number")]
+    pub spent: u128,
+    /// Providers that get no more of its tasks.
+    pub avoided: BTreeMap<Address, ProviderFault>,
+}
+
+impl JobProgress {
+    /// The tasks that are neither done nor given up.
+    #[must_use]
+    pub fn left(&self) -> u32 {
+        self.tasks.saturating_sub(self.done + self.failed)
+    }
+
+    /// Whether it waits for its owner.
+    #[must_use]
+    pub fn is_paused(&self) -> bool {
+        matches!(self.halt, Some(JobHalt::Paused(_)))
+    }
+
+    /// Whether it needs machines.
+    #[must_use]
+    pub fn is_running(&self) -> bool {
+        self.halt.is_none() && self.left() > 0
+    }
+}
+
+/// Why a job has stopped.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum JobHalt {
+    /// By the node, for this reason.
+    Paused(String),
+    /// By its owner.
+    Cancelled,
+}
+
+/// Why a job avoids a provider.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum ProviderFault {
+    /// It has failed at work that others have done.
+    Failing,
+    /// Two others have agreed on another output.
+    WrongOutput,
+}
+
+/// One task.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct JobTask {
+    /// The job's id.
+    pub job: u64,
+    /// From 0.
+    pub number: u32,
+    /// Its results' names begin with it.
+    pub name: String,
+    /// The file for `{in}`.
+    pub input: Option<TaskInput>,
+    /// For `{1}`, `{2}` and so on.
+    pub parameters: Vec<String>,
+    /// How far it is.
+    pub state: TaskState,
+    /// The provider of each run that has failed.
+    pub failures: Vec<Address>,
+    /// How many machines were lost while they ran it.
+    pub losses: u8,
+    /// The digest of each provider's output, if it is verified.
+    pub votes: Vec<(Address, B256)>,
+    /// The last run that has counted.
+    pub last: Option<TaskRun>,
+    /// Why it has last failed.
+    pub problem: Option<String>,
+    /// Its entries in the results folder. Unless it is done, they are to be deleted.
+    pub outputs: Vec<String>,
+}
+
+/// A task's file, as it was when the task was ordered.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TaskInput {
+    /// Absolute.
+    pub path: PathBuf,
+    /// Its size.
+    pub bytes: u64,
+    /// Unix seconds and nanoseconds.
+    pub modified: (i64, i64),
+}
+
+/// One run of a task.
+#[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
+pub struct TaskRun {
+    /// Names it in its machine.
+    pub attempt: u64,
+    /// Names the folder in which its output has arrived.
+    pub staged: u64,
+    /// Who has run it.
+    pub provider: Address,
+    /// `None` if it did not end by itself, or its output was lost.
+    pub exit_code: Option<u8>,
+    /// As this node has measured it; `None` across a restart.
+    pub millis: Option<u64>,
+}
+
+/// How far a task is.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum TaskState {
+    /// It is queued, or runs.
+    #[default]
+    Open,
+    /// Its result is delivered.
+    Done,
+    /// It was given up.
+    Failed,
+}
+
+/// A bid or lease whose cost is not yet in its job's record.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub struct JobMachine {
+    /// Its id.
+    pub lease: B256,
+    /// The job's id.
+    pub job: u64,
+    /// The only provider that was asked.
+    pub provider: Address,
+    /// How many tasks it runs at a time.
+    pub slots: u32,
+    /// Chain time of the bid.
+    pub bid_at: u64,
+    /// Its provider has announced that it will stop.
+    pub has_notice: bool,
+}
+
+impl Row for Job {
+    const TABLE: &'static str = "jobs";
+    const PAST_TABLE: &'static str = "past_jobs";
+
+    fn key(&self) -> Vec<u8> {
+        self.name.as_bytes().to_vec()
+    }
+}
+
+fn task_key(job: u64, number: u32) -> Vec<u8> {
+    [&job.to_be_bytes()[..], &number.to_be_bytes()].concat()
+}
+
+impl Row for JobTask {
+    const TABLE: &'static str = "job_tasks";
+    const PAST_TABLE: &'static str = "past_job_tasks";
+
+    fn key(&self) -> Vec<u8> {
+        task_key(self.job, self.number)
+    }
+}
+
+impl Row for JobMachine {
+    const TABLE: &'static str = "job_machines";
+    const PAST_TABLE: &'static str = "past_job_machines";
+
+    fn key(&self) -> Vec<u8> {
+        self.lease.to_vec()
+    }
+}
+
+impl Store {
+    /// In one transaction, writes a job as open with some of its tasks, and removes the machines whose cost it now includes.
+    pub fn put_job(&self, job: &Job, tasks: &[&JobTask], ended: &[B256]) -> Result<(), StoreError> {
+        self.0.write(|database| {
+            let tx = database.begin_write()?;
+            tx.open_table(definition(Job::PAST_TABLE))?.remove(job.name.as_bytes())?;
+            tx.open_table(definition(Job::TABLE))?.insert(job.name.as_bytes(), &*encode(Job::TABLE, job)?)?;
+            let mut table = tx.open_table(definition(JobTask::TABLE))?;
+            for task in tasks {
+                table.insert(&*task.key(), &*encode(JobTask::TABLE, task)?)?;
+            }
+            drop(table);
+            for lease in ended {
+                tx.open_table(definition(JobMachine::TABLE))?.remove(lease.as_slice())?;
+            }
+            Ok(tx.commit()?)
+        })
+    }
+
+    /// At most `count` tasks of a job, from the number `first` on.
+    pub fn job_tasks(&self, job: &Job, first: u32, count: u32) -> Result<Vec<JobTask>, StoreError> {
+        self.starting_at(
+            &task_key(job.id, first),
+            job.progress.tasks.saturating_sub(first).min(count) as usize,
+        )
+    }
+
+    /// Removes a job with its tasks.
+    pub fn remove_job(&self, job: &Job) -> Result<(), StoreError> {
+        self.0.write(|database| {
+            let tx = database.begin_write()?;
+            for table in [Job::TABLE, Job::PAST_TABLE] {
+                tx.open_table(definition(table))?.remove(job.name.as_bytes())?;
+            }
+            let mut table = tx.open_table(definition(JobTask::TABLE))?;
+            for number in 0..job.progress.tasks {
+                table.remove(&*task_key(job.id, number))?;
+            }
+            drop(table);
+            Ok(tx.commit()?)
+        })
+    }
+}
