@@ -7,7 +7,7 @@ use crate::{clock::sleep, history, world::World};
 
 const MACHINES_PER_PROVIDER: u32 = 50;
 /// Long enough for the pool to reach its size, at a hundred tasks for each machine.
-const TASK_SECONDS: u64 = 3;
+const TASK_SECONDS: u64 = 4;
 
 /// Runs so many tasks on so many machines, and checks each result.
 pub async fn large_job(world: &World, tasks: u32, machines: u32) -> anyhow::Result<()> {

@@ -81,6 +81,8 @@ pub struct ApiClient {
     http: reqwest::Client,
     address: SocketAddr,
     token: Arc<Zeroizing<String>>,
+    /// What requests show: the home's token, or a weaker one.
+    bearer: Arc<Zeroizing<String>>,
     home: String,
     /// Set once the node has proven that it is ours.
     greeted: Arc<OnceCell<()>>,
@@ -103,7 +105,13 @@ impl ApiClient {
             .build()
             .map_err(|e| ClientError::Broken { home: name.clone(), reason: e.to_string() })?;
         let token = Arc::new(home.token()?);
-        Ok(Self { http, address, token, home: name, greeted: Arc::default() })
+        Ok(Self { http, address, bearer: Arc::clone(&token), token, home: name, greeted: Arc::default() })
+    }
+
+    /// Asks with another token than the home's.
+    #[must_use]
+    pub fn with_token(self, token: &str) -> Self {
+        Self { bearer: Arc::new(token.to_owned().into()), ..self }
     }
 
     /// Makes sure that the node of the home is the one that answers.
@@ -145,7 +153,7 @@ impl ApiClient {
         let request = self.http.get(self.url(path));
         let request = request.header("connection", "upgrade").header("upgrade", TUNNEL);
         // No limit of the request's own: it would end the connection too.
-        let sent = tokio::time::timeout(LOOK_LIMIT, request.bearer_auth(self.token.as_str()).send()).await;
+        let sent = tokio::time::timeout(LOOK_LIMIT, request.bearer_auth(self.bearer.as_str()).send()).await;
         let sent = sent
             .map_err(|_| ClientError::Waiting { home: self.home.clone(), seconds: LOOK_LIMIT.as_secs() })?;
         let response = sent.map_err(|e| self.failed(&e, LOOK_LIMIT))?;
@@ -160,14 +168,24 @@ impl ApiClient {
 
     /// What happens on the node from now on.
     pub async fn events(&self) -> Result<Events, ClientError> {
+        self.open(Method::GET, "/v1/events", |request| request).await.map(Events::new)
+    }
+
+    /// Sends a request whose response is a stream, and may last.
+    pub(crate) async fn open(
+        &self,
+        method: Method,
+        path: &str,
+        add_body: impl FnOnce(RequestBuilder) -> RequestBuilder,
+    ) -> Result<reqwest::Response, ClientError> {
         self.hello().await?;
-        let request = self.http.get(self.url("/v1/events")).bearer_auth(self.token.as_str());
+        let request = add_body(self.http.request(method, self.url(path))).bearer_auth(self.bearer.as_str());
         let response = tokio::time::timeout(LOOK_LIMIT, request.send()).await;
         let response = response
             .map_err(|_| ClientError::Waiting { home: self.home.clone(), seconds: LOOK_LIMIT.as_secs() })?;
         let response = response.map_err(|e| self.failed(&e, LOOK_LIMIT))?;
         if response.status().is_success() {
-            return Ok(Events::new(response));
+            return Ok(response);
         }
         match response.json::<ErrorBody>().await {
             Ok(error) => Err(ClientError::Refused(error)),
@@ -182,7 +200,7 @@ impl ApiClient {
         path: &str,
         add_body: impl FnOnce(RequestBuilder) -> RequestBuilder,
     ) -> Result<T, ClientError> {
-        let limit = if method == Method::POST { ACT_LIMIT } else { LOOK_LIMIT };
+        let limit = if matches!(method, Method::POST | Method::PUT) { ACT_LIMIT } else { LOOK_LIMIT };
         self.send(add_body(self.http.request(method, self.url(path))), limit).await
     }
 
@@ -203,7 +221,7 @@ impl ApiClient {
         self.hello().await?;
         let failed = |e: reqwest::Error| self.failed(&e, limit);
         let response =
-            request.timeout(limit).bearer_auth(self.token.as_str()).send().await.map_err(failed)?;
+            request.timeout(limit).bearer_auth(self.bearer.as_str()).send().await.map_err(failed)?;
         let status = response.status();
         let body = response.bytes().await.map_err(failed)?;
         if status.is_success() {

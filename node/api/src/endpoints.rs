@@ -15,6 +15,7 @@ mod market;
 mod money;
 mod node;
 mod parameter;
+mod programs;
 mod volumes;
 mod workloads;
 
@@ -29,6 +30,7 @@ pub use self::{
     market::*,
     money::*,
     node::*,
+    programs::*,
     volumes::*,
     workloads::*,
 };
@@ -46,6 +48,7 @@ pub fn all() -> impl Iterator<Item = Description> {
         workloads::all(),
         volumes::all(),
         jobs::all(),
+        programs::all(),
         access::all(),
     ]
     .into_iter()

@@ -18,6 +18,10 @@ impl Events {
 
     /// The next event; `None` once the node has ended the connection. What this version does not know is left out.
     pub async fn next(&mut self) -> Option<Event> {
+        self.next_as().await
+    }
+
+    pub(crate) async fn next_as<T: serde::de::DeserializeOwned>(&mut self) -> Option<T> {
         loop {
             while let Some(end) = self.buffer.iter().position(|byte| *byte == b'\n') {
                 let line: Vec<u8> = self.buffer.drain(..=end).collect();

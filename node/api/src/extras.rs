@@ -13,7 +13,7 @@ use crate::{
     amount::Amount,
     deployments::{DeploymentInfo, PlanInfo},
     schema,
-    types::{BidCheck, BidInfo, Bill, BillLine, Drain, Points, Wallet},
+    types::{BidCheck, BidInfo, Bill, BillLine, Drain, Points, TokenInfo, Wallet},
 };
 
 /// One JSON object with the fields of a released type and of its extras.
@@ -64,6 +64,8 @@ pub type FullDrain = Extended<Drain, DrainExtras>;
 pub type FullPlan = Extended<PlanInfo, PlanExtras>;
 /// `GET /v1/points/{address}`
 pub type FullPoints = Extended<Points, PointsExtras>;
+/// `GET /v1/tokens`
+pub type FullToken = Extended<TokenInfo, TokenExtras>;
 /// `GET /v1/wallet`
 pub type FullWallet = Extended<Wallet, WalletExtras>;
 
@@ -77,6 +79,15 @@ pub struct BidExtras {
     /// What its machine is waiting for although `access` is known: the end of its boot, or of its migration.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub waits_for: Option<String>,
+}
+
+/// Of a [`TokenInfo`].
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
+#[non_exhaustive]
+pub struct TokenExtras {
+    /// The most that its leases may cost. With one, it has the scope `trade`, and sees only its own bids and leases.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub budget: Option<Amount>,
 }
 
 /// Of a [`BidCheck`].

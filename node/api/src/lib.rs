@@ -27,6 +27,7 @@ pub mod hello;
 pub mod infra;
 pub mod jobs;
 pub mod nets;
+pub mod programs;
 pub mod reach;
 pub mod schema;
 pub mod types;

@@ -71,6 +71,11 @@ pub enum Call {
         /// A bid and its accept for each.
         trades: Vec<(Signed<Bid>, Signed<Accept>)>,
     },
+    /// Makes several calls to the Market, or none of them.
+    Batch {
+        /// In their order.
+        calls: Vec<Self>,
+    },
     /// Makes sure that a bid never becomes a lease.
     Cancel {
         /// The bid.
@@ -223,7 +228,7 @@ impl Call {
             Self::Transfer { .. } => "transfer",
             Self::SetOperator { .. } => "setOperator",
             Self::Settle { .. } => "settle",
-            Self::SettleAll { .. } => "multicall",
+            Self::SettleAll { .. } | Self::Batch { .. } => "multicall",
             Self::Cancel { .. } => "cancel",
             Self::BumpEpoch => "bumpEpoch",
             Self::Activate { .. } => "activate",
@@ -258,7 +263,11 @@ impl Call {
     pub(crate) fn encode(&self, deployment: &Deployment) -> Result<(Address, Bytes), ChainError> {
         if matches!(
             self,
-            Self::Settle { .. } | Self::SettleAll { .. } | Self::Cancel { .. } | Self::For { .. }
+            Self::Settle { .. }
+                | Self::SettleAll { .. }
+                | Self::Batch { .. }
+                | Self::Cancel { .. }
+                | Self::For { .. }
         ) {
             deployment.require_current()?;
         }
@@ -300,7 +309,8 @@ impl Call {
                 Market::setOperatorCall { key: *key, approved: *approved }.abi_encode()
             }
             Self::Settle { bid, accept } => settlement(bid, accept),
-            Self::SettleAll { trades } => settlements(trades),
+            Self::SettleAll { trades } => multicall(trades.iter().map(|it| settlement(&it.0, &it.1))),
+            Self::Batch { calls } => multicall(calls.iter().map(|call| call.data(market, token))),
             Self::Cancel { bid } => Market::cancelCall { bid: bid.into() }.abi_encode(),
             Self::BumpEpoch => Market::bumpEpochCall {}.abi_encode(),
             Self::Activate { id } => Market::activateCall { id: *id }.abi_encode(),
@@ -363,9 +373,8 @@ fn with_permit(coins: U256, deadline: u64, signature: &OrderSignature) -> Vec<u8
     .abi_encode()
 }
 
-fn settlements(trades: &[(Signed<Bid>, Signed<Accept>)]) -> Vec<u8> {
-    let data = trades.iter().map(|(bid, accept)| settlement(bid, accept).into()).collect();
-    Market::multicallCall { data }.abi_encode()
+fn multicall(calls: impl Iterator<Item = Vec<u8>>) -> Vec<u8> {
+    Market::multicallCall { data: calls.map(Into::into).collect() }.abi_encode()
 }
 
 fn settlement(bid: &Signed<Bid>, accept: &Signed<Accept>) -> Vec<u8> {

@@ -24,6 +24,14 @@ impl Chain {
         }
         let tokens = match call {
             Call::Settle { bid, accept } => locked(bid, accept),
+            Call::Batch { calls } => {
+                let mut sum = None;
+                for call in calls {
+                    let stake = Box::pin(self.at_stake(call, price)).await?;
+                    sum = sum.into_iter().chain(stake).reduce(u128::saturating_add);
+                }
+                return Ok(sum);
+            }
             Call::SettleAll { trades } => trades.iter().map(|(bid, accept)| locked(bid, accept)).sum(),
             Call::TopUp { id, secs } => u128::from(self.lease(*id).await?.rate) * u128::from(*secs),
             Call::Claim { ids } => self.leases(ids.clone()).await?.iter().map(LeaseView::holds).sum(),

@@ -8,8 +8,8 @@ use sublet_base::home::Home;
 use crate::{
     commands::{
         about, address, audit, bid, budget, console, containers::Containers, credential, deploy, events,
-        everyday, grant, lease, leases, net, offer, org, peer, power, provider, rent, ssh_config, status,
-        token, top, usage, volumes, wallet,
+        everyday, grant, lease, leases, mcp, net, offer, org, peer, power, provider, rent, ssh_config,
+        status, token, top, usage, volumes, wallet,
     },
     context::{Context, default_home},
     examples, legacy,
@@ -69,6 +69,8 @@ enum Command {
     /// Volumes: data that is backed up, and outlives its machine.
     #[command(subcommand)]
     Volume(Box<volumes::Volumes>),
+    /// Let an AI agent rent and use machines, within the budget of the token in `SUBLET_TOKEN`: an MCP server on stdio.
+    Mcp,
     /// Wallet: address, balances, passphrase, deposit, withdraw, operator keys.
     #[command(subcommand)]
     Wallet(wallet::Wallet),
@@ -203,6 +205,7 @@ impl Cli {
                 Command::Everyday(command) => command.run(&context).await,
                 Command::Address(command) => command.run(&context).await,
                 Command::Volume(command) => Box::pin(command.run(&context)).await,
+                Command::Mcp => Box::pin(mcp::run(&context)).await,
                 Command::Wallet(command) => Box::pin(command.run(&context)).await,
                 Command::Provider(command) => command.run(&context).await,
                 Command::Offer(command) => command.run(&context).await,

@@ -106,6 +106,18 @@ pub trait SshClient: Send + Sync {
 pub struct OpenSsh(pub Home);
 
 impl OpenSsh {
+    /// A login that lasts as long as the machine answers.
+    pub(crate) fn lasting(
+        &self,
+        known_hosts: &str,
+        access: &Access,
+        command: &str,
+    ) -> Result<Command, SshError> {
+        let options =
+            [format!("-oServerAliveInterval={}", LIMIT.as_secs()), "-oUpdateHostKeys=no".to_owned()];
+        self.command(known_hosts, access, &options, command)
+    }
+
     fn command(
         &self,
         known_hosts: &str,
@@ -170,9 +182,7 @@ impl SshClient for OpenSsh {
         command: &str,
         stream: Connection,
     ) -> Result<String, SshError> {
-        let options =
-            [format!("-oServerAliveInterval={}", LIMIT.as_secs()), "-oUpdateHostKeys=no".to_owned()];
-        let errors = pipe(self.command(known_hosts, access, &options, command)?, stream).await;
+        let errors = pipe(self.lasting(known_hosts, access, command)?, stream).await;
         errors.map_err(|error| SshError::Local(format!("{}: {error}", ssh::MISSING)))
     }
 

@@ -64,6 +64,7 @@ pub use self::jobs::{
     TaskState,
 };
 pub use self::journal::ClosedStore;
+pub use self::lookups::TOKEN_LABEL;
 pub use self::maintenance::Maintenance;
 pub use self::moves::{Arrival, Departure, Source};
 pub use self::nets::{Net, NetPlace};
@@ -86,7 +87,7 @@ const VERSION_KEY: &str = "schema_version";
 /// Which release wrote the file last: what to ask for where an older one cannot read it.
 const WRITER_KEY: &str = "written_by";
 const INDEX_KEY: &str = "index_version";
-const INDEX_VERSION: u64 = 1;
+const INDEX_VERSION: u64 = 2;
 const MARKET_KEY: &str = "market_domain";
 /// This release.
 const WRITER: &str = concat!("sublet ", env!("CARGO_PKG_VERSION"));

@@ -1,12 +1,16 @@
 //! The tables of purchases and leases, and what the engines look up in them.
 
-use alloy_primitives::B256;
+use alloy_primitives::{B256, keccak256};
 use sublet_market::LeaseState;
 
 use crate::{ChainLease, IndexKey, Purchase, Row, Store, StoreError};
 
 const BY_PREDECESSOR: u8 = 0;
 const BY_DISK_RETENTION: u8 = 1;
+const BY_TOKEN: u8 = 2;
+
+/// The label that names the API token whose budget pays for a lease.
+pub const TOKEN_LABEL: &str = "token";
 
 impl Row for Purchase {
     const TABLE: &'static str = "purchases";
@@ -18,6 +22,7 @@ impl Row for Purchase {
         let predecessors = [self.continues, self.manifest.migrate_from, self.manifest.disk_of];
         let keys = predecessors.into_iter().flatten().map(|id| IndexKey::id(BY_PREDECESSOR, id));
         keys.chain(self.disk_retention().map(|seconds| IndexKey::number(BY_DISK_RETENTION, seconds)))
+            .chain(self.policy.labels.get(TOKEN_LABEL).map(|token| IndexKey::id(BY_TOKEN, keccak256(token))))
             .collect()
     }
 }
@@ -42,6 +47,12 @@ impl Row for ChainLease {
 }
 
 impl Store {
+    /// The purchases, open or past, with this value of [`TOKEN_LABEL`].
+    pub fn purchases_of_token(&self, token: &str) -> Result<Vec<Purchase>, StoreError> {
+        let key = IndexKey::id(BY_TOKEN, keccak256(token));
+        self.lookup(key.clone()..=key)
+    }
+
     /// The purchases, open or past, that replace a lease, migrate its machine or take over its disk.
     pub fn successors(&self, lease: B256) -> Result<Vec<Purchase>, StoreError> {
         let key = IndexKey::id(BY_PREDECESSOR, lease);

@@ -316,7 +316,7 @@ pub struct Purchase {
     /// The record was rebuilt from the chain: the bid is not the original, and the manifest and the size are unknown.
     #[serde(default)]
     pub adopted: bool,
-    /// It is one of many that can replace each other: they are settled together, and its disk is not worth keeping.
+    /// It is one of many that can replace each other: their transactions are batched, and its disk is not worth keeping.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub pooled: bool,
     /// The deposit for validators that was quoted for it, base units. Missing in records of 34d856f3, which always deposit.

@@ -129,13 +129,13 @@ endpoints! {
     /// Tokens of the API, without their secrets
     /// - response: `[{"name","scope","created_at","expires_at"}]`
     /// - command: `sublet token list`
-    tokens(): GET "/v1/tokens", needs Wallet => Json Vec<TokenInfo>;
+    tokens(): GET "/v1/tokens", needs Wallet => Json Vec<crate::extras::FullToken> as Vec<TokenInfo>;
 
     /// Make a token
     /// - request: `{"name":"grafana","scope":"read","expires_in":2592000}`
     /// - response: the same, plus `token`, shown only once
     /// - command: `sublet token create`
-    create_token(): POST "/v1/tokens", needs HomeToken, body NewToken => Json TokenMade;
+    create_token(): POST "/v1/tokens", needs HomeToken, body crate::programs::TokenRequest as NewToken => Json TokenMade;
 
     /// Revoke a token
     /// - response: the revoked token

@@ -52,6 +52,10 @@ pub enum Format {
     Events,
     /// Status 101, then another protocol.
     Upgrade,
+    /// A file's bytes.
+    Download,
+    /// One JSON value, for a request whose body is a file's bytes.
+    Upload,
 }
 
 /// An endpoint whose response is an `R`.

@@ -146,7 +146,7 @@ async fn wait(
 }
 
 /// Whether there is nothing more to wait for.
-fn end(bid: &FullBid) -> Option<anyhow::Result<()>> {
+pub(super) fn end(bid: &FullBid) -> Option<anyhow::Result<()>> {
     let no = |text: String| Some(Err(Refused(text).into()));
     match bid.phase {
         BuyerPhase::Leased if bid.access.is_some() && bid.extras.waits_for.is_none() => Some(Ok(())),

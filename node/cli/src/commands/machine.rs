@@ -204,7 +204,7 @@ async fn pipe(machine: impl AsyncRead + AsyncWrite) -> anyhow::Result<()> {
 }
 
 /// What comes on stdin, read by a thread of its own: the runtime would wait for one of its threads until somebody types.
-fn stdin() -> mpsc::Receiver<Vec<u8>> {
+pub(super) fn stdin() -> mpsc::Receiver<Vec<u8>> {
     let (tell, told) = mpsc::channel(CHUNKS);
     std::thread::spawn(move || {
         let mut chunk = vec![0; CHUNK_BYTES];

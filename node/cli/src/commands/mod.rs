@@ -23,6 +23,7 @@ pub(crate) mod lease;
 pub(crate) mod leases;
 pub(crate) mod logs;
 pub(crate) mod machine;
+pub(crate) mod mcp;
 pub(crate) mod migrate;
 pub(crate) mod money;
 pub(crate) mod net;

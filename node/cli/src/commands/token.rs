@@ -1,9 +1,17 @@
 //! `sublet token`
 
 use clap::Subcommand;
-use sublet_api::types::{NewToken, Scope, TokenInfo, TokenMade};
+use sublet_api::{
+    extras::FullToken,
+    programs::TokenRequest,
+    types::{Amount, NewToken, Scope, TokenInfo, TokenMade},
+};
 
-use crate::{context::Context, output::table, values::time};
+use crate::{
+    context::Context,
+    output::table,
+    values::{self, time},
+};
 
 /// Tokens of the local API for other programs: each with a scope and an end.
 #[derive(Debug, Subcommand)]
@@ -19,6 +27,9 @@ pub(crate) enum Token {
         /// How long it works, from 1m to 366d.
         #[arg(long, default_value = "30d", value_parser = humantime::parse_duration, value_name = "DURATION")]
         expires: std::time::Duration,
+        /// With the scope trade: the most that its leases may cost in all. It then sees and uses only its own machines.
+        #[arg(long, value_parser = values::some_amount, value_name = "AMOUNT")]
+        budget: Option<u128>,
     },
     /// List the tokens.
     List,
@@ -33,16 +44,18 @@ impl Token {
     pub(crate) async fn run(self, context: &Context) -> anyhow::Result<()> {
         let client = context.client()?;
         match self {
-            Self::Create { name, scope, expires } => {
+            Self::Create { name, scope, expires, budget } => {
                 let scope =
                     [Scope::Read, Scope::Trade, Scope::Wallet].into_iter().find(|one| one.as_str() == scope);
                 let new =
                     NewToken { name, scope: scope.unwrap_or(Scope::Read), expires_in: expires.as_secs() };
+                let mut new = TokenRequest::from(new);
+                new.budget = budget.map(Amount);
                 let made: TokenMade = client.create_token(&new).await?;
                 context.output.print(&made, |made| made.token.clone())
             }
             Self::List => {
-                let tokens: Vec<TokenInfo> = client.tokens().await?;
+                let tokens: Vec<FullToken> = client.tokens().await?;
                 context.output.print(&tokens, |tokens| list(tokens))
             }
             Self::Revoke { name } => {
@@ -53,12 +66,18 @@ impl Token {
     }
 }
 
-fn list(tokens: &[TokenInfo]) -> String {
+fn list(tokens: &[FullToken]) -> String {
     if tokens.is_empty() {
         return "no tokens beside the home's own: make one with `sublet token create --scope read`".into();
     }
-    let row = |token: &TokenInfo| {
-        vec![token.name.clone(), token.scope.as_str().into(), time(token.created_at), time(token.expires_at)]
+    let row = |token: &FullToken| {
+        vec![
+            token.name.clone(),
+            token.scope.as_str().into(),
+            time(token.created_at),
+            time(token.expires_at),
+            token.extras.budget.map(|it| it.to_string()).unwrap_or_default(),
+        ]
     };
-    table(&["name", "scope", "made", "ends"], tokens.iter().map(row))
+    table(&["name", "scope", "made", "ends", "budget"], tokens.iter().map(row))
 }

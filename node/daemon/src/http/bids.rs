@@ -19,18 +19,25 @@ use sublet_infra::user_data;
 use sublet_market::Explanation;
 use sublet_store::{Decline, Purchase};
 
-use super::{error::ApiError, legacy::BidBody, parts::part};
+use super::{
+    allowances::Capped,
+    error::{ApiError, to_its_end},
+    legacy::BidBody,
+    parts::part,
+};
 use crate::state::ApiState;
 
 pub(super) async fn list(
     State(state): State<ApiState>,
     uri: Uri,
+    capped: Capped,
     Query(wanted): Query<BidsWanted>,
 ) -> Result<Response, ApiError> {
     // The newest first, by when they end.
     let place = |bid: &BidInfo| format!("{:016x}{}", u64::MAX - bid.valid_until, bid.id);
     let purchases = state.core.store.all_and_past::<Purchase>()?.into_iter();
     let purchases = purchases.filter(|purchase| wanted.phase.is_none_or(|phase| phase == purchase.phase));
+    let purchases = purchases.filter(|it| capped.as_ref().is_none_or(|own| own.covers(&it.policy.labels)));
     let mut bids: Vec<BidInfo> = purchases.map(|purchase| info(purchase, None)).collect();
     bids.sort_by_cached_key(place);
     Ok(part(&uri, wanted.limit, wanted.after.as_deref(), bids, place))
@@ -62,9 +69,17 @@ pub(super) async fn show(
 
 pub(super) async fn create(
     State(state): State<ApiState>,
+    capped: Capped,
     BidBody(body): BidBody,
 ) -> Result<Json<BidInfo>, ApiError> {
-    let (purchase, explanation) = state.buyer.post_bid(new(body)?).await?;
+    let new = new(body)?;
+    let (purchase, explanation) = match capped {
+        Some(allowance) => {
+            to_its_end(Box::pin(async move { state.services.allowances.post_bid(&allowance, new).await }))
+                .await?
+        }
+        None => state.buyer.post_bid(new).await?,
+    };
     Ok(Json(info(purchase, Some(&explanation))))
 }
 

@@ -56,6 +56,13 @@ impl IntoResponse for ApiError {
     }
 }
 
+/// Carries out an order to its end, even if its client leaves.
+pub(super) async fn to_its_end<T: Send + 'static>(
+    order: impl Future<Output = Result<T, EngineError>> + Send + 'static,
+) -> Result<T, ApiError> {
+    Ok(tokio::spawn(order).await.map_err(|error| ApiError::internal(&error))??)
+}
+
 /// An error as RFC 9457 has it.
 pub(super) fn problem(status: StatusCode, body: ErrorBody) -> Response {
     let title = status.canonical_reason().unwrap_or_default().to_owned();

@@ -4,10 +4,10 @@ use axum::{Json, extract::DefaultBodyLimit};
 use sublet_api::endpoints as api;
 
 use super::{
-    MAX_BODY_BYTES, MAX_DOCUMENT_BODY_BYTES, addresses, applications, bids, bills, book, conditions,
-    credentials, deployments, drain, end_cost, error::ApiError, grants, health, jobs, leases, machine, nets,
-    offers, openapi, operations, peers, ports, reach, routes::Routes, status, store, terminal, tunnel, usage,
-    volumes, wallet, workloads,
+    MAX_BODY_BYTES, MAX_DOCUMENT_BODY_BYTES, addresses, allowances, applications, bids, bills, book,
+    conditions, credentials, deployments, drain, end_cost, error::ApiError, grants, health, jobs, leases,
+    machine, nets, offers, openapi, operations, peers, ports, programs, reach, routes::Routes, status, store,
+    terminal, tunnel, usage, volumes, wallet, workloads,
 };
 use crate::state::ApiState;
 
@@ -20,9 +20,18 @@ pub(super) fn all() -> Routes<ApiState> {
         .merge(of_leases())
         .merge(of_deployments().layer(DefaultBodyLimit::max(MAX_DOCUMENT_BODY_BYTES)))
         .merge(of_jobs().layer(DefaultBodyLimit::max(jobs::MAX_BODY_BYTES)))
+        .merge(of_programs())
         .merge(of_access())
         .fallback(|| async { ApiError::not_found("no such path: see docs/api.md") })
         .layer(DefaultBodyLimit::max(MAX_BODY_BYTES))
+}
+
+fn of_programs() -> Routes<ApiState> {
+    Routes::new()
+        .serve(api::exec(), programs::exec::run)
+        .serve(api::read_file(), programs::files::read)
+        .serve(api::write_file(), programs::files::write)
+        .serve(api::allowance(), allowances::show)
 }
 
 fn of_jobs() -> Routes<ApiState> {

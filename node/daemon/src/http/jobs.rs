@@ -16,7 +16,10 @@ use sublet_engine::{
 };
 use sublet_store::{Job, JobCommand, JobHalt, JobLimits, JobTask, ProviderFault, TaskState};
 
-use super::{bids, error::ApiError};
+use super::{
+    bids,
+    error::{ApiError, to_its_end},
+};
 use crate::state::ApiState;
 
 /// A request lists all its tasks.
@@ -66,7 +69,7 @@ pub(super) async fn start(State(state): State<ApiState>, Json(body): Json<JobReq
         limits,
         tasks,
     };
-    complete(async move { state.services.jobs.start(new, options.dry_run).await }).await
+    complete(async move { Box::pin(state.services.jobs.start(new, options.dry_run)).await }).await
 }
 
 pub(super) async fn cancel(State(state): State<ApiState>, Path(name): Path<String>) -> Answer<JobInfo> {
@@ -116,7 +119,7 @@ pub(super) async fn log(
 async fn complete(
     order: impl Future<Output = Result<JobStatus, EngineError>> + Send + 'static,
 ) -> Answer<JobInfo> {
-    Ok(Json(info(tokio::spawn(order).await.map_err(|error| ApiError::internal(&error))??)))
+    Ok(Json(info(to_its_end(order).await?)))
 }
 
 /// Reading a large job takes seconds.

@@ -20,7 +20,12 @@ use sublet_market::{
 };
 use sublet_store::{ChainLease, Ending, Promise, Purchase, Store, StoreError};
 
-use super::{error::ApiError, parts::part, wallet::transaction};
+use super::{
+    allowances::Capped,
+    error::{ApiError, to_its_end},
+    parts::part,
+    wallet::transaction,
+};
 use crate::state::ApiState;
 
 /// What a node remembers of its leases.
@@ -65,11 +70,13 @@ impl ApiState {
 pub(super) async fn list(
     State(state): State<ApiState>,
     uri: Uri,
+    capped: Capped,
     Query(wanted): Query<LeasesWanted>,
 ) -> Result<Response, ApiError> {
     let mut all = state.records().all()?;
     all.retain(|lease| {
         wanted.role.is_none_or(|role| role == lease.role)
+            && capped.as_ref().is_none_or(|own| own.covers(&lease.labels))
             && wanted.open.is_none_or(|open| open == lease.ended.is_none())
     });
     tell_relayed(&state, &mut all).await?;
@@ -245,9 +252,15 @@ pub(super) async fn reject(
 pub(super) async fn top_up(
     State(state): State<ApiState>,
     Path(id): Path<B256>,
+    capped: Capped,
     Json(body): Json<TopUp>,
 ) -> Result<Json<Transaction>, ApiError> {
     given::TOP_UP.check(body.seconds)?;
+    if let Some(allowance) = capped {
+        let top_up =
+            Box::pin(async move { state.services.allowances.top_up(&allowance, id, body.seconds).await });
+        return Ok(Json(transaction("topUp", &to_its_end(top_up).await?)));
+    }
     if state.is_anothers(id)? {
         let (tx, call) = (state.buyer.top_up_another(id, body.seconds).await?, "topUp".to_owned());
         return Ok(Json(Transaction { call, tx, gas: 0, fee: Amount(0), block: 0 }));

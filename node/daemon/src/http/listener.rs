@@ -15,7 +15,11 @@ use std::{
     time::Duration,
 };
 
-use axum::Router;
+use axum::{
+    Extension, Router,
+    http::header,
+    response::{IntoResponse, Response},
+};
 use hyper::{
     Request,
     body::Incoming,
@@ -51,6 +55,14 @@ const ACCEPT_PAUSE: Duration = Duration::from_secs(1);
 /// The address that a request came from, among its extensions.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct ClientAddress(pub(crate) IpAddr);
+
+#[derive(Clone)]
+struct Streaming;
+
+/// A response whose connection keeps its place, and ends with it. The caller limits their number.
+pub(super) fn streaming(response: impl IntoResponse) -> Response {
+    (Extension(Streaming), [(header::CONNECTION, "close")], response).into_response()
+}
 
 /// Serves `app` to `visitors` until `stop`, and then ends what was begun. The port stays taken, for whoever is next.
 pub async fn serve(listener: Arc<TcpListener>, app: Router, visitors: Visitors, stop: CancellationToken) {
@@ -147,7 +159,9 @@ where
         let guest = Arc::clone(&guest);
         async move {
             let answer = answer.await;
+            let is_streaming = answer.as_ref().is_ok_and(|it| it.extensions().get::<Streaming>().is_some());
             guest.is_asking.store(false, Ordering::Relaxed);
+            guest.is_streaming.store(is_streaming, Ordering::Relaxed);
             answer
         }
     });
@@ -175,6 +189,8 @@ struct Guest {
     source: IpAddr,
     /// A request has come and is not answered yet.
     is_asking: AtomicBool,
+    /// Its response has begun, and must not be cut off for another connection.
+    is_streaming: AtomicBool,
     /// Another one needs the place.
     leave: CancellationToken,
 }
@@ -194,13 +210,19 @@ impl Room {
         let is_full = is_crowd || guests.len() >= MOST_CONNECTIONS;
         if is_full {
             let may_go = |guest: &Arc<Guest>| {
-                !guest.is_asking.load(Ordering::Relaxed) && (!is_crowd || guest.source == source)
+                !guest.is_asking.load(Ordering::Relaxed)
+                    && !guest.is_streaming.load(Ordering::Relaxed)
+                    && (!is_crowd || guest.source == source)
             };
             let oldest = guests.iter().position(may_go)?;
             guests.remove(oldest)?.leave.cancel();
         }
-        let guest =
-            Arc::new(Guest { source, is_asking: AtomicBool::new(false), leave: CancellationToken::new() });
+        let guest = Arc::new(Guest {
+            source,
+            is_streaming: AtomicBool::new(false),
+            is_asking: AtomicBool::new(false),
+            leave: CancellationToken::new(),
+        });
         guests.push_back(Arc::clone(&guest));
         Some((Place { room: Arc::clone(self), guest }, is_full))
     }

@@ -5,6 +5,7 @@
 
 mod access;
 mod addresses;
+mod allowances;
 mod applications;
 mod assets;
 mod bids;
@@ -35,6 +36,7 @@ mod operations;
 mod parts;
 mod peers;
 mod ports;
+mod programs;
 mod reach;
 mod refusal;
 mod routes;
@@ -139,7 +141,8 @@ pub fn in_process(state: ApiState) -> Result<Router, ServeError> {
 
 fn engine_routes(state: ApiState) -> Routes {
     let awake = middleware::from_fn_with_state(state.clone(), wake_watcher);
-    handlers::all().with_state(state).layer(awake)
+    let only_own = middleware::from_fn_with_state(state.clone(), allowances::only_own);
+    handlers::all().with_state(state).layer(only_own).layer(awake)
 }
 
 /// An idle node polls the chain rarely, and its user is to see the present.

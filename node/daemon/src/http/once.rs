@@ -19,7 +19,7 @@ use tokio::sync::OnceCell;
 use super::{MAX_DOCUMENT_BODY_BYTES, access::Caller, error::ApiError};
 
 /// The header, as draft-ietf-httpapi-idempotency-key-header has it.
-const HEADER: &str = "idempotency-key";
+pub(super) const HEADER: &str = "idempotency-key";
 /// Answers that are kept, of a few KiB each.
 const MOST: usize = 1_000;
 /// All of them together: the oldest goes first.

@@ -57,6 +57,8 @@ fn with_extras(schemas: &mut SchemaGenerator) -> Map<String, Value> {
         ("PlanInfo", extras::PlanExtras::json_schema(schemas)),
         ("Points", extras::PointsExtras::json_schema(schemas)),
         ("PostBid", extras::PostBidExtras::json_schema(schemas)),
+        ("NewToken", extras::TokenExtras::json_schema(schemas)),
+        ("TokenInfo", extras::TokenExtras::json_schema(schemas)),
         ("Wallet", extras::WalletExtras::json_schema(schemas)),
     ];
     for (name, more) in extras {
@@ -87,6 +89,10 @@ fn operation(endpoint: Description, schemas: &mut SchemaGenerator) -> Value {
     if let Some(gives) = response {
         done["content"] = json!({ kind: { "schema": gives(schemas) } });
     }
+    let file = json!({ "application/octet-stream": { "schema": { "type": "string", "format": "binary" } } });
+    if format == Format::Download {
+        done["content"] = file.clone();
+    }
     let status = if format == Format::Upgrade && path != UPGRADE_DESCRIBED_AS_OK { "101" } else { "200" };
     let problem = json!({ PROBLEM: { "schema": schemas.subschema_for::<Problem>() } });
     let mut operation = json!({
@@ -102,6 +108,9 @@ fn operation(endpoint: Description, schemas: &mut SchemaGenerator) -> Value {
     if let Some(scope) = needs.scope() {
         operation["description"] = format!("Scope: `{}`.", scope.as_str()).into();
         operation["security"] = json!([{ "bearer": [] }]);
+    }
+    if format == Format::Upload {
+        operation["requestBody"] = json!({ "required": true, "content": file });
     }
     if let Some(takes) = body {
         let content = json!({ "application/json": { "schema": takes(schemas) } });

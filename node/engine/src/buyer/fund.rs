@@ -182,7 +182,7 @@ impl Buyer {
         if !is_allowed {
             return self.uncount_top_up(id, secs);
         }
-        match self.core.execute_about(Call::TopUp { id, secs }, id).await {
+        match self.batches.send(&self.core, &purchase, Call::TopUp { id, secs }).await {
             Ok(report) => {
                 tracing::info!(lease = %id, tx = %report.hash, secs, cost = format_amount(cost), "topped up");
                 self.update(id, |p| p.trouble = None)?;

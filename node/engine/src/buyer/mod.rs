@@ -8,9 +8,11 @@ mod admit;
 pub(crate) mod adopt;
 pub(crate) mod ask;
 mod auction;
+mod batches;
 mod budget;
 mod candidates;
 mod console;
+pub(crate) mod cost;
 mod decide;
 mod end;
 pub mod fund;
@@ -39,7 +41,6 @@ mod restored;
 mod revive;
 mod sealed;
 mod seek;
-mod settlements;
 mod shell;
 mod stops;
 pub(crate) mod successor;
@@ -137,7 +138,7 @@ pub struct Buyer {
     refusals: Refusals,
     /// Uses of roles that were.
     uses: Uses,
-    settlements: settlements::Settlements,
+    batches: batches::Batches,
     hooks: Vec<Arc<dyn BuyerHook>>,
     manager: Box<dyn Manager>,
     handovers: Box<dyn Handovers>,
@@ -176,7 +177,7 @@ impl Buyer {
             carried: Carried::default(),
             refusals: Refusals::default(),
             uses: Uses::default(),
-            settlements: settlements::Settlements::default(),
+            batches: batches::Batches::default(),
             handovers,
         })
     }
@@ -386,7 +387,7 @@ impl Buyer {
 
     async fn settle(&self, id: B256) -> Result<(), EngineError> {
         let purchase = self.purchase_of(id)?;
-        let Some(accept) = purchase.accept else {
+        let Some(accept) = &purchase.accept else {
             return self.update(id, |p| p.phase = BuyerPhase::Seeking);
         };
         // A crash after sending leaves the phase at Accepted: the lease id tells whether it was carried out.
@@ -404,7 +405,8 @@ impl Buyer {
         if let Err(no) = check_settle(orders.0, id, orders.1, &buyer, &provider, self.core.now()) {
             return self.note_refused(id, &accept.order, no.name(), &no.to_string());
         }
-        match self.settlements.send(&self.core, (purchase.bid, accept.clone()), purchase.pooled).await {
+        let call = Call::Settle { bid: purchase.bid.clone(), accept: accept.clone() };
+        match self.batches.send(&self.core, &purchase, call).await {
             Ok(report) => {
                 tracing::info!(lease = %id, tx = %report.hash, gas = report.gas_used, "settled");
                 self.update(id, |p| {

@@ -12,7 +12,7 @@ use super::{Buyer, inspect, tunnel::Door};
 use crate::{
     EngineError,
     error::AccessError,
-    ssh_client::{ReverseForward, SshError},
+    ssh_client::{OpenSsh, ReverseForward, SshError},
 };
 
 /// Scripts that run at a time: each is a process of ssh.
@@ -62,6 +62,22 @@ impl Buyer {
     ) -> Result<String, EngineError> {
         let (_listener, command, access) = self.root_login(lease, command).await?;
         self.core.ssh.run_piped(&ssh::known_hosts(lease), &access, &command, stream).await.map_err(failed)
+    }
+
+    /// The system's ssh, ready to run a command as root. It reaches the machine while the second value is held.
+    pub async fn ssh_as_root(
+        &self,
+        lease: B256,
+        command: &str,
+    ) -> Result<(tokio::process::Command, impl Send + use<>), EngineError> {
+        super::adopt::require_machine(&self.purchase_of(lease)?)?;
+        let (listener, command, access) = self.root_login(lease, command).await?;
+        Ok((
+            OpenSsh(self.home.clone())
+                .lasting(&ssh::known_hosts(lease), &access, &command)
+                .map_err(failed)?,
+            listener,
+        ))
     }
 
     /// A command and an address for ssh. The address works while the listener is held.

@@ -2,6 +2,7 @@
 //! only through hooks.
 
 pub mod addresses;
+pub mod allowances;
 pub mod applications;
 pub mod credentials;
 pub mod deployments;
@@ -23,6 +24,7 @@ use tokio_util::sync::CancellationToken;
 
 use self::{
     addresses::Addresses,
+    allowances::{AllowanceHook, Allowances},
     applications::{Applications, Workers},
     credentials::Credentials,
     deployments::manager::DeployedMachines,
@@ -57,6 +59,8 @@ pub struct Services {
     pub applications: Arc<Applications>,
     /// Verifiable credentials.
     pub credentials: Arc<Credentials>,
+    /// The budgets of API tokens.
+    pub allowances: Allowances,
     /// Batch jobs.
     pub jobs: Arc<BatchJobs>,
     /// Migrations.
@@ -93,6 +97,7 @@ impl Services {
             credentials.clone(),
             Arc::new(VolumeHook(Arc::clone(core))),
             Arc::new(JobHook(core.store.clone())),
+            Arc::new(AllowanceHook(core.store.clone())),
         ];
         let manager = Box::new(DeployedMachines(core.store.clone()));
         let buyer = Buyer::new(
@@ -119,6 +124,7 @@ impl Services {
         let routes = provider.clone().zip(ingress);
         Arc::new(Self {
             addresses: Arc::new(Addresses::new(Arc::clone(core), Arc::clone(&buyer), stop.clone())),
+            allowances: Allowances::new(Arc::clone(&buyer)),
             jobs: BatchJobs::new(Arc::clone(&buyer), stop.clone()),
             volumes: Volumes::new(Arc::clone(core), Arc::clone(&buyer), stop.clone()),
             routes: routes

@@ -1,5 +1,6 @@
 //! `sublet job` with real machines. `make jobs-test` runs all of it.
 
+mod agents;
 mod containers;
 mod faults;
 mod market;

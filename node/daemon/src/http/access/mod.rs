@@ -23,9 +23,10 @@ use sublet_api::{
     types::Scope,
 };
 use sublet_base::home::{Home, HomeError};
+use sublet_engine::services::allowances::Allowance;
 
 use self::{sessions::Sessions, tokens::Tokens};
-use super::{error::ApiError, routes::Routes};
+use super::{allowances::ALLOWED, error::ApiError, routes::Routes};
 
 /// Where the page of a session says its half of it.
 const PAGE_HEADER: &str = "x-sublet-page";
@@ -67,13 +68,14 @@ impl Access {
         routes.merge(sessions::open(self).into_parts().0)
     }
 
-    fn caller(&self, headers: &HeaderMap) -> Option<Caller> {
+    fn caller(&self, headers: &HeaderMap) -> Option<(Caller, Option<Allowance>)> {
         if let Some(token) = bearer(headers) {
             let id = digest(token);
-            let scope = if id == self.owner { Some(Scope::Wallet) } else { self.tokens.scope(id) };
-            return scope.map(|scope| Caller { scope, id });
+            let (scope, allowance) =
+                if id == self.owner { (Scope::Wallet, None) } else { self.tokens.rights(id)? };
+            return Some((Caller { scope, id }, allowance));
         }
-        self.sessions.id(headers).map(|id| Caller { scope: Scope::Wallet, id })
+        self.sessions.id(headers).map(|id| (Caller { scope: Scope::Wallet, id }, None))
     }
 }
 
@@ -95,14 +97,18 @@ pub(crate) fn shows(headers: &HeaderMap, token: &str) -> bool {
     digest(bearer(headers).unwrap_or_default()) == digest(token)
 }
 
+fn matched<'a>(endpoints: &'a [Description], request: &Request) -> Option<&'a Description> {
+    let method = if request.method() == Method::HEAD { &Method::GET } else { request.method() };
+    let path = request.extensions().get::<MatchedPath>()?.as_str();
+    endpoints.iter().find(|endpoint| endpoint.path == path && endpoint.method == method)
+}
+
 /// What a request needs, by the declaration of the route that it has matched.
 fn needs(served: &[Description], request: &Request) -> Needs {
-    let method = if request.method() == Method::HEAD { &Method::GET } else { request.method() };
-    let path = request.extensions().get::<MatchedPath>().map(MatchedPath::as_str);
-    match served.iter().find(|endpoint| Some(endpoint.path) == path && endpoint.method == method) {
+    match matched(served, request) {
         Some(endpoint) => endpoint.needs,
         // It ends in an error. Even so, a read token may not use up the room for idempotency keys.
-        None if method == Method::GET => Needs::Read,
+        None if matches!(*request.method(), Method::GET | Method::HEAD) => Needs::Read,
         None => Needs::Trade,
     }
 }
@@ -112,11 +118,19 @@ async fn authorize(
     mut request: Request,
     next: Next,
 ) -> Response {
-    let Some(caller) = access.caller(request.headers()) else {
+    let Some((caller, allowance)) = access.caller(request.headers()) else {
         let text = "the bearer token is missing, wrong or expired: use the one in the file api.token of the node's home; \
                     in a browser, run `sublet console` and open its link";
         return ApiError::new(StatusCode::UNAUTHORIZED, "unauthorized", text).into_response();
     };
+    if let Some(allowance) = allowance {
+        if matched(&*ALLOWED, &request).is_none() {
+            let text =
+                "a token with a budget may only rent and use machines of its own: see docs/programs.md";
+            return ApiError::new(StatusCode::FORBIDDEN, "forbidden", text).into_response();
+        }
+        request.extensions_mut().insert(allowance);
+    }
     let needs = needs(&served, &request);
     if let Some(needed) = needs.scope().filter(|needed| caller.scope < *needed) {
         let text = format!(

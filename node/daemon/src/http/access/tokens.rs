@@ -2,7 +2,7 @@
 
 use std::{path::PathBuf, sync::Arc};
 
-use alloy_primitives::{B256, hex};
+use alloy_primitives::{B256, hex, keccak256};
 use axum::{
     Json,
     extract::{Path, State},
@@ -12,12 +12,15 @@ use parking_lot::{Mutex, MutexGuard};
 use serde::{Deserialize, Serialize};
 use sublet_api::{
     endpoints as api,
-    types::{NewToken, Scope, TokenInfo, TokenMade},
+    extras::FullToken,
+    programs::TokenRequest,
+    types::{Amount, Scope, TokenInfo, TokenMade},
 };
 use sublet_base::{
     home::{self, HomeError, write_atomic},
     wall,
 };
+use sublet_engine::services::allowances::Allowance;
 
 use super::{Access, digest};
 use crate::http::{error::ApiError, routes::Routes};
@@ -33,6 +36,13 @@ struct Token {
     #[serde(flatten)]
     info: TokenInfo,
     digest: B256,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    budget: Option<Amount>,
+}
+
+/// Hashed again for a token with a budget, so that a release which ignores budgets refuses it.
+fn stored(digest: B256, budget: Option<Amount>) -> B256 {
+    if budget.is_some() { keccak256(digest) } else { digest }
 }
 
 pub(super) struct Tokens {
@@ -58,11 +68,19 @@ impl Tokens {
     }
 
     /// What the token with this digest allows now.
-    pub(super) fn scope(&self, digest: B256) -> Option<Scope> {
+    pub(super) fn rights(&self, digest: B256) -> Option<(Scope, Option<Allowance>)> {
         let now = wall::unix_seconds();
         let all = self.all();
-        let token = all.iter().find(|token| token.digest == digest && now < token.info.expires_at);
-        token.map(|token| token.info.scope)
+        let token = all
+            .iter()
+            .find(|token| token.digest == stored(digest, token.budget) && now < token.info.expires_at);
+        let Token { info, digest, budget } = token?;
+        // A later token may have its name.
+        let label = format!("{}-{}", info.name, hex::encode(&digest[..6])).trim_start_matches('-').to_owned();
+        Some((
+            info.scope,
+            budget.map(|budget| Allowance { label, budget: budget.0, created_at: info.created_at }),
+        ))
     }
 
     /// On disk first.
@@ -73,7 +91,7 @@ impl Tokens {
         Ok(())
     }
 
-    fn make(&self, new: &NewToken) -> Result<TokenMade, ApiError> {
+    fn make(&self, new: &TokenRequest) -> Result<TokenMade, ApiError> {
         check(new)?;
         let token = hex::encode(home::random().map_err(|error| ApiError::internal(&error))?.as_slice());
         let created_at = wall::unix_seconds();
@@ -98,7 +116,11 @@ impl Tokens {
                 "there are 100 tokens already: revoke one with `sublet token revoke`",
             ));
         }
-        changed.push(Token { info: info.clone(), digest: digest(&token) });
+        changed.push(Token {
+            info: info.clone(),
+            digest: stored(digest(&token), new.budget),
+            budget: new.budget,
+        });
         self.keep(&mut all, changed)?;
         Ok(TokenMade { token, info })
     }
@@ -119,10 +141,13 @@ impl Tokens {
     }
 }
 
-fn check(new: &NewToken) -> Result<(), ApiError> {
+fn check(new: &TokenRequest) -> Result<(), ApiError> {
     let is_plain = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
     if new.name.is_empty() || new.name.len() > MAX_NAME || !new.name.chars().all(is_plain) {
         return Err(ApiError::invalid("a token's name is 1 to 32 of a-z, 0-9 and -, for example grafana"));
+    }
+    if new.budget.is_some() && new.scope != Scope::Trade {
+        return Err(ApiError::invalid("a token with a budget needs the scope trade"));
     }
     if !LIFE_SECONDS.contains(&new.expires_in) {
         let text = format!(
@@ -142,13 +167,20 @@ pub(super) fn routes(access: &Arc<Access>) -> Routes {
         .with_state(Arc::clone(access))
 }
 
-async fn list(State(access): State<Arc<Access>>) -> Json<Vec<TokenInfo>> {
-    Json(access.tokens.all().iter().map(|token| token.info.clone()).collect())
+async fn list(State(access): State<Arc<Access>>) -> Json<Vec<FullToken>> {
+    Json(
+        access
+            .tokens
+            .all()
+            .iter()
+            .map(|token| FullToken::new(token.info.clone(), |extras| extras.budget = token.budget))
+            .collect(),
+    )
 }
 
 async fn create(
     State(access): State<Arc<Access>>,
-    Json(body): Json<NewToken>,
+    Json(body): Json<TokenRequest>,
 ) -> Result<Json<TokenMade>, ApiError> {
     access.tokens.make(&body).map(Json)
 }

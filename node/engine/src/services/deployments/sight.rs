@@ -9,7 +9,7 @@ use sublet_infra::{
     budget::{Promised, Spending},
 };
 use sublet_market::{
-    EndReason, LeaseState, MarketEvent, lease::Params, limits::MAX_SETTLE_AHEAD_SECONDS, traits::DISK_KEPT,
+    EndReason, LeaseState, lease::Params, limits::MAX_SETTLE_AHEAD_SECONDS, traits::DISK_KEPT,
 };
 use sublet_store::{ChainLease, DeployedMachine, Deployment, Ending, Loss, Purchase};
 
@@ -95,16 +95,12 @@ pub(super) fn latest_start(valid_until: u64, activate_within: u32) -> u64 {
 fn cost_of(lease: &ChainLease) -> Option<Promised> {
     let started = lease.started_at()?;
     let end = lease.end.as_ref()?;
-    let extra = lease.events.iter().find_map(|logged| match &logged.event {
-        MarketEvent::LeaseEnded { penalty, .. } => Some(*penalty),
-        _ => None,
-    });
     Some(Promised {
         rate: lease.view.rate,
         earliest: started,
         latest: started,
         seconds: end.at.saturating_sub(started),
-        extra: extra.unwrap_or_default(),
+        extra: crate::buyer::cost::penalty(lease),
     })
 }
 

@@ -1,14 +1,16 @@
 //! A job's bids and leases, and what they cost. Amounts are base units.
 
 use sublet_base::phase::BuyerPhase;
-use sublet_market::{LeaseState, MarketEvent};
+use sublet_market::LeaseState;
 use sublet_store::{ChainLease, JobMachine, Purchase, StoreError};
 
-use crate::Core;
+use crate::{Core, buyer::cost::Cost};
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) enum Stage {
     Bidding,
+    /// A provider holds capacity for it, and would refuse this buyer for a while if it were withdrawn.
+    Accepted,
     Booting,
     Up,
     /// Its funds have ended, and nobody has closed it.
@@ -47,21 +49,12 @@ impl Lease {
         };
         let lease = core.store.find::<ChainLease>(machine.lease.as_slice())?;
         let lease = lease.filter(|it| it.view.state != LeaseState::None);
-        let (bid, stage) = (&purchase.bid.order, stage(&purchase, lease.as_ref(), core.seen.watched_until()));
-        let rate = lease.as_ref().map_or(bid.max_rate, |it| it.view.rate).max(1);
-        let price = |seconds: u64| u128::from(rate) * u128::from(seconds);
-        let mut committed = price(bid.duration.into()).saturating_add(purchase.top_up_granted);
-        let (mut spent, mut paid) = (0, None);
-        if let Some((lease, start)) = lease.as_ref().and_then(|it| Some((it, it.started_at()?))) {
-            let funded_until = u64::from(lease.view.funded_until);
-            let end = lease.end.as_ref().map_or(core.now().min(funded_until), |end| end.at);
-            spent = price(end.saturating_sub(start)).saturating_add(penalty(lease));
-            // Its owner may have topped it up by hand.
-            committed = committed
-                .max(price(funded_until.saturating_sub(start)).saturating_add(purchase.policy.top_up_budget));
+        let stage = stage(&purchase, lease.as_ref(), core.seen.watched_until());
+        let Cost { rate, spent, committed } = Cost::of(&purchase, lease.as_ref(), core.now());
+        let paid = lease.as_ref().and_then(|lease| {
             let seconds = u64::try_from(committed / u128::from(rate)).unwrap_or(u64::MAX);
-            paid = Some((start.saturating_add(seconds), lease.view.max_end.into()));
-        }
+            Some((lease.started_at()?.saturating_add(seconds), lease.view.max_end.into()))
+        });
         let is_wanted = lease.is_some() && (purchase.ending.is_none() || purchase.failure.is_some());
         let decline = purchase.declines.last().filter(|_| lease.is_none()).map(|it| it.detail.clone());
         Ok(Self {
@@ -77,14 +70,6 @@ impl Lease {
     }
 }
 
-fn penalty(lease: &ChainLease) -> u128 {
-    let of_end = lease.events.iter().find_map(|logged| match logged.event {
-        MarketEvent::LeaseEnded { penalty, .. } => Some(penalty),
-        _ => None,
-    });
-    of_end.unwrap_or(0)
-}
-
 /// `watched_until` is the time of the last block that was read: a top-up may be in a later one.
 fn stage(purchase: &Purchase, lease: Option<&ChainLease>, watched_until: u64) -> Stage {
     match lease.map(|it| (it.view.state, u64::from(it.view.funded_until))) {
@@ -93,6 +78,7 @@ fn stage(purchase: &Purchase, lease: Option<&ChainLease>, watched_until: u64) ->
         Some((LeaseState::Ended, _)) => Stage::Closing,
         Some((LeaseState::Active, funded_until)) if watched_until > funded_until => Stage::RunOut,
         _ if purchase.phase == BuyerPhase::Seeking => Stage::Bidding,
+        _ if purchase.phase == BuyerPhase::Accepted => Stage::Accepted,
         _ if purchase.reached => Stage::Up,
         _ => Stage::Booting,
     }

@@ -17,6 +17,7 @@ mod results;
 mod scheduler;
 mod session;
 mod sizing;
+mod starts;
 mod status;
 mod tally;
 mod worker;

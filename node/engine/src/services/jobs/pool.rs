@@ -29,7 +29,6 @@ const AVOID_DECLINED: u64 = 30;
 const AVOID_FAILED: u64 = 180;
 /// The job pauses when so many machines in a row fail before they are ready, and it has no other.
 const MAX_FALSE_STARTS: u32 = 3;
-const MAX_BIDS_PER_PASS: usize = 16;
 /// A result must arrive so long before its lease's funds end, seconds.
 const DELIVERY_MARGIN: u64 = 15;
 
@@ -72,6 +71,7 @@ fn exit_of(scheduler: &Scheduler, lease: &Lease, time: u64) -> Option<Exit> {
         && now - worker.needed_at >= IDLE_LIMIT
         && scheduler.task_for(worker).is_none();
     Some(match lease.stage {
+        Stage::Accepted => return None,
         _ if !scheduler.tally.progress.is_running() || scheduler.tally.avoids(worker.provider) => {
             Exit::Unneeded
         }
@@ -213,8 +213,13 @@ impl Pool {
             return loaded.change(|it| has_no_lease.then(|| it.tally.pause(&why))).map(|_| Some(why));
         }
         let (task_seconds, budget) = loaded.with(|it| (task_seconds(it), it.tally.limits.budget));
-        for _ in 0..MAX_BIDS_PER_PASS {
-            let Some(offer) = loaded.with(|scheduler| sizing::choose(scheduler, offers)) else { break };
+        while renter.starts.has_room()
+            && let Some(offer) = loaded.with(|scheduler| sizing::choose(scheduler, offers))
+        {
+            if !renter.starts.has_room_at(offer.provider) {
+                offer.is_deferred = true;
+                continue;
+            }
             let Some(machine) = renter.rent(offer, task_seconds, has_no_lease).await? else {
                 // Until the last lease has ended, its refund may pay for another.
                 let why = format!(

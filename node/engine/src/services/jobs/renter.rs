@@ -9,6 +9,7 @@ use sublet_store::{Job, JobMachine};
 use super::{
     leases::{Lease, Stage},
     sizing::{self, Candidate},
+    starts::Starts,
 };
 use crate::{
     EngineError,
@@ -26,6 +27,7 @@ pub(super) struct Renter<'a> {
     leases: &'a [Lease],
     /// What no lease has cost or can still cost.
     free: u128,
+    pub(super) starts: Starts,
 }
 
 pub(super) fn bid_of(job: &Job) -> NewBid {
@@ -39,6 +41,7 @@ impl<'a> Renter<'a> {
             buyer,
             job,
             leases,
+            starts: Starts::of(leases, buyer.core().pace.block_time()),
             free: leases.iter().map(|it| it.committed).fold(unspent, u128::saturating_sub),
         }
     }
@@ -95,6 +98,7 @@ impl<'a> Renter<'a> {
                 slots,
                 min_duration: quote.offer.order.min_duration,
                 machines,
+                is_deferred: false,
             })
         });
         Ok(candidates.collect())
@@ -135,8 +139,10 @@ impl<'a> Renter<'a> {
         let mut new = bid_of(self.job);
         new.terms = TradeTerms { unit, max_rate: rate, duration, provider: Some(provider), ..new.terms };
         new.machine.name = Some(format!("{}-{}", self.job.name, hex::encode(random::<4>()?)));
-        (new.claim, new.pooled) = (Some(Arc::new(machine.clone())), true);
+        new.claim = Some(Arc::new(machine.clone()));
+        new.pooled = true;
         self.free -= u128::from(rate) * u128::from(duration);
+        self.starts.add(provider, Stage::Bidding);
         let lease = self.buyer.post_bid(new).await?.0.id;
         Ok(Some(JobMachine { lease, ..machine }))
     }

@@ -33,6 +33,8 @@ pub(super) struct Candidate {
     pub(super) min_duration: u32,
     /// How many machines it has left.
     pub(super) machines: u32,
+    /// Its provider is busy with earlier bids. Its machines count as coming, so that no dearer ones take their place.
+    pub(super) is_deferred: bool,
 }
 
 /// How long the present machines need for so many tasks, milliseconds.
@@ -52,7 +54,11 @@ fn unit_cost(scheduler: &Scheduler, provider: Address, rate: u64, slots: u32) ->
 /// The offer to bid for next, if the job needs another machine.
 pub(super) fn choose<'a>(scheduler: &Scheduler, offers: &'a mut [Candidate]) -> Option<&'a mut Candidate> {
     let (workers, queue, available) = (scheduler.workers(), scheduler.queue(), scheduler.available());
-    if workers.len() >= scheduler.tally.limits.machines as usize || scheduler.is_reconnecting() {
+    let deferred =
+        offers.iter().filter(|it| it.is_deferred).map(|it| (it.machines as usize, it.slots as usize));
+    let (coming, coming_slots) =
+        deferred.fold((0, 0), |sum, (machines, slots)| (sum.0 + machines, sum.1 + machines * slots));
+    if workers.len() + coming >= scheduler.tally.limits.machines as usize || scheduler.is_reconnecting() {
         return None;
     }
     let takers: Vec<_> = workers.values().filter(|it| scheduler.task_for(it).is_some()).collect();
@@ -62,7 +68,7 @@ pub(super) fn choose<'a>(scheduler: &Scheduler, offers: &'a mut [Candidate]) -> 
     let is_worth_it = time_for(scheduler, queue.len()).is_none_or(|time| time > MIN_BACKLOG);
     let mut counts = BTreeMap::<Address, u32>::new();
     workers.values().for_each(|worker| *counts.entry(worker.provider).or_default() += 1);
-    let ranked = offers.iter_mut().filter(|it| it.machines > 0).filter_map(|offer| {
+    let ranked = offers.iter_mut().filter(|it| it.machines > 0 && !it.is_deferred).filter_map(|offer| {
         let (provider, count) = (offer.provider, counts.get(&offer.provider).copied().unwrap_or(0));
         let is_needed = stranded.iter().filter(|(group, _)| group.allow(provider, available)).count();
         let tasks: usize =
@@ -71,7 +77,7 @@ pub(super) fn choose<'a>(scheduler: &Scheduler, offers: &'a mut [Candidate]) -> 
         let leaves_one_provider = scheduler.tally.limits.verify_bps > 0 && counts.len() == 1 && count > 0;
         let cost = unit_cost(scheduler, provider, offer.rate, offer.slots);
         let rank = (stranded.len() - is_needed, leaves_one_provider, cost, count);
-        (is_needed > 0 || (is_worth_it && tasks > free)).then_some((rank, offer))
+        (is_needed > 0 || (is_worth_it && tasks > free + coming_slots)).then_some((rank, offer))
     });
     ranked.min_by_key(|(rank, _)| *rank).map(|(_, offer)| offer)
 }

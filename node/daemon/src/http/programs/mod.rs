@@ -1,0 +1,5 @@
+//! Commands and files in a machine. Each request is one ssh login as root.
+
+pub(super) mod exec;
+pub(super) mod files;
+mod login;
