@@ -1,0 +1,119 @@
+"""The layer's entry point."""
+
+import os
+import secrets
+import time
+from collections.abc import Iterable, Sequence
+from pathlib import Path
+from typing import Any, Self
+from weakref import WeakSet
+
+import httpx
+
+from ._amounts import Amount, base_units
+from ._commands import Command, Result
+from ._connection import POLL_SECONDS, Connection
+from ._jobs import Item, Task, run_job, task_request
+from ._lease import Lease
+from ._machine import Machine
+from ._spec import Spec, bid_for
+
+CONTAINER_HOST = Spec("docker", memory_mib=1024, disk_gib=4)
+
+
+class Node:
+    """A running node, found by its home, or by an address and a token.
+
+    The defaults are `SUBLET_ADDRESS`, `SUBLET_HOME` or `~/.sublet`, and `SUBLET_TOKEN` or the home's token.
+    `api` is the client for the generated functions in `sublet_client.api`.
+    """
+
+    def __init__(self, home: str | Path | None = None, *, address: str | None = None, token: str | None = None) -> None:
+        if home and address:
+            raise ValueError("both name a node: pass either home or address")
+        place: Path | httpx.URL
+        if not home and (address := address or os.environ.get("SUBLET_ADDRESS")):
+            place = httpx.URL(address if "://" in address else f"http://{address}")
+        else:
+            place = Path(home or os.environ.get("SUBLET_HOME") or "~/.sublet").expanduser().absolute()
+        token = os.environ.get("SUBLET_TOKEN") if token is None else token
+        # As after a failed `SUBLET_TOKEN=$(sublet token create …)`. The home's token would have no budget.
+        if token is not None and not (token := token.strip()):
+            raise ValueError("the token is empty: create one with `sublet token create`, or unset SUBLET_TOKEN")
+        self._connection = Connection(place, token)
+        # An open lease stays alive through its exit handler.
+        self._leases: WeakSet[Lease] = WeakSet()
+        self.api = self._connection.api
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+    def rent(self, spec: Spec | None = None) -> Machine:
+        """Rents a machine and waits for its boot. Unless it is extended, it ends after `spec.duration`."""
+        lease = Lease(self._connection, bid_for(self._connection, spec or Spec()))
+        self._leases.add(lease)
+        try:
+            lease.post()
+            while not lease.access():
+                time.sleep(POLL_SECONDS)
+            return Machine(self._connection, lease)
+        except BaseException:
+            lease.release()
+            raise
+
+    def run(
+        self,
+        command: Command,
+        spec: Spec | None = None,
+        *,
+        input: str = "",
+        timeout: int | None = None,
+        check: bool = True,
+    ) -> Result:
+        """Rents a machine, runs one command as `Machine.run` does, and closes the machine."""
+        with self.rent(spec) as machine:
+            return machine.run(command, input=input, timeout=timeout, check=check)
+
+    def map(
+        self,
+        command: Sequence[str],
+        items: Iterable[Item],
+        spec: Spec | None = None,
+        *,
+        budget: Amount,
+        out: str | Path,
+        **options: Any,
+    ) -> list[Task]:
+        """Runs a command for each item as a batch job, and returns the tasks in the items' order.
+
+        `options` are the API's `JobOptions`, such as `machines`, `retries` or a container's `image`.
+        Raises `JobError` unless all tasks are done.
+        """
+        if isinstance(command, str):
+            raise TypeError("no shell sees a job's command: pass a list, such as ['sort', '{in}']")
+        if "dry_run" in options:
+            raise TypeError("map waits for results: use the generated client for dry_run")
+        spec = spec or (CONTAINER_HOST if options.get("image") else Spec())
+        if spec.providers and len(spec.providers) > 1:
+            raise ValueError("a job uses one provider or any: name one, or none")
+        request = {
+            "name": f"map-{secrets.token_hex(6)}",
+            "command": list(command),
+            "tasks": [task_request(number, item) for number, item in enumerate(items)],
+            "out": str(Path(out).absolute()),
+            "budget": str(base_units(budget, "budget")),
+            "options": options,
+        }
+        if not request["tasks"]:
+            return []
+        return run_job(self._connection, {**request, "machine": bid_for(self._connection, spec)})
+
+    def close(self) -> None:
+        """Closes the machines from `rent` that are still open, and the connections to the node."""
+        for lease in list(self._leases):
+            lease.release()
+        self._leases.clear()
+        self._connection.close()
