@@ -178,8 +178,8 @@ soak: machine-test debian-test ## All that is tried of machines, also what is to
 bench: ## What the book, the checks of orders and the network cost: reports/bench.json, 15 minutes (QUICK=1: fewer; ONLY=tunnel: one part, no report)
 	@$(if $(filter start,$(ONLY)),$(MAKE) --no-print-directory tools && guest/debian-12/build.sh $(SUBLET_IMAGES)/debian-12)
 	@$(if $(filter ingress,$(ONLY)),$(MAKE) --no-print-directory tools && scripts/container-fixtures $(FIXTURES))
-	@$(if $(filter run,$(ONLY)),$(MAKE) --no-print-directory demo-container)
-	@$(if $(filter infra sizes archive start run ingress,$(ONLY)),$(MAKE) --no-print-directory guest build && SUBLET_CONTAINER_FIXTURES=$(FIXTURES) $(BIN)/bench,$(MEASURE_WITH) --bin bench --) $(if $(QUICK),--quick) $(if $(ONLY),--only $(ONLY))
+	@$(if $(filter run jobs,$(ONLY)),$(MAKE) --no-print-directory demo-container)
+	@$(if $(filter infra sizes archive start run jobs ingress,$(ONLY)),$(MAKE) --no-print-directory guest build && SUBLET_CONTAINER_FIXTURES=$(FIXTURES) $(BIN)/bench,$(MEASURE_WITH) --bin bench --) $(if $(QUICK),--quick) $(if $(ONLY),--only $(ONLY))
 
 .PHONY: scale
 scale: ## What one peer needs at 1,000 to 100,000 peers, as docs/scale.md says it (MEASURE=1: measures first, 15 minutes)

@@ -20,6 +20,7 @@ pub mod first_hour;
 pub mod hostile;
 pub mod infra;
 pub mod ingress;
+pub mod job_costs;
 pub mod leftovers;
 pub mod load;
 pub mod network;

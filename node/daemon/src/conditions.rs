@@ -256,6 +256,8 @@ fn kept_disks(records: &Records<'_>) -> Result<Vec<Condition>, StoreError> {
         };
         if purchase.reached
             && !purchase.pooled
+// A program closes many machines, and their disks are not the owner's.
+&& !(purchase.ending.is_some() && purchase.policy.labels.contains_key(sublet_store::TOKEN_LABEL))
             && purchase.serves.is_none()
             && !records.store.past_successors(purchase.id)?.iter().chain(&open).any(has_disk)
         {

@@ -88,7 +88,10 @@ impl Reservations {
             let sum = Sum::Bond(promise.accept.order.bond());
             trades.push(Trade { id: promise.id, sum, shown: shown(promise.id)?, settled: false });
         }
-        for purchase in store.all::<Purchase>()?.iter().filter(|purchase| purchase.is_open()) {
+        // The chain is not asked again about each confirmed lease of a pool, or every payment would cost as much as the pool is large.
+        for purchase in
+            store.all_where(|it: &Purchase| it.is_open() && !(it.pooled && it.phase == BuyerPhase::Leased))?
+        {
             let settled = purchase.phase == BuyerPhase::Settled && purchase.settle_tx.is_some();
             let sum = Sum::Budget(purchase.bid.order.budget());
             trades.push(Trade { id: purchase.id, sum, shown: shown(purchase.id)?, settled });

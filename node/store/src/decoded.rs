@@ -5,8 +5,8 @@ use std::{any::Any, collections::HashMap};
 use parking_lot::Mutex;
 use serde::de::DeserializeOwned;
 
-/// Stored bytes whose records are remembered. Beyond that the cache starts anew.
-const CAPACITY: usize = 2 << 20;
+/// Stored bytes whose records are remembered. Beyond that the cache starts anew. A lease takes about 8 KiB.
+const CAPACITY: usize = 16 << 20;
 
 /// An entry counts only if its bytes equal the stored ones, so writes need not invalidate it.
 #[derive(Default)]
@@ -24,28 +24,49 @@ struct Entry {
 }
 
 impl Decoded {
+    /// The record, if it is wanted. `is_wanted` must not use the store.
     pub(crate) fn get<R: DeserializeOwned + Clone + Send + 'static>(
         &self,
         table: &'static str,
         key: &[u8],
         bytes: &[u8],
-    ) -> serde_json::Result<R> {
-        let key = (table, key.to_vec());
-        if let Some(entry) = self.0.lock().by_key.get(&key)
-            && entry.bytes == bytes
-            && let Some(record) = entry.record.downcast_ref::<R>()
-        {
-            return Ok(record.clone());
+        is_wanted: impl Fn(&R) -> bool,
+    ) -> serde_json::Result<Option<R>> {
+        let copy = |record: &R| is_wanted(record).then(|| record.clone());
+        if let Some(record) = self.0.lock().find(table, key, bytes).and_then(|it| it.downcast_ref()) {
+            return Ok(copy(record));
         }
         let record: R = serde_json::from_slice(bytes)?;
-        let mut entries = self.0.lock();
-        if entries.bytes + bytes.len() > CAPACITY {
-            *entries = Entries::default();
+        let wanted = copy(&record);
+        self.0.lock().insert(table, key, Entry { bytes: bytes.to_vec(), record: Box::new(record) });
+        Ok(wanted)
+    }
+
+    /// Frees the memory of a record that has left its table.
+    pub(crate) fn forget(&self, table: &'static str, key: &[u8]) {
+        self.0.lock().remove(table, key);
+    }
+}
+
+impl Entries {
+    fn find(&self, table: &'static str, key: &[u8], bytes: &[u8]) -> Option<&(dyn Any + Send)> {
+        self.by_key
+            .get(&(table, key.to_vec()))
+            .filter(|entry| entry.bytes == bytes)
+            .map(|entry| &*entry.record)
+    }
+
+    fn insert(&mut self, table: &'static str, key: &[u8], entry: Entry) {
+        self.remove(table, key);
+        if self.bytes + entry.bytes.len() > CAPACITY {
+            *self = Self::default();
         }
-        let replaced =
-            entries.by_key.insert(key, Entry { bytes: bytes.to_vec(), record: Box::new(record.clone()) });
-        entries.bytes = entries.bytes + bytes.len() - replaced.map_or(0, |old| old.bytes.len());
-        Ok(record)
+        self.bytes += entry.bytes.len();
+        self.by_key.insert((table, key.to_vec()), entry);
+    }
+
+    fn remove(&mut self, table: &'static str, key: &[u8]) {
+        self.bytes -= self.by_key.remove(&(table, key.to_vec())).map_or(0, |old| old.bytes.len());
     }
 }
 
@@ -57,11 +78,13 @@ mod tests {
     fn changed_bytes_are_decoded_again_and_memory_stays_bounded() {
         let cache = Decoded::default();
         for (bytes, expected) in [("1", Some(1)), ("1", Some(1)), ("2", Some(2)), ("x", None)] {
-            assert_eq!(cache.get::<u8>("t", b"k", bytes.as_bytes()).ok(), expected);
+            assert_eq!(cache.get::<u8>("t", b"k", bytes.as_bytes(), |_| true).ok().flatten(), expected);
         }
+        cache.forget("t", b"k");
+        assert_eq!(cache.0.lock().bytes, 0);
         let large = format!("{:?}", "a".repeat(CAPACITY / 4));
         for key in 0..10 {
-            cache.get::<String>("t", &[key], large.as_bytes()).unwrap();
+            cache.get::<String>("t", &[key], large.as_bytes(), |_| false).unwrap();
             assert!(cache.0.lock().by_key.values().map(|entry| entry.bytes.len()).sum::<usize>() <= CAPACITY);
         }
     }

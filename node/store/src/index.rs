@@ -99,10 +99,10 @@ impl Store {
             let mut records = Vec::new();
             if let Some(open) = existing(&tx, R::TABLE)? {
                 for row in open.iter()? {
-                    let record: R = decode(R::TABLE, row?.1.value())?;
-                    if record.index_keys().iter().any(|value| range.contains(value)) {
-                        records.push(record);
-                    }
+                    let (key, value) = row?;
+                    let is_in_range =
+                        |record: &R| record.index_keys().iter().any(|value| range.contains(value));
+                    records.extend(self.decode_row(R::TABLE, key.value(), value.value(), is_in_range)?);
                 }
             }
             records.extend(archived(&tx, &range)?);

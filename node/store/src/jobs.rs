@@ -18,6 +18,8 @@ pub struct Job {
     pub id: u64,
     /// Chain time.
     pub created_at: u64,
+    /// When the home had last been restored at that time.
+    pub last_restore: Option<u64>,
     /// What each task runs.
     pub command: JobCommand,
     /// Where its results go.
@@ -146,6 +148,8 @@ pub struct JobTask {
     pub name: String,
     /// The file for `{in}`.
     pub input: Option<TaskInput>,
+    /// Counts the changes of its input, so that no run of an earlier one counts.
+    pub revision: u8,
     /// For `{1}`, `{2}` and so on.
     pub parameters: Vec<String>,
     /// How far it is.

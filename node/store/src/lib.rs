@@ -92,6 +92,9 @@ const MARKET_KEY: &str = "market_domain";
 /// This release.
 const WRITER: &str = concat!("sublet ", env!("CARGO_PKG_VERSION"));
 
+/// Takes a row's key and value.
+type Visitor<'a> = &'a mut dyn FnMut(&[u8], &[u8]) -> Result<(), StoreError>;
+
 /// A kind of record and the table that holds it.
 pub trait Row: Serialize + DeserializeOwned + Clone + Send + 'static {
     /// The name of the table with what is open.
@@ -215,6 +218,7 @@ impl Store {
 
     /// Moves a record that is over to the past, in one transaction: passes do not read it any more, people can.
     pub fn archive<R: Row>(&self, key: &[u8]) -> Result<(), StoreError> {
+        self.0.decoded.forget(R::TABLE, key);
         self.0.write(|database| {
             let tx = database.begin_write()?;
             {
@@ -265,17 +269,23 @@ impl Store {
     /// whole archive, so it is for requests of users. Passes use an index.
     pub fn all_and_past<R: Row>(&self) -> Result<Vec<R>, StoreError> {
         let mut records = self.all()?;
-        records.extend(self.all_from(R::PAST_TABLE)?);
+        records.extend(self.all_from(R::PAST_TABLE, |_| true)?);
         Ok(records)
     }
 
     /// All open records of a kind, in the order of their keys.
     pub fn all<R: Row>(&self) -> Result<Vec<R>, StoreError> {
-        self.all_from(R::TABLE)
+        self.all_where(|_| true)
+    }
+
+    /// The same for some of them, without copying the others. `is_wanted` must not use the store.
+    pub fn all_where<R: Row>(&self, is_wanted: impl Fn(&R) -> bool) -> Result<Vec<R>, StoreError> {
+        self.all_from(R::TABLE, is_wanted)
     }
 
     /// Removes a record; no error when it is not there.
     pub fn remove<R: Row>(&self, key: &[u8]) -> Result<(), StoreError> {
+        self.0.decoded.forget(R::TABLE, key);
         self.0.write(|database| {
             let tx = database.begin_write()?;
             tx.open_table(definition(R::TABLE))?.remove(key)?;
@@ -306,32 +316,55 @@ impl Store {
         })
     }
 
-    fn decode_row<R: Row>(&self, table: &'static str, key: &[u8], bytes: &[u8]) -> Result<R, StoreError> {
+    fn decode_row<R: Row>(
+        &self,
+        table: &'static str,
+        key: &[u8],
+        bytes: &[u8],
+        is_wanted: impl Fn(&R) -> bool,
+    ) -> Result<Option<R>, StoreError> {
         // Reading the archive would push the open records out of the cache.
         if table != R::TABLE {
-            return decode(table, bytes);
+            return Ok(Some(decode(table, bytes)?).filter(is_wanted));
         }
-        self.0.decoded.get(table, key, bytes).map_err(|source| StoreError::Record { table, source })
+        self.0
+            .decoded
+            .get(table, key, bytes, is_wanted)
+            .map_err(|source| StoreError::Record { table, source })
     }
 
     fn get_from<R: Row>(&self, name: &'static str, key: &[u8]) -> Result<Option<R>, StoreError> {
-        self.0.read(|database| {
-            let tx = database.begin_read()?;
-            let Some(table) = index::existing(&tx, name)? else { return Ok(None) };
-            table.get(key)?.map(|value| self.decode_row(name, key, value.value())).transpose()
-        })
+        let mut found = None;
+        self.visit(name, Some(key), &mut |key, bytes| {
+            self.decode_row(name, key, bytes, |_| true).map(|it| found = it)
+        })?;
+        Ok(found)
     }
 
-    fn all_from<R: Row>(&self, name: &'static str) -> Result<Vec<R>, StoreError> {
+    fn all_from<R: Row>(
+        &self,
+        name: &'static str,
+        is_wanted: impl Fn(&R) -> bool,
+    ) -> Result<Vec<R>, StoreError> {
+        let mut found = Vec::new();
+        self.visit(name, None, &mut |key, bytes| {
+            self.decode_row(name, key, bytes, &is_wanted).map(|it| found.extend(it))
+        })?;
+        Ok(found)
+    }
+
+    /// Shows one row, or all. It is not generic, so that it is compiled once and with this crate's optimisation.
+    fn visit(&self, name: &str, key: Option<&[u8]>, visitor: Visitor<'_>) -> Result<(), StoreError> {
         self.0.read(|database| {
             let tx = database.begin_read()?;
-            let Some(table) = index::existing(&tx, name)? else { return Ok(Vec::new()) };
-            let mut records = Vec::new();
-            for row in table.iter()? {
-                let (key, value) = row?;
-                records.push(self.decode_row(name, key.value(), value.value())?);
+            let Some(table) = index::existing(&tx, name)? else { return Ok(()) };
+            if let Some(key) = key {
+                return table.get(key)?.map_or(Ok(()), |value| visitor(key, value.value()));
             }
-            Ok(records)
+            table.iter()?.try_for_each(|row| {
+                let (key, value) = row?;
+                visitor(key.value(), value.value())
+            })
         })
     }
 

@@ -25,7 +25,7 @@ impl Buyer<'_> {
         std::fs::write(&input, name)?;
         let task = |(number, (seconds, code)): (u32, &(u64, u8))| json!({ "name": number.to_string(), "input": input, "parameters": [seconds.to_string(), code.to_string()] });
         let machine = json!({
-            "image": "tiny", "unit": unit(), "units": 1, "traits": [], "min_points": 0, "min_bond": "0",
+            "image": "tiny", "unit": unit(), "units": 1, "traits": [], "min_points": 0, "min_bond": (600 * RATE).to_string(),
             "max_rate": RATE.to_string(), "duration": 300, "valid_for": 120, "ssh_authorized_keys": [],
         });
         let mut request = json!({

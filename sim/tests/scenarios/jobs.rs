@@ -74,10 +74,16 @@ fn tasks_leave_a_dead_provider_and_one_that_drains() {
 fn a_job_pauses_at_its_budget_and_goes_on_with_more() {
     scenario(async |world| {
         let (_, buyer) = market(world, 1, None).await?;
+        // As the command line leaves it: the Market has just the budget and the floor.
+        let wallet: sublet_api::types::Wallet = buyer.node.get("wallet").await?;
+        let surplus =
+            json!({ "amount": (wallet.free.0 - wallet.floor.0 - 400 * u128::from(RATE)).to_string() });
+        buyer.node.post("wallet/withdraw", surplus.clone()).await?;
         buyer.start_job("work", &[(50, 0); 9], 400, json!({ "machines": 5 })).await?;
         let job = buyer.wait_for_job("work", 500).await?;
         assert_eq!((job.state, job.done, runs(world)), (JobState::Paused, 7, 7));
         assert_eq!(status(&buyer.node).await, ["job_paused"]);
+        buyer.node.post("wallet/deposit", surplus).await?;
         buyer.retry_job("work", 800, Value::Null).await?;
         assert_eq!((buyer.wait_for_job("work", 200).await?.state, runs(world)), (JobState::Done, 9));
         Ok(())
@@ -206,6 +212,48 @@ fn a_missing_folder_a_changed_input_and_a_restored_home_stop_a_job() {
         buyer.node.restore(backup)?;
         sleep(30).await;
         assert_eq!((job(&buyer).await.state, answering(world).len()), (JobState::Paused, 0));
+        assert!(
+            buyer.retry_job("work", 3_000, Value::Null).await.unwrap_err().to_string().contains("restored")
+        );
+        Ok(())
+    });
+}
+
+#[test]
+fn a_cheap_provider_that_ignores_the_timeout_is_left_for_a_dearer_one() {
+    scenario(async |world| {
+        let (providers, buyer) = market(world, 2, Some(Conduct::Slow(10_000))).await?;
+        providers[0].offer(json!({ "price_per_second": (RATE / 2).to_string() })).await?;
+        sleep(5).await;
+        buyer.start_job("work", &[(1, 0); 3], 3_000, json!({ "machines": 3, "timeout": 5 })).await?;
+        assert_eq!((buyer.wait_for_job("work", 400).await?.state, runs(world)), (JobState::Done, 6));
+        Ok(())
+    });
+}
+
+#[test]
+fn a_retry_repeats_a_running_task_only_if_its_input_has_changed() {
+    scenario(async |world| {
+        let (_, buyer) = market(world, 1, None).await?;
+        buyer.start_job("work", &[(60, 0)], 3_000, json!({})).await?;
+        world.until("its task", 60, || runs(world) == 1).await?;
+        for expected in [1, 2] {
+            buyer.retry_job("work", 3_000, Value::Null).await?;
+            sleep(10).await;
+            assert_eq!(runs(world), expected);
+            fs::write(Path::new(&job(&buyer).await.out).with_extension("input"), "changed")?;
+        }
+        Ok(())
+    });
+}
+
+#[test]
+fn machines_begin_no_task_that_the_budget_cannot_finish() {
+    scenario(async |world| {
+        let (_, buyer) = market(world, 1, None).await?;
+        buyer.start_job("work", &[(130, 0); 12], 1_100, json!({ "machines": 3 })).await?;
+        let job = buyer.wait_for_job("work", 600).await?;
+        assert_eq!((job.state, job.done, runs(world)), (JobState::Paused, 7, 7));
         Ok(())
     });
 }

@@ -16,7 +16,7 @@ use serde_json::{Map, Value, json};
 use sublet_tests::{
     archive, committees, first_answer,
     hostile::Role,
-    infra, ingress,
+    infra, ingress, job_costs,
     network::{Ended, conclude, with_network},
     propagation, raise_descriptors,
     shaper::Shape,
@@ -67,6 +67,7 @@ enum Part {
     Start,
     Run,
     Ingress,
+    Jobs,
 }
 
 #[tokio::main]
@@ -114,20 +115,14 @@ async fn run() -> anyhow::Result<Ended> {
         say("units that have all that is offered, tried again and again…")?;
         write_report("sizes", &sizes::measure().await?)?;
     }
-    if arguments.only == Some(Part::Archive) {
-        return Box::pin(with_network("archive", &mut archive::Bench)).await;
-    }
-    if arguments.only == Some(Part::Start) {
-        return Box::pin(with_network("start", &mut start::Bench)).await;
-    }
-    if arguments.only == Some(Part::Run) {
-        return Box::pin(with_network("run", &mut first_answer::Bench)).await;
-    }
-    if arguments.only == Some(Part::Ingress) {
-        return Box::pin(with_network("ingress", &mut ingress::Bench)).await;
-    }
-    if arguments.only.is_some() {
-        return Ok(Ended::Told);
+    match arguments.only {
+        Some(Part::Archive) => return Box::pin(with_network("archive", &mut archive::Bench)).await,
+        Some(Part::Start) => return Box::pin(with_network("start", &mut start::Bench)).await,
+        Some(Part::Run) => return Box::pin(with_network("run", &mut first_answer::Bench)).await,
+        Some(Part::Ingress) => return Box::pin(with_network("ingress", &mut ingress::Bench)).await,
+        Some(Part::Jobs) => return Box::pin(with_network("jobs", &mut job_costs::Bench)).await,
+        Some(_) => return Ok(Ended::Told),
+        None => {}
     }
     compare(&mut figures);
     let path = write_report("bench", &figures)?;

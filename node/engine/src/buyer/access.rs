@@ -63,6 +63,7 @@ impl Buyer {
             return self.note_storage(id).map(|()| JobEnd::Done);
         }
         if !matches!(word, Word::Runs(_))
+            && !purchase.pooled
             && ((word.has_left() && self.handovers.recall(self, id)?)
                 || self.handovers.is_moving(self, id)?)
         {

@@ -70,7 +70,7 @@ impl Buyer {
     }
 
     /// What a bid sets aside beside its rent, in base units. A lease without a duration renews itself.
-    pub(super) fn deposit(&self, traits: &Traits, rate: u64, duration: Option<u32>) -> u128 {
+    pub(crate) fn deposit(&self, traits: &Traits, rate: u64, duration: Option<u32>) -> u128 {
         self.hooks.iter().map(|hook| hook.deposit(traits, rate, duration)).fold(0, u128::saturating_add)
     }
 

@@ -88,6 +88,8 @@ pub use self::{
 
 /// How often the store's leases are searched for those without a purchase.
 const ADOPT_EVERY: Duration = Duration::from_secs(3);
+/// With so many open purchases, the engine rests after each pass.
+const MANY_PURCHASES: usize = 32;
 
 /// What the owner of a buying node has decided.
 #[derive(Debug, Clone)]
@@ -227,13 +229,21 @@ impl Buyer {
                     tracing::warn!(%error, "cannot adopt leases that the store did not have; trying again");
                 }
             }
-            if let Err(error) = self.pass() {
-                tracing::warn!(%error, "a pass of the buyer engine failed; the next one tries again");
+            match self.pass() {
+                // Each step that ends causes a pass over all, so without a rest the work would grow with the square of their number.
+                Ok(open @ MANY_PURCHASES..) => {
+                    tokio::time::sleep(PASS_INTERVAL.min(Duration::from_millis(2 * open as u64))).await
+                }
+                Ok(_) => {}
+                Err(error) => {
+                    tracing::warn!(%error, "a pass of the buyer engine failed; the next one tries again")
+                }
             }
         }
     }
 
-    fn pass(self: &Arc<Self>) -> Result<(), EngineError> {
+    /// Returns how many purchases are open.
+    fn pass(self: &Arc<Self>) -> Result<usize, EngineError> {
         let mut open = Vec::new();
         for mut purchase in self.core.store.all::<Purchase>()? {
             let lease = self.core.store.get::<ChainLease>(purchase.id.as_slice())?;
@@ -277,7 +287,7 @@ impl Buyer {
                 self.start(step, purchase.id);
             }
         }
-        Ok(())
+        Ok(open.len())
     }
 
     fn start(self: &Arc<Self>, step: Step, id: B256) {

@@ -274,11 +274,9 @@ impl Buyer {
 
     /// The open purchases whose machines have this name.
     pub(super) fn called(&self, name: &str) -> Result<Vec<Purchase>, EngineError> {
-        let mut all = self.core.store.all::<Purchase>()?;
-        all.retain(|one| {
+        Ok(self.core.store.all_where(|one: &Purchase| {
             one.is_open() && one.serves.is_none() && one.manifest.hostname.as_deref() == Some(name)
-        });
-        Ok(all)
+        })?)
     }
 
     /// Counts the bid in our own book and tells every peer of it.

@@ -10,7 +10,15 @@ use sublet_store::{ChainLease, Purchase};
 use super::{Buyer, NewBid};
 use crate::{EngineError, error::LocalError};
 
+/// The store's key of the last restore, in Unix seconds.
+const RESTORED_AT: &str = "restored_at";
+
 impl Buyer {
+    /// When the home was last restored, Unix seconds. Budgets from before that do not know all that they have paid for.
+    pub(crate) fn last_restore(&self) -> Result<Option<u64>, EngineError> {
+        Ok(self.core.store.meta(RESTORED_AT)?)
+    }
+
     /// Marks the open purchases if the home has just been restored. Call it before the chain is followed.
     ///
     /// # Errors
@@ -27,6 +35,7 @@ impl Buyer {
                 (p.from_backup, p.topped_up_to) = (true, p.topped_up_to.max(funded_until))
             })?;
         }
+        self.core.store.put_meta(RESTORED_AT, &sublet_base::wall::unix_seconds())?;
         self.hooks.iter().try_for_each(|hook| hook.on_restore())?;
         fs::remove_file(&path)
             .map_err(|source| LocalError::Home(HomeError::Io { action: "remove", path, source }).into())

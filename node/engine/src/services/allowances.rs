@@ -2,20 +2,17 @@
 
 use std::sync::Arc;
 
-use alloy_primitives::B256;
-use sublet_base::{phase::OnFailure, wall};
-use sublet_chain::TxReport;
+use alloy_primitives::{B256, hex};
+use sublet_base::phase::OnFailure;
+use sublet_chain::{Journal as _, TxReport};
 use sublet_market::{Explanation, amount::format_about, labels::Labels};
-use sublet_store::{ChainLease, Purchase, Store, TOKEN_LABEL};
+use sublet_store::{ChainLease, Purchase, TOKEN_LABEL};
 
 use crate::{
     EngineError,
-    buyer::{Buyer, NewBid, cost::Cost, hooks::BuyerHook},
+    buyer::{Buyer, NewBid, cost::Cost},
     error::{Kind, ServiceError},
 };
-
-/// The store's key of the last restore, in Unix seconds.
-const RESTORED_AT: &str = "restored_at";
 
 /// What one token may spend.
 #[derive(Debug, Clone)]
@@ -62,14 +59,6 @@ impl ServiceError for AllowanceError {
     }
 }
 
-pub(crate) struct AllowanceHook(pub(crate) Store);
-
-impl BuyerHook for AllowanceHook {
-    fn on_restore(&self) -> Result<(), EngineError> {
-        Ok(self.0.put_meta(RESTORED_AT, &wall::unix_seconds())?)
-    }
-}
-
 /// Spends on behalf of tokens. Its futures must run to their end, or a payment could be sent and not counted.
 pub struct Allowances {
     buyer: Arc<Buyer>,
@@ -97,7 +86,7 @@ impl Allowances {
     }
 
     fn require(&self, allowance: &Allowance, cost: u128) -> Result<(), EngineError> {
-        if self.buyer.core().store.meta(RESTORED_AT)? > Some(allowance.created_at) {
+        if self.buyer.last_restore()? > Some(allowance.created_at) {
             return Err(AllowanceError::Restored.into());
         }
         let (_, left) = self.spent_and_left(allowance)?;
@@ -120,6 +109,13 @@ impl Allowances {
         }
         let rent = u128::from(new.terms.max_rate) * u128::from(new.terms.duration);
         self.require(allowance, rent.saturating_add(policy.top_up_budget))?;
+        // So that the owner can tell whose machine it is.
+        let name = format!(
+            "{}-x{}",
+            allowance.label.rsplit_once('-').map_or("token", |it| it.0),
+            hex::encode(crate::random::<3>()?)
+        );
+        new.machine.name.get_or_insert(name);
         new.policy.labels.insert(TOKEN_LABEL.to_owned(), allowance.label.clone());
         self.buyer.post_bid(new).await
     }
@@ -133,7 +129,9 @@ impl Allowances {
     ) -> Result<TxReport, EngineError> {
         let (_turn, core) = (self.turn.lock().await, self.buyer.core());
         let (purchase, lease) = (self.buyer.purchase_of(id)?, core.store.get::<ChainLease>(id.as_slice())?);
-        if lease.as_ref().is_some_and(|lease| purchase.topped_up_to > lease.view.funded_until.into()) {
+        if lease.as_ref().is_some_and(|lease| purchase.topped_up_to > lease.view.funded_until.into())
+            && !core.store.flights().is_ok_and(|pending| pending.is_empty())
+        {
             return Err(AllowanceError::TopUpUnderWay.into());
         }
         self.require(

@@ -24,7 +24,7 @@ use tokio_util::sync::CancellationToken;
 
 use self::{
     addresses::Addresses,
-    allowances::{AllowanceHook, Allowances},
+    allowances::Allowances,
     applications::{Applications, Workers},
     credentials::Credentials,
     deployments::manager::DeployedMachines,
@@ -97,7 +97,6 @@ impl Services {
             credentials.clone(),
             Arc::new(VolumeHook(Arc::clone(core))),
             Arc::new(JobHook(core.store.clone())),
-            Arc::new(AllowanceHook(core.store.clone())),
         ];
         let manager = Box::new(DeployedMachines(core.store.clone()));
         let buyer = Buyer::new(

@@ -37,6 +37,17 @@ async fn a_thousand_tasks_outlive_a_provider_and_the_buyers_node() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn many_slots_leave_no_task_in_the_queue_and_a_reboot_loses_none() {
+    let market = Market::start(&["ada"], 1).await;
+    market.shell(
+        r#"run -dy --name many --range 1..300 --cpus 0.1 --no-duplicates -- echo {1}; until_job many '.done >= 100'
+        sublet reboot "$(sublet -o json ps | jq -r '.[0].id')"; sublet job wait many; sort -n many/* | cmp - <(seq 300)"#,
+    );
+    market.finish().await;
+    passed("ten tasks at a time in one machine all end, across its reboot");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_provider_that_returns_wrong_output_is_outvoted() {
     let market = Market::start(&["ada", "ben", "cleo"], 1).await;
     // A file in one machine stands for its provider's tampering.

@@ -5,7 +5,7 @@ use std::fs;
 use super::{market::Market, passed};
 
 const PROGRAM: &str = r#"case $3 in
-  big) cp "$1" "$2.copy" ;;
+  big) mkdir log full summary; cp "$1" "$2.copy" ;;
   fails) seq 100000; echo "no luck" >&2; exit 3 ;;
   hangs) sleep 1000 ;;
   huge) head -c 5000000 /dev/zero >"$2" ;;

@@ -66,7 +66,8 @@ impl Default for Size {
 pub(super) struct Machines(pub(super) ApiClient);
 
 pub(super) fn describe(bid: &BidInfo) -> Value {
-    json!({ "machine": bid.id, "ready": bid.access.is_some(), "price": format_hourly(bid.rate.unwrap_or(bid.max_rate)) })
+    let price = if bid.rate.is_some() { "price" } else { "highest_price" };
+    json!({ "machine": bid.id, "ready": bid.access.is_some(), price: format_hourly(bid.rate.unwrap_or(bid.max_rate)) })
 }
 
 fn file(path: String) -> FileWanted {
@@ -81,13 +82,22 @@ impl Machines {
         bids.retain(|bid| {
             !matches!(bid.phase, BuyerPhase::Done | BuyerPhase::Expired | BuyerPhase::Cancelled)
         });
+        let mut machines = Vec::new();
+        for bid in &bids {
+            let mut machine = describe(bid);
+            if let Some(lease) = self.0.lease(bid.id).await.ok().filter(|lease| lease.funded_until > 0) {
+                (machine["ends"], machine["stopped"]) =
+                    (values::time(lease.funded_until).into(), lease.stopped.into());
+            }
+            machines.push(machine);
+        }
         let offers = self.0.offers(&OffersWanted::default()).await?.into_iter().filter(|it| !it.mine).take(SHOWN_OFFERS).map(|it| {
             let images: Vec<_> = it.terms.traits.iter().filter_map(|it| it.strip_prefix("image=")).collect();
             let (size, price) = (values::describe(&it.terms.unit), format_hourly(it.terms.price_per_second));
             json!({ "size": size, "price": price, "images": images, "internet": it.terms.traits.contains("net=internet") })
         });
         Ok(
-            json!({ "budget_left": format_about(left.0), "machines": bids.iter().map(describe).collect::<Value>(), "cheapest_offers": offers.collect::<Value>() }),
+            json!({ "budget_left": format_about(left.0), "machines": machines, "cheapest_offers": offers.collect::<Value>() }),
         )
     }
 
@@ -114,6 +124,10 @@ impl Machines {
         loop {
             let bid = self.0.bid(id).await?;
             ensure!(bid.phase != BuyerPhase::Done, "this machine has ended: rent another");
+            ensure!(
+                !self.0.lease(id).await.is_ok_and(|lease| lease.stopped),
+                "its owner has stopped this machine: close it, and rent another"
+            );
             match follow::end(&bid) {
                 Some(end) => return end.map(|()| id),
                 None => tokio::time::sleep(POLL).await,

@@ -8,6 +8,7 @@ use std::io::{self, Cursor};
 use anyhow::Context as _;
 use futures::{StreamExt as _, stream};
 use rmcp::ServiceExt as _;
+use sublet_api::client::ClientError;
 use tokio_util::io::StreamReader;
 
 use crate::context::Context;
@@ -17,7 +18,12 @@ pub(crate) async fn run(context: &Context) -> anyhow::Result<()> {
     let token = token.context(
         "set SUBLET_TOKEN to the output of `sublet token create --name agent --scope trade --budget AMOUNT`",
     )?;
-    context.client()?.with_token(token.trim()).allowance().await.context("cannot use SUBLET_TOKEN")?;
+    match context.client()?.with_token(token.trim()).allowance().await {
+        Err(ClientError::Refused(why)) if why.code == "unauthorized" => {
+            anyhow::bail!("SUBLET_TOKEN is wrong, revoked or expired: see `sublet token list`")
+        }
+        answer => answer.context("cannot use SUBLET_TOKEN")?,
+    };
     let tools = tools::Tools {
         home: context.home.clone(),
         token: token.trim().to_owned(),

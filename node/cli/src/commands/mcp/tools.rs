@@ -49,9 +49,9 @@ struct Machine {
 struct Exec {
     #[serde(flatten)]
     on: Machine,
-    /// A command line for sh, which runs as root.
+    /// A command line for sh, which runs as root. Put a script of more than 8 KB into a file first.
     command: String,
-    /// Seconds after which it is killed; 600 by default.
+    /// Seconds after which it is killed, with exit code 137; 600 by default.
     timeout: Option<u32>,
 }
 
@@ -149,7 +149,7 @@ impl Tools {
         answer(self.machines()?.write(&file.on.machine, file.path, text).await)
     }
 
-    /// End a machine with all its data. Its unused time returns to the budget.
+    /// End a machine. You cannot get its files afterwards. Its unused time returns to the budget.
     #[tool]
     async fn close(&self, Parameters(Machine { machine }): Parameters<Machine>) -> Answer {
         answer(self.machines()?.close(&machine).await)

@@ -39,7 +39,7 @@ const CHUNK_BYTES: usize = 64 << 10;
 
 fn check(FileWanted { path, mode, .. }: &FileWanted) -> Result<(), ApiError> {
     if !path.starts_with('/') || path.ends_with('/') {
-        return Err(ApiError::invalid("name the file by its absolute path, as in ?path=/data/result"));
+        return Err(ApiError::invalid("the path must be absolute and name a file, for example /data/result"));
     }
     if mode.as_ref().is_some_and(|mode| mode.len() != 3 || !mode.bytes().all(|it| matches!(it, b'0'..=b'7')))
     {

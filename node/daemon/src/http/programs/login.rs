@@ -5,6 +5,7 @@ use std::process::Stdio;
 use alloy_primitives::B256;
 use axum::http::StatusCode;
 use sublet_base::ssh;
+use sublet_store::Purchase;
 use tokio::{
     process::{Child, ChildStderr, ChildStdin, ChildStdout},
     sync::{Semaphore, SemaphorePermit},
@@ -38,6 +39,9 @@ impl Login {
     ) -> Result<(Self, Pipes), ApiError> {
         if arguments.iter().any(|word| word.contains('\0')) {
             return Err(ApiError::invalid("an argument or path has a null character: remove it"));
+        }
+        if state.core.store.get::<Purchase>(lease.as_slice())?.is_some_and(|purchase| purchase.stopped) {
+            return Err(ApiError::invalid(&format!("the machine is stopped: run `sublet start {lease}`")));
         }
         let permit = LOGINS.try_acquire().map_err(|_| {
             let text = format!("{MAX_LOGINS} commands and transfers are running: wait for one to end");

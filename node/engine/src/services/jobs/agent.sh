@@ -39,19 +39,21 @@ unpack() {
 }
 
 prepare() {
+  echo $$ >preparing
   if unpack "$@" </dev/null >log 2>&1 && sync && touch prepared; then
     echo ready
   else
     printf 'unfit %s\n' "$(tail -c 500 log | tr '\n' ' ')"
   fi >&3
+  rm preparing
 }
 
 # enqueue ATTEMPT BLOB COUNT, followed by the input's name, the path for standard output, and COUNT words
 enqueue() {
-  mkdir -m 777 "tasks/$1" "tasks/$1/in" "tasks/$1/out" && read_word || exit
+  mkdir -m 777 "tasks/$1" "tasks/$1/work" "tasks/$1/work/in" "tasks/$1/work/out" && read_word || exit
   # A container cannot change its input, so it needs no copy.
   if [ "$JOB_KIND" = container ]; then place='ln'; else place='cp'; fi
-  [ "$2" = - ] || $place "blobs/$2" "tasks/$1/in/$word" || touch "tasks/$1/full"
+  [ "$2" = - ] || $place "blobs/$2" "tasks/$1/work/in/$word" || touch "tasks/$1/full"
   left=$3
   while [ "$left" -ge 0 ]; do
     IFS= read -r word && printf '%s\n' "$word" || exit
@@ -61,7 +63,12 @@ enqueue() {
   echo 1<>wake
 }
 
-end_task() { read -r pid <"$root/tasks/$1/pid" && kill -KILL "-$pid"; }
+end_task() { read -r pid <"$1/pid" && kill -KILL "-$pid"; }
+
+drop() {
+  [ -e "tasks/$1/summary" ] || { mv "tasks/$1" "dropped.$1" && end_task "dropped.$1"; }
+  rm -rf "queue/$1" "tasks/$1" "dropped.$1"
+}
 
 # The only writer to the node. An event is a line for it, or an attempt that may have a result.
 send() {
@@ -77,7 +84,7 @@ send() {
 start_workers() {
   read -r boot </proc/sys/kernel/random/boot_id
   [ ! -e "boot.$boot" ] || return 0
-  rm -rf tasks queue blobs wake && mkdir tasks queue blobs && mkfifo wake || exit
+  rm -rf tasks queue blobs wake preparing && mkdir tasks queue blobs && mkfifo wake || exit
   exec 4<>wake
   for _ in $(seq "$1"); do setsid sh agent.sh work <&4 4<&- >/dev/null 2>&1 & done
   : >"boot.$boot"
@@ -94,6 +101,7 @@ session() {
   exec 3>events
   while sleep 10 >&- 3>&- && kill -0 $$; do echo alive; done >&3 &
   trap 'kill $!' EXIT
+  while [ ! -e prepared ] && read -r pid <preparing && kill -0 "$pid"; do sleep 1; done
   for path in blobs/*; do [ ! -e "$path" ] || echo "blob ${path#*/}"; done >&3
   for path in tasks/*; do
     if [ -e "queue/${path#*/}" ] || [ -e "$path/taken" ]; then echo "has ${path#*/}"; else rm -rf "$path"; fi
@@ -106,20 +114,21 @@ session() {
       evict) rm -f "blobs/$a" ;;
       prepare) prepare "$a" "$b" ;;
       run) enqueue "$a" "$b" "$c" ;;
-      drop) [ -e "tasks/$a/summary" ] || end_task "$a"; rm -rf "queue/$a" "tasks/$a" ;;
+      drop) drop "$a" ;;
     esac
   done
 }
 
 # Becomes the task's program. Its words are never evaluated.
 task() {
-  cd "tasks/$1" && echo $$ >pid || exit
+  echo $$ >"tasks/$1/pid" && cd "tasks/$1" || exit
   # The kernel ends a task before the agent.
   echo 500 >/proc/self/oom_score_adj
   if [ "$JOB_TIMEOUT" != 0 ]; then ( (sleep "$JOB_TIMEOUT" && touch timeout && kill -KILL 0) &); fi
   unset JOB_KIND JOB_TIMEOUT JOB_MAX_BYTES
   set --
   while read_word; do set -- "$@" "$word"; done <words
+  cd work || exit
   [ -z "$1" ] || exec >"$1"
   shift
   exec "$@"
@@ -129,30 +138,38 @@ pack() { tail -c $LOG_BYTES printed >log && tar -cf tar log "$@" && bytes=$(stat
 
 finish() {
   for cause in full timeout; do [ ! -e $cause ] || status=$cause; done
-  [ "$status" != 0 ] || pack out || status=full
+  [ "$status" != 0 ] || { { mv work/out . || mkdir out; } && pack out; } || status=full
   [ "$status" != 0 ] || [ "$bytes" -le "$JOB_MAX_BYTES" ] || status=large
   if [ "$status" != 0 ]; then
-    rm -rf ./in out tar
-    pack || { true >printed && pack; }
+    rm -rf work out tar
+    pack || { true >printed && pack; } || return
   fi
   sum=$(sha256sum <tar) && echo "$status $bytes ${sum%% *}" >summary
+}
+
+# Takes the first task that no other worker has taken, as $attempt.
+claim() {
+  while set -- queue/* && [ "$1" != "queue/*" ]; do
+    attempt=${1#*/}
+    mv "$1" "tasks/$attempt/taken" && return
+    rm -f "$1" || return
+  done
+  return 1
 }
 
 # Each line of its input stands for one task in the queue.
 work() {
   while read -r _; do
-    for path in queue/*; do
-      attempt=${path#*/}
-      mv "$path" "tasks/$attempt/taken" || continue
-      [ -e "tasks/$attempt/full" ] || setsid sh agent.sh task "$attempt" </dev/null >"tasks/$attempt/printed" 2>&1
-      status=$?
-      end_task "$attempt"
-      [ "$JOB_KIND $status" != "container 137" ] || docker rm --force "task-$attempt" </dev/null
-      cd "tasks/$attempt" && finish
-      cd "$root" || exit
-      [ ! -p events ] || echo "$attempt" 1<>events
-      break
-    done
+    claim || continue
+    [ -e "tasks/$attempt/full" ] || setsid sh agent.sh task "$attempt" </dev/null >"tasks/$attempt/printed" 2>&1
+    status=$?
+    end_task "tasks/$attempt"
+    [ "$JOB_KIND $status" != "container 137" ] || docker rm --force "task-$attempt" </dev/null
+    event=$attempt
+    # One that was dropped has no result.
+    { cd "tasks/$attempt" && finish; } || [ ! -d "$root/tasks/$attempt" ] || event="unfit its disk is full"
+    cd "$root" || exit
+    [ ! -p events ] || echo "$event" 1<>events
   done
 }
 

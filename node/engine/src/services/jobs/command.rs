@@ -100,7 +100,9 @@ pub(super) fn expand(command: &JobCommand, task: &JobTask) -> Result<Vec<String>
         Part::Placeholder("shared") => Ok(format!("{base}shared")),
         Part::Placeholder(number) => {
             let found = number.parse().ok().and_then(|number: usize| task.parameters.get(number - 1));
-            found.cloned().ok_or_else(|| missing(number, "that many parameters"))
+            found
+                .cloned()
+                .ok_or_else(|| missing(number, "that many parameters, which tabs separate in a file"))
         }
     };
     command.words.iter().map(|word| parts(word).into_iter().map(value).collect()).collect()
@@ -121,8 +123,8 @@ pub(super) fn arguments(
     let mut all = ["docker", "run", "--rm", "--pull=never", "--log-driver=none"].map(String::from).to_vec();
     all.extend([
         format!("--name=task-{attempt}"),
-        format!("--volume={ROOT}/tasks/{attempt}/in:/job/in:ro"),
-        format!("--volume={ROOT}/tasks/{attempt}/out:/job/out"),
+        format!("--volume={ROOT}/tasks/{attempt}/work/in:/job/in:ro"),
+        format!("--volume={ROOT}/tasks/{attempt}/work/out:/job/out"),
         format!("--volume={ROOT}/bundle/files:/job/shared:ro"),
         format!("--entrypoint={}", words.next().unwrap_or_default()),
     ]);

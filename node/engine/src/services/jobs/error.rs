@@ -50,7 +50,7 @@ pub(super) enum JobError {
     MachineOption,
     #[error("the node cannot use {}: {why}", path.display())]
     File { path: PathBuf, why: String },
-    #[error("{} is in the way of a result: move it, or choose another folder for the results", path.display())]
+    #[error("{} is in the way of a result, which may have any extension: choose another folder for the results, or move it", path.display())]
     ResultExists { path: PathBuf },
     #[error("the job {other} writes into that folder: choose another, or end that job")]
     FolderInUse { other: String },
@@ -58,10 +58,18 @@ pub(super) enum JobError {
     InputChanged { path: PathBuf },
     #[error("the budget must be at least {}: raise it", format_about(*minimum))]
     BudgetTooLow { minimum: u128 },
+    #[error("a budget cannot be lowered, since leases may be paid from it: cancel the job instead")]
+    BudgetLowered,
+    #[error("no run of the task {name} has ended yet, so it has no log: try again later")]
+    NoLog { name: String },
     #[error("the job {name} still runs or has machines: run `sublet job cancel {name}` first")]
     StillRuns { name: String },
     #[error("the job {name} has no task left to run: start a new one")]
     NothingLeft { name: String },
+    #[error(
+        "the home was restored, and lacks the job's later results and costs: remove it, and start a new one for the rest"
+    )]
+    Restored,
     #[error("the job is being read from the store again: try again in a moment")]
     Reloading,
 }
@@ -75,7 +83,7 @@ impl JobError {
 impl ServiceError for JobError {
     fn kind(&self) -> Kind {
         match self {
-            Self::Unknown { .. } | Self::UnknownTask { .. } => Kind::NotFound,
+            Self::Unknown { .. } | Self::UnknownTask { .. } | Self::NoLog { .. } => Kind::NotFound,
             Self::BudgetTooLow { .. } => Kind::Funds,
             Self::Reloading => Kind::Unavailable,
             _ => Kind::Invalid,

@@ -3,6 +3,7 @@
 use alloy_primitives::B256;
 use sublet_store::{Job, JobHalt, JobMachine, Store, StoreError};
 
+use super::error::JobError;
 use crate::{
     EngineError,
     buyer::hooks::{BuyerHook, Claim},
@@ -14,8 +15,7 @@ impl BuyerHook for JobHook {
     /// A restored job would spend its budget again.
     fn on_restore(&self) -> Result<(), EngineError> {
         for mut job in self.0.all::<Job>()?.into_iter().filter(|job| job.progress.is_running()) {
-            let why = "the home was restored, and knows neither the results nor the costs since its backup";
-            job.progress.halt = Some(JobHalt::Paused(why.to_owned()));
+            job.progress.halt = Some(JobHalt::Paused(JobError::Restored.to_string()));
             self.0.put(&job)?;
         }
         Ok(())

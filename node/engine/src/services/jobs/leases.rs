@@ -13,8 +13,6 @@ pub(super) enum Stage {
     Accepted,
     Booting,
     Up,
-    /// Its funds have ended, and nobody has closed it.
-    RunOut,
     Closing,
     #[default]
     Over,
@@ -28,6 +26,8 @@ pub(super) struct Lease {
     pub(super) failure: Option<String>,
     /// Whether it became a lease that its buyer has not closed of their own will.
     pub(super) is_wanted: bool,
+    /// Whether it has lasted to the end of its funds.
+    pub(super) has_run_out: bool,
     pub(super) rate: u64,
     /// So far.
     pub(super) spent: u128,
@@ -49,7 +49,11 @@ impl Lease {
         };
         let lease = core.store.find::<ChainLease>(machine.lease.as_slice())?;
         let lease = lease.filter(|it| it.view.state != LeaseState::None);
-        let stage = stage(&purchase, lease.as_ref(), core.seen.watched_until());
+        let stage = stage(&purchase, lease.as_ref());
+        // By the last block that was read: a top-up may be in a later one.
+        let has_run_out = lease
+            .as_ref()
+            .is_some_and(|it| (1..core.seen.watched_until()).contains(&it.view.funded_until.into()));
         let Cost { rate, spent, committed } = Cost::of(&purchase, lease.as_ref(), core.now());
         let paid = lease.as_ref().and_then(|lease| {
             let seconds = u64::try_from(committed / u128::from(rate)).unwrap_or(u64::MAX);
@@ -62,6 +66,7 @@ impl Lease {
             stage,
             failure: purchase.failure.or(decline),
             is_wanted,
+            has_run_out,
             rate,
             spent,
             committed,
@@ -70,13 +75,11 @@ impl Lease {
     }
 }
 
-/// `watched_until` is the time of the last block that was read: a top-up may be in a later one.
-fn stage(purchase: &Purchase, lease: Option<&ChainLease>, watched_until: u64) -> Stage {
-    match lease.map(|it| (it.view.state, u64::from(it.view.funded_until))) {
+fn stage(purchase: &Purchase, lease: Option<&ChainLease>) -> Stage {
+    match lease.map(|it| it.view.state) {
         _ if !purchase.is_open() => Stage::Over,
         _ if purchase.ending.is_some() => Stage::Closing,
-        Some((LeaseState::Ended, _)) => Stage::Closing,
-        Some((LeaseState::Active, funded_until)) if watched_until > funded_until => Stage::RunOut,
+        Some(LeaseState::Ended) => Stage::Closing,
         _ if purchase.phase == BuyerPhase::Seeking => Stage::Bidding,
         _ if purchase.phase == BuyerPhase::Accepted => Stage::Accepted,
         _ if purchase.reached => Stage::Up,

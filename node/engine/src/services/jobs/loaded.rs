@@ -9,7 +9,7 @@ use sublet_store::{Job, JobProgress, Store};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use super::{error::JobError, results::Results, scheduler::Scheduler, tally::Tally};
+use super::{error::JobError, results::Results, scheduler::Scheduler, tally::Tally, worker::Worker};
 use crate::{EngineError, random};
 
 /// A job's folder in the home.
@@ -82,7 +82,7 @@ impl Loaded {
             .map_err(JobError::at(&self.job.out))?;
         (0..tally.progress.tasks).for_each(|task| tally.forget_withdrawn(task));
         if self.job.has_bundle && tally.progress.left() > 0 && !self.files.bundle().exists() {
-            let why = "it is missing, as after a restore from a backup: start a new job".to_owned();
+            let why = "it is missing: start a new job".to_owned();
             return Err(JobError::File { path: self.files.bundle(), why });
         }
         Ok(())
@@ -93,6 +93,14 @@ impl Loaded {
         let mut scheduler = self.scheduler.lock();
         scheduler.now = self.loaded_at.elapsed().as_millis().try_into().unwrap_or(u64::MAX);
         work(&mut scheduler)
+    }
+
+    /// The same for one machine, with the time. `None` once it has left the pool.
+    pub(super) fn with_worker<T>(&self, lease: B256, work: impl FnOnce(&mut Worker, u64) -> T) -> Option<T> {
+        self.with(|scheduler| {
+            let now = scheduler.now;
+            scheduler.worker(lease).map(|worker| work(worker, now))
+        })
     }
 
     /// Stores what `work` changes, and delivers the results. If the store fails, the job is read again.

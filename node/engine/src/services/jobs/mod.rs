@@ -3,6 +3,7 @@
 mod archive;
 mod command;
 mod error;
+mod exits;
 pub(crate) mod hooks;
 mod inputs;
 mod leases;
@@ -68,9 +69,12 @@ impl BatchJobs {
             return Err(JobError::Exists { name: new.name }.into());
         }
         let (buyer, bundle) = (Arc::clone(&self.buyer), new.bundle.clone());
-        let (job, tasks) =
-            reconciler::blocking(move || new.checked(buyer.home(), buyer.core().now())).await?;
-        if self.buyer.check_bid(&renter::bid_of(&job)).await?.validators_deposit > 0 {
+        let (job, tasks) = reconciler::blocking(move || new.checked(&buyer)).await?;
+        // Each bid has its offer's price, by which the daily budget then judges it.
+        let mut bid = renter::bid_of(&job);
+        (bid.terms.max_rate, bid.terms.min_bond) = (1, None);
+        self.buyer.check_bid(&bid).await?;
+        if self.buyer.deposit(&job.terms.traits, job.terms.max_rate, None) > 0 {
             return Err(JobError::MachineOption.into());
         }
         self.check_folder(&job)?;
@@ -110,6 +114,9 @@ impl BatchJobs {
     pub async fn retry(&self, name: &str, retry: Retry) -> Result<JobStatus, EngineError> {
         let _lock = self.reconciler.lock(name).await;
         let job = self.views().job(name)?;
+        if job.last_restore != self.buyer.last_restore()? {
+            return Err(JobError::Restored.into());
+        }
         let (limits, progress) = (retry.applied_to(job.limits)?, &job.progress);
         if progress.halt.is_none() && progress.left() == 0 && (retry.skip_failed || progress.failed == 0) {
             return Err(JobError::NothingLeft { name: job.name }.into());

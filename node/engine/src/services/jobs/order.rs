@@ -19,7 +19,11 @@ use super::{
     inputs,
     results::{Results, require_room},
 };
-use crate::{EngineError, buyer::NewBid, random};
+use crate::{
+    EngineError,
+    buyer::{Buyer, NewBid},
+    random,
+};
 
 /// Of a task's arguments and variables together.
 const MAX_COMMAND_BYTES: u64 = 100_000;
@@ -27,6 +31,9 @@ const MAX_COMMAND_BYTES: u64 = 100_000;
 const LABEL: &str = "job";
 /// Longer than the pool waits for an answer, seconds.
 const BID_LIFE: u32 = 120;
+
+/// A task's name, input and parameters.
+type NewTask = (String, Option<PathBuf>, Vec<String>);
 
 /// A job to start.
 #[derive(Debug)]
@@ -43,8 +50,8 @@ pub struct NewJob {
     pub bundle: Option<String>,
     /// What it may spend and repeat.
     pub limits: JobLimits,
-    /// Each task's name, input and parameters.
-    pub tasks: Vec<(String, Option<PathBuf>, Vec<String>)>,
+    /// What differs from run to run.
+    pub tasks: Vec<NewTask>,
 }
 
 /// How a job goes on. What is not given stays as it is.
@@ -60,7 +67,6 @@ pub struct Retry {
 }
 
 impl Retry {
-    /// The budget cannot shrink, since leases may have been paid from it.
     pub(super) fn applied_to(self, old: JobLimits) -> Result<JobLimits, JobError> {
         let limits = JobLimits {
             budget: self.budget.unwrap_or(old.budget),
@@ -69,7 +75,10 @@ impl Retry {
             keep_going: self.keep_going || old.keep_going,
             ..old
         };
-        check_limits(limits, old.budget).map(|()| limits)
+        if limits.budget < old.budget {
+            return Err(JobError::BudgetLowered);
+        }
+        check_limits(limits, 0).map(|()| limits)
     }
 }
 
@@ -130,6 +139,25 @@ fn check_task(command: &JobCommand, task: &JobTask) -> Result<(), JobError> {
     within("the bytes of a task's arguments and variables", bytes, 1..=MAX_COMMAND_BYTES)
 }
 
+fn tasks_of(
+    home: &Home,
+    id: u64,
+    command: &JobCommand,
+    ordered: Vec<NewTask>,
+) -> Result<Vec<JobTask>, JobError> {
+    let (mut names, mut tasks) = (HashSet::new(), Vec::new());
+    for (number, (name, input, parameters)) in (0..).zip(ordered) {
+        if !names.insert(name.clone()) {
+            return Err(JobError::RepeatedTask { name });
+        }
+        let input = input.map(|path| inputs::observe(home, &path)).transpose()?;
+        let task = JobTask { job: id, number, name, input, parameters, ..JobTask::default() };
+        check_task(command, &task)?;
+        tasks.push(task);
+    }
+    Ok(tasks)
+}
+
 /// The folder's path without links, if it exists or can be created.
 fn results_folder(home: &Home, out: &Path) -> io::Result<PathBuf> {
     inputs::check_outside(home, out)?;
@@ -142,7 +170,8 @@ fn results_folder(home: &Home, out: &Path) -> io::Result<PathBuf> {
 
 impl NewJob {
     /// Its records, if nothing on this host speaks against it. It writes nothing.
-    pub(super) fn checked(self, home: &Home, created_at: u64) -> Result<(Job, Vec<JobTask>), EngineError> {
+    pub(super) fn checked(self, buyer: &Buyer) -> Result<(Job, Vec<JobTask>), EngineError> {
+        let (home, created_at, last_restore) = (buyer.home(), buyer.core().now(), buyer.last_restore()?);
         let Self { name, command, out, bid, bundle, limits, tasks: ordered } = self;
         let is_plain = name.bytes().all(|it| matches!(it, b'a'..=b'z' | b'0'..=b'9' | b'-'));
         if !is_plain || name.len() > 40 || !name.starts_with(char::is_alphabetic) {
@@ -156,16 +185,8 @@ impl NewJob {
         check_limits(limits, u128::from(terms.max_rate) * u128::from(MIN_DURATION_SECONDS))?;
         let count = u32::try_from(ordered.len()).unwrap_or(u32::MAX);
         within("the number of tasks", count.into(), 1..=MAX_TASKS.into())?;
-        let (id, mut names, mut tasks) = (u64::from_be_bytes(random()?), HashSet::new(), Vec::new());
-        for (number, (name, input, parameters)) in (0..).zip(ordered) {
-            if !names.insert(name.clone()) {
-                return Err(JobError::RepeatedTask { name }.into());
-            }
-            let input = input.map(|path| inputs::observe(home, &path)).transpose()?;
-            let task = JobTask { job: id, number, name, input, parameters, ..JobTask::default() };
-            check_task(&command, &task)?;
-            tasks.push(task);
-        }
+        let id = u64::from_be_bytes(random()?);
+        let tasks = tasks_of(home, id, &command, ordered)?;
         let out = results_folder(home, &out).map_err(JobError::at(&out))?;
         Results::new(&out, id, &tasks).check_unused()?;
         let key = fs::read_to_string(home.ssh_public_key()).map_err(JobError::at(home.path()))?;
@@ -178,7 +199,20 @@ impl NewJob {
         let (progress, has_bundle) =
             (JobProgress { tasks: count, ..JobProgress::default() }, bundle.is_some());
         Ok((
-            Job { name, id, created_at, command, out, terms, machine, policy, has_bundle, limits, progress },
+            Job {
+                name,
+                id,
+                created_at,
+                last_restore,
+                command,
+                out,
+                terms,
+                machine,
+                policy,
+                has_bundle,
+                limits,
+                progress,
+            },
             tasks,
         ))
     }

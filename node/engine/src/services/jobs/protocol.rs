@@ -15,18 +15,25 @@ use super::{
 const AGENT: &str = include_str!("agent.sh");
 /// The end of a task's log that is kept.
 pub(super) const LOG_BYTES: u64 = 32 << 10;
+pub(super) const NO_ROOM: &str =
+    "its input and output do not fit on the machine, which needs a larger --disk";
 
-/// One run of a task: a serial number in the upper half, and the task's number in the lower.
+/// One run of a task: 32 bits of a serial number, 8 of the task's revision, and 24 of its number.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct AttemptId(pub(super) u64);
 
 impl AttemptId {
-    pub(super) fn new(serial: u32, task: u32) -> Self {
-        Self(u64::from(serial) << 32 | u64::from(task))
+    pub(super) fn new(serial: u32, task: &JobTask) -> Self {
+        Self(u64::from(serial) << 32 | u64::from(task.revision) << 24 | u64::from(task.number))
+    }
+
+    /// Whether it has the task's present input, and has not been counted.
+    pub(super) fn is_current(self, task: &JobTask) -> bool {
+        self == Self::new((self.0 >> 32) as u32, task) && task.last.is_none_or(|run| run.attempt != self.0)
     }
 
     pub(super) fn task(self) -> u32 {
-        (self.0 & 0xffff_ffff) as u32
+        (self.0 & 0xff_ffff) as u32
     }
 }
 
@@ -89,9 +96,7 @@ impl Event {
                 status: match status {
                     "timeout" => Err("it ran longer than --timeout"),
                     "large" => Err("its output is larger than --max-output"),
-                    "full" => {
-                        Err("its input and output do not fit on the machine, which needs a larger --disk")
-                    }
+                    "full" => Err(NO_ROOM),
                     code => Ok(code.parse().ok()?),
                 },
                 archive: Blob::parse((sha256, bytes))?,

@@ -1,9 +1,13 @@
 //! Spends a job's budget on bids and top-ups. Amounts are base units.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{collections::BTreeMap, ops::Range, sync::Arc};
 
 use alloy_primitives::{Address, hex};
-use sublet_market::{TradeTerms, amount::format_about, limits::MIN_DURATION_SECONDS};
+use sublet_market::{
+    Quote, TradeTerms,
+    amount::format_about,
+    limits::{MAX_BOND_SECONDS, MIN_DURATION_SECONDS},
+};
 use sublet_store::{Job, JobMachine};
 
 use super::{
@@ -24,8 +28,7 @@ const MIN_TOP_UP: u64 = 60;
 pub(super) struct Renter<'a> {
     buyer: &'a Buyer,
     job: &'a Job,
-    leases: &'a [Lease],
-    /// What no lease has cost or can still cost.
+    /// What no lease has cost or can still cost, and no task is expected to need.
     free: u128,
     pub(super) starts: Starts,
 }
@@ -36,11 +39,10 @@ pub(super) fn bid_of(job: &Job) -> NewBid {
 
 impl<'a> Renter<'a> {
     /// `unspent` is the budget without what ended leases have cost.
-    pub(super) fn new(buyer: &'a Buyer, job: &'a Job, leases: &'a [Lease], unspent: u128) -> Self {
+    pub(super) fn new(buyer: &'a Buyer, job: &'a Job, leases: &[Lease], unspent: u128) -> Self {
         Self {
             buyer,
             job,
-            leases,
             starts: Starts::of(leases, buyer.core().pace.block_time()),
             free: leases.iter().map(|it| it.committed).fold(unspent, u128::saturating_sub),
         }
@@ -50,18 +52,19 @@ impl<'a> Renter<'a> {
         u64::try_from(self.free / u128::from(rate.max(1))).unwrap_or(u64::MAX)
     }
 
-    /// For how many more seconds a lease could be paid.
-    pub(super) fn time_left(&self, lease: &Lease) -> u64 {
-        lease.paid.map_or(u64::MAX, |(until, latest)| {
-            until
-                .saturating_add(self.seconds_at(lease.rate))
-                .min(latest)
-                .saturating_sub(self.buyer.core().now())
-        })
+    /// Sets aside what a lease needs for these seconds from now, if its offer and the budget allow them.
+    pub(super) fn reserve(&mut self, lease: &Lease, seconds: Range<u64>) -> bool {
+        let now = self.buyer.core().now();
+        let (until, latest) = lease.paid.unwrap_or((now + u64::from(self.job.terms.duration), u64::MAX));
+        let cost = u128::from(lease.rate)
+            * u128::from((now + seconds.end).saturating_sub(until.max(now + seconds.start)));
+        let fits = now + seconds.end <= latest && cost <= self.free;
+        self.free -= if fits { cost } else { 0 };
+        fits
     }
 
     /// Pays the prepaid time again when half of it is left.
-    pub(super) fn renew(&mut self, lease: &Lease) -> Result<(), EngineError> {
+    pub(super) fn renew(&mut self, lease: &mut Lease) -> Result<(), EngineError> {
         let prepay = self.job.terms.duration;
         let soon = self.buyer.core().now() + u64::from(prepay / 2);
         let Some((until, latest)) = lease.paid.filter(|(until, _)| *until < soon) else { return Ok(()) };
@@ -71,16 +74,40 @@ impl<'a> Renter<'a> {
         }
         let cost = u128::from(lease.rate) * u128::from(seconds);
         self.free -= cost;
+        lease.paid = Some((until + seconds, latest));
         self.buyer.grant(lease.machine.lease, cost, prepay / 2)
     }
 
+    /// Whether the shortest lease at the highest price is beyond the budget.
+    pub(super) fn is_nearly_spent(&self) -> bool {
+        self.seconds_at(self.job.terms.max_rate) < MIN_DURATION_SECONDS.into()
+    }
+
+    /// The book shows offers only for a bid that is funded, so a low balance lowers the price and then the time.
+    fn quotes(&self) -> Result<Vec<Quote>, EngineError> {
+        let (core, Job { terms, policy, .. }) = (self.buyer.core(), self.job);
+        let balance = core.market.book().maker(&core.account.maker()).map_or(0, |maker| maker.free);
+        let search = |duration: u32| {
+            let max_rate =
+                u64::try_from(balance / u128::from(duration)).unwrap_or(u64::MAX).min(terms.max_rate).max(1);
+            let min_bond =
+                terms.min_bond.map(|bond| bond.min(u128::from(max_rate) * u128::from(MAX_BOND_SECONDS)));
+            self.buyer.quotes_for(&TradeTerms { max_rate, min_bond, duration, ..terms.clone() }, policy)
+        };
+        let is_low = balance < u128::from(terms.max_rate) * u128::from(terms.duration);
+        match search(terms.duration)? {
+            none if none.is_empty() && is_low => search(MIN_DURATION_SECONDS),
+            quotes => Ok(quotes),
+        }
+    }
+
     /// The offers that fit, without the machines that this job's open bids will take.
-    pub(super) fn offers(&self) -> Result<Vec<Candidate>, EngineError> {
-        let (Job { terms, policy, command, .. }, mut bids) = (self.job, BTreeMap::<Address, u32>::new());
-        for lease in self.leases.iter().filter(|it| it.stage == Stage::Bidding) {
+    pub(super) fn offers(&self, leases: &[Lease]) -> Result<Vec<Candidate>, EngineError> {
+        let (Job { terms, command, .. }, mut bids) = (self.job, BTreeMap::<Address, u32>::new());
+        for lease in leases.iter().filter(|it| it.stage == Stage::Bidding) {
             *bids.entry(lease.machine.provider).or_default() += 1;
         }
-        let candidates = self.buyer.quotes_for(terms, policy)?.into_iter().filter_map(|quote| {
+        let candidates = self.quotes()?.into_iter().filter_map(|quote| {
             let (provider, unit) = (quote.offer.order.provider, quote.offer.order.unit);
             // Tasks would share the GPUs.
             let slots =
@@ -141,7 +168,7 @@ impl<'a> Renter<'a> {
         new.machine.name = Some(format!("{}-{}", self.job.name, hex::encode(random::<4>()?)));
         new.claim = Some(Arc::new(machine.clone()));
         new.pooled = true;
-        self.free -= u128::from(rate) * u128::from(duration);
+        self.free -= u128::from(rate) * u128::from(task_seconds.max(duration.into()));
         self.starts.add(provider, Stage::Bidding);
         let lease = self.buyer.post_bid(new).await?.0.id;
         Ok(Some(JobMachine { lease, ..machine }))

@@ -92,7 +92,7 @@ impl Scheduler {
         (worker.drops, worker.last_error) = (Vec::new(), None);
         for &id in has {
             let is_wanted = self.tally.wants(id.task(), worker.provider)
-                && self.tally.tasks()[id.task() as usize].last.is_none_or(|run| run.attempt != id.0);
+                && id.is_current(&self.tally.tasks()[id.task() as usize]);
             match worker.attempt_of(id.task()) {
                 Some(known) if known.id == id => {}
                 None if is_inherited && is_wanted && worker.attempts.len() < 2 * worker.slots => {
@@ -103,7 +103,7 @@ impl Scheduler {
                 _ => worker.drops.push(id),
             }
         }
-        worker.attempts.iter_mut().for_each(|attempt| attempt.is_timed = false);
+        worker.attempts.iter_mut().for_each(|attempt| (attempt.is_timed, attempt.is_sent) = (false, true));
         adopted.into_iter().for_each(|task| self.place(task));
     }
 
@@ -131,7 +131,7 @@ impl Scheduler {
                 .last_new(self.workers.values().filter(|it| it.is_inherited).map(|it| 2 * it.slots).sum())?;
         }
         self.serial = self.serial.wrapping_add(1);
-        let id = AttemptId::new(self.serial, task);
+        let id = AttemptId::new(self.serial, &self.tally.tasks()[task as usize]);
         self.workers.get_mut(&lease)?.add(id, self.now);
         self.running.entry(task).or_default().push(lease);
         self.queue.remove(task);
@@ -153,6 +153,7 @@ impl Scheduler {
             return;
         };
         run.provider = worker.provider;
+        worker.has_delivered = true;
         run.millis = attempt.started_at.filter(|_| attempt.is_timed).map(|at| self.now - at);
         worker.failures =
             if outcome.is_ok() || self.tally.limits.keep_going { 0 } else { worker.failures + 1 };
@@ -210,8 +211,10 @@ impl Scheduler {
 
     fn withdraw(&mut self, lease: B256, is_lost: bool, which: impl Fn(&Attempt) -> bool) {
         let attempts = self.workers.get(&lease).into_iter().flat_map(|worker| &worker.attempts);
-        let chosen: Vec<_> =
-            attempts.filter(|it| which(it)).map(|it| (it.id.task(), it.started_at.is_some())).collect();
+        let chosen: Vec<_> = attempts
+            .filter(|it| which(it))
+            .map(|it| (it.id.task(), it.started_at.is_some() && it.is_sent))
+            .collect();
         for (task, has_started) in chosen {
             self.detach(lease, task);
             if is_lost && has_started {

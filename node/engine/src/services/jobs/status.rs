@@ -109,10 +109,13 @@ impl JobViews<'_> {
 
     /// The end of what the last run of a task has printed.
     pub fn log(&self, name: &str, task: &str) -> Result<String, EngineError> {
-        let number = self.tasks(name, 0, 1, |it, _| (it.name == task).then_some(it.number))?.pop();
-        let number =
-            number.ok_or_else(|| JobError::UnknownTask { job: name.to_owned(), name: task.to_owned() })?;
-        let path = Files::of(self.buyer.home(), &self.job(name)?).log(number);
+        let found = self.tasks(name, 0, 1, |it, _| (it.name == task).then_some(it))?.pop();
+        let found =
+            found.ok_or_else(|| JobError::UnknownTask { job: name.to_owned(), name: task.to_owned() })?;
+        if found.last.is_none() && found.problem.is_none() {
+            return Err(JobError::NoLog { name: found.name }.into());
+        }
+        let path = Files::of(self.buyer.home(), &self.job(name)?).log(found.number);
         match fs::read(&path) {
             Err(error) if error.kind() == ErrorKind::NotFound => Ok(String::new()),
             read => Ok(String::from_utf8_lossy(&read.map_err(JobError::at(&path))?).into_owned()),

@@ -175,6 +175,7 @@ impl Tally {
     /// Lets a task begin again, with its input as it is now.
     pub(super) fn reopen(&mut self, number: u32, input: Option<TaskInput>) {
         let task = self.set_state(number, TaskState::Open);
+        task.revision = task.revision.wrapping_add((task.input != input).into());
         (task.input, task.failures, task.votes, task.losses, task.problem) =
             (input, Vec::new(), Vec::new(), 0, None);
     }

@@ -17,6 +17,8 @@ pub(super) struct Attempt {
     pub(super) started_at: Option<u64>,
     /// Whether it has begun and ended within one session, so that its duration is known.
     pub(super) is_timed: bool,
+    /// Whether the machine has all of it.
+    pub(super) is_sent: bool,
     pub(super) is_overdue: bool,
 }
 
@@ -33,6 +35,7 @@ pub(super) struct Worker {
     pub(super) is_inherited: bool,
     pub(super) is_ready: bool,
     pub(super) has_worked: bool,
+    pub(super) has_delivered: bool,
     /// It finishes what it runs, and gets no more.
     pub(super) is_draining: bool,
     /// A better offer is to replace it.
@@ -41,6 +44,10 @@ pub(super) struct Worker {
     /// When its first session began, and when it last reported.
     pub(super) up_at: Option<u64>,
     pub(super) heard_at: Option<u64>,
+    /// When a piece of an input or of an awaited result was last transferred.
+    pub(super) transfer_at: u64,
+    /// The uploads and the downloads that were begun since the last complete one.
+    pub(super) tries: [u32; 2],
     /// When it last had or could get a task.
     pub(super) needed_at: u64,
     /// Why its last session ended.
@@ -68,6 +75,17 @@ impl Worker {
         self.slots.saturating_sub(self.attempts.iter().filter(|it| it.is_overdue).count())
     }
 
+    /// For how long its oldest task has run without a transfer that could have held it up.
+    pub(super) fn longest_wait(&self, now: u64) -> u64 {
+        self.attempts.first().and_then(|it| it.started_at).map_or(0, |at| now - at.max(self.transfer_at))
+    }
+
+    /// How long it needs for the tasks that it runs, or for its first, if each takes `mean`.
+    pub(super) fn time_needed(&self, now: u64, mean: u64) -> u64 {
+        let newest = self.attempts.iter().filter_map(|it| it.started_at).max();
+        newest.or((!self.has_worked).then_some(now)).map_or(0, |at| (at + mean).saturating_sub(now))
+    }
+
     pub(super) fn free_slots(&self) -> usize {
         self.slots.saturating_sub(self.attempts.len())
     }
@@ -84,7 +102,7 @@ impl Worker {
 
     pub(super) fn add(&mut self, id: AttemptId, now: u64) {
         let started_at = (self.free_slots() > 0).then_some(now);
-        self.attempts.push(Attempt { id, started_at, is_timed: true, is_overdue: false });
+        self.attempts.push(Attempt { id, started_at, is_timed: true, is_sent: false, is_overdue: false });
         self.has_worked = true;
     }
 

@@ -55,7 +55,7 @@ impl State {
 
 /// Those that have or want a volume, oldest first.
 pub(super) fn all(store: &Store, volumes: &[Volume]) -> Result<Vec<Machine>, StoreError> {
-    let (mut purchases, mut all) = (store.all::<Purchase>()?, Vec::new());
+    let (mut purchases, mut all) = (store.all_where(|it: &Purchase| !it.pooled)?, Vec::new());
     purchases.sort_by_key(|purchase| purchase.settled_at);
     for purchase in purchases.iter().filter(|purchase| purchase.is_open()) {
         let (deployment, mounts) = mounts_of(store, purchase, volumes)?;

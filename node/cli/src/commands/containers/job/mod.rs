@@ -37,7 +37,7 @@ pub(crate) enum Job {
     Logs {
         /// The job.
         name: String,
-        /// The task; by default the first five that have failed, or else the first five.
+        /// The task; by default the first five that have failed, or else that are done.
         task: Option<String>,
     },
     /// Show a job's progress until it ends or pauses.

@@ -3,6 +3,7 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     fs,
+    io::{BufRead as _, BufReader, Read as _},
     path::{Path, PathBuf},
 };
 
@@ -116,7 +117,9 @@ impl Start {
         };
         let (mut request, estimate, packed) = spec.request(context, client, &base).await?;
         client.start_job(&request).await?;
-        let check = quote::check(context, client, &request.machine).await?;
+        let mut cheapest = request.machine.clone();
+        cheapest.terms.max_rate = estimate.cheapest;
+        let check = quote::check(context, client, &cheapest).await?;
         print_quote(&request, &estimate, &packed)?;
         quote::print_extras(&check);
         let missing = funds::missing(context, client, request.budget.0, check.missing.0).await?;
@@ -145,6 +148,14 @@ impl Spec {
         base: &Path,
     ) -> anyhow::Result<(JobRequest, Estimate, Packed)> {
         ensure!(!self.command.is_empty(), "name the command after --, as in `-- gzip -c {{in}}`");
+        ensure!(
+            !matches!(&self.command[..], [line] if line.contains(' ')),
+            "no shell splits the command: leave out the quotes, or write sh -c 'SCRIPT' _ ARGUMENTS"
+        );
+        ensure!(
+            !self.out.as_ref().is_some_and(|out| out.starts_with("~")),
+            "~ is not expanded here: write the whole path of the results' folder"
+        );
         let budget = self.budget.context("a job needs a limit: pass --budget AMOUNT")?;
         ensure!(
             self.image.is_some() || self.machine.machine_image.is_some(),
@@ -183,6 +194,12 @@ impl Spec {
                 format!("--share {}: it needs a name of its own in {{shared}}", path.display())
             })?;
             bundle.add_tree(&path, &Path::new("files").join(name), None)?;
+            if is_windows_script(&path) {
+                note(format_args!(
+                    "warning: {} has Windows line ends, with which it cannot be executed",
+                    path.display()
+                ));
+            }
             bundle.disclose_path(&path);
         }
         let images = Images::new(self.machine.offers.platform(), self.send_images);
@@ -191,6 +208,15 @@ impl Spec {
         let needs = Needs { pulls, bundle_bytes: packed.bytes, ..Needs::default() };
         Ok((packed, needs))
     }
+}
+
+fn is_windows_script(path: &Path) -> bool {
+    let mut line = Vec::new();
+    let read = |file: fs::File| BufReader::new(file.take(256)).read_until(b'\n', &mut line);
+    path.is_file()
+        && fs::File::open(path).and_then(read).is_ok()
+        && line.starts_with(b"#!")
+        && line.ends_with(b"\r\n")
 }
 
 /// The node reports a file that cannot be read.
@@ -214,6 +240,17 @@ fn print_quote(request: &JobRequest, estimate: &Estimate, packed: &Packed) -> Re
         values::describe(&machine.terms.unit),
         quote::prices(estimate)
     ));
+    if options.verify_bps > 0 {
+        note(format_args!(
+            "  repeats {} % of the tasks at a second provider",
+            f64::from(options.verify_bps) / 100.0
+        ));
+    }
+    if tasks.iter().any(|task| task.input.is_some())
+        && !request.command.iter().any(|word| word.contains("{in}"))
+    {
+        note("  warning: the command does not name its input, which is {in}");
+    }
     let inputs = Some(input_sizes(tasks)).filter(|sizes| !sizes.is_empty());
     let inputs = inputs.map(|sizes| {
         format!("{} input file(s) with {}", sizes.len(), indicatif::HumanBytes(sizes.values().sum()))

@@ -20,18 +20,24 @@ pub(super) struct Sources {
     each: Vec<String>,
     /// One task for each number, as {1}: 1..100 includes both ends.
     #[arg(long, value_parser = range, allow_hyphen_values = true, value_name = "FIRST..LAST")]
-    range: Option<RangeInclusive<i64>>,
+    range: Option<Numbers>,
     /// One task for each line of this file, whose tab-separated fields are {1}, {2} and so on.
     #[arg(long, value_name = "FILE")]
     params: Option<PathBuf>,
 }
 
-fn range(text: &str) -> Result<RangeInclusive<i64>, String> {
+/// A range, and the width to which its numbers are padded with zeros.
+type Numbers = (RangeInclusive<i64>, usize);
+
+fn range(text: &str) -> Result<Numbers, String> {
     let ends = text.split_once("..").or_else(|| text.split_once('-'));
     let range = ends.and_then(|(first, last)| Some(first.trim().parse().ok()?..=last.trim().parse().ok()?));
     let fits = |it: &RangeInclusive<i64>| !it.is_empty() && it.end().abs_diff(*it.start()) < MAX_TASKS.into();
+    let width =
+        ends.filter(|(first, _)| first.starts_with('0')).map_or(0, |(first, _)| first.trim().len().min(20));
     range
         .filter(fits)
+        .map(|range| (range, width))
         .ok_or_else(|| format!("expected at most {MAX_TASKS} rising whole numbers, for example 1..100"))
 }
 
@@ -50,9 +56,12 @@ impl Sources {
     pub(super) fn tasks(&self, base: &Path) -> anyhow::Result<Vec<TaskRequest>> {
         let sources = [
             (!self.each.is_empty()).then(|| of_files(base, &self.each)).transpose()?,
-            self.range
-                .clone()
-                .map(|range| range.map(|number| task(number, None, vec![number.to_string()])).collect()),
+            self.range.clone().map(|(range, width)| {
+                range
+                    .map(|number| format!("{number:0width$}"))
+                    .map(|text| task(&text, None, vec![text.clone()]))
+                    .collect()
+            }),
             self.params.as_ref().map(|file| of_lines(&base.join(file))).transpose()?,
         ];
         let count = sources.iter().flatten().map(Vec::len).fold(1, usize::saturating_mul);
@@ -164,10 +173,10 @@ mod tests {
         assert!(
             each("a").tasks(base.path()).is_err() && range("2..1").is_err() && range("1..999999").is_err()
         );
-        let all = Sources { range: range("7-8").ok(), params: Some("a/x.txt".into()), ..each("b/*") }
+        let all = Sources { range: range("07-08").ok(), params: Some("a/x.txt".into()), ..each("b/*") }
             .tasks(base.path())
             .unwrap();
         let all: Vec<_> = all.iter().map(|it| format!("{}: {}", it.name, it.parameters.join("|"))).collect();
-        assert_eq!(all, ["x-7-1: 7|p q|", "x-7-3: 7|r", "x-8-1: 8|p q|", "x-8-3: 8|r"]);
+        assert_eq!(all, ["x-07-1: 07|p q|", "x-07-3: 07|r", "x-08-1: 08|p q|", "x-08-3: 08|r"]);
     }
 }

@@ -85,6 +85,9 @@ pub(super) fn tasks(all: &[TaskInfo]) -> String {
 }
 
 pub(super) fn logs(all: &[TaskLog], with_names: bool) -> String {
+    if all.is_empty() {
+        return "no task has ended yet".into();
+    }
     let one = |TaskLog { task, text, .. }: &TaskLog| {
         if with_names { format!("==> {task} <==\n{text}") } else { text.clone() }
     };

@@ -60,10 +60,11 @@ pub(super) async fn show(context: &Context, client: &ApiClient, job: &JobInfo) -
     context.output.print(job, |job| text::shown(job, &failed))
 }
 
-/// The first that have failed, or else the first of all.
+/// The first that have failed, or else that are done.
 pub(super) async fn first_tasks(client: &ApiClient, job: &JobInfo) -> Result<Vec<TaskInfo>, ClientError> {
     let mut wanted = TasksWanted::default();
-    (wanted.state, wanted.limit) = ((job.failed > 0).then_some(TaskState::Failed), Some(FIRST_TASKS));
+    (wanted.state, wanted.limit) =
+        (Some(if job.failed > 0 { TaskState::Failed } else { TaskState::Done }), Some(FIRST_TASKS));
     client.job_tasks(&job.name, &wanted).await
 }
 

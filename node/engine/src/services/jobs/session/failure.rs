@@ -2,11 +2,17 @@
 
 use std::{io, time::Duration};
 
-use crate::{EngineError, services::jobs::error::JobError};
+use alloy_primitives::B256;
+
+use crate::{
+    EngineError,
+    services::jobs::{error::JobError, loaded::Loaded},
+};
 
 /// The longest wait for a line or a chunk. The agent may first have to hash or copy a large file, while it still reports.
 pub(super) const READ_LIMIT: Duration = Duration::from_secs(90);
 pub(super) const WRITE_LIMIT: Duration = Duration::from_secs(900);
+const MAX_TRIES: u32 = 5;
 
 #[derive(Debug)]
 pub(super) enum Failure {
@@ -28,6 +34,31 @@ impl From<JobError> for Failure {
     fn from(error: JobError) -> Self {
         Self::Local(error.into())
     }
+}
+
+#[derive(Clone, Copy)]
+pub(super) enum Direction {
+    Upload,
+    Download,
+}
+
+/// A transfer begins anew in each session, so a link that always breaks before its end must not be paid for ever.
+pub(super) async fn limiting_tries(
+    loaded: &Loaded,
+    lease: B256,
+    direction: Direction,
+    transfer: impl Future<Output = Result<(), Failure>>,
+) -> Result<(), Failure> {
+    let tries = loaded.with_worker(lease, |worker, _| {
+        worker.tries[direction as usize] += 1;
+        worker.tries[direction as usize]
+    });
+    if tries > Some(MAX_TRIES) {
+        return Err(Failure::Unfit(format!("{MAX_TRIES} transfers in a row were cut off")));
+    }
+    transfer.await?;
+    loaded.with_worker(lease, |worker, _| worker.tries[direction as usize] = 0);
+    Ok(())
 }
 
 /// One operation on the stream.

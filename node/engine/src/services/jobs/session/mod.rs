@@ -66,14 +66,14 @@ async fn exchange(
     let mut receiver = Receiver::new(loaded, lease, from);
     let greeting = receiver.greeting().await?;
     loaded.change(|scheduler| scheduler.connect(lease, &greeting.attempts))?;
-    let mut sender = Sender::new(loaded, buyer.home(), to, greeting.blobs);
+    let mut sender = Sender::new(loaded, lease, buyer.home(), to, greeting.blobs);
     if !greeting.is_ready {
         tokio::try_join!(sender.prepare(), receiver.greeting())?;
     }
-    loaded.with(|scheduler| scheduler.worker(lease).map(|worker| worker.is_ready = true));
+    loaded.with_worker(lease, |worker, _| worker.is_ready = true);
     tokio::select! {
         biased;
         ended = receiver.run(&has_room) => ended,
-        ended = sender.run(lease, &has_room) => ended,
+        ended = sender.run(&has_room) => ended,
     }
 }

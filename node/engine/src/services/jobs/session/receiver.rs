@@ -12,7 +12,7 @@ use tokio::{
     sync::Notify,
 };
 
-use super::failure::{Failure, READ_LIMIT, blocking, within};
+use super::failure::{Direction, Failure, READ_LIMIT, blocking, limiting_tries, within};
 use crate::{
     random,
     services::jobs::{
@@ -20,7 +20,7 @@ use crate::{
         error::JobError,
         inputs::CHUNK_BYTES,
         loaded::Loaded,
-        protocol::{AttemptId, Blob, Event, max_archive_bytes},
+        protocol::{AttemptId, Blob, Event, NO_ROOM, max_archive_bytes},
         results::{Staged, require_room},
     },
 };
@@ -79,8 +79,13 @@ impl<'a> Receiver<'a> {
                 {
                     self.receive(attempt, status, archive).await?;
                     has_room.notify_one();
+                    // It may have discarded an input, which the next greeting shows.
+                    if status == Err(NO_ROOM) {
+                        return Err(Failure::Cut);
+                    }
                 }
                 Event::Result { archive, .. } => self.download(archive, None).await?,
+                Event::Unfit(why) => return Err(Failure::Unfit(why)),
                 _ => return Err(malformed()),
             }
         }
@@ -94,7 +99,9 @@ impl<'a> Receiver<'a> {
     ) -> Result<(), Failure> {
         let Loaded { job, results, .. } = self.loaded;
         let (staged, local) = (results.stage(u64::from_be_bytes(random()?)), JobError::at(&job.out));
-        self.download(archive, Some(File::create(staged.archive()).await.map_err(&local)?)).await?;
+        let file = File::create(staged.archive()).await.map_err(&local)?;
+        limiting_tries(self.loaded, self.lease, Direction::Download, self.download(archive, Some(file)))
+            .await?;
         require_room(&job.out, archive.bytes).map_err(&local)?;
         let unpack = move || {
             let mut log = Vec::new();
@@ -104,6 +111,9 @@ impl<'a> Receiver<'a> {
         let outcome = match (status, output) {
             (_, Err(error)) if archive::is_local(&error) => return Err(local(error).into()),
             (Ok(0), output) => output.map_err(|error| clean(&format!("its output is refused: {error}"))),
+            (Ok(127), _) => {
+                Err("it exited with code 127, which usually means that a program was not found".to_owned())
+            }
             (Ok(code), _) => Err(format!("it exited with code {code}")),
             (Err(why), _) => Err(why.to_owned()),
         };
@@ -151,6 +161,7 @@ impl<'a> Receiver<'a> {
             if let Some(file) = &mut file {
                 require_room(&job.out, 0).map_err(&local)?;
                 file.write_all(chunk).await.map_err(&local)?;
+                self.loaded.with_worker(self.lease, |worker, now| worker.transfer_at = now);
             }
         }
         if hash.finish().as_ref() != archive.sha256.as_slice() {
@@ -173,9 +184,6 @@ impl<'a> Receiver<'a> {
     }
 
     fn note_alive(&self) {
-        self.loaded.with(|scheduler| {
-            let now = scheduler.now;
-            scheduler.worker(self.lease).into_iter().for_each(|worker| worker.heard_at = Some(now));
-        });
+        self.loaded.with_worker(self.lease, |worker, now| worker.heard_at = Some(now));
     }
 }

@@ -12,7 +12,7 @@ use tokio::{
     time::timeout,
 };
 
-use super::failure::{Failure, WRITE_LIMIT, blocking, within};
+use super::failure::{Direction, Failure, WRITE_LIMIT, blocking, limiting_tries, within};
 use crate::services::jobs::{
     error::JobError,
     inputs::{self, CHUNK_BYTES},
@@ -29,6 +29,7 @@ const CACHE_SHARE: u64 = 8;
 
 pub(super) struct Sender<'a> {
     loaded: &'a Loaded,
+    lease: B256,
     home: &'a Home,
     stream: WriteHalf<DuplexStream>,
     /// What the machine has, the least recently used first.
@@ -40,11 +41,12 @@ pub(super) struct Sender<'a> {
 impl<'a> Sender<'a> {
     pub(super) fn new(
         loaded: &'a Loaded,
+        lease: B256,
         home: &'a Home,
         stream: WriteHalf<DuplexStream>,
         blobs: Vec<Blob>,
     ) -> Self {
-        Self { loaded, home, stream, blobs: blobs.into(), hashed: None }
+        Self { loaded, lease, home, stream, blobs: blobs.into(), hashed: None }
     }
 
     pub(super) async fn prepare(&mut self) -> Result<(), Failure> {
@@ -56,9 +58,9 @@ impl<'a> Sender<'a> {
         self.write(protocol::prepare_order(&self.loaded.job.command, bundle)).await
     }
 
-    pub(super) async fn run(&mut self, lease: B256, has_room: &Notify) -> Result<Infallible, Failure> {
+    pub(super) async fn run(&mut self, has_room: &Notify) -> Result<Infallible, Failure> {
         loop {
-            match self.loaded.change(|scheduler| scheduler.next_order(lease))? {
+            match self.loaded.change(|scheduler| scheduler.next_order(self.lease))? {
                 None => _ = timeout(POLL, has_room.notified()).await,
                 Some(Order::Drop(attempt)) => self.write(format!("drop {attempt}\n")).await?,
                 Some(Order::Run(attempt, task)) => match self.start(attempt, &task).await {
@@ -76,7 +78,10 @@ impl<'a> Sender<'a> {
             Some(input) => Some(self.provide(input).await?),
             None => None,
         };
-        self.write(protocol::run_order(&self.loaded.job, task, attempt, input)?).await
+        self.write(protocol::run_order(&self.loaded.job, task, attempt, input)?).await?;
+        self.loaded
+            .with_worker(self.lease, |worker, _| worker.attempts.iter_mut().for_each(|it| it.is_sent = true));
+        Ok(())
     }
 
     /// Sends an input, unless the machine has a file with its content.
@@ -109,6 +114,10 @@ impl<'a> Sender<'a> {
     }
 
     async fn put(&mut self, path: &Path, blob: Blob) -> Result<(), Failure> {
+        limiting_tries(self.loaded, self.lease, Direction::Upload, self.upload(path, blob)).await
+    }
+
+    async fn upload(&mut self, path: &Path, blob: Blob) -> Result<(), Failure> {
         let mut file = File::open(path).await.map_err(JobError::at(path))?.take(blob.bytes);
         let mut buffer = vec![0; CHUNK_BYTES];
         self.write(format!("put {blob}\n")).await?;
@@ -116,6 +125,7 @@ impl<'a> Sender<'a> {
             // The agent counts the bytes, so a file that has shrunk needs a new session.
             let Ok(count @ 1..) = file.read(&mut buffer).await else { return Err(Failure::Cut) };
             self.write(&buffer[..count]).await?;
+            self.loaded.with_worker(self.lease, |worker, now| worker.transfer_at = now);
         }
         Ok(())
     }

@@ -53,8 +53,8 @@ impl Recovery {
     pub(crate) fn unclaimed(&self) -> Result<Vec<B256>, VolumeError> {
         // In this order, because a volume lists a bid before it is stored.
         let (purchases, volumes) =
-            (self.records.0.store.all::<Purchase>()?, self.records.0.store.all::<Volume>()?);
-        let open = purchases.iter().filter(|it| it.is_storage() && it.is_open() && it.ending.is_none());
+            (self.records.0.store.all_where(Purchase::is_storage)?, self.records.0.store.all::<Volume>()?);
+        let open = purchases.iter().filter(|it| it.is_open() && it.ending.is_none());
         let is_listed =
             |lease: &B256| volumes.iter().flat_map(|it| &it.storage.copies).any(|copy| copy.lease == *lease);
         Ok(open.map(|it| it.id).filter(|lease| !is_listed(lease)).collect())

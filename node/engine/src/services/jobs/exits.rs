@@ -1,0 +1,145 @@
+//! When a machine leaves its pool, and what that says about its provider. No I/O. `time` is the chain's, in seconds.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use alloy_primitives::Address;
+use sublet_market::text::clean;
+use sublet_store::JobMachine;
+
+use super::{
+    leases::{Lease, Stage},
+    scheduler::Scheduler,
+    sizing::Candidate,
+    worker::Worker,
+};
+
+/// How long a machine may be without work, be silent, take for its image, and exceed a timeout; milliseconds.
+const IDLE_LIMIT: u64 = 3_000;
+const SILENCE_LIMIT: u64 = 300_000;
+const SETUP_LIMIT: u64 = 3_600_000;
+const TIMEOUT_MARGIN: u64 = 300_000;
+/// How long a provider has to accept a bid, and is then not asked; seconds.
+const BID_LIMIT: u64 = 30;
+const AVOID_DECLINED: u64 = 30;
+/// One that has declined may have been busy, and is asked again for so long; seconds.
+const DECLINE_LIMIT: u64 = 6;
+/// How long a provider is not asked after its machine has failed, seconds.
+const AVOID_FAILED: u64 = 180;
+/// So many machines in a row may fail before their first result, and as many providers.
+const MAX_FALSE_STARTS: usize = 3;
+
+/// Why a machine leaves the pool.
+pub(super) enum Exit {
+    Unneeded,
+    Declined(String),
+    /// Its tasks may be too long for any lease.
+    RunOut,
+    Failed(String),
+}
+
+/// `timeout` is the tasks', in seconds.
+pub(super) fn exit_of(scheduler: &Scheduler, lease: &Lease, time: u64, timeout: u32) -> Option<Exit> {
+    let (worker, now) = (scheduler.workers().get(&lease.machine.lease)?, scheduler.now);
+    let failure = |otherwise: &str| {
+        clean(lease.failure.as_deref().or(worker.last_error.as_deref()).unwrap_or(otherwise))
+    };
+    let is_idle = worker.attempts.is_empty()
+        && now - worker.needed_at >= IDLE_LIMIT
+        && scheduler.task_for(worker).is_none();
+    Some(match lease.stage {
+        Stage::Accepted => return None,
+        _ if !scheduler.tally.progress.is_running() || scheduler.tally.avoids(worker.provider) => {
+            Exit::Unneeded
+        }
+        _ if lease.has_run_out => Exit::RunOut,
+        Stage::Closing | Stage::Over if lease.is_wanted => Exit::Failed(failure("its lease has ended")),
+        Stage::Closing | Stage::Over => Exit::Unneeded,
+        Stage::Bidding if lease.failure.is_some() && time > lease.machine.bid_at + DECLINE_LIMIT => {
+            Exit::Declined(failure(""))
+        }
+        Stage::Bidding if time > lease.machine.bid_at + BID_LIMIT => {
+            Exit::Declined(failure("it did not answer"))
+        }
+        _ if worker.silence(now) >= SILENCE_LIMIT || (is_idle && worker.is_silent(now)) => {
+            Exit::Failed(failure("it does not answer"))
+        }
+        // Its provider earns the notice of each close.
+        _ if is_idle && lease.machine.has_notice => {
+            Exit::Failed("its provider has asked for it to leave".to_owned())
+        }
+        _ if is_idle => Exit::Unneeded,
+        _ => Exit::Failed(defect(worker, now, timeout)?.to_owned()),
+    })
+}
+
+fn defect(worker: &Worker, now: u64, timeout: u32) -> Option<&str> {
+    if !worker.is_ready && worker.up_at.is_some_and(|at| now - at.max(worker.transfer_at) > SETUP_LIMIT) {
+        Some("its image took more than an hour")
+    } else if timeout > 0 && worker.longest_wait(now) > u64::from(timeout) * 1_000 + TIMEOUT_MARGIN {
+        Some("it does not end a task at its timeout")
+    } else {
+        worker.defect.as_deref()
+    }
+}
+
+/// What has gone wrong lately.
+#[derive(Default)]
+pub(super) struct Setbacks {
+    /// Until when providers are not asked.
+    resting: BTreeMap<Address, u64>,
+    /// The provider of each machine that has failed before its first result, since another has last delivered one.
+    false_starts: Vec<Address>,
+    pub(super) last: Option<String>,
+}
+
+impl Setbacks {
+    pub(super) fn is_resting(&self, provider: Address, time: u64) -> bool {
+        self.resting.get(&provider).is_some_and(|until| *until > time)
+    }
+
+    /// Why machines fail before their first result, if they do.
+    pub(super) fn false_start(&self) -> Option<String> {
+        self.last.clone().filter(|_| !self.false_starts.is_empty())
+    }
+
+    /// Takes a machine out of the scheduler.
+    pub(super) fn remove(
+        &mut self,
+        scheduler: &mut Scheduler,
+        &JobMachine { lease, provider, .. }: &JobMachine,
+        exit: Exit,
+        time: u64,
+    ) {
+        let worker = scheduler.remove_worker(lease, matches!(exit, Exit::RunOut | Exit::Failed(_)));
+        let (why, rest) = match exit {
+            Exit::Unneeded | Exit::RunOut => return,
+            Exit::Declined(why) => (format!("a provider has declined: {why}"), AVOID_DECLINED),
+            Exit::Failed(why) => {
+                let works_elsewhere = scheduler
+                    .workers()
+                    .values()
+                    .any(|it| it.is_ready && it.provider != provider && it.is_usable(scheduler.now));
+                // Machines that fail together are one fault.
+                if works_elsewhere && !self.is_resting(provider, time) {
+                    scheduler.tally.blame(provider);
+                }
+                self.false_starts
+                    .extend(worker.filter(|it| !it.has_delivered && !it.is_inherited).map(|_| provider));
+                (format!("a machine has failed: {why}"), AVOID_FAILED)
+            }
+        };
+        tracing::warn!(%lease, "a job's pool: {why}");
+        self.resting.insert(provider, time + rest);
+        self.last = Some(why);
+    }
+
+    /// Whether another machine would most likely fail too.
+    pub(super) fn is_hopeless(&mut self, scheduler: &Scheduler, offers: &[Candidate]) -> bool {
+        if scheduler.workers().values().any(|it| it.has_delivered) {
+            self.false_starts.clear();
+        }
+        let tried: BTreeSet<_> = self.false_starts.iter().collect();
+        self.false_starts.len() >= MAX_FALSE_STARTS
+            && (tried.len() >= MAX_FALSE_STARTS || offers.iter().all(|it| tried.contains(&it.provider)))
+    }
+}

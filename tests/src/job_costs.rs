@@ -1,0 +1,150 @@
+//! What a job adds to its tasks: time against `xargs` with `docker run`, paid seconds outside tasks, and gas against a single rent.
+
+use std::{collections::BTreeSet, time::Duration};
+
+use anyhow::{Context as _, ensure};
+use serde_json::{Value, json};
+use sublet::devnet::{
+    Devnet, NodeProcess,
+    market::{BUYER_FUNDS, SELLER_FUNDS, deposit, emulated_host, offer_of},
+};
+use sublet_api::{
+    jobs::TasksWanted,
+    types::{LeaseInfo, LeasesWanted},
+};
+use sublet_market::{MarketEvent, Resources};
+use tokio::time::{Instant, sleep_until};
+
+use crate::{
+    command::{succeed_within, until},
+    demo::container::{IMAGE, STARTED_WITHIN, offer},
+    images,
+    network::{Ended, Tale},
+    start::BLOCK_SECONDS,
+    story::say,
+    write_report,
+};
+
+/// Timed on each side, after one that warms the caches.
+const TASKS: u32 = 10;
+const JOB_TIME: Duration = Duration::from_secs(600);
+const POOL: u32 = 4;
+const SMALL: Resources =
+    Resources { vcpus: 1, memory_mib: 128, disk_gib: 1, gpus: 0, disk_iops: 0, net_mbps: 0 };
+
+/// The benchmark. It writes reports/jobs-bench.json.
+pub struct Bench;
+
+fn row(name: &str, ratio: f64, is_met: impl Fn(f64) -> bool) -> anyhow::Result<Value> {
+    let row = json!({ "name": name, "verdict": if is_met(ratio) { "aim met" } else { "aim missed" }, "ratio": ratio });
+    say(&row.to_string())?;
+    Ok(row)
+}
+
+async fn sublet(buyer: &NodeProcess, line: &str, more: &[&str]) -> anyhow::Result<String> {
+    succeed_within(STARTED_WITHIN, buyer, &line.split(' ').chain(more.iter().copied()).collect::<Vec<_>>())
+        .await
+}
+
+/// Those of a job, or with `None` the others.
+async fn leases(buyer: &NodeProcess, job: Option<&str>) -> anyhow::Result<Vec<LeaseInfo>> {
+    let mut all = buyer.client()?.leases(&LeasesWanted::default()).await?;
+    all.retain(|lease| lease.labels.get("job").map(String::as_str) == job);
+    Ok(all)
+}
+
+impl Tale for Bench {
+    async fn tell(&mut self, net: &mut Devnet) -> anyhow::Result<()> {
+        net.anvil.set_block_time(BLOCK_SECONDS).await?;
+        let buyer = net.add_node("buyer", BUYER_FUNDS, None).await?;
+        deposit(&buyer, BUYER_FUNDS).await?;
+        let gas = row(
+            "the buyer's gas for a machine of a pool, of a single rent's",
+            gas(net, &buyer).await?,
+            |it| it <= 0.7,
+        )?;
+        offer(net, &buyer, &images()?).await?;
+        let (throughput, in_tasks) = time(net, &buyer).await?;
+        let throughput = row("throughput, of xargs with docker run", throughput, |it| it >= 0.9)?;
+        let in_tasks = row("paid seconds in tasks, in a job of ten minutes", in_tasks, |it| it >= 0.9)?;
+        write_report("jobs-bench", &[throughput, in_tasks, gas]).map(drop)
+    }
+
+    fn close(&mut self, _net: &Devnet, told: anyhow::Result<Ended>) -> anyhow::Result<Ended> {
+        told
+    }
+}
+
+/// The job's last task waits, while the baseline runs in its machine and then until ten minutes are over.
+async fn time(net: &Devnet, buyer: &NodeProcess) -> anyhow::Result<(f64, f64)> {
+    let (client, out) = (buyer.client()?, net.dir().join("timed").display().to_string());
+    let run = format!(
+        "job run -dy --name timed --image {IMAGE} --send-images --budget 9 --no-duplicates --range 0..{} --out",
+        TASKS + 1
+    );
+    let script = format!("[ $0 -le {TASKS} ] || until [ -e {{shared}}/go ]; do sleep 5; done");
+    sublet(buyer, &run, &[&out, "--", "sh", "-c", &script, "{1}"]).await?;
+    until(
+        "no task runs",
+        STARTED_WITHIN,
+        async || Ok((client.job("timed").await?.running > 0).then_some(())),
+    )
+    .await?;
+    let end = Instant::now() + JOB_TIME;
+    until("tasks are left", STARTED_WITHIN, async || {
+        Ok((client.job("timed").await?.done > TASKS).then_some(()))
+    })
+    .await?;
+    let lease = leases(buyer, Some("timed")).await?.pop().context("the job has no lease")?;
+    let (exec, docker) = (format!("exec {} -- sh -ec", lease.id), format!("docker run --rm {IMAGE} sh -c :"));
+    let baseline = format!(
+        "{docker}; began=$(date +%s%3N); seq {TASKS} | xargs -n 1 -P $(nproc) {docker}; echo $(($(date +%s%3N) - began))"
+    );
+    let baseline: f64 = sublet(buyer, &exec, &[&baseline]).await?.trim().parse()?;
+    sleep_until(end).await;
+    sublet(buyer, &exec, &["touch /data/sublet-job/bundle/files/go"]).await?;
+    sublet(buyer, "job wait timed", &[]).await?;
+    let millis: Option<Vec<u64>> =
+        client.job_tasks("timed", &TasksWanted::default()).await?.iter().map(|it| it.millis).collect();
+    let millis = millis.context("a session was cut off, so a task has no duration")?;
+    let (timed, all) = (millis[1..=TASKS as usize].iter().sum::<u64>(), millis.iter().sum::<u64>());
+    let paid = client.job("timed").await?.spent.0 / u128::from(lease.rate);
+    say(&format!(
+        "{TASKS} tasks: {timed} ms, with xargs {baseline} ms; all tasks: {all} ms of {paid} s that were paid"
+    ))?;
+    Ok((baseline / timed as f64, all as f64 / 1_000.0 / paid as f64))
+}
+
+/// Settlements and closes. The first lease between two accounts costs more, and does not count.
+async fn gas(net: &mut Devnet, buyer: &NodeProcess) -> anyhow::Result<f64> {
+    let host = emulated_host(images()?, SMALL.checked_mul(2 * POOL).context("the host is too large")?);
+    let (seller, mut small) =
+        (net.add_node("ada", SELLER_FUNDS, Some(host)).await?, offer_of(SMALL, 10_u64.pow(15), false));
+    deposit(&seller, SELLER_FUNDS).await?;
+    small.terms.units = 2 * POOL;
+    seller.client()?.post_offer(&small).await?;
+    for name in ["first", "second"] {
+        sublet(buyer, "rent -y --memory 128MiB --disk 1GiB --for 10m --name", &[name]).await?;
+        sublet(buyer, "close -y", &[name]).await?;
+    }
+    let run = format!(
+        "job run -y --name pool --machine-image tiny --budget 9 --machines {POOL} --range 1..{} --out",
+        30 * POOL
+    );
+    sublet(buyer, &run, &[&net.dir().join("pool").display().to_string(), "--", "sleep", "1"]).await?;
+    let (pool, single) = (leases(buyer, Some("pool")).await?, leases(buyer, None).await?);
+    ensure!(pool.len() == POOL as usize, "the pool had {} machines", pool.len());
+    let mut used = [0, 0];
+    for (sum, leases) in used.iter_mut().zip([&pool[..], &single[..1]]) {
+        let events = leases.iter().flat_map(|lease| &lease.events);
+        let own = events.filter(|it| {
+            matches!(it.event, MarketEvent::LeaseOpened { .. } | MarketEvent::LeaseEnded { .. })
+        });
+        for hash in own.map(|it| it.tx).collect::<BTreeSet<_>>() {
+            let gas = net.bank.report_of("a call", hash).await?.gas_used;
+            say(&format!("a transaction for {} machine(s): {gas} gas", leases.len()))?;
+            *sum += gas;
+        }
+    }
+    Ok(used[0] as f64 / f64::from(POOL) / used[1] as f64)
+}
