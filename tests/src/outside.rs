@@ -104,6 +104,10 @@ impl Internet {
     /// # Errors
     /// The networks cannot be made.
     pub fn connect() -> anyhow::Result<Self> {
+        ensure!(
+            env::var_os(INSIDE).is_some(),
+            "this would change the real host's network: run it through `on_host`"
+        );
         let dir = env::temp_dir().join(format!("sublet-internet-{}", std::process::id()));
         fs::create_dir(&dir)?;
         let mut internet = Self { servers: Vec::new(), dir };

@@ -18,7 +18,7 @@ use tokio::io::{
 };
 
 use super::{
-    job,
+    job_session,
     machines::{Machine, Machines},
     volume::FakeAgent,
 };
@@ -50,10 +50,10 @@ async fn serve(
     stream.write_all(format!("{VERSION}\r\n").as_bytes()).await?;
     let mut line = String::new();
     stream.read_line(&mut line).await?;
-    if let Some(slots) = line.strip_prefix(job::LOGIN).and_then(|slots| slots.trim().parse().ok()) {
+    if let Some(slots) = line.strip_prefix(job_session::LOGIN).and_then(|slots| slots.trim().parse().ok()) {
         let (key, boots) =
             ((machine.host.number, machine.order.lease), machine.disk.map_or(0, |disk| disk.boots));
-        return job::Session { machines: &all, key, boots }.serve(stream, slots).await;
+        return job_session::Session { machines: &all, key, boots }.serve(stream, slots).await;
     }
     if !line.starts_with("SSH-") {
         let key = (machine.host.number, machine.order.lease);

@@ -6,6 +6,7 @@ pub(crate) mod disk;
 mod evm;
 mod guest;
 pub(crate) mod job;
+mod job_session;
 pub(crate) mod machines;
 mod migration;
 pub(crate) mod network;

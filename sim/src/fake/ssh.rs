@@ -19,7 +19,7 @@ use tokio::{
     time::timeout,
 };
 
-use super::{guest, job, machines::Machines};
+use super::{guest, job_session, machines::Machines};
 use crate::host::Host;
 
 const LOGIN_LIMIT: Duration = Duration::from_secs(30);
@@ -45,7 +45,7 @@ impl FakeSsh {
     }
 
     async fn carry_job(&self, access: &Access, slots: &str, mut client: Connection) -> io::Result<String> {
-        let mut server = self.send(access, &format!("{}{slots}", job::LOGIN)).await?;
+        let mut server = self.send(access, &format!("{}{slots}", job_session::LOGIN)).await?;
         // The server's banner.
         while server.read_u8().await? != b'\n' {}
         tokio::io::copy_bidirectional(&mut client, &mut server).await.map(|_| String::new())
@@ -117,7 +117,9 @@ impl SshClient for FakeSsh {
         command: &str,
         stream: Connection,
     ) -> Result<String, SshError> {
-        if let Some(slots) = command.split_once(job::LOGIN).and_then(|(_, rest)| rest.split(' ').next()) {
+        if let Some(slots) =
+            command.split_once(job_session::LOGIN).and_then(|(_, rest)| rest.split(' ').next())
+        {
             return self
                 .carry_job(access, slots, stream)
                 .await

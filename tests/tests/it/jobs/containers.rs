@@ -1,10 +1,13 @@
 //! Tasks in containers.
 
 use super::passed;
-use crate::containers::market::Market;
+use crate::{containers::market::Market, machines::is_host};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn tasks_run_in_an_image_of_a_private_registry() {
+    if !is_host("jobs::containers::tasks_run_in_an_image_of_a_private_registry") {
+        return;
+    }
     let market = Market::start(&["ada"]).await;
     market.write("program", "#!/bin/sh\n[ $3 != hangs ] || sleep 1000\n! touch $1 && ! ls /tmp/mark && touch /tmp/mark && echo $(cat $1) $(id -un) $WORD >$2\n");
     market.shell("mkdir in; echo the largest >in/hangs; echo one >in/a.txt; echo two >in/b.txt; chmod 600 in/*; chmod 700 program");
