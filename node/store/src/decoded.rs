@@ -5,7 +5,7 @@ use std::{any::Any, collections::HashMap};
 use parking_lot::Mutex;
 use serde::de::DeserializeOwned;
 
-/// Stored bytes whose records are remembered. Beyond that the cache starts anew. A lease takes about 8 KiB.
+/// Stored bytes whose records are remembered. Beyond that the cache starts anew. A job's largest pool has to fit.
 const CAPACITY: usize = 16 << 20;
 
 /// An entry counts only if its bytes equal the stored ones, so writes need not invalidate it.

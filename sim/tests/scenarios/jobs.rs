@@ -81,7 +81,8 @@ fn a_job_pauses_at_its_budget_and_goes_on_with_more() {
         buyer.node.post("wallet/withdraw", surplus.clone()).await?;
         buyer.start_job("work", &[(50, 0); 9], 400, json!({ "machines": 5 })).await?;
         let job = buyer.wait_for_job("work", 500).await?;
-        assert_eq!((job.state, job.done, runs(world)), (JobState::Paused, 7, 7));
+        // A third of the budget pays for two tasks.
+        assert_eq!((job.state, job.done, runs(world)), (JobState::Paused, 6, 6));
         assert_eq!(status(&buyer.node).await, ["job_paused"]);
         buyer.node.post("wallet/deposit", surplus).await?;
         buyer.retry_job("work", 800, Value::Null).await?;
@@ -253,7 +254,18 @@ fn machines_begin_no_task_that_the_budget_cannot_finish() {
         let (_, buyer) = market(world, 1, None).await?;
         buyer.start_job("work", &[(130, 0); 12], 1_100, json!({ "machines": 3 })).await?;
         let job = buyer.wait_for_job("work", 600).await?;
-        assert_eq!((job.state, job.done, runs(world)), (JobState::Paused, 7, 7));
+        // A third of the budget pays for two tasks.
+        assert_eq!((job.state, job.done, runs(world)), (JobState::Paused, 6, 6));
+        Ok(())
+    });
+}
+
+#[test]
+fn no_renewal_takes_the_money_that_another_machine_needs() {
+    scenario(async |world| {
+        let (_, buyer) = market(world, 1, None).await?;
+        buyer.start_job("work", &[(330, 0); 2], 900, json!({ "machines": 2 })).await?;
+        assert_eq!((buyer.wait_for_job("work", 450).await?.state, runs(world)), (JobState::Done, 2));
         Ok(())
     });
 }

@@ -30,6 +30,8 @@ pub(super) struct Renter<'a> {
     job: &'a Job,
     /// What no lease has cost or can still cost, and no task is expected to need.
     free: u128,
+    /// For how many seconds that pays all leases together.
+    share: u64,
     pub(super) starts: Starts,
 }
 
@@ -40,11 +42,14 @@ pub(super) fn bid_of(job: &Job) -> NewBid {
 impl<'a> Renter<'a> {
     /// `unspent` is the budget without what ended leases have cost.
     pub(super) fn new(buyer: &'a Buyer, job: &'a Job, leases: &[Lease], unspent: u128) -> Self {
+        let free = leases.iter().map(|it| it.committed).fold(unspent, u128::saturating_sub);
+        let rates: u128 = leases.iter().map(|it| u128::from(it.rate)).sum();
         Self {
             buyer,
             job,
             starts: Starts::of(leases, buyer.core().pace.block_time()),
-            free: leases.iter().map(|it| it.committed).fold(unspent, u128::saturating_sub),
+            free,
+            share: u64::try_from(free / rates.max(1)).unwrap_or(u64::MAX),
         }
     }
 
@@ -63,12 +68,13 @@ impl<'a> Renter<'a> {
         fits
     }
 
-    /// Pays the prepaid time again when half of it is left.
+    /// Pays the prepaid time again when half of it is left, or less if the other leases need the rest of the budget.
     pub(super) fn renew(&mut self, lease: &mut Lease) -> Result<(), EngineError> {
         let prepay = self.job.terms.duration;
         let soon = self.buyer.core().now() + u64::from(prepay / 2);
         let Some((until, latest)) = lease.paid.filter(|(until, _)| *until < soon) else { return Ok(()) };
-        let seconds = self.seconds_at(lease.rate).min(prepay.into()).min(latest.saturating_sub(until));
+        let wanted = self.share.max(MIN_TOP_UP).min(prepay.into());
+        let seconds = self.seconds_at(lease.rate).min(wanted).min(latest.saturating_sub(until));
         if seconds < MIN_TOP_UP {
             return Ok(());
         }
