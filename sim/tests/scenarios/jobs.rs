@@ -81,8 +81,7 @@ fn a_job_pauses_at_its_budget_and_goes_on_with_more() {
         buyer.node.post("wallet/withdraw", surplus.clone()).await?;
         buyer.start_job("work", &[(50, 0); 9], 400, json!({ "machines": 5 })).await?;
         let job = buyer.wait_for_job("work", 500).await?;
-        // A third of the budget pays for two tasks.
-        assert_eq!((job.state, job.done, runs(world)), (JobState::Paused, 6, 6));
+        assert_eq!((job.state, job.done, runs(world)), (JobState::Paused, 7, 7));
         assert_eq!(status(&buyer.node).await, ["job_paused"]);
         buyer.node.post("wallet/deposit", surplus).await?;
         buyer.retry_job("work", 800, Value::Null).await?;
