@@ -1,27 +1,17 @@
 <script lang="ts">
-  import { get } from '../lib/api';
   import { short } from '../lib/format';
+  import { Polled } from '../lib/polled.svelte';
   import { t } from '../lib/texts';
   import type { ApplicationShort } from '../lib/types';
-  import { watching } from '../lib/watching';
 
   const EVERY_MS = 10_000;
-  let all = $state.raw<ApplicationShort[] | undefined>();
-  let problem = $state('');
-
-  $effect(() =>
-    watching(EVERY_MS, () =>
-      void get<ApplicationShort[]>('/v1/applications').then(
-        (found) => ([all, problem] = [found.toReversed(), '']),
-        (error: Error) => (problem = error.message),
-      ),
-    ),
-  );
+  const applications = new Polled<ApplicationShort[]>('/v1/applications', EVERY_MS);
+  const { value: all, problem } = $derived(applications);
 </script>
 
 <div class="stack">
   <h1>{t.applications.title}</h1>
-  {#each all ?? [] as one (one.application)}
+  {#each all?.toReversed() ?? [] as one (one.application)}
     <article class="card row apart" data-test="application">
       <div class="row">
         <a href="#/application/{one.application}"><b>{one.name}</b></a>

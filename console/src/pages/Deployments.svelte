@@ -1,25 +1,15 @@
 <script lang="ts">
-  import { get } from '../lib/api';
   import { hourly } from '../lib/format';
   import { node } from '../lib/node.svelte';
+  import { Polled } from '../lib/polled.svelte';
   import { t } from '../lib/texts';
   import type { Deployment } from '../lib/types';
-  import { watching } from '../lib/watching';
   import Pill from '../parts/Pill.svelte';
   import Spent from '../parts/Spent.svelte';
 
   const EVERY_MS = 3_000;
-  let all = $state.raw<Deployment[] | undefined>();
-  let problem = $state('');
-
-  $effect(() =>
-    watching(EVERY_MS, () =>
-      void get<Deployment[]>('/v1/deployments').then(
-        (found) => ([all, problem] = [found, '']),
-        (error: Error) => (problem = error.message),
-      ),
-    ),
-  );
+  const deployments = new Polled<Deployment[]>('/v1/deployments', EVERY_MS);
+  const { value: all, problem } = $derived(deployments);
 
   const machines = (one: Deployment) => one.groups.flatMap((group) => group.machines);
   const wanted = (one: Deployment) => one.groups.reduce((sum, group) => sum + group.wanted, 0);

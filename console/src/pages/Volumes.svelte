@@ -1,33 +1,25 @@
 <script lang="ts">
-  import { get, post } from '../lib/api';
+  import { post } from '../lib/api';
   import { bytes, duration, short, time } from '../lib/format';
+  import { Polled } from '../lib/polled.svelte';
   import { mayTrade } from '../lib/scope';
   import { t } from '../lib/texts';
   import type { Volume } from '../lib/types';
-  import { watching } from '../lib/watching';
   import Act from '../parts/Act.svelte';
   import Command from '../parts/Command.svelte';
   import Pill from '../parts/Pill.svelte';
 
   const EVERY_MS = 3_000;
 
-  let all = $state.raw<Volume[] | undefined>();
-  let problem = $state('');
+  const volumes = new Polled<Volume[]>('/v1/volumes', EVERY_MS);
+  const { value: all, problem } = $derived(volumes);
   let mayChange = $state(false);
 
-  async function read(): Promise<void> {
-    try {
-      [all, problem] = [await get<Volume[]>('/v1/volumes'), ''];
-    } catch (error) {
-      problem = (error as Error).message;
-    }
-  }
-  $effect(() => watching(EVERY_MS, () => void read()));
   void mayTrade().then((may) => (mayChange = may));
 
   async function backUp(name: string): Promise<void> {
     await post(`/v1/volumes/${encodeURIComponent(name)}/backups`);
-    await read();
+    await volumes.read();
   }
 </script>
 
