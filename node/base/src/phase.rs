@@ -65,6 +65,12 @@ impl BuyerPhase {
         Self::Cancelled,
     ];
 
+    /// Whether the bid or its lease has yet to end.
+    #[must_use]
+    pub fn is_open(self) -> bool {
+        matches!(self, Self::Seeking | Self::Accepted | Self::Settled | Self::Leased)
+    }
+
     /// The stable name, in snake case.
     #[must_use]
     pub fn as_str(self) -> &'static str {

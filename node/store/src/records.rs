@@ -403,8 +403,7 @@ impl Purchase {
 
     /// True until it is over for good.
     pub fn is_open(&self) -> bool {
-        use BuyerPhase::{Accepted, Leased, Seeking, Settled};
-        matches!(self.phase, Seeking | Accepted | Settled | Leased)
+        self.phase.is_open()
     }
 }
 

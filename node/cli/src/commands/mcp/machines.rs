@@ -79,9 +79,7 @@ fn file(path: String) -> FileWanted {
 impl Machines {
     pub(super) async fn overview(&self) -> anyhow::Result<Value> {
         let (left, mut bids) = (self.0.allowance().await?.left, self.0.bids(&BidsWanted::default()).await?);
-        bids.retain(|bid| {
-            !matches!(bid.phase, BuyerPhase::Done | BuyerPhase::Expired | BuyerPhase::Cancelled)
-        });
+        bids.retain(|bid| bid.phase.is_open());
         let mut machines = Vec::new();
         for bid in &bids {
             let mut machine = describe(bid);
@@ -180,12 +178,8 @@ impl Machines {
 
     pub(super) async fn close(&self, machine: &str) -> anyhow::Result<Value> {
         let id = id_of(machine)?;
-        let is_over = matches!(
-            self.0.bid(id).await?.phase,
-            BuyerPhase::Done | BuyerPhase::Expired | BuyerPhase::Cancelled
-        );
         // Only a bid that nobody has accepted can be cancelled.
-        if !is_over && self.0.cancel_bid(id).await.is_err() {
+        if self.0.bid(id).await?.phase.is_open() && self.0.cancel_bid(id).await.is_err() {
             self.0.close(id).await?;
         }
         Ok(json!({ "closed": id }))
