@@ -6,10 +6,12 @@ use alloy_primitives::B256;
 use parking_lot::Mutex;
 use sublet_base::home::Home;
 use sublet_store::{Job, JobProgress, Store};
-use tokio::time::Instant;
+use tokio::{sync::OnceCell, time::Instant};
 use tokio_util::sync::CancellationToken;
 
-use super::{error::JobError, results::Results, scheduler::Scheduler, tally::Tally, worker::Worker};
+use super::{
+    error::JobError, protocol::Blob, results::Results, scheduler::Scheduler, tally::Tally, worker::Worker,
+};
 use crate::{EngineError, random};
 
 /// A job's folder in the home.
@@ -43,6 +45,8 @@ pub(super) struct Loaded {
     /// Its current limits and progress are the scheduler's.
     pub(super) job: Job,
     pub(super) files: Files,
+    /// The bundle's hash, once a machine has needed it.
+    pub(super) bundle: OnceCell<Blob>,
     pub(super) results: Results,
     /// Cancelled when this copy no longer counts, which ends its sessions.
     pub(super) stop: CancellationToken,
@@ -66,8 +70,17 @@ impl Loaded {
         let tally = Tally::new(job.limits, job.progress.clone(), tasks);
         let scheduler = Mutex::new(Scheduler::new(tally, u32::from_be_bytes(random()?)));
         let (store, loaded_at) = (store.clone(), Instant::now());
-        let loaded =
-            Self { job, files, results, stop, problem: Mutex::default(), store, loaded_at, scheduler };
+        let loaded = Self {
+            job,
+            files,
+            bundle: OnceCell::new(),
+            results,
+            stop,
+            problem: Mutex::default(),
+            store,
+            loaded_at,
+            scheduler,
+        };
         loaded.change(|scheduler| {
             loaded.prepare(&mut scheduler.tally).unwrap_or_else(|error| scheduler.tally.pause(error))
         })?;

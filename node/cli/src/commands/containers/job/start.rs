@@ -1,7 +1,7 @@
 //! `sublet job run`
 
 use std::{
-    collections::{BTreeMap, BTreeSet},
+    collections::BTreeSet,
     fs,
     io::{BufRead as _, BufReader, Read as _},
     path::{Path, PathBuf},
@@ -109,18 +109,26 @@ struct Spec {
     machine: MachineArgs,
 }
 
+/// The request for a dry run, and what its quote shows.
+struct Draft {
+    request: JobRequest,
+    estimate: Estimate,
+    packed: Packed,
+    input_sizes: Vec<u64>,
+}
+
 impl Start {
     pub(super) async fn run(self, context: &Context, client: &ApiClient) -> anyhow::Result<()> {
         let (spec, base) = match &self.file {
             Some(path) => (file::read(path)?, std::path::absolute(path)?.with_file_name("").canonicalize()?),
             None => (self.spec, std::env::current_dir()?),
         };
-        let (mut request, estimate, packed) = spec.request(context, client, &base).await?;
+        let Draft { mut request, estimate, packed, input_sizes } = spec.draft(context, client, &base).await?;
         client.start_job(&request).await?;
         let mut cheapest = request.machine.clone();
         cheapest.terms.max_rate = estimate.cheapest;
         let check = quote::check(context, client, &cheapest).await?;
-        print_quote(&request, &estimate, &packed)?;
+        print_quote(&request, &estimate, &packed, &input_sizes)?;
         quote::print_extras(&check);
         let missing = funds::missing(context, client, request.budget.0, check.missing.0).await?;
         confirm(self.yes)?;
@@ -140,13 +148,8 @@ impl Spec {
         Self::command().get_arguments().map(|flag| flag.get_id().clone()).collect()
     }
 
-    /// The request for a dry run. Paths are relative to `base`.
-    async fn request(
-        &self,
-        context: &Context,
-        client: &ApiClient,
-        base: &Path,
-    ) -> anyhow::Result<(JobRequest, Estimate, Packed)> {
+    /// Paths are relative to `base`.
+    async fn draft(&self, context: &Context, client: &ApiClient, base: &Path) -> anyhow::Result<Draft> {
         ensure!(!self.command.is_empty(), "name the command after --, as in `-- gzip -c {{in}}`");
         ensure!(
             !matches!(&self.command[..], [line] if line.contains(' ')),
@@ -164,13 +167,14 @@ impl Spec {
         let name = self.name.clone().unwrap_or(format!("job-{}", hex::encode(&home::random()?[..3])));
         let (tasks, options) = (self.sources.tasks(base)?, self.options(base)?);
         let (packed, needs) = self.pack(context, base).await?;
-        let largest = input_sizes(&tasks).into_values().max().unwrap_or(0);
+        let input_sizes = input_sizes(&tasks);
+        let largest = input_sizes.iter().copied().max().unwrap_or(0);
         let (bid, estimate) =
             self.machine.bid(context, client, self.image.is_some(), &needs, largest).await?;
         let out = text_of(&base.join(self.out.as_deref().unwrap_or(name.as_ref())))?.to_owned();
         let mut request = JobRequest::new(name, self.command.clone(), tasks, out, Amount(budget), bid);
         request.options = options;
-        Ok((request, estimate, packed))
+        Ok(Draft { request, estimate, packed, input_sizes })
     }
 
     fn options(&self, base: &Path) -> anyhow::Result<JobOptions> {
@@ -220,12 +224,17 @@ fn is_windows_script(path: &Path) -> bool {
 }
 
 /// The node reports a file that cannot be read.
-fn input_sizes(tasks: &[sublet_api::jobs::TaskRequest]) -> BTreeMap<&String, u64> {
+fn input_sizes(tasks: &[sublet_api::jobs::TaskRequest]) -> Vec<u64> {
     let paths: BTreeSet<_> = tasks.iter().filter_map(|task| task.input.as_ref()).collect();
-    paths.into_iter().map(|path| (path, fs::metadata(path).map_or(0, |file| file.len()))).collect()
+    paths.into_iter().map(|path| fs::metadata(path).map_or(0, |file| file.len())).collect()
 }
 
-fn print_quote(request: &JobRequest, estimate: &Estimate, packed: &Packed) -> Result<(), Refused> {
+fn print_quote(
+    request: &JobRequest,
+    estimate: &Estimate,
+    packed: &Packed,
+    input_sizes: &[u64],
+) -> Result<(), Refused> {
     let JobRequest { name, tasks, out, budget, machine, options, .. } = request;
     if options.verify_bps > 0 && estimate.providers < 2 {
         return Err(Refused(
@@ -251,9 +260,9 @@ fn print_quote(request: &JobRequest, estimate: &Estimate, packed: &Packed) -> Re
     {
         note("  warning: the command does not name its input, which is {in}");
     }
-    let inputs = Some(input_sizes(tasks)).filter(|sizes| !sizes.is_empty());
+    let inputs = Some(input_sizes).filter(|sizes| !sizes.is_empty());
     let inputs = inputs.map(|sizes| {
-        format!("{} input file(s) with {}", sizes.len(), indicatif::HumanBytes(sizes.values().sum()))
+        format!("{} input file(s) with {}", sizes.len(), indicatif::HumanBytes(sizes.iter().sum()))
     });
     let sent: Vec<_> = inputs.into_iter().chain(packed.disclosed.iter().cloned()).collect();
     if !sent.is_empty() {

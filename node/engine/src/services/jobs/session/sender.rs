@@ -52,7 +52,7 @@ impl<'a> Sender<'a> {
     pub(super) async fn prepare(&mut self) -> Result<(), Failure> {
         let (path, mut bundle) = (self.loaded.files.bundle(), None);
         if self.loaded.job.has_bundle {
-            let blob = hash(&path).await?;
+            let blob = *self.loaded.bundle.get_or_try_init(|| hash(&path)).await?;
             self.put(&path, *bundle.insert(blob)).await?;
         }
         self.write(protocol::prepare_order(&self.loaded.job.command, bundle)).await
