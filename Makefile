@@ -49,7 +49,7 @@ volumes-test: tools guest build ## Volumes with restic in real machines, and Pos
 	  $(NEXTEST) --ignore-default-filter $(ONLY) -E 'test(/^volumes::/)' && scripts/report-rows volumes
 
 .PHONY: jobs-test
-jobs-test: tools guest build ## Batch jobs in real machines, with providers that die or lie, and the Python package with Dask: reports/jobs.json (ONLY=thousand chooses by name)
+jobs-test: tools guest build ## Batch jobs and functions in real machines, with providers that die or lie, and the Python package with Dask: reports/jobs.json (ONLY=thousand chooses by name)
 	@guest/docker/build.sh $(SUBLET_IMAGES)/docker && scripts/container-fixtures $(FIXTURES) && rm -rf reports/jobs
 	@export SUBLET_CONTAINER_FIXTURES=$(FIXTURES) && \
 	  $(NEXTEST) --ignore-default-filter $(ONLY) -E 'test(/^jobs::/)'

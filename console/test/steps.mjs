@@ -8,6 +8,7 @@ import { promisify } from 'node:util';
 
 import { applications } from './applications.mjs';
 import { addresses, containers } from './containers.mjs';
+import { functions } from './functions.mjs';
 import { jobs } from './jobs.mjs';
 import { volumes } from './volumes.mjs';
 import { bills, deployments } from './money.mjs';
@@ -202,6 +203,7 @@ export const steps = [
 
   ...containers,
   ...jobs,
+  ...functions,
   ...volumes,
 
   ...deployments,

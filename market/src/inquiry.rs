@@ -7,6 +7,7 @@
 //!                 ── Stopped ────▶                 the machine is down by its buyer's wish
 //!                 ── Ports ──────▶                 open or close ports of the machine
 //!                 ── Route ──────▶ an ingress      serve this name for my machine; RemoveRoute ends that
+//!                 ── Function ───▶                 the same for a function; Replicas and AwaitRequest follow
 //!   a destination ── ImageFiles ─▶ the source      that build, if the destination has another
 //!   a validator   ── StopNotice ─▶ both parties
 //! ```
@@ -15,7 +16,8 @@ use alloy_primitives::B256;
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    MoveOrder,
+    MoveOrder, Voucher,
+    function::{Load, ReplicaSet},
     maintenance::MaintenanceNotice,
     ports::PortChange,
     route::{Route, RouteStatus},
@@ -50,6 +52,25 @@ pub enum Inquiry {
     },
     /// To an ingress, by a buyer: serve this route, in place of the buyer's earlier one with its label.
     Route(Route),
+    /// The same for a route that [is a function's](Route::is_function).
+    Function {
+        /// Its names.
+        route: Route,
+        /// The account that the buyer's node speaks for.
+        voucher: Voucher,
+    },
+    /// To an ingress, by a function's owner: send its requests to these machines. The answer is [`Reply::Load`].
+    Replicas {
+        /// The route's label.
+        label: String,
+        /// All of them.
+        set: ReplicaSet,
+    },
+    /// To an ingress, by a function's owner: answer once it has had a request, or after 20 seconds.
+    AwaitRequest {
+        /// The route's label.
+        label: String,
+    },
     /// To an ingress, by a buyer: stop serving a route.
     RemoveRoute {
         /// The route's label.
@@ -84,6 +105,8 @@ pub enum Reply {
     Stopped(StopNotice),
     /// The route is taken.
     Route(RouteStatus),
+    /// A function's requests.
+    Load(Load),
     /// Not now, and why.
     NotNow(String),
     /// Never, and why.

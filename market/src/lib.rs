@@ -35,6 +35,7 @@ pub mod codec;
 pub mod eip712;
 pub mod event;
 pub mod fit;
+pub mod function;
 pub mod given;
 pub mod grant;
 pub mod host;

@@ -27,7 +27,7 @@ const HASH_BYTES: usize = 10;
 pub struct Route {
     /// Begins the host name, and names the route among those of its buyer.
     pub label: String,
-    /// The machine's lease.
+    /// The machine's lease, or zero for a function.
     pub lease: B256,
     /// The machine's TCP port.
     pub port: u16,
@@ -73,6 +73,12 @@ pub enum RouteError {
 }
 
 impl Route {
+    /// Whether it leads to the changing machines of a [function](crate::function).
+    #[must_use]
+    pub fn is_function(&self) -> bool {
+        self.lease.is_zero()
+    }
+
     /// Checks its form.
     ///
     /// # Errors

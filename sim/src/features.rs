@@ -1,10 +1,13 @@
 //! Features that a market must be set up for. Each returns the fields of a bid that uses it.
 
+use std::rc::Rc;
+
 use serde_json::{Value, json};
 use sublet_market::sla::SlaTerms;
 
 use crate::{
     clock::sleep,
+    node::Node,
     users::{buyer::Buyer, provider::Provider},
     world::{RATE, World},
 };
@@ -32,21 +35,25 @@ impl World {
         Ok(())
     }
 
+    pub(crate) fn ingress_of(&self, host: &str) -> Option<Rc<Node>> {
+        self.nodes().into_iter().find(|node| host.ends_with(&format!(".{}.test", node.host.name)))
+    }
+
     /// Whether a visitor of an address's URL reaches a machine.
     pub async fn visit(&self, url: &str) -> bool {
         let host = url.trim_start_matches("http://");
-        match self.nodes().into_iter().find(|node| host.ends_with(&format!(".{}.test", node.host.name))) {
+        match self.ingress_of(host) {
             Some(node) => node.serves(host.to_owned()).await,
             None => false,
         }
     }
 }
 
-/// The settings of the provider `name` for an ingress that serves so many machines of others.
+/// The settings of the provider `name` for an ingress that serves so many machines of others, and as many functions.
 pub fn ingress(name: &str, gateway_routes: u64) -> String {
     format!(
         "\n[provider.ingress]\nhost = '{name}.test'\nports = '1-1'\n\
-         http = {{ domain = '{name}.test', listen = '0.0.0.0:80', gateway_routes = {gateway_routes} }}\n"
+         http = {{ domain = '{name}.test', listen = '0.0.0.0:80', gateway_routes = {gateway_routes}, functions = {gateway_routes} }}\n"
     )
 }
 

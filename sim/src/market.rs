@@ -121,6 +121,7 @@ pub async fn random_market(world: &World, settings: Settings) -> anyhow::Result<
     invariants::check_workloads(world).await?;
     invariants::check_copies(world).await?;
     invariants::check_jobs_advance(world).await?;
+    invariants::check_functions(world).await?;
     for _ in 0..20 {
         if try_join_all(shoppers.iter().map(Shopper::end_everything)).await?.iter().all(|count| *count == 0) {
             break;

@@ -168,10 +168,15 @@ impl Node {
 
     /// Whether its ingress connects a visitor of this host name to a machine.
     pub(crate) async fn serves(&self, host: String) -> bool {
-        let Some(((runtime, _), routes)) = self.api().zip(self.installed.routes.lock().clone()) else {
+        let Some((runtime, routes)) = self.routes() else {
             return false;
         };
         runtime.spawn(async move { routes.connect(&host, Site::Http).await.is_ok() }).await.unwrap_or(false)
+    }
+
+    /// Its ingress, and the runtime in which that is used.
+    pub(crate) fn routes(&self) -> Option<(tokio::runtime::Handle, Arc<Routes>)> {
+        Some((self.api()?.0, self.installed.routes.lock().clone()?))
     }
 
     pub(crate) fn step(&self) {

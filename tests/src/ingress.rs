@@ -3,6 +3,8 @@
 //! The web server is nginx in a real machine. The other nginx runs in the machine's network namespace, where QEMU takes
 //! connections, and keeps its connections to the machine alive.
 
+pub(crate) mod function;
+
 use std::{
     fs,
     path::{Path, PathBuf},
@@ -36,6 +38,9 @@ const ROUNDS: usize = 3;
 const ROUND: Duration = Duration::from_secs(5);
 const LIMIT: Duration = Duration::from_secs(120);
 const PAGE: &str = "it-works";
+/// Prepares the folder of nginx in a machine to serve [`PAGE`].
+const CONFIGURE: &str = r#"mkdir dev && mount --bind /dev dev && printf it-works >srv/page &&
+    echo "user root; events {} http { access_log off; keepalive_requests 1000000; server { listen 80; root /srv; } }" >etc/nginx/nginx.conf"#;
 /// Where QEMU takes connections to the first port of a manifest.
 const INNER_PORT: u16 = 30_001;
 
@@ -44,9 +49,7 @@ pub struct Bench;
 
 impl Tale for Bench {
     async fn tell(&mut self, net: &mut Devnet) -> anyhow::Result<()> {
-        let fixtures =
-            std::env::var_os("SUBLET_CONTAINER_FIXTURES").context("run `make bench ONLY=ingress`")?;
-        let (nginx, port) = (PathBuf::from(fixtures).join("nginx"), free_port()?);
+        let (nginx, port) = (nginx()?, free_port()?);
         let seller = seller(net, port).await?;
         let buyer = net.add_node("buyer", BUYER_FUNDS, None).await?;
         deposit(&buyer, BUYER_FUNDS).await?;
@@ -77,6 +80,11 @@ impl Tale for Bench {
     }
 }
 
+fn nginx() -> anyhow::Result<PathBuf> {
+    Ok(PathBuf::from(std::env::var_os("SUBLET_CONTAINER_FIXTURES").context("run this with `make bench`")?)
+        .join("nginx"))
+}
+
 async fn seller(net: &mut Devnet, port: u16) -> anyhow::Result<NodeProcess> {
     let [.., seller] = &SELLERS;
     add_seller(net, seller, &images()?).await?;
@@ -92,9 +100,7 @@ async fn serve(buyer: &NodeProcess, nginx: &Path) -> anyhow::Result<String> {
         r#"sublet() {{ "$SUBLET" "$@"; }}
         sublet bid post --name web --memory 256MiB --max-rate 9/h --for 10m --port 80 --trait ingress=routes --wait >&2
         tar -C "$NGINX" -c . | sublet exec web -- sh -c 'mkdir /data/www && tar -C /data/www -x'
-        sublet exec web -- sh -ec 'cd /data/www && mkdir dev && mount --bind /dev dev && printf {PAGE} >srv/page
-          echo "user root; events {{}} http {{ access_log off; keepalive_requests 1000000; server {{ listen 80; root /srv; }} }}" >etc/nginx/nginx.conf
-          chroot . /bin/nginx'
+        sublet exec web -- sh -ec 'cd /data/www && {CONFIGURE} && chroot . /bin/nginx'
         sublet address add web 80"#
     );
     let mut shell = Command::new("bash");
@@ -125,24 +131,29 @@ fn proxy(seller: &NodeProcess, nginx: &Path, socket: &Path) -> anyhow::Result<Ch
     Ok(shell.kill_on_drop(true).spawn()?)
 }
 
+async fn fetch(stream: &mut (impl AsyncRead + AsyncWrite + Unpin), host: &str) -> anyhow::Result<()> {
+    stream.write_all(format!("GET /page HTTP/1.1\r\nHost: {host}\r\n\r\n").as_bytes()).await?;
+    let mut answer = Vec::with_capacity(1_024);
+    while !answer.ends_with(PAGE.as_bytes()) {
+        let is_good = stream.read_buf(&mut answer).await? > 0 && answer.starts_with(b"HTTP/1.1 200");
+        ensure!(is_good, "the answer is {}", String::from_utf8_lossy(&answer));
+    }
+    Ok(())
+}
+
 /// Answers a second to [`CLIENTS`] connections, each with one request at a time.
 async fn rate<S: AsyncRead + AsyncWrite + Unpin>(
     host: &str,
     connect: impl AsyncFn() -> std::io::Result<S>,
 ) -> anyhow::Result<f64> {
-    let (request, began) = (format!("GET /page HTTP/1.1\r\nHost: {host}\r\n\r\n"), Instant::now());
+    let began = Instant::now();
     let client = async || {
         let (mut stream, mut count) = (connect().await?, 0_u32);
         while began.elapsed() < ROUND {
-            stream.write_all(request.as_bytes()).await?;
-            let mut answer = Vec::with_capacity(1_024);
-            while !answer.ends_with(PAGE.as_bytes()) {
-                let is_good = stream.read_buf(&mut answer).await? > 0 && answer.starts_with(b"HTTP/1.1 200");
-                ensure!(is_good, "the answer is {}", String::from_utf8_lossy(&answer));
-            }
+            fetch(&mut stream, host).await?;
             count += 1;
         }
-        Ok(count)
+        anyhow::Ok(count)
     };
     let counts = tokio::time::timeout(LIMIT, try_join_all((0..CLIENTS).map(|_| client()))).await??;
     Ok(f64::from(counts.iter().sum::<u32>()) / began.elapsed().as_secs_f64())

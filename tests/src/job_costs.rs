@@ -1,4 +1,5 @@
 //! What a job adds to its tasks: time against `xargs` with `docker run`, paid seconds outside tasks, and gas against a single rent.
+//! Also what a gateway adds to a function's call.
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -19,6 +20,7 @@ use crate::{
     command::{succeed_within, until},
     demo::container::{IMAGE, STARTED_WITHIN, offer},
     images,
+    ingress::function::warm_calls,
     network::{Ended, Tale},
     start::BLOCK_SECONDS,
     story::say,
@@ -58,6 +60,13 @@ impl Tale for Bench {
         net.anvil.set_block_time(BLOCK_SECONDS).await?;
         let buyer = net.add_node("buyer", BUYER_FUNDS, None).await?;
         deposit(&buyer, BUYER_FUNDS).await?;
+        let mut rows = Vec::new();
+        for (name, [ours, theirs]) in
+            ["a warm call", "a warm call after a pause"].into_iter().zip(warm_calls(net, &buyer).await?)
+        {
+            let name = format!("{name}: {ours:.2} ms, of {theirs:.2} ms through nginx");
+            rows.push(row(&name, ours / theirs, |_| ours - theirs <= 2.0)?);
+        }
         let gas = row(
             "the buyer's gas for a machine of a pool, of a single rent's",
             gas(net, &buyer).await?,
@@ -67,7 +76,8 @@ impl Tale for Bench {
         let (throughput, in_tasks) = time(net, &buyer).await?;
         let throughput = row("throughput, of xargs with docker run", throughput, |it| it >= 0.9)?;
         let in_tasks = row("paid seconds in tasks, in a job of ten minutes", in_tasks, |it| it >= 0.9)?;
-        write_report("jobs-bench", &[throughput, in_tasks, gas]).map(drop)
+        rows.extend([throughput, in_tasks, gas]);
+        write_report("jobs-bench", &rows).map(drop)
     }
 
     fn close(&mut self, _net: &Devnet, told: anyhow::Result<Ended>) -> anyhow::Result<Ended> {

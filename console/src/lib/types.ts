@@ -34,6 +34,8 @@ export type {
   UsageChain,
   UsageEntry,
   Wallet,
+  FunctionInfo,
+  FunctionLog,
   JobInfo as Job,
   TaskInfo as Task,
   TaskLog,

@@ -10,6 +10,7 @@ import Containers from './Containers.svelte';
 import Deploy from './Deploy.svelte';
 import Deployment from './Deployment.svelte';
 import Deployments from './Deployments.svelte';
+import Functions from './Functions.svelte';
 import Identity from './Identity.svelte';
 import Jobs from './Jobs.svelte';
 import Machine from './Machine.svelte';
@@ -36,6 +37,7 @@ export const pages = {
   machine: { show: Machine, menu: false },
   containers: { show: Containers, menu: true },
   jobs: { show: Jobs, menu: true },
+  functions: { show: Functions, menu: true },
   volumes: { show: Volumes, menu: true },
   deployments: { show: Deployments, menu: true },
   deployment: { show: Deployment, menu: false, under: 'deployments' },

@@ -31,7 +31,7 @@ pub struct AddressRequest {
 pub struct AddressInfo {
     /// The machine's name, with the port unless that is 80.
     pub name: String,
-    /// The machine's current lease.
+    /// The machine's current lease, or zero for a function.
     #[schemars(with = "schema::B256")]
     pub lease: B256,
     /// The machine's TCP port.
@@ -43,7 +43,7 @@ pub struct AddressInfo {
     /// The node whose ingress serves it.
     #[schemars(with = "Option<schema::B256>")]
     pub ingress: Option<B256>,
-    /// The container or Compose project that it belongs to.
+    /// The container, Compose project or function that it belongs to.
     pub workload: Option<String>,
     /// Where it is served. The domain is first, once it is verified.
     pub urls: Vec<String>,

@@ -8,6 +8,7 @@ mod addresses;
 mod declare;
 mod deployments;
 mod description;
+mod functions;
 mod jobs;
 mod leases;
 mod machines;
@@ -24,6 +25,7 @@ pub use self::{
     addresses::*,
     deployments::*,
     description::{Description, Endpoint, Format, Needs, Shape},
+    functions::*,
     jobs::*,
     leases::*,
     machines::*,
@@ -46,6 +48,7 @@ pub fn all() -> impl Iterator<Item = Description> {
         money::all(),
         deployments::all(),
         workloads::all(),
+        functions::all(),
         volumes::all(),
         jobs::all(),
         programs::all(),

@@ -23,6 +23,7 @@ pub mod deployments;
 pub mod endpoints;
 pub mod events;
 pub mod extras;
+pub mod functions;
 pub mod hello;
 pub mod infra;
 pub mod jobs;

@@ -280,6 +280,11 @@ impl Home {
         self.0.join("certificates")
     }
 
+    /// The bundles of functions.
+    pub fn functions(&self) -> PathBuf {
+        self.0.join("functions")
+    }
+
     /// The bundles and logs of batch jobs.
     pub fn jobs(&self) -> PathBuf {
         self.0.join("jobs")

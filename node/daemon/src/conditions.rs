@@ -8,6 +8,7 @@ use sublet_engine::{
     provider::{MARKET_V1, Provider, TRIAL_BOOT, TRIAL_BOOT_FAILED},
     services::{
         deployments::{MachineState, Status},
+        functions::FunctionStatus,
         jobs::JobStatus,
         volumes::{VolumePhase, VolumeStatus},
     },
@@ -86,7 +87,8 @@ pub(crate) fn of_node(state: &ApiState) -> Result<Vec<Condition>, EngineError> {
         let what = "this host is drained, and sells nothing";
         all.push(condition(Severity::Note, ("draining", ""), what, "sublet provider resume"));
     }
-    all.extend(state.deployments.all()?.iter().filter_map(of_deployment));
+    all.extend(state.deployments.all()?.iter().filter(|it| !it.deployment.is_pool).filter_map(of_deployment));
+    all.extend(state.functions.all()?.into_iter().filter_map(of_function));
     all.extend(state.workloads.all()?.into_iter().filter_map(of_workload));
     all.extend(state.services.jobs.views().open()?.into_iter().filter_map(of_job));
     all.extend(state.services.addresses.all()?.iter().filter_map(of_address));
@@ -294,6 +296,16 @@ fn of_workload(Workload { name, observed, .. }: Workload) -> Option<Condition> {
     let what = format!("{name}: {}", observed.problem?);
     let remedy = format!("sublet container show {name}");
     Some(condition(Severity::Problem, ("container_problem", name), what, remedy))
+}
+
+fn of_function(FunctionStatus { function, problem, .. }: FunctionStatus) -> Option<Condition> {
+    let (name, problem) = (&function.name, problem?);
+    Some(condition(
+        Severity::Problem,
+        ("function_problem", name),
+        format!("the function {name}: {problem}"),
+        format!("sublet function show {name}"),
+    ))
 }
 
 fn of_job(JobStatus { job, problem, .. }: JobStatus) -> Option<Condition> {

@@ -15,6 +15,7 @@ use sublet_engine::{
         applications::WorkerWatch,
         credentials::Credentials,
         deployments::Deployments,
+        functions::Functions,
         routes::Domains,
         storage::StorageHost,
         uptime::{self, Validator},
@@ -133,12 +134,14 @@ fn assemble(
     );
     let workloads =
         Workloads::new(Arc::clone(&core), &services, Arc::clone(&deployments), home, stop.clone());
+    let functions = Functions::new(Arc::clone(&core), &services, Arc::clone(&deployments), home);
     let (home, config, stop) = (home.clone(), Arc::new(config.clone()), stop.clone());
-    ApiState { core, buyer, deployments, workloads, provider, services, home, config, stop }
+    ApiState { core, buyer, deployments, workloads, functions, provider, services, home, config, stop }
 }
 
 fn spawn(state: &ApiState, inbound: mpsc::Receiver<Inbound>) -> Result<JoinSet<()>, NodeError> {
-    let ApiState { core, buyer, deployments, workloads, provider, services, home, config, stop } = state;
+    let ApiState { core, buyer, deployments, workloads, functions, provider, services, home, config, stop } =
+        state;
     let cursor = core.store.cursor()?;
     let events = chain::watch(core.chain.clone(), cursor, watch_config(home, config), stop.clone());
     let mut tasks = JoinSet::new();
@@ -147,6 +150,7 @@ fn spawn(state: &ApiState, inbound: mpsc::Receiver<Inbound>) -> Result<JoinSet<(
     tasks.spawn(Arc::clone(buyer).run(stop.clone()));
     tasks.spawn(Arc::clone(deployments).run(stop.clone()));
     tasks.spawn(Arc::clone(workloads).run(stop.clone()));
+    tasks.spawn(Arc::clone(functions).run(stop.clone()));
     tasks.spawn(Arc::clone(&services.addresses).run(stop.clone()));
     tasks.spawn(Arc::clone(&services.volumes).run(stop.clone()));
     tasks.spawn(Arc::clone(&services.jobs).run());

@@ -8,7 +8,7 @@ use sublet_engine::{
     Core,
     buyer::Buyer,
     provider::Provider,
-    services::{Services, deployments::Deployments, workloads::Workloads},
+    services::{Services, deployments::Deployments, functions::Functions, workloads::Workloads},
 };
 use tokio_util::sync::CancellationToken;
 
@@ -25,6 +25,8 @@ pub struct ApiState {
     pub deployments: Arc<Deployments>,
     /// What keeps containers running.
     pub workloads: Arc<Workloads>,
+    /// What keeps functions served.
+    pub functions: Arc<Functions>,
     /// The provider engine, on nodes that sell.
     pub provider: Option<Arc<Provider>>,
     /// The other services.

@@ -108,14 +108,21 @@ async fn take_in(
 fn take_request(lanes: &Lanes, services: Arc<Services>, inbound: InboundTunnel, stop: &CancellationToken) {
     let InboundTunnel { node, mut stream } = inbound;
     let (moving, routing, going) = (lanes.moves.clone(), lanes.routes.clone(), stop.clone());
+    let polls = lanes.polls.clone();
     // Who opens a stream and says nothing takes no place from those whose machines move.
     lanes.begun.spawn(node, stop, async move {
         match moves::request_on(&mut stream).await {
             None => {}
             Some(Request::Inquiry(
-                inquiry @ (Inquiry::Route(_) | Inquiry::RemoveRoute { .. } | Inquiry::Ports { .. }),
+                inquiry @ (Inquiry::Route(_)
+                | Inquiry::RemoveRoute { .. }
+                | Inquiry::Ports { .. }
+                | Inquiry::Function { .. }
+                | Inquiry::Replicas { .. }
+                | Inquiry::AwaitRequest { .. }),
             )) => {
-                routing.spawn(node, &going, async move {
+                let lane = if matches!(inquiry, Inquiry::AwaitRequest { .. }) { polls } else { routing };
+                lane.spawn(node, &going, async move {
                     let reply = Box::pin(answer_about_access(&services, node, inquiry)).await;
                     moves::answer_with(&mut stream, &reply).await;
                 });
@@ -156,6 +163,8 @@ struct Lanes {
     moves: Lane,
     /// Requests for routes, which wait for DNS and certificates.
     routes: Lane,
+    /// Owners that wait for their idle functions' next requests.
+    polls: Lane,
 }
 
 impl Default for Lanes {
@@ -172,6 +181,7 @@ impl Default for Lanes {
             begun: Lane::new("streams for machines that move", 1_024, 16),
             moves: Lane::new("machines that move", 64, 16),
             routes: Lane::new("requests for routes", 128, 16),
+            polls: Lane::new("waits for requests", 4_096, 32),
         }
     }
 }
@@ -376,7 +386,10 @@ async fn answer_about_access(services: &Services, node: B256, inquiry: Inquiry) 
     }
     let (Ok(reply) | Err(reply)) = match (&services.routes, inquiry) {
         (_, Inquiry::Ports { .. }) => Err(Reply::Refused("this node sells no machines".to_owned())),
-        (Some(routes), Inquiry::Route(route)) => routes.set(node, route).await,
+        (Some(routes), Inquiry::Route(route)) => routes.set(node, route, None).await,
+        (Some(routes), Inquiry::Function { route, voucher }) => routes.set(node, route, Some(voucher)).await,
+        (Some(routes), Inquiry::Replicas { label, set }) => routes.set_replicas(node, &label, set).await,
+        (Some(routes), Inquiry::AwaitRequest { label }) => routes.await_request(node, &label).await,
         (Some(routes), Inquiry::RemoveRoute { label }) => routes.remove(node, &label),
         _ => Err(Reply::Refused("this node has no HTTP ingress".to_owned())),
     };

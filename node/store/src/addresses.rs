@@ -1,8 +1,11 @@
 //! Public addresses: those that this node wants for its machines, and those that its ingress serves for buyers.
 
-use alloy_primitives::B256;
+use alloy_primitives::{Address, B256};
 use serde::{Deserialize, Serialize};
-use sublet_market::route::{Route, RouteStatus};
+use sublet_market::{
+    function::ReplicaSet,
+    route::{Route, RouteStatus},
+};
 
 use crate::Row;
 
@@ -13,7 +16,7 @@ pub struct PublicAddress {
     pub route: Route,
     /// The node whose ingress its owner has chosen.
     pub via: Option<B256>,
-    /// The workload that it lasts as long as. Without one, it ends with its machine.
+    /// The workload or function that it lasts as long as. Without one, it ends with its machine.
     pub workload: Option<String>,
     /// It is removed, once the ingress no longer serves it.
     pub ending: bool,
@@ -57,6 +60,18 @@ pub struct HostedRoute {
     pub name: String,
     /// It has a domain only once that is verified.
     pub route: Route,
+    /// For a function's route.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub function: Option<HostedFunction>,
+}
+
+/// A function that this node's ingress serves.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct HostedFunction {
+    /// Its owner.
+    pub account: Address,
+    /// The replicas that were verified.
+    pub set: ReplicaSet,
 }
 
 impl Row for HostedRoute {

@@ -29,6 +29,9 @@ pub struct Deployment {
     /// The private network of its name was made for it, and goes with it.
     #[serde(default)]
     pub owns_net: bool,
+    /// Its machines are a function's: their number follows its requests, and they have no network and no disk worth keeping.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_pool: bool,
     /// How many machines each group is to have now, and since when.
     pub wanted: BTreeMap<String, Wanted>,
     /// Machines that get no successor, by group and number.
@@ -97,6 +100,7 @@ impl Deployment {
             ending: false,
             limit: None,
             owns_net: false,
+            is_pool: false,
             wanted: BTreeMap::new(),
             retired: BTreeMap::new(),
             avoid: Vec::new(),

@@ -24,6 +24,7 @@ mod deployments;
 mod downtimes;
 mod error;
 mod file;
+mod functions;
 mod incidents;
 mod index;
 mod jobs;
@@ -49,7 +50,7 @@ use alloy_primitives::B256;
 use redb::{ReadableDatabase as _, ReadableTable as _, TableDefinition, TableError};
 use serde::{Serialize, de::DeserializeOwned};
 
-pub use self::addresses::{HostedRoute, PublicAddress};
+pub use self::addresses::{HostedFunction, HostedRoute, PublicAddress};
 pub use self::attested::Attested;
 pub use self::audit::{AuditEntry, AuditEvent, AuditFault, AuditNote, audit_digest, check_audit};
 pub use self::credentials::HeldCredential;
@@ -57,6 +58,7 @@ pub use self::deployments::{DeployedMachine, Deployment, Loss, Note, TimeLimit, 
 pub use self::downtimes::Downtimes;
 pub use self::error::StoreError;
 use self::file::StoreFile;
+pub use self::functions::{Function, FunctionReplica, FunctionSettings, ReplicaPhase};
 pub use self::incidents::Incident;
 pub use self::index::IndexKey;
 pub use self::jobs::{

@@ -17,6 +17,7 @@ use sublet_market::{
 };
 
 use super::{
+    function::FakeFunction,
     guest,
     machines::{Disk, Machine, Machines},
     workload::FakeWorkload,
@@ -176,6 +177,7 @@ impl Backend for FakeBackend {
                     boots: 0,
                     snapshots: Vec::new(),
                     workload: FakeWorkload::default(),
+                    function: FakeFunction::default(),
                     volumes: [].into(),
                 };
                 machine.disk.get_or_insert(empty);
@@ -215,6 +217,9 @@ impl Backend for FakeBackend {
         let connect = |machine: &mut Machine| {
             if port != SSH_PORT && !machine.ports.tcp.contains(&port) {
                 return Err(refused("the port is not forwarded"));
+            }
+            if port == guest::FUNCTION_PORT {
+                return guest::connect_to_function(machine, &self.machines).map_err(failed);
             }
             guest::connect(machine, &self.machines).map_err(failed)
         };

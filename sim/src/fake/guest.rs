@@ -28,6 +28,8 @@ const VERSION: &str = "SSH-2.0-fake";
 const KEXINIT: u8 = 20;
 const KEX_ECDH_REPLY: u8 = 31;
 const PADDING: u8 = 4;
+/// Every other port leads to the ssh server.
+pub(super) const FUNCTION_PORT: u16 = 8_080;
 
 /// `all` has the machine. The caller may hold its lock.
 pub(super) fn connect(machine: &Machine, all: &Arc<Mutex<Machines>>) -> io::Result<Connection> {
@@ -39,6 +41,24 @@ pub(super) fn connect(machine: &Machine, all: &Arc<Mutex<Machines>>) -> io::Resu
     } else {
         return Err(ErrorKind::ConnectionRefused.into());
     }
+    Ok(Box::new(client))
+}
+
+/// A request is a line with the seconds that it takes. It gets no answer if the server ends or changes meanwhile.
+pub(super) fn connect_to_function(machine: &Machine, all: &Arc<Mutex<Machines>>) -> io::Result<Connection> {
+    let answer_of = |it: &Machine| {
+        it.disk.as_ref().filter(|_| it.answers()).and_then(|disk| disk.function.answer(disk.boots))
+    };
+    let (answer, key) =
+        (answer_of(machine).ok_or(ErrorKind::ConnectionRefused)?, (machine.host.number, machine.order.lease));
+    let ((client, server), all) = (duplex(4_096), Arc::clone(all));
+    tokio::spawn(async move {
+        let (mut server, mut line) = (BufReader::new(server), String::new());
+        server.read_line(&mut line).await?;
+        tokio::time::sleep(std::time::Duration::from_secs(line.trim().parse().unwrap_or(0))).await;
+        let answer = all.lock().all.get(&key).and_then(answer_of).filter(|now| *now == answer);
+        server.write_all(answer.unwrap_or_default().as_bytes()).await
+    });
     Ok(Box::new(client))
 }
 
@@ -57,7 +77,10 @@ async fn serve(
     }
     if !line.starts_with("SSH-") {
         let key = (machine.host.number, machine.order.lease);
-        let of_workload = all.lock().all.get_mut(&key).and_then(|it| it.disk.as_mut()?.workload.run(&line));
+        let of_workload = all.lock().all.get_mut(&key).and_then(|it| {
+            let disk = it.disk.as_mut()?;
+            disk.workload.run(&line).or_else(|| disk.function.run(&line, disk.boots))
+        });
         let of_volume = FakeAgent { script: &line, machines: &all, key }.run().await;
         let output = of_volume.or(of_workload).unwrap_or_else(|| output(&machine, &line));
         return stream.write_all(format!("{}\n{output}", machine.access.host_key).as_bytes()).await;

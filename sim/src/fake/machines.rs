@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use sublet_adapter::{InstanceState, LeaseOrder};
 use sublet_market::{Access, Snapshot, ports::PortSet};
 
-use super::{job::FakeJobs, restic::Targets, workload::FakeWorkload};
+use super::{function::FakeFunction, job::FakeJobs, restic::Targets, workload::FakeWorkload};
 use crate::{
     clock,
     history::{self, short},
@@ -28,6 +28,7 @@ pub struct Disk {
     pub(crate) snapshots: Vec<Snapshot>,
     /// What a node has sent to it.
     pub workload: FakeWorkload,
+    pub(crate) function: FakeFunction,
     /// By name.
     pub volumes: BTreeMap<String, FakeVolume>,
 }

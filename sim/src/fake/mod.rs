@@ -4,6 +4,7 @@ pub(crate) mod backend;
 pub(crate) mod chain;
 pub(crate) mod disk;
 mod evm;
+mod function;
 mod guest;
 pub(crate) mod job;
 mod job_session;

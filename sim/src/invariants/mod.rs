@@ -4,6 +4,7 @@ mod addresses;
 mod copies;
 mod disks;
 mod end;
+mod functions;
 mod jobs;
 mod money;
 mod service;
@@ -20,6 +21,7 @@ pub(crate) use self::{
     addresses::check_addresses,
     copies::check_copies,
     end::check_end,
+    functions::check_functions,
     jobs::{check_job, check_jobs_advance},
     status::watch_statuses,
     workloads::check_workloads,

@@ -4,7 +4,7 @@ use anyhow::{Context as _, ensure};
 use serde_json::{Value, json};
 use sublet_api::jobs::{JobInfo, JobState};
 
-use super::{act, buyer::Buyer, merged, unit};
+use super::{act, buyer::Buyer, merged, pool_machine};
 use crate::{
     clock::{self, sleep},
     dice,
@@ -24,12 +24,8 @@ impl Buyer<'_> {
         let input = self.world.folder().join(format!("{name}.input"));
         std::fs::write(&input, name)?;
         let task = |(number, (seconds, code)): (u32, &(u64, u8))| json!({ "name": number.to_string(), "input": input, "parameters": [seconds.to_string(), code.to_string()] });
-        let machine = json!({
-            "image": "tiny", "unit": unit(), "units": 1, "traits": [], "min_points": 0, "min_bond": (600 * RATE).to_string(),
-            "max_rate": RATE.to_string(), "duration": 300, "valid_for": 120, "ssh_authorized_keys": [],
-        });
         let mut request = json!({
-            "name": name, "command": ["work", "{1}", "{2}"], "machine": machine, "options": options,
+            "name": name, "command": ["work", "{1}", "{2}"], "machine": pool_machine(), "options": options,
             "out": self.world.folder().join(name), "budget": self.allow(name, budget),
         });
         request["tasks"] = (0..).zip(tasks).map(task).collect();
@@ -82,8 +78,8 @@ impl Buyer<'_> {
         self.retry_job(&job.name, u64::try_from(job.budget.0 / u128::from(RATE))? + 300, Value::Null).await
     }
 
-    /// To the model, a job is a deployment with a budget whose machines may end at any time.
-    fn allow(&self, name: &str, seconds: u64) -> String {
+    /// To the model, a job or a function is a deployment with a budget whose machines may end at any time.
+    pub(super) fn allow(&self, name: &str, seconds: u64) -> String {
         let budget = i128::from(seconds) * i128::from(RATE);
         self.expect(name, Some(budget), None);
         self.give_up(name);

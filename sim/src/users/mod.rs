@@ -2,6 +2,7 @@
 
 pub(crate) mod buyer;
 pub(crate) mod deployments;
+mod functions;
 mod jobs;
 pub(crate) mod provider;
 pub(crate) mod shopping;
@@ -11,7 +12,7 @@ use std::fmt::Display;
 
 use serde_json::Value;
 
-use crate::{history, node::Node};
+use crate::{history, node::Node, world::RATE};
 
 /// Runs a request, and records it with its outcome.
 async fn act(
@@ -35,6 +36,14 @@ fn merged(mut defaults: Value, changes: &Value) -> Value {
         defaults[field] = value.clone();
     }
     defaults
+}
+
+/// The bid for a machine of a job or a function.
+fn pool_machine() -> Value {
+    serde_json::json!({
+        "image": "tiny", "unit": unit(), "units": 1, "traits": [], "min_points": 0, "min_bond": (600 * RATE).to_string(),
+        "max_rate": RATE.to_string(), "duration": 300, "valid_for": 120, "ssh_authorized_keys": [],
+    })
 }
 
 fn unit() -> Value {

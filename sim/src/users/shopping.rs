@@ -40,6 +40,7 @@ pub(crate) enum Action {
     Workload,
     Volume,
     Job,
+    Function,
 }
 
 pub(crate) struct Shopper<'a> {
@@ -128,6 +129,7 @@ impl<'a> Shopper<'a> {
             Action::Workload => return self.compose().await,
             Action::Volume => return self.use_volume().await,
             Action::Job => return self.buyer.use_jobs().await,
+            Action::Function => return self.buyer.use_function().await,
             Action::Anchor => return self.post("usage/anchor", Value::Null).await,
             Action::Acknowledge => return self.post("conditions/acknowledge", json!({})).await,
             Action::Withdraw => return self.move_money().await,

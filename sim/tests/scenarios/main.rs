@@ -3,6 +3,7 @@
 
 mod addresses;
 mod credentials;
+mod functions;
 mod funds;
 mod jobs;
 mod losses;

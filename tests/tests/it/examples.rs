@@ -51,6 +51,11 @@ mod pages {
     }
 
     #[test]
+    fn functions_runs_as_typed() {
+        run_page("docs/functions.md").finish();
+    }
+
+    #[test]
     fn federation_runs_as_typed() {
         run_page("docs/federation.md").finish();
     }

@@ -95,20 +95,25 @@ pub(crate) fn domain(text: &str) -> Result<String, String> {
 
 /// The node that `--via` names: by its key or peer id, or by the account of its offers.
 pub(crate) async fn gateway(client: &ApiClient, via: &str) -> anyhow::Result<B256> {
+    gateway_with(client, via, GATEWAY).await
+}
+
+/// The same among the offers with the trait `wanted`.
+pub(crate) async fn gateway_with(client: &ApiClient, via: &str, wanted: &str) -> anyhow::Result<B256> {
     if let Ok(node) = values::node(via) {
         return Ok(node);
     }
     let digits = via.trim_start_matches("0x").split('…').next().unwrap_or_default().to_ascii_lowercase();
     let mut offers = client.offers(&OffersWanted::default()).await?;
     offers.retain(|offer| {
-        offer.terms.traits.contains(GATEWAY) && format!("{:x}", offer.provider).starts_with(&digits)
+        offer.terms.traits.contains(wanted) && format!("{:x}", offer.provider).starts_with(&digits)
     });
     let count = match offers.first() {
         Some(first) if offers.iter().all(|offer| offer.provider == first.provider) => return Ok(first.node),
         Some(_) => "several gateways",
         None => "no gateway",
     };
-    Err(Refused(format!("--via {via} names {count}: see `sublet offer list --trait {GATEWAY}`")).into())
+    Err(Refused(format!("--via {via} names {count}: see `sublet offer list --trait {wanted}`")).into())
 }
 
 /// Warns that a port is still public, or will be again, because an address leads to it.

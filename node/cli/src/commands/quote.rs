@@ -106,6 +106,9 @@ pub(super) fn prices(estimate: &Estimate) -> String {
     } else {
         ""
     };
+    if providers == 0 {
+        return format!("  no offer is free now; a machine costs at most {}", prices(top));
+    }
     let fit = if providers == 1 { "provider fits" } else { "providers fit" };
     format!("  {providers} {fit}: {}{up_to}{ceiling}", prices(cheapest))
 }

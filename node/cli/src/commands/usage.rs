@@ -5,14 +5,14 @@ use std::{fs, path::PathBuf};
 use anyhow::Context as _;
 use clap::Subcommand;
 use serde::Serialize;
-use sublet_api::types::AnchorInfo;
+use sublet_api::{functions::InvocationInfo, types::AnchorInfo};
 use sublet_base::text_file;
 use sublet_market::{
     UsageEntry,
     usage::{ChainSummary, UsageChain, UsageProof},
 };
 
-use super::lease::used;
+use super::{containers::function::text, lease::used};
 use crate::{
     context::Context,
     errors::Refused,
@@ -83,14 +83,30 @@ struct Verified {
     is_proof: bool,
 }
 
+/// The signed records of a lease, and the requests that it has served for a function.
+#[derive(Debug, Serialize)]
+struct Used {
+    #[serde(flatten)]
+    chain: UsageChain,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    invocations: Option<InvocationInfo>,
+}
+
 impl UsageCommand {
     pub(crate) async fn run(self, context: &Context) -> anyhow::Result<()> {
         match self {
             Self::Show { lease, limit } => {
-                let mut chain = records(context, &lease).await?;
+                let Used { mut chain, invocations } = usage(context, &lease).await?;
                 let summary = (!chain.records.is_empty()).then(|| chain.check()).transpose()?;
                 chain.records.drain(..chain.records.len().saturating_sub(limit));
-                context.output.print(&chain, |chain| show(context.room(), chain, summary.as_ref()))
+                let line = invocations
+                    .map(|it| {
+                        format!("\ninvocations, as the gateway counted them: {}", text::invocations(it))
+                    })
+                    .unwrap_or_default();
+                context.output.print(&Used { chain, invocations }, |it| {
+                    show(context.room(), &it.chain, summary.as_ref()) + &line
+                })
             }
             Self::Export { lease, file } => {
                 let chain = records(context, &lease).await?;
@@ -141,12 +157,20 @@ fn write_new(file: &PathBuf, content: &impl Serialize) -> anyhow::Result<()> {
 
 /// All records of a lease that somebody means.
 async fn records(context: &Context, lease: &str) -> anyhow::Result<UsageChain> {
+    Ok(usage(context, lease).await?.chain)
+}
+
+async fn usage(context: &Context, lease: &str) -> anyhow::Result<Used> {
     let leases = Leases::open(context).await?;
     let id = leases.find(lease).await?.id;
-    match &leases {
-        Leases::Node(client) => Ok(client.usage_records(id).await?),
-        Leases::Stored(stored) => stored.usage_records(context, id),
-    }
+    let (chain, invocations) = match &leases {
+        // A node of an earlier release has no functions.
+        Leases::Node(client) => {
+            (client.usage_records(id).await?, client.usage_invocations(id).await.unwrap_or_default())
+        }
+        Leases::Stored(stored) => (stored.usage_records(context, id)?, stored.invocations(id)?),
+    };
+    Ok(Used { chain, invocations: Some(invocations).filter(|it| it.count > 0) })
 }
 
 async fn prove(context: &Context, lease: &str, number: u64) -> anyhow::Result<UsageProof> {

@@ -93,7 +93,7 @@ pub fn emulated_host(images_dir: PathBuf, capacity: Resources) -> ProviderSetup 
 pub fn ingress_sections(host: &str, http_port: u16) -> String {
     format!(
         "\n[provider.ingress]\nhost = \"127.0.0.1\"\nlisten = \"127.0.0.1\"\nports = \"{INGRESS_PORTS}\"\n\
-         \n[provider.ingress.http]\ndomain = \"{host}.localhost\"\nlisten = \"127.0.0.1:{http_port}\"\ngateway_routes = 8\n"
+         \n[provider.ingress.http]\ndomain = \"{host}.localhost\"\nlisten = \"127.0.0.1:{http_port}\"\ngateway_routes = 8\nfunctions = 16\n"
     )
 }
 

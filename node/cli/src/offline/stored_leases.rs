@@ -94,6 +94,10 @@ impl StoredLeases {
             .ok_or_else(|| anyhow::anyhow!(no_such_lease(id)))
     }
 
+    pub(crate) fn invocations(&self, id: B256) -> anyhow::Result<sublet_api::functions::InvocationInfo> {
+        Ok(self.store.invocations(id)?.into())
+    }
+
     pub(crate) fn usage_proof(&self, context: &Context, id: B256, number: u64) -> anyhow::Result<UsageProof> {
         Ok(anchors::prove(&self.store, &context.deployment()?, id, number)?)
     }

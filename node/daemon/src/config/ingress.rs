@@ -12,7 +12,7 @@ use sublet_engine::{
     provider::IngressSettings,
     services::routes::{Domains, RouteSettings},
 };
-use sublet_market::{is_host, ports::MAX_PUBLISHED, route};
+use sublet_market::{function::FUNCTIONS, is_host, ports::MAX_PUBLISHED, route};
 
 use super::problem::{Problem, number};
 
@@ -52,6 +52,9 @@ pub struct HttpIngressConfig {
     /// How many addresses it serves for machines of other providers, unpaid.
     #[serde(default)]
     pub gateway_routes: usize,
+    /// How many functions it serves, unpaid.
+    #[serde(default)]
+    pub functions: usize,
     /// Host names that it does not serve.
     #[serde(default)]
     pub blocked_names: Vec<String>,
@@ -180,6 +183,7 @@ impl IngressConfig {
             tls: http.has_tls(),
             per_machine: self.per_machine,
             gateway_routes: http.gateway_routes,
+            functions: http.functions,
             blocked_names: http.blocked_names.iter().map(|name| route::canonical(name)).collect(),
             domains,
         })
@@ -192,8 +196,11 @@ impl HttpIngressConfig {
     }
 
     fn traits(&self) -> impl Iterator<Item = &'static str> {
-        let more =
-            [self.acme.as_ref().map(|_| route::DOMAINS), (self.gateway_routes > 0).then_some(route::GATEWAY)];
+        let more = [
+            self.acme.as_ref().map(|_| route::DOMAINS),
+            (self.gateway_routes > 0).then_some(route::GATEWAY),
+            (self.functions > 0).then_some(FUNCTIONS),
+        ];
         ["ingress=http", route::ROUTES].into_iter().chain(more.into_iter().flatten())
     }
 

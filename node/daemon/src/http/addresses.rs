@@ -43,7 +43,7 @@ pub(super) async fn remove(
     list(State(state)).await
 }
 
-fn info(state: &ApiState, address: PublicAddress) -> AddressInfo {
+pub(super) fn info(state: &ApiState, address: PublicAddress) -> AddressInfo {
     let mut info = AddressInfo::default();
     (info.urls, info.problem) = (address.urls(), address.problem().map(str::to_owned));
     let PublicAddress { route, served, workload, ending, .. } = address;

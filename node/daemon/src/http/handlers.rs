@@ -5,9 +5,9 @@ use sublet_api::endpoints as api;
 
 use super::{
     MAX_BODY_BYTES, MAX_DOCUMENT_BODY_BYTES, addresses, allowances, applications, bids, bills, book,
-    conditions, credentials, deployments, drain, end_cost, error::ApiError, grants, health, jobs, leases,
-    machine, nets, offers, openapi, operations, peers, ports, programs, reach, routes::Routes, status, store,
-    terminal, tunnel, usage, volumes, wallet, workloads,
+    conditions, credentials, deployments, drain, end_cost, error::ApiError, functions, grants, health, jobs,
+    leases, machine, nets, offers, openapi, operations, peers, ports, programs, reach, routes::Routes,
+    status, store, terminal, tunnel, usage, volumes, wallet, workloads,
 };
 use crate::state::ApiState;
 
@@ -162,6 +162,12 @@ fn of_deployments() -> Routes<ApiState> {
         .serve(api::apply_workload(), workloads::apply)
         .serve(api::workload(), workloads::show)
         .serve(api::remove_workload(), workloads::remove)
+        .serve(api::functions(), functions::list)
+        .serve(api::deploy_function(), functions::deploy)
+        .serve(api::show_function(), functions::show)
+        .serve(api::function_logs(), functions::logs)
+        .serve(api::remove_function(), functions::remove)
+        .serve(api::usage_invocations(), functions::invocations)
         .serve(api::storage_offers(), offers::list_storage)
         .serve(api::volumes(), volumes::list)
         .serve(api::volume(), volumes::show)

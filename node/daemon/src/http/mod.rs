@@ -19,6 +19,7 @@ mod drain;
 pub mod end_cost;
 pub(crate) mod error;
 mod events;
+mod functions;
 mod grants;
 mod handlers;
 mod health;

@@ -16,8 +16,9 @@ use hyper::{
     header::{self, HeaderName, HeaderValue},
 };
 use hyper_util::rt::TokioIo;
+use sublet_adapter::Connection;
 use sublet_base::reach::customer;
-use sublet_engine::services::routes::{Routes, Site};
+use sublet_engine::services::routes::{Invocation, Rejection, Routes, Site};
 use sublet_market::{TunnelRefusal, route};
 use tokio::io::copy_bidirectional;
 
@@ -82,11 +83,17 @@ impl Proxy {
         let name = canonical(request.uri().host().or(asked).unwrap_or_default());
         let visitor = hyper::upgrade::on(&mut request);
         self.prepare(&mut request);
-        let Exchange { destination, sender, mut response } = match self.send(&name, request).await {
-            Ok(exchange) => exchange,
-            Err(failure) => return failure,
+        let mut invocation = match self.routes.invoke(&name) {
+            Ok(invocation) => invocation,
+            Err(rejection) => return rejected(rejection),
         };
-        let under_way = (activity, place);
+        let Exchange { destination, sender, mut response } =
+            match self.send(&name, invocation.as_mut(), request).await {
+                Ok(exchange) => exchange,
+                Err(failure) => return failure,
+            };
+        invocation.iter_mut().for_each(Invocation::answered);
+        let under_way = (activity, place, invocation);
         if response.status() == StatusCode::SWITCHING_PROTOCOLS {
             let machine = hyper::upgrade::on(&mut response);
             tokio::spawn(async move {
@@ -102,21 +109,39 @@ impl Proxy {
     }
 
     /// Uses an idle connection if there is one. The error is the answer for the visitor.
-    async fn send(&self, name: &str, mut request: Request<Incoming>) -> Result<Exchange, Response<Body>> {
+    async fn send(
+        &self,
+        name: &str,
+        mut invocation: Option<&mut Invocation>,
+        mut request: Request<Incoming>,
+    ) -> Result<Exchange, Response<Body>> {
         let silent = |error: hyper::Error| {
             tracing::debug!(%error, name, "a machine's web server does not answer");
             plain(StatusCode::BAD_GATEWAY, "no web server of the machine answers on this port")
         };
-        let destination = self.routes.destination(name).ok_or_else(|| refused(TunnelRefusal::Closed))?;
-        while let Some(mut sender) = self.pool.take(destination) {
-            match sender.try_send_request(request).await {
-                Ok(response) => return Ok(Exchange { destination: Some(destination), sender, response }),
-                Err(mut error) => request = error.take_message().ok_or_else(|| silent(error.into_error()))?,
+        let (stream, destination): (Connection, _) = loop {
+            let destination = match &mut invocation {
+                Some(invocation) => invocation.assign().await.map_err(rejected)?,
+                None => self.routes.destination(name).ok_or_else(|| refused(TunnelRefusal::Closed))?,
+            };
+            while let Some(mut sender) = self.pool.take(destination) {
+                match sender.try_send_request(request).await {
+                    Ok(response) => return Ok(Exchange { destination: Some(destination), sender, response }),
+                    Err(mut error) => {
+                        request = error.take_message().ok_or_else(|| silent(error.into_error()))?
+                    }
+                }
             }
-        }
-        let stream = self.routes.connect(name, Site::Http).await.map_err(refused)?;
-        // The name may have moved meanwhile.
-        let destination = self.routes.destination(name).filter(|now| *now == destination);
+            if invocation.is_none() {
+                let stream = self.routes.connect(name, Site::Http).await.map_err(refused)?;
+                // The name may have moved meanwhile.
+                break (stream, self.routes.destination(name).filter(|now| *now == destination));
+            }
+            // Nothing was sent yet, so after a failure another replica may get the request.
+            if let Ok(stream) = self.routes.connect_replica(name, destination.0).await {
+                break (stream, Some(destination));
+            }
+        };
         let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await.map_err(silent)?;
         tokio::spawn(connection.with_upgrades());
         // Otherwise the connection's first signal of readiness could come after the request, and pass for the answer's end.
@@ -154,7 +179,7 @@ async fn keep(
     pool: Arc<Pool>,
     destination: Option<Destination>,
     mut sender: SendRequest<Incoming>,
-    _under_way: (Arc<AtomicBool>, Place),
+    _under_way: (Arc<AtomicBool>, Place, Option<Invocation>),
 ) {
     if let (Ok(()), Some(destination)) = (sender.ready().await, destination) {
         pool.put(destination, sender);
@@ -194,6 +219,12 @@ fn refused(refusal: TunnelRefusal) -> Response<Body> {
         TunnelRefusal::NoAnswer => plain(StatusCode::BAD_GATEWAY, "the machine does not answer on this port"),
         _ => plain(StatusCode::NOT_FOUND, "no machine is published under this name"),
     }
+}
+
+fn rejected(rejection: Rejection) -> Response<Body> {
+    let mut response = plain(StatusCode::SERVICE_UNAVAILABLE, &rejection.to_string());
+    response.headers_mut().insert(header::RETRY_AFTER, HeaderValue::from_static("10"));
+    response
 }
 
 fn plain(status: StatusCode, text: &str) -> Response<Body> {

@@ -9,6 +9,7 @@
 
 mod book;
 pub mod disk;
+mod functions;
 pub mod http;
 mod jobs;
 mod money;

@@ -13,6 +13,7 @@ use sublet_store::{Promise, Purchase};
 use super::{
     book::BookMetrics,
     disk::{DiskMetrics, Places},
+    functions::FunctionMetrics,
     jobs::JobMetrics,
     money::MoneyMetrics,
     network::NetworkMetrics,
@@ -31,6 +32,7 @@ pub(super) struct State {
     money: MoneyMetrics,
     disk: DiskMetrics,
     jobs: JobMetrics,
+    functions: FunctionMetrics,
     volumes: VolumeMetrics,
     head: IntGauge,
     head_seen: IntGauge,
@@ -50,6 +52,7 @@ impl State {
             money: MoneyMetrics::new(new)?,
             disk: DiskMetrics::new(new)?,
             jobs: JobMetrics::new(new)?,
+            functions: FunctionMetrics::new(new)?,
             volumes: VolumeMetrics::new(new)?,
             head: new.gauge(
                 "sublet_chain_head_timestamp_seconds",
@@ -93,6 +96,7 @@ impl State {
             self.refresh_trades(core, provider).await,
             self.money.refresh(core).await,
             self.jobs.refresh(core),
+            self.functions.refresh(core),
             self.volumes.refresh(core),
         ] {
             if let Err(error) = read {

@@ -91,6 +91,11 @@ pub(super) fn no_lease(id: B256) -> EngineError {
 }
 
 impl Buyer {
+    /// This account's proof that this node speaks for it.
+    pub(crate) async fn voucher(&self) -> Result<Voucher, ChainError> {
+        self.tunnels.others.voucher().await
+    }
+
     /// Another's lease on which this account has roles, and which; `None` where there is no such lease.
     ///
     /// # Errors

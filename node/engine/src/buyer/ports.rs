@@ -60,6 +60,19 @@ impl Buyer {
         Err(AccessError::TooManyTickets { max: MOST_TICKETS }.into())
     }
 
+    /// A guest's ticket without an end, which is signed if there is none yet.
+    pub(crate) async fn lasting_ticket(
+        &self,
+        id: B256,
+        port: u16,
+        guest: B256,
+    ) -> Result<GivenTicket, EngineError> {
+        match self.tickets(id)?.into_iter().find(|it| (it.guest, it.port, it.until) == (guest, port, 0)) {
+            Some(ticket) => Ok(ticket),
+            None => self.share(id, port, guest, None).await,
+        }
+    }
+
     /// The tickets to a lease's machine that hold.
     ///
     /// # Errors

@@ -21,7 +21,7 @@ pub enum LeaseError {
     #[error("this is a lease of storage, which has no machine: see `sublet volume list`")]
     IsStorage,
     #[error(
-        "this machine belongs to a job, whose tasks run elsewhere once it is closed: see `sublet job list`"
+        "this machine belongs to a job or a function, whose work goes on elsewhere once it is closed: see `sublet job list` or `sublet function list`"
     )]
     IsPooled,
     #[error(

@@ -6,6 +6,7 @@ pub mod allowances;
 pub mod applications;
 pub mod credentials;
 pub mod deployments;
+pub mod functions;
 pub mod jobs;
 pub mod migration;
 pub mod resale;
@@ -28,6 +29,7 @@ use self::{
     applications::{Applications, Workers},
     credentials::Credentials,
     deployments::manager::DeployedMachines,
+    functions::hooks::FunctionHook,
     jobs::{BatchJobs, hooks::JobHook},
     migration::{Migrations, host::Host, tenant::Tenant},
     resale::{Resale, ResaleSettings},
@@ -97,6 +99,7 @@ impl Services {
             credentials.clone(),
             Arc::new(VolumeHook(Arc::clone(core))),
             Arc::new(JobHook(core.store.clone())),
+            Arc::new(FunctionHook(core.store.clone())),
         ];
         let manager = Box::new(DeployedMachines(core.store.clone()));
         let buyer = Buyer::new(

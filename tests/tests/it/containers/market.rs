@@ -46,7 +46,7 @@ const LIMIT: Duration = Duration::from_secs(1500);
 pub(crate) struct Market {
     pub(crate) net: Devnet,
     pub(crate) buyer: NodeProcess,
-    pub(super) authority: Authority,
+    pub(crate) authority: Authority,
     _internet: Internet,
     /// The user's home folder, with `bin`, `.docker` and the working folder `shop`.
     user: TempDir,
@@ -167,7 +167,7 @@ pub(super) fn passed(name: &str) {
 fn ingress(authority: &Authority) -> String {
     format!(
         "\n[provider.ingress]\nhost = \"127.0.0.1\"\nlisten = \"127.0.0.1\"\nports = \"30000-30999\"\n\
-         [provider.ingress.http]\ndomain = \"apps.test\"\nlisten = \"127.0.0.1:{}\"\ngateway_routes = 4\n\
+         [provider.ingress.http]\ndomain = \"apps.test\"\nlisten = \"127.0.0.1:{}\"\ngateway_routes = 4\nfunctions = 4\n\
          certificate = \"{INGRESS_CERTIFICATE}\"\nkey = \"{INGRESS_KEY}\"\n{}",
         authority.https_port,
         authority.section()

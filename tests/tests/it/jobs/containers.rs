@@ -1,4 +1,4 @@
-//! Tasks in containers.
+//! Tasks and functions in containers.
 
 use super::passed;
 use crate::{containers::market::Market, machines::is_host};
@@ -23,4 +23,32 @@ async fn tasks_run_in_an_image_of_a_private_registry() {
     );
     market.finish().await;
     passed("each task gets a new container of a private image, as its user, and one that hangs is ended");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_function_runs_an_image_of_a_private_registry() {
+    if !is_host("jobs::containers::a_function_runs_an_image_of_a_private_registry") {
+        return;
+    }
+    let market = Market::start(&["ada"]).await;
+    let deploy = "sublet function deploy -y $R/busybox:1 --port 8080 --idle 60s --hold 15m --share page --domain api.example.org -- httpd -f -p 8080 -h /shared";
+    market.write("page", "one");
+    market.shell(deploy);
+    let proof = market.json("function show busybox")["address"]["records"][1].take();
+    market.authority.add_record(&proof).await;
+    market
+        .until("sublet -o json function show busybox | jq -e '.address.problem == null and .machines == 0'");
+    let (root, port) = (market.authority.root(), market.authority.https_port);
+    let call = format!(
+        "curl -fsS --http2 --cacert {root:?} --connect-to ::127.0.0.1: https://api.example.org:{port}/page"
+    );
+    assert_eq!(market.shell(&call), "one");
+    market.write("page", "two");
+    market.shell(&format!(
+        "set -e; {deploy}; while page=$({call}) && [ $page = one ]; do sleep 1; done; [ $page = two ]"
+    ));
+    market.until("sublet -o json function show busybox | jq -e '.machines == 0'");
+    market.shell("sublet function rm -y busybox");
+    market.finish().await;
+    passed("a container as a function on its owner's domain: from zero, through an update, and back");
 }

@@ -1,8 +1,9 @@
-//! `sublet job` with real machines. `make jobs-test` runs all of it.
+//! `sublet job` and `sublet function` with real machines. `make jobs-test` runs all of it.
 
 mod agents;
 mod containers;
 mod faults;
+mod functions;
 mod market;
 mod programs;
 

@@ -359,7 +359,7 @@ impl Launch {
     }
 }
 
-fn read(document: &str) -> anyhow::Result<Reading> {
+pub(super) fn read(document: &str) -> anyhow::Result<Reading> {
     Reading::of(document, &ReadOptions::new(None, &BTreeMap::new())).map_err(|errors| {
         let all: Vec<String> = errors.iter().map(ToString::to_string).collect();
         Refused(format!("no machine can be rented for this: {}", all.join("; "))).into()

@@ -1,4 +1,4 @@
-//! Containers: `sublet run`, `compose`, `container`, `job` and `docker-context`. See docs/design/containers.md.
+//! Containers: `sublet run`, `compose`, `container`, `job`, `function` and `docker-context`. See docs/design/containers.md.
 
 mod addresses;
 mod attach;
@@ -9,11 +9,13 @@ mod docker;
 mod docker_config;
 mod docker_context;
 mod dockerignore;
+pub(super) mod function;
 mod images;
 mod job;
 mod kept_machine;
 mod launch;
 mod manage;
+mod pool;
 mod ports;
 mod progress;
 mod project;
@@ -46,6 +48,9 @@ pub(crate) enum Containers {
     /// Batch jobs: many tasks on a pool of machines, within a budget.
     #[command(subcommand)]
     Job(job::Job),
+    /// Functions: web servers that scale from zero by their requests.
+    #[command(subcommand)]
+    Function(function::Function),
     /// Let your own `docker` work on a rented machine.
     DockerContext(docker_context::DockerContext),
 }
@@ -57,6 +62,7 @@ impl Containers {
             Self::Compose(command) => command.run(context).await,
             Self::Container(command) => command.run(context).await,
             Self::Job(command) => Box::pin(command.run(context)).await,
+            Self::Function(command) => Box::pin(command.run(context)).await,
             Self::DockerContext(command) => command.run(context).await,
         }
     }

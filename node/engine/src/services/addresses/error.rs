@@ -9,14 +9,14 @@ pub(super) enum AddressError {
     Unknown { name: String },
     #[error("{what} belongs to the address {name}: remove that one first, with `sublet address rm {name}`")]
     Taken { what: String, name: String },
-    #[error("the address {name} belongs to the container or project {workload}: change or end that one")]
+    #[error(
+        "the address {name} belongs to the container, project or function {workload}: change or end that one"
+    )]
     OfWorkload { name: String, workload: String },
     #[error("the machine's provider has no HTTP ingress for addresses: name a gateway with --via")]
     NoIngress,
-    #[error(
-        "the ingress refuses: {why}; `sublet offer list --trait ingress=gateway` lists others, for --via"
-    )]
-    Refused { why: String },
+    #[error("the ingress refuses: {why}; `sublet offer list --trait {wanted}` lists others, for --via")]
+    Refused { why: String, wanted: &'static str },
     #[error("the ingress cannot be asked: {why}")]
     Unavailable { why: String },
 }

@@ -91,6 +91,16 @@ impl Addresses {
         Ok(self.core.store.get(label.as_bytes())?)
     }
 
+    /// Checks an address's form, and that no other has its name, domain or port.
+    pub(crate) fn check(&self, new: &PublicAddress) -> Result<(), EngineError> {
+        new.route.check().map_err(EngineError::input)?;
+        Ok(self
+            .all()?
+            .iter()
+            .filter(|other| !other.ending)
+            .try_for_each(|other| check_against(new, other))?)
+    }
+
     /// Adds or changes an address, and returns it once an ingress has been asked. One that the ingress refuses stays as it was.
     ///
     /// # Errors
@@ -101,9 +111,10 @@ impl Addresses {
         via: Option<B256>,
         workload: Option<String>,
     ) -> Result<PublicAddress, EngineError> {
-        route.check().map_err(EngineError::input)?;
-        let (purchase, _) = self.buyer.started(route.lease).await?;
-        check_open(&purchase, route.port)?;
+        let is_function = route.is_function() && workload.is_some();
+        if !is_function {
+            check_open(&self.buyer.started(route.lease).await?.0, route.port)?;
+        }
         let label = route.label.clone();
         let _turn = self.turns.lock(keccak256(&label)).await;
         let before = self.find(&label)?;
@@ -113,11 +124,11 @@ impl Addresses {
             // Or it would stay at the gateway that its owner no longer names.
             new.served = None;
         }
-        self.all()?.iter().filter(|other| !other.ending).try_for_each(|other| check_against(&new, other))?;
+        self.check(&new)?;
         self.core.store.put(&new)?;
         match self.register(&new).await {
             // A workload would only ask again.
-            Err(error) if !error.is_passing() && new.workload.is_none() => {
+            Err(error) if !error.is_passing() && (new.workload.is_none() || is_function) => {
                 let before = before.unwrap_or(PublicAddress { ending: true, ..new });
                 self.change(&label, |it| {
                     *it = PublicAddress { asked: std::mem::take(&mut it.asked), ..before }
@@ -187,7 +198,9 @@ fn check_against(new: &PublicAddress, other: &PublicAddress) -> Result<(), Addre
         Some(_) if ours.label == its.label => return Ok(()),
         None if ours.label == its.label && (ours.lease, ours.port) == (its.lease, its.port) => return Ok(()),
         _ if ours.label == its.label => "the name".to_owned(),
-        _ if (ours.lease, ours.port) == (its.lease, its.port) => format!("port {}", ours.port),
+        _ if !ours.is_function() && (ours.lease, ours.port) == (its.lease, its.port) => {
+            format!("port {}", ours.port)
+        }
         _ if ours.domain.is_some() && ours.domain == its.domain => "the domain".to_owned(),
         _ => return Ok(()),
     };

@@ -5,9 +5,10 @@ use std::{sync::Arc, time::Duration};
 use alloy_primitives::{B256, keccak256};
 use sublet_market::{
     clean_text,
+    function::FUNCTIONS,
     inquiry::{Inquiry, Reply},
     is_host,
-    route::{Route, RouteStatus},
+    route::{GATEWAY, Route, RouteStatus},
 };
 use sublet_runtime::JobEnd;
 use sublet_store::{GivenTicket, PublicAddress};
@@ -31,7 +32,9 @@ impl Addresses {
                 None => Ok(JobEnd::Done),
                 Some(address) if address.ending => self.withdraw(&address).await.map(|()| JobEnd::Done),
                 // The lease has its own alarms.
-                Some(address) if self.buyer.running(address.route.lease).is_err() => {
+                Some(address)
+                    if !address.route.is_function() && self.buyer.running(address.route.lease).is_err() =>
+                {
                     Ok(JobEnd::Later(WAITING_PAUSE))
                 }
                 Some(address) => self.register(&address).await.map(|status| {
@@ -83,6 +86,9 @@ impl Addresses {
 
     /// The ingress is the one that the owner has chosen, else the last one while it takes the route, else the provider's.
     async fn choose_and_ask(&self, address: &PublicAddress) -> Result<(B256, RouteStatus), EngineError> {
+        if let Some(via) = address.via.filter(|_| address.route.is_function()) {
+            return Ok((via, self.ask(address, via, via).await?));
+        }
         let (purchase, provider) = self.buyer.running(address.route.lease)?;
         check_open(&purchase, address.route.port)?;
         let has_ingress = takes_routes(&purchase);
@@ -115,19 +121,23 @@ impl Addresses {
             self.core.store.update::<PublicAddress>(route.label.as_bytes(), |it| it.asked.push(ingress))?;
         }
         if ingress != provider {
-            let mut given = self.buyer.tickets(route.lease)?.into_iter();
-            let ticket = match given.find(|ticket| is_for(ticket, &route, ingress)) {
-                Some(ticket) => ticket,
-                None => self.buyer.share(route.lease, route.port, ingress, None).await?,
-            };
-            route.ticket = Some(ticket.text);
+            route.ticket = Some(self.buyer.lasting_ticket(route.lease, route.port, ingress).await?.text);
         }
-        match self.tell(ingress, route.lease, &Inquiry::Route(route)).await? {
+        let inquiry = if route.is_function() {
+            Inquiry::Function { route, voucher: self.buyer.voucher().await? }
+        } else {
+            Inquiry::Route(route)
+        };
+        match self.tell(ingress, address.route.lease, &inquiry).await? {
             Reply::Route(mut status) if is_host(&status.host) => {
                 status.problem = status.problem.as_deref().map(clean_text);
                 Ok(status)
             }
-            other => Err(AddressError::Refused { why: other.to_string() }.into()),
+            other => Err(AddressError::Refused {
+                why: other.to_string(),
+                wanted: if address.route.is_function() { FUNCTIONS } else { GATEWAY },
+            }
+            .into()),
         }
     }
 

@@ -7,6 +7,8 @@ use sublet_store::Loss;
 pub(super) const STABLE_AFTER: u64 = 1_800;
 /// Seconds to wait after the first, second and third failure in a row. After the fourth, the place is paused.
 const BACK_OFF: [u64; 3] = [0, 60, 240];
+/// A pool's place is paused for only so many seconds.
+const POOL_PAUSE: u64 = 1_800;
 
 /// The length of a row of failures after one more machine was lost.
 pub(super) fn failures_after(before: Option<&Loss>, has_failed: bool, age: u64) -> u32 {
@@ -15,9 +17,12 @@ pub(super) fn failures_after(before: Option<&Loss>, has_failed: bool, age: u64) 
 }
 
 /// Why no machine is bought for a place now, after its failures.
-pub(super) fn held_back(host: &str, loss: &Loss, now: u64) -> Option<String> {
+pub(super) fn held_back(host: &str, loss: &Loss, now: u64, is_pool: bool) -> Option<String> {
     let Loss { failures, why, at, .. } = loss;
-    let then = match BACK_OFF.get(usize::try_from(failures.checked_sub(1)?).ok()?) {
+    let then = match BACK_OFF
+        .get(usize::try_from(failures.checked_sub(1)?).ok()?)
+        .or(is_pool.then_some(&POOL_PAUSE))
+    {
         Some(pause) if now >= at.saturating_add(*pause) => return None,
         Some(pause) => format!("the next one is rented {} after that", format_duration(*pause)),
         None => "it is paused: remove the cause, then run `sublet deploy apply` again".to_owned(),

@@ -89,7 +89,7 @@ impl Deployments {
         terms.duration =
             terms.duration.min(seconds_to_pay(deployment, self.core.now()).max(MIN_DURATION_SECONDS));
         terms.max_rate = wish.top.unwrap_or(terms.max_rate).min(terms.max_rate);
-        let mut new = bid(template, group, wish, (terms, machine), self.core.now());
+        let mut new = bid(deployment, group, wish, (terms, machine), self.core.now());
         let disk = if wish.replaces.is_some() {
             Disk::New
         } else {
@@ -146,7 +146,9 @@ impl Deployments {
         if is_outdated || self.core.seen.caught_up_at().saturating_add(MOST_BEHIND) < head {
             return Ok(false);
         }
-        if let Some(why) = deployment.losses.get(host).and_then(|loss| held_back(host, loss, now)) {
+        if let Some(why) =
+            deployment.losses.get(host).and_then(|loss| held_back(host, loss, now, deployment.is_pool))
+        {
             return Err(DeploymentError::BackingOff { why }.into());
         }
         match self.buyer.unaccounted_for(host)? {
@@ -202,6 +204,13 @@ impl Deployments {
     ) -> Result<u64, sublet_infra::budget::OverBudget> {
         let new = self.promise_of(terms, terms.duration.into());
         template.budget.affordable(spending, &new, MIN_DURATION_SECONDS.into())
+    }
+
+    /// What a budget must have left for any machine on these terms, base units.
+    pub(crate) fn cost_of_shortest(&self, terms: &TradeTerms) -> u128 {
+        let mut spending = Spending::default();
+        spending.add(&self.promise_of(terms, MIN_DURATION_SECONDS.into()));
+        spending.total()
     }
 
     /// What a bid on these terms promises if it is paid for so many seconds.
@@ -279,7 +288,7 @@ pub(super) fn terms_of(group: &Group) -> Result<TradeTerms, EngineError> {
 
 /// The bid for a machine with a new disk, anywhere. Top-ups, failures and evacuations are left to the deployment.
 fn bid(
-    template: &Template,
+    Deployment { template, is_pool, .. }: &Deployment,
     group: &Group,
     wish: &Wish<'_>,
     (terms, machine): (TradeTerms, MachineSpec),
@@ -287,7 +296,8 @@ fn bid(
 ) -> NewBid {
     NewBid {
         continues: wish.replaces,
-        net: has_net(template).then(|| template.name.clone()),
+        pooled: *is_pool,
+        net: (!is_pool && has_net(template)).then(|| template.name.clone()),
         claim: Some(Arc::new(wish.machine(template, group, now))),
         ..NewBid::new(terms, machine, BidPolicy::default())
     }

@@ -107,7 +107,7 @@ pub(super) fn applied(before: Option<Deployment>, template: Template, now: u64) 
     let mut deployment = before.unwrap_or_else(|| Deployment::new(template.clone(), now));
     // How far a group has grown by itself stays; other numbers are those of the file.
     let scales = |group: &String| template.groups.get(group).is_some_and(|group| group.scaling.is_some());
-    deployment.wanted.retain(|group, _| scales(group));
+    deployment.wanted.retain(|group, _| deployment.is_pool || scales(group));
     deployment.retired.clear();
     deployment.losses.retain(|_, loss| loss.restore);
     deployment.losses.values_mut().for_each(|loss| loss.failures = 0);

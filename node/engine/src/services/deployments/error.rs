@@ -28,6 +28,8 @@ pub(crate) enum DeploymentError {
     Indescribable { error: String },
     #[error("the machine was given files, which a deployment cannot describe: let its user data fetch them")]
     HasFiles,
+    #[error("{name} is a function: choose another name, or change it with `sublet function deploy`")]
+    IsPool { name: String },
     #[error("there are {max} deployments: destroy one that is not needed, `sublet deploy destroy NAME`")]
     TooMany { max: usize },
     #[error("there is no deployment {name:?}: see `sublet deploy show`")]
@@ -53,6 +55,7 @@ impl ServiceError for DeploymentError {
             | Self::TooManyGroups { .. }
             | Self::Indescribable { .. }
             | Self::HasFiles
+            | Self::IsPool { .. }
             | Self::TooMany { .. }
             | Self::Stopped { .. } => Kind::Invalid,
             Self::Unknown { .. } => Kind::NotFound,

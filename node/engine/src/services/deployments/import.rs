@@ -20,6 +20,7 @@ impl Deployments {
     /// # Errors
     /// A lease does not run, or belongs to a deployment already.
     pub fn take_over(&self, name: &str, leases: &[B256]) -> Result<Deployment, EngineError> {
+        self.check_no_pool(name)?;
         let store = &self.core.store;
         let before = store.get::<Deployment>(name.as_bytes())?;
         let (mut template, mut extras) = before

@@ -21,7 +21,8 @@ impl Manager for DeployedMachines {
     fn evacuate(&self, lease: B256) -> Result<bool, StoreError> {
         let Some(machine) = self.0.get::<DeployedMachine>(lease.as_slice())? else { return Ok(false) };
         let deployment = self.0.get::<Deployment>(machine.deployment.as_bytes())?;
-        let migrates = deployment.is_some_and(|deployment| deployment.template.migrates(&machine.group));
+        let migrates = deployment
+            .is_some_and(|deployment| deployment.is_pool || deployment.template.migrates(&machine.group));
         if migrates {
             self.0.update::<DeployedMachine>(lease.as_slice(), |machine| machine.asked_to_leave = true)?;
         }

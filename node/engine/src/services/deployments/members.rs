@@ -20,7 +20,9 @@ impl Deployments {
     /// Puts the machines of a deployment that has grown into its network.
     pub(super) async fn join_net(&self, deployment: &Deployment, known: &[Known]) -> Result<(), EngineError> {
         let template = &deployment.template;
-        for Known { machine, purchase, .. } in known.iter().filter(|_| has_net(template)) {
+        for Known { machine, purchase, .. } in
+            known.iter().filter(|_| !deployment.is_pool && has_net(template))
+        {
             let fits = template.groups.get(&machine.group).is_some_and(|group| can_join(purchase, group));
             if fits && purchase.net.is_none() && !machine.released {
                 self.buyer.join_net(machine.lease, &template.name).await?;
@@ -56,7 +58,7 @@ impl Deployments {
                 continue;
             }
             store.update::<Purchase>(purchase.id.as_slice(), |purchase| {
-                purchase.policy.on_failure = OnFailure::End;
+                (purchase.policy.on_failure, purchase.pooled) = (OnFailure::End, deployment.is_pool);
                 purchase.bid.order.duration = group.lease_seconds;
                 purchase.manifest.ports.clone_from(&group.machine.ports);
                 purchase.manifest.udp_ports.clone_from(&group.machine.udp_ports);

@@ -24,6 +24,7 @@ mod members;
 mod offers;
 mod place;
 mod plan;
+mod pool;
 mod recovery;
 mod scale;
 mod show;
@@ -217,7 +218,11 @@ impl Deployments {
     fn release(&self, deployment: &Deployment, known: &[Known], lease: B256) -> Result<(), EngineError> {
         let Some(one) = known.iter().find(|one| one.machine.lease == lease) else { return Ok(()) };
         let (host, seen) = (one.purchase.called(), self.seen(deployment, one, &HashMap::new()));
-        if seen.is_last && seen.state == State::Up && fate(deployment, &seen) == Fate::Stays {
+        if seen.is_last
+            && !deployment.is_pool
+            && seen.state == State::Up
+            && fate(deployment, &seen) == Fate::Stays
+        {
             let what = format!("{host}: its provider's terms end, and its successor has an empty disk");
             let remedy =
                 "give its group the policy sublet.policies.Migration to take the disk along".to_owned();
@@ -270,14 +275,35 @@ impl Deployments {
         extras: Extras,
         ends_at: Option<u64>,
     ) -> Result<Deployment, EngineError> {
+        self.check_no_pool(&template.name)?;
+        self.put(template, extras, ends_at, false)
+    }
+
+    /// Checks that there may be one more deployment.
+    pub(crate) fn check_room(&self) -> Result<(), EngineError> {
+        if self.core.store.all::<Deployment>()?.len() >= MOST_DEPLOYMENTS {
+            return Err(DeploymentError::TooMany { max: MOST_DEPLOYMENTS }.into());
+        }
+        Ok(())
+    }
+
+    fn put(
+        &self,
+        template: Template,
+        extras: Extras,
+        ends_at: Option<u64>,
+        is_pool: bool,
+    ) -> Result<Deployment, EngineError> {
         self.core.chain.deployment().require_current()?;
         let (store, now, name) = (&self.core.store, self.core.now(), template.name.clone());
         let before = store.get::<Deployment>(name.as_bytes())?;
-        if before.is_none() && store.all::<Deployment>()?.len() >= MOST_DEPLOYMENTS {
-            return Err(DeploymentError::TooMany { max: MOST_DEPLOYMENTS }.into());
+        if before.is_none() {
+            self.check_room()?;
+            // What is cached is of an earlier one with this name.
+            self.forget_spending(&name);
         }
         volumes::admit_deployment(&self.core, &name, &extras)?;
-        let lacks_net = has_net(&template) && store.get::<Net>(name.as_bytes())?.is_none();
+        let lacks_net = !is_pool && has_net(&template) && store.get::<Net>(name.as_bytes())?.is_none();
         if lacks_net {
             self.buyer.create_net(&name)?;
         }
@@ -285,7 +311,7 @@ impl Deployments {
             .as_ref()
             .map(|before| template.changes_with(&extras, Some((&before.template, &before.extras))));
         let changes = changes.unwrap_or_default();
-        let mut deployment = Deployment { extras, ..applied(before, template, now) };
+        let mut deployment = Deployment { extras, is_pool, ..applied(before, template, now) };
         deployment.owns_net |= lacks_net;
         let changed = changes.iter().map(ToString::to_string).collect::<Vec<_>>().join("; ");
         deployment

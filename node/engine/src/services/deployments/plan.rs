@@ -71,6 +71,7 @@ impl Deployments {
     /// The store cannot be read.
     pub fn plan(&self, template: Template, extras: Extras) -> Result<Plan, EngineError> {
         self.core.chain.deployment().require_current()?;
+        self.check_no_pool(&template.name)?;
         let before = self.core.store.get::<Deployment>(template.name.as_bytes())?;
         let mut changes = template.changes_with(
             &extras,

@@ -114,7 +114,7 @@ mod tests {
             failures,
             restore: false,
         };
-        let waits = |failures, now| held_back("app-db-1", &loss(failures), now);
+        let waits = |failures, now| held_back("app-db-1", &loss(failures), now, false);
         assert_eq!(
             (waits(0, 1_000), waits(1, 1_000), waits(2, 1_060), waits(3, 1_240)),
             (None, None, None, None)

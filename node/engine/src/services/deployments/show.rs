@@ -49,6 +49,8 @@ impl From<decide::State> for MachineState {
 pub struct ShownMachine {
     /// Its group.
     pub group: String,
+    /// Its number in the group, from 1.
+    pub number: u32,
     /// What it is called.
     pub host_name: String,
     /// Its bid and its lease.
@@ -104,20 +106,17 @@ impl Deployments {
         self.status(deployment)
     }
 
-    fn status(&self, deployment: Deployment) -> Result<Status, EngineError> {
+    pub(super) fn status(&self, deployment: Deployment) -> Result<Status, EngineError> {
         let template = &deployment.template;
         let known = self.known(&template.name)?;
-        let mut machines: Vec<(u32, ShownMachine)> =
-            known.iter().map(|one| (one.machine.number, self.shown(&deployment, one))).collect();
-        machines.sort_by(|(number, one), (other_number, other)| {
-            (&one.group, number).cmp(&(&other.group, other_number))
-        });
+        let mut machines: Vec<ShownMachine> = known.iter().map(|one| self.shown(&deployment, one)).collect();
+        machines.sort_by(|one, other| (&one.group, one.number).cmp(&(&other.group, other.number)));
         let outputs = template.outputs.iter().map(|(name, text)| {
             (name.clone(), text.render(|group, attribute| said(template, &known, group, attribute)))
         });
         Ok(Status {
             wanted: template.groups.keys().map(|group| (group.clone(), wanted(&deployment, group))).collect(),
-            machines: machines.into_iter().map(|(_, machine)| machine).collect(),
+            machines,
             spending: self.spending_without(&deployment, &known, None)?,
             outputs: outputs.collect(),
             trouble: self.trouble(&template.name, &known),
@@ -140,6 +139,7 @@ impl Deployments {
         ShownMachine {
             host_name: one.purchase.manifest.hostname.clone().unwrap_or_default(),
             group: seen.group,
+            number: seen.number,
             lease: seen.lease,
             state: seen.state.into(),
             is_current,

@@ -163,7 +163,7 @@ impl Deployments {
     }
 
     /// A machine goes without the deployment's doing: whether it gets a successor, and where not.
-    fn note_gone(&self, known: &Known) -> Result<(), EngineError> {
+    pub(super) fn note_gone(&self, known: &Known) -> Result<(), EngineError> {
         let Known { machine, purchase, lease } = known;
         let (now, host) = (self.core.now(), purchase.manifest.hostname.clone().unwrap_or_default());
         let reason =
@@ -176,7 +176,7 @@ impl Deployments {
         let by_owner = was_ended && purchase.failure.is_none() && !purchase.restore;
         let is_kept =
             purchase.offer.as_ref().is_some_and(|offer| offer.order.traits.seconds(DISK_KEPT).is_some());
-        let restore = is_kept && purchase.reached && !has_failed && !by_owner;
+        let restore = is_kept && !purchase.pooled && purchase.reached && !has_failed && !by_owner;
         let provider = purchase.accept.as_ref().map(|accept| accept.order.provider);
         let why = match (&purchase.failure, by_owner) {
             (Some(failure), _) => failure.clone(),
@@ -286,7 +286,7 @@ impl Deployments {
         Ok(spending)
     }
 
-    fn forget_spending(&self, name: &str) {
+    pub(super) fn forget_spending(&self, name: &str) {
         self.spending.lock().remove(name);
     }
 
@@ -337,7 +337,7 @@ impl Deployments {
         let ahead = deployment.extras.paid_ahead_of(&machine.group);
         let funded_until =
             view.map(|view| u64::from(view.funded_until)).filter(|_| can_have_more && !is_coming);
-        let must_leave = machine.asked_to_leave && template.migrates(&machine.group);
+        let must_leave = machine.asked_to_leave && (deployment.is_pool || template.migrates(&machine.group));
         Seen {
             lease: machine.lease,
             group: machine.group.clone(),

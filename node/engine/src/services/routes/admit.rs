@@ -5,29 +5,34 @@ use std::fmt::Display;
 use alloy_primitives::B256;
 use sublet_chain::LeaseHistory;
 use sublet_market::{
-    LeaseState, Ticket,
+    LeaseState, Ticket, Voucher,
     inquiry::Reply,
     route::{Route, RouteStatus, host_label, ownership_record},
 };
 use sublet_store::{ChainLease, HostedRoute, Promise};
 
-use super::Routes;
+use super::{Routes, functions::new_function};
 
 /// The most names and domains that one lease gets over time. Each can cost a certificate, of which authorities issue few.
 const MAX_NAMES_OF_LEASE: usize = 16;
 
-fn refused(why: impl Display) -> Reply {
+pub(super) fn refused(why: impl Display) -> Reply {
     Reply::Refused(why.to_string())
 }
 
-fn not_now(error: impl Display) -> Reply {
+pub(super) fn not_now(error: impl Display) -> Reply {
     tracing::warn!(%error, "cannot answer a request for a route");
     Reply::NotNow("the ingress cannot answer now".to_owned())
 }
 
 impl Routes {
-    /// Sets a route of the node `buyer`. Asking again changes nothing, and tells how it stands.
-    pub(crate) async fn set(&self, buyer: B256, mut route: Route) -> Result<Reply, Reply> {
+    /// Sets a route of the node `buyer`. Asking again changes nothing, and tells how it stands. A function's comes with a voucher.
+    pub(crate) async fn set(
+        &self,
+        buyer: B256,
+        mut route: Route,
+        voucher: Option<Voucher>,
+    ) -> Result<Reply, Reply> {
         route.check().map_err(refused)?;
         let name = host_label(buyer, &route.label);
         let before = self.core.store.get::<HostedRoute>(name.as_bytes()).map_err(not_now)?;
@@ -36,10 +41,17 @@ impl Routes {
         (status.host, status.tls, status.port) = (self.host(&name), self.settings.tls, self.settings.port);
         status.is_gateway = self.settings.gateway_routes > 0;
         self.check_names(&status.host, &route)?;
-        match &route.ticket {
-            None => self.check_own(buyer, &route)?,
-            Some(_) if status.is_gateway && before.as_ref() == Some(&route) => {}
-            Some(ticket) => self.check_remote(buyer, &route, ticket).await?,
+        match (&route.ticket, &voucher) {
+            (_, Some(_)) if self.settings.functions == 0 => return Err(refused("it serves no functions")),
+            (ticket, Some(_)) if ticket.is_some() || route.passthrough || !route.is_function() => {
+                return Err(refused("a function has no lease, ticket or passthrough"));
+            }
+            (_, Some(_)) if before.as_ref().is_some_and(Route::is_function) => {}
+            (_, Some(voucher)) => self.check_owner(buyer, voucher).await?,
+            (None, None) => self.check_own(buyer, &route)?,
+            (Some(_), None) if !status.is_gateway => return Err(refused("it serves only its own machines")),
+            (Some(_), None) if before.as_ref() == Some(&route) => {}
+            (Some(ticket), None) => self.check_remote(buyer, &route, ticket).await?,
         }
         let is_verified = before.as_ref().is_some_and(|before| before.domain == route.domain);
         if let Some(domain) = route.domain.as_ref().filter(|_| !is_verified) {
@@ -47,7 +59,11 @@ impl Routes {
             route.domain.take_if(|_| status.problem.is_some());
         }
         if before.as_ref() != Some(&route) {
-            self.put(HostedRoute { name, route: route.clone() })?;
+            self.put(HostedRoute {
+                name,
+                route: route.clone(),
+                function: voucher.map(|it| new_function(it.account)),
+            })?;
             tracing::info!(host = status.host, domain = route.domain, lease = %route.lease, "a route is set");
         }
         let (mut own, mut of_domain) = (Ok(()), Ok(()));
@@ -86,7 +102,7 @@ impl Routes {
         }
     }
 
-    fn check_own(&self, buyer: B256, route: &Route) -> Result<(), Reply> {
+    pub(super) fn check_own(&self, buyer: B256, route: &Route) -> Result<(), Reply> {
         let promise = self.core.store.get::<Promise>(route.lease.as_slice()).map_err(not_now)?;
         let promise = promise.filter(|promise| promise.bid.order.node == buyer && promise.settled_at > 0);
         let ports = promise
@@ -97,10 +113,7 @@ impl Routes {
     }
 
     /// Only the buyer of a paid machine gets a route to it, and only to that machine's provider.
-    async fn check_remote(&self, buyer: B256, route: &Route, ticket: &str) -> Result<(), Reply> {
-        if self.settings.gateway_routes == 0 {
-            return Err(refused("it serves only its own machines"));
-        }
+    pub(super) async fn check_remote(&self, buyer: B256, route: &Route, ticket: &str) -> Result<(), Reply> {
         let (ticket, id) = (ticket.parse::<Ticket>().map_err(refused)?, route.lease);
         let view = self.core.chain.lease(id).await.map_err(not_now)?;
         if view.state != LeaseState::Active {
@@ -125,11 +138,27 @@ impl Routes {
     }
 
     /// Stores a route within the limits. Its domain is taken from any other route: the newest proof counts.
-    fn put(&self, new: HostedRoute) -> Result<(), Reply> {
+    fn put(&self, mut new: HostedRoute) -> Result<(), Reply> {
         let (settings, store, mut changing) = (&self.settings, &self.core.store, self.changing.lock());
         let all = store.all::<HostedRoute>().map_err(not_now)?;
+        if let Some(function) = &mut new.function
+            && let Some(known) = all.iter().find(|it| it.name == new.name).and_then(|it| it.function.clone())
+        {
+            *function = known;
+        }
         let others = || all.iter().filter(|other| other.name != new.name);
-        if others().filter(|other| other.route.lease == new.route.lease).count() >= settings.per_machine {
+        if let Some(function) = &new.function {
+            let owners = || others().filter_map(|other| Some(other.function.as_ref()?.account));
+            let share = settings.functions.div_ceil(2);
+            if owners().count() >= settings.functions {
+                return Err(refused("it is full"));
+            }
+            if owners().filter(|account| *account == function.account).count() >= share {
+                return Err(refused(format!("an account has at most {share} functions here")));
+            }
+        } else if others().filter(|other| other.route.lease == new.route.lease).count()
+            >= settings.per_machine
+        {
             return Err(refused(format!("a machine has at most {} addresses here", settings.per_machine)));
         }
         let remote = others().filter(|other| other.route.ticket.is_some()).count();
@@ -138,9 +167,13 @@ impl Routes {
         }
         let names = changing.entry(new.route.lease).or_default();
         let mut fresh = self.hosts(&new);
-        fresh.retain(|host| !names.contains(host));
-        if names.len() + fresh.len() > MAX_NAMES_OF_LEASE.max(2 * settings.per_machine) {
-            return Err(refused("this lease has had too many different names"));
+        fresh.retain(|host| !names.contains(host) && (new.function.is_none() || settings.domains.is_some()));
+        let (places, why) = match new.function {
+            Some(_) => (settings.functions, "it has given functions too many new names today"),
+            None => (settings.per_machine, "this lease has had too many different names"),
+        };
+        if names.len() + fresh.len() > MAX_NAMES_OF_LEASE.max(places.saturating_mul(2)) {
+            return Err(refused(why));
         }
         names.extend(fresh);
         for other in

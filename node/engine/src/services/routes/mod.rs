@@ -1,6 +1,9 @@
 //! The routes that this node's HTTP ingress serves for buyers. See docs/design/networking.md, "Ingress".
 
 mod admit;
+mod balancer;
+mod functions;
+mod target;
 
 use std::{
     collections::{HashMap, HashSet},
@@ -12,18 +15,20 @@ use alloy_primitives::B256;
 use async_trait::async_trait;
 use parking_lot::Mutex;
 use sublet_adapter::Connection;
-use sublet_market::{
-    LeaseState, Ticket, TunnelRefusal,
-    route::{self, Route},
-};
+use sublet_market::{LeaseState, TunnelRefusal, route};
 use sublet_runtime::Runner;
 use sublet_store::HostedRoute;
-use tokio_util::sync::{CancellationToken, DropGuard};
+use tokio::time::Instant;
+use tokio_util::sync::CancellationToken;
 
-use crate::{Core, EngineError, buyer::GuestTunnels, provider::Provider};
+pub use self::balancer::{Invocation, Rejection};
+use self::{functions::Served, target::Target};
+use crate::{Core, EngineError, provider::Provider};
 
 /// How often routes of ended leases are deleted. They lead nowhere in the meantime.
 const SWEEP_EVERY: Duration = Duration::from_secs(60);
+/// A function ends when its owner's node has been silent for so long, and the functions' new names are counted for as long.
+const DAY: Duration = Duration::from_secs(86_400);
 
 /// What an ingress needs to serve buyers' own domains.
 #[async_trait]
@@ -53,6 +58,8 @@ pub struct RouteSettings {
     pub per_machine: usize,
     /// The most routes to machines of other providers.
     pub gateway_routes: usize,
+    /// The most functions.
+    pub functions: usize,
     /// Host names that are not served, in lower case.
     pub blocked_names: Vec<String>,
     /// Without it, buyers' domains are refused.
@@ -68,17 +75,6 @@ pub enum Site {
     Passthrough,
 }
 
-/// Where a host name leads.
-#[derive(Clone)]
-struct Target {
-    /// Without its domain, so that a change of that leaves the other name's connections open.
-    route: Route,
-    /// For another provider's machine. Each has its own, so that a slow provider delays no other stream.
-    remote: Option<(Ticket, GuestTunnels)>,
-    /// Closes the connections to a machine of this provider once the name no longer leads there.
-    ended: Arc<DropGuard>,
-}
-
 /// Knows which host name leads to which machine.
 pub struct Routes {
     core: Arc<Core>,
@@ -86,19 +82,32 @@ pub struct Routes {
     settings: RouteSettings,
     /// The stored routes, by each of their host names.
     targets: Mutex<HashMap<String, Target>>,
-    /// Held while routes are changed. It has the host names that each lease has had.
+    /// The same for functions.
+    functions: Mutex<HashMap<String, Served>>,
+    /// Held while routes are changed. It has the host names that each lease has had, and under zero those of functions.
     changing: Mutex<HashMap<B256, HashSet<String>>>,
 }
 
 impl Routes {
     pub(super) fn new(core: Arc<Core>, provider: Arc<Provider>, settings: RouteSettings) -> Self {
-        Self { core, provider, settings, targets: Mutex::default(), changing: Mutex::default() }
+        Self {
+            core,
+            provider,
+            settings,
+            targets: Mutex::default(),
+            functions: Mutex::default(),
+            changing: Mutex::default(),
+        }
     }
 
     /// Loads the stored routes, and deletes those of ended leases until `stop`.
     pub async fn run(self: Arc<Self>, stop: CancellationToken) {
-        let mut runner = Runner::every(SWEEP_EVERY, &stop);
+        let (mut runner, mut counted_since) = (Runner::every(SWEEP_EVERY, &stop), Instant::now());
         while runner.next().await {
+            if counted_since.elapsed() >= DAY {
+                self.changing.lock().remove(&B256::ZERO);
+                counted_since = Instant::now();
+            }
             if let Some(Err(error)) = stop.run_until_cancelled(self.sweep()).await {
                 tracing::warn!(%error, "cannot tell which routes have ended; trying again");
             }
@@ -108,8 +117,14 @@ impl Routes {
     async fn sweep(&self) -> Result<(), EngineError> {
         let mut leases: Vec<B256> = {
             let changing = self.changing.lock();
+            for HostedRoute { name, .. } in self.core.store.all()? {
+                if self.served(&name).is_ok_and(|it| it.balancer.silence() >= DAY) {
+                    self.core.store.remove::<HostedRoute>(name.as_bytes())?;
+                }
+            }
             self.reload()?.iter().map(|hosted| hosted.route.lease).chain(changing.keys().copied()).collect()
         };
+        leases.retain(|lease| !lease.is_zero());
         leases.sort_unstable();
         leases.dedup();
         if leases.is_empty() {
@@ -133,31 +148,34 @@ impl Routes {
 
     /// Makes `targets` what the store says, and returns that. The caller holds `changing`.
     fn reload(&self) -> Result<Vec<HostedRoute>, EngineError> {
-        let (all, mut targets) = (self.core.store.all::<HostedRoute>()?, HashMap::new());
-        for hosted in
-            all.iter().filter(|hosted| hosted.route.ticket.is_none() || self.settings.gateway_routes > 0)
-        {
-            let mut route = hosted.route.clone();
-            route.domain = None;
-            let ticket =
-                route.ticket.as_deref().map(str::parse::<Ticket>).transpose().map_err(EngineError::input)?;
-            let remote = ticket.map(|ticket| (ticket, GuestTunnels::new(Arc::clone(&self.core))));
-            for host in self.hosts(hosted) {
-                let known = self.targets.lock().get(&host).filter(|target| target.route == route).cloned();
-                let new = || Target {
-                    route: route.clone(),
-                    remote: remote.clone(),
-                    ended: Arc::new(CancellationToken::new().drop_guard()),
-                };
-                targets.insert(host, known.unwrap_or_else(new));
+        let (all, mut targets, mut functions) =
+            (self.core.store.all::<HostedRoute>()?, HashMap::new(), HashMap::new());
+        for hosted in &all {
+            match &hosted.function {
+                Some(function) if self.settings.functions > 0 => {
+                    let served = Served::new(&self.core, &function.set, self.served(&hosted.name).ok())?;
+                    functions.extend(self.hosts(hosted).into_iter().map(|host| (host, served.clone())));
+                }
+                None if hosted.route.ticket.is_none() || self.settings.gateway_routes > 0 => {
+                    let mut route = hosted.route.clone();
+                    route.domain = None;
+                    for host in self.hosts(hosted) {
+                        let known =
+                            self.targets.lock().get(&host).filter(|target| target.route == route).cloned();
+                        targets
+                            .insert(host, known.map_or_else(|| Target::new(&self.core, route.clone()), Ok)?);
+                    }
+                }
+                _ => {}
             }
         }
+        *self.functions.lock() = functions;
         *self.targets.lock() = targets;
         Ok(all)
     }
 
     /// The host names under which a route is served.
-    fn hosts(&self, HostedRoute { name, route }: &HostedRoute) -> Vec<String> {
+    fn hosts(&self, HostedRoute { name, route, .. }: &HostedRoute) -> Vec<String> {
         (!route.passthrough).then(|| self.host(name)).into_iter().chain(route.domain.clone()).collect()
     }
 
@@ -176,7 +194,8 @@ impl Routes {
 
     /// How a host name is served, if at all. The names that `lease publish` gives count too.
     pub fn site(&self, host: &str) -> Option<Site> {
-        self.look_up(host).map(|(site, _)| site)
+        let is_function = || self.functions.lock().contains_key(host) && !self.is_blocked(host);
+        self.look_up(host).map(|(site, _)| site).or_else(|| is_function().then_some(Site::Http))
     }
 
     /// The lease and port to which HTTP requests for a host name go.
@@ -207,10 +226,7 @@ impl Routes {
             None => Ok(Box::new(
                 self.provider.connect_by_name(self.below_domain(host).unwrap_or_default()).await?,
             )),
-            Some(Target { route, remote: None, ended }) => Ok(Box::new(
-                self.provider.connect_routed(route.lease, route.port, ended.token().clone()).await?,
-            )),
-            Some(Target { remote: Some((ticket, tunnels)), .. }) => tunnels.open(&ticket).await,
+            Some(target) => target.connect(&self.provider).await,
         }
     }
 }

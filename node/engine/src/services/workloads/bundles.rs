@@ -3,6 +3,7 @@
 use std::{
     fs::{self, File},
     io,
+    os::unix::fs::DirBuilderExt as _,
     path::{Path, PathBuf},
 };
 
@@ -14,15 +15,24 @@ use super::error::WorkloadError;
 /// Begins the name of a file that a client has written, and that is no bundle yet.
 const UPLOAD_PREFIX: &str = "upload-";
 
-pub(crate) struct Bundles(PathBuf);
+#[derive(Clone)]
+pub(crate) struct Bundles {
+    uploads: PathBuf,
+    kept: PathBuf,
+}
 
 impl Bundles {
     pub(crate) fn of(home: &Home) -> Self {
-        Self(home.workloads())
+        Self::kept_in(home, home.workloads())
     }
 
-    pub(super) fn path(&self, revision: B256) -> PathBuf {
-        self.0.join(format!("{revision:x}.tar"))
+    /// For another service, with a folder of its own.
+    pub(crate) fn kept_in(home: &Home, kept: PathBuf) -> Self {
+        Self { uploads: home.workloads(), kept }
+    }
+
+    pub(crate) fn path(&self, revision: B256) -> PathBuf {
+        self.kept.join(format!("{revision:x}.tar"))
     }
 
     /// Writes a client's upload through to the disk.
@@ -34,7 +44,7 @@ impl Bundles {
     pub(super) fn take(&self, file: &str, revision: B256) -> Result<(), WorkloadError> {
         self.with_upload(file, |upload| {
             fs::rename(upload, self.path(revision))?;
-            File::open(&self.0)?.sync_all()
+            File::open(&self.kept)?.sync_all()
         })
     }
 
@@ -42,6 +52,7 @@ impl Bundles {
     pub(crate) fn move_to(&self, file: &str, path: &Path) -> Result<(), crate::EngineError> {
         self.sync(file)?;
         Ok(self.with_upload(file, |upload| {
+            fs::DirBuilder::new().recursive(true).mode(0o700).create(&self.kept)?;
             fs::rename(upload, path)?;
             path.parent().map_or(Ok(()), |folder| File::open(folder)?.sync_all())
         })?)
@@ -53,7 +64,7 @@ impl Bundles {
         file: &str,
         work: impl FnOnce(&Path) -> io::Result<()>,
     ) -> Result<(), WorkloadError> {
-        let upload = self.0.join(file);
+        let upload = self.uploads.join(file);
         let checked = || {
             if !file.starts_with(UPLOAD_PREFIX) || file.contains('/') || !upload.symlink_metadata()?.is_file()
             {
@@ -65,9 +76,9 @@ impl Bundles {
     }
 
     /// Deletes the bundles of all other revisions.
-    pub(super) fn retain(&self, revisions: impl Iterator<Item = B256>) {
+    pub(crate) fn retain(&self, revisions: impl Iterator<Item = B256>) {
         let kept: Vec<PathBuf> = revisions.map(|revision| self.path(revision)).collect();
-        for entry in fs::read_dir(&self.0).into_iter().flatten().flatten() {
+        for entry in fs::read_dir(&self.kept).into_iter().flatten().flatten() {
             let is_upload = entry.file_name().to_string_lossy().starts_with(UPLOAD_PREFIX);
             if !is_upload
                 && !kept.contains(&entry.path())

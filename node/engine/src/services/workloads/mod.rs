@@ -7,7 +7,7 @@ pub(super) mod bundles;
 mod error;
 mod publish;
 mod reconcile;
-mod report;
+pub(super) mod report;
 
 use std::sync::Arc;
 

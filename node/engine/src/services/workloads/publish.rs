@@ -14,7 +14,12 @@ use crate::{EngineError, services::addresses::takes_routes};
 impl Workloads {
     /// Ends the addresses of workloads that have ended, and of ports that are no longer public, whatever the machine does.
     pub(super) fn end_unwanted_addresses(&self) -> Result<(), EngineError> {
-        for address in self.addresses.all()?.into_iter().filter(|address| !address.ending) {
+        for address in self
+            .addresses
+            .all()?
+            .into_iter()
+            .filter(|address| !address.ending && !address.route.is_function())
+        {
             let Some(name) = &address.workload else { continue };
             let workload = self.core.store.get::<Workload>(name.as_bytes())?;
             if workload.is_none_or(|workload| !workload.http_ports.contains(&address.route.port)) {

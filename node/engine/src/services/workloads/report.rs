@@ -108,7 +108,7 @@ pub(super) fn full_disk(output: &str) -> Option<&'static str> {
 }
 
 /// The cause and its remedy, if Docker's output names a known one.
-fn known_cause(output: &str) -> Option<&'static str> {
+pub(crate) fn known_cause(output: &str) -> Option<&'static str> {
     let output = output.to_lowercase();
     let found = CAUSES.iter().find(|(phrases, _)| phrases.iter().any(|phrase| output.contains(phrase)));
     found.map(|(_, cause)| *cause)

@@ -1,8 +1,6 @@
 //! `sublet job`
 
 mod file;
-mod funds;
-mod machine;
 mod start;
 mod tasks;
 mod text;
@@ -16,6 +14,7 @@ use sublet_api::{
 };
 use sublet_market::amount::format_about;
 
+use super::pool::funds;
 use crate::{ask::confirm, context::Context, output::note, values};
 
 #[derive(Debug, Subcommand)]

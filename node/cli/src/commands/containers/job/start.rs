@@ -3,7 +3,6 @@
 use std::{
     collections::BTreeSet,
     fs,
-    io::{BufRead as _, BufReader, Read as _},
     path::{Path, PathBuf},
 };
 
@@ -18,8 +17,7 @@ use sublet_api::{
 use sublet_base::home;
 
 use super::{
-    file, funds,
-    machine::MachineArgs,
+    file,
     tasks::{Sources, text_of},
     wait,
 };
@@ -27,9 +25,10 @@ use crate::{
     ask::confirm,
     commands::{
         containers::{
-            bundle::{Bundle, Packed},
+            bundle::Packed,
             images::Images,
-            terms::{Needs, round_up},
+            pool::{files, funds, machine::MachineArgs},
+            terms::round_up,
             variables::Variables,
         },
         fitting::Estimate,
@@ -166,11 +165,14 @@ impl Spec {
         );
         let name = self.name.clone().unwrap_or(format!("job-{}", hex::encode(&home::random()?[..3])));
         let (tasks, options) = (self.sources.tasks(base)?, self.options(base)?);
-        let (packed, needs) = self.pack(context, base).await?;
+        let images = Images::new(self.machine.offers.platform(), self.send_images);
+        let (packed, needs) = files::pack(context, base, &self.share, images, self.image.as_ref()).await?;
         let input_sizes = input_sizes(&tasks);
         let largest = input_sizes.iter().copied().max().unwrap_or(0);
-        let (bid, estimate) =
-            self.machine.bid(context, client, self.image.is_some(), &needs, largest).await?;
+        let (bid, estimate) = self
+            .machine
+            .bid(context, client, self.machine.wish(self.image.is_some(), &needs, largest)?, &needs, None)
+            .await?;
         let out = text_of(&base.join(self.out.as_deref().unwrap_or(name.as_ref())))?.to_owned();
         let mut request = JobRequest::new(name, self.command.clone(), tasks, out, Amount(budget), bid);
         request.options = options;
@@ -188,39 +190,6 @@ impl Spec {
             (self.verify.unwrap_or(0), self.no_duplicates, self.keep_going, true);
         Ok(all)
     }
-
-    /// The shared files, and what a machine needs to get the image.
-    async fn pack(&self, context: &Context, base: &Path) -> anyhow::Result<(Packed, Needs)> {
-        let (mut bundle, mut names) = (Bundle::new(&context.home, base)?, BTreeSet::new());
-        for path in self.share.iter().map(|path| base.join(path)) {
-            let name = path.file_name().filter(|name| names.insert(name.to_os_string()));
-            let name = name.with_context(|| {
-                format!("--share {}: it needs a name of its own in {{shared}}", path.display())
-            })?;
-            bundle.add_tree(&path, &Path::new("files").join(name), None)?;
-            if is_windows_script(&path) {
-                note(format_args!(
-                    "warning: {} has Windows line ends, with which it cannot be executed",
-                    path.display()
-                ));
-            }
-            bundle.disclose_path(&path);
-        }
-        let images = Images::new(self.machine.offers.platform(), self.send_images);
-        let pulls = images.provide(&self.image.iter().cloned().collect(), &mut bundle).await?;
-        let packed = bundle.finish()?;
-        let needs = Needs { pulls, bundle_bytes: packed.bytes, ..Needs::default() };
-        Ok((packed, needs))
-    }
-}
-
-fn is_windows_script(path: &Path) -> bool {
-    let mut line = Vec::new();
-    let read = |file: fs::File| BufReader::new(file.take(256)).read_until(b'\n', &mut line);
-    path.is_file()
-        && fs::File::open(path).and_then(read).is_ok()
-        && line.starts_with(b"#!")
-        && line.ends_with(b"\r\n")
 }
 
 /// The node reports a file that cannot be read.

@@ -1,8 +1,8 @@
-//! The smallest machine for a job's tasks, and its price.
+//! The smallest machine for a job's tasks or a function, and its price.
 
 use clap::Args;
 use sublet_api::{client::ApiClient, types::BidRequest};
-use sublet_infra::{BidPolicy, job::reserved_memory_mib};
+use sublet_infra::{BidPolicy, Group, job::reserved_memory_mib};
 use sublet_market::{MachineSpec, Resources};
 
 use crate::{
@@ -22,16 +22,16 @@ const DEFAULT_PREPAY: u32 = 600;
 
 #[derive(Debug, Args)]
 #[command(next_help_heading = "Machine")]
-pub(super) struct MachineArgs {
+pub(in super::super) struct MachineArgs {
     /// The machines' image. Without --image, the command runs in it directly, as root.
     #[arg(long, value_parser = values::image, value_name = "IMAGE")]
-    pub(super) machine_image: Option<String>,
+    pub(in super::super) machine_image: Option<String>,
     /// CPUs of each task; 1 by default. A machine runs as many tasks as fit.
     #[arg(long, value_parser = terms::cpus, value_name = "N")]
-    pub(super) cpus: Option<f64>,
+    pub(in super::super) cpus: Option<f64>,
     /// Memory of each task.
     #[arg(long, short, value_parser = values::memory, value_name = "SIZE")]
-    pub(super) memory: Option<u32>,
+    pub(in super::super) memory: Option<u32>,
     /// GPUs of each task, which then has its machine to itself.
     #[arg(long, value_parser = terms::gpus, value_name = "N")]
     gpus: Option<u32>,
@@ -39,7 +39,7 @@ pub(super) struct MachineArgs {
     #[arg(long, value_parser = values::disk, value_name = "SIZE")]
     disk: Option<u32>,
     #[command(flatten)]
-    pub(super) offers: OfferArgs,
+    pub(in super::super) offers: OfferArgs,
     /// The most to pay for one machine, for example 9/h; by default as for `sublet rent`.
     #[arg(long, value_parser = values::rate, value_name = "PRICE", help_heading = "Price and funds")]
     max_rate: Option<u64>,
@@ -49,7 +49,12 @@ pub(super) struct MachineArgs {
 }
 
 impl MachineArgs {
-    fn wish(&self, has_docker: bool, needs: &Needs, largest_input: u64) -> anyhow::Result<Wish> {
+    pub(in super::super) fn wish(
+        &self,
+        has_docker: bool,
+        needs: &Needs,
+        largest_input: u64,
+    ) -> anyhow::Result<Wish> {
         let (gpus, reserved) = (self.gpus.unwrap_or(0), reserved_memory_mib(has_docker));
         let files = largest_input.saturating_mul(INPUT_FACTOR);
         let (minimum_memory, disk_gib) = match has_docker {
@@ -72,21 +77,31 @@ impl MachineArgs {
         Ok(Wish { unit, traits, image, image_hint: "", duration: self.prepay.unwrap_or(DEFAULT_PREPAY) })
     }
 
-    /// The bid for one machine, by today's offers.
-    pub(super) async fn bid(
+    /// The bid for one machine, by today's offers. A pool that has `rented` the last such machine keeps its price.
+    pub(in super::super) async fn bid(
         &self,
         context: &Context,
         client: &ApiClient,
-        has_docker: bool,
+        wish: Wish,
         needs: &Needs,
-        largest_input: u64,
+        rented: Option<Group>,
     ) -> anyhow::Result<(BidRequest, Estimate)> {
-        let (wish, policy) =
-            (self.wish(has_docker, needs, largest_input)?, self.offers.policy(BidPolicy::default()));
+        let policy = self.offers.policy(BidPolicy::default());
+        let same = rented.filter(|it| {
+            (it.machine.unit, &it.machine.image, &it.machine.traits) == (wish.unit, &wish.image, &wish.traits)
+        });
+        let kept = same.map(|it| it.max_rate).filter(|rate| self.max_rate.is_none_or(|given| given >= *rate));
+        let kept = kept.map(|rate| Estimate {
+            providers: 0,
+            cheapest: rate,
+            top: self.max_rate.unwrap_or(rate),
+            is_ceiling: false,
+            bond: 0,
+        });
         let (mut offers, peers) = quote::heard(client).await?;
         quote::retain_acceptable(&mut offers, &policy);
         let estimate = quote::estimate(&wish, &offers, peers, self.max_rate)
-            .map_err(|Refused(why)| needs.refusal(why, &offers))?;
+            .or_else(|Refused(why)| kept.ok_or_else(|| needs.refusal(why, &offers)))?;
         let machine =
             MachineSpec::new(wish.image.clone(), values::public_keys(&[context.home.ssh_public_key()])?);
         Ok((BidRequest::new(quote::terms(&wish, &estimate)?, machine, policy), estimate))

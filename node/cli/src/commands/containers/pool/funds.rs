@@ -1,4 +1,4 @@
-//! Puts a job's budget into the Market, so that it runs to its end unattended. Amounts are base units.
+//! Puts a pool's budget into the Market, so that it runs unattended. Amounts are base units.
 
 use sublet_api::{client::ApiClient, types::Amount};
 use sublet_market::{Token, amount::format_about};
@@ -6,7 +6,7 @@ use sublet_market::{Token, amount::format_about};
 use crate::{commands::quote, context::Context, output::note};
 
 /// Prints and returns what to deposit: `minimum`, or as much of the budget as the wallet can.
-pub(super) async fn missing(
+pub(crate) async fn missing(
     context: &Context,
     client: &ApiClient,
     budget: u128,
@@ -34,6 +34,6 @@ pub(super) async fn missing(
     Ok(missing)
 }
 
-pub(super) async fn deposit(client: &ApiClient, amount: u128) -> anyhow::Result<()> {
+pub(crate) async fn deposit(client: &ApiClient, amount: u128) -> anyhow::Result<()> {
     if amount == 0 { Ok(()) } else { quote::deposit(client, Amount(amount)).await }
 }

@@ -1,0 +1,244 @@
+//! `sublet function deploy`
+
+use std::path::PathBuf;
+
+use alloy_primitives::B256;
+use anyhow::ensure;
+use clap::Args;
+use sublet_api::{
+    client::ApiClient,
+    functions::{FunctionInfo, FunctionOptions, FunctionRequest},
+    types::Amount,
+};
+use sublet_market::{amount::format_about, function::FUNCTIONS, route::DOMAINS};
+
+use super::{scaling::ScalingArgs, text};
+use crate::{
+    ask::confirm,
+    commands::{
+        address,
+        containers::{
+            bundle::Packed,
+            images::Images,
+            launch,
+            pool::{files, funds, machine::MachineArgs},
+            terms,
+            variables::Variables,
+            workload_name,
+        },
+        fitting::Estimate,
+        quote,
+    },
+    context::Context,
+    errors::Refused,
+    output::{note, short},
+    values,
+};
+
+/// Without a budget, the deposit pays all machines for so many seconds.
+const DEPOSIT_SECONDS: u32 = 3_600;
+const DAY: u128 = 86_400;
+
+#[derive(Debug, Args)]
+#[command(
+    mut_arg("machine_image", |flag| flag.help("The machines' image. Without IMAGE, the command runs in it directly, as root")),
+    mut_arg("cpus", |flag| flag.help("CPUs of each machine; 1 by default")),
+    mut_arg("memory", |flag| flag.help("Memory for the server; the machine gets more for its system")),
+    mut_arg("gpus", |flag| flag.help("GPUs of each machine")),
+    mut_arg("disk", |flag| flag.help("Disk of each machine; by default enough for the image and the files")),
+    mut_arg("prepay", |flag| flag.help("The time for which a machine is paid at once; 10m by default")),
+)]
+pub(crate) struct Deploy {
+    /// The container image.
+    #[arg(required_unless_present = "machine_image")]
+    image: Option<String>,
+    /// The command, in place of the image's.
+    #[arg(last = true, required_unless_present = "image")]
+    command: Vec<String>,
+    /// Where the server listens. It finds this in the variable PORT.
+    #[arg(long, short, default_value_t = 8080)]
+    port: u16,
+    /// What the function is called; by default as its image.
+    #[arg(long, required_unless_present = "image")]
+    name: Option<String>,
+    /// A file or folder that a container finds in /shared, and a command in its working directory; may be given several times.
+    #[arg(long, value_name = "PATH")]
+    share: Vec<PathBuf>,
+    #[command(flatten)]
+    variables: Variables,
+    /// Send the image from this host's Docker, so that machines pull nothing and get no registry login.
+    #[arg(long, alias = "send-image", requires = "image")]
+    send_images: bool,
+    /// Skip the confirmation.
+    #[arg(long, short)]
+    yes: bool,
+    /// A domain of your own; `none` removes it.
+    #[arg(long, value_name = "NAME", help_heading = "Address")]
+    domain: Option<String>,
+    /// The gateway: the account, or its first digits, of a provider that offers `ingress=functions`.
+    #[arg(long, value_name = "PROVIDER", help_heading = "Address")]
+    via: Option<String>,
+    /// The most to spend in all.
+    #[arg(long, value_parser = values::some_amount, value_name = "AMOUNT", help_heading = "Price and funds")]
+    budget: Option<u128>,
+    /// The most to spend on one day (UTC).
+    #[arg(long, value_parser = terms::daily_amount, value_name = "AMOUNT", help_heading = "Price and funds")]
+    daily_budget: Option<u128>,
+    #[command(flatten)]
+    scaling: ScalingArgs,
+    #[command(flatten)]
+    machine: MachineArgs,
+}
+
+impl Deploy {
+    pub(super) async fn run(self, context: &Context, client: &ApiClient) -> anyhow::Result<()> {
+        let name =
+            workload_name(self.name.as_deref().or(self.image.as_deref().map(name_of)).unwrap_or_default());
+        let before = client.functions().await?.into_iter().find(|it| it.name == name);
+        let options = self.options(before.clone().unwrap_or_default())?;
+        let (via, gateway) = self.gateway(client, before.as_ref(), options.domain.is_some()).await?;
+        let images = Images::new(self.machine.offers.platform(), self.send_images);
+        let (packed, needs) =
+            files::pack(context, &std::env::current_dir()?, &self.share, images, self.image.as_ref()).await?;
+        let rented = match before {
+            Some(_) => {
+                launch::read(&client.deployment(&name).await?.document)?.template.groups.into_values().next()
+            }
+            None => None,
+        };
+        let (bid, estimate) = self
+            .machine
+            .bid(context, client, self.machine.wish(self.image.is_some(), &needs, 0)?, &needs, rented)
+            .await?;
+        let mut request = FunctionRequest::new(name, self.port, via, bid, options);
+        client.deploy_function(&request).await?;
+
+        let check = quote::check(context, client, &request.machine).await?;
+        print_quote(&request, &estimate, &packed, &gateway, before.is_some());
+        quote::print_extras(&check);
+        let FunctionOptions { scaling, budget, daily_budget, .. } = request.options;
+        let busy = u128::from(estimate.top)
+            * u128::from(scaling.max)
+            * u128::from(DEPOSIT_SECONDS.max(request.machine.terms.duration));
+        let wanted = budget.into_iter().chain(daily_budget).map(|it| it.0).fold(busy, u128::min);
+        let missing = funds::missing(context, client, wanted, check.missing.0).await?;
+        confirm(self.yes)?;
+        funds::deposit(client, missing).await?;
+
+        let upload = (self.image.is_some() || !self.share.is_empty())
+            .then(|| packed.upload(&context.home))
+            .transpose()?;
+        request.options.bundle =
+            upload.as_ref().and_then(|file| Some(file.path().file_name()?.display().to_string()));
+        request.options.dry_run = false;
+        let function = client.deploy_function(&request).await?;
+        context.output.print(&function, |it| it.address.urls.join("\n"))?;
+        address::note_what_is_left(&function.address);
+        Ok(())
+    }
+
+    /// For a dry run. Scaling, budgets and domain stay as they were `before`, unless a flag names them.
+    fn options(&self, before: FunctionInfo) -> anyhow::Result<FunctionOptions> {
+        ensure!(
+            self.image.is_some() || !matches!(&self.command[..], [line] if line.contains(' ')),
+            "no shell splits the command: leave out the quotes, or write sh -c 'SCRIPT'"
+        );
+        let mut all = FunctionOptions::default();
+        (all.image, all.command, all.environment) =
+            (self.image.clone(), self.command.clone(), self.variables.resolve("".as_ref())?);
+        (all.scaling, all.dry_run) = (self.scaling.change(before.scaling), true);
+        (all.budget, all.daily_budget) = (
+            self.budget.map(Amount).or(before.budget),
+            self.daily_budget.map(Amount).or(before.daily_budget),
+        );
+        all.domain = match self.domain.as_deref() {
+            None => before.address.domain,
+            Some("none") => None,
+            Some(text) => {
+                Some(address::domain(text).map_err(|why| Refused(format!("--domain {text}: {why}")))?)
+            }
+        };
+        Ok(all)
+    }
+
+    /// The gateway's node, and how it is shown: the one that is named, else the last one, else the one with the best reputation.
+    async fn gateway(
+        &self,
+        client: &ApiClient,
+        before: Option<&FunctionInfo>,
+        has_domain: bool,
+    ) -> anyhow::Result<(B256, String)> {
+        let (offers, own) = (quote::heard(client).await?.0, client.status().await?.node);
+        let traits = if has_domain { &[FUNCTIONS, DOMAINS][..] } else { &[FUNCTIONS] };
+        let fitting = offers
+            .iter()
+            .filter(|offer| offer.node != own && traits.iter().all(|it| offer.terms.traits.contains(it)));
+        let node = match (&self.via, before.and_then(|it| it.address.ingress)) {
+            (Some(via), _) => address::gateway_with(client, via, FUNCTIONS).await?,
+            (None, Some(last)) => last,
+            (None, None) => {
+                fitting.max_by_key(|offer| offer.points).map(|offer| offer.node).ok_or_else(|| {
+                    Refused(format!(
+                        "no offer has {}, so no gateway can serve it: name one by its peer id with --via",
+                        traits.join(" and ")
+                    ))
+                })?
+            }
+        };
+        Ok((
+            node,
+            offers
+                .iter()
+                .find(|offer| offer.node == node)
+                .map_or_else(|| short(&node), |offer| short(&offer.provider)),
+        ))
+    }
+}
+
+/// `api` of `registry.example:5000/team/api:1`.
+fn name_of(image: &str) -> &str {
+    image.rsplit('/').next().and_then(|last| last.split([':', '@']).next()).unwrap_or(image)
+}
+
+fn print_quote(
+    request: &FunctionRequest,
+    estimate: &Estimate,
+    packed: &Packed,
+    gateway: &str,
+    is_update: bool,
+) {
+    let FunctionRequest { name, machine, options, .. } = request;
+    let daily = |machines: u32| format_about(u128::from(estimate.top) * u128::from(machines) * DAY);
+    note(format_args!(
+        "{name}: {}\n  each has {}\n{}",
+        text::scaling(options.scaling),
+        values::describe(&machine.terms.unit),
+        quote::prices(estimate)
+    ));
+    if is_update {
+        note("  replaces the image, command, variables, files and machine of the function with this name");
+    }
+    note(match options.scaling.min {
+        0 => "  it costs nothing without requests".to_owned(),
+        min => format!("  it costs up to {} a day without requests", daily(min)),
+    });
+    note(match text::budget(options.budget, options.daily_budget) {
+        Some(budget) => format!("  budget: {budget}"),
+        None => format!(
+            "  anyone who knows its address can make it cost about {} a day; --daily-budget limits that",
+            daily(options.scaling.max)
+        ),
+    });
+    note(format_args!(
+        "  it scales while your node runs, and is paid from your Market balance\n  requests come through the gateway {gateway}, which can read them"
+    ));
+    let sent: Vec<&str> = packed
+        .disclosed
+        .iter()
+        .map(String::as_str)
+        .chain((!options.environment.is_empty()).then_some("its variables"))
+        .collect();
+    if !sent.is_empty() {
+        note(format_args!("  providers can read: {}", sent.join(", ")));
+    }
+}

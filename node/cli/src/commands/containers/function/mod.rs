@@ -1,0 +1,76 @@
+//! `sublet function`
+
+mod deploy;
+mod scaling;
+pub(crate) mod text;
+
+use std::time::Duration;
+
+use clap::Subcommand;
+
+use super::workload_name;
+use crate::{ask::confirm, context::Context, output::note};
+
+const POLL: Duration = Duration::from_millis(500);
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum Function {
+    /// Give a web server an address, and machines only while it has requests. Deploying a name again updates it.
+    Deploy(Box<deploy::Deploy>),
+    /// List the functions.
+    #[command(visible_alias = "ls")]
+    List,
+    /// Show a function's address, machines, requests and cost.
+    Show {
+        /// The function.
+        name: String,
+    },
+    /// Show the last output of its machines, and of one that has failed.
+    Logs {
+        /// The function.
+        name: String,
+    },
+    /// Remove it with its address. Its machines finish their requests first.
+    #[command(visible_alias = "delete")]
+    Rm {
+        /// The function.
+        name: String,
+        /// Skip the confirmation.
+        #[arg(long, short)]
+        yes: bool,
+    },
+}
+
+impl Function {
+    pub(super) async fn run(self, context: &Context) -> anyhow::Result<()> {
+        let client = context.running().await?;
+        match self {
+            Self::Deploy(command) => command.run(context, &client).await,
+            Self::List => context.output.print(&client.functions().await?, |all| text::listed(all)),
+            Self::Show { name } => {
+                context.output.print(&client.show_function(&workload_name(&name)).await?, text::shown)
+            }
+            Self::Logs { name } => context
+                .output
+                .print(&client.function_logs(&workload_name(&name)).await?, |all| text::logs(all)),
+            Self::Rm { name, yes } => {
+                let found = client.show_function(&workload_name(&name)).await?;
+                note(format_args!(
+                    "removes {} with its address, and waits until its {} machine(s) have ended",
+                    found.name, found.machines
+                ));
+                confirm(yes)?;
+                let ended = client.remove_function(&found.name).await?;
+                while client
+                    .functions()
+                    .await?
+                    .iter()
+                    .any(|it| (&it.name, it.state) == (&ended.name, ended.state))
+                {
+                    tokio::time::sleep(POLL).await;
+                }
+                context.output.print(&ended, |it| format!("{} is removed", it.name))
+            }
+        }
+    }
+}

@@ -1,0 +1,42 @@
+//! The flags by which a function scales.
+
+use clap::Args;
+use sublet_api::functions::FunctionScaling;
+
+use crate::values;
+
+#[derive(Debug, Args)]
+#[command(next_help_heading = "Scaling")]
+pub(super) struct ScalingArgs {
+    /// Machines that stay without requests; 0 by default.
+    #[arg(long, value_name = "N")]
+    min: Option<u32>,
+    /// The most machines; 3 by default.
+    #[arg(long, value_name = "N")]
+    max: Option<u32>,
+    /// Requests at a time in one machine; 10 by default.
+    #[arg(long, value_name = "N")]
+    concurrency: Option<u32>,
+    /// How long a machine stays after it was last needed; 5m by default.
+    #[arg(long, value_parser = values::duration, value_name = "DURATION")]
+    idle: Option<u32>,
+    /// How long a request waits for a machine; 10m by default.
+    #[arg(long, value_parser = values::duration, value_name = "DURATION")]
+    hold: Option<u32>,
+    /// How long the image's download and the server's start may take; 10m by default.
+    #[arg(long, value_parser = values::duration, value_name = "DURATION")]
+    start_timeout: Option<u32>,
+}
+
+impl ScalingArgs {
+    /// What no flag names stays.
+    pub(super) fn change(&self, mut all: FunctionScaling) -> FunctionScaling {
+        all.min = self.min.unwrap_or(all.min);
+        all.max = self.max.unwrap_or(all.max.max(all.min));
+        all.concurrency = self.concurrency.unwrap_or(all.concurrency);
+        all.idle = self.idle.unwrap_or(all.idle);
+        all.hold = self.hold.unwrap_or(all.hold);
+        all.start_timeout = self.start_timeout.unwrap_or(all.start_timeout);
+        all
+    }
+}

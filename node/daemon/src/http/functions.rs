@@ -1,0 +1,122 @@
+//! Functions.
+
+use alloy_primitives::B256;
+use axum::{
+    Json,
+    extract::{Path, State},
+};
+use sublet_api::{
+    functions::{
+        FunctionInfo, FunctionLog, FunctionOptions, FunctionRequest, FunctionScaling, FunctionState,
+        InvocationInfo,
+    },
+    types::Amount,
+};
+use sublet_engine::services::functions::{FunctionStatus, NewFunction};
+use sublet_infra::Budget;
+use sublet_store::{ChainLease, FunctionSettings, ReplicaPhase};
+
+use super::{
+    addresses, bids,
+    error::{ApiError, to_its_end},
+    leases::unknown,
+};
+use crate::state::ApiState;
+
+type Answer<T> = Result<Json<T>, ApiError>;
+
+pub(super) async fn list(State(state): State<ApiState>) -> Answer<Vec<FunctionInfo>> {
+    Ok(Json(state.functions.all()?.into_iter().map(|status| info(&state, status)).collect()))
+}
+
+pub(super) async fn show(State(state): State<ApiState>, Path(name): Path<String>) -> Answer<FunctionInfo> {
+    Ok(Json(info(&state, state.functions.one(&name)?)))
+}
+
+pub(super) async fn deploy(
+    State(state): State<ApiState>,
+    Json(body): Json<FunctionRequest>,
+) -> Answer<FunctionInfo> {
+    let FunctionRequest { name, port, via, machine, options, .. } = body;
+    let FunctionOptions {
+        image,
+        command,
+        environment,
+        bundle,
+        scaling,
+        budget,
+        daily_budget,
+        domain,
+        dry_run,
+        ..
+    } = options;
+    let FunctionScaling { min, max, concurrency, idle, hold, start_timeout, .. } = scaling;
+    let settings =
+        FunctionSettings { image, command, environment, port, concurrency, idle, hold, start_timeout };
+    let budget = Budget { total: budget.map(|it| it.0), per_day: daily_budget.map(|it| it.0) };
+    let new = NewFunction { name, settings, bid: bids::new(machine)?, min, max, budget, via, domain, bundle };
+    if dry_run {
+        let mut info = FunctionInfo::default();
+        info.name = state.functions.check(&new)?.template.name;
+        return Ok(Json(info));
+    }
+    to_its_end(
+        async move { Box::pin(state.functions.deploy(new)).await.map(|status| Json(info(&state, status))) },
+    )
+    .await
+}
+
+pub(super) async fn remove(State(state): State<ApiState>, Path(name): Path<String>) -> Answer<FunctionInfo> {
+    Ok(Json(info(&state, state.functions.remove(&name).await?)))
+}
+
+pub(super) async fn logs(
+    State(state): State<ApiState>,
+    Path(name): Path<String>,
+) -> Answer<Vec<FunctionLog>> {
+    let log = |of_machine| {
+        let mut log = FunctionLog::default();
+        (log.machine, log.lines) = of_machine;
+        log
+    };
+    Ok(Json(state.functions.logs(&name).await?.into_iter().map(log).collect()))
+}
+
+pub(super) async fn invocations(
+    State(state): State<ApiState>,
+    Path(id): Path<B256>,
+) -> Answer<InvocationInfo> {
+    state.core.store.find::<ChainLease>(id.as_slice())?.ok_or_else(|| unknown(id))?;
+    Ok(Json(state.core.store.invocations(id)?.into()))
+}
+
+fn info(state: &ApiState, status: FunctionStatus) -> FunctionInfo {
+    let FunctionStatus { function, deployment: pool, replicas, address, waiting, running, problem } = status;
+    let (mut info, template, settings) =
+        (FunctionInfo::default(), &pool.deployment.template, function.settings);
+    info.ready = replicas.iter().map(|it| u32::from(it.phase == ReplicaPhase::Ready)).sum();
+    info.machines = pool.machines.len().try_into().unwrap_or(u32::MAX);
+    info.state = match info.ready {
+        _ if pool.deployment.ending => FunctionState::Ending,
+        0 if pool.wanted.values().all(|machines| *machines == 0) => FunctionState::Idle,
+        0 => FunctionState::Starting,
+        _ if replicas.iter().any(|it| it.revision.is_some_and(|it| it != function.revision)) => {
+            FunctionState::Updating
+        }
+        _ => FunctionState::Running,
+    };
+    let scaling = &mut info.scaling;
+    (scaling.min, scaling.max) =
+        template.groups.values().next().map_or((0, 0), |it| (it.instances.min, it.instances.max));
+    (scaling.concurrency, scaling.idle, scaling.hold, scaling.start_timeout) =
+        (settings.concurrency, settings.idle, settings.hold, settings.start_timeout);
+    (info.name, info.image, info.address) = (function.name, settings.image, addresses::info(state, address));
+    (info.running, info.waiting, info.problem) = (running, waiting, problem);
+    (info.invocations, info.rejected) = (function.invocations.into(), function.rejected);
+    (info.spent, info.budget, info.daily_budget) = (
+        Amount(pool.spending.total()),
+        template.budget.total.map(Amount),
+        template.budget.per_day.map(Amount),
+    );
+    info
+}

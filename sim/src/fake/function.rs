@@ -1,0 +1,40 @@
+//! A machine's agent for functions. The command `serve WORD` answers each request with that word, and any other command exits.
+
+use serde::{Deserialize, Serialize};
+
+/// The part of a disk that belongs to its function.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub(crate) struct FakeFunction {
+    /// With the boot in which it was installed.
+    revision: Option<(u64, String)>,
+    word: Option<String>,
+}
+
+impl FakeFunction {
+    /// What a script of the functions' service prints; `None` for other scripts.
+    pub(super) fn run(&mut self, script: &str, boot: u64) -> Option<String> {
+        if let Some((start, rest)) = script.rsplit_once(">start && sh agent.sh install ") {
+            let mut words = start
+                .rsplit("PORT=")
+                .next()?
+                .split(|c: char| !c.is_alphanumeric())
+                .filter(|it| !it.is_empty());
+            self.word = words.find(|it| *it == "serve").and(words.next()).map(str::to_owned);
+            self.revision = Some((boot, rest.split(' ').next()?.to_owned()));
+            return Some(String::new());
+        }
+        let state = if self.word.is_some() { "started\n" } else { "exited 127 3\nnot found\n" };
+        script
+            .contains("sh agent.sh report")
+            .then(|| self.revision(boot).map(|it| format!("{it}\n{state}")).unwrap_or_default())
+    }
+
+    fn revision(&self, boot: u64) -> Option<&str> {
+        self.revision.as_ref().filter(|(at, _)| *at == boot).map(|(_, revision)| revision.as_str())
+    }
+
+    /// What its server answers, if that runs.
+    pub(super) fn answer(&self, boot: u64) -> Option<String> {
+        self.revision(boot).and(self.word.as_ref()).map(|word| format!("HTTP/{word}"))
+    }
+}
