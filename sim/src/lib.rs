@@ -47,6 +47,6 @@ pub use self::{
     market::{Settings, random_market},
     node::Node,
     run::simulate,
-    users::{buyer::Buyer, provider::Provider},
+    users::{buyer::Buyer, pool_machine, provider::Provider},
     world::{RATE, World},
 };

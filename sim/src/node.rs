@@ -141,7 +141,7 @@ impl Node {
     }
 
     /// Writes a bundle into its home as a client would, and returns the file's name.
-    pub(crate) fn upload(&self, bundle: &str) -> anyhow::Result<String> {
+    pub fn upload(&self, bundle: &str) -> anyhow::Result<String> {
         let (folder, name) = (self.installed.home.workloads(), format!("upload-{bundle}"));
         fs::create_dir_all(&folder).and_then(|()| fs::write(folder.join(&name), bundle))?;
         Ok(name)
@@ -177,6 +177,11 @@ impl Node {
     /// Its ingress, and the runtime in which that is used.
     pub(crate) fn routes(&self) -> Option<(tokio::runtime::Handle, Arc<Routes>)> {
         Some((self.api()?.0, self.installed.routes.lock().clone()?))
+    }
+
+    /// Its files, apart from the store.
+    pub fn home(&self) -> &Home {
+        &self.installed.home
     }
 
     pub(crate) fn step(&self) {

@@ -326,7 +326,7 @@ export const t = {
     none: 'There are no functions',
     noneHint: 'A function is a web server with a public address that has machines only while it has requests.',
     example: 'sublet function deploy my/api:1 --port 8080 --daily-budget 20',
-    state: { idle: 'idle', starting: 'starting', running: 'running', updating: 'updating', ending: 'ending' },
+    state: { idle: 'idle', starting: 'starting', blocked: 'blocked', running: 'running', updating: 'updating', ending: 'ending' },
     machines: (ready: number, all: number) => (all ? `${ready} of ${all} machines ready` : 'no machines'),
     requests: (running: number, waiting: number) => `${running} requests running, ${waiting} waiting`,
     invocations: (count: number, millis: number, rejected: number) =>

@@ -9,7 +9,7 @@
 
   let { info, mayChange, changed }: { info: FunctionInfo; mayChange: boolean; changed: () => Promise<void> } = $props();
 
-  const TONES = { idle: '', starting: 'warn', running: 'good', updating: 'good', ending: '' } as const;
+  const TONES = { idle: '', starting: 'warn', blocked: 'warn', running: 'good', updating: 'good', ending: '' } as const;
 
   let output = $state('');
   let isAsking = $state(false);

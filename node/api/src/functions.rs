@@ -64,6 +64,19 @@ pub struct FunctionOptions {
     pub dry_run: bool,
 }
 
+/// `POST /v1/functions/{name}/limits`. It replaces all three.
+#[derive(Debug, Clone, Copy, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct FunctionLimits {
+    /// How it scales.
+    pub scaling: FunctionScaling,
+    /// The most that it may cost in all.
+    pub budget: Option<Amount>,
+    /// The most that it may cost on one day (UTC).
+    pub daily_budget: Option<Amount>,
+}
+
 /// How a function scales. Times are seconds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
@@ -99,6 +112,8 @@ pub enum FunctionState {
     Idle,
     /// It needs a machine, and none is ready.
     Starting,
+    /// It needs a machine, and gets none for now: see its problem.
+    Blocked,
     /// A machine takes requests.
     Running,
     /// The same, but some still have an earlier revision.

@@ -409,7 +409,7 @@ impl LeaseInfo {
 pub enum EndedLease {
     /// The transaction is mined.
     Sent(Transaction),
-    /// The machine has not started yet, or has volumes to back up: the node ends the lease as soon as it can.
+    /// The machine has not started yet, or has volumes to back up or requests to finish: the node ends the lease as soon as it can.
     Queued {
         /// The lease.
         #[schemars(with = "schema::B256")]

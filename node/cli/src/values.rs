@@ -34,7 +34,7 @@ fn is_bare(text: &str) -> bool {
 /// An amount that is more than nothing.
 pub(crate) fn some_amount(text: &str) -> Result<u128, String> {
     match amount(text)? {
-        0 => Err("nothing would be moved; for example 2.5".into()),
+        0 => Err("must be more than 0, for example 2.5".into()),
         amount => Ok(amount),
     }
 }

@@ -34,7 +34,7 @@ pub struct Deployment {
     pub is_pool: bool,
     /// How many machines each group is to have now, and since when.
     pub wanted: BTreeMap<String, Wanted>,
-    /// Machines that get no successor, by group and number.
+    /// Machines that get no successor, by group and number. In a pool, they end.
     #[serde(default)]
     pub retired: BTreeMap<String, BTreeSet<u32>>,
     /// Providers whose machines have failed here, and chain time until which others are preferred.

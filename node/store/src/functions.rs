@@ -17,7 +17,7 @@ pub struct Function {
     pub has_bundle: bool,
     /// What its owner has set.
     pub settings: FunctionSettings,
-    /// Why a machine was given up, until another one is ready.
+    /// Why a machine was given up, until it has the machines that it needs.
     pub failure: Option<String>,
     /// The last output of that machine.
     pub log: Vec<String>,

@@ -15,7 +15,8 @@ use crate::{clock::sleep, dice, history, world::World};
 async fn fake_proxy(routes: &Routes, host: &str, seconds: u64) -> anyhow::Result<String> {
     let (mut invocation, mut answer) = (routes.invoke(host)?.context("no such function")?, String::new());
     let mut stream = loop {
-        if let Ok(stream) = routes.connect_replica(host, invocation.assign().await?.0).await {
+        let (lease, _) = invocation.assign().await?;
+        if let Ok(stream) = routes.connect_replica(&invocation, lease).await {
             break stream;
         }
     };

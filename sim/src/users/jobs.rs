@@ -79,7 +79,7 @@ impl Buyer<'_> {
     }
 
     /// To the model, a job or a function is a deployment with a budget whose machines may end at any time.
-    pub(super) fn allow(&self, name: &str, seconds: u64) -> String {
+    pub fn allow(&self, name: &str, seconds: u64) -> String {
         let budget = i128::from(seconds) * i128::from(RATE);
         self.expect(name, Some(budget), None);
         self.give_up(name);

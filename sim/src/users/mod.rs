@@ -39,7 +39,7 @@ fn merged(mut defaults: Value, changes: &Value) -> Value {
 }
 
 /// The bid for a machine of a job or a function.
-fn pool_machine() -> Value {
+pub fn pool_machine() -> Value {
     serde_json::json!({
         "image": "tiny", "unit": unit(), "units": 1, "traits": [], "min_points": 0, "min_bond": (600 * RATE).to_string(),
         "max_rate": RATE.to_string(), "duration": 300, "valid_for": 120, "ssh_authorized_keys": [],

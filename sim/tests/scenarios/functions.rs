@@ -98,13 +98,16 @@ fn a_broken_function_backs_off_and_a_spent_budget_turns_requests_away() {
         }
         assert_eq!(buyer.node.get::<Vec<Value>>("leases").await?.len(), 4);
         assert_eq!(status(&buyer.node).await, ["function_problem"]);
-        buyer.deploy_function("api", 800, serving("serve", "v2", 0)).await?;
+        buyer.deploy_function("api", 1_000, serving("serve", "v2", 0)).await?;
         let mut answers = 0;
         while world.call(&url, 20).await.is_ok() {
             answers += 1;
         }
         assert!(answers >= 10 && refusal(world, &url).await.contains("cannot start now"), "{answers}");
-        assert!(buyer.function("api").await?.problem.unwrap().contains("budget"));
+        assert!(buyer.function("api").await?.problem.unwrap().contains("function set api --budget"));
+        buyer.allow("api", 2_000);
+        buyer.node.post("functions/api/limits", json!({ "scaling": {} })).await?;
+        assert_eq!(world.call(&url, 0).await?, "v2");
         Ok(())
     });
 }
@@ -181,5 +184,39 @@ fn a_removal_finishes_its_requests_and_frees_its_name_and_its_place_at_the_gatew
         }
         assert_eq!(refusal(world, &url).await, "no such function");
         second().await.map(drop)
+    });
+}
+
+#[test]
+fn a_burst_beyond_the_budget_waits_for_the_one_machine_that_it_pays() {
+    scenario(async |world| {
+        let (_, buyer, url) = deployed(world, &["ben"], Value::Null).await?;
+        buyer.deploy_function("api", 620, serving("serve", "v1", 0)).await?;
+        try_join_all((0..6).map(|_| world.call(&url, 5))).await?;
+        assert_eq!(answering(world).len(), 1);
+        Ok(())
+    });
+}
+
+#[test]
+fn a_broken_revision_on_another_machine_replaces_nothing_and_one_without_its_files_rents_nothing() {
+    scenario(async |world| {
+        let (providers, buyer, url) = deployed(world, &["ben"], serving("serve", "v1", 1)).await?;
+        world.call(&url, 0).await?;
+        let via = providers[0].node.get::<Value>("status").await?["node"].take();
+        let mut request = json!({ "name": "api", "port": 81, "via": via, "machine": sublet_sim::pool_machine(), "options": serving("typo", "v2", 1) });
+        buyer.node.post("functions", request.clone()).await?;
+        sleep(150).await;
+        assert_eq!(world.call(&url, 0).await?, "v1");
+        assert!(buyer.function("api").await?.problem.unwrap().contains("code 127"));
+
+        request["options"]["bundle"] = buyer.node.upload("files")?.into();
+        buyer.node.post("functions", request).await?;
+        std::fs::remove_dir_all(buyer.node.home().functions())?;
+        buyer.order(answering(world)[0].order.lease, "close", Value::Null).await?;
+        sleep(90).await;
+        let function = buyer.function("api").await?;
+        assert!(function.machines == 0 && function.problem.unwrap().contains("deploy it again"));
+        Ok(())
     });
 }

@@ -3,7 +3,7 @@
 use alloy_primitives::B256;
 
 use super::declare::endpoints;
-use crate::functions::{FunctionInfo, FunctionLog, FunctionRequest, InvocationInfo};
+use crate::functions::{FunctionInfo, FunctionLimits, FunctionLog, FunctionRequest, InvocationInfo};
 
 endpoints! {
     /// Functions
@@ -22,6 +22,12 @@ endpoints! {
     /// - response: Function
     /// - command: `sublet function show`
     show_function(name: &str): GET "/v1/functions/{name}", needs Read => Json FunctionInfo;
+
+    /// Change a function's scaling and budgets, without restarting its servers
+    /// - request: `{"scaling":{"min":1,"max":4},"budget":null,"daily_budget":"…"}`
+    /// - response: the Function
+    /// - command: `sublet function set`
+    set_function_limits(name: &str): POST "/v1/functions/{name}/limits", needs Trade, body FunctionLimits => Json FunctionInfo;
 
     /// The last output of a function's machines
     /// - response: list of `{"machine","lines"}`

@@ -54,7 +54,7 @@ endpoints! {
     close_cost(id: B256): GET "/v1/leases/{id}/close", needs Read => Json EndCost;
 
     /// End the lease
-    /// - response: Transaction. If the machine has not started yet, or has volumes to back up, the buyer's node returns
+    /// - response: Transaction. If the machine has not started yet, or has volumes to back up or requests to finish, the buyer's node returns
     ///   `{"queued": "0x…"}` and closes the lease as soon as it can. `call` is `close`, or `provider_close` on the provider's
     ///   node (even when it aborts a lease that has not started)
     /// - command: `sublet lease close`

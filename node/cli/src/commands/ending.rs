@@ -63,7 +63,7 @@ impl End {
             ),
             EndedLease::Queued { .. } if !saved.is_empty() => format!("the node closes the lease now; see sublet lease show {id}"),
             EndedLease::Queued { .. } => format!(
-                "the machine has not started yet: the node ends the lease as soon as it can; see sublet lease show {id}"
+                "the machine has not started yet, or still finishes requests: the node ends the lease as soon as it can; see sublet lease show {id}"
             ),
         })
     }

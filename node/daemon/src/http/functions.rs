@@ -7,14 +7,14 @@ use axum::{
 };
 use sublet_api::{
     functions::{
-        FunctionInfo, FunctionLog, FunctionOptions, FunctionRequest, FunctionScaling, FunctionState,
-        InvocationInfo,
+        FunctionInfo, FunctionLimits, FunctionLog, FunctionOptions, FunctionRequest, FunctionScaling,
+        FunctionState, InvocationInfo,
     },
     types::Amount,
 };
 use sublet_engine::services::functions::{FunctionStatus, NewFunction};
 use sublet_infra::Budget;
-use sublet_store::{ChainLease, FunctionSettings, ReplicaPhase};
+use sublet_store::{ChainLease, FunctionSettings};
 
 use super::{
     addresses, bids,
@@ -66,6 +66,19 @@ pub(super) async fn deploy(
     .await
 }
 
+pub(super) async fn set_limits(
+    State(state): State<ApiState>,
+    Path(name): Path<String>,
+    Json(body): Json<FunctionLimits>,
+) -> Answer<FunctionInfo> {
+    let FunctionScaling { min, max, concurrency, idle, hold, start_timeout, .. } = body.scaling;
+    let budget = Budget { total: body.budget.map(|it| it.0), per_day: body.daily_budget.map(|it| it.0) };
+    let change = |it: &mut FunctionSettings| {
+        (it.concurrency, it.idle, it.hold, it.start_timeout) = (concurrency, idle, hold, start_timeout)
+    };
+    Ok(Json(info(&state, state.functions.set_limits(&name, (min, max), budget, change).await?)))
+}
+
 pub(super) async fn remove(State(state): State<ApiState>, Path(name): Path<String>) -> Answer<FunctionInfo> {
     Ok(Json(info(&state, state.functions.remove(&name).await?)))
 }
@@ -91,13 +104,24 @@ pub(super) async fn invocations(
 }
 
 fn info(state: &ApiState, status: FunctionStatus) -> FunctionInfo {
-    let FunctionStatus { function, deployment: pool, replicas, address, waiting, running, problem } = status;
+    let FunctionStatus {
+        function,
+        deployment: pool,
+        replicas,
+        address,
+        waiting,
+        running,
+        problem,
+        ready,
+        is_stuck,
+    } = status;
     let (mut info, template, settings) =
         (FunctionInfo::default(), &pool.deployment.template, function.settings);
-    info.ready = replicas.iter().map(|it| u32::from(it.phase == ReplicaPhase::Ready)).sum();
+    info.ready = ready;
     info.machines = pool.machines.len().try_into().unwrap_or(u32::MAX);
     info.state = match info.ready {
         _ if pool.deployment.ending => FunctionState::Ending,
+        0 if is_stuck => FunctionState::Blocked,
         0 if pool.wanted.values().all(|machines| *machines == 0) => FunctionState::Idle,
         0 => FunctionState::Starting,
         _ if replicas.iter().any(|it| it.revision.is_some_and(|it| it != function.revision)) => {

@@ -165,6 +165,7 @@ fn of_deployments() -> Routes<ApiState> {
         .serve(api::functions(), functions::list)
         .serve(api::deploy_function(), functions::deploy)
         .serve(api::show_function(), functions::show)
+        .serve(api::set_function_limits(), functions::set_limits)
         .serve(api::function_logs(), functions::logs)
         .serve(api::remove_function(), functions::remove)
         .serve(api::usage_invocations(), functions::invocations)

@@ -132,13 +132,13 @@ impl Proxy {
                     }
                 }
             }
-            if invocation.is_none() {
+            let Some(invocation) = &invocation else {
                 let stream = self.routes.connect(name, Site::Http).await.map_err(refused)?;
                 // The name may have moved meanwhile.
                 break (stream, self.routes.destination(name).filter(|now| *now == destination));
-            }
+            };
             // Nothing was sent yet, so after a failure another replica may get the request.
-            if let Ok(stream) = self.routes.connect_replica(name, destination.0).await {
+            if let Ok(stream) = self.routes.connect_replica(invocation, destination.0).await {
                 break (stream, Some(destination));
             }
         };

@@ -18,7 +18,7 @@ impl FunctionMetrics {
                 .gauge("sublet_function_machines_ready", "Machines of functions that take requests.")?,
             failing: new.gauge(
                 "sublet_functions_failing",
-                "Functions that have given up a machine, and have started none since.",
+                "Functions that have given up a machine, and have not recovered since.",
             )?,
         })
     }

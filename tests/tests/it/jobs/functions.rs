@@ -73,8 +73,13 @@ async fn faults_of_a_server_are_named_and_a_crash_is_outlived() {
     shell(
         r#"deploy --start-timeout 2m -- $httpd; call 0; lease=$(sublet -o json lease show api-fn-1 | jq -r .id)
         for fault in "ssh $lease -- killall httpd" "reboot $lease"; do sublet $fault; call 0 --retry 2 --retry-delay 3; done
-        sublet -o json lease show api-fn-1 | jq -e ".id == \"$lease\""; sublet function rm -y api"#,
+        sublet -o json lease show api-fn-1 | jq -e ".id == \"$lease\""
+        sublet function set -y api --min 2 --concurrency 1; until_function '.ready == 2'
+        call 15 & first=$!; call 15 & until_function '.running == 2'; sublet close -y api-fn-1; sublet close -y api-fn-2
+        wait $first; wait $!; sublet function rm -y api"#,
     );
     market.finish().await;
-    passed("a function's server is started again after a crash and after a reboot");
+    passed(
+        "a function's server is started again after a crash and after a reboot, and a close lets its requests end",
+    );
 }

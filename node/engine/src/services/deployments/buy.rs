@@ -20,6 +20,7 @@ use super::{
     back_off::held_back,
     decide::{has_net, is_current, revision},
     place::{Place, Taken, choose},
+    pool::over_budget,
     recovery::{Disk, RESTORE_BID_LIFE},
     sight::{Known, latest_start, provider_of},
     time_limit::seconds_to_pay,
@@ -123,9 +124,9 @@ impl Deployments {
         new.policy.volumes = deployment.extras.volumes_of(wish.group);
         new.policy.labels.insert("deployment".to_owned(), template.name.clone());
         let spending = self.spending_without(deployment, known, None)?;
-        let seconds = self
-            .affordable(template, &spending, &new.terms)
-            .map_err(|error| DeploymentError::OverBudget { host: host.clone(), error })?;
+        let seconds = self.affordable(template, &spending, &new.terms).map_err(|error| {
+            DeploymentError::OverBudget { host: host.clone(), error: over_budget(deployment, &error) }
+        })?;
         new.terms.duration = u32::try_from(seconds).unwrap_or(u32::MAX);
         let price = format_hourly(new.terms.max_rate);
         let (purchase, _) = self.buyer.post_bid(new).await?;

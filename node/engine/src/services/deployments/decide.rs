@@ -81,9 +81,16 @@ pub(super) enum Fate {
 pub(super) fn fate(deployment: &Deployment, machine: &Seen) -> Fate {
     match deployment.template.groups.get(&machine.group) {
         _ if deployment.ending || machine.number > wanted(deployment, &machine.group) => Fate::Ends,
+        _ if deployment.is_pool && is_retired(deployment, &machine.group, machine.number) => Fate::Ends,
         Some(group) if is_current(machine.revision, group) => Fate::Stays,
+        // Its server would never be started.
+        _ if deployment.is_pool && machine.state != State::Up => Fate::Ends,
         _ => Fate::Replaced,
     }
+}
+
+fn is_retired(deployment: &Deployment, group: &str, number: u32) -> bool {
+    deployment.retired.get(group).is_some_and(|all| all.contains(&number))
 }
 
 /// The revision that is stored with a machine. Its lowest bit says whether the deployment has a network: 34d856f3 would
@@ -108,7 +115,7 @@ pub(super) fn applied(before: Option<Deployment>, template: Template, now: u64) 
     // How far a group has grown by itself stays; other numbers are those of the file.
     let scales = |group: &String| template.groups.get(group).is_some_and(|group| group.scaling.is_some());
     deployment.wanted.retain(|group, _| deployment.is_pool || scales(group));
-    deployment.retired.clear();
+    deployment.retired.retain(|_, _| deployment.is_pool);
     deployment.losses.retain(|_, loss| loss.restore);
     deployment.losses.values_mut().for_each(|loss| loss.failures = 0);
     deployment.limit.take_if(|_| deployment.ending);
@@ -176,11 +183,9 @@ impl Pass<'_> {
         let mut moving = (1..=wanted).filter(|number| here(*number).len() > 1).count();
         let at_once = usize::try_from(self.group.at_once).unwrap_or(usize::MAX);
         let mut may_buy = self.others_are_up() && !self.must_wait_for_a_place();
-        let is_retired =
-            |number| self.deployment.retired.get(self.name).is_some_and(|all| all.contains(&number));
         for number in 1..=wanted {
             let bought = match *here(number) {
-                [] if is_retired(number) => None,
+                [] if is_retired(self.deployment, self.name, number) => None,
                 [] => Some((None, None)),
                 [only] => {
                     if only.needs_funds {

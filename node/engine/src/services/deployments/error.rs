@@ -10,7 +10,7 @@ pub(crate) enum DeploymentError {
     #[error("cannot ask cloudwatch://{region}/{alarm} for its metric: {why}")]
     Alarm { region: String, alarm: String, why: String },
     #[error("no machine for {host}: {error}")]
-    OverBudget { host: String, error: sublet_infra::budget::OverBudget },
+    OverBudget { host: String, error: String },
     #[error(
         "no machine is rented for {host} while the adopted lease {lease} may be that machine: close it, or run `sublet status \
          --acknowledge`"

@@ -7,6 +7,7 @@ use sublet_store::Deployment;
 
 use super::{
     Deployments,
+    pool::over_budget,
     sight::{Known, promised},
     time_limit::seconds_to_pay,
 };
@@ -38,7 +39,8 @@ impl Deployments {
         let mut fitting = parts.into_iter().filter(|more| *more >= least);
         let budget = &deployment.template.budget;
         let Some(secs) = fitting.find(|more| budget.check(&spending, &extended(*more)).is_ok()) else {
-            let why = budget.check(&spending, &extended(least)).err().map(|error| error.to_string());
+            let why =
+                budget.check(&spending, &extended(least)).err().map(|error| over_budget(deployment, &error));
             return Err(DeploymentError::RenewalOverBudget {
                 host: one.purchase.manifest.hostname.as_deref().unwrap_or_default().to_owned(),
                 otherwise: otherwise.to_owned(),

@@ -170,7 +170,11 @@ impl Deployments {
         for lease in volumes::without_last_backup(&self.core)? {
             cheaper.remove(&lease);
         }
-        let seen: Vec<_> = known.iter().map(|one| self.seen(&deployment, one, &cheaper)).collect();
+        let mut seen: Vec<_> = known.iter().map(|one| self.seen(&deployment, one, &cheaper)).collect();
+        if deployment.is_pool {
+            self.await_servers(&mut seen)?;
+            self.close_run_out(&known)?;
+        }
         let mut failed = Ok(());
         if deployment.ending {
             self.meters.lock().forget(name);

@@ -1,11 +1,32 @@
 //! Deployments that another service resizes. See [`Deployment::is_pool`].
 
-use alloy_primitives::{B256, keccak256};
-use sublet_infra::{Extras, Template};
-use sublet_store::{Deployment, Wanted};
+use std::collections::BTreeSet;
 
-use super::{Deployments, Status, error::DeploymentError};
+use alloy_primitives::{B256, keccak256};
+use sublet_infra::{Extras, Template, budget::OverBudget};
+use sublet_market::LeaseState;
+use sublet_store::{ChainLease, Deployment, FunctionReplica, Wanted};
+
+use super::{
+    Deployments, Status,
+    decide::{Seen, State, wanted},
+    error::DeploymentError,
+    sight::Known,
+};
 use crate::EngineError;
+
+/// Why a budget does not suffice, with the remedy. A pool has no document that its owner could change.
+pub(super) fn over_budget(deployment: &Deployment, error: &OverBudget) -> String {
+    let (which, flag) = match error {
+        _ if !deployment.is_pool => return error.to_string(),
+        OverBudget::Total { .. } => ("its budget", "--budget"),
+        OverBudget::Day { .. } => ("today's budget (UTC)", "--daily-budget"),
+    };
+    format!(
+        "the rest of {which} pays for no more: raise it with `sublet function set {} {flag}`",
+        deployment.template.name
+    )
+}
 
 impl Deployments {
     /// Creates or changes a pool.
@@ -36,15 +57,57 @@ impl Deployments {
         }
     }
 
-    /// Sets how many machines a group is to have. Those with the highest numbers end first.
-    pub(crate) fn resize(&self, name: &str, group: &str, machines: u32) -> Result<(), EngineError> {
-        let now = self.core.now();
-        self.core.store.update::<Deployment>(name.as_bytes(), |deployment| {
-            deployment.wanted.insert(group.to_owned(), Wanted { machines, changed_at: now });
-            deployment.note(now, format!("scaled to {machines} machine(s)"));
-        })?;
-        self.wake.notify_one();
+    /// Has a group fill exactly the places with these numbers, even fewer than its minimum.
+    pub(crate) fn resize(
+        &self,
+        pool: &Deployment,
+        group: &str,
+        places: &BTreeSet<u32>,
+    ) -> Result<(), EngineError> {
+        let (now, min) = (self.core.now(), pool.template.groups.get(group).map_or(0, |it| it.instances.min));
+        let machines = places.last().map_or(min, |last| min.max(*last));
+        let retired: BTreeSet<u32> = (1..=machines).filter(|number| !places.contains(number)).collect();
+        if wanted(pool, group) != machines || pool.retired.get(group).cloned().unwrap_or_default() != retired
+        {
+            self.core.store.update::<Deployment>(pool.template.name.as_bytes(), |deployment| {
+                deployment.wanted.insert(group.to_owned(), Wanted { machines, changed_at: now });
+                deployment.retired.insert(group.to_owned(), retired);
+                deployment.note(now, format!("scaled to {} machine(s)", places.len()));
+            })?;
+            self.wake.notify_one();
+        }
         Ok(())
+    }
+
+    /// A pool's machine takes another's place only once its server has answered.
+    pub(super) fn await_servers(&self, seen: &mut [Seen]) -> Result<(), EngineError> {
+        for one in seen.iter_mut().filter(|one| one.state == State::Up) {
+            if self
+                .core
+                .store
+                .get::<FunctionReplica>(one.lease.as_slice())?
+                .is_none_or(|it| it.revision.is_none())
+            {
+                one.state = State::Starting;
+            }
+        }
+        Ok(())
+    }
+
+    /// Closes leases whose funds have ended, which would otherwise count against the budget until the hold period is over.
+    pub(super) fn close_run_out(&self, known: &[Known]) -> Result<(), EngineError> {
+        let has_run_out = |lease: &ChainLease| {
+            lease.view.state == LeaseState::Active
+                && u64::from(lease.view.funded_until) < self.core.seen.watched_until()
+        };
+        known
+            .iter()
+            .filter(|one| {
+                one.machine.released
+                    && one.purchase.ending.is_none()
+                    && one.lease.as_ref().is_some_and(has_run_out)
+            })
+            .try_for_each(|one| self.buyer.release(one.machine.lease))
     }
 
     /// Ends a machine as failed: its place backs off, and prefers other providers. The fault may be its program's, so no

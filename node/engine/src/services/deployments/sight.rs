@@ -274,15 +274,16 @@ impl Deployments {
     /// What all leases of a deployment that are over have cost.
     fn spent(&self, deployment: &Deployment) -> Result<Spending, EngineError> {
         let name = &deployment.template.name;
-        let known = self.spending.lock().get(name).cloned();
-        if let Some(known) = known {
-            return Ok(known);
+        // Held to the end, or a sum without a lease that ends meanwhile could stay cached.
+        let mut cache = self.spending.lock();
+        if let Some(known) = cache.get(name) {
+            return Ok(known.clone());
         }
         let mut spending = Spending::default();
         for machine in self.core.store.past_machines(deployment)? {
             machine.cost.iter().for_each(|cost| spending.add(cost));
         }
-        self.spending.lock().insert(name.clone(), spending.clone());
+        cache.insert(name.clone(), spending.clone());
         Ok(spending)
     }
 

@@ -2,6 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
+use sublet_infra::Instances;
 use sublet_market::function::{Load, MAX_REPLICAS, ReplicaSet};
 use sublet_store::{Function, FunctionReplica, ReplicaPhase};
 use tokio::time::{Instant, sleep};
@@ -12,17 +13,20 @@ use super::{
     gateway::Gateway,
     order::GROUP,
     replicas::Replicas,
-    scaler::{Scaler, pool_size},
+    scaler::{Progress, Scaler, places},
 };
 use crate::{
     EngineError,
-    services::deployments::{MachineState, Status},
+    services::deployments::{MachineState, ShownMachine, Status},
 };
 
 /// Between two steps of a function that has machines or requests.
 const PAUSE: Duration = Duration::from_secs(1);
 /// A gateway that is silent for so long is reported, and taken to have no requests.
 const GATEWAY_PATIENCE: Duration = Duration::from_secs(30);
+/// How long the deployment must fail before requests are turned away: one step may just be unlucky, and a bid may still be taken.
+const STEP_PATIENCE: Duration = Duration::from_secs(5);
+const BID_PATIENCE: Duration = Duration::from_secs(30);
 
 pub(super) struct Controller {
     service: Arc<Functions>,
@@ -31,6 +35,8 @@ pub(super) struct Controller {
     scaler: Option<Scaler>,
     /// Since when the gateway has not answered, or has not taken all replicas.
     failing_since: Option<Instant>,
+    /// Since when the deployment has had a problem and no machine.
+    stuck_since: Option<Instant>,
 }
 
 impl Controller {
@@ -41,6 +47,7 @@ impl Controller {
             name,
             scaler: None,
             failing_since: None,
+            stuck_since: None,
         }
     }
 
@@ -75,14 +82,7 @@ impl Controller {
         listed.sort_by_key(|it| it.phase != ReplicaPhase::Ready);
         listed.truncate(MAX_REPLICAS);
 
-        let has_machine =
-            status.machines.iter().any(|it| matches!(it.state, MachineState::Starting | MachineState::Up));
-        // The refund or the capacity of a machine that is ending may be all that the next one needs.
-        let may_clear =
-            function.failure.is_none() && status.machines.iter().any(|it| it.state == MachineState::Leaving);
-        let is_stuck = status.deployment.ending
-            || lacks_bundle
-            || (status.trouble.is_some() && !has_machine && !may_clear);
+        let is_stuck = self.is_stuck(&function, &status) || status.deployment.ending || lacks_bundle;
         let answer = self.exchange(&function, &listed, is_stuck).await;
         let fault = match &answer {
             Ok(load) => load.problem.clone().map(|why| FunctionError::Gateway { why }.to_string()),
@@ -97,14 +97,11 @@ impl Controller {
         self.replicas.observe(&function, &listed, &load)?;
 
         let demand = load.peak.div_ceil(function.settings.concurrency).max(has_new.into());
-        let wanted = self.scale(
-            &function,
-            &status,
-            &listed,
-            if lacks_bundle { demand.min(listed.len().try_into().unwrap_or(0)) } else { demand },
-        )?;
+        let wanted = self.scale(&function, &status, &listed, demand, lacks_bundle)?;
         Ok(Observed {
             revision: function.revision,
+            is_stuck,
+            ready: listed.iter().map(|it| u32::from(self.replicas.serves(it))).sum(),
             waiting: load.waiting,
             running: load.replicas.iter().map(|it| it.active).fold(0, u32::saturating_add),
             is_idle: wanted == 0 && status.machines.is_empty() && listed.is_empty() && !is_stuck,
@@ -127,37 +124,64 @@ impl Controller {
         gateway.exchange(set).await
     }
 
-    /// Returns the pool's size from now on.
+    fn is_stuck(&mut self, function: &Function, status: &Status) -> bool {
+        let has = |state| status.machines.iter().any(|it| it.state == state);
+        let has_machine = has(MachineState::Starting) || has(MachineState::Up);
+        // The refund or the capacity of a machine that is ending may be all that the next one needs.
+        let may_clear =
+            has(MachineState::Looking) || (has(MachineState::Leaving) && function.failure.is_none());
+        self.stuck_since =
+            (status.trouble.is_some() && !has_machine).then(|| self.stuck_since.unwrap_or_else(Instant::now));
+        self.stuck_since
+            .is_some_and(|since| since.elapsed() >= if may_clear { BID_PATIENCE } else { STEP_PATIENCE })
+    }
+
+    /// Returns the pool's size from now on. Without its bundle, only the machines that serve already are of use.
     fn scale(
         &mut self,
         function: &Function,
         status: &Status,
         listed: &[FunctionReplica],
         demand: u32,
-    ) -> Result<u32, EngineError> {
-        let Some((&size, group)) = status.wanted.get(GROUP).zip(status.deployment.template.groups.get(GROUP))
+        lacks_bundle: bool,
+    ) -> Result<usize, EngineError> {
+        let Some(Instances { min, max, .. }) =
+            status.deployment.template.groups.get(GROUP).map(|it| it.instances)
         else {
             return Ok(0);
         };
-        let (mut ready, mut starting, now) = (Vec::new(), Vec::new(), self.service.core.now());
-        for machine in status
-            .machines
-            .iter()
-            .filter(|it| it.number <= size && matches!(it.state, MachineState::Starting | MachineState::Up))
-        {
-            let is_ready = listed.iter().any(|it| it.lease == machine.lease);
-            if is_ready { &mut ready } else { &mut starting }.push(machine.number);
-        }
+        let progress = |machine: &ShownMachine| match machine.state {
+            MachineState::Up
+                if listed.iter().any(|it| it.lease == machine.lease && !self.replicas.is_suspect(it)) =>
+            {
+                Some(Progress::Ready)
+            }
+            _ if lacks_bundle => None,
+            MachineState::Up | MachineState::Starting => Some(Progress::Starting),
+            MachineState::Looking => Some(Progress::Bidding),
+            MachineState::Leaving => None,
+        };
+        let machines: Vec<_> =
+            status.machines.iter().filter_map(|it| Some((progress(it)?, it.number))).collect();
+        let (ready, now) = (
+            machines.iter().map(|it| u32::from(it.0 == Progress::Ready)).sum::<u32>(),
+            self.service.core.now(),
+        );
         // After a restart, the machines that still run count as just needed.
-        let demand =
-            if self.scaler.is_none() { demand.max(ready.last().copied().unwrap_or(0)) } else { demand };
+        let demand = if self.scaler.is_none() { demand.max(ready) } else { demand };
         let scaler = self.scaler.get_or_insert_default();
-        scaler.note(demand.min(group.instances.max), now);
-        let needed = scaler.needed(function.settings.idle, now).max(group.instances.min);
-        let wanted = pool_size(needed, &ready, &starting).min(group.instances.max);
-        if wanted != size {
-            self.service.deployments.resize(&self.name, GROUP, wanted)?;
+        scaler.note(demand.min(max), now);
+        let needed = scaler.needed(function.settings.idle, now).max(min);
+        let suspects: u32 = listed.iter().map(|it| u32::from(self.replicas.is_suspect(it))).sum();
+        let needed =
+            (needed + if ready < needed { suspects } else { 0 }).min(if lacks_bundle { ready } else { max });
+        let is_well =
+            |it: &FunctionReplica| self.replicas.serves(it) && it.revision == Some(function.revision);
+        if function.failure.is_some() && (1..=ready).contains(&needed) && listed.iter().all(is_well) {
+            self.service.note_failure(function, None)?;
         }
-        Ok(wanted)
+        let places = places(needed, max, machines);
+        self.service.deployments.resize(&status.deployment, GROUP, &places)?;
+        Ok(places.len())
     }
 }

@@ -17,10 +17,10 @@ use alloy_primitives::B256;
 use futures::future::join_all;
 use parking_lot::Mutex;
 use sublet_base::home::Home;
-use sublet_infra::Reading;
+use sublet_infra::{Budget, Instances, Reading};
 use sublet_market::amount::format_about;
 use sublet_runtime::Runner;
-use sublet_store::{Deployment, Function, FunctionReplica, PublicAddress};
+use sublet_store::{Deployment, Function, FunctionReplica, FunctionSettings, PublicAddress};
 use tokio::{
     sync::{Notify, watch},
     time::timeout,
@@ -51,6 +51,8 @@ struct Observed {
     waiting: u32,
     running: u32,
     is_idle: bool,
+    is_stuck: bool,
+    ready: u32,
     problem: Option<String>,
 }
 
@@ -64,6 +66,10 @@ pub struct FunctionStatus {
     pub replicas: Vec<FunctionReplica>,
     /// Where it is served.
     pub address: PublicAddress,
+    /// How many of them take requests.
+    pub ready: u32,
+    /// Whether it gets no machine for now.
+    pub is_stuck: bool,
     /// Requests that wait for a machine.
     pub waiting: u32,
     /// Requests in its machines.
@@ -156,6 +162,7 @@ impl Functions {
     /// # Errors
     /// A setting is out of range, or its name or domain is in use.
     pub fn check(&self, new: &NewFunction) -> Result<Reading, EngineError> {
+        self.core.chain.deployment().require_current()?;
         let (reading, name) = (new.deployment()?, new.name.clone());
         let cost = self.deployments.cost_of_shortest(&new.bid.terms);
         if new.budget.total.into_iter().chain(new.budget.per_day).any(|limit| limit < cost) {
@@ -191,18 +198,49 @@ impl Functions {
         }
         let address = Box::pin(self.addresses.set(new.route(), Some(new.via), Some(new.name.clone()))).await;
         let stored = address.and_then(|_| self.store(&new, revision, reading));
-        self.changed.notify_waiters();
         self.delete_unused_bundles()?;
         drop(changing);
         stored?;
-        // Until it is told, the gateway may turn requests away for the last revision's fault.
+        self.announce(&new.name, revision).await
+    }
+
+    /// Changes a function's limits and ends its back-off. Its servers keep running, so `change` must leave what they run.
+    ///
+    /// # Errors
+    /// There is none of this name, or a limit is out of range.
+    pub async fn set_limits(
+        &self,
+        name: &str,
+        (min, max): (u32, u32),
+        budget: Budget,
+        change: impl FnOnce(&mut FunctionSettings),
+    ) -> Result<FunctionStatus, EngineError> {
+        let changing = self.changing.lock().await;
+        let (Function { mut settings, revision, .. }, status) = self.read(name)?;
+        let Deployment { mut template, extras, ending, .. } = status.deployment;
+        if ending {
+            return Err(FunctionError::Ending { name: name.to_owned() }.into());
+        }
+        change(&mut settings);
+        order::check_scaling(&settings, min, max)?;
+        template.budget = budget;
+        template.groups.values_mut().for_each(|group| group.instances = Instances { min, max, start: min });
+        self.deployments.apply_pool(template, extras)?;
+        self.core.store.update::<Function>(name.as_bytes(), |it| it.settings = settings)?;
+        drop(changing);
+        self.announce(name, revision).await
+    }
+
+    /// Waits until the gateway has heard of a change. Until then it may turn requests away for a fault that is mended.
+    async fn announce(&self, name: &str, revision: B256) -> Result<FunctionStatus, EngineError> {
+        self.changed.notify_waiters();
         let mut observed = self.observed.subscribe();
         let _ = timeout(
             TOLD_WITHIN,
-            observed.wait_for(|all| all.get(&new.name).is_some_and(|it| it.revision == revision)),
+            observed.wait_for(|all| all.get(name).is_some_and(|it| it.revision == revision && !it.is_stuck)),
         )
         .await;
-        self.one(&new.name)
+        self.one(name)
     }
 
     /// The record comes first, so that no crash leaves machines without their function.
@@ -218,10 +256,13 @@ impl Functions {
         let revise = |it: &mut Function| {
             *it = Function { invocations: it.invocations, rejected: it.rejected, ..function.clone() }
         };
+        let before = store.get::<Function>(new.name.as_bytes())?;
         if store.update(new.name.as_bytes(), revise)?.is_none() {
             store.put(&function)?;
         }
-        self.deployments.apply_pool(reading.template, reading.extras)
+        let applied = self.deployments.apply_pool(reading.template, reading.extras);
+        before.iter().filter(|_| applied.is_err()).try_for_each(|before| store.put(before))?;
+        applied
     }
 
     /// Ends a function once its machines have finished their requests.
@@ -254,7 +295,7 @@ impl Functions {
     /// There is none of this name.
     pub fn one(&self, name: &str) -> Result<FunctionStatus, EngineError> {
         let (function, deployment) = self.read(name)?;
-        let Observed { waiting, running, problem, .. } =
+        let Observed { waiting, running, problem, is_stuck, ready, .. } =
             self.observed.borrow().get(name).cloned().unwrap_or_default();
         let problem = problem.or_else(|| deployment.trouble.clone()).or_else(|| function.failure.clone());
         let address = self.core.store.get(name.as_bytes())?.unwrap_or_default();
@@ -262,6 +303,8 @@ impl Functions {
             function,
             deployment,
             replicas: self.replicas(name)?,
+            is_stuck,
+            ready,
             address,
             waiting,
             running,

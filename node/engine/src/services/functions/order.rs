@@ -43,6 +43,22 @@ pub struct NewFunction {
     pub bundle: Option<String>,
 }
 
+pub(super) fn check_scaling(settings: &FunctionSettings, min: u32, max: u32) -> Result<(), FunctionError> {
+    for (flag, value, range, unit) in [
+        ("--max", max, 1..=MAX_MACHINES, ""),
+        ("--min", min, 0..=max, ", which is --max"),
+        ("--concurrency", settings.concurrency, CONCURRENCY, ""),
+        ("--idle", settings.idle, 10..=86_400, " seconds"),
+        ("--hold", settings.hold, HOLD_SECONDS, " seconds"),
+        ("--start-timeout", settings.start_timeout, 10..=7_200, " seconds"),
+    ] {
+        if !range.contains(&value) {
+            return Err(FunctionError::OutOfRange { flag, min: *range.start(), max: *range.end(), unit });
+        }
+    }
+    Ok(())
+}
+
 impl NewFunction {
     pub(super) fn route(&self) -> Route {
         let mut route = Route::default();
@@ -52,20 +68,8 @@ impl NewFunction {
     }
 
     fn check(&self) -> Result<(), FunctionError> {
-        let (FunctionSettings { image, command, environment, port, .. }, settings) =
-            (&self.settings, &self.settings);
-        for (flag, value, range, unit) in [
-            ("--max", self.max, 1..=MAX_MACHINES, ""),
-            ("--min", self.min, 0..=self.max, ", which is --max"),
-            ("--concurrency", settings.concurrency, CONCURRENCY, ""),
-            ("--idle", settings.idle, 10..=86_400, " seconds"),
-            ("--hold", settings.hold, HOLD_SECONDS, " seconds"),
-            ("--start-timeout", settings.start_timeout, 10..=7_200, " seconds"),
-        ] {
-            if !range.contains(&value) {
-                return Err(FunctionError::OutOfRange { flag, min: *range.start(), max: *range.end(), unit });
-            }
-        }
+        let FunctionSettings { image, command, environment, port, .. } = &self.settings;
+        check_scaling(&self.settings, self.min, self.max)?;
         let NewBid { terms, machine, policy, .. } = &self.bid;
         let is_plain = terms.provider.is_none()
             && terms.units == 1

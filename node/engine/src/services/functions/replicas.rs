@@ -1,11 +1,12 @@
 //! Takes each machine of a function from its start through its requests to its end.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use alloy_primitives::B256;
 use futures::FutureExt as _;
 use sublet_market::function::{Invocations, Load};
 use sublet_store::{Function, FunctionReplica, ReplicaPhase};
+use tokio::time::Instant;
 use tokio_util::task::AbortOnDropHandle;
 
 use super::{
@@ -21,9 +22,20 @@ use crate::{
 const DRAIN_LIMIT: u64 = 300;
 /// Seconds for which a server that has been ready may be silent, or out of its gateway's reach.
 const RECOVERY_LIMIT: u32 = 60;
+/// Further seconds while it has a request: a server with one thread answers no probe then.
+const BUSY_LIMIT: u32 = 300;
+/// Long enough for a server to be started again.
+const SUSPECT_AFTER: Duration = Duration::from_secs(10);
 
-/// A task that waits for a server, and the revision that it would install.
-type Watch = (AbortOnDropHandle<Result<(), Failure>>, B256);
+/// A task that waits for a server.
+struct Watch {
+    task: AbortOnDropHandle<Result<(), Failure>>,
+    /// The one that it would install.
+    revision: B256,
+    /// Seconds.
+    limit: u32,
+    began: Instant,
+}
 
 pub(super) struct Replicas {
     service: Arc<Functions>,
@@ -49,6 +61,13 @@ impl Replicas {
         replica.phase == ReplicaPhase::Ready && !self.watches.contains_key(&replica.lease)
     }
 
+    /// Whether a machine has answered no probe for a while, so that another should stand in.
+    pub(super) fn is_suspect(&self, replica: &FunctionReplica) -> bool {
+        self.watches
+            .get(&replica.lease)
+            .is_some_and(|it| it.limit == BUSY_LIMIT || it.began.elapsed() >= SUSPECT_AFTER)
+    }
+
     /// Follows the deployment's machines. Returns whether one has become ready.
     pub(super) fn advance(&mut self, function: &Function, status: &Status) -> Result<bool, EngineError> {
         self.enlist(function, status)?;
@@ -60,24 +79,32 @@ impl Replicas {
             let (lease, before) = (replica.lease, replica.clone());
             let machine = up(status, lease);
             let is_current = machine.is_some_and(|it| it.is_current);
-            self.watches.retain(|of, (_, revision)| {
+            self.watches.retain(|of, Watch { revision, .. }| {
                 *of != lease || (machine.is_some() && *revision == function.revision)
             });
-            let outcome = self.watches.get_mut(&lease).and_then(|(task, _)| task.now_or_never());
+            let outcome = self
+                .watches
+                .get_mut(&lease)
+                .and_then(|watch| Some(((&mut watch.task).now_or_never()?, watch.limit)));
             self.watches.retain(|of, _| *of != lease || outcome.is_none());
-            let is_busy = self.load.replicas.iter().any(|it| it.lease == lease && it.active > 0);
-            match (replica.phase, outcome.and_then(Result::ok)) {
-                (ReplicaPhase::Starting, _) if !is_current => self.retire(lease, machine.is_some())?,
+            let is_busy = matches!(outcome, Some((_, RECOVERY_LIMIT)))
+                && self.load.replicas.iter().any(|it| it.lease == lease && it.active > 0);
+            match (replica.phase, outcome.and_then(|(ended, _)| ended.ok())) {
+                (ReplicaPhase::Starting, _) if !is_current => {
+                    self.watches.remove(&lease);
+                    self.service.core.store.archive::<FunctionReplica>(lease.as_slice())?;
+                }
                 (ReplicaPhase::Ready, _) if machine.is_none() => replica.phase = ReplicaPhase::Draining(now),
-                // A server with one thread answers no probe during a long request.
-                (ReplicaPhase::Ready, Some(Err(_))) if is_busy => self.watch(function, &replica),
+                (ReplicaPhase::Ready, Some(Err(_))) if is_busy => self.watch(function, &replica, BUSY_LIMIT),
                 (_, Some(Err(failure))) => self.give_up(function, lease, failure)?,
                 (ReplicaPhase::Starting, Some(Ok(()))) => {
                     (replica.phase, replica.revision, has_new) =
                         (ReplicaPhase::Ready, Some(function.revision), true);
                     self.service.note_failure(function, None)?;
                 }
-                (ReplicaPhase::Starting, None) => self.watch(function, &replica),
+                (ReplicaPhase::Starting, None) => {
+                    self.watch(function, &replica, function.settings.start_timeout)
+                }
                 (ReplicaPhase::Ready, _)
                     if may_update && is_current && replica.revision != Some(function.revision) =>
                 {
@@ -117,15 +144,6 @@ impl Replicas {
         Ok(())
     }
 
-    /// Archives a machine that will never serve again. The deployment would keep an outdated one until its successor is up.
-    fn retire(&mut self, lease: B256, is_up: bool) -> Result<(), EngineError> {
-        self.watches.remove(&lease);
-        if is_up {
-            self.service.buyer.release(lease)?;
-        }
-        Ok(self.service.core.store.archive::<FunctionReplica>(lease.as_slice())?)
-    }
-
     /// Records the gateway's answer to a list of these replicas.
     pub(super) fn observe(
         &mut self,
@@ -157,7 +175,7 @@ impl Replicas {
                         Failure { why: "its gateway cannot reach a machine".to_owned(), log: Vec::new() },
                     )?;
                 } else if replica.phase == ReplicaPhase::Ready && (new.unanswered > 0 || has_failed_again) {
-                    self.watch(function, &replica);
+                    self.watch(function, &replica, RECOVERY_LIMIT);
                 }
             }
             if matches!(replica.phase, ReplicaPhase::Draining(_)) && seen.is_none_or(|it| it.active == 0) {
@@ -177,7 +195,12 @@ impl Replicas {
         Ok(())
     }
 
-    fn watch(&mut self, function: &Function, &FunctionReplica { lease, port, phase, .. }: &FunctionReplica) {
+    fn watch(
+        &mut self,
+        function: &Function,
+        &FunctionReplica { lease, port, phase, .. }: &FunctionReplica,
+        limit: u32,
+    ) {
         self.watches.entry(lease).or_insert_with(|| {
             let was_ready = phase == ReplicaPhase::Ready;
             let server = Server {
@@ -188,8 +211,12 @@ impl Replicas {
                 port,
                 was_ready,
             };
-            let limit = if was_ready { RECOVERY_LIMIT } else { function.settings.start_timeout };
-            (AbortOnDropHandle::new(tokio::spawn(server.until_ready(limit))), function.revision)
+            Watch {
+                task: AbortOnDropHandle::new(tokio::spawn(server.until_ready(limit))),
+                revision: function.revision,
+                limit,
+                began: Instant::now(),
+            }
         });
     }
 

@@ -1,5 +1,7 @@
 //! How many machines a function is to have. No I/O; times are seconds.
 
+use std::collections::BTreeSet;
+
 use sublet_market::function::MAX_MACHINES;
 
 /// When a first, a second and each further machine were last needed.
@@ -17,14 +19,28 @@ impl Scaler {
     }
 }
 
-/// The size of the pool for `needed` machines. `ready` and `starting` are the numbers of those that it has, ascending.
+/// How near a machine is to serving, the nearest first.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Progress {
+    Ready,
+    Starting,
+    Bidding,
+}
+
+/// The numbers of the pool's places for `needed` machines, given those that it has.
 ///
-/// A pool ends its highest numbers, so it shrinks only as far as enough ready ones remain. A cold start is finished even if its
-/// client has left, or one that takes longer than the idle time would never end.
-pub(super) fn pool_size(needed: u32, ready: &[u32], starting: &[u32]) -> u32 {
-    let kept =
-        if ready.is_empty() { starting.first() } else { ready.iter().take(needed as usize).next_back() };
-    needed.max(kept.copied().unwrap_or(0))
+/// A cold start is finished even if its client has left, or one that takes longer than the idle time would never end.
+pub(super) fn places(needed: u32, max: u32, mut machines: Vec<(Progress, u32)>) -> BTreeSet<u32> {
+    machines.sort_unstable();
+    let count = needed.max(matches!(machines.first(), Some((Progress::Starting, _))).into()) as usize;
+    let mut seen = BTreeSet::new();
+    machines
+        .into_iter()
+        .map(|(_, number)| number)
+        .chain(1..=max)
+        .filter(|number| *number <= max && seen.insert(*number))
+        .take(count)
+        .collect()
 }
 
 #[cfg(test)]
@@ -42,10 +58,11 @@ mod tests {
 
     #[test]
     fn shrinking_keeps_what_serves_and_finishes_a_cold_start() {
-        assert_eq!(pool_size(1, &[2, 3], &[1]), 2);
-        assert_eq!(pool_size(1, &[1, 2], &[3]), 1);
-        assert_eq!(pool_size(0, &[], &[1, 2]), 1);
-        assert_eq!(pool_size(0, &[2], &[1]), 0);
-        assert_eq!(pool_size(3, &[1], &[]), 3);
+        use Progress::{Bidding, Ready, Starting};
+        assert_eq!(places(1, 3, vec![(Starting, 1), (Ready, 2), (Ready, 3)]), [2].into());
+        assert_eq!(places(2, 3, vec![(Ready, 3), (Starting, 3)]), [1, 3].into());
+        assert_eq!(places(0, 3, vec![(Bidding, 1), (Starting, 2)]), [2].into());
+        assert_eq!(places(0, 3, vec![(Starting, 1), (Ready, 2)]), [].into());
+        assert_eq!(places(9, 2, vec![(Ready, 3)]), [1, 2].into());
     }
 }

@@ -78,7 +78,9 @@ impl Migrations {
             return no("this node has leased no such machine from you");
         };
         self.buyer.pass_on_notice(id);
-        if purchase.is_storage() || (how == Evacuation::Move && self.buyer.manager().evacuate(id)?) {
+        if purchase.is_storage()
+            || ((how == Evacuation::Move || purchase.pooled) && self.buyer.manager().evacuate(id)?)
+        {
             return Ok(MoveAnswer::Noted);
         }
         if !purchase.policy.allow_evacuation || self.buyer.manager().managed(id)?.is_some() {

@@ -166,8 +166,12 @@ impl Routes {
             return Err(refused("it is full"));
         }
         let names = changing.entry(new.route.lease).or_default();
+        let known = all.iter().find(|it| it.name == new.name).map(|it| self.hosts(it)).unwrap_or_default();
         let mut fresh = self.hosts(&new);
-        fresh.retain(|host| !names.contains(host) && (new.function.is_none() || settings.domains.is_some()));
+        fresh.retain(|host| {
+            !names.contains(host)
+                && (new.function.is_none() || (settings.domains.is_some() && !known.contains(host)))
+        });
         let (places, why) = match new.function {
             Some(_) => (settings.functions, "it has given functions too many new names today"),
             None => (settings.per_machine, "this lease has had too many different names"),

@@ -14,6 +14,8 @@ use tokio::{
 const MAX_WAITING: u32 = 256;
 /// A replica gets no request for so long after a connection to it has failed.
 const REST: Duration = Duration::from_secs(2);
+/// Failures that are further apart than this are no row. It is longer than a connection takes to fail.
+const ROW_GAP: Duration = Duration::from_secs(50);
 /// An owner's node that has been silent for so long starts no machine. It calls three times as often.
 const OWNER_SILENCE: Duration = Duration::from_secs(60);
 
@@ -51,10 +53,13 @@ struct State {
 impl State {
     /// Takes a place in the least busy replica, and one that works before one that is to be tried again.
     fn pick(&mut self) -> Result<Option<Assignment>, Rejection> {
+        for slot in &mut self.slots {
+            slot.failures.take_if(|(_, last)| last.elapsed() > ROW_GAP);
+        }
         let has_room = |slot: &&mut Slot| {
-            let limit =
-                slot.failures.map_or(self.set.concurrency, |(_, last)| u32::from(last.elapsed() >= REST));
-            !slot.replica.paused && slot.load.active < limit
+            !slot.replica.paused
+                && slot.load.active < self.set.concurrency
+                && slot.failures.is_none_or(|(_, last)| last.elapsed() >= REST)
         };
         if let Some(slot) =
             self.slots.iter_mut().filter(has_room).min_by_key(|it| (it.failures.is_some(), it.load.active))
@@ -207,13 +212,24 @@ impl Invocation {
         state.load.waiting += 1;
         if let Some(slot) = state.slot(Some(assigned)) {
             slot.load.active -= 1;
-            slot.failures = Some((slot.failures.map_or(now, |(first, _)| first), now));
+            slot.failures = Some((
+                slot.failures.filter(|(_, last)| last.elapsed() <= ROW_GAP).map_or(now, |(first, _)| first),
+                now,
+            ));
         }
     }
 
     /// The replica has begun its answer.
     pub fn answered(&mut self) {
         self.is_answered = true;
+        self.connected();
+    }
+
+    pub(super) fn is_for(&self, balancer: &Arc<Balancer>) -> bool {
+        Arc::ptr_eq(&self.balancer, balancer)
+    }
+
+    pub(super) fn connected(&self) {
         if let Some(slot) = self.balancer.state.lock().slot(self.assigned) {
             slot.failures = None;
         }
@@ -292,6 +308,21 @@ mod tests {
         assert!(
             load.replicas.iter().all(|it| it.unreachable >= 28 && it.active == 0 && it.counted.count == 0)
         );
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn single_failures_neither_block_a_busy_replica_nor_add_up() {
+        let (balancer, mut set) = (Balancer::new(), set(&[1]));
+        set.concurrency = 2;
+        balancer.configure(&set, 1);
+        let mut socket = balancer.enter().unwrap();
+        socket.assign().await.unwrap();
+        for _ in 0..2 {
+            let mut call = balancer.enter().unwrap();
+            assert_eq!(call.assign().await.unwrap(), call.assign().await.unwrap());
+            assert_eq!(balancer.report().replicas[0].unreachable, 0);
+            sleep(ROW_GAP).await;
+        }
     }
 
     #[tokio::test(start_paused = true)]

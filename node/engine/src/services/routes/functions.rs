@@ -149,16 +149,21 @@ impl Routes {
             .transpose()
     }
 
-    /// Connects to the replica that a request for this host name was assigned.
+    /// Connects to the replica that a request was assigned. Its host name may be gone by now.
     ///
     /// # Errors
     /// Why there is no way to it.
-    pub async fn connect_replica(&self, host: &str, lease: B256) -> Result<Connection, TunnelRefusal> {
+    pub async fn connect_replica(
+        &self,
+        invocation: &Invocation,
+        lease: B256,
+    ) -> Result<Connection, TunnelRefusal> {
         let target = self
             .functions
             .lock()
-            .get(host)
+            .values()
+            .find(|it| invocation.is_for(&it.balancer))
             .and_then(|it| it.targets.iter().find(|it| it.route.lease == lease).cloned());
-        target.ok_or(TunnelRefusal::Closed)?.connect(&self.provider).await
+        target.ok_or(TunnelRefusal::Closed)?.connect(&self.provider).await.inspect(|_| invocation.connected())
     }
 }

@@ -90,14 +90,17 @@ pub struct Routes {
 
 impl Routes {
     pub(super) fn new(core: Arc<Core>, provider: Arc<Provider>, settings: RouteSettings) -> Self {
-        Self {
+        let routes = Self {
             core,
             provider,
             settings,
             targets: Mutex::default(),
             functions: Mutex::default(),
             changing: Mutex::default(),
-        }
+        };
+        // Before the ingress listens, or its first visitors would get 404. The first sweep repeats it, and reports a failure.
+        let _ = routes.reload();
+        routes
     }
 
     /// Loads the stored routes, and deletes those of ended leases until `stop`.

@@ -8,11 +8,10 @@ use clap::Args;
 use sublet_api::{
     client::ApiClient,
     functions::{FunctionInfo, FunctionOptions, FunctionRequest},
-    types::Amount,
 };
 use sublet_market::{amount::format_about, function::FUNCTIONS, route::DOMAINS};
 
-use super::{scaling::ScalingArgs, text};
+use super::{limits::LimitArgs, text};
 use crate::{
     ask::confirm,
     commands::{
@@ -22,7 +21,6 @@ use crate::{
             images::Images,
             launch,
             pool::{files, funds, machine::MachineArgs},
-            terms,
             variables::Variables,
             workload_name,
         },
@@ -41,7 +39,7 @@ const DAY: u128 = 86_400;
 
 #[derive(Debug, Args)]
 #[command(
-    mut_arg("machine_image", |flag| flag.help("The machines' image. Without IMAGE, the command runs in it directly, as root")),
+    mut_arg("machine_image", |flag| flag.help("In place of a container: the machines' image, in which the command after -- runs as root")),
     mut_arg("cpus", |flag| flag.help("CPUs of each machine; 1 by default")),
     mut_arg("memory", |flag| flag.help("Memory for the server; the machine gets more for its system")),
     mut_arg("gpus", |flag| flag.help("GPUs of each machine")),
@@ -50,16 +48,16 @@ const DAY: u128 = 86_400;
 )]
 pub(crate) struct Deploy {
     /// The container image.
-    #[arg(required_unless_present = "machine_image")]
+    #[arg(required_unless_present = "machine_image", conflicts_with = "machine_image")]
     image: Option<String>,
     /// The command, in place of the image's.
-    #[arg(last = true, required_unless_present = "image")]
+    #[arg(last = true)]
     command: Vec<String>,
     /// Where the server listens. It finds this in the variable PORT.
     #[arg(long, short, default_value_t = 8080)]
     port: u16,
     /// What the function is called; by default as its image.
-    #[arg(long, required_unless_present = "image")]
+    #[arg(long)]
     name: Option<String>,
     /// A file or folder that a container finds in /shared, and a command in its working directory; may be given several times.
     #[arg(long, value_name = "PATH")]
@@ -78,20 +76,18 @@ pub(crate) struct Deploy {
     /// The gateway: the account, or its first digits, of a provider that offers `ingress=functions`.
     #[arg(long, value_name = "PROVIDER", help_heading = "Address")]
     via: Option<String>,
-    /// The most to spend in all.
-    #[arg(long, value_parser = values::some_amount, value_name = "AMOUNT", help_heading = "Price and funds")]
-    budget: Option<u128>,
-    /// The most to spend on one day (UTC).
-    #[arg(long, value_parser = terms::daily_amount, value_name = "AMOUNT", help_heading = "Price and funds")]
-    daily_budget: Option<u128>,
     #[command(flatten)]
-    scaling: ScalingArgs,
+    limits: LimitArgs,
     #[command(flatten)]
     machine: MachineArgs,
 }
 
 impl Deploy {
     pub(super) async fn run(self, context: &Context, client: &ApiClient) -> anyhow::Result<()> {
+        ensure!(
+            self.image.is_some() || (self.name.is_some() && !self.command.is_empty()),
+            "without a container image, give --name, and the command after --"
+        );
         let name =
             workload_name(self.name.as_deref().or(self.image.as_deref().map(name_of)).unwrap_or_default());
         let before = client.functions().await?.into_iter().find(|it| it.name == name);
@@ -132,6 +128,12 @@ impl Deploy {
             upload.as_ref().and_then(|file| Some(file.path().file_name()?.display().to_string()));
         request.options.dry_run = false;
         let function = client.deploy_function(&request).await?;
+        ensure!(
+            !function.address.urls.is_empty(),
+            "{0} has no address yet, because {1}: wait and see `sublet function show {0}`, or name another gateway with --via",
+            function.name,
+            function.address.problem.unwrap_or_default()
+        );
         context.output.print(&function, |it| it.address.urls.join("\n"))?;
         address::note_what_is_left(&function.address);
         Ok(())
@@ -146,11 +148,9 @@ impl Deploy {
         let mut all = FunctionOptions::default();
         (all.image, all.command, all.environment) =
             (self.image.clone(), self.command.clone(), self.variables.resolve("".as_ref())?);
-        (all.scaling, all.dry_run) = (self.scaling.change(before.scaling), true);
-        (all.budget, all.daily_budget) = (
-            self.budget.map(Amount).or(before.budget),
-            self.daily_budget.map(Amount).or(before.daily_budget),
-        );
+        let limits = self.limits.change(&before);
+        (all.scaling, all.budget, all.daily_budget, all.dry_run) =
+            (limits.scaling, limits.budget, limits.daily_budget, true);
         all.domain = match self.domain.as_deref() {
             None => before.address.domain,
             Some("none") => None,

@@ -1,7 +1,7 @@
 //! `sublet function`
 
 mod deploy;
-mod scaling;
+mod limits;
 pub(crate) mod text;
 
 use std::time::Duration;
@@ -17,6 +17,16 @@ const POLL: Duration = Duration::from_millis(500);
 pub(crate) enum Function {
     /// Give a web server an address, and machines only while it has requests. Deploying a name again updates it.
     Deploy(Box<deploy::Deploy>),
+    /// Change a function's scaling or budgets, without restarting its servers.
+    Set {
+        /// The function.
+        name: String,
+        /// Skip the confirmation.
+        #[arg(long, short)]
+        yes: bool,
+        #[command(flatten)]
+        limits: Box<limits::LimitArgs>,
+    },
     /// List the functions.
     #[command(visible_alias = "ls")]
     List,
@@ -46,6 +56,19 @@ impl Function {
         let client = context.running().await?;
         match self {
             Self::Deploy(command) => command.run(context, &client).await,
+            Self::Set { name, yes, limits } => {
+                let before = client.show_function(&workload_name(&name)).await?;
+                let limits = limits.change(&before);
+                let budget = text::budget(limits.budget, limits.daily_budget);
+                note(format_args!(
+                    "{}: {}\n  budget: {}",
+                    before.name,
+                    text::scaling(limits.scaling),
+                    budget.as_deref().unwrap_or("none")
+                ));
+                confirm(yes)?;
+                context.output.print(&client.set_function_limits(&before.name, &limits).await?, text::shown)
+            }
             Self::List => context.output.print(&client.functions().await?, |all| text::listed(all)),
             Self::Show { name } => {
                 context.output.print(&client.show_function(&workload_name(&name)).await?, text::shown)

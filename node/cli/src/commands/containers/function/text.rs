@@ -78,5 +78,5 @@ pub(super) fn shown(function: &FunctionInfo) -> String {
 pub(super) fn logs(all: &[FunctionLog]) -> String {
     let lines: Vec<String> =
         all.iter().flat_map(|log| log.lines.iter().map(|line| format!("{} | {line}", log.machine))).collect();
-    if lines.is_empty() { "no output: a machine's output ends with it".to_owned() } else { lines.join("\n") }
+    if lines.is_empty() { "no running machine has printed anything".to_owned() } else { lines.join("\n") }
 }

@@ -16,6 +16,7 @@ pub(super) struct Settings {
     pub(super) policy: VolumePolicy,
     pub(super) plan: StoragePlan,
     /// The GiB of each lease, which differ from the plan's during a resize.
+    #[serde(default)]
     pub(super) sizes: BTreeMap<B256, u32>,
 }
 

@@ -1,13 +1,24 @@
-//! The flags by which a function scales.
+//! The flags for a function's scaling and budgets.
 
 use clap::Args;
-use sublet_api::functions::FunctionScaling;
+use sublet_api::{
+    functions::{FunctionInfo, FunctionLimits},
+    types::Amount,
+};
 
-use crate::values;
+use crate::{commands::containers::terms, values};
+
+/// A value of a budget's flag, which may be `none`.
+#[derive(Debug, Clone, Copy)]
+struct Limit(Option<Amount>);
+
+fn limit(text: &str, amount: fn(&str) -> Result<u128, String>) -> Result<Limit, String> {
+    Ok(Limit(if text == "none" { None } else { Some(Amount(amount(text)?)) }))
+}
 
 #[derive(Debug, Args)]
 #[command(next_help_heading = "Scaling")]
-pub(super) struct ScalingArgs {
+pub(crate) struct LimitArgs {
     /// Machines that stay without requests; 0 by default.
     #[arg(long, value_name = "N")]
     min: Option<u32>,
@@ -26,17 +37,27 @@ pub(super) struct ScalingArgs {
     /// How long the image's download and the server's start may take; 10m by default.
     #[arg(long, value_parser = values::duration, value_name = "DURATION")]
     start_timeout: Option<u32>,
+    /// The most to spend in all; `none` removes the limit.
+    #[arg(long, value_parser = |text: &str| limit(text, values::some_amount), value_name = "AMOUNT", help_heading = "Price and funds")]
+    budget: Option<Limit>,
+    /// The same for one day (UTC).
+    #[arg(long, value_parser = |text: &str| limit(text, terms::daily_amount), value_name = "AMOUNT", help_heading = "Price and funds")]
+    daily_budget: Option<Limit>,
 }
 
-impl ScalingArgs {
+impl LimitArgs {
     /// What no flag names stays.
-    pub(super) fn change(&self, mut all: FunctionScaling) -> FunctionScaling {
+    pub(super) fn change(&self, before: &FunctionInfo) -> FunctionLimits {
+        let (mut limits, mut all) = (FunctionLimits::default(), before.scaling);
         all.min = self.min.unwrap_or(all.min);
         all.max = self.max.unwrap_or(all.max.max(all.min));
         all.concurrency = self.concurrency.unwrap_or(all.concurrency);
         all.idle = self.idle.unwrap_or(all.idle);
         all.hold = self.hold.unwrap_or(all.hold);
         all.start_timeout = self.start_timeout.unwrap_or(all.start_timeout);
-        all
+        limits.scaling = all;
+        limits.budget = self.budget.map_or(before.budget, |it| it.0);
+        limits.daily_budget = self.daily_budget.map_or(before.daily_budget, |it| it.0);
+        limits
     }
 }
