@@ -11,7 +11,7 @@ use sublet::devnet::{
 };
 use sublet_api::{
     jobs::TasksWanted,
-    types::{LeaseInfo, LeasesWanted},
+    types::{LeaseInfo, LeasesWanted, OffersWanted},
 };
 use sublet_market::{MarketEvent, Resources};
 use tokio::time::{Instant, sleep_until};
@@ -133,6 +133,16 @@ async fn gas(net: &mut Devnet, buyer: &NodeProcess) -> anyhow::Result<f64> {
     deposit(&seller, SELLER_FUNDS).await?;
     small.terms.units = 2 * POOL;
     seller.client()?.post_offer(&small).await?;
+    let provider = seller.address()?;
+    until("the offer does not arrive", STARTED_WITHIN, async || {
+        Ok(buyer
+            .client()?
+            .offers(&OffersWanted::default())
+            .await?
+            .into_iter()
+            .find(|it| it.provider == provider))
+    })
+    .await?;
     for name in ["first", "second"] {
         sublet(buyer, "rent -y --memory 128MiB --disk 1GiB --for 10m --name", &[name]).await?;
         sublet(buyer, "close -y", &[name]).await?;
