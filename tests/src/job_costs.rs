@@ -29,6 +29,8 @@ use crate::{
 
 /// Timed on each side, after one that warms the caches.
 const TASKS: u32 = 10;
+/// What a user would type, and the same with the network that the job's tasks get.
+const BASELINES: [&str; 2] = ["docker run", "docker run --network=host"];
 const JOB_TIME: Duration = Duration::from_secs(600);
 const POOL: u32 = 4;
 const SMALL: Resources =
@@ -74,9 +76,11 @@ impl Tale for Bench {
         )?;
         offer(net, &buyer, &images()?).await?;
         let (throughput, in_tasks) = time(net, &buyer).await?;
-        let throughput = row("throughput, of xargs with docker run", throughput, |it| it >= 0.9)?;
+        for (docker, ratio) in BASELINES.into_iter().zip(throughput) {
+            rows.push(row(&format!("throughput, of xargs with {docker}"), ratio, |it| it >= 0.9)?);
+        }
         let in_tasks = row("paid seconds in tasks, in a job of ten minutes", in_tasks, |it| it >= 0.9)?;
-        rows.extend([throughput, in_tasks, gas]);
+        rows.extend([in_tasks, gas]);
         write_report("jobs-bench", &rows).map(drop)
     }
 
@@ -86,7 +90,7 @@ impl Tale for Bench {
 }
 
 /// The job's last task waits, while the baseline runs in its machine and then until ten minutes are over.
-async fn time(net: &Devnet, buyer: &NodeProcess) -> anyhow::Result<(f64, f64)> {
+async fn time(net: &Devnet, buyer: &NodeProcess) -> anyhow::Result<([f64; 2], f64)> {
     let (client, out) = (buyer.client()?, net.dir().join("timed").display().to_string());
     let run = format!(
         "job run -dy --name timed --image {IMAGE} --send-images --budget 9 --no-duplicates --range 0..{} --out",
@@ -106,11 +110,14 @@ async fn time(net: &Devnet, buyer: &NodeProcess) -> anyhow::Result<(f64, f64)> {
     })
     .await?;
     let lease = leases(buyer, Some("timed")).await?.pop().context("the job has no lease")?;
-    let (exec, docker) = (format!("exec {} -- sh -ec", lease.id), format!("docker run --rm {IMAGE} sh -c :"));
-    let baseline = format!(
-        "{docker}; began=$(date +%s%3N); seq {TASKS} | xargs -n 1 -P $(nproc) {docker}; echo $(($(date +%s%3N) - began))"
-    );
-    let baseline: f64 = sublet(buyer, &exec, &[&baseline]).await?.trim().parse()?;
+    let (exec, mut baselines) = (format!("exec {} -- sh -ec", lease.id), [0.0_f64; 2]);
+    for (millis, docker) in baselines.iter_mut().zip(BASELINES) {
+        let docker = format!("{docker} --rm {IMAGE} sh -c :");
+        let baseline = format!(
+            "{docker}; began=$(date +%s%3N); seq {TASKS} | xargs -n 1 -P $(nproc) {docker}; echo $(($(date +%s%3N) - began))"
+        );
+        *millis = sublet(buyer, &exec, &[&baseline]).await?.trim().parse()?;
+    }
     sleep_until(end).await;
     sublet(buyer, &exec, &["touch /data/sublet-job/bundle/files/go"]).await?;
     sublet(buyer, "job wait timed", &[]).await?;
@@ -120,9 +127,9 @@ async fn time(net: &Devnet, buyer: &NodeProcess) -> anyhow::Result<(f64, f64)> {
     let (timed, all) = (millis[1..=TASKS as usize].iter().sum::<u64>(), millis.iter().sum::<u64>());
     let paid = client.job("timed").await?.spent.0 / u128::from(lease.rate);
     say(&format!(
-        "{TASKS} tasks: {timed} ms, with xargs {baseline} ms; all tasks: {all} ms of {paid} s that were paid"
+        "{TASKS} tasks: {timed} ms, with xargs {baselines:?} ms; all tasks: {all} ms of {paid} s that were paid"
     ))?;
-    Ok((baseline / timed as f64, all as f64 / 1_000.0 / paid as f64))
+    Ok((baselines.map(|it| it / timed as f64), all as f64 / 1_000.0 / paid as f64))
 }
 
 /// Settlements and closes. The first lease between two accounts costs more, and does not count.

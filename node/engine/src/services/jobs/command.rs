@@ -108,10 +108,11 @@ pub(super) fn expand(command: &JobCommand, task: &JobTask) -> Result<Vec<String>
     command.words.iter().map(|word| parts(word).into_iter().map(value).collect()).collect()
 }
 
-/// What the agent executes for the attempt with this name.
+/// What the agent executes for the attempt with this name, in a machine that runs `slots` tasks at a time.
 pub(super) fn arguments(
     command: &JobCommand,
     has_gpus: bool,
+    slots: usize,
     task: &JobTask,
     attempt: &str,
 ) -> Result<Vec<String>, JobError> {
@@ -129,6 +130,8 @@ pub(super) fn arguments(
         format!("--entrypoint={}", words.next().unwrap_or_default()),
     ]);
     all.extend((command.memory_mib > 0).then(|| format!("--memory={}m", command.memory_mib)));
+    // A network of its own is half of a container's start-up time, and only keeps tasks' ports apart.
+    all.extend((slots == 1).then(|| "--network=host".to_owned()));
     all.extend(has_gpus.then(|| "--gpus=all".to_owned()));
     all.extend(command.environment.iter().map(|variable| format!("--env={variable}")));
     all.extend(["--".to_owned(), image.clone()].into_iter().chain(words));
@@ -153,6 +156,18 @@ mod tests {
         );
         assert!(expanded("a{2}").unwrap_err().to_string().contains("write {{2}}"));
         assert!(expanded("{in}").unwrap_err().to_string().contains("an input file"));
+    }
+
+    #[test]
+    fn tasks_that_share_a_machine_do_not_share_its_ports() {
+        let command =
+            JobCommand { words: words("serve"), image: Some("web".into()), ..JobCommand::default() };
+        let has_host = |slots| {
+            arguments(&command, false, slots, &JobTask::default(), "1")
+                .unwrap()
+                .contains(&"--network=host".into())
+        };
+        assert_eq!([1, 2].map(has_host), [true, false]);
     }
 
     #[test]

@@ -133,11 +133,12 @@ pub(super) fn prepare_order(command: &JobCommand, bundle: Option<Blob>) -> Strin
 
 pub(super) fn run_order(
     job: &Job,
+    slots: usize,
     task: &JobTask,
     attempt: AttemptId,
     input: Option<Blob>,
 ) -> Result<String, JobError> {
-    let words = command::arguments(&job.command, job.terms.unit.gpus > 0, task, &attempt.to_string())?;
+    let words = command::arguments(&job.command, job.terms.unit.gpus > 0, slots, task, &attempt.to_string())?;
     let mut order = format!("run {attempt} {} {}\n", or_dash(input), words.len());
     let paths = [command::input_name(task).map(String::from), command::stdout_path(&job.command, task)];
     for word in paths.map(Option::unwrap_or_default).iter().chain(&words) {

@@ -39,6 +39,10 @@ pub(super) struct Sender<'a> {
 }
 
 impl<'a> Sender<'a> {
+    fn slots(&self) -> usize {
+        self.loaded.with(|it| it.workers().get(&self.lease).map_or(0, |worker| worker.slots))
+    }
+
     pub(super) fn new(
         loaded: &'a Loaded,
         lease: B256,
@@ -78,7 +82,7 @@ impl<'a> Sender<'a> {
             Some(input) => Some(self.provide(input).await?),
             None => None,
         };
-        self.write(protocol::run_order(&self.loaded.job, task, attempt, input)?).await?;
+        self.write(protocol::run_order(&self.loaded.job, self.slots(), task, attempt, input)?).await?;
         self.loaded
             .with_worker(self.lease, |worker, _| worker.attempts.iter_mut().for_each(|it| it.is_sent = true));
         Ok(())
