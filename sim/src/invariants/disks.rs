@@ -60,9 +60,8 @@ impl Disks {
                     .for_each(|old| check_successor(world, old, machine)),
             }
         }
-        for (data, last) in
-            self.0.extract_if(.., |data, _| !machines.iter().any(|machine| machine.data() == Some(*data)))
-        {
+        let existing: BTreeSet<u64> = machines.iter().filter_map(Machine::data).collect();
+        for (data, last) in self.0.extract_if(.., |data, _| !existing.contains(data)) {
             check_loss(world, data, &last);
         }
     }
