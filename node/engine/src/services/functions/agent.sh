@@ -55,8 +55,8 @@ install() {
 # The revision of this boot, the state, and the end of the log. The node takes 16 KiB at most.
 report() {
   read -r revision <"revision.$boot" || return 0
-  read -r state <state || state=preparing
-  printf '%s\n' "$revision" "$state"
+  read -r progress <state || progress=preparing
+  printf '%s\n' "$revision" "$progress"
   tail -c 12000 log
 }
 
