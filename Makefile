@@ -182,7 +182,7 @@ bench: ## What the book, the checks of orders and the network cost: reports/benc
 	@$(if $(filter infra sizes archive start run jobs ingress,$(ONLY)),$(MAKE) --no-print-directory guest build && SUBLET_CONTAINER_FIXTURES=$(FIXTURES) $(BIN)/bench,$(MEASURE_WITH) --bin bench --) $(if $(QUICK),--quick) $(if $(ONLY),--only $(ONLY))
 
 .PHONY: scale
-scale: ## What one peer needs at 1,000 to 100,000 peers, as docs/scale.md says it (MEASURE=1: measures first, 15 minutes)
+scale: ## What one peer needs at 1,000 to 100,000 peers, as docs/reference/scale.md says it (MEASURE=1: measures first, 15 minutes)
 	@$(if $(MEASURE),$(MEASURE_WITH) --bin scale -- --measure,cargo run --quiet --locked --package sublet-tests --bin scale)
 
 .PHONY: fuzz

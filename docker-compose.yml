@@ -1,4 +1,4 @@
-# A whole market on one machine, in containers: docs/compose.md.
+# A whole market on one machine, in containers: docs/operating/test-network.md.
 #
 #   docker compose up -d --build
 #   docker compose exec buyer sublet bid post --memory 256MiB --max-rate "0.003 CTK/s" --for 10m --wait

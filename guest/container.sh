@@ -6,7 +6,7 @@
 # SOURCE is what skopeo names an image by: docker://REF, oci:DIR[:TAG], docker-archive:FILE or oci-archive:FILE.
 # GUEST is the image that build.sh makes: its kernel
 # and its init start the container's program and the ssh server beside it. OUTDIR becomes an image directory
-# (docs/images.md). An ordinary user needs a range in /etc/subuid, as adduser gives one.
+# (docs/providing/images.md). An ordinary user needs a range in /etc/subuid, as adduser gives one.
 set -euo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 # shellcheck source=lib.sh

@@ -91,7 +91,7 @@ finish() {
   sums=$(cd "$work/out" && sha256sum base.qcow2 initrd kernel)
   digest=$(sha256sum <<<"$sums" | cut -d' ' -f1)
   {
-    echo "# Written by the image's build script: how the hypervisor adapter boots it (docs/images.md)."
+    echo "# Written by the image's build script: how the hypervisor adapter boots it (docs/providing/images.md)."
     cat
     echo "digest = \"sha256:$digest\""
     echo "[sums]"

@@ -1,4 +1,4 @@
-# The types that a deployment file uses beside TOSCA's own: docs/deployments.md tells of each.
+# The types that a deployment file uses beside TOSCA's own: docs/workloads/deployments.md tells of each.
 # `sublet` knows them by heart. This file is for other tools that read TOSCA, and for who wants to look something up.
 tosca_definitions_version: tosca_simple_yaml_1_3
 

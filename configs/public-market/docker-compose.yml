@@ -1,5 +1,5 @@
 # A public test market on an existing chain: its contracts, a bootstrap peer that is also a relay, and a faucet that serves the
-# network file. See docs/public-market.md.
+# network file. See docs/operating/public-market.md.
 
 name: sublet-market
 

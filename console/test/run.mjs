@@ -1,5 +1,5 @@
 // `make console-test`: people's way through the console, in a real browser over a real devnet. Writes
-// reports/console.json; with SCREENSHOTS=1 also the pictures of docs/console.md. ONLY=REGEX: the
+// reports/console.json; with SCREENSHOTS=1 also the pictures of docs/start/console.md. ONLY=REGEX: the
 // steps whose names match; many need those before them. ALL=1: goes on after a step that fails. BUILT=1: the page as it is
 // in console/dist now, in place of the one in the binary.
 

@@ -1,4 +1,4 @@
-# The types of specifications, which `sublet infra` puts on chain: docs/infrastructure.md tells of each.
+# The types of specifications, which `sublet infra` puts on chain: docs/workloads/applications.md tells of each.
 # `sublet` knows them by heart. This file is for other tools that read TOSCA, and for who wants to look something up.
 tosca_definitions_version: tosca_simple_yaml_1_3
 

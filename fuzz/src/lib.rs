@@ -9,7 +9,7 @@
 //!
 //! A target says more than "it does not panic": what is accepted is written again byte by byte, what is
 //! refused is refused within memory that a message of the largest size explains, and texts for people are one
-//! line without control characters. The list of targets is in `docs/fuzzing.md`.
+//! line without control characters. The list of targets is in `docs/design/testing.md`.
 
 pub mod corpus;
 pub mod memory;

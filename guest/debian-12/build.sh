@@ -3,7 +3,7 @@
 #
 #   guest/debian-12/build.sh [--install] OUTDIR
 #
-# OUTDIR becomes an image directory (docs/images.md); IMAGES_DIR/debian-12 by name. It is its own cache: nothing is done
+# OUTDIR becomes an image directory (docs/providing/images.md); IMAGES_DIR/debian-12 by name. It is its own cache: nothing is done
 # when it is complete and the files of this folder have not changed. To take in newer packages, remove it and build again.
 # The same packages make the same bytes: all times are SOURCE_DATE_EPOCH, by default the day of the Debian release.
 # An ordinary user needs a range in /etc/subuid, as adduser gives one. --install fetches missing tools (as root).

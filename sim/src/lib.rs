@@ -1,4 +1,4 @@
-//! Runs whole markets in one thread and in virtual time. One seed gives one history. See docs/design/simulator.md.
+//! Runs whole markets in one thread and in virtual time. One seed gives one history. See docs/design/testing.md.
 //!
 //! Linking this crate freezes the process's real clocks, and a process can run only one simulation.
 //!

@@ -1,4 +1,4 @@
-// The encoding of messages between peers, as docs/protocols.md describes it.
+// The encoding of messages between peers, as docs/reference/protocols.md describes it.
 
 import { concat, hexToBytes, bytesToHex, numberToBytes } from 'viem'
 

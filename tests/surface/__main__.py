@@ -81,7 +81,7 @@ def main() -> int:
     if given.action == "take":
         take(given.commit, given.part or list(PARTS), given.binary)
     elif not check(given.part or list(PARTS), given.binary):
-        print("Restore what is named above; add and alias instead of changing. See docs/compatibility.md.")
+        print("Restore what is named above; add and alias instead of changing. See docs/reference/compatibility.md.")
         return 1
     return 0
 

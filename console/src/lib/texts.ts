@@ -425,7 +425,7 @@ export const t = {
   deploy: {
     title: 'New deployment',
     change: (name: string) => `Change ${name}`,
-    hint: 'The form is TOSCA in YAML; docs/deployments.md has all that it can say.',
+    hint: 'The form is TOSCA in YAML; docs/workloads/deployments.md has all that it can say.',
     document: 'What should run',
     open: 'Open a file',
     inputs: 'Inputs',

@@ -24,7 +24,7 @@ pub(crate) fn decode(data: &[u8]) -> Option<MarketRevert> {
 
 /// What has no words of its own has a name that says it.
 fn plain(name: &str) -> String {
-    format!("{name}: see docs/infrastructure.md")
+    format!("{name}: see docs/workloads/applications.md")
 }
 
 fn application_text(error: &ApplicationErrors) -> Option<String> {
@@ -67,7 +67,7 @@ fn application_text(error: &ApplicationErrors) -> Option<String> {
         E::BadGroups(e) => format!("{} workers: give from 1 to {}", e.workers, e.most),
         E::NotDue(e) if e.dueAt == 0 => "the epoch is being dealt already".to_owned(),
         E::NotDue(e) => format!("the epoch lasts until {} (Unix time), or there are too few seats", e.dueAt),
-        E::BadSettings(_) => "the settings are out of bounds: see docs/infrastructure.md".to_owned(),
+        E::BadSettings(_) => "the settings are out of bounds: see docs/workloads/applications.md".to_owned(),
         _ => return None,
     };
     Some(text)

@@ -26,7 +26,7 @@ pub(crate) fn decode(data: &[u8]) -> Option<MarketRevert> {
         Application2Errors::NotRevealed(_) => {
             "the validators have not drawn the next epoch yet: that takes 20 minutes at most".to_owned()
         }
-        _ => format!("{name}: see docs/infrastructure.md"),
+        _ => format!("{name}: see docs/workloads/applications.md"),
     };
     Some(MarketRevert { name, text })
 }

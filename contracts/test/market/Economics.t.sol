@@ -4,7 +4,7 @@ pragma solidity 0.8.37;
 import { IMarket } from "../../src/market/interfaces/IMarket.sol";
 import { MarketFixture } from "./MarketFixture.sol";
 
-/// @dev The figures of docs/economics.md: for the default parameters and a bond of
+/// @dev The figures of docs/trust/economics.md: for the default parameters and a bond of
 /// 600 s where a test says nothing else.
 contract EconomicsTest is MarketFixture {
     uint32 private constant LONG = 40_000;

@@ -6,7 +6,7 @@ import { MarketFixture } from "./MarketFixture.sol";
 
 /// @dev One lease as a game: a machine that works or dies, one side that does what it always does, and the other, of which
 /// every sequence of up to MOST_CALLS calls at the moments below is tried. What the honest move gets is set against the
-/// best of all. The table of docs/contracts.md ("Game analysis") is the result; `bin/test --gas` writes it there.
+/// best of all. The table of docs/reference/contracts.md ("Game analysis") is the result; `bin/test --gas` writes it there.
 contract GameTest is MarketFixture {
     /// @dev What the other side does.
     enum Partner {
@@ -30,7 +30,7 @@ contract GameTest is MarketFixture {
     uint256 private constant NEVER = type(uint32).max;
     uint256 private constant NOTICED = 120;
     uint256 private constant SPITE_AT = 3000;
-    string private constant PAGE = "../docs/contracts.md";
+    string private constant PAGE = "../docs/reference/contracts.md";
     string private constant MARK = "<!-- the game, by contracts/bin/test --gas -->\n";
 
     /// @dev Seconds since the settlement; a machine dies at one of them.
@@ -198,7 +198,7 @@ contract GameTest is MarketFixture {
             VM.writeFile(PAGE, string.concat(parts[0], MARK, table, MARK, parts[2]));
         } else {
             bool same = keccak256(bytes(parts[1])) == keccak256(bytes(table));
-            assertTrue(same, "docs/contracts.md has another table: contracts/bin/test --gas writes it");
+            assertTrue(same, "docs/reference/contracts.md has another table: contracts/bin/test --gas writes it");
         }
     }
 }

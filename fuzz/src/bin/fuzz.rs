@@ -12,7 +12,7 @@ static TARGET: OnceLock<&'static Target> = OnceLock::new();
 fn chosen() -> &'static Target {
     let name = std::env::var("SUBLET_FUZZ_TARGET").unwrap_or_default();
     sublet_fuzz::find(&name)
-        .unwrap_or_else(|| panic!("SUBLET_FUZZ_TARGET={name} is no target: see docs/fuzzing.md"))
+        .unwrap_or_else(|| panic!("SUBLET_FUZZ_TARGET={name} is no target: see docs/design/testing.md"))
 }
 
 libfuzzer_sys::fuzz_target!(|bytes: &[u8]| {

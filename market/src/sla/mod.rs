@@ -64,7 +64,7 @@ pub struct SlaTerms {
 )]
 pub struct SlaTermsError(String);
 
-/// The committee is chosen by docs/trust.md: with a third of all validators hostile, less than one false credit in a million
+/// The committee is chosen by docs/trust/uptime.md: with a third of all validators hostile, less than one false credit in a million
 /// days of a lease. A week's pay at once covers the gas of checking it.
 impl Default for SlaTerms {
     fn default() -> Self {

@@ -1,4 +1,4 @@
-//! The figures of docs/trust.md: what a part of all validators can do that is hostile and acts as one.
+//! The figures of docs/trust/uptime.md: what a part of all validators can do that is hostile and acts as one.
 
 use alloy_primitives::Address;
 use sublet_market::{
@@ -25,7 +25,7 @@ fn in_a_million(probability: f64) -> String {
 
 #[test]
 fn the_page_says_how_often_hostile_validators_succeed() {
-    let page = include_str!("../../../docs/trust.md");
+    let page = include_str!("../../../docs/trust/uptime.md");
     let usual = SlaTerms::default();
     let slots = i32::try_from(usual.window / usual.slot).unwrap();
     assert_eq!(usual.owed(1), u64::from(usual.slot), "a single false slot is a false credit");
@@ -34,7 +34,7 @@ fn the_page_says_how_often_hostile_validators_succeed() {
         let false_credits = [0.1, 0.2, 0.25, 1.0 / 3.0].map(day).map(in_a_million).join(" | ");
         let still_counted = 100.0 * at_least(quorum, committee, 2.0 / 3.0);
         let row = format!("| `{quorum}of{committee}` | {false_credits} | {still_counted:.0} % |");
-        assert!(page.contains(&row), "docs/trust.md lacks the row\n{row}");
+        assert!(page.contains(&row), "docs/trust/uptime.md lacks the row\n{row}");
     }
     let third = -(f64::from(slots) * (-at_least(usual.quorum, usual.committee, 1.0 / 3.0)).ln_1p()).exp_m1();
     assert!(third < 1e-6, "less than one false credit in a million days");

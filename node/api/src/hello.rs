@@ -57,7 +57,7 @@ impl Prover {
     pub fn answer(&self, question: &Question) -> Result<Answer, ErrorBody> {
         let mut nonce = [0; NONCE_BYTES];
         if hex::decode_to_slice(&question.nonce, &mut nonce).is_err() {
-            let error = "nonce must be 64 hexadecimal digits: see docs/api.md".to_owned();
+            let error = "nonce must be 64 hexadecimal digits: see docs/reference/api.md".to_owned();
             return Err(ErrorBody { error, code: "invalid".into() });
         }
         let proof = hmac::sign(&self.key, &message(self.address, &nonce));

@@ -199,13 +199,13 @@ pub struct LoggedEvent {
     pub tx: B256,
     /// The position within the block.
     pub log_index: u64,
-    /// One key, the event's name in snake case, with the fields that docs/contracts.md names.
+    /// One key, the event's name in snake case, with the fields that docs/reference/contracts.md names.
     pub event: BTreeMap<String, Map<String, Value>>,
 }
 
 /// What a machine has used since its lease began.
 #[derive(JsonSchema)]
-#[allow(missing_docs)] // docs/api.md has them in one table.
+#[allow(missing_docs)] // docs/reference/api.md has them in one table.
 pub struct Usage {
     pub cpu_ms: u64,
     pub memory_bytes: u64,

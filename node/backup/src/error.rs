@@ -28,7 +28,7 @@ pub enum BackupError {
         "the key does not open these backups: pass the one that `sublet volume export` printed, with --key-file"
     )]
     WrongKey,
-    #[error("the backups are damaged ({why}): see \"Damaged backups\" in docs/volumes.md")]
+    #[error("the backups are damaged ({why}): see \"Damaged backups\" in docs/workloads/volumes.md")]
     Damaged { why: String },
     #[error("the machine has transferred more than its disk can hold: move the volume to another provider")]
     OverAllowance,

@@ -81,7 +81,7 @@ pub enum ChainError {
         "the Market at {market} is version 1 of the contract, on which no new trades are made; its leases go on, and \
          `sublet lease close` and `sublet wallet withdraw` work. To trade, get the deployment file of a current Market \
          from the operator, or deploy one for the same token with `sublet chain deploy --token {token}`; then make a \
-         home for it with `sublet --home NEW_DIR init --deployment FILE` (docs/updates.md)"
+         home for it with `sublet --home NEW_DIR init --deployment FILE` (docs/operating/updates.md)"
     )]
     MarketV1 {
         /// The Market.

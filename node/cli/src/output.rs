@@ -30,7 +30,7 @@ use crate::{
 pub enum Output {
     /// Lines and tables.
     Text,
-    /// One JSON document; the shapes are in docs/api.md.
+    /// One JSON document; the shapes are in docs/reference/api.md.
     Json,
     /// JSON Lines: each entry of a list on a line of its own, for lists that grow.
     Jsonl,
@@ -163,7 +163,7 @@ pub fn exit_code(error: &anyhow::Error) -> ExitCode {
     }
 }
 
-/// The stable code of an error, as docs/api.md lists them.
+/// The stable code of an error, as docs/reference/api.md lists them.
 pub(crate) fn code(error: &anyhow::Error) -> &str {
     if error.downcast_ref::<Refused>().is_some() || error.downcast_ref::<Shown>().is_some() {
         return "refused";

@@ -71,7 +71,7 @@ pub(crate) fn of_node(state: &ApiState) -> Result<Vec<Condition>, EngineError> {
             Severity::Warning,
             ("validator_trouble", ""),
             what,
-            "see docs/trust.md, \"Being a validator\"",
+            "see docs/trust/uptime.md, \"Being a validator\"",
         )
     }));
     all.extend(state.services.uptime.deposit_trouble().map(|why| {
@@ -116,7 +116,7 @@ fn of_offers(provider: &Provider) -> Vec<Condition> {
                 Severity::Problem,
                 "offer_silent",
                 reason.to_owned(),
-                "sell on a current Market: docs/updates.md",
+                "sell on a current Market: docs/operating/updates.md",
             ),
             _ => (
                 Severity::Problem,

@@ -81,7 +81,7 @@ pub enum ConfigError {
         reason: String,
     },
     /// An environment variable or a flag does not fit.
-    #[error("{key}: {problem}; the keys are explained in docs/configuration.md")]
+    #[error("{key}: {problem}; the keys are explained in docs/reference/configuration.md")]
     Override {
         /// The variable or flag.
         key: String,

@@ -45,8 +45,8 @@ impl ApiState {
             ApiError::new(
                 StatusCode::CONFLICT,
                 "invalid",
-                "this node is not a provider: add a [provider] section to node.toml (see docs/provider.md, or \
-                 docs/storage.md to sell only storage) and restart it",
+                "this node is not a provider: add a [provider] section to node.toml (see docs/providing/linux-host.md, or \
+                 docs/workloads/storage.md to sell only storage) and restart it",
             )
         })
     }

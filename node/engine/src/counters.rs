@@ -1,4 +1,4 @@
-//! What the engines count as it happens, for the metrics page. Names and units are listed in `docs/metrics.md`.
+//! What the engines count as it happens, for the metrics page. Names and units are listed in `docs/reference/metrics.md`.
 //!
 //! Everything that can be counted starts at 0, counters end in `_total`, nothing is a rate, and every label
 //! has values from a list of ours.

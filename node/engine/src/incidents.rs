@@ -1,4 +1,4 @@
-//! The kinds of [`Incident`] that the engines raise. Each is an event in docs/alerts.md.
+//! The kinds of [`Incident`] that the engines raise. Each is an event in docs/operating/alerts.md.
 
 use alloy_primitives::B256;
 use sublet_store::{Incident, StoreError};

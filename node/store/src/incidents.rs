@@ -7,7 +7,7 @@ use super::{Row, Store, StoreError};
 /// Something that happened without the owner's order.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Incident {
-    /// One of the events in docs/alerts.md.
+    /// One of the events in docs/operating/alerts.md.
     pub kind: String,
     /// The id of the lease that it is about, or a volume's name and a time.
     pub subject: String,

@@ -35,7 +35,7 @@ impl Region {
         if self.config().stop_role_arn.is_none() {
             tracing::warn!(
                 "without stop_role_arn in [provider.aws] machines run on, and are billed, if this node dies: \
-                 docs/provider-aws.md says how to let AWS stop them"
+                 docs/providing/aws.md says how to let AWS stop them"
             );
         }
         // Before anything is offered: what others have in the account takes room.

@@ -97,7 +97,7 @@ fn check_egress(name: &str, info: &InstanceTypeInfo, most: u32) -> Result<(), Ad
         format!("a tenant can send {sent} GiB an hour from {name:?}, which AWS bills to you"),
         format!(
             "sell smaller types, or set max_egress_gib_per_hour = {sent} and a price that covers it; see \
-             docs/provider-aws.md"
+             docs/providing/aws.md"
         ),
     ))
 }
@@ -108,7 +108,7 @@ fn open_to_tenants(group: &str, ours: &[String]) -> AdapterError {
         format!(
             "a rule of security group {group} admits the members of security_group_ids: tenants reach {who}"
         ),
-        "use a group for leases alone that no group's rules name; docs/provider-aws.md shows how to make one",
+        "use a group for leases alone that no group's rules name; docs/providing/aws.md shows how to make one",
     )
 }
 

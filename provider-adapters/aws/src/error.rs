@@ -143,7 +143,7 @@ fn judge(code: &str, status: u16, config: &AwsConfig) -> (ErrorKind, String) {
     if is(&["UnauthorizedOperation", "AccessDenied", "AccessDeniedException"]) {
         return (
             ErrorKind::Configuration,
-            "attach the policy that `sublet provider aws policy` prints; see docs/provider-aws.md".into(),
+            "attach the policy that `sublet provider aws policy` prints; see docs/providing/aws.md".into(),
         );
     }
     if is(&["OptInRequired", "PendingVerification", "Blocked", "AccountDisabled"]) {

@@ -72,7 +72,7 @@ impl Ec2 {
     ) -> Result<Vec<MetricDataResult>, AdapterError> {
         let silent = |why: &str| {
             let problem = format!("CloudWatch does not tell what machines use: {why}");
-            AdapterError::retryable(problem, "allow cloudwatch:GetMetricData; see docs/provider-aws.md")
+            AdapterError::retryable(problem, "allow cloudwatch:GetMetricData; see docs/providing/aws.md")
         };
         let request = self
             .clients()

@@ -108,7 +108,7 @@ impl Bridge {
         let add = format!("link add {end} up master {bridge} type veth peer name {DEVICE} netns {pid}\n");
         ip(&add).map_err(|error| {
             let hint =
-                "it has to be there, and the node needs the capability CAP_NET_ADMIN: see docs/provider.md";
+                "it has to be there, and the node needs the capability CAP_NET_ADMIN: see docs/providing/linux-host.md";
             io::Error::other(format!("the bridge {} cannot be joined: {error} ({hint})", self.name))
         })
     }

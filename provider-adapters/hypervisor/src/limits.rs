@@ -314,7 +314,7 @@ pub(crate) fn cgroups_warning() -> Option<AdapterError> {
     Groups::find().is_none().then(|| {
         AdapterError::configuration(
             "this process may make no control groups, so a node that is started like it does not limit processor time",
-            "run the node as a systemd service with Delegate=yes, as the package does (docs/systemd.md)",
+            "run the node as a systemd service with Delegate=yes, as the package does (docs/operating/systemd.md)",
         )
     })
 }

@@ -212,6 +212,6 @@ async fn try_in(keeper: &Path, bridge: Option<&Bridge>, dir: &Path) -> io::Resul
     link?;
     let said = console::tail(&dir.join(qemu::LOG), 3).unwrap_or_default().join(" | ");
     let hint = "user namespaces may be forbidden: see user.max_user_namespaces of sysctl, and on Ubuntu the AppArmor \
-                profile in docs/systemd.md";
+                profile in docs/operating/systemd.md";
     Err(io::Error::other(format!("{said} ({hint})")))
 }

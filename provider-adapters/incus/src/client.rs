@@ -60,7 +60,7 @@ impl Client {
         let wrong = |problem: String| {
             AdapterError::configuration(
                 problem,
-                "see docs/provider-incus.md for how to make the certificates",
+                "see docs/providing/incus.md for how to make the certificates",
             )
         };
         // LXD waits for the first byte of a connection before it takes the next one: a connection that is kept for later and was

@@ -129,7 +129,7 @@ impl IncusConfig {
         if is_remote && (self.client_certificate.is_none() || self.server_certificate.is_none()) {
             return wrong(
                 "a server at https:// needs client_certificate and server_certificate",
-                "name both files; docs/provider-incus.md says how to make them",
+                "name both files; docs/providing/incus.md says how to make them",
             );
         }
         if self.images.is_empty() {

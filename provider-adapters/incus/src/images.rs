@@ -74,7 +74,7 @@ impl Images {
                 return Err(AdapterError::configuration(
                     format!("image {name:?} is a {} image, but {because}", image.kind),
                     format!(
-                        "set its alias to that of a {wanted} image; docs/provider-incus.md shows how to make one"
+                        "set its alias to that of a {wanted} image; docs/providing/incus.md shows how to make one"
                     ),
                 ));
             }
@@ -107,7 +107,7 @@ pub(crate) async fn fingerprint(
 fn missing(config: &IncusConfig, name: &str, alias: &str) -> AdapterError {
     AdapterError::configuration(
         format!("image {name:?}: project {:?} has none with the alias {alias:?}", config.project),
-        "publish one with cloud-init and an ssh server, as docs/provider-incus.md shows",
+        "publish one with cloud-init and an ssh server, as docs/providing/incus.md shows",
     )
 }
 

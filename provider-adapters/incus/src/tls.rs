@@ -49,7 +49,7 @@ fn certificates(file: &Path) -> Result<Vec<CertificateDer<'static>>, AdapterErro
 fn unusable(file: &Path, reason: impl Display) -> AdapterError {
     AdapterError::configuration(
         format!("{} cannot be used: {reason}", file.display()),
-        "see docs/provider-incus.md for how to make the certificates",
+        "see docs/providing/incus.md for how to make the certificates",
     )
 }
 

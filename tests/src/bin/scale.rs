@@ -1,4 +1,4 @@
-//! `make scale`: prints what one peer needs in markets of several sizes, and fails if `docs/scale.md` says
+//! `make scale`: prints what one peer needs in markets of several sizes, and fails if `docs/reference/scale.md` says
 //! anything else.
 
 use std::{path::Path, process::ExitCode, time::Duration};
@@ -19,7 +19,7 @@ use sublet_tests::{
 };
 
 /// The page that the tables are on.
-const PAGE: &str = "docs/scale.md";
+const PAGE: &str = "docs/reference/scale.md";
 
 /// Orders of a measured network, and how far apart: two minutes in all, as long as the idle network is watched.
 const ORDERS: u64 = 600;

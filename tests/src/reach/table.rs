@@ -1,4 +1,4 @@
-//! The report as the manual shows it: `reports/reach.md` is what stands in docs/routers.md.
+//! The report as the manual shows it: `reports/reach.md` is what stands in docs/operating/routers.md.
 
 use std::fmt::Write as _;
 

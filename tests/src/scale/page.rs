@@ -1,4 +1,4 @@
-//! The tables of `docs/scale.md`, between comments that name them.
+//! The tables of `docs/reference/scale.md`, between comments that name them.
 
 use anyhow::Context as _;
 

@@ -37,42 +37,42 @@ mod pages {
 
     #[test]
     fn buyer_runs_as_typed() {
-        run_page("docs/buyer.md").finish();
+        run_page("docs/workloads/machines.md").finish();
     }
 
     #[test]
     fn deployments_runs_as_typed() {
-        run_page("docs/deployments.md").finish();
+        run_page("docs/workloads/deployments.md").finish();
     }
 
     #[test]
     fn jobs_runs_as_typed() {
-        run_page("docs/jobs.md").finish();
+        run_page("docs/workloads/jobs.md").finish();
     }
 
     #[test]
     fn functions_runs_as_typed() {
-        run_page("docs/functions.md").finish();
+        run_page("docs/workloads/functions.md").finish();
     }
 
     #[test]
     fn federation_runs_as_typed() {
-        run_page("docs/federation.md").finish();
+        run_page("docs/workloads/migration.md").finish();
     }
 
     #[test]
     fn access_runs_as_typed() {
-        run_page("docs/access.md").finish();
+        run_page("docs/workloads/access.md").finish();
     }
 
     #[test]
     fn usage_and_bills_runs_as_typed() {
-        run_page("docs/usage-and-bills.md").finish();
+        run_page("docs/workloads/bills.md").finish();
     }
 
     #[test]
     fn trust_runs_as_typed_and_the_devnet_has_validators() {
-        let session = run_page("docs/trust.md");
+        let session = run_page("docs/trust/uptime.md");
         let deployment = Deployment::read(&session.dir().join("deployment.json")).unwrap();
         let (now, committees) = tokio::runtime::Runtime::new().unwrap().block_on(async {
             let reader = alloy::signers::local::PrivateKeySigner::random();

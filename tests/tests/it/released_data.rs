@@ -195,7 +195,7 @@ async fn without_a_node_money_leaves_the_first_market_and_trades_on_a_current_on
     assert_history_adds_up(&fixture, "buyer").await;
     withdraw_all(&fixture, "buyer").await;
 
-    // The remedy, as docs/updates.md gives it.
+    // The remedy, as docs/operating/updates.md gives it.
     let status = fixture.recorded("buyer", &["node", "status"]).clone();
     let token = status["token"].as_str().unwrap();
     fixture

@@ -5,7 +5,7 @@ use sublet_tests::scale::{
     page,
 };
 
-const PAGE: &str = include_str!("../../../docs/scale.md");
+const PAGE: &str = include_str!("../../../docs/reference/scale.md");
 
 #[test]
 fn the_page_is_what_the_model_prints() {

@@ -13,7 +13,7 @@ import { Topology } from "./Topology.sol";
 /// @title Epochs, and the randomness by which their seats are dealt
 /// @dev Stored are a seed and a few numbers, however many workers there are. The seed is the randomness of one block that was
 /// named before anybody could know it: nobody gains by calling later or again. A proposer can only give up its block (and
-/// its reward) for one other outcome; docs/infrastructure.md says what that is worth.
+/// its reward) for one other outcome; docs/workloads/applications.md says what that is worth.
 abstract contract Mapper is Identity, Topology {
     /// @inheritdoc IApplication
     function closeEpoch() external {

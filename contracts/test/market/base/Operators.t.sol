@@ -108,7 +108,7 @@ contract OperatorsTest is MarketFixture {
         assertEq(token.balanceOf(buyer), 5 ether, "wallet");
     }
 
-    /// @dev What docs/contracts.md warns of: no call pays an operator, but a trade of its own with its maker can, and a
+    /// @dev What docs/reference/contracts.md warns of: no call pays an operator, but a trade of its own with its maker can, and a
     /// bond of all that is free, then an abort, is the quickest. Who is approved is trusted with the free balance.
     function test_an_operator_that_trades_with_its_maker_can_have_all_that_is_free() public {
         fund(operator, 10 ether);

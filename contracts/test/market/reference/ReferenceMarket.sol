@@ -4,7 +4,7 @@ pragma solidity 0.8.37;
 import { IMarket } from "../../../src/market/interfaces/IMarket.sol";
 import { PointsModel } from "./PointsModel.sol";
 
-/// @title The Market once more, as plainly as the table of docs/contracts.md says it
+/// @title The Market once more, as plainly as the table of docs/reference/contracts.md says it
 /// @dev Nothing is packed, nothing is shared with src but the words of IMarket. No tokens: whoever deposits is assumed
 /// to have them. No signatures: who signed is told, zero for a signature that is of nobody. Each lease holds its money
 /// in two purses, from which every payment is taken, so that what is paid twice runs dry.

@@ -13,7 +13,7 @@ use crate::types::{
 endpoints! {
     /// The DIDs of the account and the node, and their word for each other
     /// - response: `{"account":{"did","document"},"node":{"did","document"},"vouchers":[]}`:
-    ///   [identity.md](identity.md#identifiers)
+    ///   [identity.md](../trust/credentials.md#identifiers)
     /// - command: `sublet id show`
     identity(): GET "/v1/identity", needs Read => Json Identity;
 
@@ -122,7 +122,7 @@ endpoints! {
     create_multisig(): POST "/v1/councils", needs Wallet, body NewCouncil => Json OrganisationInfo;
 
     /// At most 500 lines of the audit log, from an entry on
-    /// - response: at most 500 lines of the [audit log](access.md#audit-log), starting at this entry number
+    /// - response: at most 500 lines of the [audit log](../workloads/access.md#audit-log), starting at this entry number
     /// - command: `sublet audit`
     audit_log(number: u64): GET "/v1/audit/{number}", needs Read => Json Vec<String>;
 
@@ -143,7 +143,7 @@ endpoints! {
     revoke_token(name: &str): DELETE "/v1/tokens/{name}", needs Wallet => Json TokenInfo;
 
     /// Make a link that opens the console, once
-    /// - response: `{"url","remote","expires_at"}`: a single-use link to the [web console](console.md). `remote` is the same
+    /// - response: `{"url","remote","expires_at"}`: a single-use link to the [web console](../start/console.md). `remote` is the same
     ///   link for [remote access](#remote-access), or null
     /// - command: `sublet console`
     create_console_link(): POST "/v1/console/links", needs HomeToken => Json ConsoleLink;

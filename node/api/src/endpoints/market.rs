@@ -64,7 +64,7 @@ endpoints! {
     drain(): GET "/v1/provider/drain", needs Read => Json FullDrain as Drain;
 
     /// Sell nothing more, and ask buyers to take their machines elsewhere
-    /// - response: the same; the node stops selling and [asks buyers to migrate](provider.md#draining-the-host)
+    /// - response: the same; the node stops selling and [asks buyers to migrate](../providing/linux-host.md#draining-the-host)
     /// - command: `sublet provider drain`
     start_drain(): POST "/v1/provider/drain", needs Trade => Json FullDrain as Drain;
 

@@ -86,7 +86,7 @@ endpoints! {
     bill_csv(month: &str): GET "/v1/bills/{month}/csv", needs Read => Csv String;
 
     /// The month's costs as FOCUS 1.2, which FinOps tools read
-    /// - response: the month's costs as [FOCUS 1.2](usage-and-bills.md#finops-export);
+    /// - response: the month's costs as [FOCUS 1.2](../workloads/bills.md#finops-export);
     ///   `?currency=USD&rate=0.05&gas_rate=3000`
     /// - command: `sublet bill --focus`
     bill_focus(month: &str): GET "/v1/bills/{month}/focus", needs Read, query FocusOptions => Csv String;

@@ -54,7 +54,7 @@ endpoints! {
 
     /// What needs the node's owner, the most urgent first
     /// - response: `[{"kind","subject","severity","what","remedy","incident_at"}]`:
-    ///   [conditions that need attention](alerts.md), most urgent first
+    ///   [conditions that need attention](../operating/alerts.md), most urgent first
     /// - command: `sublet status`
     conditions(): GET "/v1/conditions", needs Read => Json Vec<Condition>;
 

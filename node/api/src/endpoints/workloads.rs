@@ -12,7 +12,7 @@ endpoints! {
 
     /// Start a container, or start or update a Compose project
     /// - request: `{"document":"tosca_definitions_version: …","kind":"compose","bundle":"upload-1","http_ports":[80]}`; see
-    ///   [bundles](design/containers.md#bundles)
+    ///   [bundles](../design/workloads.md#bundles)
     /// - response: the Workload, which the node keeps running from now on
     /// - command: `sublet run`, `sublet compose up`
     apply_workload(): POST "/v1/workloads", needs Trade, body WorkloadRequest => Json WorkloadInfo;

@@ -35,7 +35,7 @@ impl Console {
         let link: ConsoleLink = context.client()?.create_console_link().await?;
         if self.remote && link.remote.is_none() {
             return Err(Refused(
-                "this node is reached on its own host only: add a section [api.tls] to node.toml (see docs/console.md), or \
+                "this node is reached on its own host only: add a section [api.tls] to node.toml (see docs/start/console.md), or \
                  forward its port by ssh"
                     .into(),
             )

@@ -93,7 +93,7 @@ pub(crate) struct Post {
     /// Burn the earnings instead of being paid.
     #[arg(long, help_heading = "Price and funds")]
     burn: bool,
-    /// Uptime that you promise, in percent of each day; what is missing is paid out of the bond. docs/trust.md has the long
+    /// Uptime that you promise, in percent of each day; what is missing is paid out of the bond. docs/trust/uptime.md has the long
     /// form, as 99.5/1d/10m/48of71/5000ms.
     #[arg(long, value_name = "PERCENT", help_heading = "Machine")]
     uptime: Option<SlaTerms>,

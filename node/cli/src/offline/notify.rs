@@ -13,7 +13,7 @@ pub(crate) async fn test(context: &Context) -> anyhow::Result<()> {
     let config = Config::load(&context.home)?;
     let Some(section) = &config.notify else {
         anyhow::bail!(
-            "node.toml has no [notify] section: add one with a command or a webhook, see docs/alerts.md"
+            "node.toml has no [notify] section: add one with a command or a webhook, see docs/operating/alerts.md"
         );
     };
     let alert = Alert::test();

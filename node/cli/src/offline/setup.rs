@@ -167,7 +167,7 @@ fn node_toml(setup: &Setup) -> Result<String, SetupError> {
         }
     };
     let mut text = format!(
-        "# A Sublet node. Unknown keys are errors; every key and its default is explained in docs/configuration.md.\n\
+        "# A Sublet node. Unknown keys are errors; every key and its default is explained in docs/reference/configuration.md.\n\
          \n\
          [chain]\n\
          # JSON-RPC of the EVM chain that has the contracts.\n\
@@ -266,7 +266,7 @@ fn hypervisor_toml(
          capacity = {{ vcpus = {}, memory_mib = {}, disk_gib = {}, gpus = {}, disk_iops = {}, net_mbps = {} }}\n\
          # How many times over this host's cores, memory and disk may be leased; offers say it.\n\
          overcommit = {overcommit}\n\
-         # What machines reach: none, or the internet, but never this host or a private network. docs/threats.md says more.\n\
+         # What machines reach: none, or the internet, but never this host or a private network. docs/trust/threats.md says more.\n\
          network = {}\n",
         quote(&absolute(images_dir).display().to_string()),
         quote(accel),

@@ -31,12 +31,12 @@ fn alerts() -> BTreeSet<String> {
 #[test]
 fn each_alert_fires_when_it_should_and_is_explained() {
     promtool(&["test", "rules"], &file("alerts.test.yml"));
-    let (tests, docs) = (read("alerts.test.yml"), include_str!("../../../../docs/metrics.md"));
+    let (tests, docs) = (read("alerts.test.yml"), include_str!("../../../../docs/reference/metrics.md"));
     let alerts = alerts();
     assert!(alerts.len() > 10);
     for alert in alerts {
         assert!(tests.contains(&format!("alertname: {alert}\n")), "{alert} has no test");
-        assert!(docs.contains(&format!("| `{alert}` |")), "docs/metrics.md does not explain {alert}");
+        assert!(docs.contains(&format!("| `{alert}` |")), "docs/reference/metrics.md does not explain {alert}");
     }
 }
 

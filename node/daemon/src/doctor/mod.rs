@@ -50,7 +50,7 @@ pub fn versions(status: Option<&Status>) -> Finding {
     // A few may say anything.
     if status.newer_peers * 2 > peers {
         let detail = format!("{} of {peers} peers run a newer release than {own}", status.newer_peers);
-        return Finding::of(PART, Verdict::Warning, detail, "install the newer release: see docs/updates.md");
+        return Finding::of(PART, Verdict::Warning, detail, "install the newer release: see docs/operating/updates.md");
     }
     Finding::ok(PART, format!("sublet {own}, as most peers have it"))
 }
@@ -100,7 +100,7 @@ pub fn reach(report: &ReachReport, sells: bool) -> Finding {
         Reached::No if sells => Verdict::Failed,
         Reached::No | Reached::Unknown => Verdict::Warning,
     };
-    let remedy = report.remedy.clone().unwrap_or_else(|| "see docs/routers.md".to_owned());
+    let remedy = report.remedy.clone().unwrap_or_else(|| "see docs/operating/routers.md".to_owned());
     Finding::of(PART, verdict, report.because.clone(), remedy)
 }
 

@@ -36,7 +36,7 @@ pub(super) fn document() -> Value {
             "title": "Sublet: the local API of a node",
             "version": env!("CARGO_PKG_VERSION"),
             "license": { "name": "Apache-2.0 OR MIT", "identifier": "Apache-2.0 OR MIT" },
-            "description": "The guide is docs/api.md. Amounts are base units as decimal text, times Unix seconds.",
+            "description": "The guide is docs/reference/api.md. Amounts are base units as decimal text, times Unix seconds.",
         },
         "paths": paths,
         "components": {
@@ -175,7 +175,7 @@ mod tests {
     fn the_manuals_table_is_that_of_the_code() {
         const HEAD: &str =
             "| method and path | scope | request | response | command |\n| --- | --- | --- | --- | --- |";
-        assert_current("api.md", |manual| {
+        assert_current("reference/api.md", |manual| {
             let (before, rest) = manual.split_once(HEAD).unwrap();
             let rows: String = endpoints::all().map(row).collect();
             format!("{before}{HEAD}{rows}\n\n{}", rest.split_once("\n\n").unwrap().1)

@@ -34,13 +34,13 @@ pub(super) async fn in_json(request: Request, next: Next) -> Response {
     let error = match parts.status {
         StatusCode::METHOD_NOT_ALLOWED => {
             format!(
-                "{call}: this path has no such method; the header Allow and docs/api.md name those that it has"
+                "{call}: this path has no such method; the header Allow and docs/reference/api.md name those that it has"
             )
         }
         StatusCode::REQUEST_HEADER_FIELDS_TOO_LARGE => {
             format!("the headers have {sent} bytes, more than {MAX_HEADER_BYTES}: send fewer")
         }
-        status if text.is_empty() => format!("{call}: {status}; see docs/api.md"),
+        status if text.is_empty() => format!("{call}: {status}; see docs/reference/api.md"),
         _ => String::from_utf8_lossy(&text).into_owned(),
     };
     parts.headers.remove(header::CONTENT_TYPE);

@@ -61,7 +61,7 @@ pub(super) async fn open(
     mut request: Request,
 ) -> Result<Response, ApiError> {
     let accept = accept_key(request.headers()).ok_or_else(|| {
-        let text = format!("this path is a web socket with the protocol {PROTOCOL}: see docs/api.md");
+        let text = format!("this path is a web socket with the protocol {PROTOCOL}: see docs/reference/api.md");
         ApiError::new(StatusCode::UPGRADE_REQUIRED, "invalid", &text)
     })?;
     let command = ssh_to(&state, id)?;

@@ -4,7 +4,7 @@
 //! whatever can be read off the node's state is read when somebody asks for the [`page`], on which libp2p's
 //! own metrics stand as well. [`http`] serves it, and says whether the node is up ([`readiness`]).
 //!
-//! Names and units are listed in `docs/metrics.md`. Base units only, counters end in `_total`, nothing is a rate,
+//! Names and units are listed in `docs/reference/metrics.md`. Base units only, counters end in `_total`, nothing is a rate,
 //! everything that can be counted starts at 0, and every label has values from a list of ours.
 
 mod book;
@@ -106,14 +106,14 @@ mod tests {
         for name in asked {
             assert!(known.contains(name), "there is no {name}");
         }
-        let docs = include_str!("../../../../docs/metrics.md");
+        let docs = include_str!("../../../../docs/reference/metrics.md");
         let explained: std::collections::BTreeSet<_> = names(docs).collect();
         let missing: Vec<_> = page
             .lines()
             .filter_map(|line| line.strip_prefix("# TYPE ")?.split(' ').next())
             .filter(|name| name.starts_with("sublet_") && !explained.contains(name))
             .collect();
-        assert!(missing.is_empty(), "docs/metrics.md does not explain {missing:?}");
+        assert!(missing.is_empty(), "docs/reference/metrics.md does not explain {missing:?}");
     }
 
     #[test]

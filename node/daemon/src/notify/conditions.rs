@@ -85,7 +85,7 @@ async fn update(state: &ApiState) -> Option<Alert> {
     let newer = peers.iter().filter(|peer| doctor::is_newer(&peer.agent)).count();
     // A few may say anything.
     (peers.len() >= SOME_PEERS && newer * 2 > peers.len()).then(|| {
-        let text = format!("{newer} of {} peers run a newer release: see docs/updates.md", peers.len());
+        let text = format!("{newer} of {} peers run a newer release: see docs/operating/updates.md", peers.len());
         Alert::new("update_available", "", text)
     })
 }

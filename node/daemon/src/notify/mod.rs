@@ -20,7 +20,7 @@ pub use self::channels::{Channels, NotifyError};
 /// What is told.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Alert {
-    /// What kind: one of the names in docs/alerts.md.
+    /// What kind: one of the names in docs/operating/alerts.md.
     pub event: String,
     /// What it is about: the id of a lease, the series of an offer, or nothing.
     pub subject: String,

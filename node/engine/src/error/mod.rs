@@ -119,7 +119,7 @@ impl EngineError {
         }
     }
 
-    /// The stable code that docs/api.md lists.
+    /// The stable code that docs/reference/api.md lists.
     #[must_use]
     pub fn code(&self) -> &'static str {
         self.kind().code()

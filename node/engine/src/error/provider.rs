@@ -15,7 +15,7 @@ pub enum ProviderError {
     StillRemoving { id: B256 },
     #[error(
         "`sublet=yes` is said by this node itself, of machines that it leases from others: see provider.overflow in \
-         docs/configuration.md"
+         docs/reference/configuration.md"
     )]
     ReservedTrait,
     #[error("the trait {key} is for machines: leave it out of an offer of storage")]

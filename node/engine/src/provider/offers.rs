@@ -129,7 +129,7 @@ impl Offers {
                     tracing::warn!(
                         series = format!("{series:016x}"),
                         reason,
-                        "an offer of ours does not count, so buyers do not see it: see docs/troubleshooting.md"
+                        "an offer of ours does not count, so buyers do not see it: see docs/operating/troubleshooting.md"
                     );
                 }
             }

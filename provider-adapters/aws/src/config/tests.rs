@@ -37,7 +37,7 @@ fn the_guide_shows_settings_that_work_and_names_every_key() {
         aws: AwsConfig,
     }
     let folder = PathBuf::from(std::env::var_os("CARGO_MANIFEST_DIR").unwrap());
-    let guide = std::fs::read_to_string(folder.join("../../docs/provider-aws.md")).unwrap();
+    let guide = std::fs::read_to_string(folder.join("../../docs/providing/aws.md")).unwrap();
     let example = guide.split("```toml").nth(1).unwrap().split("```").next().unwrap();
     let config = toml::from_str::<File>(example).unwrap().provider.aws;
     config.validate().unwrap();

@@ -132,7 +132,7 @@ impl Ec2 {
         }
         let answer = request.send().await.map_err(|error| self.failure("read on-demand prices", error));
         let answer = answer.map_err(|failure| {
-            let remedy = "allow pricing:GetProducts, or set selling.price_file; see docs/provider-aws.md";
+            let remedy = "allow pricing:GetProducts, or set selling.price_file; see docs/providing/aws.md";
             AdapterError::configuration(failure.error.problem(), remedy)
         })?;
         let prices = answer.price_list().iter().filter_map(|product| listed_price(product));

@@ -113,7 +113,7 @@ async fn keys_and_permissions_are_the_operators_matter() {
     bench.moto.fault(&Fault::new("RunInstances", "UnauthorizedOperation", 403)).await.unwrap();
     let error = check(&bench.config).await.unwrap_err();
     assert_eq!(error.kind(), ErrorKind::Configuration, "{error}");
-    assert!(error.remedy().contains("docs/provider-aws.md"), "{error}");
+    assert!(error.remedy().contains("docs/providing/aws.md"), "{error}");
 }
 
 #[tokio::test]

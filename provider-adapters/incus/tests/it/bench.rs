@@ -80,7 +80,7 @@ impl IncusBench {
         config.server_certificate = Some(dir.join("server.pem"));
         config.network = format!("sublet{network}");
         config.network_address = Some(format!("10.78.{network}.1/24"));
-        let guide = std::fs::read_to_string(root().join("docs/provider-incus.md")).unwrap();
+        let guide = std::fs::read_to_string(root().join("docs/providing/incus.md")).unwrap();
         let block = guide.split("```").find(|block| block.starts_with("sh\nincus project create")).unwrap();
         let script = block["sh".len()..]
             .replace("leases", &config.project)

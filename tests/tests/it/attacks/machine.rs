@@ -8,7 +8,7 @@ use tokio::net::TcpStream;
 
 use crate::machines::{MEMORY_MIB, Machine};
 
-/// What QEMU may take beside its guest's memory, as docs/provider.md says it, MiB.
+/// What QEMU may take beside its guest's memory, as docs/providing/linux-host.md says it, MiB.
 const OVERHEAD_MIB: u64 = 192;
 
 #[tokio::test]

@@ -1,4 +1,4 @@
-//! The commands of docs/provider-aws.md: `init --aws`, `policy` and `plan`, and a lease under that policy.
+//! The commands of docs/providing/aws.md: `init --aws`, `policy` and `plan`, and a lease under that policy.
 
 use std::{fs, path::Path, time::Duration};
 
@@ -17,7 +17,7 @@ use crate::support::{ask, reconfigured, told, until_active, until_ended};
 /// The rest of the guide's first code block that has `start`.
 fn block(start: &str) -> String {
     let folder = std::env::var_os("CARGO_MANIFEST_DIR").unwrap();
-    let guide = fs::read_to_string(Path::new(&folder).join("../docs/provider-aws.md")).unwrap();
+    let guide = fs::read_to_string(Path::new(&folder).join("../docs/providing/aws.md")).unwrap();
     guide.split_once(start).unwrap().1.split_once("```").unwrap().0.to_owned()
 }
 

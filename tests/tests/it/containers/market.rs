@@ -38,7 +38,7 @@ pub(super) const PASSWORD: &str = "pw-of-the-registry";
 const HTPASSWD: &str = "u:$2b$04$Xpo5PWAGyIqaYcAOte7gaO7FT0AGgyvHE9uwC2vI9YV0iOm1Tkdxa";
 const INGRESS_CERTIFICATE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/fixtures/ingress/certificate.pem");
 const INGRESS_KEY: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/fixtures/ingress/key.pem");
-/// Kernel arguments; see docs/images.md, "Speed under emulation". The demo runs the unchanged image.
+/// Kernel arguments; see docs/providing/images.md, "Speed under emulation". The demo runs the unchanged image.
 const FAST_UNDER_EMULATION: &str = "quiet norandmaps tsc=nowatchdog";
 /// A Debian boots and starts Docker under emulation, beside other tests.
 const LIMIT: Duration = Duration::from_secs(1500);

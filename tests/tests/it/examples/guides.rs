@@ -22,12 +22,12 @@ fn follow(mut session: Session, page: &str) {
 
 #[test]
 fn qemu_guide_leads_to_a_lease() {
-    follow(Session::of_ordinary_user(), "docs/provider.md");
+    follow(Session::of_ordinary_user(), "docs/providing/linux-host.md");
 }
 
 #[test]
 fn incus_guide_leads_to_a_lease() {
-    follow(Session::of_ordinary_user(), "docs/provider-incus.md");
+    follow(Session::of_ordinary_user(), "docs/providing/incus.md");
 }
 
 /// The guide's first step: a dedicated VPC with a route to an internet gateway.
@@ -65,5 +65,5 @@ async fn aws_guide_leads_to_a_lease() {
     fs::write(session.work().join("stand-in.sed"), edits).unwrap();
     let instances = tempfile::tempdir().unwrap();
     let _booting = boot(client, instances.path().into());
-    follow(session, "docs/provider-aws.md");
+    follow(session, "docs/providing/aws.md");
 }

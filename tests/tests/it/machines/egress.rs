@@ -29,7 +29,7 @@ for port in range(20000, 23000):
     try: sent += udp.sendto(b'x', (sys.argv[1], port))
     except OSError: pass
 print(sent, time.monotonic() - begun)";
-/// New flows at once, and each second, as docs/provider.md says them.
+/// New flows at once, and each second, as docs/providing/linux-host.md says them.
 const FLOWS: (f64, f64) = (400.0, 200.0);
 
 #[test]

@@ -25,7 +25,7 @@ const IOPS: u32 = 200;
 const TOLERANCE: f64 = 0.15;
 /// What a neighbour may take of a machine's processor time.
 const TAKEN: f64 = 0.10;
-/// What QEMU may take beside its guest's memory, as docs/provider.md says it, MiB.
+/// What QEMU may take beside its guest's memory, as docs/providing/linux-host.md says it, MiB.
 const OVERHEAD_MIB: u64 = 192;
 const SAMPLES: usize = 3;
 const WATCHED: Duration = Duration::from_secs(3);

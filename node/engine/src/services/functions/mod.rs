@@ -1,4 +1,4 @@
-//! Functions: web servers that scale from zero by their requests. See docs/design/functions.md.
+//! Functions: web servers that scale from zero by their requests. See docs/design/workloads.md.
 //!
 //! A deployment rents and pays the machines, and an address at a gateway takes the requests. This service connects the two.
 

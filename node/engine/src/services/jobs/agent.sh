@@ -1,6 +1,6 @@
 #!/bin/sh
 # Runs a job's tasks in one machine, in the current folder. It needs no more than BusyBox.
-# docs/design/jobs.md describes the protocol.
+# docs/design/workloads.md describes the protocol.
 set -u
 root=$PWD
 readonly LOG_BYTES=32768 BLOCK=1048576

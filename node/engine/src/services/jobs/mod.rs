@@ -1,4 +1,4 @@
-//! Batch jobs: many independent tasks on a pool of leases. See docs/design/jobs.md.
+//! Batch jobs: many independent tasks on a pool of leases. See docs/design/workloads.md.
 
 mod archive;
 mod command;

@@ -1,4 +1,4 @@
-//! The gateway's side of functions. See docs/design/functions.md.
+//! The gateway's side of functions. See docs/design/workloads.md.
 
 use std::{sync::Arc, time::Duration};
 

@@ -1,4 +1,4 @@
-//! The provider's side of storage leases. See docs/design/storage.md.
+//! The provider's side of storage leases. See docs/design/volumes.md.
 //!
 //! To the provider engine this is a backend, whose "machine" is a repository with a quota.
 

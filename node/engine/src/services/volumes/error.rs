@@ -66,7 +66,7 @@ pub(crate) enum VolumeError {
     )]
     CopySilent { why: String },
     #[error(
-        "no copy that answers is whole and has its newest backup: see \"When copies are lost\" in docs/storage.md"
+        "no copy that answers is whole and has its newest backup: see \"When copies are lost\" in docs/workloads/storage.md"
     )]
     CopiesLost,
     #[error(

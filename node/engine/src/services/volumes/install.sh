@@ -1,6 +1,6 @@
 #!/bin/sh
 # Runs as root in a machine, and lets storage providers ask it for backups of one volume. The node sends it with the variables
-# below, and a line `admit COPY KEY` for each provider. docs/design/storage.md describes the exchange.
+# below, and a line `admit COPY KEY` for each provider. docs/design/volumes.md describes the exchange.
 set -eu
 : "${NAME:?}" "${LOGIN:?}" "${AGENT:?}" "${COPIES?}"
 DIR=/var/lib/sublet-volumes/unattended

@@ -3,7 +3,7 @@
 #
 # `install` runs from `bash -c`, with a bundle of BYTES on stdin. It has systemd run `job` now and at each boot. The machine ends
 # with CONTAINER.
-# docs/design/containers.md describes bundles.
+# docs/design/workloads.md describes bundles.
 set -euo pipefail
 export LC_ALL=C HOME=/root DOCKER_CONFIG=/var/lib/sublet/bundle/docker
 readonly STATE=/run/sublet-state LIVE=/srv/sublet UNIT=sublet-workload.service

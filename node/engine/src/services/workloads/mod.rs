@@ -1,4 +1,4 @@
-//! Workloads: a container or a Compose project on the one machine of a deployment. See docs/design/containers.md.
+//! Workloads: a container or a Compose project on the one machine of a deployment. See docs/design/workloads.md.
 //!
 //! The deployment rents, pays and replaces the machine. This service sends the workload's bundle to whichever machine lacks it,
 //! publishes its ports, and ends the deployment when a single container has exited.

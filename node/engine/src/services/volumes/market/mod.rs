@@ -1,4 +1,4 @@
-//! The buyer's side of storage leases. See docs/design/storage.md.
+//! The buyer's side of storage leases. See docs/design/volumes.md.
 
 mod choice;
 pub(super) mod copies;
