@@ -1,79 +1,15 @@
-// Public addresses, containers and Compose projects.
+// Containers and Compose projects.
 
 import assert from 'node:assert/strict';
 
-import { until } from './network.mjs';
 import { go, narrow } from './page.mjs';
 
 const MARKUP = '<img src=x onerror=alert(1)>';
 const SCRIPT_URL = 'javascript:alert(1)';
 
-const web1 = async (net) => JSON.parse(await net.sublet('-o', 'json', 'lease', 'list')).find((lease) => lease.name === 'web1');
 const links = (within) => within.getByRole('link').evaluateAll((all) => all.map((link) => link.getAttribute('href')));
 
 const workload = (name, fields) => ({ name, kind: 'container', state: 'running', addresses: [], domains: [], log: [], log_lines: 0, ...fields });
-
-/** While the machine web1 runs, with port 80 open. */
-export const addresses = [
-  ['a port gets a public address, which serves its page until it is removed', async ({ page, context, net, check }) => {
-    await net.sublet('lease', 'ssh', 'web1', '--', 'mkdir -p /tmp/www && echo it works >/tmp/www/page.txt && httpd -p 80 -h /tmp/www');
-    await page.getByRole('link', { name: 'web1' }).click();
-    await page.getByLabel('TCP port').fill('81');
-    await page.getByRole('button', { name: 'Open the port' }).click();
-    await page.getByRole('button', { name: 'Close port 81' }).click();
-    await page.getByRole('button', { name: 'Let everybody reach port 81' }).waitFor({ state: 'detached' });
-    assert.deepEqual((await web1(net)).ports, [80]);
-    await page.getByRole('button', { name: 'Add an address' }).click();
-    const form = page.getByRole('dialog');
-    // A gateway serves it whichever provider has the machine: not all have an ingress.
-    await form.getByRole('combobox', { name: 'Gateway' }).selectOption({ index: 1 });
-    await form.getByRole('textbox', { name: 'Domain' }).fill('no domain');
-    await form.getByRole('button', { name: 'Add', exact: true }).click();
-    await form.getByRole('alert').waitFor();
-    await check(page, 'new address');
-    await form.getByRole('textbox', { name: 'Domain' }).clear();
-    await form.getByRole('button', { name: 'Add', exact: true }).click();
-    const address = page.getByTestId('address');
-    await address.getByText('ready', { exact: true }).waitFor();
-    const [url] = await links(address);
-    assert.match(url, /^http:\/\/web1-[\w.-]+\.localhost:\d+/);
-
-    const visitor = await context.newPage();
-    const visit = () => visitor.goto(new URL('/page.txt', url).href);
-    await until('the machine’s page', 10, async () => (await (await visit()).text()) === 'it works\n');
-    await address.getByRole('button', { name: 'Remove' }).click();
-    await address.waitFor({ state: 'detached' });
-    assert.equal((await visitor.goto(new URL('/page.txt?again', url).href)).status(), 404);
-    await visitor.close();
-    await go(page, 'Overview');
-  }],
-
-  ['a fake list of addresses shows DNS records, and a container’s address cannot be removed', async ({ context, base, net, check }) => {
-    const { id } = await web1(net);
-    const address = (name, fields) => ({ name, lease: id, port: 80, passthrough: false, urls: [], records: [], ending: false, ...fields });
-    const records = [
-      { name: 'shop.example.org', type: 'CNAME', value: 'web1-9c1e.apps.example.org' },
-      { name: '_sublet.shop.example.org', type: 'TXT', value: `sublet=${'5d0c'.repeat(16)}` },
-    ];
-    const fake = [
-      address('web1', { domain: 'shop.example.org', records, urls: [SCRIPT_URL], problem: MARKUP }),
-      address('shop-8080', { port: 8080, workload: 'shop', urls: ['https://shop.apps.example.org'] }),
-      address('elsewhere', { lease: `0x${'1'.repeat(64)}` }),
-    ];
-    const page = await context.newPage();
-    await page.route('**/v1/addresses', (route) => route.fulfill({ json: fake }));
-    await page.goto(`${base}/#/machine/${id}`);
-    const [own, shop] = [0, 1].map((at) => page.getByTestId('address').nth(at));
-    await own.getByRole('button', { name: 'Remove' }).waitFor();
-    for (const text of ['waiting', MARKUP, SCRIPT_URL, ...records.map(({ value }) => value)]) await own.getByText(text).waitFor();
-    assert.deepEqual(await links(own), []);
-    assert.deepEqual(await links(shop), ['#/containers', 'https://shop.apps.example.org']);
-    assert.equal(await shop.getByRole('button').count(), 0);
-    assert.equal(await page.getByTestId('address').count(), 2);
-    await narrow(page, 'addresses', check);
-    await page.close();
-  }],
-];
 
 export const containers = [
   ['without containers, the page shows the command that starts one', async ({ page }) => {

@@ -36,26 +36,6 @@ export const bills = [
     await picture(page, 'bills');
     await narrow(page, 'bills', check);
   }],
-
-  ['beyond the budget nothing is rented, and no money moves', async ({ page }) => {
-    const budget = page.getByTestId('budget');
-    await budget.getByRole('button', { name: 'Set a budget' }).click();
-    await budget.getByLabel('At most a day').fill('2');
-    await budget.getByRole('button', { name: 'Save' }).click();
-    await budget.getByRole('button', { name: 'Change it' }).waitFor();
-    await go(page, 'Rent');
-    // Longer than what is free in the Market lasts: without a budget, there would be a deposit.
-    await page.getByRole('combobox', { name: 'For', exact: true }).selectOption('another time…');
-    await page.getByLabel('How long').fill('4h');
-    await page.getByText('from the wallet into the Market first').waitFor();
-    await page.getByRole('button', { name: 'Rent it' }).click();
-    await page.getByRole('alert').getByText('the budget is 2 CTK a day').waitFor();
-    await go(page, 'Overview');
-    assert((await number(page.getByTestId('free'))) < 20, 'a deposit was made');
-    await go(page, 'Bills');
-    await budget.getByRole('button', { name: 'Remove it' }).click();
-    await budget.getByRole('button', { name: 'Set a budget' }).waitFor();
-  }],
 ];
 
 /** Behind a funded Market. */

@@ -1,7 +1,7 @@
 // `make console-test`: people's way through the console, in a real browser over a real devnet. Writes
 // reports/console.json; with SCREENSHOTS=1 also the pictures of docs/start/console.md. ONLY=REGEX: the
-// steps whose names match; many need those before them. ALL=1: goes on after a step that fails. BUILT=1: the page as it is
-// in console/dist now, in place of the one in the binary.
+// steps whose names match; many need those before them. ALL=1: goes on after a step that fails. BUILT=FOLDER: the page as it
+// is built there (1: in console/dist), in place of the one in the binary.
 
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
@@ -15,6 +15,7 @@ import { Network } from './network.mjs';
 import { steps } from './steps.mjs';
 
 const root = join(dirname(fileURLToPath(import.meta.url)), '../..');
+const built = process.env.BUILT && process.env.BUILT !== '1' ? process.env.BUILT : join(root, 'console/dist');
 const axe = readFileSync(createRequire(import.meta.url).resolve('axe-core/axe.min.js'), 'utf8');
 const started = Date.now();
 const report = { verdict: 'failed', seconds: 0, bundle_gzip_bytes: bundle(), steps: [], findings: [] };
@@ -22,7 +23,7 @@ const seconds = (since) => Number(((Date.now() - since) / 1000).toFixed(1));
 
 /** What the first page loads. */
 function bundle() {
-  const files = ['index.html', 'app.js', 'app.css', 'icon.svg'].map((name) => readFileSync(join(root, 'console/dist', name)));
+  const files = ['index.html', 'app.js', 'app.css', 'icon.svg'].map((name) => readFileSync(join(built, name)));
   return files.reduce((sum, file) => sum + gzipSync(file).length, 0);
 }
 
@@ -39,11 +40,11 @@ async function check(page, name) {
   if (serious.length) throw new Error(`axe-core finds on ${name}: ${JSON.stringify(serious, null, 1)}`);
 }
 
-/** Lets a browser's pages have the files of console/dist, with the headers that the binary gives to its own. */
+/** Lets a browser's pages have the built files, with the headers that the binary gives to its own. */
 async function serveBuilt(context) {
   await context.route(/\/($|#|[a-z]+\.(js|css|svg)$)/, async (route) => {
     const name = new URL(route.request().url()).pathname.slice(1) || 'index.html';
-    await route.fulfill({ response: await route.fetch(), body: readFileSync(join(root, 'console/dist', name)) });
+    await route.fulfill({ response: await route.fetch(), body: readFileSync(join(built, name)) });
   });
   return context;
 }

@@ -7,14 +7,16 @@ import { readFileSync } from 'node:fs';
 import { promisify } from 'node:util';
 
 import { applications } from './applications.mjs';
-import { addresses, containers } from './containers.mjs';
+import { containers } from './containers.mjs';
 import { functions } from './functions.mjs';
 import { jobs } from './jobs.mjs';
+import { launching, overBudget, renting } from './launch.mjs';
+import { ending, running, terminal } from './machine.mjs';
 import { volumes } from './volumes.mjs';
 import { bills, deployments } from './money.mjs';
 import { until } from './network.mjs';
 import { go, number } from './page.mjs';
-import { identity, machine } from './trust.mjs';
+import { identity } from './trust.mjs';
 import { experiments } from './wallet.mjs';
 
 /** Work that goes on beside the next steps, and whose end a later one waits for. */
@@ -92,38 +94,13 @@ export const steps = [
     await until('four of them are large enough', 5, async () => (await page.getByTestId('offer').count()) === 4);
   }],
 
-  ['a machine is rented, and each step is seen', async (given) => {
-    const { page, check, picture } = given;
+  ['the examples of the API’s clients start beside the next steps', async (given) => {
     given.clients = beside(runClients(given));
-    await go(page, 'Rent');
-    await page.getByRole('combobox', { name: 'For', exact: true }).selectOption('10 minutes');
-    await page.getByText('More options').click();
-    await page.getByLabel('Name').fill('web1');
-    await page.getByLabel('Ports to reach').fill('80');
-    await check(page, 'rent');
-    await picture(page, 'rent');
-    await page.getByRole('button', { name: 'Rent it' }).click();
-    await page.getByText('Ask providers').waitFor();
-    await picture(page, 'progress');
-    await page.getByRole('button', { name: 'Terminal' }).waitFor({ timeout: 90_000 });
-    await page.getByText('sublet lease ssh web1').waitFor();
   }],
 
-  ['a command is typed in the terminal', async ({ page, net, check, picture }) => {
-    await page.getByRole('button', { name: 'Terminal' }).click();
-    const screen = page.locator('.xterm-rows');
-    await until('a prompt', 20, async () => /[#$]/.test(await screen.innerText())).catch(async (error) => {
-      const said = await net.sublet('lease', 'ssh', 'web1', '--', 'uname', '-a').catch((error) => error.message);
-      throw new Error(`${error.message}: ${await screen.innerText()}; by the command line: ${said}`);
-    });
-    await page.keyboard.type('uname -a\n');
-    await until('its answer', 10, async () => /Linux \S+ \d/.test(await screen.innerText()));
-    await check(page, 'machine');
-    await picture(page, 'machine');
-    await page.getByRole('button', { name: 'Close the terminal' }).click();
-    // Its own counters, which the node logs in to read.
-    await page.locator('polyline').first().waitFor({ timeout: 20_000 });
-  }],
+  ...renting,
+
+  ...terminal,
 
   ['`sublet top` shows it in a terminal, until q is typed', async ({ net }) => {
     const env = { ...process.env, SUBLET_ALLOW_ROOT: '1', TERM: 'xterm' };
@@ -150,56 +127,15 @@ export const steps = [
     await picture(page, 'overview');
   }],
 
-  ['its provider watches what it uses', async ({ browser, net, check, picture }) => {
-    const context = await browser.newContext({ viewport: { width: 1240, height: 860 } });
-    const page = await context.newPage();
-    // Several providers ask the same price, and only some of them sell storage by themselves.
-    const home = await net.providerOf('web1');
-    await net.at(home, 'offer', 'post', '--storage', '1GiB', '--price', '0.02/month');
-    await page.goto(await net.link(home));
-    await go(page, 'Provider');
-    await page.getByTestId('lease').getByRole('link').first().click();
-    const line = page.locator('polyline').first();
-    await line.waitFor();
-    const before = await line.getAttribute('points');
-    await until('the plot moves', 10, async () => (await line.getAttribute('points')) !== before);
-    await check(page, 'usage');
-    await picture(page, 'usage');
-    await context.close();
-  }],
+  ...running,
 
-  ...machine,
-
-  ...addresses,
-
-  ['the lease is ended, and the money is back', async (given) => {
-    const { page } = given;
-    await page.getByRole('link', { name: 'web1' }).click();
-    await page.getByRole('button', { name: 'End the lease' }).click();
-    await page.getByText('comes back to you').waitFor();
-    await page.getByRole('dialog').getByRole('button', { name: 'End the lease' }).click();
-    await page.getByTestId('reason').getByText('closed by its buyer').waitFor({ timeout: 30_000 });
-    const [back, paid] = [await number(page.getByTestId('refunded')), await number(page.getByTestId('cost'))];
-    await go(page, 'Overview');
-    await until(`${20 - paid} CTK are free`, 10, async () => Math.abs((await number(page.getByTestId('free'))) - (20 - paid)) < 0.001);
-    assert(back > 0 && paid > 0 && paid < 1, `${back} came back, ${paid} was paid`);
-    given.paid = paid;
-  }],
-
-  ['a bond that its provider has lost is not what a machine has cost', async ({ context, base, net, paid }) => {
-    const { id, bond } = JSON.parse(await net.sublet('-o', 'json', 'lease', 'list')).find((lease) => lease.name === 'web1');
-    assert(BigInt(bond) > 0n);
-    const lost = (lease) => ({ ...lease, ended: { ...lease.ended, burned: bond, bond_to_provider: '0' } });
-    const page = await context.newPage();
-    await page.route(/\/v1\/leases(\?|$)/, async (route) => route.fulfill({ json: (await (await route.fetch()).json()).map(lost) }));
-    await page.goto(`${base}/#/machine/${id}`);
-    assert.equal(await number(page.getByTestId('cost')), paid);
-    await page.close();
-  }],
+  ...ending,
 
   ...identity,
 
   ...bills,
+
+  ...overBudget,
 
   ...containers,
   ...jobs,
@@ -216,31 +152,7 @@ export const steps = [
     await go(page, 'Overview');
   }],
 
-  ['what a hostile provider offers changes neither the page nor what is bid', async ({ context, base }) => {
-    const page = await context.newPage();
-    await page.route('**/v1/offers', async (route) => {
-      const offers = await (await route.fetch()).json();
-      const one = offers.findLast((offer) => offer.digest);
-      const traits = [...one.traits.filter((trait) => !trait.startsWith('region=')), 'region=<img/src=x/onerror=alert(1)>'];
-      const hostile = Array.from({ length: 9 }, (_, n) => ({
-        ...one,
-        traits,
-        digest: `0x${n}`,
-        provider: `0x${'e'.repeat(40)}`,
-        // One that leads the list, and eight that a bid must not reach up to.
-        price_per_second: String((BigInt(one.price_per_second) * (n ? 10_000n : 9n)) / 10n),
-      }));
-      await route.fulfill({ json: [...offers, ...hostile] });
-    });
-    await page.goto(`${base}/#/rent/%`);
-    await page.getByRole('heading', { name: 'Overview' }).waitFor();
-    await page.goto(`${base}/#/rent`);
-    const most = await number(page.getByText('at most, paid in advance'));
-    assert(most > 0 && most < 100, `a bid of ${most} CTK`);
-    await page.getByRole('combobox', { name: 'Region' }).selectOption('<img/src=x/onerror=alert(1)>');
-    assert.equal(await page.locator('img[src=x]').count(), 0);
-    await page.close();
-  }],
+  ...launching,
 
   ['its provider sees what it has earned', async ({ browser, net, check, picture }) => {
     const context = await browser.newContext({ viewport: { width: 1240, height: 860 } });

@@ -2,10 +2,11 @@
 
 class Route {
   #parts = $state.raw<string[]>(read());
+  #query = $state.raw(readQuery());
 
   constructor() {
     addEventListener('hashchange', () => {
-      this.#parts = read();
+      [this.#parts, this.#query] = [read(), readQuery()];
       scrollTo(0, 0);
     });
   }
@@ -23,6 +24,11 @@ class Route {
     return this.#parts[2] ?? '';
   }
 
+  /** The parameters after a `?`, as in `#/launch/machine?region=eu`. */
+  get query(): URLSearchParams {
+    return this.#query;
+  }
+
   go(path: string): void {
     location.hash = `#/${path}`;
   }
@@ -30,12 +36,16 @@ class Route {
   /** Shows another page as if this address had never been there. */
   replace(path: string): void {
     history.replaceState(null, '', `#/${path}`);
-    this.#parts = read();
+    [this.#parts, this.#query] = [read(), readQuery()];
   }
 }
 
+function readQuery(): URLSearchParams {
+  return new URLSearchParams(/\?.*/.exec(location.hash)?.[0]);
+}
+
 function read(): string[] {
-  const parts = location.hash.replace(/^#\/?/, '').split('/').filter(Boolean);
+  const parts = location.hash.replace(/^#\/?|\?.*/g, '').split('/').filter(Boolean);
   try {
     return parts.length ? parts.map(decodeURIComponent) : ['overview'];
   } catch {

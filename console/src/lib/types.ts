@@ -42,3 +42,6 @@ export type {
   VolumeInfo as Volume,
   WorkloadInfo as Workload,
 } from './schema';
+
+// Every other shape, under its name in the API's description.
+export type * from './schema';

@@ -1,4 +1,4 @@
-// The console's pages. A new one is a component in this folder, a line here, and its name under `pages` in lib/texts.ts; its
+// The console's pages. A new one is a component in this folder, a line here, and its name under `pages` in lib/texts/shell.ts; its
 // address is #/NAME, and what stands behind another / is `route.id`.
 
 import type { Component } from 'svelte';
@@ -13,6 +13,7 @@ import Deployments from './Deployments.svelte';
 import Functions from './Functions.svelte';
 import Identity from './Identity.svelte';
 import Jobs from './Jobs.svelte';
+import Launch from './Launch.svelte';
 import Machine from './Machine.svelte';
 import Market from './Market.svelte';
 import Network from './Network.svelte';
@@ -33,6 +34,7 @@ interface Page {
 export const pages = {
   overview: { show: Overview, menu: true },
   market: { show: Market, menu: true },
+  launch: { show: Launch, menu: false },
   rent: { show: Rent, menu: true },
   machine: { show: Machine, menu: false },
   containers: { show: Containers, menu: true },

@@ -1,0 +1,106 @@
+// Texts of deployments and applications.
+
+export const deployments = {
+  deployments: {
+    title: 'Deployments',
+    make: 'New deployment',
+    none: 'Nothing is deployed',
+    noneHint: 'A file says which machines should run; this node rents them, keeps them running and pays for them, within a budget.',
+    state: { running: 'running', changing: 'changing', ending: 'ending' },
+    machine: { looking: 'looking for a provider', starting: 'starting', up: 'up', leaving: 'leaving' },
+    old: 'to be replaced',
+    up: (up: number, wanted: number) => `${up} of ${wanted} ${wanted === 1 ? 'machine' : 'machines'} up`,
+    size: (wanted: number, min: number, max: number) => (min === max ? `${wanted}` : `${wanted}, from ${min} to ${max}`),
+    head: { machine: 'Machine', state: 'State', provider: 'Provider', price: 'Price' },
+    noMachine: 'No machine yet.',
+    now: 'its machines cost now',
+    paidFor: (time: string) => `Paid ahead: it runs for ${time} without this node.`,
+    today: 'today',
+    total: 'in all',
+    spentHint: 'What it has cost, and may still cost until the funds of its machines end.',
+    change: 'Change',
+    destroy: 'End it',
+    destroyTitle: (name: string) => `End ${name}?`,
+    destroyText: (machines: number) =>
+      `${machines === 1 ? 'Its machine goes with its disk' : `Its ${machines} machines go with their disks`}. What is not used of the money comes back.`,
+    outputs: 'What it tells',
+    unknown: 'not known yet',
+    history: 'History',
+    document: 'The file, as the node reads it',
+    gone: (name: string) => `There is no deployment ${name}: all its machines have ended, or there never was one.`,
+  },
+  deploy: {
+    title: 'New deployment',
+    change: (name: string) => `Change ${name}`,
+    hint: 'The form is TOSCA in YAML; docs/workloads/deployments.md has all that it can say.',
+    document: 'What should run',
+    open: 'Open a file',
+    inputs: 'Inputs',
+    inputsHint: 'Only where the file asks for some: one a line, as top_price=9 CTK/h',
+    plan: 'Plan',
+    apply: 'Make it so',
+    deletes: (machine: string, replaced: boolean) =>
+      `Deletes a disk: ${machine} ${replaced ? 'is replaced by a machine with an empty disk' : 'ends'}.`,
+    agree: 'Yes, delete these disks',
+    planned: 'What it would change',
+    notPlanned: 'Plan it first: nothing is done, and you see what it changes and costs.',
+    old: 'The file has changed since: plan it again.',
+    same: 'Nothing would change.',
+    head: { group: 'Group', machines: 'Machines', cheapest: 'Now from', most: 'At most' },
+    noOffer: 'no offer',
+    all: 'all',
+    budget: (day: string) => `Never more than ${day} a day.`,
+    total: (total: string) => `Never more than ${total} in all.`,
+    noBudget: 'It has no budget of its own.',
+    example: (symbol: string) => `tosca_definitions_version: tosca_simple_yaml_1_3
+metadata: { template_name: hello }
+topology_template:
+  node_templates:
+    web:
+      type: sublet.nodes.Machine
+      properties: { max_price: 12 ${symbol}/h, lease: 1h }
+      capabilities:
+        host: { properties: { num_cpus: 1, mem_size: 256 MiB, disk_size: 1 GiB } }
+        scalable: { properties: { min_instances: 1, max_instances: 3 } }
+  applications: {
+    title: 'Applications',
+    one: 'Application',
+    none: 'No application yet',
+    noneHint: 'An application’s infrastructure is specified on chain, run by hosts that stake for it, and changed by their votes: sublet infra create.',
+    short: (version: number, epoch: number) => (epoch ? `version ${version}, epoch ${epoch}` : 'waits for hosts'),
+    up: (up: number, all: number) => `${up} of ${all} ${all === 1 ? 'worker' : 'workers'} up`,
+    address: 'Address',
+    specification: 'Specification',
+    version: (version: number) => `version ${version}`,
+    epoch: 'Epoch',
+    since: (when: string) => `since ${when}`,
+    notYet: 'the first begins when there are seats for all workers',
+    pay: 'Pay',
+    payHint: 'for a worker and epoch; left for that:',
+    votes: 'Votes',
+    state: {
+      pending: 'voting begins soon',
+      active: 'vote now',
+      canceled: 'ended by a veto',
+      defeated: 'has lost',
+      succeeded: 'has won',
+      queued: 'has won, and waits for its delay',
+      expired: 'has expired',
+      executed: 'carried out',
+    },
+    until: (when: string) => `voting ends ${when}`,
+    counted: (yes: string, no: string) => `${yes} for, ${no} against`,
+    choice: { for: 'For', against: 'Against', abstain: 'Abstain' },
+    carryOut: 'Carry it out',
+    workers: 'Workers',
+    noWorker: 'Nobody runs one yet.',
+    silent: 'not reported',
+    attested: { unknown: 'nothing yet', found: 'found it', missing: 'missed it' },
+    more: (n: number) => `and ${n} more: sublet infra status has all`,
+    hosts: 'Hosts',
+    noHost: 'Nobody has staked for a seat yet.',
+    you: 'you',
+    leaving: 'leaving',
+    head: { worker: 'Worker', state: 'Up', validators: 'Validators', host: 'Host', seats: 'Seats', due: 'Can collect', misses: 'Misses' },
+  },
+};

@@ -1,0 +1,41 @@
+// Texts of the overview and of the lists of machines.
+
+export const overview = {
+  overview: {
+    title: 'Overview',
+    conditions: 'What needs you',
+    acknowledge: 'Acknowledge',
+    free: 'free in the Market',
+    wallet: 'in the wallet',
+    locked: 'locked for machines',
+    promised: 'promised to bids',
+    spending: 'Machines cost',
+    forecast: (day: string, month: string) => `${day} a day, ${month} in 30 days`,
+    lasts: (time: string) => `free funds last ${time}`,
+    nothingRuns: 'Nothing runs, nothing is paid.',
+    deposit: 'Add funds',
+    withdraw: 'Withdraw',
+    machines: 'Your machines',
+    past: 'Past machines',
+    noMachines: 'No machine yet',
+    noMachinesHint: (offers: number) =>
+      offers ? `${offers} offers are in the market right now.` : 'The market has no offers yet: peers bring them.',
+    rentFirst: 'Rent a machine',
+    attention: 'Needs attention',
+    gas: 'The wallet has no gas money, so it can send no transaction. Send some of the chain’s native currency to it:',
+    operator: 'This node trades for an account that has not approved its key yet: nothing is bought or sold. The key can never withdraw.',
+    approve: (wallet: string) => `Approve with ${wallet}`,
+    approveElsewhere: 'Or, in the home of that account:',
+    noFunds: 'Nothing is free in the Market: bids need a deposit.',
+  },
+  lease: {
+    state: { none: 'unknown', opened: 'starting', active: 'running', ended: 'ended' },
+    stopped: 'stopped',
+    ending: 'ending',
+    left: (time: string) => `${time} left`,
+    soFar: 'so far',
+    cost: 'Cost',
+    unnamed: 'machine',
+    open: 'Open',
+  },
+};

@@ -1,0 +1,5 @@
+<script lang="ts">
+  import Rent from './Rent.svelte';
+</script>
+
+<Rent />
