@@ -1,21 +1,41 @@
 // Numbers as people read them. Amounts stay integers until the last step.
 
 import { t } from './texts';
+import type { Resources } from './types';
 
 const UNIT = 10n ** 18n;
 
+/** The decimals that people need: two from 100 on, three below, and three significant digits below 0.1. */
+function usefulDigits(base: bigint): number {
+  const length = (base < 0n ? -base : base).toString().length;
+  return length > 20 ? 2 : Math.min(9, Math.max(3, 21 - length));
+}
+
 /** Base units as a decimal number with at most `digits` after the point, without trailing zeros. */
-export function decimal(base: bigint, digits = 4): string {
+export function decimal(base: bigint, digits = usefulDigits(base)): string {
   const negative = base < 0n;
   const value = negative ? -base : base;
   const step = 10n ** BigInt(18 - digits);
-  const rounded = (value + step / 2n) / step;
-  const whole = rounded / 10n ** BigInt(digits);
-  const part = (rounded % 10n ** BigInt(digits)).toString().padStart(digits, '0').replace(/0+$/, '');
+  const steps = (value + step / 2n) / step;
+  const whole = steps / 10n ** BigInt(digits);
+  const part = (steps % 10n ** BigInt(digits)).toString().padStart(digits, '0').replace(/0+$/, '');
   const text = whole.toLocaleString('en') + (part ? `.${part}` : '');
   if (text === '0' && value > 0n) return digits < 9 ? decimal(base, digits + 3) : '>0';
   return negative ? `−${text}` : text;
 }
+
+/** An amount for a field that edits it: precise enough that saving it changes nothing, and without separators. */
+export const editable = (base: bigint): string => decimal(base, 9).replaceAll(',', '');
+
+/** Base units as whole tokens, for plots only. */
+export const tokens = (base: bigint): number => Number(base) / Number(UNIT);
+
+/** A number rounded like an amount. */
+export const rounded = (value: number): string =>
+  value.toLocaleString('en', Math.abs(value) < 100 ? { maximumSignificantDigits: 3 } : { maximumFractionDigits: 0 });
+
+/** A part of a whole, rounded down: 100 % means that nothing is missing. */
+export const percent = (part: number, whole: number): string => `${Math.floor((part * 10_000) / whole) / 100} %`;
 
 /** What somebody typed, as base units; nothing if it is no amount. */
 export function parseAmount(text: string): bigint | undefined {
@@ -25,7 +45,7 @@ export function parseAmount(text: string): bigint | undefined {
 }
 
 /** A rate in base units a second, by the hour. */
-export const hourly = (rate: string | bigint): string => decimal(BigInt(rate) * 3600n, 3);
+export const hourly = (rate: string | bigint): string => decimal(BigInt(rate) * 3600n);
 
 export function duration(seconds: number): string {
   const left = Math.max(0, Math.round(seconds));
@@ -35,22 +55,29 @@ export function duration(seconds: number): string {
     [60, t.unit.minute],
     [1, t.unit.second],
   ];
-  const at = units.findIndex(([size]) => left >= size);
+  const at = units.findIndex(([length]) => left >= length);
   if (at < 0) return `0 ${t.unit.second}`;
-  const [size, name] = units[at]!;
+  const [length, name] = units[at]!;
   const next = units[at + 1];
-  const rest = next ? Math.floor((left % size) / next[0]) : 0;
-  return `${Math.floor(left / size)} ${name}${rest && next ? ` ${rest} ${next[1]}` : ''}`;
+  const rest = next ? Math.floor((left % length) / next[0]) : 0;
+  return `${Math.floor(left / length)} ${name}${rest && next ? ` ${rest} ${next[1]}` : ''}`;
 }
 
 /** What somebody typed, for example 90m, 2h or 4000 s, in seconds; nothing if it is no time. */
 export function parseDuration(text: string): number | undefined {
   const match = /^\s*(\d{1,8})\s*(s|m|min|h|d)\s*$/.exec(text);
-  const size = { s: 1, m: 60, min: 60, h: 3600, d: 86400 }[match?.[2] ?? ''];
-  return match && size ? Number(match[1]) * size : undefined;
+  const length = { s: 1, m: 60, min: 60, h: 3600, d: 86400 }[match?.[2] ?? ''];
+  return match && length ? Number(match[1]) * length : undefined;
 }
 
 export const memory = (mib: number): string => (mib >= 1024 ? `${+(mib / 1024).toFixed(1)} GiB` : `${mib} MiB`);
+
+/** `2 vCPU · 4 GiB`, and the GPUs if there are any. */
+export const compute = ({ vcpus, memory_mib, gpus }: Resources): string =>
+  [t.size.vcpus(vcpus), memory(memory_mib), ...(gpus ? [t.size.gpus(gpus)] : [])].join(' · ');
+
+/** `2 vCPU · 4 GiB · 40 GiB disk` */
+export const size = (unit: Resources): string => compute(unit) + (unit.disk_gib ? ` · ${t.size.disk(unit.disk_gib)}` : '');
 
 export function bytes(value: number): string {
   const at = Math.min(3, Math.floor(Math.log2(Math.max(1, value)) / 10));

@@ -10,6 +10,8 @@ type Link = 'starting' | 'up' | 'waiting' | 'down' | 'locked';
 const RETRY_MS = 1_500;
 /** The book of a busy market changes all the time. */
 const OFFERS_MS = 2_000;
+/** A lease's events come in bursts. */
+const DETAILS_MS = 500;
 
 class Node {
   link = $state<Link>('starting');
@@ -27,6 +29,7 @@ class Node {
   #ahead = 0;
   #last = '';
   #offersDue: ReturnType<typeof setTimeout> | undefined;
+  #detailsDue: ReturnType<typeof setTimeout> | undefined;
 
   constructor() {
     setInterval(() => (this.now = Math.floor(Date.now() / 1000 + this.#ahead)), 1_000);
@@ -78,6 +81,12 @@ class Node {
     this.offers = await get<Offer[]>('/v1/offers');
   }
 
+  /** Reads what events leave out of open leases. The rest of the answer is dropped: an event may be newer. */
+  async readDetails(): Promise<void> {
+    const open = new Map((await get<Lease[]>('/v1/leases?open=true')).map((lease) => [lease.id, lease]));
+    this.leases = this.leases.map((lease) => (open.has(lease.id) ? { ...lease, ...details(open.get(lease.id)) } : lease));
+  }
+
   #take(event: NodeEvent): void {
     this.#last = event.id;
     if (event.at) this.#ahead = event.at - Date.now() / 1000;
@@ -87,7 +96,11 @@ class Node {
         this.bids = put(this.bids, event.data);
         break;
       case 'lease':
-        this.leases = put(this.leases, event.data);
+        this.leases = put(this.leases, { ...event.data, ...details(this.leases.find(({ id }) => id === event.data.id)) });
+        this.#detailsDue ??= setTimeout(() => {
+          this.#detailsDue = undefined;
+          quietly(this.readDetails());
+        }, DETAILS_MS);
         break;
       case 'book':
         this.#offersDue ??= setTimeout(() => {
@@ -108,6 +121,13 @@ class Node {
         quietly(this.read());
     }
   }
+}
+
+/** The fields of a lease that only its routes report. */
+function details(lease: Lease | undefined): Partial<Lease> {
+  if (!lease) return {};
+  const { size, image, addresses, private_address, provider_name } = lease;
+  return { size, image, addresses, private_address, provider_name };
 }
 
 /** The same list with `one` in its place, or first if it is new. */

@@ -45,7 +45,7 @@
       </div>
     </Empty>
   {:else if !problem}
-    <p class="soft">{t.working}</p>
+    <p class="soft">{t.loading}</p>
   {/if}
 </div>
 
