@@ -1,7 +1,10 @@
 //! Endpoints for batch jobs.
 
 use super::declare::endpoints;
-use crate::jobs::{JobInfo, JobRequest, JobRetry, TaskInfo, TaskLog, TasksWanted};
+use crate::{
+    jobs::{JobInfo, JobRequest, JobRetry, TaskInfo, TaskLog, TasksWanted},
+    launch::JobLaunch,
+};
 
 endpoints! {
     /// Jobs, the newest first
@@ -16,6 +19,12 @@ endpoints! {
     /// - response: the Job
     /// - command: `sublet job run`
     start_job(): POST "/v1/jobs", needs Wallet, body JobRequest => Json JobInfo;
+
+    /// Start a job of a range or of lines of parameters, which reads no file of the node's host
+    /// - request: `{"name":"a","command":["factor","{1}"],"range":"1..100","budget":"…","machine":BID,"options":{"image":"debian"}}`
+    /// - response: the Job, whose `out` is a folder beside the node's home
+    /// - command: `sublet job run`
+    launch_job(): POST "/v1/launch/job", needs Trade, body JobLaunch => Json JobInfo;
 
     /// A job
     /// - response: Job

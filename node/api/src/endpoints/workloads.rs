@@ -1,7 +1,10 @@
 //! Endpoints for containers and Compose projects.
 
 use super::declare::endpoints;
-use crate::workloads::{WorkloadInfo, WorkloadRequest};
+use crate::{
+    launch::{LaunchInfo, WorkloadLaunch},
+    workloads::{WorkloadInfo, WorkloadRequest},
+};
 
 endpoints! {
     /// Containers and Compose projects that have not ended
@@ -16,6 +19,13 @@ endpoints! {
     /// - response: the Workload, which the node keeps running from now on
     /// - command: `sublet run`, `sublet compose up`
     apply_workload(): POST "/v1/workloads", needs Trade, body WorkloadRequest => Json WorkloadInfo;
+
+    /// Start a container from a registry, or a self-contained Compose file; the node builds the bundle
+    /// - request: `{"name":"web","container":{"image":"nginx","ports":["80"]},"machine":{"unit":{"vcpus":1,"memory_mib":1024,
+    ///   "disk_gib":4},"traits":["ingress=http"],"max_rate":"…"},"budget":"…","dry_run":true}`, or `"compose":"services: …"`
+    /// - response: `{"document","images","ports","http_ports","volumes","workload"}`
+    /// - command: `sublet run`, `sublet compose up`
+    launch_workload(): POST "/v1/launch/workload", needs Trade, body WorkloadLaunch => Json LaunchInfo;
 
     /// A container or Compose project, even one that has ended
     /// - response: Workload

@@ -160,6 +160,8 @@ fn of_deployments() -> Routes<ApiState> {
         .serve(api::remove_address(), addresses::remove)
         .serve(api::workloads(), workloads::list)
         .serve(api::apply_workload(), workloads::apply)
+        .serve(api::launch_workload(), super::launch::workload)
+        .serve(api::launch_job(), super::launch::job)
         .serve(api::workload(), workloads::show)
         .serve(api::remove_workload(), workloads::remove)
         .serve(api::functions(), functions::list)

@@ -25,6 +25,7 @@ mod handlers;
 mod health;
 mod hello;
 mod jobs;
+mod launch;
 pub mod leases;
 mod legacy;
 pub mod listener;

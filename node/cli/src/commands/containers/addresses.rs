@@ -7,15 +7,14 @@ use sublet_api::{
     types::OfferInfo,
     workloads::{WorkloadDomain, WorkloadInfo},
 };
+pub(super) use sublet_infra::container::INGRESS;
+use sublet_infra::container::Ports;
 use sublet_market::route::{DOMAINS, GATEWAY};
 
-use super::ports::Ports;
 use crate::{
     commands::address::{self, Tls},
     errors::Refused,
 };
-
-pub(super) const INGRESS: &str = "ingress=http";
 
 /// As a value of `--domain` or `--via`, it drops what an earlier `up` has set.
 const NONE: &str = "none";

@@ -15,9 +15,7 @@ use tempfile::NamedTempFile;
 use super::dockerignore::DockerIgnore;
 use crate::output::note;
 
-/// Where the machine unpacks the bundle.
-pub(super) const ON_MACHINE: &str = "/var/lib/sublet/bundle";
-/// Where it keeps the bundle's `files`.
+/// Where the machine keeps the bundle's `files`.
 const MOUNTS: &str = "/srv/sublet";
 /// Bind mounts of these paths mean the machine's own.
 const MACHINE_PATHS: [&str; 6] =

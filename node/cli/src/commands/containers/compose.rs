@@ -9,6 +9,8 @@ use anyhow::{Context as _, bail};
 use clap::{Args, Subcommand, ValueEnum};
 use serde_json::Value;
 use sublet_api::workloads::{WorkloadInfo, WorkloadKind};
+use sublet_base::ssh::shell_words;
+use sublet_infra::container::{compose_script, model};
 
 use super::{
     bundle::Bundle,
@@ -154,7 +156,7 @@ impl Up {
         self.take_defaults(&project.0["x-sublet"])?;
         let name = workload_name(project.name());
         files.check_sections()?;
-        let mounts = volumes::bind(&mut project.0, &existing);
+        let mounts = model::bind_volumes(&mut project.0, &existing);
         project.check()?;
         let mut needs = project.needs()?;
         needs.volumes = mounts;
@@ -165,7 +167,8 @@ impl Up {
         let mut bundle = Bundle::new(&context.home, &directory)?;
         let variables = files.variables(&project.secret_variables())?;
         let images = project.pack(&variables, &mut bundle)?;
-        bundle.add_bytes("start", (volumes::wait(&needs.volumes) + &self.script()).as_bytes(), 0o600)?;
+        let script = compose_script(&needs.volumes, &shell_words(&self.options()));
+        bundle.add_bytes("start", script.as_bytes(), 0o600)?;
         let Self { market, replace_machine, detach, wait, .. } = self;
         let launch = Launch {
             name: name.clone(),
@@ -184,15 +187,13 @@ impl Up {
         remote::exec(context, &workload, &remote::compose(&["logs", "--follow"]), false).await
     }
 
-    /// After a reboot it only starts what is there.
-    fn script(&self) -> String {
-        let mut up = vec!["--progress=plain", "up", "--detach"];
-        let again = remote::compose(&up);
-        up.extend(["--build", "--remove-orphans"]);
-        up.extend(self.wait.then_some("--wait"));
-        up.extend(self.force_recreate.then_some("--force-recreate"));
-        up.extend(self.pull.iter().flat_map(|when| ["--pull", when]));
-        format!("[ ! -e started ] || exec {again}\n{}\ntouch started\n", remote::compose(&up))
+    /// The further options of Compose's `up`.
+    fn options(&self) -> Vec<&str> {
+        let mut all = Vec::new();
+        all.extend(self.wait.then_some("--wait"));
+        all.extend(self.force_recreate.then_some("--force-recreate"));
+        all.extend(self.pull.iter().flat_map(|when| ["--pull", when.as_str()]));
+        all
     }
 
     /// Takes from `x-sublet` what no flag says.

@@ -10,8 +10,9 @@ use anyhow::Context as _;
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use serde::{Deserialize, Serialize};
 use sublet_base::text_file;
+use sublet_infra::container::DOCKER_HUB;
 
-use super::{docker, reference::DOCKER_HUB};
+use super::docker;
 
 /// How `docker login` names Docker Hub.
 const DOCKER_HUB_SERVER: &str = "https://index.docker.io/v1/";

@@ -5,12 +5,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use anyhow::Context as _;
 use serde::Deserialize;
 use serde_json::json;
+use sublet_infra::container::Reference;
 
 use super::{
     bundle::Bundle,
     docker,
     docker_config::{self, DockerConfig, Login},
-    reference::Reference,
     registry::{LookupError, Repository},
 };
 use crate::{errors::Refused, output::note};
@@ -94,7 +94,8 @@ impl<'a> Images<'a> {
     }
 
     async fn add(&mut self, name: &str) -> anyhow::Result<()> {
-        let (image, local) = (Reference::parse(name)?, LocalImage::find(name));
+        let image = Reference::parse(name).map_err(|error| Refused(error.to_string()))?;
+        let local = LocalImage::find(name);
         let refusal =
             |why: &dyn std::fmt::Display| Refused(format!("cannot use the image {name}: {why}")).into();
         let is_only_here =

@@ -16,10 +16,8 @@ mod kept_machine;
 mod launch;
 mod manage;
 mod pool;
-mod ports;
 mod progress;
 mod project;
-mod reference;
 mod registry;
 mod remote;
 mod run;
@@ -29,7 +27,7 @@ mod volumes;
 
 use alloy_primitives::{hex, keccak256};
 use clap::Subcommand;
-use sublet_infra::model::MAX_NAME_BYTES;
+use sublet_infra::{container::check_name, model::MAX_NAME_BYTES};
 
 use crate::context::Context;
 
@@ -70,9 +68,7 @@ impl Containers {
 
 /// The name of a container or project as a deployment can have it. One that does not fit is shortened and gets a hash.
 fn workload_name(given: &str) -> String {
-    let is_plain = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
-    let fits = given.len() <= MAX_NAME_BYTES && !given.ends_with('-') && given.chars().all(is_plain);
-    if fits && given.starts_with(|first: char| first.is_ascii_lowercase()) {
+    if check_name(given).is_ok() {
         return given.to_owned();
     }
     let lower = given.to_ascii_lowercase();

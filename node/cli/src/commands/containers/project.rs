@@ -9,15 +9,17 @@ use std::{
 use anyhow::Context as _;
 use serde_json::{Map, Value};
 use sublet_base::text_file;
+use sublet_infra::container::{
+    ContainerError, ON_MACHINE, VOLUMES_FOLDER,
+    model::{assign_ports, check_services, devices, entries, items, move_gpus, number, replicas},
+};
 
 use super::{
-    bundle::{Bundle, ON_MACHINE},
+    bundle::Bundle,
     dockerignore::DockerIgnore,
-    ports::{Mapping, Ports},
     terms::{self, Needs, SYSTEM_MEMORY_MIB},
-    volumes,
 };
-use crate::output::note;
+use crate::{errors::Refused, output::note};
 
 /// What a service that states no memory is assumed to need beside those that do.
 const UNSTATED_MEMORY_MIB: u32 = 256;
@@ -43,27 +45,11 @@ impl Project {
     /// Refuses what cannot work on a rented machine, and warns of what a new one lacks.
     pub(super) fn check(&self) -> anyhow::Result<()> {
         let all = |kind: &str| self.0[kind].as_object().into_iter().flatten();
-        for (name, service) in all("services") {
-            for device in devices(service) {
-                anyhow::ensure!(
-                    device["device_ids"].is_null(),
-                    "{name} names GPUs of this host in device_ids: give a count instead"
-                );
-            }
-            let mut published = service["ports"]
-                .as_array()
-                .into_iter()
-                .flatten()
-                .filter_map(|port| port["published"].as_str());
-            anyhow::ensure!(
-                replicas(service) <= 1.0 || published.all(|ports| ports.contains('-')),
-                "the replicas of {name} cannot share a published port: put a proxy in front of them"
-            );
-        }
+        check_services(&self.0)?;
         for (name, one) in all("networks").chain(all("volumes")) {
             if one["external"] == true
                 || local_path(&one["driver_opts"]["device"])
-                    .is_some_and(|path| !path.starts_with(volumes::FOLDER))
+                    .is_some_and(|path| !path.starts_with(VOLUMES_FOLDER))
             {
                 note(format_args!(
                     "warning: {name} must exist on the machine, and a new machine does not have it"
@@ -108,23 +94,11 @@ impl Project {
         let counts =
             self.services().flat_map(devices).map(|device| number(&device["count"]).unwrap_or(1.0).max(1.0));
         let gpus = counts.map(terms::round_up).max().unwrap_or(0);
-        Ok(Needs { vcpus, memory_mib, gpus, ports: self.assign_ports()?, ..Needs::default() })
-    }
-
-    fn assign_ports(&mut self) -> anyhow::Result<Ports> {
-        // Docker chooses the ports of replicas.
-        let single = entries(&mut self.0, "services").filter(|(_, service)| replicas(service) <= 1.0);
-        let mut all: Vec<&mut Value> = single.flat_map(|(_, service)| items(service, "ports")).collect();
-        let mappings =
-            all.iter().map(|port| mapping(port).with_context(|| format!("cannot open the port {port}")));
-        let mappings = mappings.collect::<anyhow::Result<Vec<_>>>()?;
-        let (ports, assigned) = Ports::assign(&mappings)?;
-        for ((port, mapping), number) in all.iter_mut().zip(&mappings).zip(assigned) {
-            port["published"] = number.to_string().into();
-            // The machine does not have this host's addresses.
-            port["host_ip"] = if mapping.is_loopback() { "127.0.0.1" } else { "0.0.0.0" }.into();
-        }
-        Ok(ports)
+        let ports = assign_ports(&mut self.0).map_err(|error| match error {
+            ContainerError::PortTaken { .. } => anyhow::Error::from(Refused(error.to_string())),
+            other => other.into(),
+        })?;
+        Ok(Needs { vcpus, memory_mib, gpus, ports, ..Needs::default() })
     }
 
     /// Adds the project's files and its model to the bundle, and returns the images that are not built there.
@@ -164,63 +138,12 @@ impl Project {
     }
 }
 
-fn entries<'a>(
-    value: &'a mut Value,
-    key: &str,
-) -> impl Iterator<Item = (&'a String, &'a mut Value)> + use<'a> {
-    value.get_mut(key).and_then(Value::as_object_mut).into_iter().flatten().filter(|(_, one)| one.is_object())
-}
-
-fn items<'a>(value: &'a mut Value, key: &str) -> impl Iterator<Item = &'a mut Value> + use<'a> {
-    value.get_mut(key).and_then(Value::as_array_mut).into_iter().flatten().filter(|one| one.is_object())
-}
-
 pub(super) fn text(value: &Value) -> Option<String> {
     Some(value.as_str()?.replace("$$", "$"))
 }
 
 fn literal(text: &str) -> Value {
     text.replace('$', "$$").into()
-}
-
-/// Compose writes some numbers as texts.
-fn number(value: &Value) -> Option<f64> {
-    value.as_f64().or_else(|| value.as_str()?.parse().ok())
-}
-
-/// A service's requests for GPUs, in either spelling.
-fn devices(service: &Value) -> impl Iterator<Item = &Value> {
-    let lists = [&service["deploy"]["resources"]["reservations"]["devices"], &service["gpus"]];
-    lists.into_iter().filter_map(Value::as_array).flatten()
-}
-
-/// The machine's Compose may be older than the key `gpus` (2.30).
-fn move_gpus(service: &mut Value) {
-    if service["gpus"].is_null() {
-        return;
-    }
-    let mut all: Vec<Value> = devices(service).filter(|device| device.is_object()).cloned().collect();
-    for device in all.iter_mut().filter(|device| device["capabilities"].is_null()) {
-        device["capabilities"] = ["gpu"].into();
-    }
-    service["deploy"]["resources"]["reservations"]["devices"] = all.into();
-    service.as_object_mut().map(|service| service.remove("gpus"));
-}
-
-fn replicas(service: &Value) -> f64 {
-    number(&service["deploy"]["replicas"]).or_else(|| number(&service["scale"])).unwrap_or(1.0)
-}
-
-fn mapping(port: &Value) -> Option<Mapping> {
-    // Any port of a range will do.
-    let published = port["published"].as_str().and_then(|range| range.split('-').next()?.parse().ok());
-    Some(Mapping {
-        address: port["host_ip"].as_str().and_then(|address| address.parse().ok()),
-        published: published.filter(|port| *port > 0),
-        target: port["target"].as_u64()?.try_into().ok()?,
-        is_udp: port["protocol"] == "udp",
-        is_http: port["app_protocol"].as_str().map(|protocol| protocol.eq_ignore_ascii_case("http")),
-    })
 }
 
 fn mount(path: &mut Value, bundle: &mut Bundle) -> anyhow::Result<()> {

@@ -5,11 +5,9 @@ use std::{collections::BTreeMap, time::Duration};
 use anyhow::Context as _;
 use reqwest::{Certificate, Client, Response, StatusCode, Url, header};
 use serde::{Deserialize, de::DeserializeOwned};
+use sublet_infra::container::{DOCKER_HUB, Reference};
 
-use super::{
-    docker_config::Login,
-    reference::{DOCKER_HUB, Reference},
-};
+use super::docker_config::Login;
 
 const ACCEPTED: &str = "application/vnd.oci.image.index.v1+json, application/vnd.oci.image.manifest.v1+json, \
     application/vnd.docker.distribution.manifest.list.v2+json, application/vnd.docker.distribution.manifest.v2+json";

@@ -5,15 +5,13 @@ use std::{os::unix::process::CommandExt as _, process::Command};
 use anyhow::Context as _;
 use sublet_api::workloads::{WorkloadInfo, WorkloadState};
 use sublet_base::ssh::{self, quoted, shell_words};
+use sublet_infra::container::compose_command;
 
-use super::bundle::ON_MACHINE;
 use crate::{commands::machine::ssh_command, context::Context, errors::Refused};
 
 /// The shell command that runs Compose on the machine's project.
 pub(super) fn compose<T: AsRef<str>>(arguments: &[T]) -> String {
-    // Left to itself, Compose 2.26 writes escape sequences into pipes.
-    let ansi = "--ansi $([ -t 1 ] && echo auto || echo never)";
-    format!("docker compose {ansi} --file {ON_MACHINE}/compose.json {}", shell_words(arguments))
+    compose_command(&shell_words(arguments))
 }
 
 /// The `ssh` that runs a script as root on the workload's machine.

@@ -7,19 +7,21 @@ use anyhow::ensure;
 use clap::Args;
 use sublet_api::workloads::WorkloadKind;
 use sublet_base::{home, ssh::shell_words};
-use sublet_infra::volume::check_name;
+use sublet_infra::{
+    container::{Mapping, Ports, container_script, mount_of, restart_policy},
+    volume::check_name,
+};
 
 use super::{
     attach::{self, Streams},
     bundle::Bundle,
     launch::Launch,
-    ports::{Mapping, Ports},
     progress,
     terms::{self, MarketArgs, Needs, SYSTEM_MEMORY_MIB},
     variables::Variables,
-    volumes, workload_name,
+    workload_name,
 };
-use crate::{context::Context, output::note, values};
+use crate::{context::Context, errors::Refused, output::note, values};
 
 /// The smallest limit that Docker accepts.
 const MIN_MEMORY_MIB: u32 = 6;
@@ -100,16 +102,11 @@ impl Run {
             None => format!("run-{}", hex::encode(&home::random()?[..4])),
         };
         let mut bundle = Bundle::new(&context.home, Path::new("."))?;
-        let (ports, assigned) = Ports::assign(&self.publish)?;
+        let (ports, assigned) = Ports::assign(&self.publish).map_err(|error| Refused(error.to_string()))?;
         let create = shell_words(&self.arguments(&assigned, &mut bundle)?);
-        let start = if self.detach { format!("docker start {name} >/dev/null\n") } else { String::new() };
         let named = self.volume.iter().filter_map(|given| Some(given.split_once(':')?.0));
-        let mounts = named.filter(|source| check_name(source).is_ok()).map(volumes::mount_of).collect();
-        let prepare = volumes::wait(&mounts) + &volumes::create(&mounts);
-        // It runs again at each boot.
-        let script = format!(
-            "{prepare}docker container inspect {name} >/dev/null 2>&1 || docker create --name {name} {create} >/dev/null\n{start}"
-        );
+        let mounts = named.filter(|source| check_name(source).is_ok()).map(mount_of).collect();
+        let script = container_script(&name, &create, &mounts, self.detach);
         bundle.add_bytes("start", script.as_bytes(), 0o600)?;
         let memory_mib = self.memory.map(|mib| mib.saturating_add(SYSTEM_MEMORY_MIB));
         let launch = Launch {
@@ -213,14 +210,6 @@ fn absolute_path(text: &str) -> Result<String, &'static str> {
     } else {
         Err("expected an absolute path, for example /app")
     }
-}
-
-fn restart_policy(text: &str) -> Result<String, String> {
-    let is_limited = text.strip_prefix("on-failure:").is_some_and(|count| count.parse::<u32>().is_ok());
-    if is_limited || ["no", "on-failure", "always", "unless-stopped"].contains(&text) {
-        return Ok(text.to_owned());
-    }
-    Err("expected no, on-failure, on-failure:N, always or unless-stopped".into())
 }
 
 #[cfg(test)]

@@ -4,19 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use clap::Args;
 use sublet_api::types::OfferInfo;
-use sublet_infra::{
-    BidPolicy, Budget, Group, Instances, Prefer, Reading, Restart, Template, model::Machine, volume::Mounts,
-};
+pub(super) use sublet_infra::container::{DOCKER, DOCKER_GPU, template};
+use sublet_infra::{BidPolicy, Budget, Reading, container::Ports, model::Machine, volume::Mounts};
 use sublet_market::{Resources, TraitError, Traits, limits::MIN_DURATION_SECONDS, sla::SlaTerms};
 
-use super::{addresses::AddressArgs, images::Pulls, ports::Ports};
+use super::{addresses::AddressArgs, images::Pulls};
 use crate::{commands::credential::RequireArgs, errors::Refused, values};
 
-/// The stock image with Docker, and the name of the deployment's only group.
-pub(super) const DOCKER: &str = "docker";
 pub(super) const INTERNET: &str = "net=internet";
-/// An image with Docker, NVIDIA's driver and its container toolkit. It is no stock image: providers bring their own.
-pub(super) const DOCKER_GPU: &str = "docker-gpu";
 /// What the system and Docker take of a machine's memory.
 pub(super) const SYSTEM_MEMORY_MIB: u32 = sublet_infra::job::reserved_memory_mib(true);
 /// The smallest machine that boots the image.
@@ -28,7 +23,6 @@ const DEFAULT_DISK_GIB: u32 = 4;
 const SYSTEM_DISK_GIB: u32 = 1;
 /// Images are assumed to take this many times their transferred size, while they are unpacked too.
 const UNPACKED_FACTOR: u64 = 3;
-const DEFAULT_PREPAID_SECONDS: u32 = 3600;
 
 /// The flags that `run` and `compose up` share.
 #[derive(Debug, Args)]
@@ -239,33 +233,6 @@ pub(super) fn affordable(seconds: u32, budget: Budget, rate: u64) -> Result<u32,
 /// `20`, or `20/day` as `sublet budget set` takes it.
 pub(super) fn daily_amount(text: &str) -> Result<u128, String> {
     values::some_amount(text.strip_suffix("/day").unwrap_or(text))
-}
-
-/// A deployment of one machine that keeps its disk when it changes provider. Its price is still to be set.
-pub(super) fn template(name: &str, machine: Machine, restart: Restart) -> Template {
-    let group = Group {
-        machine,
-        instances: Instances { min: 1, max: 1, start: 1 },
-        max_rate: 1,
-        lease_seconds: DEFAULT_PREPAID_SECONDS,
-        min_points: 0,
-        restart,
-        after: BTreeSet::new(),
-        spread: None,
-        prefer: Prefer::Cheapest,
-        scaling: None,
-        at_once: 1,
-        saving_percent: None,
-        migrates: true,
-    };
-    Template {
-        name: name.to_owned(),
-        description: String::new(),
-        groups: [(DOCKER.to_owned(), group)].into(),
-        budget: Budget::default(),
-        apart: Vec::new(),
-        outputs: BTreeMap::new(),
-    }
 }
 
 /// `--cpus 1.5`

@@ -2,15 +2,16 @@
 
 use std::{
     collections::BTreeSet,
-    ops::RangeInclusive,
     path::{Path, PathBuf},
 };
 
 use anyhow::{Context as _, ensure};
 use clap::Args;
-use sublet_api::jobs::TaskRequest;
+use sublet_api::{
+    jobs::TaskRequest,
+    tasks::{self, TaskRange, task},
+};
 use sublet_base::text_file;
-use sublet_infra::job::MAX_TASKS;
 
 #[derive(Debug, Default, Args)]
 #[command(next_help_heading = "Tasks")]
@@ -19,32 +20,11 @@ pub(super) struct Sources {
     #[arg(long, num_args = 1.., value_name = "PATTERN")]
     each: Vec<String>,
     /// One task for each number, as {1}: 1..100 includes both ends.
-    #[arg(long, value_parser = range, allow_hyphen_values = true, value_name = "FIRST..LAST")]
-    range: Option<Numbers>,
+    #[arg(long, value_parser = TaskRange::parse, allow_hyphen_values = true, value_name = "FIRST..LAST")]
+    range: Option<TaskRange>,
     /// One task for each line of this file, whose tab-separated fields are {1}, {2} and so on.
     #[arg(long, value_name = "FILE")]
     params: Option<PathBuf>,
-}
-
-/// A range, and the width to which its numbers are padded with zeros.
-type Numbers = (RangeInclusive<i64>, usize);
-
-fn range(text: &str) -> Result<Numbers, String> {
-    let ends = text.split_once("..").or_else(|| text.split_once('-'));
-    let range = ends.and_then(|(first, last)| Some(first.trim().parse().ok()?..=last.trim().parse().ok()?));
-    let fits = |it: &RangeInclusive<i64>| !it.is_empty() && it.end().abs_diff(*it.start()) < MAX_TASKS.into();
-    let width =
-        ends.filter(|(first, _)| first.starts_with('0')).map_or(0, |(first, _)| first.trim().len().min(20));
-    range
-        .filter(fits)
-        .map(|range| (range, width))
-        .ok_or_else(|| format!("expected at most {MAX_TASKS} rising whole numbers, for example 1..100"))
-}
-
-fn task(name: impl ToString, input: Option<String>, parameters: Vec<String>) -> TaskRequest {
-    let mut task = TaskRequest::default();
-    (task.name, task.input, task.parameters) = (name.to_string(), input, parameters);
-    task
 }
 
 pub(super) fn text_of(path: &Path) -> anyhow::Result<&str> {
@@ -56,42 +36,16 @@ impl Sources {
     pub(super) fn tasks(&self, base: &Path) -> anyhow::Result<Vec<TaskRequest>> {
         let sources = [
             (!self.each.is_empty()).then(|| of_files(base, &self.each)).transpose()?,
-            self.range.clone().map(|(range, width)| {
-                range
-                    .map(|number| format!("{number:0width$}"))
-                    .map(|text| task(&text, None, vec![text.clone()]))
-                    .collect()
-            }),
+            self.range.as_ref().map(TaskRange::tasks),
             self.params.as_ref().map(|file| of_lines(&base.join(file))).transpose()?,
         ];
-        let count = sources.iter().flatten().map(Vec::len).fold(1, usize::saturating_mul);
-        ensure!(
-            count <= MAX_TASKS as usize,
-            "these are {count} tasks, and a job has at most {MAX_TASKS}: split it"
-        );
-        let pair = |a: &TaskRequest, b: &TaskRequest| {
-            task(
-                format!("{}-{}", a.name, b.name),
-                a.input.clone(),
-                [&a.parameters[..], &b.parameters].concat(),
-            )
-        };
-        let combined = sources
-            .into_iter()
-            .flatten()
-            .reduce(|all, next| all.iter().flat_map(|a| next.iter().map(move |b| pair(a, b))).collect());
-        Ok(combined.unwrap_or_else(|| vec![task(1, None, Vec::new())]))
+        Ok(tasks::combine(sources.into_iter().flatten().collect())?)
     }
 }
 
-/// Each is named by its line's number.
 fn of_lines(file: &Path) -> anyhow::Result<Vec<TaskRequest>> {
     let text = text_file::read(file, 32 << 20).with_context(|| format!("cannot read {}", file.display()))?;
-    let text = text.replace("\r\n", "\n");
-    let lines = (1_u32..).zip(text.split(['\n', '\r'])).filter(|(_, line)| !line.trim().is_empty());
-    let all: Vec<_> = lines
-        .map(|(number, line)| task(number, None, line.split('\t').map(String::from).collect()))
-        .collect();
+    let all = tasks::of_lines(&text);
     ensure!(!all.is_empty(), "{} is empty: write one task's parameters on each line", file.display());
     Ok(all)
 }
@@ -152,6 +106,7 @@ mod tests {
             fs::create_dir_all(base.path().join(file).parent().unwrap()).unwrap();
             fs::write(base.path().join(file), "\u{feff}p q\t\r\n\r\nr\r\n").unwrap();
         }
+        let range = TaskRange::parse;
         let each = |pattern: &str| Sources { each: vec![pattern.into()], ..Sources::default() };
         for (pattern, names) in [
             ("./b/../a/*.mov", "x y[1]"),

@@ -2,22 +2,28 @@
 
 use std::net::IpAddr;
 
-use crate::errors::Refused;
+use super::ContainerError;
 
-pub(super) const DOCKER_HUB: &str = "docker.io";
+/// The registry of a name without one.
+pub const DOCKER_HUB: &str = "docker.io";
 
 /// `[REGISTRY/]REPOSITORY[:TAG][@DIGEST]`, with Docker's defaults.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct Reference {
+pub struct Reference {
     /// A host, perhaps with a port.
-    pub(super) registry: String,
-    pub(super) repository: String,
+    pub registry: String,
+    /// The path in the registry.
+    pub repository: String,
     /// The digest, or else the tag.
-    pub(super) version: String,
+    pub version: String,
 }
 
 impl Reference {
-    pub(super) fn parse(text: &str) -> Result<Self, Refused> {
+    /// Reads an image's name.
+    ///
+    /// # Errors
+    /// [`ContainerError::Image`]
+    pub fn parse(text: &str) -> Result<Self, ContainerError> {
         let (named, digest) =
             text.split_once('@').map_or((text, None), |(named, digest)| (named, Some(digest)));
         let (name, tag) =
@@ -33,9 +39,7 @@ impl Reference {
         };
         let is_lowercase = !path.contains(|c: char| c.is_ascii_uppercase() || c == ':');
         if !(is_lowercase && path.split('/').chain([registry, version]).all(is_word)) {
-            return Err(Refused(format!(
-                "{text:?} is no image name: write it in lower case as [REGISTRY/]NAME[:TAG], for example nginx:1.27"
-            )));
+            return Err(ContainerError::Image(text.to_owned()));
         }
         let library = if registry == DOCKER_HUB && !path.contains('/') { "library/" } else { "" };
         Ok(Self {
@@ -46,12 +50,15 @@ impl Reference {
     }
 
     /// Whether the registry is on this host, where no rented machine reaches it.
-    pub(super) fn is_on_this_host(&self) -> bool {
+    #[must_use]
+    pub fn is_on_this_host(&self) -> bool {
         let host = self.registry.split(':').next().unwrap_or_default();
         host == "localhost" || host.parse().is_ok_and(|address: IpAddr| address.is_loopback())
     }
 
-    pub(super) fn has_repository_of(&self, other: &Self) -> bool {
+    /// Whether the two differ in their version at most.
+    #[must_use]
+    pub fn has_repository_of(&self, other: &Self) -> bool {
         (&self.registry, &self.repository) == (&other.registry, &other.repository)
     }
 }
@@ -75,7 +82,7 @@ mod tests {
         for wrong in
             ["", "Nginx", "-x", "a b", "a:", "a//b", "../a", "r.example/../a", "https://r.example/a", "a?x"]
         {
-            assert!(Reference::parse(wrong).unwrap_err().0.contains("nginx:1.27"), "{wrong}");
+            assert!(Reference::parse(wrong).unwrap_err().to_string().contains("nginx:1.27"), "{wrong}");
         }
     }
 }

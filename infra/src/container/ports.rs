@@ -4,29 +4,34 @@ use std::{collections::BTreeSet, net::IpAddr};
 
 use sublet_market::{limits::SSH_PORT, ports::PortSet};
 
-use crate::{errors::Refused, values};
+use super::ContainerError;
 
 /// Container ports that are taken for HTTP unless they say otherwise.
 const HTTP_PORTS: [u16; 10] = [80, 3000, 4000, 5000, 5173, 7860, 8000, 8080, 8501, 8888];
 
 /// A published port of a container.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Mapping {
+pub struct Mapping {
     /// The machine's address that it is bound to.
-    pub(super) address: Option<IpAddr>,
+    pub address: Option<IpAddr>,
     /// The machine's port, if it is named.
-    pub(super) published: Option<u16>,
-    pub(super) target: u16,
-    pub(super) is_udp: bool,
-    /// If it is stated.
-    pub(super) is_http: Option<bool>,
+    pub published: Option<u16>,
+    /// The container's port.
+    pub target: u16,
+    /// Otherwise it is a TCP port.
+    pub is_udp: bool,
+    /// Whether it speaks HTTP, if that is stated.
+    pub is_http: Option<bool>,
 }
 
 impl Mapping {
     /// `[[ADDRESS:]MACHINE:]CONTAINER[/tcp|/udp|/http]`
-    pub(super) fn parse(text: &str) -> Result<Self, String> {
+    ///
+    /// # Errors
+    /// The forms that are accepted.
+    pub fn parse(text: &str) -> Result<Self, String> {
         let parse = || {
-            let udp = values::udp_ports(text).map(|ports| (ports, "udp"));
+            let udp = text.strip_prefix("udp/").map(|ports| (ports, "udp"));
             let (ports, is_udp, is_http) = match udp.or_else(|| text.rsplit_once('/')) {
                 None => (text, false, None),
                 Some((ports, "tcp")) => (ports, false, None),
@@ -50,36 +55,41 @@ impl Mapping {
     }
 
     /// As `docker run --publish` takes it, with the machine's port.
-    pub(super) fn flag(&self, port: u16) -> String {
+    #[must_use]
+    pub fn flag(&self, port: u16) -> String {
         let address = if self.is_loopback() { "127.0.0.1:" } else { "" };
         format!("{address}{port}:{}/{}", self.target, if self.is_udp { "udp" } else { "tcp" })
     }
 
-    pub(super) fn is_loopback(&self) -> bool {
+    /// Whether only the machine itself reaches it.
+    #[must_use]
+    pub fn is_loopback(&self) -> bool {
         self.address.is_some_and(|address| address.is_loopback())
     }
 }
 
 /// The ports of a machine.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub(super) struct Ports {
-    pub(super) open: PortSet,
+pub struct Ports {
+    /// All that the machine opens.
+    pub open: PortSet,
     /// Those that get a public address.
-    pub(super) http: BTreeSet<u16>,
+    pub http: BTreeSet<u16>,
     /// Those that are stated not to be for everybody.
-    pub(super) private: BTreeSet<u16>,
+    pub private: BTreeSet<u16>,
 }
 
 impl Ports {
     /// Also returns the machine's port for each mapping. One that names none gets its container's, or the next free one.
-    pub(super) fn assign(mappings: &[Mapping]) -> Result<(Self, Vec<u16>), Refused> {
+    ///
+    /// # Errors
+    /// A port of the machine is named twice, or is that of ssh.
+    pub fn assign(mappings: &[Mapping]) -> Result<(Self, Vec<u16>), ContainerError> {
         let mut taken = BTreeSet::from([(SSH_PORT, false)]);
         for (port, is_udp) in mappings.iter().filter_map(|one| Some((one.published?, one.is_udp))) {
             if !taken.insert((port, is_udp)) {
                 let user = if port == SSH_PORT { "its ssh server" } else { "another container port" };
-                return Err(Refused(format!(
-                    "port {port} of the machine is used by {user}: publish another one"
-                )));
+                return Err(ContainerError::PortTaken { port, user });
             }
         }
         let (mut ports, mut assigned) = (Self::default(), Vec::new());
@@ -109,7 +119,7 @@ impl Ports {
 mod tests {
     use super::*;
 
-    fn assign(text: &str) -> Result<(Ports, Vec<u16>), Refused> {
+    fn assign(text: &str) -> Result<(Ports, Vec<u16>), ContainerError> {
         Ports::assign(&text.split(' ').map(|one| Mapping::parse(one).unwrap()).collect::<Vec<_>>())
     }
 
@@ -139,7 +149,7 @@ mod tests {
         for wrong in ["", "0", "80:", "65536", "80/sctp", "8000-8010", "host:80:80", "x:80"] {
             assert!(Mapping::parse(wrong).unwrap_err().contains("8080:80"), "{wrong}");
         }
-        assert!(assign("22:22").unwrap_err().0.contains("ssh server"));
-        assert!(assign("80:80 80:81").unwrap_err().0.contains("another container port"));
+        assert!(assign("22:22").unwrap_err().to_string().contains("ssh server"));
+        assert!(assign("80:80 80:81").unwrap_err().to_string().contains("another container port"));
     }
 }

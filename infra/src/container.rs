@@ -1,0 +1,215 @@
+//! Containers and Compose projects: their ports, volumes, start scripts and deployments. The command line and the node both
+//! build bundles of these. See docs/design/workloads.md.
+
+mod inline;
+pub mod model;
+mod ports;
+mod reference;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+pub use self::{
+    inline::{Container, Contents, Project},
+    ports::{Mapping, Ports},
+    reference::{DOCKER_HUB, Reference},
+};
+use crate::{
+    Budget, DocumentError, Group, Instances, Prefer, Restart, Template,
+    model::{MAX_NAME_BYTES, Machine},
+    volume::{self, MountError, Mounts},
+};
+
+/// The stock image with Docker, and the name of the deployment's only group.
+pub const DOCKER: &str = "docker";
+/// An image with Docker, NVIDIA's driver and its container toolkit. It is no stock image: providers bring their own.
+pub const DOCKER_GPU: &str = "docker-gpu";
+/// The trait of offers whose provider gives HTTP ports a public address.
+pub const INGRESS: &str = "ingress=http";
+/// Where the machine unpacks the bundle.
+pub const ON_MACHINE: &str = "/var/lib/sublet/bundle";
+/// Where the machine has the volumes. The volumes' agent knows this folder too.
+pub const VOLUMES_FOLDER: &str = "/mnt/volumes";
+const DEFAULT_PREPAID_SECONDS: u32 = 3600;
+
+/// Why a container or a Compose project cannot run on a rented machine.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum ContainerError {
+    /// A workload's name.
+    #[error(
+        "{0:?} cannot name a workload: use at most {MAX_NAME_BYTES} lower-case letters, digits and inner hyphens, and begin with a letter"
+    )]
+    Name(String),
+    /// An image's name.
+    #[error(
+        "{0:?} is no image name: write it in lower case as [REGISTRY/]NAME[:TAG], for example nginx:1.27"
+    )]
+    Image(String),
+    /// An image in a registry on loopback.
+    #[error(
+        "no rented machine reaches the registry of {0}: push it to a public one, or use `sublet run`, which sends it"
+    )]
+    LocalImage(String),
+    /// A published port.
+    #[error("cannot open the port {0}: write one port as 80, 8080:80, 9000/http, 3000/private or 53/udp")]
+    Port(String),
+    /// A port of the machine has two uses.
+    #[error("port {port} of the machine is used by {user}: publish another one")]
+    PortTaken {
+        /// The machine's port.
+        port: u16,
+        /// Its first use.
+        user: &'static str,
+    },
+    /// A service names GPUs by their ids.
+    #[error("{0} names GPUs of this host in device_ids: give a count instead")]
+    DeviceIds(String),
+    /// A service with replicas publishes a single port.
+    #[error("the replicas of {0} cannot share a published port: put a proxy in front of them")]
+    SharedPort(String),
+    /// A restart policy.
+    #[error("{0:?} is no restart policy: write no, on-failure, on-failure:N, always or unless-stopped")]
+    Restart(String),
+    /// A variable's name or value, or a word of a command.
+    #[error(
+        "{0:?} cannot be passed to a container: name variables without = and spaces, and leave out NUL characters"
+    )]
+    Word(String),
+    /// A mount that is no named volume.
+    #[error(
+        "cannot mount {0}: write a named volume as NAME:/TARGET; `sublet run` and `sublet compose up` also send local paths"
+    )]
+    Mount(String),
+    /// A volume's name.
+    #[error(transparent)]
+    Volume(#[from] MountError),
+    /// A Compose file is no YAML.
+    #[error(transparent)]
+    Syntax(#[from] DocumentError),
+    /// A part of a Compose file has the wrong form.
+    #[error("{place} is missing or wrong: write {expected}")]
+    Form {
+        /// The keys that lead to it.
+        place: String,
+        /// What belongs there.
+        expected: &'static str,
+    },
+    /// A part of a Compose file reads a host's files or environment.
+    #[error(
+        "{place} needs files or variables of a host: {remedy}, or run `sublet compose up` in the project's folder"
+    )]
+    NeedsHost {
+        /// The keys that lead to it.
+        place: String,
+        /// What does without them.
+        remedy: &'static str,
+    },
+    /// A Compose file has the section `x-sublet`.
+    #[error(
+        "only `sublet compose up` reads x-sublet: remove it, and give the size, domain and budget beside the file"
+    )]
+    Section,
+    /// A Compose file uses a variable that was not given.
+    #[error(
+        "the Compose file needs the variable {0}: add it to the variables, or write $$ for a dollar sign"
+    )]
+    Unset(String),
+    /// An interpolation that is not supported.
+    #[error(
+        "cannot interpolate {0:?}: write ${{NAME}}, ${{NAME:-DEFAULT}} without nesting, or $$ for a dollar sign"
+    )]
+    Interpolation(String),
+}
+
+/// Checks a workload's name, which its start script uses without quotes.
+///
+/// # Errors
+/// [`ContainerError::Name`]
+pub fn check_name(name: &str) -> Result<(), ContainerError> {
+    let is_plain = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
+    let fits = name.len() <= MAX_NAME_BYTES && !name.ends_with('-') && name.chars().all(is_plain);
+    if fits && name.starts_with(|first: char| first.is_ascii_lowercase()) {
+        Ok(())
+    } else {
+        Err(ContainerError::Name(name.to_owned()))
+    }
+}
+
+/// Reads a value of Docker's `--restart`.
+///
+/// # Errors
+/// The values that are accepted.
+pub fn restart_policy(text: &str) -> Result<String, String> {
+    let is_limited = text.strip_prefix("on-failure:").is_some_and(|count| count.parse::<u32>().is_ok());
+    if is_limited || ["no", "on-failure", "always", "unless-stopped"].contains(&text) {
+        return Ok(text.to_owned());
+    }
+    Err("expected no, on-failure, on-failure:N, always or unless-stopped".into())
+}
+
+/// A named volume, and its path on the machine.
+#[must_use]
+pub fn mount_of(name: &str) -> (String, String) {
+    (name.to_owned(), format!("{VOLUMES_FOLDER}/{name}"))
+}
+
+fn wait_for(mounts: &Mounts) -> String {
+    if mounts.is_empty() { String::new() } else { volume::wait_line(mounts) }
+}
+
+/// The `start` of a container's bundle, which runs again at each boot. `arguments` are those of `docker create`, quoted for a
+/// shell, and the name and the mounts are checked. A container that is not detached is started by its client.
+#[must_use]
+pub fn container_script(name: &str, arguments: &str, mounts: &Mounts, is_detached: bool) -> String {
+    let mut script = wait_for(mounts);
+    script.extend(mounts.iter().map(|(name, path)| {
+        format!("docker volume create -o type=none -o o=bind -o device={path} {name} >/dev/null\n")
+    }));
+    let start = if is_detached { format!("docker start {name} >/dev/null\n") } else { String::new() };
+    format!(
+        "{script}docker container inspect {name} >/dev/null 2>&1 || docker create --name {name} {arguments} >/dev/null\n{start}"
+    )
+}
+
+/// The shell command that runs Compose on the machine's project. `arguments` are quoted for a shell.
+#[must_use]
+pub fn compose_command(arguments: &str) -> String {
+    // Left to itself, Compose 2.26 writes escape sequences into pipes.
+    let ansi = "--ansi $([ -t 1 ] && echo auto || echo never)";
+    format!("docker compose {ansi} --file {ON_MACHINE}/compose.json {arguments}")
+}
+
+/// The `start` of a Compose project's bundle. `options` of `up` are quoted for a shell. After a reboot it only starts what is there.
+#[must_use]
+pub fn compose_script(mounts: &Mounts, options: &str) -> String {
+    let (wait, up) = (wait_for(mounts), compose_command("--progress=plain up --detach"));
+    format!("{wait}[ ! -e started ] || exec {up}\n{up} --build --remove-orphans {options}\ntouch started\n")
+}
+
+/// A deployment of one machine that keeps its disk when it changes provider. Its price is still to be set.
+#[must_use]
+pub fn template(name: &str, machine: Machine, restart: Restart) -> Template {
+    let group = Group {
+        machine,
+        instances: Instances { min: 1, max: 1, start: 1 },
+        max_rate: 1,
+        lease_seconds: DEFAULT_PREPAID_SECONDS,
+        min_points: 0,
+        restart,
+        after: BTreeSet::new(),
+        spread: None,
+        prefer: Prefer::Cheapest,
+        scaling: None,
+        at_once: 1,
+        saving_percent: None,
+        migrates: true,
+    };
+    Template {
+        name: name.to_owned(),
+        description: String::new(),
+        groups: [(DOCKER.to_owned(), group)].into(),
+        budget: Budget::default(),
+        apart: Vec::new(),
+        outputs: BTreeMap::new(),
+    }
+}

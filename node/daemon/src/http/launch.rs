@@ -1,0 +1,216 @@
+//! Starts containers, Compose projects and jobs from requests that name nothing of this host.
+
+use std::{collections::BTreeMap, fmt::Display, path::PathBuf};
+
+use axum::{Extension, Json, extract::State, http::StatusCode};
+use sublet_api::{
+    deployments::Document,
+    jobs::{JobInfo, JobRequest},
+    launch::{JobLaunch, LaunchInfo, WorkloadLaunch},
+    tasks::{self, TaskRange},
+    workloads::{WorkloadKind, WorkloadRequest},
+};
+use sublet_base::{home::Home, ssh::shell_words};
+use sublet_engine::services::workloads::upload::Upload;
+use sublet_infra::{
+    Budget, Extras, Restart,
+    container::{self, Container, Contents, DOCKER, DOCKER_GPU, INGRESS, Project},
+    model::Machine,
+};
+use sublet_market::route::{DOMAINS, check_domain};
+use sublet_store::Deployment;
+
+use super::{access::Caller, deployments, error::ApiError, jobs, workloads};
+use crate::state::ApiState;
+
+/// The names and texts of a bundle's files.
+type Files = Vec<(&'static str, String)>;
+
+fn invalid(error: impl Display) -> ApiError {
+    ApiError::invalid(&error.to_string())
+}
+
+pub(super) async fn workload(
+    State(state): State<ApiState>,
+    Extension(caller): Extension<Caller>,
+    Json(body): Json<WorkloadLaunch>,
+) -> Result<Json<LaunchInfo>, ApiError> {
+    container::check_name(&body.name).map_err(invalid)?;
+    // A launch never updates a Compose project.
+    if state.core.store.get::<Deployment>(body.name.as_bytes())?.is_some() {
+        let why = format!("the name {} is in use: choose another, or end that one first", body.name);
+        return Err(ApiError::new(StatusCode::CONFLICT, "invalid", &why));
+    }
+    let is_dry_run = body.dry_run;
+    // Reading a large Compose file takes a while.
+    let drafted = tokio::task::spawn_blocking(move || draft(&body)).await;
+    let (mut request, mut info, files) = drafted.map_err(|error| ApiError::internal(&error))??;
+    if is_dry_run {
+        let document = Document { document: request.document, name: None, inputs: BTreeMap::new() };
+        deployments::read(document).await?;
+        return Ok(Json(info));
+    }
+    let upload = Upload::write(&state.home, &files)?;
+    request.bundle = upload.name().to_owned();
+    let Json(started) = workloads::apply(State(state), Extension(caller), Json(request)).await?;
+    info.workload = Some(started);
+    Ok(Json(info))
+}
+
+/// The request that the command line would send, but for its bundle, and that bundle's files.
+fn draft(body: &WorkloadLaunch) -> Result<(WorkloadRequest, LaunchInfo, Files), ApiError> {
+    let (kind, mut contents, files) = contents(body)?;
+    for domain in &body.domains {
+        check_domain(&domain.name).map_err(invalid)?;
+        if !contents.ports.open.tcp.contains(&domain.port) {
+            let (name, port) = (&domain.name, domain.port);
+            return Err(invalid(format!("{name} is for port {port}, which is not published: publish it")));
+        }
+        contents.ports.http.insert(domain.port);
+    }
+    let mut info = LaunchInfo::default();
+    info.document = document(body, &contents);
+    info.ports = (&contents.ports.open).into();
+    info.http_ports = contents.ports.http.into_iter().collect();
+    info.images = contents.images.into_iter().collect();
+    info.volumes = contents.volumes.into_keys().collect();
+    let mut request = WorkloadRequest::default();
+    (request.document, request.kind, request.ports) = (info.document.clone(), kind, info.ports.clone());
+    (request.seconds, request.domains, request.via) = (body.seconds, body.domains.clone(), body.via);
+    let traits = &body.machine.traits;
+    if traits.contains(INGRESS) || traits.contains(DOMAINS) || body.via.is_some() || !body.domains.is_empty()
+    {
+        request.http_ports.clone_from(&info.http_ports);
+    }
+    Ok((request, info, files))
+}
+
+fn contents(body: &WorkloadLaunch) -> Result<(WorkloadKind, Contents, Files), ApiError> {
+    match (&body.container, &body.compose) {
+        (Some(given), None) => {
+            let wanted = Container {
+                image: &given.image,
+                command: &given.command,
+                variables: &body.variables,
+                ports: &given.ports,
+                volumes: &given.volumes,
+                restart: given.restart.as_deref(),
+                has_gpus: body.machine.unit.gpus > 0,
+            };
+            let (arguments, contents) = wanted.arguments().map_err(invalid)?;
+            let start =
+                container::container_script(&body.name, &shell_words(&arguments), &contents.volumes, true);
+            Ok((WorkloadKind::Container, contents, vec![("start", start)]))
+        }
+        (None, Some(text)) => {
+            let Project { model, contents } =
+                Project::read(text, &body.name, &body.variables).map_err(invalid)?;
+            let start = container::compose_script(&contents.volumes, "");
+            Ok((WorkloadKind::Compose, contents, vec![("start", start), ("compose.json", model.to_string())]))
+        }
+        _ => Err(invalid("give either container or compose")),
+    }
+}
+
+fn document(body: &WorkloadLaunch, contents: &Contents) -> String {
+    let (wanted, (ports, udp_ports)) = (&body.machine, contents.ports.open.lists());
+    let usual = if wanted.unit.gpus > 0 { DOCKER_GPU } else { DOCKER };
+    let machine = Machine {
+        unit: wanted.unit,
+        image: wanted.image.clone().unwrap_or_else(|| usual.to_owned()),
+        traits: wanted.traits.clone(),
+        user_data: None,
+        environment: BTreeMap::new(),
+        ports,
+        udp_ports,
+        ssh_keys: Vec::new(),
+    };
+    let mut template = container::template(&body.name, machine, Restart::OnFailure);
+    let what = if body.compose.is_some() { "Compose project" } else { "container" };
+    template.description = format!("the {what} {}", body.name);
+    template.budget = Budget { total: body.budget.map(|it| it.0), per_day: body.daily_budget.map(|it| it.0) };
+    for group in template.groups.values_mut() {
+        group.max_rate = wanted.max_rate;
+        group.lease_seconds = body.seconds.unwrap_or(group.lease_seconds);
+    }
+    let mut extras = Extras::default();
+    extras.set_volumes(DOCKER, contents.volumes.clone());
+    template.to_yaml_with(&extras)
+}
+
+pub(super) async fn job(
+    State(state): State<ApiState>,
+    Json(body): Json<JobLaunch>,
+) -> Result<Json<JobInfo>, ApiError> {
+    let JobLaunch { name, command, range, lines, budget, machine, options, .. } = body;
+    if options.bundle.is_some() {
+        return Err(invalid("this request takes no bundle: share files with `sublet job run --share`"));
+    }
+    let range = range.as_deref().map(TaskRange::parse).transpose().map_err(invalid)?;
+    let sources = [range.as_ref().map(TaskRange::tasks), lines.as_deref().map(tasks::of_lines)];
+    let all = tasks::combine(sources.into_iter().flatten().collect()).map_err(invalid)?;
+    let out = results_folder(&state.home, &name)?.display().to_string();
+    let mut request = JobRequest::new(name, command, all, out, budget, machine);
+    request.options = options;
+    jobs::start(State(state), Json(request)).await
+}
+
+/// `HOME-results/NAME`. It is beside the home, because what providers send is never unpacked among the keys.
+fn results_folder(home: &Home, name: &str) -> Result<PathBuf, ApiError> {
+    if name.is_empty() || !name.bytes().all(|it| matches!(it, b'a'..=b'z' | b'0'..=b'9' | b'-')) {
+        return Err(invalid("name the job with lower-case letters, digits and hyphens"));
+    }
+    let mut folder = home.path().canonicalize().map_err(|error| ApiError::internal(&error))?.into_os_string();
+    folder.push("-results");
+    Ok(PathBuf::from(folder).join(name))
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+    use sublet_infra::{ReadOptions, Reading};
+
+    use super::*;
+
+    fn launch(traits: Value) -> WorkloadLaunch {
+        let unit = json!({ "vcpus": 1, "memory_mib": 1024, "disk_gib": 4 });
+        let body = json!({
+            "name": "web",
+            "container": { "image": "nginx", "ports": ["80", "5432"], "volumes": ["data:/data"] },
+            "variables": { "A": "it's $HOME" },
+            "machine": { "unit": unit, "traits": traits, "max_rate": "1000000000000000" },
+            "seconds": 7200,
+            "budget": "9000000000000000000",
+        });
+        serde_json::from_value(body).unwrap()
+    }
+
+    #[test]
+    fn a_launch_is_a_deployment_with_its_budget_and_a_quoted_script() {
+        let (request, info, files) = draft(&launch(json!([INGRESS]))).ok().unwrap();
+        let reading = Reading::of(&request.document, &ReadOptions::new(None, &BTreeMap::new())).unwrap();
+        let group = &reading.template.groups[DOCKER];
+        assert_eq!((group.max_rate, group.lease_seconds), (1_000_000_000_000_000, 7200));
+        assert_eq!(reading.template.budget.total, Some(9_000_000_000_000_000_000));
+        assert_eq!(reading.extras.volumes_of(DOCKER)["data"], "/mnt/volumes/data");
+        assert_eq!((request.http_ports, info.ports.tcp), (vec![80], vec![80, 5432]));
+        assert!(files[0].1.contains(r"'--env=A=it'\''s $HOME'"), "{}", files[0].1);
+    }
+
+    #[test]
+    fn without_an_ingress_no_port_is_public() {
+        let (request, info, _) = draft(&launch(json!([]))).ok().unwrap();
+        assert_eq!((request.http_ports, info.http_ports), (Vec::new(), vec![80]));
+    }
+
+    #[test]
+    fn results_stay_in_a_folder_of_their_own() {
+        let dir = tempfile::tempdir().unwrap();
+        let home = Home::new(dir.path());
+        let expected = format!("{}-results/a-1", dir.path().canonicalize().unwrap().display());
+        assert_eq!(results_folder(&home, "a-1").ok(), Some(PathBuf::from(expected)));
+        for name in ["", "..", "../a", "/etc", "a/b"] {
+            assert!(results_folder(&home, name).is_err(), "{name}");
+        }
+    }
+}
