@@ -1,7 +1,8 @@
 //! The one declaration of each endpoint.
 //!
-//! The node's routes, its access check, the OpenAPI description and the manual's table come from these. An endpoint that
-//! answers in JSON also gets a method of the same name on [`ApiClient`](crate::client::ApiClient).
+//! The node's routes, its access check, the OpenAPI description and `docs/reference/routes.md` come from these. An
+//! endpoint that answers in JSON also gets a method of the same name on
+//! [`ApiClient`](crate::client::ApiClient).
 
 mod access;
 mod addresses;
@@ -39,21 +40,25 @@ pub use self::{
 
 /// Every endpoint, in the order of the manual.
 pub fn all() -> impl Iterator<Item = Description> {
+    by_area().flat_map(|(_, endpoints)| endpoints)
+}
+
+/// The same in groups, each with its heading in the manual.
+pub fn by_area() -> impl Iterator<Item = (&'static str, Vec<Description>)> {
     [
-        node::all(),
-        market::all(),
-        leases::all(),
-        machines::all(),
-        addresses::all(),
-        money::all(),
-        deployments::all(),
-        workloads::all(),
-        functions::all(),
-        volumes::all(),
-        jobs::all(),
-        programs::all(),
-        access::all(),
+        ("The node", node::all()),
+        ("Offers and bids", market::all()),
+        ("Leases", leases::all()),
+        ("Machines", machines::all()),
+        ("Public addresses", addresses::all()),
+        ("Wallet, usage and bills", money::all()),
+        ("Deployments and applications", deployments::all()),
+        ("Containers", workloads::all()),
+        ("Functions", functions::all()),
+        ("Volumes", volumes::all()),
+        ("Jobs", jobs::all()),
+        ("Programs and agents", programs::all()),
+        ("Credentials and access", access::all()),
     ]
     .into_iter()
-    .flatten()
 }

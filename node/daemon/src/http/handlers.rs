@@ -22,7 +22,7 @@ pub(super) fn all() -> Routes<ApiState> {
         .merge(of_jobs().layer(DefaultBodyLimit::max(jobs::MAX_BODY_BYTES)))
         .merge(of_programs())
         .merge(of_access())
-        .fallback(|| async { ApiError::not_found("no such path: see docs/reference/api.md") })
+        .fallback(|| async { ApiError::not_found("no such path: see docs/reference/routes.md") })
         .layer(DefaultBodyLimit::max(MAX_BODY_BYTES))
 }
 

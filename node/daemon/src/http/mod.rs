@@ -40,6 +40,8 @@ mod peers;
 mod ports;
 mod programs;
 mod reach;
+#[cfg(test)]
+mod reference;
 mod refusal;
 mod routes;
 mod store;

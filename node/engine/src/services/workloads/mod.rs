@@ -8,6 +8,7 @@ mod error;
 mod publish;
 mod reconcile;
 pub(super) mod report;
+mod reserve;
 pub mod upload;
 
 use std::sync::Arc;

@@ -1,0 +1,15 @@
+//! What a workload's budget needs beside the rent.
+
+use sublet_market::Traits;
+
+use super::Workloads;
+use crate::{buyer::leave::price_of_reject, services::uptime::validators_deposit};
+
+impl Workloads {
+    /// What a budget holds back for a machine with these traits and this top rate, in base units: the price of a reject, and the
+    /// deposit for validators.
+    #[must_use]
+    pub fn reserve(&self, traits: &Traits, rate: u64) -> u128 {
+        price_of_reject(rate, self.core.chain.params()).saturating_add(validators_deposit(traits, rate, None))
+    }
+}
