@@ -18,6 +18,7 @@ mod money;
 mod node;
 mod parameter;
 mod programs;
+mod serial;
 mod volumes;
 mod workloads;
 
@@ -34,6 +35,7 @@ pub use self::{
     money::*,
     node::*,
     programs::*,
+    serial::*,
     volumes::*,
     workloads::*,
 };
@@ -50,6 +52,7 @@ pub fn by_area() -> impl Iterator<Item = (&'static str, Vec<Description>)> {
         ("Offers and bids", market::all()),
         ("Leases", leases::all()),
         ("Machines", machines::all()),
+        ("Serial console", serial::all()),
         ("Public addresses", addresses::all()),
         ("Wallet, usage and bills", money::all()),
         ("Deployments and applications", deployments::all()),

@@ -110,6 +110,9 @@ pub struct LaunchInfo {
     pub http_ports: Vec<u16>,
     /// The volumes that are backed up. One that exists already is restored.
     pub volumes: Vec<String>,
+    /// What `budget` needs beside the rent at `max_rate`: the price of rejecting a machine that fails, and any deposit for
+    /// validators. It is spent only on those.
+    pub reserve: Amount,
     /// What was started; nothing in a dry run.
     pub workload: Option<WorkloadInfo>,
 }

@@ -23,7 +23,7 @@ endpoints! {
     /// Start a container from a registry, or a self-contained Compose file; the node builds the bundle
     /// - request: `{"name":"web","container":{"image":"nginx","ports":["80"]},"machine":{"unit":{"vcpus":1,"memory_mib":1024,
     ///   "disk_gib":4},"traits":["ingress=http"],"max_rate":"…"},"budget":"…","dry_run":true}`, or `"compose":"services: …"`
-    /// - response: `{"document","images","ports","http_ports","volumes","workload"}`
+    /// - response: `{"document","images","ports","http_ports","volumes","reserve","workload"}`
     /// - command: `sublet run`, `sublet compose up`
     launch_workload(): POST "/v1/launch/workload", needs Trade, body WorkloadLaunch => Json LaunchInfo;
 

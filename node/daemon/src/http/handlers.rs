@@ -114,6 +114,7 @@ fn of_machines() -> Routes<ApiState> {
         .serve(api::restore_snapshot(), machine::restore_snapshot)
         .serve(api::connect_tcp(), tunnel::connect)
         .serve(api::terminal(), terminal::open)
+        .serve(api::serial_terminal(), super::serial::open)
         .serve(api::tickets(), ports::tickets)
         .serve(api::create_ticket(), ports::share)
         .serve(api::revoke_ticket(), ports::unshare)

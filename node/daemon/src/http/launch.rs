@@ -8,6 +8,7 @@ use sublet_api::{
     jobs::{JobInfo, JobRequest},
     launch::{JobLaunch, LaunchInfo, WorkloadLaunch},
     tasks::{self, TaskRange},
+    types::Amount,
     workloads::{WorkloadKind, WorkloadRequest},
 };
 use sublet_base::{home::Home, ssh::shell_words};
@@ -42,9 +43,11 @@ pub(super) async fn workload(
         return Err(ApiError::new(StatusCode::CONFLICT, "invalid", &why));
     }
     let is_dry_run = body.dry_run;
+    let reserve = state.workloads.reserve(&body.machine.traits, body.machine.max_rate);
     // Reading a large Compose file takes a while.
     let drafted = tokio::task::spawn_blocking(move || draft(&body)).await;
     let (mut request, mut info, files) = drafted.map_err(|error| ApiError::internal(&error))??;
+    info.reserve = Amount(reserve);
     if is_dry_run {
         let document = Document { document: request.document, name: None, inputs: BTreeMap::new() };
         deployments::read(document).await?;

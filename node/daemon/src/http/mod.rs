@@ -44,6 +44,7 @@ mod reach;
 mod reference;
 mod refusal;
 mod routes;
+mod serial;
 mod store;
 mod terminal;
 mod tunnel;
