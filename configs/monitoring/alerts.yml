@@ -1,4 +1,4 @@
-# Alerts for Prometheus: `rule_files: [alerts.yml]`. What each means and what to do: docs/reference/metrics.md.
+# Alerts for Prometheus: `rule_files: [alerts.yml]`. What each means and what to do: docs/operating/monitoring.md.
 # SubletGasLow needs the token of the metrics, as all of sublet_wallet_….
 groups:
   - name: sublet

@@ -130,7 +130,7 @@ pub struct BidTerms {
     pub traits: Traits,
     /// Top rate for all units, base units a second.
     pub max_rate: Amount,
-    /// Least bond that the provider must lock; 10 minutes of the top rate if it is not given.
+    /// The minimum bond that the provider must lock, in base units. The default is 600 seconds of `max_rate`.
     pub min_bond: Option<Amount>,
     /// Reputation that the provider must have.
     pub min_points: u64,
@@ -143,16 +143,19 @@ pub struct BidTerms {
     pub provider: Option<Address>,
     /// Seconds that the bid stands, at most 600.
     pub valid_for: u32,
-    /// Image to boot.
+    /// The image to boot. It may be pinned, as in `debian-12@sha256:…`. A URL instead of the name,
+    /// `https://…@sha256:…`, selects your own disk.
     pub image: String,
     /// OpenSSH public keys that may log in.
     pub ssh_authorized_keys: Vec<String>,
-    /// Cloud-init's user data, or a script that begins with `#!`.
+    /// Cloud-init user data, or a script that begins with `#!`; at most 16,384 bytes. It needs an image with
+    /// cloud-init.
     pub user_data: Option<String>,
     /// Variables that logins, services and user data find in their environment.
     #[schemars(default)]
     pub env: BTreeMap<String, String>,
-    /// Files that the machine has from its first start on, by their paths.
+    /// Files that the machine has from its first start on, by path, with hexadecimal content:
+    /// `{"/etc/app.conf": {"content": "0x68690a", "mode": "0600"}}`.
     #[schemars(default)]
     pub files: BTreeMap<String, MachineFile>,
 }
@@ -203,21 +206,33 @@ pub struct LoggedEvent {
     pub event: BTreeMap<String, Map<String, Value>>,
 }
 
-/// What a machine has used since its lease began.
+/// What a machine has used. The provider's node reports the host's counters since the lease began, across all restarts
+/// of the machine. The buyer's node reports the guest kernel's counters since the last boot. It logs in to read them,
+/// so the machine must accept the home's ssh key.
 #[derive(JsonSchema)]
-#[allow(missing_docs)] // docs/reference/api.md has them in one table.
 pub struct Usage {
+    /// CPU time, in milliseconds.
     pub cpu_ms: u64,
+    /// The current memory use.
     pub memory_bytes: u64,
+    /// Bytes that its disk takes on the host now; 0 if that is not known.
     #[schemars(default)]
     pub disk_bytes: u64,
+    /// Bytes read from the disk.
     pub disk_read_bytes: u64,
+    /// Bytes written to the disk.
     pub disk_written_bytes: u64,
+    /// Read operations on the disk.
     pub disk_reads: u64,
+    /// Write operations on the disk.
     pub disk_writes: u64,
+    /// Bytes received from the network.
     pub net_received_bytes: u64,
+    /// Bytes sent to the network.
     pub net_sent_bytes: u64,
+    /// Packets received from the network.
     pub net_received_packets: u64,
+    /// Packets sent to the network.
     pub net_sent_packets: u64,
 }
 
@@ -257,7 +272,8 @@ pub struct Partner {
     pub account: Address,
     /// Its node's ed25519 key.
     pub node: B256,
-    /// By outcome; what did not happen is missing.
+    /// Counts by outcome: `worked`, `unanswered`, `not_settled`, `never_came`, `closed` and `rejected`. Outcomes that
+    /// never occurred are omitted. `times` is the current count, halved for each week since `last`.
     pub seen: BTreeMap<String, Count>,
 }
 

@@ -99,7 +99,7 @@ pub struct Status {
     pub chain_id: u64,
     /// Chain time now.
     pub chain_time: u64,
-    /// All events up to this chain time are taken in.
+    /// All events up to this chain time have been processed.
     pub watched_until: u64,
     /// The Market contract.
     #[schemars(with = "schema::Address")]
@@ -116,7 +116,7 @@ pub struct Status {
     pub ssh_public_key: Option<String>,
     /// Offers and bids in the book.
     pub book: BookSize,
-    /// Orders heard of, by what became of them.
+    /// Orders received by gossip since start-up, by outcome. `docs/reference/protocols.md` explains the counters.
     pub gossip: serde_json::Value,
 }
 
@@ -133,7 +133,7 @@ pub struct PostOffer {
 /// An offer in the book, or a template of our own.
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 pub struct OfferInfo {
-    /// The signed digest; absent while nothing is announced.
+    /// The signed digest; null while nothing is announced, because all units are leased or the offer is not signed yet.
     #[schemars(with = "Option<schema::B256>")]
     pub digest: Option<B256>,
     /// Ours.
@@ -157,7 +157,8 @@ pub struct OfferInfo {
     pub uptime: AttestedUptime,
     /// End of life of this version.
     pub valid_until: u64,
-    /// Why our own book ignores our offer.
+    /// Why this node's book excludes its own offer, such as `unfunded`, `quota` or `full`. Buyers do not see excluded
+    /// offers.
     pub refused: Option<String>,
 }
 
@@ -172,7 +173,8 @@ pub struct PostBid {
     /// What the node may spend on top-ups by itself when the funds run out.
     #[serde(default)]
     pub top_up_budget: Amount,
-    /// What the node does when the machine is not there, or the provider gives the lease up.
+    /// What the node does when the machine does not respond. `keep` does nothing. `end`, the default, ends the lease.
+    /// `rebid` ends it and bids again for the remaining time, and also rebids if the provider ended the lease.
     #[serde(default)]
     #[schemars(with = "schema::OnFailure")]
     pub on_failure: OnFailure,
@@ -220,7 +222,8 @@ pub struct BidInfo {
     /// The digest, which is the lease's id as well.
     #[schemars(with = "schema::B256")]
     pub id: B256,
-    /// Where it stands.
+    /// The bid's phase. `accepted` means that an accept is chosen, `settled` that the settlement is mined but
+    /// unconfirmed, and `expired` that nobody accepted in time.
     #[schemars(with = "schema::BuyerPhase")]
     pub phase: BuyerPhase,
     /// What one unit must have at least.
@@ -247,7 +250,7 @@ pub struct BidInfo {
     pub rate: Option<u64>,
     /// Everybody who said no.
     pub declines: Vec<DeclineInfo>,
-    /// How the machine is reached.
+    /// How the machine is reached; null before it is reachable and after the lease.
     #[schemars(with = "Option<schema::Access>")]
     pub access: Option<Access>,
     /// The transaction that locked the escrow.
@@ -264,9 +267,10 @@ pub struct BidInfo {
     /// Providers that failed before, and are not asked.
     #[schemars(with = "Vec<schema::Address>")]
     pub avoid: Vec<Address>,
-    /// Why the last step failed.
+    /// Why the last step failed, or that the chain produces no blocks.
     pub trouble: Option<String>,
-    /// What the book says of it, while it is looking.
+    /// How the book's offers fit the bid. It is set while the bid is seeking and after it expires, and is based on the
+    /// current book.
     pub explanation: Option<Explained>,
 }
 
@@ -286,13 +290,14 @@ pub struct DeclineInfo {
     #[serde(with = "text_number")]
     #[schemars(with = "Amount")]
     pub rate: u64,
-    /// Stable reason code.
+    /// A stable reason code: one of the protocol's (`docs/reference/protocols.md`), or the buyer's own `unreachable`,
+    /// `bad_accept` or `settle_refused`.
     pub code: String,
     /// The provider's words.
     pub detail: String,
     /// Chain time of the last time.
     pub at: u64,
-    /// How often this was said.
+    /// How many such declines there were. `at`, `offer` and `detail` describe the latest.
     pub times: u32,
 }
 
@@ -335,7 +340,7 @@ pub struct LeaseInfo {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "Option<String>")]
     pub granted: Option<Roles>,
-    /// On chain.
+    /// The contract's state, as last read.
     #[schemars(with = "schema::LeaseState")]
     pub state: LeaseState,
     /// The buyer.
@@ -360,7 +365,8 @@ pub struct LeaseInfo {
     pub metered: Amount,
     /// The provider's bond.
     pub bond: Amount,
-    /// How it ended, if it has.
+    /// How the lease ended. It is null until the end event has `chain.confirmations` confirmations, so for some seconds
+    /// after `state` becomes `ended`.
     pub ended: Option<LeaseEnded>,
     /// Where the provider's engine stands (role provider).
     #[schemars(with = "Option<schema::ProviderPhase>")]
@@ -373,20 +379,23 @@ pub struct LeaseInfo {
     /// Whether this node speaks with the provider's over a relay, which limits what goes through (role buyer).
     #[serde(default)]
     pub relayed: bool,
-    /// Its buyer has stopped the machine.
+    /// The buyer has stopped the machine. The lease is still billed.
     #[serde(default)]
     pub stopped: bool,
     /// Why the last step failed.
     pub trouble: Option<String>,
-    /// What its buyer should know now, and can do: the funds end soon, or something is wrong with the machine.
+    /// On the buyer's node: the machine is stopped, the funds run out soon, or something is wrong with the machine. It
+    /// includes the remedy.
     #[serde(default)]
     pub warning: Option<String>,
     /// Its buyer wants it to end, and the chain does not show that yet: what happens next.
     #[serde(default)]
     pub ending: Option<String>,
-    /// The machine's last console lines, after the end.
+    /// After the lease ends: at most the machine's last 40 console lines. The buyer's node has them if it could still
+    /// ask the provider.
     pub console: Vec<String>,
-    /// Every confirmed event.
+    /// Every confirmed contract event, oldest first: `lease_opened`, `lease_activated`, `lease_topped_up`,
+    /// `lease_claimed` and `lease_ended`.
     #[schemars(with = "Vec<schema::LoggedEvent>")]
     pub events: Vec<LoggedEvent>,
 }

@@ -3,6 +3,9 @@
 //! Every key has a default but the RPC URL's; an unknown key is an error that names it. Relative paths are
 //! relative to the home directory. Environment variables override the file, `--set` flags override both: see
 //! [`Override`].
+//!
+//! The first paragraph of each field's doc comment is its entry in `docs/reference/configuration.md`, which the test in
+//! `config/reference.rs` generates.
 
 mod api;
 mod check;
@@ -18,6 +21,9 @@ mod overflow;
 mod overrides;
 mod problem;
 mod provider;
+#[cfg(test)]
+#[cfg(feature = "aws")]
+mod reference;
 mod routers;
 mod settings;
 mod storage;
@@ -32,6 +38,7 @@ use std::{
 };
 
 use libp2p::Multiaddr;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use sublet_base::home::{Home, HomeError};
 use sublet_base::text_file;
@@ -101,89 +108,116 @@ pub enum ConfigError {
 }
 
 /// All of `node.toml`.
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Config {
     /// The chain that settles trades.
     pub chain: ChainConfig,
-    /// The peers.
+    /// The peer-to-peer network.
     #[serde(default)]
     pub p2p: P2pSection,
-    /// The local API that the command line talks to.
+    /// The local API, which the command line uses. See `docs/reference/api.md`.
     #[serde(default)]
     pub api: ApiConfig,
-    /// The key that signs.
+    /// The key that signs. It is stored in the home unless `kms_key` names one in AWS KMS. `docs/operating/keys.md`
+    /// compares the options.
     #[serde(default)]
     pub wallet: WalletConfig,
-    /// What this node asks of orders.
+    /// The limits of this node's order book, and the lifetime of its offers.
     #[serde(default)]
     pub market: MarketConfig,
-    /// What the node does for the leases that it pays for.
+    /// How the node rents machines and watches them.
     #[serde(default)]
     pub buyer: BuyerConfig,
-    /// What becomes of records of what machines have used.
+    /// Records of what machines have used.
     #[serde(default)]
     pub usage: UsageConfig,
-    /// Where issuers of credentials may be asked for their keys.
+    /// Where the keys of credential issuers may be fetched.
     #[serde(default)]
     pub identity: IdentityConfig,
-    /// Where the metrics are served, beside the local API.
+    /// A separate listener for metrics and health checks. Without it, they are served only on the local API's address.
+    /// See `docs/operating/monitoring.md`.
     #[serde(default)]
     pub metrics: Option<MetricsConfig>,
-    /// Who is told when something needs a person.
+    /// Sends alerts when something needs attention. Set `command`, `webhook` or both. See `docs/operating/alerts.md`.
     #[serde(default)]
     pub notify: Option<NotifySection>,
-    /// Who asks CloudWatch for what deployments scale by.
+    /// Credentials for reading the CloudWatch metrics that scale a deployment's groups
+    /// (`docs/workloads/deployments.md`). Without this section the node uses AWS's standard credential chain:
+    /// environment, profile files, container or instance role. Requires the `aws` feature of the `sublet` crate.
     #[cfg(feature = "aws")]
     #[serde(default)]
     pub cloudwatch: Option<CloudWatchConfig>,
-    /// Present on nodes that sell.
+    /// Only for nodes that sell. Selling machines requires exactly one backend: `[provider.hypervisor]`,
+    /// `[provider.incus]` or `[provider.aws]`.
     #[serde(default)]
     pub provider: Option<ProviderConfig>,
-    /// Present on nodes that run workers of an application on chain.
+    /// For hosts of an on-chain application (`docs/workloads/applications.md`). Runs the workers assigned to this
+    /// node's seats. They use the `[provider]` backend, separately from the machines that it sells.
     #[serde(default)]
     pub orchestrator: Option<OrchestratorConfig>,
-    /// Present on nodes that say whether others' machines are up.
+    /// Makes the node a validator, which attests whether other nodes' machines are up. See `docs/trust/uptime.md`.
     #[serde(default)]
     pub validator: Option<ValidatorConfig>,
 }
 
 /// `[chain]`
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ChainConfig {
-    /// The JSON-RPC endpoint of any EVM chain that has the contracts.
+    /// The chain's HTTP or HTTPS JSON-RPC endpoint, such as `"http://127.0.0.1:8545"`.
+    #[schemars(extend("format" = "URL"))]
     pub rpc_url: String,
-    /// Further endpoints of the same chain, asked while that one fails, serves another chain or lags behind;
-    /// best first.
+    /// More endpoints for the same chain, best first, each from a different operator. The node uses the first endpoint
+    /// that serves the chain, does not lag the others and reports a plausible time. It compares them every 20 s (15
+    /// minutes while idle), and immediately when the current one fails. With a fallback, two must agree before a
+    /// machine is removed. With three endpoints, one that lies has no effect. See
+    /// `docs/design/chain-client.md#endpoint-agreement`.
     #[serde(default)]
+    #[schemars(extend("format" = "URL"))]
     pub fallback_rpc_urls: Vec<String>,
-    /// The deployment file that `sublet chain deploy` wrote.
+    /// The file written by `sublet chain deploy`: chain id, contracts, domain salt, first block, constants and code
+    /// hashes. The node checks all of it against the chain at start-up.
     #[serde(default = "default_deployment")]
+    #[schemars(extend("format" = "path"))]
     pub deployment: PathBuf,
-    /// How often the head is asked for.
+    /// How often the node polls for the newest block; `50ms` to `1h`.
     #[serde(default = "default_poll", with = "human")]
+    #[schemars(with = "String", extend("format" = "duration"))]
     pub poll: Duration,
-    /// How many blocks must lie on top of an event before the node acts on it.
+    /// Blocks required on top of an event before the node acts on it. Raise it for chains with deep reorganisations.
     #[serde(default = "default_confirmations")]
     pub confirmations: u64,
-    /// Which blocks count as confirmed sooner, on the chain's word.
+    /// With `"safe"` or `"finalized"`, blocks up to that tag count as confirmed before they have `confirmations`. See
+    /// `docs/operating/rpc-endpoints.md`.
     #[serde(default)]
+    #[schemars(with = "String", extend("enum" = ["depth", "safe", "finalized"]))]
     pub finality: sublet_chain::Finality,
-    /// How often the head is asked for while nothing is pending; see [`Config::idle_poll`].
+    /// How often an idle node polls; a provider does so three times as often. At most `90s`. With `"0s"`, the node
+    /// always uses `poll`. See `docs/operating/rpc-endpoints.md`.
+    ///
+    /// [`Config::idle_poll`] gives the effective value.
     #[serde(default = "default_idle_poll", with = "human")]
+    #[schemars(with = "String", extend("format" = "duration"))]
     pub idle_poll: Duration,
-    /// A WebSocket endpoint that announces new blocks.
+    /// A WebSocket endpoint that announces new blocks, which saves the polls between them: `"wss://rpc.example.org"`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(extend("format" = "URL"))]
     pub ws_url: Option<String>,
-    /// The most to pay per gas, in gwei (10^9 wei).
+    /// Maximum gas price, in gwei (10^9 wei). Above it, transactions wait and report an error.
     #[serde(default = "default_max_fee_gwei")]
     pub max_fee_gwei: u64,
-    /// The most of it that is a tip for validators, in gwei.
+    /// Maximum priority fee (tip) within that price, in gwei. The RPC endpoint suggests the tip, so this caps what a
+    /// dishonest endpoint can take.
     #[serde(default = "default_max_tip_gwei")]
     pub max_tip_gwei: u64,
-    /// What one unit of the chain's native currency is worth, written as `2500 CTK`; base units here, 0 if unknown.
+    /// What one unit of the chain's native currency (such as ether) is worth to you. If set, a lease transaction that
+    /// would cost more than the lease's escrow and bond waits and reports an error. Zero means unknown and disables
+    /// this limit.
+    ///
+    /// The field holds base units.
     #[serde(default, with = "ctk")]
+    #[schemars(with = "String", extend("format" = "amount"))]
     pub native_price: u128,
 }
 
@@ -195,92 +229,144 @@ impl ChainConfig {
 }
 
 /// `[p2p]`
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct P2pSection {
-    /// Where this node listens for peers.
+    /// Listen addresses for peers; must not be empty. Port 0 picks a free port. Hosts without IPv6 skip `/ip6/::/…`.
+    #[schemars(with = "Vec<String>", extend("format" = "multiaddr"))]
     pub listen: Vec<Multiaddr>,
-    /// Where others are told to reach it, in place of the addresses that it listens on.
+    /// At most 16 external addresses to announce instead of the listen addresses, for a node behind a router or load
+    /// balancer that forwards a port: `["/dns4/node.example.org/tcp/4001", "/ip4/192.0.2.7/udp/4001/quic-v1"]`. Without
+    /// them the node discovers its addresses itself, and is reached through relays if necessary. See
+    /// `docs/operating/routers.md`.
+    #[schemars(with = "Vec<String>", extend("format" = "multiaddr"))]
     pub announce: Vec<Multiaddr>,
-    /// Peers to meet first.
+    /// Peers to connect to first, dialled until they answer: `["/ip4/192.0.2.7/tcp/4001/p2p/12D3KooW…"]`. The `/p2p/…`
+    /// suffix is optional. `sublet node status` shows a node's own address.
+    #[schemars(with = "Vec<String>", extend("format" = "multiaddr"))]
     pub bootstrap: Vec<Multiaddr>,
-    /// Whether peers on the same local network are met by mDNS.
+    /// Whether to discover nodes on the local network by multicast DNS. At home or in an office it replaces a bootstrap
+    /// peer. In a data centre it reveals the node to its neighbours, and anyone on the network can make it dial
+    /// addresses and cache names.
     pub mdns: bool,
-    /// Whether peers of peers are met, by the routing table.
+    /// Whether to discover more peers through the routing table, and share this node's table. Use `false` for a closed
+    /// network, limited to `bootstrap`, mDNS and inbound peers. A provider must then be connected to its buyers.
     pub discover: bool,
-    /// The regions whose shards of the order book this node follows, beside the main one; all if none is named.
+    /// The regions whose order book shards this node follows, such as `["eu-north-1"]`, in addition to orders without a
+    /// region. `[]` follows all. A provider must follow the regions of its offers. A buyer can bid in any region. See
+    /// `docs/reference/protocols.md#shards`.
+    #[schemars(extend("format" = "region"))]
     pub shards: Vec<String>,
-    /// Connections at most; a quarter is kept for those that this node opens.
+    /// Maximum connections, inbound and outbound; at least 8. A quarter is reserved for outbound connections, so that
+    /// unknown peers cannot isolate the node. When the rest are in use, a new peer evicts a less valuable one. Gossip
+    /// needs a dozen connections, and the rest are for new peers. Each may queue several megabytes.
     pub max_connections: u32,
-    /// Peers that may come to this node from one IPv4 address, or one IPv6 network of 56 bits.
+    /// Maximum inbound peers per IPv4 address or IPv6 /56 network; at least 1. Loopback is exempt. Identities are free
+    /// but addresses are not: with the defaults, filling the 192 inbound connections takes twelve addresses. Raise it
+    /// if many nodes share an address, as in a data centre.
     pub max_peers_per_address: usize,
-    /// Trade requests a second that one peer may make over time; eight times as many at once.
+    /// Sustained rate of trade requests per peer, with a burst of eight times as many. Excess requests are declined as
+    /// `busy`. A buyer sends at most two asks a second per bid, and occasional access requests.
     pub trade_requests_per_second: u32,
-    /// Sync requests a second that one peer may make over time; 512 at once.
+    /// Sustained rate of requests per peer to compare books and fetch orders. The burst is 512, enough for two full
+    /// transfers of 100,000 orders. All peers together are limited to 2 MiB/s, with a burst of 256 MiB. See
+    /// `docs/reference/protocols.md#sync`.
     pub sync_requests_per_second: u32,
-    /// How often the book is compared with a peer's.
+    /// How often the node compares its book with a peer's, choosing a different peer each time; `1s` to `1d`. It syncs
+    /// with a new peer immediately and after 5 s. Comparing equal books takes half a kilobyte.
     #[serde(with = "human")]
+    #[schemars(with = "String", extend("format" = "duration"))]
     pub sync_interval: Duration,
-    /// Peers that are written down at most, to find them again after a restart; 0 for none.
+    /// Number of peers saved in `peers.json`, so that a restarted node needs no bootstrap peer; 0 for none, at most
+    /// 10,000. The first eight are written immediately, and later changes within ten seconds. They are dialled while
+    /// fewer than eight peers are connected. A peer that fails to answer ten times in three hours is dropped.
     pub stored_peers: usize,
-    /// Whether the router is asked to forward a port to this node.
+    /// Whether to ask the router to forward this node's port (UPnP). It has no effect if the node listens only on
+    /// loopback.
     pub upnp: bool,
-    /// How a node behind a router is reached.
+    /// Relays make nodes behind routers reachable. See `docs/operating/routers.md`.
     pub relay: RelaySection,
 }
 
 /// `[market]`
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct MarketConfig {
-    /// The least free balance that a maker's orders need to count, written as `1 CTK`; base units here.
+    /// The free balance in the Market that a maker needs for its orders to count in this node's book. This applies to
+    /// the node's own orders too.
+    ///
+    /// The field holds base units.
     #[serde(with = "ctk")]
+    #[schemars(with = "String", extend("format" = "amount"))]
     pub floor: u128,
-    /// Offers in the book at most, and bids.
+    /// Maximum offers in the book, and likewise bids; 1,000 to 1,000,000. A full book evicts an order of the maker with
+    /// the most orders relative to its balance. An offer takes 500 bytes and a bid 700, and an ended series is
+    /// remembered for an hour. The default therefore needs at most about 250 MB, or twice that with crafted orders. A
+    /// book too small for all orders in the market diverges from its neighbours' books. See
+    /// `docs/reference/order-book.md`.
     pub max_orders: usize,
-    /// Offers that every funded maker may have in the book, and bids; one more for each floor of free balance.
+    /// Base quota of offers per funded maker, and likewise bids; at least 1. It grows by one per `floor` of free
+    /// balance. Few providers sell more machine types at once, and with the defaults a flood of 100,000 offers needs
+    /// 5,900 CTK.
     pub orders_per_maker: usize,
-    /// Offers of one maker at most, and bids.
+    /// Maximum offers per maker, and likewise bids, regardless of balance; from `orders_per_maker` to `max_orders`. The
+    /// default is a hundredth of the book.
     pub max_orders_per_maker: usize,
-    /// How long an offer of ours lives before it must be renewed (at most one hour).
+    /// How long this node's offers are valid; `10s` to `1h`. They are renewed at half their lifetime. A vanished
+    /// provider's offers stay in the books this long.
     #[serde(with = "human")]
+    #[schemars(with = "String", extend("format" = "duration"))]
     pub offer_lifetime: Duration,
 }
 
 /// `[buyer]`
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct BuyerConfig {
-    /// How long a paid machine may be gone before its lease is ended.
+    /// How long a paid machine may be unavailable before the node ends its lease, unless the bid has
+    /// `--on-failure keep`; at least `10s`. A first boot with user data, files, variables or your own image gets five
+    /// times as long. See `docs/workloads/machines.md`.
     #[serde(with = "human")]
+    #[schemars(with = "String", extend("format" = "duration"))]
     pub give_up_after: Duration,
-    /// How long quotes for a new bid are collected before the best provider is asked. By default a second, and only
-    /// if no offer in the book fits.
+    /// How long the node collects quotes for a new bid before asking the best provider; at most `30s`. Without it, an
+    /// offer in the book that fits is asked at once, and otherwise the node waits a second. See
+    /// `docs/reference/protocols.md#quotes`.
     #[serde(with = "human::optional", skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "Option<String>", extend("format" = "duration"))]
     pub collect_for: Option<Duration>,
-    /// The names of the claims that are proved to a provider that asks.
+    /// The names of the credential claims that this node discloses to any provider that asks. See
+    /// `docs/trust/credentials.md`.
     pub disclose: Vec<String>,
-    /// Whether machines may be at private addresses although their providers' nodes are not.
+    /// Whether to allow a machine at a private or loopback address when its provider's node has a public address, as in
+    /// a VPN. Otherwise the node connects to private addresses only for providers in the same private network, and to
+    /// loopback only for providers on this host. It never connects to link-local addresses or cloud metadata services.
     pub private_machines: bool,
 }
 
 /// `[usage]`
-#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct UsageConfig {
-    /// How often the node anchors new usage records on the chain by itself; 0 for never: it costs gas money.
+    /// How often the node anchors new usage records on chain; `1h` to `366d`, or `"0s"` for never. Each run with new
+    /// records costs about 24,000 gas. See `docs/workloads/bills.md`.
     #[serde(with = "human")]
+    #[schemars(with = "String", extend("format" = "duration"))]
     pub anchor_every: Duration,
 }
 
 /// `[metrics]`
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct MetricsConfig {
-    /// Any address: who reaches it needs no token but for the amounts.
+    /// An additional address that serves `/metrics`, `/healthz` and `/readyz` without a token, such as
+    /// `"0.0.0.0:9464"`. The port must not be 0.
+    #[schemars(extend("format" = "IP address and port"))]
     pub listen: SocketAddr,
-    /// The host names by which others ask for it; its addresses need not be named.
+    /// The host names that clients may use, such as `["provider.example.org"]`. `localhost` and IP addresses need no
+    /// entry.
     #[serde(default)]
+    #[schemars(extend("format" = "host name"))]
     pub hosts: Vec<String>,
 }
 
@@ -456,11 +542,11 @@ fn default_poll() -> Duration {
     Duration::from_secs(1)
 }
 
-/// Two blocks: deep enough for proof-of-stake chains without a reorg, raise it where money is at stake.
 fn default_idle_poll() -> Duration {
     Duration::from_secs(60)
 }
 
+/// Two blocks: deep enough for proof-of-stake chains without a reorg, raise it where money is at stake.
 fn default_confirmations() -> u64 {
     2
 }

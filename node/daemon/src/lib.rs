@@ -25,6 +25,8 @@ pub mod doctor;
 pub mod engines;
 mod error;
 pub mod faucet;
+#[cfg(test)]
+mod generated;
 pub mod http;
 pub mod identity;
 pub mod ingress;

@@ -2,6 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use sublet_cloud_aws::OwnInstance;
 use sublet_engine::provider::Provider;
@@ -12,11 +13,13 @@ use tokio_util::sync::CancellationToken;
 const ASK_EVERY: Duration = Duration::from_secs(5);
 
 /// `[provider.spot_host]`
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct SpotHostConfig {
-    /// Where the instance's metadata service is, if not where AWS has it.
+    /// The instance metadata service (IMDSv2), which is polled every 5 seconds. Without it, AWS's standard address is
+    /// used.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(extend("format" = "URL"))]
     pub metadata_url: Option<String>,
 }
 

@@ -77,22 +77,27 @@ impl Counters {
         let counters = Self {
             asks: new.counters(
                 "sublet_asks_total",
-                "Asks of buyers, by what was answered: accepted, or the code of the decline.",
+                "This node's answers to buyers' asks: `accepted`, or a decline code as in `sublet bid explain`.",
                 &["result"],
             )?,
             quotes_sent: new.counters(
                 "sublet_quotes_sent_total",
-                "Quotes to the nodes of bids that this node saw in its book, by what became of them.",
+                "Outcomes of this node's quotes for bids in its book.",
                 &["result"],
             )?,
             quotes_received: new.counters(
                 "sublet_quotes_received_total",
-                "Quotes of providers for bids of this node: noted, or the code of the decline.",
+                "This node's answers to providers' quotes for its bids: `noted`, or a decline code.",
                 &["result"],
             )?,
             transactions: new.counters(
                 "sublet_transactions_total",
-                "Transactions that were to be sent, by the contract's function and how they ended.",
+                "Transaction outcomes, by the contract's function. `mined`: succeeded. `refused`: the contract would \
+                 have refused it, so nothing was sent. `failed`: mined and failed, so the gas is spent. \
+                 `unconfirmed`: sent, and may still be mined. `superseded`: another program used the key. \
+                 `gas_money`: the wallet cannot pay the gas. `gas_price`: gas costs more than `chain.max_fee_gwei`, \
+                 or more than the lease holds at `chain.native_price`. `error`: anything else, mainly an unresponsive \
+                 RPC endpoint.",
                 &["call", "result"],
             )?,
             gas: new.counters(
@@ -102,27 +107,32 @@ impl Counters {
             )?,
             steps: new.counters(
                 "sublet_engine_steps_total",
-                "Steps of the engines, by how they ended.",
+                "Steps that the engines ran. `later` means that the step did not fail and will be retried, for \
+                 example when nobody has accepted a bid yet. Provider steps exist only on nodes that sell.",
                 &["engine", "step", "result"],
             )?,
             reorgs: new
                 .counter("sublet_chain_reorgs_total", "Reorganisations of the chain that reverted events.")?,
             chain_healthy: new
-                .gauge("sublet_chain_healthy", "1 while the RPC answers, 0 while it does not.")?,
-            leases_ending: new
-                .gauge("sublet_leases_ending", "Leases that this node pays for and whose funds end soon.")?,
+                .gauge("sublet_chain_healthy", "1 while the RPC endpoint responds, otherwise 0.")?,
+            leases_ending: new.gauge(
+                "sublet_leases_ending",
+                "Leases that this node pays for with at most a tenth of their time, or one minute, left. The log \
+                 names them at both thresholds.",
+            )?,
             machines_in_trouble: new.gauge(
                 "sublet_machines_in_trouble",
-                "Machines that this node pays for and cannot reach, or that are not what is paid for.",
+                "Machines that this node pays for and that are unreachable or not what was paid for. The log and \
+                 `sublet lease show` name them and suggest a remedy.",
             )?,
             leases_ended: new.counters(
                 "sublet_leases_ended_total",
-                "Leases of this node that ended, by its side and how.",
+                "This node's leases that have ended, by its role and the reason.",
                 &["role", "reason"],
             )?,
             earned: new.register(Counter::new(
                 "sublet_wallet_earned_ctk_total",
-                "What leases paid to this node's account after fees, in CTK (10^18 base units).",
+                "Lease earnings after fees, in tokens (10^18 base units).",
             )?)?,
             tunnels: TunnelCounters::new(registry)?,
             machines: MachineMeters::new(registry)?,

@@ -34,18 +34,21 @@ impl MachineMeters {
         Ok(Self {
             cpu: new.register(Counter::new(
                 "sublet_machines_cpu_seconds_total",
-                "Processor time that machines of this node have used.",
+                "CPU time used by this node's machines, over all leases; 0 if the backend does not measure usage. For \
+                 one lease, use `sublet lease show --usage`.",
             )?)?,
-            memory: new
-                .gauge("sublet_machines_memory_bytes", "Memory that machines of this node hold now.")?,
+            memory: new.gauge(
+                "sublet_machines_memory_bytes",
+                "Current memory use of this node's machines; 0 if the backend does not measure usage.",
+            )?,
             disk: both(
                 "sublet_machines_disk_bytes_total",
-                "Bytes that machines of this node have read from their disks and written to them.",
+                "Disk reads and writes of this node's machines; 0 if the backend does not measure usage.",
                 ["read", "written"],
             )?,
             network: both(
                 "sublet_machines_network_bytes_total",
-                "Bytes that came to machines of this node over their networks, and that they sent.",
+                "Network traffic of this node's machines, including logins; 0 if the backend does not measure usage.",
                 ["received", "sent"],
             )?,
             counted: Mutex::default(),

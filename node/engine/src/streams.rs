@@ -39,7 +39,7 @@ impl TunnelCounters {
         let new = Register(registry);
         let streams = new.counters(
             "sublet_tunnel_streams_total",
-            "Streams of peers towards machines of this node, by how they began: connected, or why not.",
+            "Attempts to open a stream to this node's machines: `connected`, or the reason for the refusal.",
             &["result"],
         )?;
         let results = TunnelRefusal::ALL.into_iter().map(TunnelRefusal::as_str);
@@ -48,12 +48,12 @@ impl TunnelCounters {
         }
         let bytes = new.counters(
             "sublet_tunnel_bytes_total",
-            "Bytes between peers and machines of this node.",
+            "Traffic on streams between buyers and this node's machines.",
             &["direction"],
         )?;
         Ok(Self {
             streams,
-            open: new.gauge("sublet_tunnel_streams", "Streams that lead to machines of this node now.")?,
+            open: new.gauge("sublet_tunnel_streams", "Open streams from buyers to this node's machines.")?,
             to_machines: bytes.with_label_values(&["to_machine"]),
             from_machines: bytes.with_label_values(&["from_machine"]),
         })

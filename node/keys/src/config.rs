@@ -3,25 +3,30 @@
 use std::path::{Path, PathBuf};
 
 use alloy_primitives::Address;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 #[cfg(feature = "kms")]
 use sublet_signer_kms::KmsAccess;
 
 /// `[wallet]`
-#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct WalletConfig {
-    /// Whose account this node trades with, when its own key is only an operator's.
+    /// The account that this node trades for when it holds only an operator key. Without it, the node trades for its
+    /// key's own address.
     #[serde(default)]
+    #[schemars(with = "Option<String>", extend("format" = "account address"))]
     pub maker: Option<Address>,
-    /// The file whose first line opens the keystore.
+    /// A file that only its owner can read. Its first line unlocks `keystore.json`.
     #[serde(default)]
+    #[schemars(extend("format" = "path"))]
     pub passphrase_file: Option<PathBuf>,
-    /// The key in AWS KMS that signs, instead of one in the home: an alias, a key id, or an ARN.
+    /// The signing key in AWS KMS: an alias such as `"alias/sublet"`, a key id, or an ARN. Its type must be
+    /// `ECC_SECG_P256K1`. Requires the `kms` feature of the `sublet` crate.
     #[cfg(feature = "kms")]
     #[serde(default)]
     pub kms_key: Option<String>,
-    /// Where KMS is, and who asks.
+    /// The KMS endpoint and credentials; valid only with `kms_key`.
     #[cfg(feature = "kms")]
     #[serde(default)]
     pub aws: Option<KmsAccess>,

@@ -9,6 +9,7 @@ use std::{
 };
 
 use aws_sdk_ec2::types::LaunchTemplateSpecification;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use sublet_adapter::{AdapterError, support::duration_text};
 use sublet_market::{Resources, Traits, traits::SPOT};
@@ -27,101 +28,113 @@ const DEFAULT_TYPE_RESOURCES: Resources =
 ///
 /// Credentials are not settings: they come from AWS's standard chain (environment, profile files, container or instance
 /// role), or from `credentials_file` alone where that is given.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct AwsConfig {
-    /// The region, such as `eu-north-1`.
+    /// The region, such as `"eu-north-1"`.
     pub region: String,
-    /// What tenants may choose: an image name, as in offers and manifests, and what it is in this region.
+    /// The images that tenants may choose. `NAME` is the image's name in offers and manifests.
     pub images: BTreeMap<String, AwsImage>,
-    /// Where the secret is kept from which host keys are derived; made with mode 0700.
+    /// Holds the secret from which the machines' host keys are derived; created with mode 0700.
+    #[schemars(extend("format" = "path"))]
     pub state_dir: PathBuf,
-    /// All that leases may use together. At least one of `capacity` and `max_instances` is needed.
+    /// Total resources for all leases. Set this, `max_instances` or both.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "Option<BTreeMap<String, u32>>", extend("format" = "resources"))]
     pub capacity: Option<Resources>,
-    /// How many leases may run at once.
+    /// Maximum number of leases at once. Set this, `capacity` or both.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub max_instances: Option<u32>,
-    /// The types of machine that may be started, and what one of each gives a tenant. A lease gets the smallest that
-    /// covers it. `disk_gib` is the largest root disk that may be ordered with the type.
+    /// The allowed instance types, and what a tenant gets from each. `disk_gib` is the largest root disk.
     #[serde(default = "default_instance_types")]
+    #[schemars(with = "BTreeMap<String, BTreeMap<String, u32>>", extend("format" = "table of resources"))]
     pub instance_types: BTreeMap<String, Resources>,
-    /// One of `instance_types` that every lease gets, whatever its size.
+    /// One of `instance_types` that every lease gets. Without it, a lease gets the smallest type that covers it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub instance_type: Option<String>,
-    /// The subnet of the machines; the account's default one when left out. It has to give public addresses.
+    /// The machines' subnet, which needs a route to an internet gateway and must assign public addresses. Without it,
+    /// the account's default subnet is used.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub subnet_id: Option<String>,
-    /// Groups for leases alone, that let port 22 in. When left out, each lease gets one of its own, which also lets in what
-    /// its manifest names.
+    /// Security groups dedicated to leases, which no group's rules reference. They must admit port 22, and only ssh is
+    /// then open. With `[]`, each lease gets its own group, which also admits the ports in its manifest.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub security_group_ids: Vec<String>,
-    /// Gives machines an IPv6 address too; the subnet needs a range of them.
+    /// Whether machines get an IPv6 address; the subnet needs a range. It is the machine's only address unless the
+    /// subnet assigns public IPv4 addresses.
     #[serde(default, skip_serializing_if = "is_false")]
     pub ipv6: bool,
-    /// Gives each lease an elastic address, which it keeps when its machine is stopped and started.
+    /// Whether each lease gets an Elastic IP, which survives a stop and start. AWS's quota is five.
     #[serde(default, skip_serializing_if = "is_false")]
     pub keep_address: bool,
-    /// Keeps disks for a while after the end of their leases, as images of the account.
+    /// Whether disks outlive their leases for `provider.keep_disk_for`, as images of the account.
     #[serde(default, skip_serializing_if = "is_false")]
     pub keep_disks: bool,
-    /// The size of the root disk; what a lease has beyond it is a second, empty volume.
+    /// The root disk's size in GiB. The rest of the leased disk is a second, empty volume (`/dev/sdf`). Without it, the
+    /// root disk has the whole size.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub root_disk_gib: Option<u32>,
-    /// Types that are started as spot instances: cheaper, and AWS may take them back with a notice of two minutes.
+    /// Types that are started as spot instances. They are cheaper, but AWS can interrupt them with two minutes' notice.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub spot_types: BTreeSet<String>,
-    /// A launch template of the account: its tags, its placement and whatever else the node does not decide itself.
+    /// A launch template of the account, for tags, placement and other settings that the node does not set itself.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub launch_template: Option<LaunchTemplate>,
-    /// An EC2 key pair that also gets into every machine: its holder can read whatever the tenants have there.
+    /// An EC2 key pair for every machine. Its holder can read the tenants' data.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub key_name: Option<String>,
-    /// Another endpoint than the region's own, for compatible clouds and tests.
+    /// An endpoint to use instead of the region's, for compatible clouds and tests.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(extend("format" = "URL"))]
     pub endpoint_url: Option<String>,
-    /// The profile in the credential files; `AWS_PROFILE` or `default` when left out.
+    /// The profile in the credential files. Without it, `AWS_PROFILE` or `default` is used.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub profile: Option<String>,
-    /// The only place for credentials, instead of the standard chain.
+    /// If set, the only source of credentials. Otherwise AWS's standard credential chain is used: environment, profile
+    /// files, container or instance role.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(extend("format" = "path"))]
     pub credentials_file: Option<PathBuf>,
-    /// The most that a machine may be able to send in an hour over time, GiB: AWS bills it to the operator, and has no other
-    /// limit than what the type can do. Types that can send more are refused.
+    /// Types with higher sustained egress are refused. AWS bills egress to you, and only the instance type limits it.
     #[serde(default = "default_max_egress")]
     pub max_egress_gib_per_hour: u32,
-    /// When a machine counts as running.
+    /// With `"ssh"`, a machine counts as running when ssh answers at its public address. With `"running"`, it does when
+    /// EC2 says so, which suits clouds whose addresses the node cannot reach.
     #[serde(default)]
     pub ready: Ready,
-    /// How long a machine may take from the order until it is ready.
+    /// How long a machine may take from launch until it is ready.
     #[serde(default = "default_boot_timeout", with = "duration_text")]
+    #[schemars(with = "String", extend("format" = "duration"))]
     pub boot_timeout: Duration,
     /// How long a machine may take to stop.
     #[serde(default = "default_stop_timeout", with = "duration_text")]
+    #[schemars(with = "String", extend("format" = "duration"))]
     pub stop_timeout: Duration,
-    /// How long a request to AWS may take, repetitions included.
+    /// Time limit for one request to AWS, including retries.
     #[serde(default = "default_api_timeout", with = "duration_text")]
+    #[schemars(with = "String", extend("format" = "duration"))]
     pub api_timeout: Duration,
-    /// How often a request is repeated when AWS is busy or the network fails.
+    /// How often a request is retried when AWS is busy or the network fails.
     #[serde(default = "default_retries")]
     pub retries: u32,
-    /// The role with which AWS stops a machine when its paid time is over, whatever has become of the node. Without it,
-    /// machines of a node that has died run until it is back.
+    /// The role with which AWS stops machines whose paid time is over, even if the node has died. Without it, such
+    /// machines run until the node is back.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stop_role_arn: Option<String>,
-    /// Offers that the node posts and prices by itself.
+    /// Generates an offer for each instance type from AWS prices, and keeps its price and count current.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub selling: Option<Selling>,
-    /// Further regions, each with what differs there.
+    /// An additional region, called `NAME`. Images, subnet, security groups and launch template are never inherited.
+    /// Other keys that are left out are as in `[provider.aws]`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub regions: BTreeMap<String, Place>,
 }
 
 /// A machine image.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct AwsImage {
-    /// Its id in the region. It has to start cloud-init and an ssh server.
+    /// The AMI's id in the region. It must start cloud-init and an ssh server.
     pub ami: String,
     /// The login name that cloud-init gives the tenant's keys to: `admin` in Debian's images, `ubuntu` in Ubuntu's,
     /// `ec2-user` in Amazon's.
@@ -132,7 +145,7 @@ pub struct AwsImage {
 }
 
 /// When a machine counts as running.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Ready {
     /// When an ssh server greets at its public address.
@@ -353,12 +366,12 @@ fn default_retries() -> u32 {
 }
 
 /// `launch_template` in `[provider.aws]`.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct LaunchTemplate {
-    /// Its id in the region, `lt-…`.
+    /// The template's id in the region, `lt-…`.
     pub id: String,
-    /// The number of the version: what was checked is what machines are started from, and whoever asks twice asks the same.
+    /// The template's version. It is fixed, so that machines start from the version that the node has checked.
     pub version: u32,
 }
 

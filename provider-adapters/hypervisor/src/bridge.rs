@@ -18,6 +18,7 @@ use std::{
     time::Duration,
 };
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use sublet_adapter::AdapterError;
 use sublet_base::child;
@@ -42,14 +43,17 @@ const MOST_ADDRESSES: usize = 4_096;
 const TRIAL_ADDRESS: Ipv4Addr = Ipv4Addr::new(192, 0, 2, 1);
 
 /// A bridge of this host that machines are connected to.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Bridge {
-    /// The bridge, for example `br0`. It is there already: the node makes none.
+    /// An existing bridge, such as `"br0"`. The node creates none.
     pub name: String,
-    /// The router that machines send to.
+    /// The machines' default gateway, such as `"203.0.113.1"`.
+    #[schemars(extend("format" = "IPv4 address"))]
     pub gateway: Ipv4Addr,
-    /// The addresses that machines get, one for each: nobody else may have them.
+    /// The address pool, one address per machine, such as `"203.0.113.64/26"`. Nothing else may use them. The network's
+    /// first and last addresses are skipped.
+    #[schemars(with = "String", extend("format" = "IPv4 network"))]
     pub addresses: Subnet,
 }
 

@@ -1,7 +1,8 @@
 //! The configuration of this host.
 
-use std::{fmt, net::Ipv4Addr, path::PathBuf, time::Duration};
+use std::{collections::BTreeMap, fmt, net::Ipv4Addr, path::PathBuf, time::Duration};
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use sublet_adapter::{
     AdapterError,
@@ -12,81 +13,103 @@ use sublet_market::{Resources, is_host};
 use crate::{arch::Arch, bridge::Bridge, egress::Network, gpu::Gpu, images::MOST_DISK_GIB, subnet::Subnet};
 
 /// Settings of the hypervisor adapter: a table of the node's configuration file.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct HypervisorConfig {
-    /// Where the machines' disks, keys and consoles are kept; made with mode 0700.
+    /// Holds the machines' disks, keys and consoles; created with mode 0700. Only one node at a time can use it.
+    /// `sublet init` writes `"machines"`.
+    #[schemars(extend("format" = "path"))]
     pub state_dir: PathBuf,
-    /// Where the images are: one folder for each, as `sublet image` writes it.
+    /// Holds the images, one folder each (`docs/providing/images.md`). Machines link to the image files if `state_dir`
+    /// is on the same file system.
+    #[schemars(extend("format" = "path"))]
     pub images_dir: PathBuf,
-    /// All that leases may use together.
+    /// Total resources for all leases. `disk_gib` must not be 0, and `gpus` is at most the number of `gpu` sections.
+    /// The host must have these resources, plus 192 MiB of memory per vCPU.
+    #[schemars(with = "BTreeMap<String, u32>", extend("format" = "resources"))]
     pub capacity: Resources,
-    /// How many times over the host's cores, memory and disk may be leased. Offers say it (`overcommit=N`).
+    /// Overcommit factor for the host's cores, memory and disk. Offers show it as the trait `overcommit=N`.
     #[serde(default = "default_overcommit")]
     pub overcommit: u32,
-    /// How many snapshots of its disk a machine may have. Offers say it (`snapshots=N`).
+    /// Maximum disk snapshots per machine; at most 64, or 0 for none. Offers show it as the trait `snapshots=N`.
     #[serde(default = "default_snapshots")]
     pub snapshots: u32,
-    /// How large a snapshot may be that leaves this host or comes into it, GiB. Offers say it (`snapshot_gib=N`).
+    /// Maximum size of a snapshot exported from or imported to this host, in GiB. Offers show it as the trait
+    /// `snapshot_gib=N`.
     #[serde(default = "default_snapshot_gib")]
     pub snapshot_gib: u32,
-    /// How fast machines leave for other hosts while they run, Mbit/s: disk and memory each.
+    /// Bandwidth of an outgoing live migration, in Mbit/s, for disk and memory each. See `docs/workloads/migration.md`.
     #[serde(default = "default_move_mbps")]
     pub move_mbps: u32,
-    /// The processors of this host that machines run on, each of them having its own. Without any, machines share all.
+    /// Host CPUs to pin machines to, each machine to its own. List at least `capacity.vcpus` of them. With `[]`,
+    /// machines share all CPUs.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub pinned_cpus: Vec<u32>,
-    /// Whether the machines' memory is made of huge pages that the host has set aside.
+    /// Whether machine memory uses huge pages that the host has reserved (`vm.nr_hugepages`).
     #[serde(default)]
     pub hugepages: bool,
-    /// GPUs that machines may get.
+    /// Add one section for each GPU available to machines. All must be the same model.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub gpu: Vec<Gpu>,
-    /// Hardware acceleration; `auto` takes KVM only after a guest has really booted under it.
+    /// `"auto"` uses KVM if a guest boots under it, and otherwise software emulation with a warning. `"kvm"` uses KVM
+    /// or fails; `sublet init` writes it outside a development chain. `"tcg"` uses software emulation.
     #[serde(default)]
     pub accel: AccelChoice,
-    /// The emulator: a name on the PATH or a path.
+    /// The emulator: a name on the `PATH`, or a path. `ARCH` is the host's architecture, such as `x86_64`.
     #[serde(default = "default_qemu")]
+    #[schemars(extend("format" = "path", "x-default" = "qemu-system-ARCH"))]
     pub qemu_binary: PathBuf,
-    /// The disk tool of the same QEMU: a name on the PATH or a path.
+    /// The disk tool of the same QEMU: a name on the `PATH`, or a path.
     #[serde(default = "default_qemu_img")]
+    #[schemars(extend("format" = "path"))]
     pub qemu_img_binary: PathBuf,
-    /// The address on which the machines' ssh ports are opened, one free port for each.
+    /// The bind address of the machines' ssh ports, one free port each.
     #[serde(default = "default_ssh_bind")]
+    #[schemars(extend("format" = "IPv4 address"))]
     pub ssh_bind: Ipv4Addr,
-    /// The host name or address that tenants are told; `ssh_bind` when left out.
+    /// The ssh host reported to buyers. Without it, `ssh_bind` is reported, so it is required when `ssh_bind` is
+    /// `"0.0.0.0"`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ssh_host: Option<String>,
-    /// How long a machine may take until its ssh port answers. One whose tenant has a hand in its start counts as running
-    /// after half of it, whether ssh answers or not.
+    /// How long a machine may take to answer on its ssh port. A machine with a tenant-controlled boot counts as running
+    /// after half this time, even if ssh does not answer. See `docs/providing/images.md`.
     #[serde(default = "default_boot_timeout", with = "duration_text")]
+    #[schemars(with = "String", extend("format" = "duration"))]
     pub boot_timeout: Duration,
-    /// How long a machine may take to switch itself off before it is ended.
+    /// How long a machine may take to shut down before it is killed. Without KVM, give the image `docker` two minutes.
     #[serde(default = "default_stop_timeout", with = "duration_text")]
+    #[schemars(with = "String", extend("format" = "duration"))]
     pub stop_timeout: Duration,
-    /// How many machines may boot at once; the others wait for their turn.
+    /// Maximum machines booting at once; the others wait.
     #[serde(default = "default_concurrent_boots")]
     pub concurrent_boots: usize,
-    /// What the machines reach. Offers say it (`net=…`).
+    /// What machines can reach (`docs/trust/threats.md`). Offers show it as the trait `net=none` or `net=internet`.
+    /// `sublet init` writes `"internet"` if the host can isolate machines from everything else. `"bridge"` gives the
+    /// same access through a host bridge.
     #[serde(default)]
     pub network: Network,
-    /// The bridge that they are connected to, for `network = "bridge"`.
+    /// The host bridge for `network = "bridge"`. `docs/providing/linux-host.md` lists the requirements.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bridge: Option<Bridge>,
-    /// Networks that they do not reach, beside this host and all private ones: `["203.0.113.0/24"]`.
+    /// Networks that machines cannot reach, in addition to the host and private networks: `["203.0.113.0/24"]`.
     #[serde(default)]
+    #[schemars(with = "Vec<String>", extend("format" = "IPv4 network"))]
     pub blocked_networks: Vec<Subnet>,
-    /// Private networks that they reach all the same.
+    /// Private networks that machines may reach as an exception. They never reach the host.
     #[serde(default)]
+    #[schemars(with = "Vec<String>", extend("format" = "IPv4 network"))]
     pub allowed_networks: Vec<Subnet>,
-    /// Ports that they reach nowhere: those of mail servers and of file sharing, unless it says otherwise.
+    /// Destination ports that are blocked everywhere. The default covers mail and file sharing.
     #[serde(default = "default_blocked_ports")]
+    #[schemars(extend("format" = "port"))]
     pub blocked_ports: Vec<u16>,
-    /// Whether machines boot images of their buyers' own, and from where; not at all when it is left out.
+    /// Lets machines boot buyer-supplied images (`docs/providing/images.md`), and needs the package `ovmf`. An empty
+    /// section allows images from anywhere on the internet. Offers show it as the trait `images=any`. Downloads follow
+    /// the rules of `network = "internet"`, including `blocked_networks`, `allowed_networks` and `blocked_ports`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub buyers_images: Option<BuyersImages>,
-    /// Whether QEMU is confined: by its seccomp filter, and by namespaces where the host allows them. Off only where the
-    /// host's QEMU does not bear it.
+    /// Whether QEMU is confined by its seccomp filter, and by namespaces where the host allows them. Disable it only if
+    /// the host's QEMU fails with it.
     #[serde(default = "default_sandbox")]
     pub sandbox: bool,
     /// The program that becomes the process beside each machine when it is run with
@@ -96,7 +119,7 @@ pub struct HypervisorConfig {
 }
 
 /// Which accelerator to use.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum AccelChoice {
     /// KVM if a probe shows that guests boot under it, otherwise software emulation with a warning.
@@ -234,17 +257,22 @@ impl fmt::Display for Accel {
 }
 
 /// Whether and how buyers' own images are taken: the table `buyers_images`. Offers say it (`images=any`).
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct BuyersImages {
-    /// The hosts that they may be loaded from, with all names below them; all hosts of the internet when it is empty.
+    /// The only hosts that images are downloaded from, including their subdomains: `["cloud.debian.org"]`. An empty
+    /// list allows all.
+    #[schemars(extend("format" = "host name"))]
     pub hosts: Vec<String>,
-    /// The largest file, GiB.
+    /// Maximum file size, in GiB; 1 to 64.
     pub max_gib: u32,
-    /// How much of the disk under `state_dir` they may take, GiB. Those that were used least recently go first.
+    /// Disk space for cached images under `state_dir`, in GiB; at least `max_gib`. The least recently used are evicted
+    /// first.
     pub cache_gib: u32,
-    /// How long loading and checking one may take. After it, the machine starts without.
+    /// Time limit for downloading and verifying an image, after which the machine starts without it. This plus half of
+    /// `boot_timeout` must fit within the start time that your offers promise.
     #[serde(with = "duration_text")]
+    #[schemars(with = "String", extend("format" = "duration"))]
     pub load_within: Duration,
 }
 

@@ -6,6 +6,7 @@
 
 use std::{fmt::Display, net::Ipv4Addr};
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use sublet_adapter::support::NOT_PUBLIC;
 
@@ -19,7 +20,7 @@ use crate::{
 const NEW_FLOWS_PER_SECOND: u32 = 200;
 
 /// What a machine may reach.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Network {
     /// Nothing; its ssh port and those that its manifest opens are reached from outside all the same.

@@ -9,6 +9,7 @@ use std::{
 };
 
 use rustix::process::{Resource, getrlimit};
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use sublet_adapter::AdapterError;
 use sublet_market::Traits;
@@ -19,14 +20,14 @@ const LENDER: &str = "vfio-pci";
 const BRIDGE: &str = "0x06";
 
 /// One GPU of this host.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Gpu {
-    /// Where it is, as `lspci -D` shows it: `0000:65:00.0`.
+    /// The PCI address, as `lspci -D` shows it: `"0000:65:00.0"`.
     pub address: String,
-    /// What it is called in offers: `nvidia-h200` for `gpu=nvidia-h200`.
+    /// The model name in offers: `"nvidia-h200"` for the trait `gpu=nvidia-h200`.
     pub model: String,
-    /// Its own memory, GiB, for `gpu_gib=141`.
+    /// The GPU's memory in GiB, for the trait `gpu_gib=N`.
     pub memory_gib: u32,
 }
 

@@ -2,6 +2,7 @@
 
 use std::{collections::BTreeMap, path::PathBuf, time::Duration};
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use sublet_adapter::{
     AdapterError,
@@ -10,74 +11,84 @@ use sublet_adapter::{
 use sublet_market::{Resources, machine::MAX_SNAPSHOTS};
 
 /// Settings of the Incus adapter: a table of the node's configuration file.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct IncusConfig {
-    /// The server: the path of its socket, or `https://…`. For a cluster, any member.
+    /// A socket path, or `https://HOST:8443`. For a cluster, any member will do. The default is LXD's socket if only
+    /// that exists.
     #[serde(default = "default_server")]
+    #[schemars(extend("x-default" = "/var/lib/incus/unix.socket"))]
     pub server: String,
-    /// Certificate and private key (PEM, one file) that an `https://` server trusts for the project.
+    /// For `https://` only: a PEM file with a certificate that the server trusts for the project, and its private key.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(extend("format" = "path"))]
     pub client_certificate: Option<PathBuf>,
-    /// The certificate (PEM) of an `https://` server. It is pinned, so the names in it do not matter.
+    /// For `https://` only: a PEM file with the server's certificate. It is pinned, so the names in it do not matter.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(extend("format" = "path"))]
     pub server_certificate: Option<PathBuf>,
-    /// The project in which machines are made.
+    /// The project in which machines are created.
     #[serde(default = "default_name")]
     pub project: String,
-    /// The storage pool of their disks.
+    /// The storage pool of the machines' disks.
     #[serde(default = "default_name")]
     pub storage_pool: String,
-    /// A managed bridge for leases alone; made when it is not there.
+    /// A managed network dedicated to leases. It is created as a bridge if it is missing.
     #[serde(default = "default_network")]
     pub network: String,
-    /// The server's own address there when the network is made: `10.77.0.1/24`. Without it the server looks for a free one.
+    /// The server's address on a newly created network, such as `"10.77.0.1/24"`. Without it, the server picks a free
+    /// one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub network_address: Option<String>,
-    /// Whether machines reach the public internet. Offers say it (`net=internet` or `net=none`).
+    /// Whether machines can reach the public internet. Offers show it as the trait `net=internet` or `net=none`.
     #[serde(default)]
     pub internet: bool,
-    /// Ports that they reach nowhere: those of mail servers and of file sharing, unless it says otherwise.
+    /// Destination ports that are blocked everywhere. The default covers mail and file sharing.
     #[serde(default = "default_blocked_ports")]
+    #[schemars(extend("format" = "port"))]
     pub blocked_ports: Vec<u16>,
-    /// From where machines are reached, beside the server itself: the node's address, if it runs elsewhere and has a
-    /// route to them. If this is empty, an `https://` server proxies the node's connections.
+    /// Addresses besides the server's that may connect to machines: the node's, if it runs elsewhere and has a route to
+    /// them. If this is empty, an `https://` server proxies the node's connections.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub reached_from: Vec<String>,
-    /// Virtual machines or containers.
+    /// Whether leases get virtual machines or unprivileged system containers, which share the server's kernel. `"auto"`
+    /// uses whichever the images are made for.
     #[serde(default)]
     pub isolation: Isolation,
-    /// All that leases may use together.
+    /// Total resources for all leases.
+    #[schemars(with = "BTreeMap<String, u32>", extend("format" = "resources"))]
     pub capacity: Resources,
-    /// What machines are made of, by the names that offers and manifests use.
+    /// The images that tenants may choose. `NAME` is the image's name in offers and manifests.
     pub images: BTreeMap<String, IncusImage>,
-    /// How many snapshots of its disk a machine may have. Offers say it (`snapshots=N`).
+    /// Maximum disk snapshots per machine. Offers show it as the trait `snapshots=N`.
     #[serde(default = "default_snapshots")]
     pub snapshots: u32,
-    /// How long a machine may take until its ssh port answers.
+    /// How long a machine may take to answer on its ssh port.
     #[serde(default = "default_boot_timeout", with = "duration_text")]
+    #[schemars(with = "String", extend("format" = "duration"))]
     pub boot_timeout: Duration,
-    /// How long a machine may take to switch itself off before it is ended.
+    /// How long a machine may take to shut down before it is killed.
     #[serde(default = "default_stop_timeout", with = "duration_text")]
+    #[schemars(with = "String", extend("format" = "duration"))]
     pub stop_timeout: Duration,
 }
 
 /// An image that the server has.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct IncusImage {
-    /// Its alias there.
+    /// The image's alias on the server.
     pub alias: String,
-    /// Who logs in.
+    /// The login name.
     #[serde(default = "default_user")]
     pub user: String,
-    /// Whether it has cloud-init, as the `/cloud` variants have: needed for virtual machines, and for user data.
+    /// Whether the image has cloud-init, as the `/cloud` variants do. Virtual machines and user data need it.
     #[serde(default = "default_cloud_init")]
     pub cloud_init: bool,
 }
 
 /// What keeps a tenant in.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Isolation {
     /// Whichever the images are made for.

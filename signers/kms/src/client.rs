@@ -4,6 +4,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use aws_sdk_kms::Client;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use sublet_cloud_aws::{Access, Limits, sdk_config};
 
@@ -23,20 +24,22 @@ const MAX_BACKOFF: Duration = Duration::from_secs(2);
 ///
 /// Without `profile` and `credentials_file`, credentials come from AWS's standard chain: environment, profile files,
 /// container or instance role.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct KmsAccess {
-    /// The key's region, such as `eu-north-1`. May be left out when the key is named by its ARN, which says it.
+    /// The key's region, such as `"eu-north-1"`. It is required unless `kms_key` is an ARN, which names the region.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub region: Option<String>,
-    /// Another endpoint than the region's own, for private endpoints and tests.
+    /// An endpoint to use instead of the region's, for private endpoints and tests.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(extend("format" = "URL"))]
     pub endpoint_url: Option<String>,
-    /// The profile in the credential files; `AWS_PROFILE` or `default` when left out.
+    /// The profile in the credential files. Without it, `AWS_PROFILE` or `default` is used.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub profile: Option<String>,
-    /// The only place for credentials, instead of the standard chain.
+    /// If set, the only source of credentials. Otherwise AWS's standard credential chain is used.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(extend("format" = "path"))]
     pub credentials_file: Option<PathBuf>,
 }
 

@@ -18,7 +18,9 @@ endpoints! {
     points(address: Address): GET "/v1/points/{address}", needs Read => Json FullPoints as Points;
 
     /// What machines were let for, by everybody, the oldest first
-    /// - response: `[{"at","unit","price_per_second"}]`, oldest first: the [price history](#prices)
+    /// - response: `[{"at","unit","price_per_second"}]`, oldest first: the prices of the market's last 2,000 leases
+    ///   whose size this node knows. The rate comes from the chain and the size from the bid, so nodes that were running at
+    ///   the time agree. One person with two accounts can wash-trade at any price for the cost of the fee, so use medians
     /// - command: the web console
     prices(): GET "/v1/prices", needs Read => Json Vec<PriceInfo>;
 

@@ -59,12 +59,12 @@ endpoints! {
     operator(key: Address): GET "/v1/wallet/operators/{key}", needs Read => Json Operator;
 
     /// What the machine has used: counted by its host on its provider's node, by itself on its buyer's
-    /// - response: [Usage](#usage)
+    /// - response: Usage
     /// - command: `sublet lease show --usage`
     usage(id: B256): GET "/v1/leases/{id}/usage", needs Read => Json Usage as schema::Usage;
 
     /// What the machine has used, five minutes by five minutes, signed by both sides
-    /// - response: [UsageChain](#usagechain): the records signed by both sides
+    /// - response: UsageChain: the records signed by both sides
     /// - command: `sublet usage show`, `export`
     usage_records(id: B256): GET "/v1/leases/{id}/usage/records", needs Read => Json UsageChain as schema::UsageChain;
 
@@ -76,7 +76,7 @@ endpoints! {
         needs Read => Json UsageProof as schema::UsageProof;
 
     /// What leases have cost and brought in a month (`2026-11`, UTC), line by line
-    /// - response: [Bill](#bill) for a month such as `2026-11`
+    /// - response: Bill for a month such as `2026-11`
     /// - command: `sublet bill`
     bill(month: &str): GET "/v1/bills/{month}", needs Read => Json FullBill as Bill;
 

@@ -23,7 +23,7 @@ endpoints! {
     reach(): GET "/v1/reach", needs Read => Json ReachReport;
 
     /// What happens, as server-sent events; `last-event-id` goes on behind one
-    /// - response: [events](#events), until the client disconnects
+    /// - response: [events](api.md#events), until the client disconnects
     /// - command: `sublet events --follow`
     follow_events(): GET "/v1/events", needs Read => Events Event;
 

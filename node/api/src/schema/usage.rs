@@ -58,7 +58,7 @@ pub struct Domain {
 pub struct UsageEntry {
     /// What its provider has signed.
     pub record: UsageRecord,
-    /// The provider's signature.
+    /// The provider's EIP-712 signature over the struct `UsageRecord`, in the Market's domain.
     pub signature: String,
     /// The buyer's answer, if it has given one.
     pub receipt: Option<UsageReceipt>,
@@ -90,7 +90,7 @@ pub struct UsageRecord {
 pub struct UsageReceipt {
     /// What differs from what the buyer's node saw; empty where it agrees.
     pub dispute: String,
-    /// The buyer's signature.
+    /// The buyer's EIP-712 signature over `UsageReceipt(bytes32 record,string dispute)`, in the Market's domain.
     pub signature: String,
 }
 

@@ -35,7 +35,7 @@ pub struct BillLine {
     /// What for.
     #[schemars(with = "schema::Charge")]
     pub charge: Charge,
-    /// What is more, or less, in the account.
+    /// The change in the account's balance, with a `-` for a decrease.
     pub amount: Change,
     /// The lease.
     #[schemars(with = "schema::B256")]

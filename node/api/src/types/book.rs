@@ -10,8 +10,8 @@ use crate::{amount::Amount, schema};
 /// `GET /v1/book/digest`
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 pub struct BookDigest {
-    /// The sum, modulo 2^256, of the digests of all orders in the node's book: offers, cancels that have not
-    /// expired, and bids.
+    /// The sum, modulo 2^256, of the digests of all orders in the node's book: offers, unexpired cancels and bids. Two
+    /// nodes with the same digest have the same orders. The sum does not resist a maker who searches for collisions.
     #[schemars(with = "schema::B256")]
     pub digest: B256,
     /// How many offers they are.

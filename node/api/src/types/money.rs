@@ -13,19 +13,21 @@ pub struct Wallet {
     /// The address.
     #[schemars(with = "schema::Address")]
     pub address: Address,
-    /// The key that this node signs with, where that is only an operator's.
+    /// The key that this node signs with, if it is only an operator key. `address` and all amounts except `gas_wei` are
+    /// then the maker's.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub operator: Option<Operator>,
     /// Gas money of the key that sends transactions, in wei of the chain's native currency.
     pub gas_wei: Amount,
-    /// Tokens in the wallet.
+    /// Tokens in the wallet, outside the Market.
     pub wallet: Amount,
     /// Tokens free in the Market.
     pub free: Amount,
-    /// Part of the free tokens that bids and accepts of ours may lock any moment; only a running node knows.
+    /// The part of the free tokens that unsettled bids and the bonds of unsettled accepts may lock at any moment. A
+    /// running node does not withdraw it. It is absent if no node runs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reserved: Option<Amount>,
-    /// What must be free for orders to count at all, by this node's own rule.
+    /// The free balance that orders need to count: this node's `market.floor`.
     pub floor: Amount,
     /// Reputation points (10^9 base units of burned fee each).
     pub points: u64,

@@ -120,7 +120,7 @@ fn leaves(name: String, command: &clap::Command) -> Vec<String> {
 #[test]
 fn every_command_has_an_endpoint_or_the_manual_says_why_not() {
     let page = include_str!("../../../../docs/reference/api.md");
-    let section = page.split_once("### Commands without an endpoint").unwrap().1.split("\n#").next().unwrap();
+    let section = page.split_once("## Commands without an endpoint").unwrap().1.split("\n#").next().unwrap();
     let exempt = section.lines().filter_map(|row| row.split('|').nth(1)).map(str::to_owned);
     let mut named = Vec::new();
     for cell in sublet_api::endpoints::all().filter_map(|endpoint| endpoint.note("command")).chain(exempt) {

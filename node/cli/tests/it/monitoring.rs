@@ -31,12 +31,15 @@ fn alerts() -> BTreeSet<String> {
 #[test]
 fn each_alert_fires_when_it_should_and_is_explained() {
     promtool(&["test", "rules"], &file("alerts.test.yml"));
-    let (tests, docs) = (read("alerts.test.yml"), include_str!("../../../../docs/reference/metrics.md"));
+    let (tests, docs) = (read("alerts.test.yml"), include_str!("../../../../docs/operating/monitoring.md"));
     let alerts = alerts();
     assert!(alerts.len() > 10);
     for alert in alerts {
         assert!(tests.contains(&format!("alertname: {alert}\n")), "{alert} has no test");
-        assert!(docs.contains(&format!("| `{alert}` |")), "docs/reference/metrics.md does not explain {alert}");
+        assert!(
+            docs.contains(&format!("| `{alert}` |")),
+            "docs/operating/monitoring.md does not explain {alert}"
+        );
     }
 }
 

@@ -5,32 +5,39 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use sublet_market::is_host;
 
 use super::problem::{Problem, wrong};
 
 /// `[api]`
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct ApiConfig {
-    /// Loopback address; port 0 takes a free one, the command line finds it by the file `api.address`.
+    /// The listen address; loopback only. Port 0 picks a free port. The file `api.address` holds the address while the
+    /// node runs.
+    #[schemars(extend("format" = "IP address and port"))]
     pub listen: SocketAddr,
-    /// Where it is reached from elsewhere too; nowhere without this.
+    /// Without this section the API is not reachable from other hosts. See `docs/reference/api.md#remote-access`.
     pub tls: Option<ApiTlsConfig>,
 }
 
 /// `[api.tls]`
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ApiTlsConfig {
-    /// Any address.
+    /// The listen address for remote clients, such as `"0.0.0.0:8443"`.
+    #[schemars(extend("format" = "IP address and port"))]
     pub listen: SocketAddr,
-    /// The host name by which others ask for it, as in the certificate.
+    /// The host name that clients use, as in the certificate.
+    #[schemars(extend("format" = "host name"))]
     pub name: String,
-    /// The certificate and those above it, PEM.
+    /// A PEM file with the certificate chain. It is reloaded every hour.
+    #[schemars(extend("format" = "path"))]
     pub certificate: PathBuf,
-    /// The certificate's private key, PEM.
+    /// A PEM file with the certificate's private key. It is reloaded every hour.
+    #[schemars(extend("format" = "path"))]
     pub key: PathBuf,
 }
 

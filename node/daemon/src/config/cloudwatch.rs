@@ -2,19 +2,22 @@
 
 use std::path::{Path, PathBuf};
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use sublet_cloud_aws::Access;
 
 /// Who asks CloudWatch for the numbers by which groups of deployments scale. Without it, AWS's standard chain tells:
 /// environment, profile files, container or instance role.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct CloudWatchConfig {
     /// The profile in the credential files.
     pub profile: Option<String>,
-    /// The only place for credentials.
+    /// If set, the only source of credentials.
+    #[schemars(extend("format" = "path"))]
     pub credentials_file: Option<PathBuf>,
-    /// Another endpoint than the region's own.
+    /// An endpoint to use instead of the region's, for tests.
+    #[schemars(extend("format" = "URL"))]
     pub endpoint_url: Option<String>,
 }
 

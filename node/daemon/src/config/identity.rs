@@ -1,17 +1,20 @@
 //! `[identity]`
 
 use async_trait::async_trait;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use sublet_adapter_hypervisor::{Subnet, fetch_document};
 use sublet_engine::services::credentials::{Documents, Issuers};
 use sublet_identity::MAX_DOCUMENT_BYTES;
 
 /// Where the documents of `did:web` issuers may be fetched from.
-#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct IdentityConfig {
-    /// Private networks with issuers' servers. Without an entry, only public addresses are asked.
+    /// Private networks from which the keys of `did:web` issuers may be fetched. Without an entry, only public
+    /// addresses are contacted. See `docs/trust/credentials.md`.
     #[serde(default)]
+    #[schemars(with = "Vec<String>", extend("format" = "IPv4 network"))]
     pub allowed_networks: Vec<Subnet>,
 }
 

@@ -7,6 +7,7 @@ use std::{
     sync::Arc,
 };
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use sublet_engine::{
     provider::IngressSettings,
@@ -17,46 +18,52 @@ use sublet_market::{function::FUNCTIONS, is_host, ports::MAX_PUBLISHED, route};
 use super::problem::{Problem, number};
 
 /// `[provider.ingress]`
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct IngressConfig {
-    /// The name or address by which others reach this host.
+    /// This host's public name or address, such as `"203.0.113.7"`.
     pub host: String,
-    /// Where public ports are opened.
+    /// The bind address of the public ports; `"::"` for both IPv4 and IPv6.
     #[serde(default = "everywhere")]
+    #[schemars(extend("format" = "IP address"))]
     pub listen: IpAddr,
-    /// The public ports that machines may have, written as `30000-30999`.
+    /// The public ports available to machines, such as `"30000-30999"`.
     pub ports: String,
-    /// Ports and names of one machine.
+    /// Maximum published ports, and maximum addresses, per machine; 1 to 16.
     #[serde(default = "default_per_machine")]
     pub per_machine: usize,
-    /// Names for HTTP.
+    /// Subdomains for HTTP.
     #[serde(default)]
     pub http: Option<HttpIngressConfig>,
 }
 
 /// `[provider.ingress.http]`
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct HttpIngressConfig {
-    /// The domain below which machines get names; `*.DOMAIN` leads to this host.
+    /// The domain below which machines get names, such as `"apps.example.org"`. `*.DOMAIN` must resolve to this host.
+    #[schemars(extend("format" = "host name"))]
     pub domain: String,
-    /// Where requests come in.
+    /// The listen address for requests, such as `"0.0.0.0:443"`.
+    #[schemars(extend("format" = "IP address and port"))]
     pub listen: SocketAddr,
-    /// The certificate for `*.DOMAIN` and those above it, PEM. Without it and without `acme`, HTTP is served without TLS.
+    /// A PEM file with the certificate chain for `*.DOMAIN`. Without it and without `acme`, TLS is off.
     #[serde(default)]
+    #[schemars(extend("format" = "path"))]
     pub certificate: Option<PathBuf>,
-    /// The certificate's private key, PEM.
+    /// A PEM file with the certificate's private key.
     #[serde(default)]
+    #[schemars(extend("format" = "path"))]
     pub key: Option<PathBuf>,
-    /// How many addresses it serves for machines of other providers, unpaid.
+    /// How many addresses this host serves, unpaid, as a gateway for other providers' machines.
     #[serde(default)]
     pub gateway_routes: usize,
-    /// How many functions it serves, unpaid.
+    /// How many functions this host serves, unpaid, as a gateway.
     #[serde(default)]
     pub functions: usize,
-    /// Host names that it does not serve.
+    /// Names and buyers' domains that this host does not serve.
     #[serde(default)]
+    #[schemars(extend("format" = "host name"))]
     pub blocked_names: Vec<String>,
     /// Certificates from an ACME authority, for buyers' domains and for all names that `certificate` does not cover.
     #[serde(default)]
@@ -64,23 +71,27 @@ pub struct HttpIngressConfig {
 }
 
 /// `[provider.ingress.http.acme]`
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct AcmeConfig {
-    /// Whether the operator accepts the authority's terms of service. It must be true.
+    /// Must be `true`: you accept the authority's terms of service.
     #[serde(default)]
     pub agree_to_terms: bool,
-    /// The authority's directory.
+    /// The authority's ACME directory.
     #[serde(default = "lets_encrypt")]
+    #[schemars(extend("format" = "URL"))]
     pub directory: String,
-    /// Where the authority reaches the operator.
+    /// The contact address that is given to the authority when the account is created.
     #[serde(default)]
     pub email: Option<String>,
-    /// The certificate by which a private authority's directory is trusted, PEM.
+    /// A PEM certificate by which a private authority's directory is trusted.
     #[serde(default)]
+    #[schemars(extend("format" = "path"))]
     pub root_certificate: Option<PathBuf>,
-    /// The DNS server that is asked who owns a domain, instead of the system's.
+    /// The DNS server that is asked for the TXT records of buyers' domains, such as `"127.0.0.1:53"`. Without it, the
+    /// system's is asked.
     #[serde(default)]
+    #[schemars(extend("format" = "IP address and port"))]
     pub dns_server: Option<SocketAddr>,
 }
 

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::{
@@ -10,15 +11,18 @@ use super::{
 };
 
 /// `[notify]`
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct NotifySection {
-    /// A program and its arguments, run once for each alert, with the alert as JSON on its stdin. No shell is between.
+    /// A program and its arguments, run without a shell once for each alert. It receives the alert as JSON on standard
+    /// input.
     pub command: Vec<String>,
-    /// An HTTP URL that gets the alert as a signed POST request (standardwebhooks.com).
+    /// Receives each alert as a POST request, signed as the Standard Webhooks specification describes.
+    #[schemars(extend("format" = "URL"))]
     pub webhook: Option<String>,
-    /// How often it is looked whether there is something to tell.
+    /// How often the node checks for alerts to send; `1s` to `1h`.
     #[serde(with = "human")]
+    #[schemars(with = "String", extend("format" = "duration"))]
     pub every: Duration,
 }
 

@@ -1,24 +1,31 @@
 //! `[orchestrator]`: the application on chain whose workers this node runs on its seats.
 
+use std::collections::BTreeMap;
+
 use alloy_primitives::Address;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use sublet_market::{Resources, Traits};
 
 use super::problem::{Problem, is_http, wrong};
 
 /// `[orchestrator]`
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct OrchestratorConfig {
-    /// The application, as `sublet infra create` has printed it.
+    /// The address that `sublet infra create` printed.
+    #[schemars(with = "String", extend("format" = "account address"))]
     pub application: Address,
-    /// All that its workers may use together on a hypervisor, beside what `[provider.hypervisor]` sells.
+    /// Total resources for workers on a hypervisor, in addition to what `[provider.hypervisor]` sells.
+    #[schemars(with = "BTreeMap<String, u32>", extend("format" = "resources"))]
     pub capacity: Resources,
-    /// Where content of IPFS is had over HTTP, if images are there.
+    /// An HTTP gateway for images with `ipfs://` addresses, such as `"https://ipfs.example.org"`.
     #[serde(default)]
+    #[schemars(extend("format" = "URL"))]
     pub ipfs_gateway: Option<String>,
-    /// What this host is, beside what its backend says: `region=eu`.
+    /// Host traits beyond those that the backend reports, for specifications that require them: `["region=eu"]`.
     #[serde(default)]
+    #[schemars(with = "Vec<String>", extend("format" = "trait"))]
     pub traits: Traits,
 }
 

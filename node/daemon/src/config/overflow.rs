@@ -1,5 +1,6 @@
 //! `[provider.overflow]`: machines of other providers that this node lets once its own host is full.
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use sublet_engine::services::resale::ResaleSettings;
 use sublet_market::Traits;
@@ -7,20 +8,21 @@ use sublet_market::Traits;
 use super::problem::{Problem, number, wrong};
 
 /// `[provider.overflow]`
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct OverflowConfig {
-    /// Whether new machines are sublet; those that are go on.
+    /// Whether new machines are resold. Existing ones keep running when this is off.
     #[serde(default)]
     pub enabled: bool,
-    /// What is put on the partner's price, in percent of it.
+    /// Markup on the upstream provider's price, in percent; at most 1,000.
     #[serde(default = "default_margin_percent")]
     pub margin_percent: u32,
-    /// How much may be sublet, in percent of this host's own capacity.
+    /// Maximum capacity resold at a time, in percent of this host's own; 1 to 100.
     #[serde(default = "default_max_share")]
     pub max_share: u8,
-    /// Traits that the offers of partners must have.
+    /// Traits that upstream offers must have, such as `["region=eu-north-1"]`.
     #[serde(default)]
+    #[schemars(extend("format" = "trait"))]
     pub allow: Vec<String>,
 }
 

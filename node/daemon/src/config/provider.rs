@@ -1,7 +1,8 @@
 //! `[provider]`: what a node that sells promises, claims and answers, and where its machines are.
 
-use std::{path::Path, time::Duration};
+use std::{collections::BTreeMap, path::Path, time::Duration};
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 #[cfg(feature = "aws")]
 use sublet_adapter_aws::AwsConfig;
@@ -13,81 +14,104 @@ use sublet_market::amount::ctk;
 use super::{human, ingress::IngressConfig, overflow::OverflowConfig, storage::StorageConfig};
 
 /// `[provider]`
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ProviderConfig {
-    /// How long the capacity is held for a bid that we accepted (at most five minutes); longer where two blocks take
-    /// longer.
+    /// How long capacity and bond are held for an accepted bid; `5s` to `5m`. It is extended to two blocks plus 10 s if
+    /// that is longer.
     #[serde(default = "default_settle_within", with = "human")]
+    #[schemars(with = "String", extend("format" = "duration"))]
     pub settle_within: Duration,
-    /// How often pay is claimed from a running lease.
+    /// The node claims once pay for this much time is older than the Market's `HOLD`; at least `1s`. Each claim costs
+    /// gas, so leases that have reached a quarter of the threshold join the same transaction.
     #[serde(default = "default_claim_every", with = "human")]
+    #[schemars(with = "String", extend("format" = "duration"))]
     pub claim_every: Duration,
-    /// The least that a claim must bring, written as `0.5 CTK`; base units here.
+    /// Minimum amount of a claim. Unclaimed pay is paid out when the lease ends.
+    ///
+    /// The field holds base units.
     #[serde(default, with = "ctk")]
+    #[schemars(with = "String", extend("format" = "amount"))]
     pub claim_at_least: u128,
-    /// How long a buyer that let an accept lapse waits for the next one; doubles with each further one, up to an hour.
+    /// How long a buyer that let an accept lapse must wait for another. It doubles with each further lapse, up to an
+    /// hour, and applies to both the buyer's account and its node.
     #[serde(default = "default_backoff", with = "human")]
+    #[schemars(with = "String", extend("format" = "duration"))]
     pub backoff: Duration,
-    /// The reputation points that a buyer needs.
+    /// Minimum reputation points of a buyer.
     #[serde(default)]
     pub min_buyer_points: u64,
-    /// What a buyer's credentials must say, and whose count.
+    /// `{ claims, issuers }`: the claims that a buyer's credentials must contain, and the DIDs of the trusted issuers.
+    /// See `docs/trust/credentials.md`.
     #[serde(default, skip_serializing_if = "Requirements::is_empty")]
+    #[schemars(with = "BTreeMap<String, Vec<String>>")]
     pub require: Requirements,
-    /// How much of what is not leased may be held for buyers without points or a lease here, before they settle, in
-    /// percent.
+    /// The share of unleased capacity that may be held, pending settlement, for buyers without points or a lease here;
+    /// 1 to 100. See `docs/design/trading.md#capacity-holds`.
     #[serde(default = "default_unknown_buyers_percent")]
     pub unknown_buyers_percent: u8,
-    /// Whether this node settles by itself, and pays the gas of it, what it accepts of such buyers.
+    /// Whether this node settles its accepts for buyers without points or a lease here itself, and pays the gas.
+    /// Otherwise they settle, or let the accept lapse. See `docs/reference/protocols.md#mandates`.
     #[serde(default = "default_settle_for_unknown")]
     pub settle_for_unknown: bool,
-    /// Whether a free unit proves its size to validators, and to those who could pay for one: a minute of it at a time, a tenth of its
-    /// time at most.
+    /// Whether validators, and accounts that could pay for ten minutes of a free unit, may test its size. Trials run
+    /// one at a time, for a minute each, and use at most a tenth of one unit's time. See `docs/trust/uptime.md`.
     #[serde(default = "default_trials")]
     pub trials: bool,
-    /// Whether each image is booted and logged in to once before it is sold.
+    /// Whether each image must pass a trial boot and login before it is sold.
     #[serde(default = "default_trial_boot")]
     pub trial_boot: bool,
-    /// Whether bids in the book are answered with a quote, unasked.
+    /// Whether this node answers bids in its book with a quote. A quote is non-binding and reserves nothing. Without
+    /// quotes, a buyer that has not received this node's offers cannot find them. See
+    /// `docs/reference/protocols.md#quotes`.
     #[serde(default = "default_answer_bids")]
     pub answer_bids: bool,
-    /// How far below its price an offer is quoted to beat the best other one in the book, in percent.
+    /// Maximum discount on an offer's price when quoting against the best competing offer in the book; at most 90. The
+    /// quoted rate is one base unit below that offer, and never below the discounted price.
     #[serde(default)]
     pub discount_percent: u8,
-    /// How long machines run on while no new block of the chain is seen: then they are stopped, with their disks kept,
-    /// until it is there again.
+    /// How long machines keep running while the node sees no new block; at least `10s`. They are then stopped, keep
+    /// their disks, and restart at the next block. `max_blind` is an alias, and a file may set only one of the two.
     #[serde(default = "default_max_offline", with = "human", alias = "max_blind")]
+    #[schemars(with = "String", extend("format" = "duration"))]
     pub max_offline: Duration,
-    /// How long a disk is kept after the end of its lease, for a later lease of the same buyer; 0 for not at all.
+    /// How long a machine's disk is kept after its lease ends, for a later lease of the same buyer
+    /// (`sublet lease revive`); `"0s"` keeps none. Offers show it as the trait `disk-kept=3600s`. Kept disks are
+    /// deleted, oldest first, when machines need the space. On AWS, disks are kept only with `provider.aws.keep_disks`.
     #[serde(default = "default_keep_disk_for", with = "human")]
+    #[schemars(with = "String", extend("format" = "duration"))]
     pub keep_disk_for: Duration,
-    /// How long announced maintenance may take a machine down, once a day; 0 for none. Offers state it.
+    /// The maintenance window: how long buyers wait for their machines after `sublet provider drain`, once a day; at
+    /// most `1h`, or `"0s"` for none. Offers posted afterwards state it.
     #[serde(default = "default_maintenance", with = "human")]
+    #[schemars(with = "String", extend("format" = "duration"))]
     pub maintenance: Duration,
-    /// How many memory snapshots of stock images a QEMU host keeps, from which new machines start; 0 for none.
+    /// How many memory snapshots of stock images a QEMU host keeps for warm starts; 0 turns them off.
     #[serde(default = "default_warm_starts")]
     pub warm_starts: usize,
-    /// Ports and names by which everybody reaches machines whose buyers want that.
+    /// Public ports and names for machines whose buyers request them. See `docs/providing/linux-host.md`.
     #[serde(default)]
     pub ingress: Option<IngressConfig>,
-    /// Machines of other providers that are let once this host is full.
+    /// Resells other providers' machines once this host is full. See `docs/providing/linux-host.md`.
     #[serde(default)]
     pub overflow: Option<OverflowConfig>,
-    /// Where the data of storage leases is kept.
+    /// Where sold storage is kept. With this section, a provider needs no backend for machines. See
+    /// `docs/workloads/storage.md`.
     #[serde(default)]
     pub storage: Option<StorageConfig>,
-    /// This host is a spot instance of AWS, and is emptied when that takes it back.
+    /// For a host that is itself an AWS spot instance: an interruption notice drains the host. See
+    /// `docs/workloads/migration.md`. Requires the `aws` feature of the `sublet` crate.
     #[cfg(feature = "aws")]
     #[serde(default)]
     pub spot_host: Option<crate::spot_host::SpotHostConfig>,
-    /// Machines on this host.
+    /// Sells QEMU machines on this host. See `docs/providing/linux-host.md`.
     #[serde(default)]
     pub hypervisor: Option<HypervisorConfig>,
-    /// Machines of an Incus or LXD server or cluster.
+    /// Sells machines on an Incus or LXD server or cluster. See `docs/providing/incus.md`.
     #[serde(default)]
     pub incus: Option<IncusConfig>,
-    /// Machines of an AWS account.
+    /// Sells instances from an AWS account. See `docs/providing/aws.md`. Requires the `aws` feature of the `sublet`
+    /// crate. A key `provider` with an address is accepted but unused: the node key and the market identify machines.
     #[cfg(feature = "aws")]
     #[serde(default)]
     pub aws: Option<AwsConfig>,

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use sublet_p2p::{Choice, RelayLimits, RouterSettings};
 
@@ -13,23 +14,27 @@ use super::{
 const BYTES_PER_MEGABIT: u32 = 125_000;
 
 /// `[p2p.relay]`
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct RelaySection {
-    /// Whether peers behind routers are reached through this node.
+    /// Whether this node acts as a relay. With `"auto"`, it does if it is publicly reachable.
+    #[schemars(with = "String", extend("enum" = ["auto", "always", "never"]))]
     pub serve: Choice,
-    /// Whether this node is reached through others.
+    /// Whether this node keeps reservations on two relays. With `"auto"`, it does if it is not publicly reachable.
+    #[schemars(with = "String", extend("enum" = ["auto", "always", "never"]))]
     pub seek: Choice,
-    /// Peers that are reached through this node at most.
+    /// Maximum peers reachable through this relay. Each uses one of `p2p.max_connections`; a quarter of those is a good
+    /// limit.
     pub max_reservations: usize,
-    /// Connections through it at most.
+    /// Maximum concurrent circuits (relayed connections). One peer may have 8.
     pub max_circuits: usize,
-    /// Mebibytes that one of them may carry each way.
+    /// Mebibytes that a circuit may carry in each direction before it is closed.
     pub circuit_mib: u64,
-    /// How long one of them may last.
+    /// How long a circuit may last before it is closed; `1m` to `1d`.
     #[serde(with = "human")]
+    #[schemars(with = "String", extend("format" = "duration"))]
     pub circuit_limit: Duration,
-    /// Megabits a second that all of them carry together.
+    /// Total bandwidth of all circuits, in megabits (10^6 bits) per second. Traffic in each direction counts once.
     pub max_mbps: u32,
 }
 

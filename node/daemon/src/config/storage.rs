@@ -2,32 +2,36 @@
 
 use std::path::PathBuf;
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use sublet_backup::S3Location;
 use sublet_base::home::{Home, HomeError, files::read_secret};
 use sublet_engine::services::storage::StorageSettings;
 
 /// Every provider may sell storage. With this section, it needs no backend for machines.
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct StorageConfig {
-    /// Relative to the home.
+    /// Holds a record of each lease, and its data unless there is a bucket.
+    #[schemars(extend("format" = "path"))]
     pub dir: PathBuf,
-    /// Has the data in place of the folder.
+    /// An S3-compatible bucket that holds the data instead of `dir`.
     pub bucket: Option<BucketConfig>,
 }
 
 /// An S3-compatible bucket.
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct BucketConfig {
-    /// `https://HOST/BUCKET[/PREFIX]`
+    /// The bucket, as `https://HOST/BUCKET[/PREFIX]`. It cannot change while leases run.
+    #[schemars(extend("format" = "URL"))]
     pub url: String,
     /// The region that requests are signed for.
     pub region: String,
-    /// The access key's id.
+    /// The id of a key that may list the bucket, and get, put and delete objects. Instance roles are not used.
     pub access_key: String,
-    /// A file with its secret, relative to the home.
+    /// A file with the key's secret, which only its owner can read.
+    #[schemars(extend("format" = "path"))]
     pub secret_key_file: PathBuf,
 }
 

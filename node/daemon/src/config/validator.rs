@@ -1,16 +1,19 @@
 //! `[validator]`
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Deserializer, Serialize, de::Error as _};
 use sublet_chain::Version;
 use sublet_engine::services::uptime::Staking;
 
 /// `[validator]`
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct ValidatorConfig {
-    /// Whether this node locks the stake and serves; if not, it leaves, and takes the stake back when it is free.
+    /// Whether to lock the stake of 100 tokens and validate. With `false` the node leaves the validator set and
+    /// withdraws the stake a week later.
     pub stay: bool,
-    /// The versions of the contracts in each of which it locks a stake; it leaves the others.
+    /// The contract versions in which the node locks a stake, one in each. It leaves the other versions. Without this
+    /// key it validates in those that hold its stake, or else in the newest. See `docs/operating/updates.md`.
     #[serde(deserialize_with = "versions", skip_serializing_if = "Option::is_none")]
     pub versions: Option<Vec<u8>>,
 }

@@ -146,44 +146,11 @@ fn query_parameters(wanted: &Schema) -> Vec<Value> {
 
 #[cfg(test)]
 mod tests {
-    use sublet_api::endpoints::Needs;
-
     use super::*;
-
-    /// Compares a file of `docs/` with what `make` makes of it. With `UPDATE=1`, writes that instead.
-    fn assert_current(name: &str, make: impl FnOnce(&str) -> String) {
-        let file = format!("{}/../../docs/{name}", env!("CARGO_MANIFEST_DIR"));
-        let read = || std::fs::read_to_string(&file).unwrap_or_default();
-        let text = make(&read());
-        if std::env::var_os("UPDATE").is_some() {
-            std::fs::write(&file, &text).unwrap();
-        }
-        assert!(read() == text, "docs/{name} is old: run the test with UPDATE=1");
-    }
-
-    fn row(endpoint: Description) -> String {
-        let Description { method, path, needs, .. } = &endpoint;
-        let scope = needs.scope().map_or("none", |scope| scope.as_str());
-        let scope = if *needs == Needs::HomeToken { "`api.token`" } else { scope };
-        let response = endpoint.note("response").unwrap_or_else(|| endpoint.summary());
-        let [request, command] = ["request", "command"].map(|topic| endpoint.note(topic).unwrap_or_default());
-        format!("\n| `{method} {path}` | {scope} | {request} | {response} | {command} |")
-            .replace("|  |", "| |")
-    }
-
-    #[test]
-    fn the_manuals_table_is_that_of_the_code() {
-        const HEAD: &str =
-            "| method and path | scope | request | response | command |\n| --- | --- | --- | --- | --- |";
-        assert_current("reference/api.md", |manual| {
-            let (before, rest) = manual.split_once(HEAD).unwrap();
-            let rows: String = endpoints::all().map(row).collect();
-            format!("{before}{HEAD}{rows}\n\n{}", rest.split_once("\n\n").unwrap().1)
-        });
-    }
+    use crate::generated::assert_current;
 
     #[test]
     fn the_committed_description_is_that_of_the_code() {
-        assert_current("openapi.json", |_| format!("{:#}\n", document()));
+        assert_current("openapi.json", &format!("{:#}\n", document()));
     }
 }

@@ -34,7 +34,7 @@ pub(super) async fn in_json(request: Request, next: Next) -> Response {
     let error = match parts.status {
         StatusCode::METHOD_NOT_ALLOWED => {
             format!(
-                "{call}: this path has no such method; the header Allow and docs/reference/api.md name those that it has"
+                "{call}: this path has no such method; the header Allow and docs/reference/routes.md name those that it has"
             )
         }
         StatusCode::REQUEST_HEADER_FIELDS_TOO_LARGE => {

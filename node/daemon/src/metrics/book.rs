@@ -18,20 +18,20 @@ pub(super) struct BookMetrics {
 impl BookMetrics {
     pub(super) fn new(new: Register<'_>) -> prometheus::Result<Self> {
         let metrics = Self {
-            book: new.gauges("sublet_book_orders", "Orders in the book.", &["kind"])?,
+            book: new.gauges("sublet_book_orders", "Orders in this node's book.", &["kind"])?,
             evicted: new.counters(
                 "sublet_book_evicted_total",
-                "Orders evicted in favour of a maker with fewer orders for its balance.",
+                "Orders evicted from a full book in favour of a maker with fewer orders relative to its balance.",
                 &["kind"],
             )?,
             refused_full: new
                 .counter("sublet_book_refused_full_total", "Orders refused because the book is full.")?,
             forgotten: new.counter(
                 "sublet_book_forgotten_total",
-                "Series that had ended and were forgotten before their older versions had expired, for lack \
-                 of space.",
+                "Ended offer series that were forgotten, for lack of space, before their older versions expired. A \
+                 late copy may revive one.",
             )?,
-            makers: new.gauge("sublet_book_makers", "Makers whose accounts the book follows.")?,
+            makers: new.gauge("sublet_book_makers", "Accounts that the book tracks.")?,
         };
         metrics.show_book(0, 0);
         metrics.show_room(&Counters::default());

@@ -32,10 +32,14 @@ impl DiskMetrics {
             store: new.gauge("sublet_store_bytes", "Size of the node's database.")?,
             free: new.gauges(
                 "sublet_disk_free_bytes",
-                "What the node may still write to the disk of its home, and of its machines.",
+                "Free space on the disks that the node writes to. `machines` is 0 without QEMU.",
                 &["of"],
             )?,
-            size: new.gauges("sublet_disk_size_bytes", "Size of these disks.", &["of"])?,
+            size: new.gauges(
+                "sublet_disk_size_bytes",
+                "Size of the disks that the node writes to. `machines` is 0 without QEMU.",
+                &["of"],
+            )?,
         };
         metrics.show_disk("home", 0, 0);
         metrics.show_disk("machines", 0, 0);

@@ -4,8 +4,8 @@
 //! whatever can be read off the node's state is read when somebody asks for the [`page`], on which libp2p's
 //! own metrics stand as well. [`http`] serves it, and says whether the node is up ([`readiness`]).
 //!
-//! Names and units are listed in `docs/reference/metrics.md`. Base units only, counters end in `_total`, nothing is a rate,
-//! everything that can be counted starts at 0, and every label has values from a list of ours.
+//! `docs/reference/metrics.md` is generated from the names and help texts. Base units only, counters end in `_total`,
+//! nothing is a rate, everything that can be counted starts at 0, and every label has values from a list of ours.
 
 mod book;
 pub mod disk;
@@ -17,6 +17,8 @@ mod network;
 mod openmetrics;
 pub mod page;
 pub mod readiness;
+#[cfg(test)]
+mod reference;
 pub mod requests;
 mod resources;
 mod routers;
@@ -55,7 +57,7 @@ impl Metrics {
         registry.register(Box::new(prometheus::process_collector::ProcessCollector::for_self()))?;
         let new = Register(&registry);
         let build =
-            new.gauges("sublet_build_info", "The version that runs, as a label; always 1.", &["version"])?;
+            new.gauges("sublet_build_info", "Always 1; the label is the running version.", &["version"])?;
         build.with_label_values(&[env!("CARGO_PKG_VERSION")]).set(1);
         let (counters, state) = (Arc::new(Counters::new(&registry)?), State::new(new)?);
         let requests = RequestMetrics::new(new)?;
@@ -106,14 +108,6 @@ mod tests {
         for name in asked {
             assert!(known.contains(name), "there is no {name}");
         }
-        let docs = include_str!("../../../../docs/reference/metrics.md");
-        let explained: std::collections::BTreeSet<_> = names(docs).collect();
-        let missing: Vec<_> = page
-            .lines()
-            .filter_map(|line| line.strip_prefix("# TYPE ")?.split(' ').next())
-            .filter(|name| name.starts_with("sublet_") && !explained.contains(name))
-            .collect();
-        assert!(missing.is_empty(), "docs/reference/metrics.md does not explain {missing:?}");
     }
 
     #[test]

@@ -34,19 +34,21 @@ impl MoneyMetrics {
         Ok(Self {
             free: gauge(
                 "free_ctk",
-                "What the node's account has free in the Market, in CTK (10^18 base units).",
+                "The free Market balance of this node's account, in tokens (10^18 base units).",
             )?,
             reserved: gauge(
                 "reserved_ctk",
-                "What of the free balance is promised and not locked yet: bonds of accepts, budgets of bids.",
+                "The part of the free balance that is reserved but not locked yet: bonds of accepts and budgets of \
+                 bids.",
             )?,
             locked: gauge(
                 "locked_ctk",
-                "What open leases of this node hold of the account: escrow as a buyer, bonds as a provider.",
+                "Tokens locked in open leases: escrow as a buyer and bonds as a provider.",
             )?,
             gas: gauge(
                 "gas_native",
-                "What the key that sends transactions has for gas, in the chain's native currency (10^18 wei).",
+                "The native balance of the key that sends transactions, in units of 10^18 wei. It is queried at most \
+                 once a minute.",
             )?,
             asked: Mutex::default(),
         })

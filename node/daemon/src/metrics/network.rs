@@ -35,12 +35,14 @@ impl NetworkMetrics {
         let metrics = Self {
             peers: new.gauge("sublet_peers", "Connected peers.")?,
             subscribers: new
-                .gauge("sublet_peers_subscribed", "Connected peers that follow our order book.")?,
+                .gauge("sublet_peers_subscribed", "Connected peers that subscribe to this node's order book.")?,
             gossip_received: new
-                .counter("sublet_gossip_received_total", "Gossip messages under an id that was new.")?,
+                .counter("sublet_gossip_received_total", "Gossip messages not seen before.")?,
             gossip: new.counters(
                 "sublet_gossip_orders_total",
-                "What became of the gossip messages received; each has one result.",
+                "The outcome of each gossip message. `rejected`: the message itself is invalid, which lowers its \
+                 sender's score. `shed`: dropped because of a full queue or a rate limit. `late`: dropped after 2 s \
+                 in the queue.",
                 &["result"],
             )?,
             gossip_expired: new.counter(
@@ -48,37 +50,42 @@ impl NetworkMetrics {
                 "Orders accepted too late to be forwarded (also counted as accepted).",
             )?,
             gossip_published: new
-                .counter("sublet_gossip_published_total", "Orders of ours that went out.")?,
+                .counter("sublet_gossip_published_total", "Orders that this node published.")?,
             gossip_longest: float(
                 new,
                 "sublet_gossip_longest_validation_seconds",
-                "The longest time from the wire to the verdict on an order in the last five to ten minutes.",
+                "The longest time from an order's arrival to its verdict in the last five to ten minutes. Checks time \
+                 out after 2 s, and verdicts after 5 s.",
             )?,
             gossip_history: float(
                 new,
                 "sublet_gossip_history_seconds",
-                "For so long after it came an order can still be forwarded.",
+                "The minimum time after its arrival for which gossip can still forward an order. Orders validated \
+                 later are not forwarded.",
             )?,
             trade_received: new.counter(
                 "sublet_trade_requests_received_total",
-                "Trade requests of peers that came in whole.",
+                "Complete trade requests from peers.",
             )?,
             trade_sent: new
-                .counter("sublet_trade_requests_sent_total", "Trade requests of ours to peers.")?,
+                .counter("sublet_trade_requests_sent_total", "Trade requests to peers.")?,
             trade: new.counters(
                 "sublet_trade_requests_total",
-                "How trade requests ended: of peers (in), and of ours that got no proper answer (out).",
+                "Outcomes of trade requests. Incoming ones are `answered`, `shed` or `malformed`. Outgoing ones count \
+                 only if they got no valid response, as `failed`.",
                 &["direction", "result"],
             )?,
             sync: SyncMetrics::new(new)?,
             routers: RouterMetrics::new(new)?,
             library_warnings: new.counter(
                 "sublet_library_warnings_total",
-                "Warnings and errors of libraries, of peers above all, whether the log shows them or not.",
+                "Warnings and errors from libraries, mostly about what peers send. The log shows only ten per minute \
+                 of each kind.",
             )?,
             blamed: new.counters(
                 "sublet_peers_blamed_total",
-                "Peers banned because they broke a protocol as no honest peer does, by the protocol.",
+                "Peers banned for 10 minutes for a protocol violation that no honest peer commits. The log names the \
+                 violation.",
                 &["protocol"],
             )?,
         };

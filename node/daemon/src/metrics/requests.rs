@@ -18,7 +18,7 @@ impl RequestMetrics {
     pub(super) fn new(new: Register<'_>) -> prometheus::Result<Self> {
         let requests = new.counters(
             "sublet_http_requests_total",
-            "Requests of the local API and of the metrics' own listener, by how they were answered.",
+            "HTTP requests received. `refused` counts status 4xx, and `failed` 5xx.",
             &["listener", "result"],
         )?;
         let dropped = new.counters(

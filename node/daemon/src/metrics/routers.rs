@@ -20,26 +20,29 @@ impl RouterMetrics {
         let metrics = Self {
             reachable: new.gauges(
                 "sublet_reachable",
-                "Whether others connect to this node (direct), and at how many relays they find it.",
+                "`direct` is 1 if peers connect to this node directly, and `relays` is the number of relays through \
+                 which they reach it. If both are 0, the node is unreachable or no peer has reported yet.",
                 &["how"],
             )?,
             guests: new.gauges(
                 "sublet_relay_guests",
-                "Peers that are reached through this node (reservations), and connections through it (circuits).",
+                "Peers currently reachable through this node (`reservations`), and connections relayed by it \
+                 (`circuits`).",
                 &["kind"],
             )?,
             requests: new.counters(
                 "sublet_relay_requests_total",
-                "What peers asked of this node as a relay.",
+                "Relay requests from peers. They are `refused` if they exceed the `p2p.relay` limits, are too \
+                 frequent, or are for a peer that has no reservation here.",
                 &["kind", "result"],
             )?,
             bytes: new.counter(
                 "sublet_relay_bytes_total",
-                "Bytes that peers have carried through this node as a relay, both ways.",
+                "Traffic relayed for peers in both directions, limited by `p2p.relay.max_mbps`.",
             )?,
             upgrades: new.counters(
                 "sublet_direct_upgrades_total",
-                "Connections that began on a relay, by whether a direct one could be made.",
+                "Attempts to upgrade a relayed connection to a direct one (hole punching).",
                 &["result"],
             )?,
         };

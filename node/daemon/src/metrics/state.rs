@@ -56,7 +56,7 @@ impl State {
             volumes: VolumeMetrics::new(new)?,
             head: new.gauge(
                 "sublet_chain_head_timestamp_seconds",
-                "Time of the newest block that was seen, in chain time.",
+                "The newest block's timestamp, in Unix seconds of chain time.",
             )?,
             head_seen: new.gauge(
                 "sublet_chain_head_seen_timestamp_seconds",
@@ -64,21 +64,32 @@ impl State {
             )?,
             watched: new.gauge(
                 "sublet_chain_watched_timestamp_seconds",
-                "Events of blocks up to this chain time have been applied; 0 before the first, and after a \
+                "Events up to this block time are processed. It is 0 before the first block, and after a \
                  reorganisation until the new blocks are read.",
             )?,
             unfunded: new.gauge(
                 "sublet_offers_unfunded",
-                "Offers of this node that buyers do not see, because its free balance does not cover them.",
+                "This node's offers that are hidden from buyers because the free balance does not cover one unit's \
+                 bond or `market.floor`.",
             )?,
-            promises: new.gauges("sublet_promises", "Promises to buyers that are not closed.", &["phase"])?,
-            purchases: new.gauges("sublet_purchases", "Bids of ours that are not closed.", &["phase"])?,
+            promises: new.gauges(
+                "sublet_promises",
+                "The provider's records of accepts: awaiting settlement (`held`), on chain (`leased`), never settled \
+                 (`lapsed`), or about to be archived (`done`).",
+                &["phase"],
+            )?,
+            purchases: new.gauges(
+                "sublet_purchases",
+                "The buyer's records of bids. Those that are `done`, `expired` or `cancelled` are about to be \
+                 archived.",
+                &["phase"],
+            )?,
             capacity: ResourceGauges::new(
                 new,
                 "capacity",
-                "that leases may use together; 0 on a node that sells nothing.",
+                "in total for leases; 0 on a node that sells nothing.",
             )?,
-            held: ResourceGauges::new(new, "held", "that promises and leases hold.")?,
+            held: ResourceGauges::new(new, "held", "held by accepts and leases.")?,
         };
         state.show_phases(&[], &[]);
         Ok(state)

@@ -19,22 +19,23 @@ impl SyncMetrics {
         let metrics = Self {
             sessions: new.counters(
                 "sublet_sync_sessions_total",
-                "How comparisons of our book with a peer's ended.",
+                "Comparisons of this node's book with a peer's.",
                 &["result"],
             )?,
             orders: new.counters(
                 "sublet_sync_orders_total",
-                "Good orders out of peers' books: all of them (fetched), and those that our book took (accepted).",
+                "Valid orders fetched by sync, and those that the book accepted.",
                 &["result"],
             )?,
             bytes: new.counters(
                 "sublet_sync_bytes_total",
-                "Bytes of our comparisons: requests (out) and their answers (in).",
+                "Bytes of this node's sync requests (`out`) and of their responses (`in`).",
                 &["direction"],
             )?,
             requests: new.counters(
                 "sublet_sync_requests_total",
-                "Requests of peers to compare books or to fetch orders.",
+                "Requests from peers to compare books or fetch orders. They are `refused` if there are too many, or \
+                 if they are for another book.",
                 &["result"],
             )?,
         };

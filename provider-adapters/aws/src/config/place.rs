@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use sublet_adapter::AdapterError;
 use sublet_market::Resources;
@@ -10,30 +11,32 @@ use super::{AwsConfig, AwsImage, LaunchTemplate};
 
 /// `[provider.aws.regions.NAME]`. Ids of images, subnets and groups differ by region, so they are never taken from
 /// elsewhere; what is left out of the rest is as in `[provider.aws]`.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Place {
-    /// The images by name, with their ids in this region.
+    /// The images that tenants may choose, with their ids in this region.
     pub images: BTreeMap<String, AwsImage>,
-    /// The subnet of the machines; the account's default one when left out.
+    /// The machines' subnet. Without it, the account's default subnet is used.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub subnet_id: Option<String>,
     /// The launch template of this region.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub launch_template: Option<LaunchTemplate>,
-    /// Groups for leases alone; when left out, each lease gets one of its own.
+    /// Security groups dedicated to leases. With `[]`, each lease gets its own group.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub security_group_ids: Vec<String>,
-    /// How many leases may run here at once.
+    /// Maximum number of leases at once in this region.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub max_instances: Option<u32>,
-    /// All that leases may use together here.
+    /// Total resources for all leases in this region.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "Option<BTreeMap<String, u32>>", extend("format" = "resources"))]
     pub capacity: Option<Resources>,
-    /// The types that may be started here.
+    /// The allowed instance types in this region.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "Option<BTreeMap<String, BTreeMap<String, u32>>>", extend("format" = "table of resources"))]
     pub instance_types: Option<BTreeMap<String, Resources>>,
-    /// Those of them that are started as spot instances.
+    /// Types that are started as spot instances in this region.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub spot_types: Option<BTreeSet<String>>,
 }

@@ -27,7 +27,7 @@ fn the_least_file_is_enough_and_round_trips() {
 }
 
 #[test]
-fn the_guide_shows_settings_that_work_and_names_every_key() {
+fn the_guide_shows_settings_that_work_and_their_policy() {
     #[derive(Deserialize)]
     struct File {
         provider: Provider,
@@ -46,28 +46,6 @@ fn the_guide_shows_settings_that_work_and_names_every_key() {
     let shown = guide.split("```json\n").nth(1).unwrap().split("\n```").next().unwrap();
     let printed = serde_json::to_string_pretty(&policy).unwrap();
     assert!(shown == printed, "the guide's policy must be:\n{printed}");
-    let place = toml::from_str("images = {}").unwrap();
-    let full = AwsConfig {
-        capacity: Some(DEFAULT_TYPE_RESOURCES),
-        instance_type: Some(DEFAULT_TYPE.into()),
-        key_name: Some("key".into()),
-        launch_template: Some(LaunchTemplate { id: "lt-1".into(), version: 1 }),
-        endpoint_url: Some("https://ec2.example.org".into()),
-        profile: Some("lease".into()),
-        credentials_file: Some("credentials".into()),
-        stop_role_arn: Some("arn:aws:iam::123456789012:role/sublet-stop".into()),
-        ipv6: true,
-        keep_address: true,
-        keep_disks: true,
-        root_disk_gib: Some(16),
-        spot_types: BTreeSet::from([DEFAULT_TYPE.to_owned()]),
-        security_group_ids: vec!["sg-1".into()],
-        regions: [("us-east-1".to_owned(), place)].into(),
-        ..config
-    };
-    for key in toml::Table::try_from(&full).unwrap().keys() {
-        assert!(guide.contains(&format!("`{key}`")), "{key} is not in the guide's table");
-    }
 }
 
 #[test]

@@ -20,6 +20,7 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use sublet_adapter::{AdapterError, support::duration_text};
 use sublet_market::amount::ctk;
@@ -28,28 +29,40 @@ use self::policy::Source;
 pub use self::{dollars::Dollars, policy::Policy};
 
 /// `[provider.aws.selling]`: the node posts an offer for each instance type, and keeps its price and its number.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Selling {
-    /// The price of an instance in dollars an hour: a number, or a rule such as `spot * 1.25 + 0.001`.
+    /// Dollars an hour: a number, or `spot` or `on-demand` times a factor, plus an amount, plus an egress allowance:
+    /// `"spot * 1.25 + 0.001 + 2 GiB/day"`. `spot` and `on-demand` stand for the instance with its address and its
+    /// disk.
+    #[schemars(with = "String", extend("format" = "price rule"))]
     pub price: Policy,
-    /// What a dollar is worth, such as `1 CTK`; base units here.
+    /// The value of a dollar in the market's token, such as `"1 CTK"`.
+    ///
+    /// The field holds base units.
     #[serde(with = "ctk")]
+    #[schemars(with = "String", extend("format" = "amount"))]
     pub dollar: u128,
-    /// No instance is sold for less, dollars an hour.
+    /// Minimum price, in dollars an hour.
     #[serde(default)]
+    #[schemars(with = "String")]
     pub floor: Dollars,
-    /// Other rules for some types.
+    /// Price rules for single types: `{ "c7i.large" = "on-demand * 1.1" }`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    #[schemars(with = "BTreeMap<String, String>", extend("format" = "table of price rules"))]
     pub prices: BTreeMap<String, Policy>,
-    /// What all leases may cost at AWS in a day, with addresses, disks and egress allowances, dollars. Nothing is started beyond.
+    /// Maximum daily AWS cost of all leases in all regions, in dollars: instances, addresses, disks and egress
+    /// allowances. No machine is started beyond it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "Option<String>")]
     pub dollars_a_day: Option<Dollars>,
-    /// On-demand prices by region and type, for when the Price List API is not to be asked.
+    /// A JSON file of on-demand prices to use instead of the Price List API: `{"eu-north-1": {"t3.micro": "0.0108"}}`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(extend("format" = "path"))]
     pub price_file: Option<PathBuf>,
-    /// How old AWS's prices and quotas may get.
+    /// Maximum age of AWS's prices and quotas.
     #[serde(default = "default_refresh", with = "duration_text")]
+    #[schemars(with = "String", extend("format" = "duration"))]
     pub refresh: Duration,
 }
 
