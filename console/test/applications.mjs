@@ -16,7 +16,7 @@ topology_template:
 `;
 
 export const applications = [
-  ['an application on chain is shown, and its hosts vote on a change', async ({ net, page, check, picture }) => {
+  ['an application on chain is shown, and its hosts vote on a change', async ({ net, page, check }) => {
     await go(page, 'Applications');
     await page.getByText('No application yet').waitFor();
     await check(page, 'no application');
@@ -35,7 +35,6 @@ export const applications = [
     await proposal.getByText('2 CTK for, 0 CTK against').waitFor({ timeout: 20_000 });
     await page.getByTestId('host').getByText('you').waitFor();
     await check(page, 'application');
-    await picture(page, 'application');
     await narrow(page, 'application', check);
     await go(page, 'Overview');
   }],

@@ -7,7 +7,7 @@ import { narrow } from './page.mjs';
 const MARKUP = '<img src=x onerror=alert(1)>';
 
 export const functions = [
-  ['a fake function shows its load and its output as text, and is removed after a question', async ({ context, base, check, picture }) => {
+  ['a fake function shows its load and its output as text, and is removed after a question', async ({ context, base, check }) => {
     const page = await context.newPage();
     await page.goto(`${base}/#/functions`);
     await page.getByText('There are no functions').waitFor();
@@ -18,7 +18,6 @@ export const functions = [
     const answers = { '': [api], '/api': api, '/api/logs': [{ machine: 'api-fn-1', lines: [MARKUP] }] };
     for (const [path, json] of Object.entries(answers)) await page.route(`**/v1/functions${path}`, (route) => route.fulfill({ json }));
     for (const text of ['2 of 3 machines ready', '1200 invocations, 45 ms each', '3 CTK spent or prepaid']) await page.getByText(text).waitFor();
-    await picture(page, 'functions');
     await page.getByRole('button', { name: 'Show output' }).click();
     await page.getByText(`api-fn-1 | ${MARKUP}`).waitFor();
     await narrow(page, 'functions', check);

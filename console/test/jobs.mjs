@@ -8,7 +8,7 @@ const MARKUP = '<img src=x onerror=alert(1)>';
 const tokens = (count) => String(BigInt(count) * 10n ** 18n);
 
 export const jobs = [
-  ['a fake paused job shows its progress and its failures as text, and goes on with a higher budget', async ({ context, base, check, picture }) => {
+  ['a fake paused job shows its progress and its failures as text, and goes on with a higher budget', async ({ context, base, check }) => {
     const page = await context.newPage();
     await page.goto(`${base}/#/jobs`);
     await page.getByText('There are no jobs').waitFor();
@@ -17,7 +17,6 @@ export const jobs = [
     const answers = { '': [running, paused], '/clips/tasks?*': [{ number: 0, name: 'a', problem: MARKUP }], '/clips/tasks/a/log': { text: `log ${MARKUP}` }, '/clips/retry': paused };
     for (const [path, json] of Object.entries(answers)) await page.route(`**/v1/jobs${path}`, (route) => route.fulfill({ json }));
     for (const text of ['780 of 900 done, 1 failed', '7 of 8 machines up', '6 of 20 CTK spent']) await page.getByText(text).waitFor();
-    await picture(page, 'jobs');
     await page.getByRole('button', { name: 'Show the first failures' }).click();
     await page.getByText(`a: ${MARKUP}`).click();
     await page.getByText(`log ${MARKUP}`).waitFor();

@@ -49,11 +49,11 @@ async function serveBuilt(context) {
   return context;
 }
 
+/** Takes a picture, if the manual or the README shows it. */
 async function picture(page, name) {
-  if (!process.env.SCREENSHOTS) return;
-  const dir = join(root, 'docs/images');
-  mkdirSync(dir, { recursive: true });
-  await page.screenshot({ path: join(dir, `console-${name}.png`) });
+  const file = `images/console-${name}.png`;
+  const isShown = (document) => readFileSync(join(root, document), 'utf8').includes(file);
+  if (process.env.SCREENSHOTS && ['docs/start/console.md', 'README.md'].some(isShown)) await page.screenshot({ path: join(root, 'docs', file) });
 }
 
 selectors.setTestIdAttribute('data-test');

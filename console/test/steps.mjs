@@ -12,6 +12,9 @@ import { functions } from './functions.mjs';
 import { jobs } from './jobs.mjs';
 import { launching, overBudget, renting } from './launch.mjs';
 import { ending, running, terminal } from './machine.mjs';
+import { offers, records } from './market.mjs';
+import { phone } from './phone.mjs';
+import { selling } from './provider.mjs';
 import { volumes } from './volumes.mjs';
 import { bills, deployments } from './money.mjs';
 import { until } from './network.mjs';
@@ -61,9 +64,8 @@ export const steps = [
     await page.getByText('sublet console', { exact: true }).waitFor();
   }],
 
-  ['the link of `sublet console` opens the console, once', async ({ page, net, browser, check, picture }) => {
+  ['the link of `sublet console` opens the console, once', async ({ page, net, browser, check }) => {
     await check(page, 'locked');
-    await picture(page, 'locked');
     const link = await net.link();
     await page.goto(link);
     await page.getByRole('heading', { name: 'Overview' }).waitFor();
@@ -76,7 +78,9 @@ export const steps = [
   }],
 
   ['funds go into the Market', async ({ page, check }) => {
-    await page.getByText('Nothing is free in the Market').waitFor();
+    await page.getByText('Your balance in the Market is empty').waitFor();
+    await page.getByRole('link', { name: 'A container' }).waitFor();
+    await check(page, 'empty overview');
     await page.getByRole('button', { name: 'Add funds' }).first().click();
     await page.getByLabel('Amount').fill('20');
     await check(page, 'deposit');
@@ -85,14 +89,7 @@ export const steps = [
     await until('20 CTK are free', 10, async () => (await number(page.getByTestId('free'))) === 20);
   }],
 
-  ['the market shows offers as they come, and filters them', async ({ page, check, picture }) => {
-    await go(page, 'Market');
-    await until('five offers', 20, async () => (await page.getByTestId('offer').count()) === 5);
-    await check(page, 'market');
-    await picture(page, 'market');
-    await page.getByLabel('MiB from').fill('256');
-    await until('four of them are large enough', 5, async () => (await page.getByTestId('offer').count()) === 4);
-  }],
+  ...offers,
 
   ['the examples of the API’s clients start beside the next steps', async (given) => {
     given.clients = beside(runClients(given));
@@ -123,6 +120,7 @@ export const steps = [
     const before = await cost();
     await until('it costs more', 10, async () => (await cost()) > before);
     assert((await number(page.getByTestId('locked'))) > 0);
+    assert.match(await card.innerText(), /1 vCPU · \d+ MiB · \d+ GiB disk · tiny/);
     await check(page, 'overview');
     await picture(page, 'overview');
   }],
@@ -146,58 +144,13 @@ export const steps = [
 
   ...applications,
 
-  ['the market shows what machines were let for', async ({ page }) => {
-    await go(page, 'Market');
-    await until('a price', 10, async () => (await number(page.getByTestId('price'))) > 0);
-    await go(page, 'Overview');
-  }],
+  ...records,
 
   ...launching,
 
-  ['its provider sees what it has earned', async ({ browser, net, check, picture }) => {
-    const context = await browser.newContext({ viewport: { width: 1240, height: 860 } });
-    const page = await context.newPage();
-    await page.goto(await net.link(await net.providerOf('web1')));
-    await go(page, 'Provider');
-    await page.getByTestId('own-offer').getByText('1 GiB of storage').waitFor();
-    await until('earnings', 20, async () => (await number(page.locator('.big').first())) > 0);
-    await page.getByText('agrees with the chain').waitFor();
-    const offer = page.getByTestId('own-offer').filter({ hasNotText: 'of storage' });
-    const price = await number(offer.locator('b'));
-    for (const wanted of [price + 1, price]) {
-      await offer.getByRole('button', { name: 'Change' }).click();
-      await offer.getByLabel('Price per hour').fill(String(wanted));
-      await offer.getByRole('button', { name: 'Save' }).click();
-      await until(`it costs ${wanted}`, 10, async () => (await number(offer.locator('b'))) === wanted);
-    }
-    await check(page, 'provider');
-    await picture(page, 'provider');
-    await go(page, 'Network');
-    await check(page, 'network');
-    await picture(page, 'network');
-    await context.close();
-  }],
+  ...selling,
 
-  ['it can be used by keyboard, and read on a phone', async ({ page, context, base, check, picture }) => {
-    await page.keyboard.press('Tab');
-    const phone = await context.newPage();
-    await phone.setViewportSize({ width: 390, height: 780 });
-    for (const name of ['overview', 'market', 'rent', 'deployments', 'bills', 'identity', 'network']) {
-      await phone.goto(`${base}/#/${name}`);
-      await phone.getByRole('heading', { level: 1 }).waitFor();
-      const wide = await phone.evaluate(() => document.documentElement.scrollWidth - innerWidth);
-      assert(wide <= 0, `${name} is ${wide} px wider than the phone`);
-      await check(phone, `${name} on a phone`);
-    }
-    await phone.goto(`${base}/#/overview`);
-    await phone.emulateMedia({ colorScheme: 'dark' });
-    await picture(phone, 'phone');
-    await phone.goto(`${base}/#/market`);
-    await phone.getByRole('heading', { name: 'Market', exact: true }).waitFor();
-    await phone.keyboard.press('Tab');
-    assert.equal(await phone.evaluate(() => document.activeElement.textContent.trim()), 'Skip to the page');
-    await phone.close();
-  }],
+  ...phone,
 
   ['a chain that stands still is said, with the remedy', async ({ context, base }) => {
     const page = await context.newPage();

@@ -1,41 +1,94 @@
-// A bill summed up, by the same keys as `sublet bill --by`.
+// What was spent, as the FOCUS export counts it: machine time on the day of its use, whenever it was paid. Prepayments and refunds
+// only move money.
 
-import type { BillLine } from './types';
+import { billedDays, dayOf } from './days';
+import { t } from './texts';
+import type { Bill, BillLine, Lease } from './types';
 
-export interface Sums {
+/** What costs are grouped by. Leases and the lines of a bill both have it. */
+type Subject = Pick<Lease, 'name' | 'labels' | 'provider' | 'region'> & { lease: string };
+
+export interface Cost {
+  subject: Subject;
+  day: number;
+  /** Negative for a compensation. */
+  amount: bigint;
+  /** Machine time. */
+  seconds: number;
+}
+
+export interface Group {
   key: string;
-  paid: bigint;
-  back: bigint;
+  spent: bigint;
+  seconds: number;
   earned: bigint;
+  /** The change of the free balance. */
   balance: bigint;
+  byDay: Map<number, bigint>;
 }
 
-const columns = { advance: 'paid', top_up: 'paid', penalty: 'paid', refund: 'back', earned: 'earned' } as const;
+/** The leases that this account pays for. */
+export const bought = (leases: Lease[]): Lease[] => leases.filter((lease) => lease.role === 'buyer' && !lease.granted);
 
-/** What a line belongs to: `provider`, `region`, `machine`, or the value of the label `label:KEY`. */
-export function keyOf(line: BillLine, by: string): string {
-  if (by.startsWith('label:')) return line.labels[by.slice(6)] ?? '';
-  if (by === 'machine') return line.name ?? line.lease;
-  return (by === 'region' ? line.region : line.provider) ?? '';
+/** The rent of this account's leases between two moments. */
+export function rent(leases: Lease[], from: number, until: number, now: number): Cost[] {
+  return bought(leases).flatMap((lease) =>
+    billedDays(lease, from, until, now).map(({ day, seconds }) => {
+      const { id, name, labels, provider, region } = lease;
+      return { subject: { lease: id, name, labels, provider, region }, day, seconds, amount: BigInt(lease.rate) * BigInt(seconds) };
+    }),
+  );
 }
 
-/** The sums for each key; what has cost most comes first. */
-export function grouped(lines: BillLine[], by: string): Sums[] {
-  const groups = new Map<string, Sums>();
-  for (const line of lines) {
-    const key = keyOf(line, by);
-    const sums = groups.get(key) ?? { key, paid: 0n, back: 0n, earned: 0n, balance: 0n };
-    const amount = BigInt(line.amount);
-    // A bond is in the balance only: it was not spent.
-    if (line.charge in columns) sums[columns[line.charge as keyof typeof columns]] += amount;
-    sums.balance += amount;
-    groups.set(key, sums);
+/** A month's rent and penalties, less compensations. */
+export function costs(bill: Bill, leases: Lease[], now: number): Cost[] {
+  const lines = [...bill.lines.filter(({ charge }) => charge === 'penalty'), ...(bill.compensations ?? [])];
+  const extras = lines
+    .filter(({ role }) => role === 'buyer')
+    .map((line) => ({ subject: line, day: dayOf(line.at), amount: -BigInt(line.amount), seconds: 0 }));
+  return [...rent(leases, bill.from, bill.until, now), ...extras];
+}
+
+/** The label `project`, or else the deployment, job or volume that rented the machine. Containers and functions are deployments. */
+function projectOf(labels: Subject['labels']): string {
+  const { project, deployment, job, volume } = labels ?? {};
+  return project ?? deployment ?? (job ? t.bills.job(job) : volume ? t.bills.volume(volume) : '');
+}
+
+/** What a cost belongs to: its `project`, `machine`, `provider` or `region`, or the value of the label `label:KEY`. */
+function keyOf(subject: Subject, by: string): string {
+  if (by.startsWith('label:')) return Object.entries(subject.labels ?? {}).find(([key]) => key === by.slice(6))?.[1] ?? '';
+  if (by === 'project') return projectOf(subject.labels);
+  if (by === 'machine') return subject.name ?? subject.lease;
+  return (by === 'region' ? subject.region : subject.provider) ?? '';
+}
+
+/** The sums for each key. What has cost most comes first. */
+export function grouped(all: Cost[], lines: BillLine[], by: string): Group[] {
+  const groups = new Map<string, Group>();
+  const groupOf = (subject: Subject): Group => {
+    const key = keyOf(subject, by);
+    const group = groups.get(key) ?? { key, spent: 0n, seconds: 0, earned: 0n, balance: 0n, byDay: new Map() };
+    groups.set(key, group);
+    return group;
+  };
+  for (const { subject, day, amount, seconds } of all) {
+    const group = groupOf(subject);
+    group.spent += amount;
+    group.seconds += seconds;
+    group.byDay.set(day, (group.byDay.get(day) ?? 0n) + amount);
   }
-  return [...groups.values()].sort((a, b) => (a.balance < b.balance ? -1 : 1));
+  for (const line of lines) {
+    const group = groupOf(line);
+    group.balance += BigInt(line.amount);
+    if (line.charge === 'earned') group.earned += BigInt(line.amount);
+  }
+  return [...groups.values()].sort((a, b) => Number(b.spent - a.spent));
 }
 
-/** All keys of labels that are on a bill. */
-export const labelsOf = (lines: BillLine[]): string[] => [...new Set(lines.flatMap((line) => Object.keys(line.labels)))].sort();
+/** The keys of all labels. */
+export const labelsOf = (subjects: Subject[]): string[] =>
+  [...new Set(subjects.flatMap(({ labels }) => Object.keys(labels ?? {})))].sort();
 
 /** `2026-11`, in UTC, so many months before that of a moment. */
 export function month(seconds: number, before = 0): string {

@@ -113,9 +113,28 @@ export function cost(lease: Lease, now: number): bigint {
   return BigInt(lease.rate) * BigInt(seconds);
 }
 
-/** What a running lease still holds of its buyer's money. */
-export const held = (lease: Lease, now: number): bigint =>
-  lease.state === 'active' ? BigInt(lease.rate) * BigInt(Math.max(0, lease.funded_until - now)) : 0n;
+/** What an open lease still holds of its buyer's money. */
+export function held(lease: Lease, now: number): bigint {
+  if (lease.state === 'active') return BigInt(lease.rate) * BigInt(Math.max(0, lease.funded_until - now));
+  const opened = lease.events.find(({ event }) => event.lease_opened)?.event.lease_opened;
+  return lease.state === 'opened' ? BigInt(lease.rate) * BigInt(Number(opened?.duration ?? 0)) : 0n;
+}
+
+export const sum = (amounts: bigint[]): bigint => amounts.reduce((all, one) => all + one, 0n);
+
+/** What the active ones of some leases cost together, in base units a second. */
+export const totalRate = (leases: Lease[]): bigint =>
+  sum(leases.filter(({ state }) => state === 'active').map(({ rate }) => BigInt(rate)));
+
+/** The uptime that an offer promises, in percent. Its trait may go on with further terms: `99.5/1d/10m`. */
+export function promisedUptime(offer: Offer): number | undefined {
+  return parseFloat(trait(offer, 'uptime')[0] ?? '') || undefined;
+}
+
+/** The offers of machines that are in the book. */
+export const forSale = (offers: Offer[] | undefined): Offer[] => (offers ?? []).filter((offer) => offer.digest && !isStorageOffer(offer));
+
+export const byPrice = (a: Offer, b: Offer): number => Number(BigInt(a.price_per_second) - BigInt(b.price_per_second));
 
 export const isOpen = (lease: Lease): boolean => lease.state === 'opened' || lease.state === 'active';
 

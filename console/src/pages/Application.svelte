@@ -1,4 +1,6 @@
 <script lang="ts">
+  import Blocks from '@lucide/svelte/icons/blocks';
+
   import { get, post } from '../lib/api';
   import { decimal, short, time } from '../lib/format';
   import { node } from '../lib/node.svelte';
@@ -9,6 +11,8 @@
   import Act from '../parts/Act.svelte';
   import Amount from '../parts/Amount.svelte';
   import Pill from '../parts/Pill.svelte';
+  import Card from '../ui/Card.svelte';
+  import PageHeader from '../ui/PageHeader.svelte';
 
   const EVERY_MS = 5_000;
   const MOST_ROWS = 200;
@@ -39,21 +43,15 @@
   }
 </script>
 
-{#if !one}
-  <div class="card stack">
-    <h1>{t.applications.one}</h1>
-    <p>{problem || t.working}</p>
-    <div><a class="button" href="#/applications">{t.applications.title}</a></div>
-  </div>
-{:else}
-  <div class="stack">
-    <div class="row">
-      <h1>{one.name}</h1>
-      <Pill
-        text={t.applications.up(up, one.workers.length)}
-        kind={one.workers.length && up === one.workers.length ? 'good' : 'warn'}
-      />
-    </div>
+<div class="page">
+  <PageHeader title={one?.name ?? t.pages.application} icon={Blocks} back={{ href: '#/applications', text: t.pages.applications }}>
+    {#snippet badge()}
+      {#if one}<Pill text={t.applications.up(up, one.workers.length)} kind={up && up === one.workers.length ? 'good' : 'warn'} />{/if}
+    {/snippet}
+  </PageHeader>
+  {#if !one}
+    <p class="card soft">{problem || t.loading}</p>
+  {:else}
     <section class="card">
       <dl class="facts">
         <dt>{t.applications.address}</dt>
@@ -63,15 +61,16 @@
         <dt>{t.applications.epoch}</dt>
         <dd>{one.epoch ? `${one.epoch}, ${t.applications.since(time(one.epoch_since))}` : t.applications.notYet}</dd>
         <dt>{t.applications.pay}</dt>
-        <dd><Amount base={one.pay} /> {t.applications.payHint} <Amount base={one.pot} /></dd>
+        <dd><Amount base={one.pay} /> {t.applications.payHint}</dd>
+        <dt>{t.applications.pool}</dt>
+        <dd><Amount base={one.pot} /></dd>
       </dl>
     </section>
 
     {#if one.proposals.length}
-      <section class="card stack">
-        <h2>{t.applications.votes}</h2>
+      <Card title={t.applications.votes}>
         {#each one.proposals.toReversed() as proposal (proposal.id)}
-          <article class="stack vote" data-test="proposal">
+          <article class="stack tight" data-test="proposal">
             <div class="row apart">
               <Pill
                 text={t.applications.state[proposal.state as keyof typeof t.applications.state] ?? proposal.state}
@@ -92,11 +91,10 @@
             {/if}
           </article>
         {/each}
-      </section>
+      </Card>
     {/if}
 
-    <section class="card stack">
-      <h2>{t.applications.workers}</h2>
+    <Card title={t.applications.workers}>
       {#if one.workers.length}
         <table>
           <thead>
@@ -122,10 +120,9 @@
       {:else}
         <p class="soft">{t.applications.noWorker}</p>
       {/if}
-    </section>
+    </Card>
 
-    <section class="card stack">
-      <h2>{t.applications.hosts}</h2>
+    <Card title={t.applications.hosts}>
       {#if one.hosts.length}
         <table>
           <thead>
@@ -150,27 +147,20 @@
       {:else}
         <p class="soft">{t.applications.noHost}</p>
       {/if}
-    </section>
+    </Card>
 
     <details class="card">
       <summary>{t.applications.specification}</summary>
       <!-- svelte-ignore a11y_no_noninteractive_tabindex -->
       <pre tabindex="0" aria-label={t.applications.specification}>{one.document}</pre>
     </details>
-  </div>
-{/if}
+  {/if}
+</div>
 
 <style>
-  .vote {
-    gap: 0.5rem;
-  }
   .text {
     white-space: pre-wrap;
     overflow-wrap: anywhere;
-  }
-  summary {
-    cursor: pointer;
-    font-weight: 550;
   }
   pre {
     max-height: 30rem;

@@ -1,40 +1,32 @@
 <script lang="ts">
+  import Blocks from '@lucide/svelte/icons/blocks';
+
   import { short } from '../lib/format';
   import { Polled } from '../lib/polled.svelte';
   import { t } from '../lib/texts';
   import type { ApplicationShort } from '../lib/types';
+  import Item from '../ui/Item.svelte';
+  import ListPage from '../ui/ListPage.svelte';
 
   const EVERY_MS = 10_000;
   const applications = new Polled<ApplicationShort[]>('/v1/applications', EVERY_MS);
-  const { value: all, problem } = $derived(applications);
 </script>
 
-<div class="stack">
-  <h1>{t.applications.title}</h1>
-  {#each all?.toReversed() ?? [] as one (one.application)}
-    <article class="card row apart" data-test="application">
-      <div class="row">
-        <a href="#/application/{one.application}"><b>{one.name}</b></a>
-        <code>{short(one.application)}</code>
-      </div>
-      <span class="soft">{t.applications.short(one.version, one.epoch)}</span>
-    </article>
-  {:else}
-    {#if all}
-      <div class="card empty stack">
-        <h2>{t.applications.none}</h2>
-        <p class="soft">{t.applications.noneHint}</p>
-      </div>
-    {:else}
-      <p class="card soft">{problem || t.working}</p>
-    {/if}
-  {/each}
-</div>
-
-<style>
-  .empty {
-    justify-items: center;
-    padding: 2.5rem 1rem;
-    text-align: center;
-  }
-</style>
+<ListPage
+  title={t.pages.applications}
+  icon={Blocks}
+  items={applications.value?.toReversed()}
+  problem={applications.problem}
+  key={({ application }) => application}
+  empty={t.applications.empty}
+>
+  {#snippet item({ application, name, version, epoch })}
+    <Item
+      test="application"
+      icon={Blocks}
+      {name}
+      href="#/application/{application}"
+      facts={[short(application), t.applications.short(version, epoch)]}
+    />
+  {/snippet}
+</ListPage>

@@ -1,27 +1,36 @@
 <script lang="ts">
-  import { download, get } from '../lib/api';
-  import { grouped, labelsOf, month as monthOf, monthName } from '../lib/bill';
-  import { decimal, short } from '../lib/format';
+  import Receipt from '@lucide/svelte/icons/receipt-text';
+
+  import { get } from '../lib/api';
+  import { bought, costs, month as monthOf, monthName } from '../lib/bill';
+  import { DAY, dayOf } from '../lib/days';
+  import { decimal, duration, hourly } from '../lib/format';
+  import { sum, totalRate } from '../lib/market';
   import { node } from '../lib/node.svelte';
   import { route } from '../lib/route.svelte';
   import { t } from '../lib/texts';
   import type { Bill } from '../lib/types';
   import { watching } from '../lib/watching';
-  import Act from '../parts/Act.svelte';
   import Amount from '../parts/Amount.svelte';
   import BillLines from '../parts/BillLines.svelte';
   import DailyBudget from '../parts/DailyBudget.svelte';
+  import LockedFunds from '../parts/LockedFunds.svelte';
+  import Spending from '../parts/Spending.svelte';
+  import Empty from '../ui/Empty.svelte';
+  import Notice from '../ui/Notice.svelte';
+  import PageHeader from '../ui/PageHeader.svelte';
+  import Stat from '../ui/Stat.svelte';
+  import Stats from '../ui/Stats.svelte';
 
   /** A bill asks the chain what its transactions have cost. */
   const EVERY_MS = 30_000;
   const MONTHS = 24;
 
   const months = $derived(Array.from({ length: MONTHS }, (_, before) => monthOf(node.now, before)));
-  const month = $derived(route.id || months[0]!);
+  const month = $derived(route.id || monthOf(node.now));
   const path = $derived(`/v1/bills/${encodeURIComponent(month)}`);
   let bill = $state.raw<Bill | undefined>();
   let problem = $state('');
-  let chosen = $state('label:deployment');
 
   $effect(() => {
     const wanted = path;
@@ -34,103 +43,54 @@
     );
   });
 
-  const keys = $derived(
-    Object.entries(t.bills.keys).concat(
-      labelsOf(bill?.lines ?? []).filter((key) => key !== 'deployment').map((key) => [`label:${key}`, t.bills.label(key)]),
-    ),
-  );
-  const by = $derived(keys.some(([key]) => key === chosen) ? chosen : 'label:deployment');
-  const named = (key: string) => (key.startsWith('0x') ? short(key) : key || t.bills.without);
-  const native = (wei: string) => `${decimal(BigInt(wei), 6)} ETH`;
+  const symbol = $derived(node.status?.symbol ?? '');
+  const all = $derived(bill ? costs(bill, node.leases, node.now) : []);
+  const validators = $derived(BigInt(bill?.validators?.paid ?? 0));
+  const spent = $derived(sum(all.map(({ amount }) => amount)) + validators);
+  const today = $derived(sum(all.filter(({ day }) => day === dayOf(node.now)).map(({ amount }) => amount)));
+  const seconds = $derived(all.reduce((total, cost) => total + cost.seconds, 0));
+  const rate = $derived(totalRate(bought(node.leases)));
+  const earned = $derived(BigInt(bill?.total.charges.earned ?? 0));
 </script>
 
-<div class="stack">
-  <div class="row apart">
-    <h1>{t.bills.title}</h1>
-    <label class="month">
-      {t.bills.month}
-      <select value={month} onchange={(event) => route.go(`bills/${event.currentTarget.value}`)}>
-        {#each months.includes(month) ? months : [month, ...months] as one (one)}<option value={one}>{monthName(one)}</option>{/each}
-      </select>
-    </label>
-  </div>
+<div class="page">
+  <PageHeader title={t.pages.bills} hint={t.bills.hint}>
+    <select aria-label={t.bills.month} value={month} onchange={(event) => route.go(`bills/${event.currentTarget.value}`)}>
+      {#each months.includes(month) ? months : [month, ...months] as one (one)}<option value={one}>{monthName(one)}</option>{/each}
+    </select>
+  </PageHeader>
 
-  <div class="two">
-    <section class="card stack">
-      {#if bill}
-        <div>
-          <p class="big" data-test="balance"><Amount base={bill.total.balance} /></p>
-          <p class="soft">{t.bills.balance}</p>
-        </div>
-        <dl class="facts">
-          {#each Object.entries(bill.total.charges) as [charge, amount] (charge)}
-            <dt>{t.bills.charges[charge] ?? charge}</dt>
-            <dd><Amount base={amount} /></dd>
-          {/each}
-          {#if bill.total.fees !== '0'}<dt>{t.bills.fees}</dt><dd><Amount base={bill.total.fees} /></dd>{/if}
-          {#if bill.total.forfeited !== '0'}<dt>{t.bills.forfeited}</dt><dd><Amount base={bill.total.forfeited} /></dd>{/if}
-          {#if bill.total.gas_wei !== '0'}<dt>{t.bills.gas}</dt><dd>{native(bill.total.gas_wei)}</dd>{/if}
-        </dl>
+  {#if problem}<Notice kind="bad" text={problem} />{/if}
+  {#if bill && (all.length || validators || bill.lines.length)}
+    <Stats>
+      <Stat
+        label={t.bills.spentIn(monthName(month))}
+        hint={validators ? t.bills.withValidators(`${decimal(validators)} ${symbol}`) : t.bills.machineTime(duration(seconds))}
+        test="spent"
+      >
+        <Amount base={spent} />
+      </Stat>
+      {#if node.now < bill.until}
+        <Stat label={t.bills.today} hint={t.bills.now(`${hourly(rate)} ${symbol}${t.perHour}`)}><Amount base={today} /></Stat>
+        <Stat label={t.bills.forecast} hint={t.bills.forecastHint}><Amount base={spent + rate * BigInt(bill.until - node.now)} /></Stat>
       {:else}
-        <p class="soft">{problem || t.working}</p>
+        <Stat label={t.bills.average}><Amount base={(spent * BigInt(DAY)) / BigInt(bill.until - bill.from)} /></Stat>
       {/if}
-    </section>
+      {#if earned}<Stat label={t.bills.earned} hint={t.bills.earnedHint}><Amount base={earned} /></Stat>{/if}
+    </Stats>
+    <Spending {bill} costs={all} />
+  {:else if bill}
+    <Empty icon={Receipt} title={t.bills.none(monthName(month))} hint={t.bills.noneHint}>
+      <a class="button primary" href="#/launch">{t.bills.create}</a>
+    </Empty>
+  {:else if !problem}
+    <p class="soft">{t.loading}</p>
+  {/if}
+
+  <div class="grid">
+    <LockedFunds />
     <DailyBudget />
   </div>
 
-  {#if bill?.lines.length}
-    <section class="card stack">
-      <label class="by">
-        {t.bills.by}
-        <select bind:value={() => by, (value) => (chosen = value)}>
-          {#each keys as [key, name] (key)}<option value={key}>{name}</option>{/each}
-        </select>
-      </label>
-      <table data-test="groups">
-        <thead>
-          <tr>
-            <th><span class="hidden">{t.bills.by}</span></th>
-            <th class="wide">{t.bills.head.paid}</th>
-            <th class="wide">{t.bills.head.back}</th>
-            <th class="wide">{t.bills.head.earned}</th>
-            <th>{t.bills.head.balance}</th>
-          </tr>
-        </thead>
-        <tbody>
-          {#each grouped(bill.lines, by).slice(0, 100) as sums (sums.key)}
-            <tr>
-              <td title={sums.key}>{named(sums.key)}</td>
-              <td class="wide"><Amount base={sums.paid} /></td>
-              <td class="wide"><Amount base={sums.back} /></td>
-              <td class="wide"><Amount base={sums.earned} /></td>
-              <td><b><Amount base={sums.balance} /></b></td>
-            </tr>
-          {/each}
-        </tbody>
-      </table>
-    </section>
-    {#key month}<BillLines lines={bill.lines} />{/key}
-    <div class="row">
-      <Act run={() => download(`${path}/csv`, `sublet-${month}.csv`)}>{t.bills.csv}</Act>
-      <Act run={() => download(`${path}/focus`, `sublet-${month}-focus.csv`)}>{t.bills.focus}</Act>
-    </div>
-  {:else if bill}
-    <p class="card soft">{t.bills.none(monthName(month))}</p>
-  {/if}
+  {#if bill && (all.length || bill.lines.length)}<BillLines {bill} {path} />{/if}
 </div>
-
-<style>
-  .two {
-    display: grid;
-    grid-template-columns: repeat(auto-fit, minmax(min(20rem, 100%), 1fr));
-    gap: 1rem;
-  }
-  .month,
-  .by {
-    width: 14rem;
-  }
-  .hidden {
-    position: absolute;
-    left: -100vw;
-  }
-</style>

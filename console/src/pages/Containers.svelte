@@ -1,15 +1,19 @@
 <script lang="ts">
+  import Box from '@lucide/svelte/icons/box';
+
   import { get, remove } from '../lib/api';
-  import { time } from '../lib/format';
+  import { size, time } from '../lib/format';
+  import { node } from '../lib/node.svelte';
   import { mayTrade } from '../lib/scope';
   import { t } from '../lib/texts';
   import type { Workload } from '../lib/types';
   import { watching } from '../lib/watching';
   import Act from '../parts/Act.svelte';
   import Ask from '../parts/Ask.svelte';
-  import Command from '../parts/Command.svelte';
-  import Pill from '../parts/Pill.svelte';
   import Url from '../parts/Url.svelte';
+  import Item from '../ui/Item.svelte';
+  import ListPage from '../ui/ListPage.svelte';
+  import Notice from '../ui/Notice.svelte';
 
   const EVERY_MS = 3_000;
   const LOG_LINES = 12;
@@ -48,62 +52,57 @@
     if (problem || exit_code || state === 'failed') return 'warn';
     return state === 'running' ? 'good' : '';
   }
+
+  function facts({ kind, lease, ends_at, state, exit_code }: Workload) {
+    const machine = node.leases.find(({ id }) => id === lease);
+    return [
+      t.containers.kind[kind],
+      machine?.size && size(machine.size),
+      machine?.region,
+      !!ends_at && state !== 'ended' && t.containers.endsAt(time(ends_at)),
+      typeof exit_code === 'number' && t.containers.exitCode(exit_code),
+    ];
+  }
 </script>
 
-<div class="stack">
-  <h1>{t.containers.title}</h1>
-  {#if problem}<div class="notice bad"><p>{problem}</p></div>{/if}
-  {#each all ?? [] as one (one.name)}
-    <article class="card stack" data-test="container">
-      <div class="row apart">
-        <div class="row">
-          <h2>{one.name}</h2>
-          <Pill text={t.containers.state[one.state]} kind={tone(one)} />
-          <span class="soft">{t.containers.kind[one.kind]}</span>
-          {#if one.ends_at && one.state !== 'ended'}<span class="soft">{t.containers.endsAt(time(one.ends_at))}</span>{/if}
-          {#if typeof one.exit_code === 'number'}<b>{t.containers.exitCode(one.exit_code)}</b>{/if}
-        </div>
-        <div class="row">
-          {#if one.lease}<a href="#/machine/{one.lease}">{t.pages.machine}</a>{/if}
-          {#if one.state !== 'ended'}
-            <a href="#/deployment/{one.name}">{t.pages.deployment}</a>
-            {#if mayChange}<button class="small danger" onclick={() => (removing = one.name)}>{t.containers.remove}</button>{/if}
-          {/if}
-        </div>
-      </div>
-      {#each one.addresses as url, at (at)}<p><Url {url} /></p>{/each}
-      {#if one.problem}<div class="notice"><p>{one.problem}</p></div>{/if}
+<ListPage
+  title={t.pages.containers}
+  icon={Box}
+  items={all}
+  {problem}
+  key={({ name }) => name}
+  empty={t.containers.empty}
+  create={{ href: '#/launch/container', text: t.containers.create }}
+>
+  {#snippet item(one)}
+    <Item test="container" icon={Box} name={one.name} state={t.containers.state[one.state]} tone={tone(one)} facts={facts(one)}>
+      {#snippet actions()}
+        {#if one.lease}<a class="button small" href="#/machine/{one.lease}">{t.pages.machine}</a>{/if}
+        {#if one.state !== 'ended'}
+          <a class="button small" href="#/deployment/{one.name}">{t.pages.deployment}</a>
+          {#if mayChange}<button class="small danger" onclick={() => (removing = one.name)}>{t.containers.remove}</button>{/if}
+        {/if}
+      {/snippet}
+      {#if one.addresses.length}
+        <div class="stack tight">{#each one.addresses as url, at (at)}<p><Url {url} /></p>{/each}</div>
+      {/if}
+      {#if one.problem}<Notice text={one.problem} />{/if}
       {#if one.log.length}
         <!-- svelte-ignore a11y_no_noninteractive_tabindex -->
         <pre tabindex="0" aria-label={t.containers.log(one.name)}>{one.log.slice(-LOG_LINES).join('\n')}</pre>
       {/if}
-    </article>
-  {:else}
-    {#if all}
-      <div class="card empty stack">
-        <h2>{t.containers.none}</h2>
-        <p class="soft">{t.containers.noneHint}</p>
-        <Command text="sublet run -d --name shop -p 80 nginx:1.27" />
-      </div>
-    {:else if !problem}
-      <p class="card soft">{t.working}</p>
-    {/if}
-  {/each}
-</div>
+    </Item>
+  {/snippet}
+</ListPage>
 
 {#if removing}
   <Ask title={t.containers.removeTitle(removing)} close={() => (removing = undefined)}>
     <p>{t.containers.removeText}</p>
-    <Act kind="danger" run={end(removing)}>{t.containers.remove}</Act>
+    <Act kind="primary danger" run={end(removing)}>{t.containers.remove}</Act>
   </Ask>
 {/if}
 
 <style>
-  .empty {
-    justify-items: center;
-    padding: 2.5rem 1rem;
-    text-align: center;
-  }
   pre {
     max-height: 22rem;
   }

@@ -1,5 +1,5 @@
 <script lang="ts">
-  // A deployment's document: planned first, then made so. What was planned is what is applied.
+  // A deployment's document: planned first, then applied. What was planned is what is applied.
   import { get, post } from '../lib/api';
   import { node } from '../lib/node.svelte';
   import { route } from '../lib/route.svelte';
@@ -7,6 +7,8 @@
   import type { Deployment, Plan } from '../lib/types';
   import Act from '../parts/Act.svelte';
   import PlanView from '../parts/PlanView.svelte';
+  import Notice from '../ui/Notice.svelte';
+  import PageHeader from '../ui/PageHeader.svelte';
 
   /** The deployment that is changed, if it is none that is new. */
   const name = $derived(route.id);
@@ -50,10 +52,10 @@
   }
 </script>
 
-<div class="page">
+<PageHeader title={name ? t.deploy.change(name) : t.deploy.title} back={{ href: '#/deployments', text: t.pages.deployments }} />
+<div class="columns">
   <section class="stack">
-    <h1>{name ? t.deploy.change(name) : t.deploy.title}</h1>
-    {#if problem}<div class="notice bad" role="alert"><p>{problem}</p></div>{/if}
+    {#if problem}<Notice kind="bad" alert text={problem} />{/if}
     <div class="card stack">
       <label>
         {t.deploy.document}
@@ -77,7 +79,7 @@
       <p class="soft">{t.deploy.notPlanned}</p>
     {/if}
     {#if isPlanned && deletes}
-      <label class="row"><input type="checkbox" bind:checked={agreed} />{t.deploy.agree}</label>
+      <label class="check"><input type="checkbox" bind:checked={agreed} />{t.deploy.agree}</label>
     {/if}
     <div class="row">
       <Act kind={isPlanned ? '' : 'primary'} disabled={!text.trim()} run={plan}>{t.deploy.plan}</Act>
@@ -87,22 +89,23 @@
 </div>
 
 <style>
-  .page {
+  .columns {
     display: grid;
     grid-template-columns: minmax(0, 1.2fr) minmax(0, 1fr);
-    gap: 1.2rem;
+    gap: var(--space-4);
+    margin-top: var(--space-5);
     align-items: start;
   }
   textarea {
     font-family: var(--mono);
-    font-size: 0.85rem;
+    font-size: var(--text-sm);
   }
   aside {
     position: sticky;
     top: 1.8rem;
   }
-  @media (max-width: 1000px) {
-    .page {
+  @media (max-width: 1100px) {
+    .columns {
       grid-template-columns: minmax(0, 1fr);
     }
     aside {

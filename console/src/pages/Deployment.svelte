@@ -1,15 +1,24 @@
 <script lang="ts">
+  import Layers from '@lucide/svelte/icons/layers';
+
   import { Refusal, get, remove } from '../lib/api';
-  import { duration, hourly, short, time } from '../lib/format';
+  import { duration, size, time } from '../lib/format';
   import { node } from '../lib/node.svelte';
   import { route } from '../lib/route.svelte';
   import { t } from '../lib/texts';
   import type { Deployment } from '../lib/types';
   import { watching } from '../lib/watching';
   import Act from '../parts/Act.svelte';
+  import Amount from '../parts/Amount.svelte';
   import Ask from '../parts/Ask.svelte';
   import Pill from '../parts/Pill.svelte';
+  import ProviderName from '../parts/ProviderName.svelte';
   import Spent from '../parts/Spent.svelte';
+  import Card from '../ui/Card.svelte';
+  import Notice from '../ui/Notice.svelte';
+  import PageHeader from '../ui/PageHeader.svelte';
+  import Stat from '../ui/Stat.svelte';
+  import Stats from '../ui/Stats.svelte';
 
   const EVERY_MS = 2_000;
   const MOST_EVENTS = 30;
@@ -28,7 +37,6 @@
 
   const machines = $derived(one?.groups.flatMap((group) => group.machines) ?? []);
   const rate = $derived(machines.reduce((sum, machine) => sum + BigInt(machine.rate), 0n));
-  const symbol = $derived(node.status?.symbol ?? '');
 
   async function destroy() {
     one = await remove<Deployment>(path);
@@ -36,42 +44,30 @@
   }
 </script>
 
-{#if !one}
-  <div class="card stack">
-    <h1>{name}</h1>
-    <p>{problem || t.working}</p>
-    <div><a class="button" href="#/deployments">{t.deployments.title}</a></div>
-  </div>
-{:else}
-  <div class="stack">
-    <div class="row apart">
-      <div class="row">
-        <h1>{one.name}</h1>
-        <Pill text={t.deployments.state[one.state]} kind={one.trouble ? 'warn' : one.state === 'running' ? 'good' : ''} />
-      </div>
-      {#if one.state !== 'ending'}
-        <div class="row">
-          <a class="button" href="#/deploy/{one.name}">{t.deployments.change}</a>
-          <button class="danger" onclick={() => (asking = true)}>{t.deployments.destroy}</button>
-        </div>
-      {/if}
-    </div>
-    {#if one.trouble}<div class="notice"><p>{one.trouble}</p></div>{/if}
-    {#if one.paid_until}<p class="soft">{t.deployments.paidFor(duration(Math.max(0, one.paid_until - node.now)))}</p>{/if}
-
-    <section class="card stack">
-      <div>
-        <p class="big" data-test="rate">{hourly(rate)}&nbsp;{symbol}{t.perHour}</p>
-        <p class="soft">{t.deployments.now}</p>
-      </div>
-      <Spent name={t.deployments.today} spent={one.spent_today} most={one.budget_per_day} />
-      <Spent name={t.deployments.total} spent={one.spent} most={one.budget_total} />
-      <p class="soft">{t.deployments.spentHint}</p>
-    </section>
+<div class="page">
+  <PageHeader title={name} icon={Layers} back={{ href: '#/deployments', text: t.pages.deployments }}>
+    {#snippet badge()}
+      {#if one}<Pill text={t.deployments.state[one.state]} kind={one.trouble ? 'warn' : one.state === 'running' ? 'good' : ''} />{/if}
+    {/snippet}
+    {#if one && one.state !== 'ending'}
+      <a class="button" href="#/deploy/{one.name}">{t.deployments.change}</a>
+      <button class="danger" onclick={() => (asking = true)}>{t.deployments.destroy}</button>
+    {/if}
+  </PageHeader>
+  {#if !one}
+    <p class="card soft">{problem || t.loading}</p>
+  {:else}
+    {#if one.trouble}<Notice text={one.trouble} />{/if}
+    <Stats>
+      <Stat label={t.deployments.machines}>
+        {machines.filter(({ state }) => state === 'up').length} / {one.groups.reduce((all, group) => all + group.wanted, 0)}
+      </Stat>
+      <Stat label={t.deployments.now} test="rate"><Amount base={rate * 3600n} per={t.perHour} /></Stat>
+      <Stat label={t.deployments.prepaid} hint={t.deployments.prepaidHint}>{one.paid_until ? duration(one.paid_until - node.now) : t.none}</Stat>
+    </Stats>
 
     {#each one.groups as group (group.group)}
-      <section class="card stack">
-        <h2>{group.group} <span class="soft">({t.deployments.size(group.wanted, group.min, group.max)})</span></h2>
+      <Card title={group.group} hint={t.deployments.size(group.wanted, group.min, group.max)}>
         {#if group.machines.length}
           <table>
             <thead>
@@ -79,19 +75,24 @@
                 <th>{t.deployments.head.machine}</th>
                 <th>{t.deployments.head.state}</th>
                 <th class="wide">{t.deployments.head.provider}</th>
-                <th>{t.deployments.head.price}</th>
+                <th class="number">{t.deployments.head.price}</th>
               </tr>
             </thead>
             <tbody>
               {#each group.machines as machine (machine.lease)}
+                {@const lease = node.leases.find(({ id }) => id === machine.lease)}
                 <tr data-test="machine">
-                  <td><a href="#/machine/{machine.lease}">{machine.host_name}</a></td>
                   <td>
-                    {t.deployments.machine[machine.state]}{machine.current ? '' : `, ${t.deployments.old}`}
+                    <a class="name" href="#/machine/{machine.lease}">{machine.host_name}</a>
+                    <p class="soft"><small>{[lease?.size && size(lease.size), lease?.image, lease?.region].filter(Boolean).join(' · ')}</small></p>
+                  </td>
+                  <td>
+                    <Pill text={t.deployments.machine[machine.state]} kind={machine.state === 'up' ? 'good' : ''} />
+                    {#if !machine.current}<span class="soft">{t.deployments.old}</span>{/if}
                     {#if machine.trouble}<p class="soft">{machine.trouble}</p>{/if}
                   </td>
-                  <td class="wide"><code>{machine.provider ? short(machine.provider) : t.none}</code></td>
-                  <td>{hourly(machine.rate)}&nbsp;{symbol}{t.perHour}</td>
+                  <td class="wide">{#if machine.provider}<ProviderName address={machine.provider} />{:else}{t.none}{/if}</td>
+                  <td class="number"><Amount base={BigInt(machine.rate) * 3600n} per={t.perHour} /></td>
                 </tr>
               {/each}
             </tbody>
@@ -99,51 +100,53 @@
         {:else}
           <p class="soft">{t.deployments.noMachine}</p>
         {/if}
-      </section>
+      </Card>
     {/each}
 
+    <Card title={t.deployments.costs} hint={t.deployments.spentHint}>
+      <Spent name={t.deployments.today} spent={one.spent_today} most={one.budget_per_day} />
+      <Spent name={t.deployments.total} spent={one.spent} most={one.budget_total} />
+    </Card>
+
     {#if Object.keys(one.outputs).length}
-      <section class="card stack">
-        <h2>{t.deployments.outputs}</h2>
+      <Card title={t.deployments.outputs}>
         <dl class="facts">
           {#each Object.entries(one.outputs) as [key, value] (key)}
             <dt>{key}</dt>
             <dd>{value ?? t.deployments.unknown}</dd>
           {/each}
         </dl>
-      </section>
+      </Card>
     {/if}
 
-    <section class="card stack">
-      <h2>{t.deployments.history}</h2>
-      <ol class="stack">
+    <Card title={t.deployments.history}>
+      <ol class="stack tight">
         {#each one.events.toReversed().slice(0, MOST_EVENTS) as event, at (at)}
-          <li>{event.text} <span class="soft">{time(event.at)}</span></li>
+          <li><span class="soft">{time(event.at)}</span> <span>{event.text}</span></li>
         {/each}
       </ol>
-    </section>
+    </Card>
     <details class="card">
       <summary>{t.deployments.document}</summary>
       <!-- svelte-ignore a11y_no_noninteractive_tabindex -->
       <pre tabindex="0" aria-label={t.deployments.document}>{one.document}</pre>
     </details>
-  </div>
-{/if}
+  {/if}
+</div>
 
 {#if asking && one}
   <Ask title={t.deployments.destroyTitle(one.name)} close={() => (asking = false)}>
     <p>{t.deployments.destroyText(machines.length)}</p>
-    <Act kind="danger" run={destroy}>{t.deployments.destroy}</Act>
+    <Act kind="primary danger" run={destroy}>{t.deployments.destroy}</Act>
   </Ask>
 {/if}
 
 <style>
-  ol {
-    gap: 0.5rem;
-  }
-  summary {
-    cursor: pointer;
-    font-weight: 550;
+  li {
+    display: flex;
+    flex-wrap: wrap;
+    gap: 0 var(--space-4);
+    overflow-wrap: anywhere;
   }
   pre {
     max-height: 30rem;

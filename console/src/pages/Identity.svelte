@@ -6,6 +6,9 @@
   import type { Credential, Grant, Identity } from '../lib/types';
   import Act from '../parts/Act.svelte';
   import Command from '../parts/Command.svelte';
+  import Badge from '../ui/Badge.svelte';
+  import Card from '../ui/Card.svelte';
+  import PageHeader from '../ui/PageHeader.svelte';
 
   let who = $state.raw<Identity | undefined>();
   let all = $state.raw<Credential[]>([]);
@@ -30,26 +33,23 @@
   const text = (value: unknown) => (typeof value === 'string' ? value : JSON.stringify(value));
 </script>
 
-<div class="stack">
-  <h1>{t.identity.title}</h1>
+<div class="page">
+  <PageHeader title={t.pages.identity} hint={t.identity.hint} />
   {#if who}
-    <section class="card stack">
-      <h2>{t.identity.names}</h2>
+    <Card title={t.identity.names}>
       <dl class="facts">
         <dt>{t.identity.account}</dt>
         <dd><code>{who.account.did}</code></dd>
         <dt>{t.identity.node}</dt>
         <dd><code>{who.node.did}</code></dd>
       </dl>
-    </section>
+    </Card>
   {/if}
-  <section class="card stack">
-    <h2>{t.identity.credentials}</h2>
-    <p class="soft">{t.identity.credentialsHint}</p>
+  <Card title={t.identity.credentials} hint={t.identity.credentialsHint}>
     {#each all as one (one.id)}
       <div class="row apart" data-test="credential">
         <div class="what">
-          <b>{one.kind}</b> {#if one.revoked}<span class="soft">{t.identity.revoked}</span>{/if}
+          <b>{one.kind}</b> {#if one.revoked}<Badge text={t.identity.revoked} kind="bad" />{/if}
           <p class="soft">
             {mine(one) ? t.identity.of(short(one.subject)) : t.identity.by(short(one.issuer))}{#if one.valid_until}, {t.identity.until(time(one.valid_until))}{/if}
           </p>
@@ -62,18 +62,17 @@
     {/each}
     <label>{t.identity.add}<textarea rows="3" bind:value={jwt}></textarea><small>{t.identity.addHint}</small></label>
     <div class="row"><Act disabled={!jwt.trim()} run={add}>{t.identity.keep}</Act></div>
-  </section>
-  <section class="card stack">
-    <h2>{t.identity.grants}</h2>
+  </Card>
+  <Card title={t.identity.grants}>
     {#each grants as one (one.lease + one.account)}
       <div>
-        <p><b>{one.roles}</b> <span class="soft">{one.until ? t.grants.until(time(one.until)) : t.grants.always}</span></p>
+        <p><b>{one.roles}</b> <span class="soft">{one.until ? t.identity.until(time(one.until)) : t.identity.always}</span></p>
         <Command text="sublet ssh {one.lease}" />
       </div>
     {:else}
       <p class="soft">{t.identity.noGrants}</p>
     {/each}
-  </section>
+  </Card>
 </div>
 
 <style>

@@ -1,6 +1,7 @@
 <script lang="ts">
   import { t } from '../lib/texts';
   import Command from '../parts/Command.svelte';
+  import Notice from '../ui/Notice.svelte';
 
   let { badLink }: { badLink: string } = $props();
 </script>
@@ -8,7 +9,7 @@
 <main class="card stack">
   <img src="/icon.svg" alt="" width="44" height="44" />
   <h1>{t.link.lockedTitle}</h1>
-  {#if badLink}<div class="notice bad" role="alert"><p>{t.link.badLink} {badLink}</p></div>{/if}
+  {#if badLink}<Notice kind="bad" alert text="{t.link.badLink} {badLink}" />{/if}
   <p>{t.link.locked}</p>
   <Command text="sublet console" />
   <p class="soft">{t.link.lockedWhy}</p>
@@ -16,7 +17,7 @@
 
 <style>
   main {
-    max-width: 28rem;
+    width: min(28rem, 100% - 2rem);
     margin: 14vh auto 0;
     padding: 2rem;
   }

@@ -1,147 +1,171 @@
 <script lang="ts">
-  import { hourly, parseAmount } from '../lib/format';
-  import { trait, values } from '../lib/market';
+  import SearchX from '@lucide/svelte/icons/search-x';
+  import SlidersHorizontal from '@lucide/svelte/icons/sliders-horizontal';
+  import Store from '@lucide/svelte/icons/store';
+
+  import { parseAmount, rounded, tokens } from '../lib/format';
+  import { byPrice, forSale, promisedUptime, trait, values } from '../lib/market';
   import { node } from '../lib/node.svelte';
+  import { providers } from '../lib/providers.svelte';
   import { t } from '../lib/texts';
   import type { Offer } from '../lib/types';
+  import MarketHeader from '../parts/MarketHeader.svelte';
   import Offers from '../parts/Offers.svelte';
   import Prices from '../parts/Prices.svelte';
+  import Card from '../ui/Card.svelte';
+  import Chart from '../ui/Chart.svelte';
+  import Empty from '../ui/Empty.svelte';
 
-  let vcpus = $state<number | null>(null);
-  let least = $state<number | null>(null);
-  let region = $state('');
-  let image = $state('');
-  let fact = $state('');
-  let price = $state('');
-  let points = $state<number | null>(null);
-  let sort = $state<keyof typeof t.market.sorts>('price');
+  /** The plot of supply shows this many of the cheapest offers. */
+  const MAX_STEPS = 500;
 
-  const symbol = $derived(node.status?.symbol ?? '');
-  const live = $derived((node.offers ?? []).filter((offer) => offer.digest && offer.unit.vcpus > 0));
-  const regions = $derived(values(live, 'region'));
-  const images = $derived(values(live, 'image'));
-
-  const byPrice = (a: Offer, b: Offer) => Number(BigInt(a.price_per_second) - BigInt(b.price_per_second));
+  type Numbers = Record<'vcpus' | 'memory' | 'gpus' | 'uptime' | 'hours', number | null>;
+  const NONE: Numbers & Record<'region' | 'image' | 'ingress' | 'trait' | 'price', string> = {
+    ...{ vcpus: null, memory: null, gpus: null, uptime: null, hours: null },
+    ...{ region: '', image: '', ingress: '', trait: '', price: '' },
+  };
   const orders: Record<keyof typeof t.market.sorts, (a: Offer, b: Offer) => number> = {
     price: byPrice,
     memory: (a, b) => b.unit.memory_mib - a.unit.memory_mib || byPrice(a, b),
     cpu: (a, b) => b.unit.vcpus - a.unit.vcpus || byPrice(a, b),
     points: (a, b) => b.points - a.points || byPrice(a, b),
   };
+
+  let filter = $state({ ...NONE });
+  let sort = $state<keyof typeof orders>('price');
+  let showMore = $state(false);
+
+  const unit = $derived(`${node.status?.symbol ?? ''}${t.perHour}`);
+  const live = $derived(forSale(node.offers));
+  const isFiltered = $derived(Object.values(filter).some(Boolean));
   const shown = $derived.by(() => {
-    const most = parseAmount(price);
+    const want = $state.snapshot(filter);
+    const maxPrice = parseAmount(want.price);
     const fits = (offer: Offer) =>
-      offer.unit.vcpus >= (vcpus ?? 0) &&
-      offer.unit.memory_mib >= (least ?? 0) &&
-      offer.points >= (points ?? 0) &&
-      (!region || trait(offer, 'region').includes(region)) &&
-      (!image || trait(offer, 'image').includes(image)) &&
-      (!fact.trim() || offer.traits.some((one) => one.includes(fact.trim()))) &&
-      (most === undefined || BigInt(offer.price_per_second) * 3600n <= most);
+      offer.unit.vcpus >= (want.vcpus ?? 0) &&
+      offer.unit.memory_mib >= (want.memory ?? 0) &&
+      (offer.unit.gpus ?? 0) >= (want.gpus ?? 0) &&
+      (!want.uptime || (promisedUptime(offer) ?? 0) >= want.uptime) &&
+      (!want.hours || (providers.of(offer.provider)?.paid_seconds ?? 0) >= want.hours * 3600) &&
+      (['region', 'image', 'ingress'] as const).every((key) => !want[key] || trait(offer, key).includes(want[key])) &&
+      (!want.trait.trim() || offer.traits.some((one) => one.includes(want.trait.trim()))) &&
+      (maxPrice === undefined || BigInt(offer.price_per_second) * 3600n <= maxPrice);
     return live.filter(fits).sort(orders[sort]);
   });
 
-  // How many machines cost at most a price: a step for each offer that is shown.
-  const depth = $derived.by(() => {
-    const steps = [...shown].sort(byPrice).slice(0, 500);
+  const supply = $derived.by(() => {
     let units = 0;
-    const points = steps.map((offer) => ({ price: Number(offer.price_per_second), units: (units += offer.units) }));
-    const [low, high] = [points[0]?.price ?? 0, points.at(-1)?.price ?? 0];
-    const x = (value: number) => (high > low ? ((value - low) / (high - low)) * 560 : 280) + 20;
-    const y = (value: number) => 92 - (value / Math.max(1, units)) * 80;
-    const path = points.map((point) => `H${x(point.price).toFixed(1)}V${y(point.units).toFixed(1)}`).join('');
-    return { path: `M20 92${path}H600`, low, high, units };
+    const cheapest = shown.toSorted(byPrice).slice(0, MAX_STEPS);
+    const points = cheapest.map((offer) => ({ x: tokens(BigInt(offer.price_per_second) * 3600n), y: (units += offer.units) }));
+    return points.filter(({ x }, at) => x !== points[at + 1]?.x);
   });
 </script>
 
-<div class="stack">
-  <div class="row apart">
-    <h1>{t.market.title}</h1>
-    <p class="soft" role="status">{t.market.found(shown.length, live.length)}</p>
-  </div>
+{#snippet choose(key: 'region' | 'image')}
+  <label>
+    {t.market[key]}
+    <select bind:value={filter[key]}>
+      <option value="">{t.market.any}</option>
+      {#each values(live, key) as one (one)}<option>{one}</option>{/each}
+    </select>
+  </label>
+{/snippet}
 
-  <form class="card filters" onsubmit={(event) => event.preventDefault()}>
-    <label>{t.market.vcpus}<input type="number" min="1" bind:value={vcpus} /></label>
-    <label>{t.market.memory}<input type="number" min="1" step="128" bind:value={least} /></label>
-    <label>{t.market.price}<input inputmode="decimal" autocomplete="off" placeholder={symbol} bind:value={price} /></label>
-    <label>{t.market.points}<input type="number" min="0" bind:value={points} /></label>
-    <label>
-      {t.market.region}
-      <select bind:value={region}>
-        <option value="">{t.market.any}</option>
-        {#each regions as one (one)}<option>{one}</option>{/each}
-      </select>
-    </label>
-    <label>
-      {t.market.image}
-      <select bind:value={image}>
-        <option value="">{t.market.any}</option>
-        {#each images as one (one)}<option>{one}</option>{/each}
-      </select>
-    </label>
-    <label>{t.market.trait}<input autocomplete="off" placeholder="arch=x86_64" bind:value={fact} /></label>
-    <label>
-      {t.market.sort}
-      <select bind:value={sort}>
-        {#each Object.entries(t.market.sorts) as [key, name] (key)}<option value={key}>{name}</option>{/each}
-      </select>
-    </label>
-  </form>
+<div class="page">
+  <MarketHeader current="offers" />
 
-  {#if shown.length > 1 && depth.high > depth.low}
-    <figure class="card">
-      <figcaption class="row apart">
-        <h2>{t.market.depth}</h2>
-        <span class="soft">{depth.units}</span>
-      </figcaption>
-      <svg viewBox="0 0 620 96" preserveAspectRatio="none" role="img" aria-label={t.market.depthHint}>
-        <path class="area" d="{depth.path}V92H20Z" />
-        <path class="edge" d={depth.path} />
-      </svg>
-      <div class="row apart soft">
-        <span>{hourly(BigInt(depth.low))} {symbol}{t.perHour}</span>
-        <span>{hourly(BigInt(depth.high))} {symbol}{t.perHour}</span>
+  <section class="card list" aria-label={t.market.offers}>
+    <form class="stack tight" onsubmit={(event) => event.preventDefault()}>
+      <div class="filters">
+        <label>{t.market.vcpus}<input type="number" min="1" placeholder={t.market.any} bind:value={filter.vcpus} /></label>
+        <label>{t.market.memory}<input type="number" min="0" step="128" placeholder={t.market.any} bind:value={filter.memory} /></label>
+        {@render choose('region')}
+        {@render choose('image')}
+        <label>
+          {t.market.ingress}
+          <select bind:value={filter.ingress}>
+            <option value="">{t.market.any}</option>
+            {#each t.market.ingresses as [key, text] (key)}<option value={key}>{text}</option>{/each}
+          </select>
+        </label>
+        <label>
+          {t.market.sort}
+          <select bind:value={sort}>
+            {#each Object.entries(t.market.sorts) as [key, name] (key)}<option value={key}>{name}</option>{/each}
+          </select>
+        </label>
+        {#if showMore}
+          <label>{t.market.gpus}<input type="number" min="0" placeholder={t.market.any} bind:value={filter.gpus} /></label>
+          <label>{t.market.price}<input inputmode="decimal" autocomplete="off" placeholder={unit} bind:value={filter.price} /></label>
+          <label>
+            {t.market.uptime}
+            <input type="number" min="0" max="100" step="any" placeholder={t.market.any} bind:value={filter.uptime} />
+          </label>
+          <label>{t.market.paidHours}<input type="number" min="0" placeholder={t.market.any} bind:value={filter.hours} /></label>
+          <label>{t.market.trait}<input autocomplete="off" placeholder="arch=x86_64" bind:value={filter.trait} /></label>
+        {/if}
       </div>
-    </figure>
-  {/if}
+      <div class="row apart">
+        <small class="soft" role="status">{t.market.found(shown.length, live.length)}</small>
+        <span class="row">
+          {#if isFiltered}<button type="button" class="quiet small" onclick={() => (filter = { ...NONE })}>{t.market.clear}</button>{/if}
+          <button type="button" class="quiet small" aria-expanded={showMore} onclick={() => (showMore = !showMore)}>
+            <SlidersHorizontal />{t.market.more}
+          </button>
+        </span>
+      </div>
+    </form>
+    {#if shown.length}
+      <Offers offers={shown} name={t.market.offers} image={filter.image} rent />
+    {:else if live.length}
+      <Empty bare icon={SearchX} title={t.market.empty} hint={t.market.emptyHint} />
+    {:else if node.offers}
+      <Empty bare icon={Store} title={t.market.emptyBook} hint={t.market.emptyBookHint}>
+        <a class="button" href="#/network">{t.market.toNetwork}</a>
+      </Empty>
+    {/if}
+  </section>
 
-  <Prices {vcpus} memory={least} />
-
-  {#if shown.length}
-    <div class="card list"><Offers offers={shown} name={t.market.title} rent /></div>
-  {:else}
-    <p class="card soft">{live.length ? t.market.empty : t.market.emptyBook}</p>
-  {/if}
+  <div class="grid" style:--column="24rem">
+    <Prices vcpus={filter.vcpus} memory={filter.memory} />
+    {#if supply.length > 1}
+      <Card title={t.market.depth} hint={t.market.depthHint}>
+        <Chart
+          label={t.market.depth}
+          kind="step"
+          x={{ name: t.market.priceIn(unit), format: (price) => `${rounded(price)} ${unit}` }}
+          unit={t.market.machines}
+          format={rounded}
+          max={4}
+          height={248}
+          series={[{ name: t.market.machines, points: supply }]}
+        />
+      </Card>
+    {/if}
+  </div>
 </div>
 
 <style>
-  .filters {
-    display: grid;
-    grid-template-columns: repeat(auto-fit, minmax(7.4rem, 1fr));
-    align-items: end;
-    gap: 0.8rem;
-  }
-  figure {
-    margin: 0;
-  }
-  svg {
-    display: block;
-    width: 100%;
-    height: 90px;
-    margin: 0.4rem 0;
-  }
-  .area {
-    fill: var(--accent);
-    opacity: 0.14;
-  }
-  .edge {
-    fill: none;
-    stroke: var(--accent);
-    stroke-width: 2;
-    vector-effect: non-scaling-stroke;
-  }
   .list {
     padding: 0;
     overflow: hidden;
+  }
+  form {
+    padding: var(--space-4) var(--space-5) var(--space-2);
+  }
+  .filters {
+    display: grid;
+    grid-template-columns: repeat(6, minmax(0, 1fr));
+    align-items: end;
+    gap: var(--space-3);
+  }
+  @media (max-width: 1060px) {
+    form {
+      padding-inline: var(--space-4);
+    }
+    .filters {
+      grid-template-columns: repeat(3, minmax(0, 1fr));
+      gap: var(--space-2);
+    }
   }
 </style>

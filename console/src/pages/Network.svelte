@@ -5,6 +5,13 @@
   import { t } from '../lib/texts';
   import type { Partner, Reach, Status } from '../lib/types';
   import { watching } from '../lib/watching';
+  import ProviderName from '../parts/ProviderName.svelte';
+  import Badge from '../ui/Badge.svelte';
+  import Card from '../ui/Card.svelte';
+  import Notice from '../ui/Notice.svelte';
+  import PageHeader from '../ui/PageHeader.svelte';
+  import Stat from '../ui/Stat.svelte';
+  import Stats from '../ui/Stats.svelte';
 
   const EVERY_MS = 10_000;
 
@@ -31,25 +38,16 @@
   $effect(() => watching(EVERY_MS, load));
 </script>
 
-<div class="stack">
-  <h1>{t.network.title}</h1>
-  <div class="numbers">
-    <div class="card"><p class="big">{status.peers.length}</p><p class="soft">{t.network.peers}</p></div>
-    <div class="card"><p class="big">{status.book.offers}</p><p class="soft">{t.network.bookText(status.book.offers, status.book.bids)}</p></div>
-    <div class="card">
-      <p class="big">{duration(Math.max(0, status.chain_time - status.watched_until))}</p>
-      <p class="soft">{t.network.behind}</p>
-    </div>
-  </div>
-  {#if reach}
-    <section class="card stack">
-      <h2>{t.network.reach}: {t.network.reached[reach.reached]}</h2>
-      <p class="soft">{reach.because}</p>
-      {#if reach.remedy}<div class="notice"><p>{reach.remedy}</p></div>{/if}
-    </section>
-  {/if}
-  <section class="card stack">
-    <h2>{t.network.node}</h2>
+<div class="page">
+  <PageHeader title={t.pages.network} hint={t.network.hint} />
+  <Stats>
+    <Stat label={t.network.peers} hint={t.network.peersHint}>{status.peers.length}</Stat>
+    <Stat label={t.network.book} hint={t.network.bids(status.book.bids)}>{status.book.offers}</Stat>
+    <Stat label={t.network.lag} hint={t.network.lagHint}>{duration(status.chain_time - status.watched_until)}</Stat>
+    <Stat label={t.network.reach}>{reach ? t.network.reached[reach.reached] : t.none}</Stat>
+  </Stats>
+  {#if reach?.remedy}<Notice text={reach.remedy} />{/if}
+  <Card title={t.network.node}>
     <dl class="facts">
       <dt>{t.network.version}</dt>
       <dd>{status.version}</dd>
@@ -59,43 +57,37 @@
       <dd>{status.chain_id}</dd>
       <dt>{t.network.market}</dt>
       <dd><code>{status.market}</code></dd>
+      {#if reach}<dt>{t.network.reach}</dt><dd>{reach.because}</dd>{/if}
       <dt>{t.network.addresses}</dt>
       <dd>{#each status.listen as address (address)}<code class="line">{address}</code>{/each}</dd>
     </dl>
-  </section>
-  <div class="two">
-    <section class="card stack">
-      <h2>{t.network.gossip}</h2>
+  </Card>
+  <div class="grid">
+    <Card title={t.network.gossip} hint={t.network.gossipHint}>
       <dl class="facts">
         {#each Object.entries(counters(status)) as [name, times] (name)}
-          <dt>{name}</dt>
+          <dt>{name.replaceAll('_', ' ')}</dt>
           <dd>{times} <span class="soft">{rates[name] ? t.network.aMinute(rates[name]) : ''}</span></dd>
         {/each}
       </dl>
-    </section>
-    <section class="card stack">
-      <h2>{t.network.partners}</h2>
+    </Card>
+    <Card title={t.network.partners}>
       {#each partners.slice(0, 30) as partner (partner.role + partner.account + partner.node)}
         <div>
-          <b>{partner.role}</b> <code>{short(partner.account)}</code>
-          <p class="soft">
-            {#each Object.entries(partner.seen) as [what, { times, last }] (what)}{what} × {times}, {time(last)} {/each}
-          </p>
+          {#if partner.role === 'provider'}<ProviderName address={partner.account} />{:else}<code>{short(partner.account)}</code>{/if}
+          <Badge text={partner.role} />
+          {#each Object.entries(partner.seen) as [what, { times, last }] (what)}
+            <p class="soft"><small>{what.replaceAll('_', ' ')} × {times}, {time(last)}</small></p>
+          {/each}
         </div>
       {:else}
         <p class="soft">{t.network.noPartners}</p>
       {/each}
-    </section>
+    </Card>
   </div>
 </div>
 
 <style>
-  .numbers,
-  .two {
-    display: grid;
-    grid-template-columns: repeat(auto-fit, minmax(min(15rem, 100%), 1fr));
-    gap: 1rem;
-  }
   .line {
     display: block;
   }

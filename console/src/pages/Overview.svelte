@@ -1,153 +1,146 @@
 <script lang="ts">
-  import { decimal, duration, hourly } from '../lib/format';
-  import { held, isOpen, isStorageLease } from '../lib/market';
+  import Box from '@lucide/svelte/icons/box';
+  import Boxes from '@lucide/svelte/icons/boxes';
+  import ListChecks from '@lucide/svelte/icons/list-checks';
+  import Server from '@lucide/svelte/icons/server';
+  import Wallet from '@lucide/svelte/icons/wallet';
+
+  import { bought, rent } from '../lib/bill';
+  import { DAY, lastDays } from '../lib/days';
+  import { decimal, duration, tokens } from '../lib/format';
+  import { pending, rented } from '../lib/machines';
+  import { forSale, held, isOpen, sum, totalRate } from '../lib/market';
   import { node } from '../lib/node.svelte';
   import { t } from '../lib/texts';
   import { type BrowserWallet, approve } from '../lib/wallet';
   import Amount from '../parts/Amount.svelte';
+  import Command from '../parts/Command.svelte';
   import Conditions from '../parts/Conditions.svelte';
-  import LeaseCard from '../parts/LeaseCard.svelte';
+  import MachineTable from '../parts/MachineTable.svelte';
   import MoveTokens from '../parts/MoveTokens.svelte';
   import Wallets from '../parts/Wallets.svelte';
+  import Card from '../ui/Card.svelte';
+  import Chart from '../ui/Chart.svelte';
+  import Notice from '../ui/Notice.svelte';
+  import PageHeader from '../ui/PageHeader.svelte';
+  import Stat from '../ui/Stat.svelte';
+  import Stats from '../ui/Stats.svelte';
+
+  const DAYS = 14;
+  const STARTS = [['container', Box], ['compose', Boxes], ['job', ListChecks], ['machine', Server]] as const;
 
   const wallet = $derived(node.wallet);
   const symbol = $derived(node.status?.symbol ?? '');
-  const mine = $derived(node.leases.filter((lease) => lease.role === 'buyer'));
-  const running = $derived(mine.filter(isOpen));
-  const past = $derived(mine.filter((lease) => !isOpen(lease) && !isStorageLease(lease)));
-  const machines = $derived(running.filter((lease) => !isStorageLease(lease)));
-  // Bids on their way to a machine: the chain knows nothing of them yet.
-  const coming = $derived(
-    node.bids.filter(
-      (bid) => ['seeking', 'accepted', 'settled'].includes(bid.phase) && !node.leases.some((lease) => lease.id === bid.id),
-    ),
-  );
-  const perSecond = $derived(
-    running.filter((lease) => lease.state === 'active').reduce((sum, lease) => sum + BigInt(lease.rate), 0n),
-  );
-  const locked = $derived(running.reduce((sum, lease) => sum + held(lease, node.now), 0n));
+  const machines = $derived(rented(node.leases).filter(isOpen));
+  const coming = $derived(pending(node.bids, node.leases));
+  const paying = $derived(bought(node.leases).filter(isOpen));
+  const perSecond = $derived(totalRate(paying));
+  const locked = $derived(sum(paying.map((lease) => held(lease, node.now))));
   const free = $derived(BigInt(wallet?.free ?? 0));
-  const money = (base: bigint) => `${decimal(base, 2)} ${symbol}`;
+  const reserved = $derived(BigInt(wallet?.reserved ?? 0));
+  const money = (base: bigint) => `${decimal(base)} ${symbol}`;
 
-  const approveKey = async (one: BrowserWallet) => {
+  const spending = $derived.by(() => {
+    const days = lastDays(node.now, DAYS);
+    const all = rent(node.leases, days[0] ?? 0, Infinity, node.now);
+    return days.map((day) => ({ x: day, y: tokens(sum(all.filter((cost) => cost.day === day).map(({ amount }) => amount))) }));
+  });
+
+  async function approveKey(one: BrowserWallet): Promise<void> {
     await approve(one);
     await node.readWallet();
-  };
+  }
 
   let way = $state<'deposit' | 'withdraw' | undefined>();
-  let showPast = $state(false);
 </script>
 
-<div class="stack">
-  <h1>{t.overview.title}</h1>
+<div class="page">
+  <PageHeader title={t.pages.overview}>
+    <button onclick={() => (way = 'deposit')}><Wallet />{t.overview.deposit}</button>
+    <button onclick={() => (way = 'withdraw')}>{t.overview.withdraw}</button>
+  </PageHeader>
 
   <Conditions />
 
   {#if wallet && (wallet.gas_wei === '0' || free === 0n || wallet.operator?.approved === false)}
-    <section class="stack" aria-label={t.overview.attention}>
+    <section class="stack tight" aria-label={t.overview.attention}>
       {#if wallet.gas_wei === '0'}
-        <div class="notice"><p>{t.overview.gas} <code>{wallet.operator?.key ?? wallet.address}</code></p></div>
+        <Notice text={t.overview.gas}><Command text={wallet.operator?.key ?? wallet.address} /></Notice>
       {/if}
       {#if wallet.operator?.approved === false}
-        <div class="notice">
-          <p>{t.overview.operator}</p>
+        <Notice text={t.overview.operator}>
           <Wallets text={t.overview.approve} run={approveKey} />
-          <p>{t.overview.approveElsewhere} <code>sublet wallet operator approve {wallet.operator.key}</code></p>
-        </div>
+          <div class="elsewhere">{t.overview.approveElsewhere} <code>sublet wallet operator approve {wallet.operator.key}</code></div>
+        </Notice>
       {/if}
       {#if free === 0n}
-        <div class="notice">
-          <p>{t.overview.noFunds}</p>
-          <button class="small" onclick={() => (way = 'deposit')}>{t.overview.deposit}</button>
-        </div>
+        <Notice kind="info" text={t.overview.noFunds}>
+          <button class="small primary" onclick={() => (way = 'deposit')}>{t.overview.deposit}</button>
+        </Notice>
       {/if}
     </section>
   {/if}
 
-  <div class="top">
-    <section class="card stack">
-      <div>
-        <p class="big" data-test="free"><Amount base={wallet?.free} /></p>
-        <p class="soft">{t.overview.free}</p>
-      </div>
-      <dl class="facts">
-        <dt>{t.overview.locked}</dt>
-        <dd data-test="locked"><Amount base={locked} /></dd>
-        <dt>{t.overview.promised}</dt>
-        <dd><Amount base={wallet?.reserved ?? undefined} /></dd>
-        <dt>{t.overview.wallet}</dt>
-        <dd><Amount base={wallet?.wallet} /></dd>
-      </dl>
-      <div class="row">
-        <button onclick={() => (way = 'deposit')}>{t.overview.deposit}</button>
-        <button onclick={() => (way = 'withdraw')}>{t.overview.withdraw}</button>
-      </div>
-    </section>
-    <section class="card stack">
-      <div>
-        <p class="big">{hourly(perSecond)}&nbsp;{symbol}{t.perHour}</p>
-        <p class="soft">{t.overview.spending}</p>
-      </div>
-      {#if perSecond > 0n}
-        <p class="soft">{t.overview.forecast(money(perSecond * 86400n), money(perSecond * 2592000n))}</p>
-        <p class="soft">{t.overview.lasts(duration(Number(free / perSecond)))}</p>
-      {:else}
-        <p class="soft">{t.overview.nothingRuns}</p>
-      {/if}
-      <a class="button primary rent" href="#/rent">{t.rent.title}</a>
-    </section>
-  </div>
+  <Stats>
+    <Stat label={t.overview.available} hint={wallet && t.overview.inWallet(money(BigInt(wallet.wallet)))} test="free">
+      <Amount base={wallet?.free} />
+    </Stat>
+    <Stat label={t.overview.locked} hint={reserved ? t.overview.reserved(money(reserved)) : t.overview.refundable} test="locked">
+      <Amount base={locked} />
+    </Stat>
+    <Stat label={t.overview.rate} hint={perSecond ? t.overview.forecast(money(perSecond * BigInt(30 * DAY))) : t.overview.nothingRuns}>
+      <Amount base={perSecond * 3600n} per={t.perHour} />
+    </Stat>
+    <Stat label={t.overview.lasts} hint={t.overview.lastsHint}>{perSecond ? duration(Number(free / perSecond)) : t.none}</Stat>
+  </Stats>
 
-  <section class="stack">
-    <h2>{t.overview.machines}</h2>
-    {#each coming as bid (bid.id)}
-      <a class="card row apart coming" href="#/machine/{bid.id}">
-        <b>{t.machine.steps[bid.phase as 'seeking' | 'accepted' | 'settled']}…</b>
-        <span class="soft">{hourly(bid.rate ?? bid.max_rate)} {symbol}{t.perHour}</span>
-      </a>
-    {/each}
-    {#each machines as lease (lease.id)}
-      <LeaseCard {lease} />
-    {/each}
-    {#if !machines.length && !coming.length}
-      <div class="card empty stack">
-        <h3>{t.overview.noMachines}</h3>
-        <p class="soft">{t.overview.noMachinesHint(node.status?.book.offers ?? 0)}</p>
-        <a class="button" href="#/market">{t.pages.market}</a>
+  {#if machines.length || coming.length}
+    <Card title={t.pages.machines}>
+      {#snippet actions()}<a class="button small" href="#/machines">{t.overview.allMachines}</a>{/snippet}
+      <MachineTable leases={machines} bids={coming} />
+    </Card>
+  {:else if node.offers}
+    <Card title={t.overview.start} hint={t.overview.startHint(forSale(node.offers).length)}>
+      <div class="grid" style:--column="12rem">
+        {#each STARTS as [kind, Glyph] (kind)}
+          <a class="choice" href="#/launch/{kind}">
+            <span class="tile"><Glyph /></span>
+            <span><b>{t.overview.starts[kind][0]}</b> <small class="soft">{t.overview.starts[kind][1]}</small></span>
+          </a>
+        {/each}
       </div>
-    {/if}
-    {#if past.length}
-      <div>
-        <button class="small" aria-expanded={showPast} onclick={() => (showPast = !showPast)}>
-          {t.overview.past} ({past.length})
-        </button>
-      </div>
-      {#if showPast}
-        {#each past.slice(0, 100) as lease (lease.id)}<LeaseCard {lease} />{/each}
-      {/if}
-    {/if}
-  </section>
+    </Card>
+  {/if}
+
+  {#if spending.some(({ y }) => y > 0)}
+    <Card title={t.overview.spending}>
+      {#snippet actions()}<a class="button small" href="#/bills">{t.overview.bills}</a>{/snippet}
+      <Chart label={t.overview.spending} kind="bars" x="day" unit={symbol} series={[{ name: t.bills.rent, points: spending }]} />
+    </Card>
+  {/if}
 </div>
 
 {#if way}<MoveTokens {way} close={() => (way = undefined)} />{/if}
 
 <style>
-  .top {
-    display: grid;
-    grid-template-columns: repeat(auto-fit, minmax(min(19rem, 100%), 1fr));
-    gap: 1rem;
+  .elsewhere {
+    flex-basis: 100%;
+    overflow-wrap: anywhere;
   }
-  .rent {
-    margin-top: auto;
-    justify-self: start;
+  .choice {
+    display: flex;
+    flex-direction: column;
+    gap: var(--space-3);
+    padding: var(--space-4);
   }
-  .empty {
-    justify-items: center;
-    padding: 2.5rem 1rem;
-    text-align: center;
+  small {
+    display: block;
   }
-  .coming {
-    color: inherit;
-    text-decoration: none;
+  @media (max-width: 860px) {
+    .choice {
+      flex-direction: row;
+      align-items: center;
+      padding: var(--space-3);
+    }
   }
 </style>

@@ -1,5 +1,7 @@
 <script lang="ts">
   // What both sides of a lease have signed of its machine's use.
+  import FileCheck from '@lucide/svelte/icons/file-check';
+
   import { download, get, post } from '../lib/api';
   import { bytes, duration, short, time } from '../lib/format';
   import { node } from '../lib/node.svelte';
@@ -9,7 +11,12 @@
   import { watching } from '../lib/watching';
   import Act from '../parts/Act.svelte';
   import Command from '../parts/Command.svelte';
-  import Spark from '../parts/Spark.svelte';
+  import Card from '../ui/Card.svelte';
+  import Chart from '../ui/Chart.svelte';
+  import Empty from '../ui/Empty.svelte';
+  import PageHeader from '../ui/PageHeader.svelte';
+  import Stat from '../ui/Stat.svelte';
+  import Stats from '../ui/Stats.svelte';
 
   const EVERY_MS = 10_000;
   /** Four hours of records. */
@@ -49,10 +56,9 @@
       .slice(-MOST)
       .toReversed(),
   );
-  const plots = $derived.by(() => {
-    const of = (part: 'cpu' | 'disk' | 'net') => rows.map((row) => row[part] / row.seconds).toReversed();
-    return { cpu: of('cpu').map((ms) => ms / 10), disk: of('disk'), net: of('net') };
-  });
+  const plot = (name: string, perSecond: (row: (typeof rows)[number]) => number) => [
+    { name, points: rows.map((row) => ({ x: row.entry.record.until, y: perSecond(row) / row.seconds })).toReversed() },
+  ];
   type Counted = UsageEntry['record']['usage'];
   const disk = (usage: Counted) => usage.disk_read_bytes + usage.disk_written_bytes;
   const net = (usage: Counted) => usage.net_received_bytes + usage.net_sent_bytes;
@@ -65,36 +71,30 @@
   }
 </script>
 
-<div class="stack">
-  <div class="row apart">
-    <h1>{t.usage.title(name)}</h1>
-    <a class="button" href="#/machine/{id}">{t.pages.machine}</a>
-  </div>
-  <p class="soft">{t.usage.hint}</p>
+<div class="page">
+  <PageHeader title={t.usage.title(name)} hint={t.usage.hint} back={{ href: `#/machine/${id}`, text: t.pages.machine }} />
   {#if last}
-    <section class="card stack">
-      <dl class="facts">
-        <dt>{t.usage.cpu}</dt>
-        <dd data-test="cpu">{seconds(last.usage.cpu_ms)}</dd>
-        <dt>{t.usage.read}</dt>
-        <dd>{bytes(last.usage.disk_read_bytes)}</dd>
-        <dt>{t.usage.written}</dt>
-        <dd>{bytes(last.usage.disk_written_bytes)}</dd>
-        <dt>{t.usage.received}</dt>
-        <dd>{bytes(last.usage.net_received_bytes)}</dd>
-        <dt>{t.usage.sent}</dt>
-        <dd>{bytes(last.usage.net_sent_bytes)}</dd>
-      </dl>
-      {#if rows.length > 1}
-        <div class="plots">
-          <Spark label={t.machine.cpu} values={plots.cpu} now="{plots.cpu.at(-1)!.toFixed(0)} %" />
-          <Spark label={t.machine.disk} values={plots.disk} now="{bytes(plots.disk.at(-1)!)}/s" />
-          <Spark label={t.machine.net} values={plots.net} now="{bytes(plots.net.at(-1)!)}/s" />
-        </div>
-      {/if}
-    </section>
-    <section class="card stack">
-      <h2>{t.usage.records}</h2>
+    <Stats>
+      <Stat label={t.usage.cpu} test="cpu">{seconds(last.usage.cpu_ms)}</Stat>
+      <Stat label={t.usage.read}>{bytes(last.usage.disk_read_bytes)}</Stat>
+      <Stat label={t.usage.written}>{bytes(last.usage.disk_written_bytes)}</Stat>
+      <Stat label={t.usage.received}>{bytes(last.usage.net_received_bytes)}</Stat>
+      <Stat label={t.usage.sent}>{bytes(last.usage.net_sent_bytes)}</Stat>
+    </Stats>
+    {#if rows.length > 1}
+      <div class="grid" style:--column="17rem">
+        <Card title={t.usage.head.cpu}>
+          <Chart label={t.usage.head.cpu} unit="%" height={150} series={plot(t.usage.head.cpu, (row) => row.cpu / 10)} />
+        </Card>
+        {#each ['disk', 'net'] as const as part (part)}
+          {@const label = t.usage.head[part]}
+          <Card title={label}>
+            <Chart {label} unit={t.usage.perSecond} format={bytes} binary height={150} series={plot(label, (row) => row[part])} />
+          </Card>
+        {/each}
+      </div>
+    {/if}
+    <Card title={t.usage.records}>
       <table>
         <thead>
           <tr>
@@ -122,24 +122,17 @@
       <div class="row"><Act run={() => download(path, `usage-${file}`)}>{t.usage.export}</Act></div>
       <p class="soft">{t.usage.exportHint}</p>
       <Command text="sublet usage verify usage-{file}" />
-    </section>
-    <section class="card stack">
-      <p class="soft">{t.usage.anchorHint}</p>
+    </Card>
+    <Card title={t.usage.proving} hint={t.usage.anchorHint}>
       <div class="row">
         <Act run={anchor}>{t.usage.anchor}</Act>
         <Act run={() => download(`${path}/${last.number}/proof`, `proof-${file}`)}>{t.usage.proof}</Act>
+        <p role="status">{anchored}</p>
       </div>
-      <p role="status">{anchored}</p>
-    </section>
+    </Card>
+  {:else if chain}
+    <Empty icon={FileCheck} title={t.usage.none} hint={t.usage.noneHint} />
   {:else}
-    <p class="card soft">{problem || (chain ? t.usage.none : t.working)}</p>
+    <p class="card soft">{problem || t.loading}</p>
   {/if}
 </div>
-
-<style>
-  .plots {
-    display: grid;
-    grid-template-columns: repeat(auto-fit, minmax(12rem, 1fr));
-    gap: 1.2rem;
-  }
-</style>

@@ -1,8 +1,23 @@
-// The console's pages. A new one is a component in this folder, a line here, and its name under `pages` in lib/texts/shell.ts; its
-// address is #/NAME, and what stands behind another / is `route.id`.
+// The console's pages. A new one is a component in this folder, a line in `pages`, its name in lib/texts/shell.ts and, if the
+// sidebar leads there, a line in `menu`. Its address is #/NAME, and what follows another / is `route.id`.
 
+import Blocks from '@lucide/svelte/icons/blocks';
+import Box from '@lucide/svelte/icons/box';
+import HandCoins from '@lucide/svelte/icons/hand-coins';
+import HardDrive from '@lucide/svelte/icons/hard-drive';
+import IdCard from '@lucide/svelte/icons/id-card';
+import Layers from '@lucide/svelte/icons/layers';
+import LayoutDashboard from '@lucide/svelte/icons/layout-dashboard';
+import ListChecks from '@lucide/svelte/icons/list-checks';
+import Peers from '@lucide/svelte/icons/network';
+import Receipt from '@lucide/svelte/icons/receipt-text';
+import Server from '@lucide/svelte/icons/server';
+import Store from '@lucide/svelte/icons/store';
+import Zap from '@lucide/svelte/icons/zap';
 import type { Component } from 'svelte';
 
+import type { t } from '../lib/texts';
+import type { Icon } from '../ui/icon';
 import Application from './Application.svelte';
 import Applications from './Applications.svelte';
 import Bills from './Bills.svelte';
@@ -15,47 +30,75 @@ import Identity from './Identity.svelte';
 import Jobs from './Jobs.svelte';
 import Launch from './Launch.svelte';
 import Machine from './Machine.svelte';
+import Machines from './Machines.svelte';
 import Market from './Market.svelte';
 import Network from './Network.svelte';
 import Overview from './Overview.svelte';
 import Provider from './Provider.svelte';
+import Providers from './Providers.svelte';
 import Rent from './Rent.svelte';
 import Usage from './Usage.svelte';
 import Volumes from './Volumes.svelte';
 
+export type PageName = keyof typeof t.pages;
+
 interface Page {
   show: Component;
-  /** Whether the menu leads there. */
-  menu: boolean;
   /** The page of the menu that it belongs to. */
-  under?: string;
+  under?: PageName;
 }
 
-export const pages = {
-  overview: { show: Overview, menu: true },
-  market: { show: Market, menu: true },
-  launch: { show: Launch, menu: false },
-  rent: { show: Rent, menu: true },
-  machine: { show: Machine, menu: false },
-  containers: { show: Containers, menu: true },
-  jobs: { show: Jobs, menu: true },
-  functions: { show: Functions, menu: true },
-  volumes: { show: Volumes, menu: true },
-  deployments: { show: Deployments, menu: true },
-  deployment: { show: Deployment, menu: false, under: 'deployments' },
-  deploy: { show: Deploy, menu: false, under: 'deployments' },
-  applications: { show: Applications, menu: true },
-  application: { show: Application, menu: false, under: 'applications' },
-  bills: { show: Bills, menu: true },
-  usage: { show: Usage, menu: false },
-  provider: { show: Provider, menu: true },
-  identity: { show: Identity, menu: true },
-  network: { show: Network, menu: true },
-} satisfies Record<string, Page>;
+export const pages: Record<PageName, Page> = {
+  overview: { show: Overview },
+  launch: { show: Launch },
+  rent: { show: Rent, under: 'launch' },
+  machines: { show: Machines },
+  machine: { show: Machine, under: 'machines' },
+  usage: { show: Usage, under: 'machines' },
+  containers: { show: Containers },
+  jobs: { show: Jobs },
+  functions: { show: Functions },
+  volumes: { show: Volumes },
+  deployments: { show: Deployments },
+  deployment: { show: Deployment, under: 'deployments' },
+  deploy: { show: Deploy, under: 'deployments' },
+  applications: { show: Applications },
+  application: { show: Application, under: 'applications' },
+  market: { show: Market },
+  providers: { show: Providers, under: 'market' },
+  bills: { show: Bills },
+  provider: { show: Provider },
+  identity: { show: Identity },
+  network: { show: Network },
+};
 
-export type PageName = keyof typeof pages;
-
-/** What the menu shows as the place where somebody is. */
-export const placeOf = (name: PageName): string => (pages[name] as Page).under ?? name;
-
-export const menu = (Object.keys(pages) as PageName[]).filter((name) => pages[name].menu);
+export const menu: { group?: keyof typeof t.nav.groups; links: [PageName, Icon][] }[] = [
+  { links: [['overview', LayoutDashboard]] },
+  {
+    group: 'run',
+    links: [
+      ['machines', Server],
+      ['containers', Box],
+      ['jobs', ListChecks],
+      ['functions', Zap],
+      ['volumes', HardDrive],
+      ['deployments', Layers],
+      ['applications', Blocks],
+    ],
+  },
+  {
+    group: 'trade',
+    links: [
+      ['market', Store],
+      ['bills', Receipt],
+      ['provider', HandCoins],
+    ],
+  },
+  {
+    group: 'node',
+    links: [
+      ['identity', IdCard],
+      ['network', Peers],
+    ],
+  },
+];

@@ -1,11 +1,14 @@
 <script lang="ts">
   // The most that machines may cost on a day, set where it stands.
+  import Gauge from '@lucide/svelte/icons/gauge';
+
   import { get, post } from '../lib/api';
-  import { decimal, parseAmount } from '../lib/format';
+  import { editable, parseAmount } from '../lib/format';
   import { node } from '../lib/node.svelte';
   import { t } from '../lib/texts';
   import type { Budget } from '../lib/types';
   import { watching } from '../lib/watching';
+  import Card from '../ui/Card.svelte';
   import Act from './Act.svelte';
   import Spent from './Spent.svelte';
 
@@ -18,8 +21,7 @@
   $effect(() => watching(EVERY_MS, () => void get<Budget>('/v1/budget').then((found) => (now = found), () => undefined)));
 
   function edit() {
-    // Without the thousands' separators that people read, and typing does not know.
-    [text, editing] = [now?.per_day ? decimal(BigInt(now.per_day)).replaceAll(',', '') : '', true];
+    [text, editing] = [now?.per_day ? editable(BigInt(now.per_day)) : '', true];
   }
   const set = (per_day: string | null) => async () => {
     now = await post<Budget>('/v1/budget', { per_day });
@@ -27,11 +29,9 @@
   };
 </script>
 
-<section class="card stack" data-test="budget">
-  <h2>{t.bills.budget}</h2>
+<Card title={t.bills.budget} hint={now && (now.per_day ? t.bills.budgetHint : t.bills.noBudget)} icon={Gauge} data-test="budget">
   {#if now}
-    <Spent name={t.bills.today} spent={now.today} most={now.per_day} />
-    <p class="soft">{now.per_day ? t.bills.budgetHint : t.bills.noBudget}</p>
+    <Spent name={t.bills.committed} spent={now.today} most={now.per_day} />
     {#if editing}
       <label>
         {t.bills.perDay} ({node.status?.symbol})
@@ -49,6 +49,6 @@
       </div>
     {/if}
   {:else}
-    <p class="soft">{t.working}</p>
+    <p class="soft">{t.loading}</p>
   {/if}
-</section>
+</Card>

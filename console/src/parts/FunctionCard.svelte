@@ -1,11 +1,15 @@
 <script lang="ts">
+  import Zap from '@lucide/svelte/icons/zap';
+
   import { get, remove } from '../lib/api';
   import { decimal } from '../lib/format';
   import { node } from '../lib/node.svelte';
   import { t } from '../lib/texts';
   import type { FunctionInfo, FunctionLog } from '../lib/types';
+  import Item from '../ui/Item.svelte';
+  import Notice from '../ui/Notice.svelte';
   import Act from './Act.svelte';
-  import Pill from './Pill.svelte';
+  import Url from './Url.svelte';
 
   let { info, mayChange, changed }: { info: FunctionInfo; mayChange: boolean; changed: () => Promise<void> } = $props();
 
@@ -27,35 +31,31 @@
   }
 </script>
 
-<article class="card stack" data-test="function">
-  <div class="row">
-    <h2>{info.name}</h2>
-    <Pill text={t.functions.state[info.state]} kind={TONES[info.state]} />
-    <span class="soft">{info.image}</span>
-  </div>
-  {#each info.address.urls as url, index (index)}<p><a href={url} target="_blank" rel="noreferrer">{url}</a></p>{/each}
-  <div class="row apart">
+<Item test="function" icon={Zap} name={info.name} state={t.functions.state[info.state]} tone={TONES[info.state]} facts={[info.image]}>
+  {#snippet actions()}
+    {#if mayChange && info.state !== 'ending'}
+      <Act kind="small" run={readOutput}>{t.functions.output}</Act>
+      <button class="small" class:danger={!isAsking} onclick={() => (isAsking = !isAsking)}>
+        {isAsking ? t.functions.keep : t.functions.remove}
+      </button>
+      {#if isAsking}<Act kind="small primary danger" run={end}>{t.functions.confirm(info.name)}</Act>{/if}
+    {/if}
+  {/snippet}
+  {#each info.address.urls as url, at (at)}<p><Url {url} /></p>{/each}
+  <div class="row apart load">
     <span>{t.functions.machines(info.ready, info.machines)}</span>
     <span>{t.functions.requests(info.running, info.waiting)}</span>
     <span>{t.functions.invocations(info.invocations.count, info.invocations.millis, info.rejected)}</span>
     <span>{t.functions.spent(`${decimal(BigInt(info.spent))} ${node.status?.symbol ?? ''}`, info.machines > 0)}</span>
   </div>
-  {#if problem}<div class="notice"><p>{problem}</p></div>{/if}
-  {#if mayChange && info.state !== 'ending'}
-    <div class="row">
-      <Act kind="small" run={readOutput}>{t.functions.output}</Act>
-      <button class="small" onclick={() => (isAsking = !isAsking)}>{isAsking ? t.functions.keep : t.functions.remove}</button>
-      {#if isAsking}<Act kind="small danger" run={end}>{t.functions.confirm(info.name)}</Act>{/if}
-    </div>
-  {/if}
+  {#if problem}<Notice text={problem} />{/if}
   {#if output}<pre>{output}</pre>{/if}
-</article>
+</Item>
 
 <style>
-  article {
-    overflow-wrap: anywhere;
-  }
-  pre {
-    white-space: pre-wrap;
+  .load {
+    column-gap: var(--space-5);
+    padding-top: var(--space-3);
+    border-top: 1px solid var(--line);
   }
 </style>

@@ -1,8 +1,13 @@
 <script lang="ts">
   // What `sublet doctor` finds, but for the boot of a machine.
+  import CircleCheck from '@lucide/svelte/icons/circle-check';
+  import CircleMinus from '@lucide/svelte/icons/circle-minus';
+
   import { get } from '../lib/api';
   import { t } from '../lib/texts';
   import type { Finding } from '../lib/types';
+  import Card from '../ui/Card.svelte';
+  import Notice from '../ui/Notice.svelte';
   import Act from './Act.svelte';
 
   let found = $state<Finding[] | undefined>();
@@ -10,25 +15,29 @@
   $effect(() => void look().catch(() => undefined));
 </script>
 
-<section class="card stack" aria-live="polite">
-  <div class="row apart">
-    <h2>{t.provider.health}</h2>
-    <Act kind="small" run={look}>{t.provider.lookAgain}</Act>
+<Card title={t.provider.health} aria-live="polite">
+  {#snippet actions()}<Act kind="small" run={look}>{t.provider.checkAgain}</Act>{/snippet}
+  <div class="stack tight">
+    {#each found ?? [] as { part, verdict, detail, remedy }, at (at)}
+      {#if verdict === 'ok' || verdict === 'skipped'}
+        <p>
+          {#if verdict === 'ok'}<span class="ok"><CircleCheck /></span>{:else}<span class="soft"><CircleMinus /></span>{/if}
+          <span><b>{part}</b> <span class="soft">{detail}</span></span>
+        </p>
+      {:else}
+        <Notice kind={verdict === 'failed' ? 'bad' : 'warn'} text="{part}: {detail}{remedy ? `: ${remedy}` : ''}" />
+      {/if}
+    {/each}
   </div>
-  {#each found ?? [] as { part, verdict, detail, remedy } (part)}
-    {#if verdict === 'ok' || verdict === 'skipped'}
-      <p><span class="good" aria-hidden="true">✓</span> <b>{part}</b> <span class="soft">{detail}</span></p>
-    {:else}
-      <div class="notice" class:bad={verdict === 'failed'}><p><b>{part}</b> {detail}{remedy ? `: ${remedy}` : ''}</p></div>
-    {/if}
-  {/each}
-</section>
+</Card>
 
 <style>
-  .good {
+  .ok {
     color: var(--good);
   }
   p {
+    display: flex;
+    gap: var(--space-2);
     overflow-wrap: anywhere;
   }
 </style>

@@ -1,11 +1,14 @@
 <script lang="ts">
+  import ListChecks from '@lucide/svelte/icons/list-checks';
+
   import { get, post } from '../lib/api';
   import { decimal, duration, parseAmount, short } from '../lib/format';
   import { node } from '../lib/node.svelte';
   import { t } from '../lib/texts';
   import type { Job, Task, TaskLog } from '../lib/types';
+  import Item from '../ui/Item.svelte';
+  import Notice from '../ui/Notice.svelte';
   import Act from './Act.svelte';
-  import Pill from './Pill.svelte';
 
   let { job, mayChange, changed }: { job: Job; mayChange: boolean; changed: () => Promise<void> } = $props();
 
@@ -30,23 +33,20 @@
   }
 </script>
 
-<article class="card stack" data-test="job">
-  <div class="row apart">
-    <div class="row">
-      <h2>{job.name}</h2>
-      <Pill text={t.jobs.state[job.state]} kind={TONES[job.state]} />
+<Item test="job" icon={ListChecks} name={job.name} state={t.jobs.state[job.state]} tone={TONES[job.state]} facts={[t.jobs.results(job.out)]}>
+  {#snippet actions()}
+    {#if mayChange && ['running', 'paused'].includes(job.state)}<Act kind="small danger" run={() => order('cancel')}>{t.jobs.cancel}</Act>{/if}
+  {/snippet}
+  <div class="stack tight">
+    <meter min="0" max={job.tasks} value={job.done} aria-label={job.name}></meter>
+    <div class="row apart">
+      <b>{t.jobs.tasks(job.done, job.tasks, job.failed)}</b>
+      {#if job.leases}<span>{t.jobs.machines(job.machines, job.leases)}</span>{/if}
+      {#if job.seconds_left}<span>{t.jobs.left(duration(job.seconds_left))}</span>{/if}
+      <span>{t.jobs.spent(decimal(BigInt(job.spent)), `${decimal(BigInt(job.budget))} ${symbol}`)}</span>
     </div>
-    {#if mayChange && ['running', 'paused'].includes(job.state)}<Act kind="small" run={() => order('cancel')}>{t.jobs.cancel}</Act>{/if}
   </div>
-  <progress max={job.tasks} value={job.done} aria-label={job.name}></progress>
-  <div class="row apart">
-    <span>{t.jobs.tasks(job.done, job.tasks, job.failed)}</span>
-    {#if job.leases}<span>{t.jobs.machines(job.machines, job.leases)}</span>{/if}
-    {#if job.seconds_left}<span>{t.jobs.left(duration(job.seconds_left))}</span>{/if}
-    <span>{t.jobs.spent(decimal(BigInt(job.spent)), `${decimal(BigInt(job.budget))} ${symbol}`)}</span>
-  </div>
-  <p class="soft">{t.jobs.results(job.out)}</p>
-  {#if job.problem}<div class="notice"><p>{job.problem}</p></div>{/if}
+  {#if job.problem}<Notice text={job.problem} />{/if}
   {#each job.avoided as one (one.provider)}<p class="soft">{t.jobs.avoids(short(one.provider), one.wrong_output)}</p>{/each}
   {#if job.failed}<div class="row"><Act kind="small" run={readFailures}>{t.jobs.showFailures}</Act></div>{/if}
   {#each failures as task (task.number)}
@@ -63,19 +63,9 @@
       </Act>
     </div>
   {/if}
-</article>
+</Item>
 
 <style>
-  article {
-    overflow-wrap: anywhere;
-  }
-  progress {
-    width: 100%;
-    accent-color: var(--accent);
-  }
-  pre {
-    white-space: pre-wrap;
-  }
   .resume {
     align-items: end;
   }

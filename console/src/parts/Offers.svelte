@@ -1,41 +1,57 @@
 <script lang="ts">
   // Offers as a table. Only the rows in sight are drawn, so that ten thousand scroll like ten.
-  import { decimal, memory, short } from '../lib/format';
-  import { trait } from '../lib/market';
-  import { node } from '../lib/node.svelte';
+  import { compute, percent, rounded } from '../lib/format';
+  import { promisedUptime, trait } from '../lib/market';
+  import { failures, paidHours, providers } from '../lib/providers.svelte';
   import { t } from '../lib/texts';
   import type { Offer } from '../lib/types';
+  import Badge from '../ui/Badge.svelte';
+  import Amount from './Amount.svelte';
+  import ProviderName from './ProviderName.svelte';
 
-  /** `name` says what the table holds; `rent` gives each row a link that rents it. */
-  let { offers, name, rent = false }: { offers: Offer[]; name: string; rent?: boolean } = $props();
+  interface Props {
+    offers: Offer[];
+    /** What the table holds. */
+    name: string;
+    /** Whether each row has a link that rents it. */
+    rent?: boolean;
+    /** The image to rent, where an offer has several. */
+    image?: string;
+  }
+  let { offers, name, rent = false, image = '' }: Props = $props();
 
-  /** Pixels: the height of `.offer`. */
-  const ROW = 52;
+  /** Pixels: below this width a row becomes a card. */
+  const NARROW = 880;
+  /** Pixels: the height of a row and of a card. */
+  const [ROW, CARD] = [62, 128];
   /** Rows above and below those in sight. */
   const SPARE = 5;
 
   let top = $state(0);
   let height = $state(600);
-  const symbol = $derived(node.status?.symbol ?? '');
-  const first = $derived(Math.max(0, Math.min(Math.floor(top / ROW), offers.length) - SPARE));
-  const visible = $derived(offers.slice(first, first + Math.ceil(height / ROW) + 2 * SPARE));
+  let width = $state(NARROW);
+  const row = $derived(width < NARROW ? CARD : ROW);
+  const first = $derived(Math.max(0, Math.min(Math.floor(top / row), offers.length) - SPARE));
+  const visible = $derived(offers.slice(first, first + Math.ceil(height / row) + 2 * SPARE));
   const below = $derived(Math.max(0, offers.length - first - visible.length));
 
-  const href = (offer: Offer) => {
-    const { vcpus, memory_mib, disk_gib } = offer.unit;
-    return `#/rent/${[vcpus, memory_mib, disk_gib, trait(offer, 'image')[0] ?? ''].map(encodeURIComponent).join(',')}/${offer.provider}`;
-  };
+  const imagesOf = (offer: Offer) => trait(offer, 'image').sort((a, b) => Number(b === image) - Number(a === image));
+  const ingressOf = (offer: Offer) =>
+    [...t.market.ingresses].filter(([key]) => trait(offer, 'ingress').includes(key)).map(([, text]) => text);
+
+  function href(offer: Offer): string {
+    const { vcpus, memory_mib, disk_gib, gpus } = offer.unit;
+    const machine = [vcpus, memory_mib, disk_gib ?? 0, imagesOf(offer)[0] ?? ''].map(encodeURIComponent).join(',');
+    const wishes = Object.entries({ region: trait(offer, 'region')[0], gpus, uptime: trait(offer, 'uptime')[0] });
+    const query = wishes.flatMap(([key, value]) => (value ? [`${key}=${encodeURIComponent(value)}`] : [])).join('&');
+    return `#/rent/${machine}/${offer.provider}${query && `?${query}`}`;
+  }
 </script>
 
-<div class="list" class:rent role="table" aria-label={name} aria-rowcount={offers.length + 1}>
-  <div class="offer head soft" role="row">
-    <span role="columnheader">{t.market.head.price}</span>
-    <span role="columnheader">{t.market.head.size}</span>
-    <span role="columnheader" class="wide">{t.market.head.where}</span>
-    <span role="columnheader" class="wide">{t.market.head.units}</span>
-    <span role="columnheader" class="wide">{t.market.head.points}</span>
-    <span role="columnheader" class="wide">{t.market.head.provider}</span>
-    {#if rent}<span role="columnheader"><span class="hidden">{t.market.rent}</span></span>{/if}
+<div class="list" class:narrow={width < NARROW} role="table" aria-label={name} aria-rowcount={offers.length + 1} bind:clientWidth={width}>
+  <div class="offer head soft" class:sr-only={width < NARROW} role="row">
+    {#each Object.entries(t.market.head) as [key, text] (key)}<span role="columnheader" class={key}>{text}</span>{/each}
+    {#if rent}<span role="columnheader"><span class="sr-only">{t.market.rent}</span></span>{/if}
   </div>
   <!-- svelte-ignore a11y_no_noninteractive_tabindex -->
   <div
@@ -46,78 +62,122 @@
     bind:clientHeight={height}
     onscroll={(event) => (top = event.currentTarget.scrollTop)}
   >
-    <div role="presentation" style:height="{first * ROW}px"></div>
+    <div role="presentation" style:height="{first * row}px"></div>
     {#each visible as offer, at (offer.digest)}
-      <div class="offer" role="row" aria-rowindex={first + at + 2} data-test="offer">
-        <span role="cell"><b>{decimal(BigInt(offer.price_per_second) * 3600n, 3)}</b> <span class="soft">{symbol}{t.perHour}</span></span>
-        <span role="cell">{offer.unit.vcpus} CPU · {memory(offer.unit.memory_mib)}<span class="disk">{` · ${offer.unit.disk_gib} GiB`}</span></span>
-        <span role="cell" class="wide">{trait(offer, 'region')[0] ?? t.none}</span>
-        <span role="cell" class="wide">{offer.units}</span>
-        <span role="cell" class="wide">{offer.points}</span>
-        <span role="cell" class="wide"><code>{short(offer.provider)}</code></span>
+      {@const images = imagesOf(offer)}
+      {@const ingress = ingressOf(offer)}
+      {@const promised = promisedUptime(offer)}
+      {@const record = providers.of(offer.provider)}
+      <div class="offer" role="row" aria-rowindex={first + at + 2} data-test="offer" style:height="{row}px">
+        <div role="cell" class="size">
+          <b title={trait(offer, 'gpu').join(', ')}>{compute(offer.unit)}</b>
+          <small>{[...trait(offer, 'gpu').slice(0, 1), t.size.disk(offer.unit.disk_gib ?? 0)].join(' · ')}</small>
+        </div>
+        <div role="cell" class="image" title={images.join(', ')}>
+          <span>{images[0] ?? t.none}</span>
+          {#if images.length > 1}<small>{images.slice(1).join(', ')}</small>{/if}
+        </div>
+        <div role="cell" class="region" title={trait(offer, 'region').join(', ')}><span>{trait(offer, 'region')[0] ?? t.none}</span></div>
+        <div role="cell" class="ingress" title={ingress.join(', ')}>
+          <span>{ingress.slice(0, 2).join(', ') || t.none}</span>
+          {#if ingress.length > 2}<small>{ingress.slice(2).join(', ')}</small>{/if}
+        </div>
+        <div role="cell" class="uptime">
+          <span>{promised ? t.market.promised(promised) : t.none}</span>
+          {#if offer.uptime?.slots}<small>{t.market.attested(percent(offer.uptime.up, offer.uptime.slots))}</small>{/if}
+        </div>
+        <div role="cell" class="provider">
+          <span><ProviderName address={offer.provider} /></span>
+          {#if record}
+            <small>{record.leases ? t.providers.summary(rounded(paidHours(record)), failures(record)) : t.providers.newcomer}</small>
+          {/if}
+        </div>
+        <div role="cell" class="price">
+          <b><Amount base={BigInt(offer.price_per_second) * 3600n} per={t.perHour} /></b>
+          <small>{t.market.available(offer.units)}</small>
+        </div>
         {#if rent}
-          <span role="cell" class="go">
-            {#if offer.mine}<span class="soft">{t.market.mine}</span>{:else}<a class="button small" href={href(offer)}>{t.market.rent}</a>{/if}
-          </span>
+          <div role="cell" class="go">
+            {#if offer.mine}<Badge text={t.market.mine} />{:else}<a class="button small" href={href(offer)}>{t.market.rent}</a>{/if}
+          </div>
         {/if}
       </div>
     {/each}
-    <div role="presentation" style:height="{below * ROW}px"></div>
+    <div role="presentation" style:height="{below * row}px"></div>
   </div>
 </div>
 
 <style>
   .list {
-    container-type: inline-size;
+    position: relative;
     overflow: hidden;
   }
   .scroll {
-    max-height: min(66vh, 46rem);
+    max-height: min(70vh, 46rem);
     overflow-y: auto;
+    outline-offset: -2px;
   }
   .offer {
     display: grid;
-    grid-template-columns: 9rem minmax(12rem, 1.6fr) minmax(0, 1fr) 3.5rem 4.5rem 8.5rem;
+    grid-template-columns: minmax(0, 14fr) minmax(0, 9fr) minmax(0, 8fr) minmax(0, 9fr) minmax(0, 9fr) minmax(0, 20fr) 6.5rem 3.5rem;
     align-items: center;
-    gap: 0.8rem;
-    height: 52px;
-    padding: 0 1.1rem;
-    border-bottom: 1px solid var(--line);
+    gap: 0 var(--space-3);
+    padding: 0 var(--space-5);
+    border-top: 1px solid var(--line);
   }
-  .rent .offer {
-    grid-template-columns: 9rem minmax(12rem, 1.6fr) minmax(0, 1fr) 3.5rem 4.5rem 8.5rem 5rem;
+  .scroll .offer:hover {
+    background: var(--ground);
   }
-  .offer > * {
+  .head:not(.sr-only) {
+    height: 38px;
+    font-size: var(--text-sm);
+    font-weight: 550;
+  }
+  [role='cell']:not(.go) > * {
+    display: block;
     overflow: hidden;
     text-overflow: ellipsis;
     white-space: nowrap;
   }
-  .offer > .go {
-    overflow: visible;
+  small {
+    color: var(--soft);
+    font-size: var(--text-xs);
+  }
+  .price,
+  .go {
     text-align: right;
   }
-  .head {
-    height: 42px;
-    font-size: 0.88rem;
+  .price :global(.unit) {
+    color: var(--soft);
+    font-size: var(--text-xs);
+    font-weight: 400;
   }
-  .hidden {
-    position: absolute;
-    left: -100vw;
+  .narrow .offer {
+    grid-template-columns: repeat(4, minmax(0, 1fr));
+    grid-template-areas: 'size size price price' 'image region ingress uptime' 'provider provider provider go';
+    align-content: center;
+    gap: var(--space-1) var(--space-2);
+    padding: 0 var(--space-4);
   }
-  /* By the room that the table has, not the window. */
-  @container (max-width: 50rem) {
-    .wide,
-    .disk {
-      display: none;
-    }
-    .offer,
-    .rent .offer {
-      grid-template-columns: 7.5rem minmax(0, 1fr);
-      padding: 0 0.8rem;
-      font-size: 0.92rem;
-    }
-    .rent .offer {
-      grid-template-columns: 7.5rem minmax(0, 1fr) 4.5rem;
-    }
+  .narrow :is(.image, .region, .ingress, .uptime) {
+    font-size: var(--text-xs);
+  }
+  .narrow :is(.image, .ingress, .uptime) small {
+    display: none;
+  }
+  .narrow .size {
+    grid-area: size;
+  }
+  .narrow .price {
+    grid-area: price;
+  }
+  .narrow .uptime {
+    text-align: right;
+  }
+  .narrow .provider {
+    grid-area: provider;
+  }
+  .narrow .go {
+    grid-area: go;
   }
 </style>

@@ -1,12 +1,16 @@
 <script lang="ts">
   // An offer of this node, whose price and number can be changed where they stand.
   import { post, remove } from '../lib/api';
-  import { decimal, memory, parseAmount } from '../lib/format';
+  import { editable, hourly, parseAmount, size } from '../lib/format';
   import { isStorageOffer, trait } from '../lib/market';
   import { node } from '../lib/node.svelte';
+  import { suggestPrice } from '../lib/selling';
   import { t } from '../lib/texts';
   import type { Offer } from '../lib/types';
+  import Badge from '../ui/Badge.svelte';
   import Act from './Act.svelte';
+  import Amount from './Amount.svelte';
+  import SuggestedPrice from './SuggestedPrice.svelte';
 
   let { offer }: { offer: Offer } = $props();
   const symbol = $derived(node.status?.symbol ?? '');
@@ -18,12 +22,14 @@
   // A GiB costs too little to be priced by the hour.
   const isStorage = $derived(isStorageOffer(offer));
   const period = $derived(isStorage ? 30n * 86_400n : 3600n);
-  const shown = $derived(decimal(BigInt(offer.price_per_second) * period, 3));
+  const asked = $derived(BigInt(offer.price_per_second) * period);
   const rate = $derived((parseAmount(price) ?? 0n) / period);
+  const market = $derived(suggestPrice(node.offers, offer.unit, offer.provider)?.median);
+  /** Percent above the market's price. */
+  const premium = $derived(market ? Math.round((100 * Number(offer.price_per_second)) / Number(market) - 100) : 0);
 
   function edit() {
-    // Without the thousands' separators that people read, and typing does not know.
-    [price, units, editing] = [shown.replaceAll(',', ''), offer.units, true];
+    [price, units, editing] = [editable(asked), offer.units, true];
   }
   async function change() {
     await post(path, { price_per_second: String(rate), units });
@@ -36,38 +42,65 @@
   }
 </script>
 
-<div class="row apart" data-test="own-offer">
+<li class="stack tight" data-test="own-offer">
+  <div class="row apart">
+    <div class="what">
+      <p>{isStorage ? t.volumes.offered(offer.units) : `${offer.units} × ${size(offer.unit)}`}</p>
+      <small class="soft">
+        {[trait(offer, 'region')[0], offer.refused ? t.provider.refused(offer.refused) : !offer.digest && t.provider.allLeased]
+          .filter(Boolean)
+          .join(' · ')}
+      </small>
+    </div>
+    {#if !editing}
+      <div class="price">
+        <b><Amount base={asked} per={isStorage ? t.volumes.perMonth : t.perHour} /></b>
+        {#if market}
+          <Badge
+            text={premium > 0 ? t.provider.above(premium) : premium < 0 ? t.provider.below(-premium) : t.provider.level}
+            kind={premium > 0 ? 'warn' : 'good'}
+          />
+          <br /><small class="soft">{t.provider.market(`${hourly(market)} ${symbol}${t.perHour}`)}</small>
+        {/if}
+      </div>
+      <div class="row">
+        <button class="small" onclick={edit}>{t.provider.edit}</button>
+        <Act kind="small danger" run={withdraw}>{t.provider.withdraw}</Act>
+      </div>
+    {/if}
+  </div>
   {#if editing}
-    <span class="row">
+    <div class="row fields">
       <label>{t.provider.units}<input type="number" min="1" bind:value={units} /></label>
       <label>{isStorage ? t.volumes.price : t.provider.price} ({symbol})<input inputmode="decimal" autocomplete="off" bind:value={price} /></label>
-    </span>
-    <span class="row">
-      <button class="small" onclick={() => (editing = false)}>{t.cancel}</button>
-      <Act kind="small primary" disabled={!rate || !units} run={change}>{t.provider.save}</Act>
-    </span>
-  {:else}
-    <span>
-      <b>{shown} {symbol}{isStorage ? t.volumes.perMonth : t.perHour}</b>
-      {#if isStorage}
-        {t.volumes.offered(offer.units)}
-      {:else}
-        {offer.units} × {offer.unit.vcpus} CPU · {memory(offer.unit.memory_mib)} · {offer.unit.disk_gib} GiB
-      {/if}
-      <span class="soft">
-        {trait(offer, 'region')[0] ?? ''}
-        {offer.refused ? t.provider.refused(offer.refused) : offer.digest ? '' : t.provider.allLeased}
-      </span>
-    </span>
-    <span class="row">
-      <button class="small" onclick={edit}>{t.provider.edit}</button>
-      <Act kind="small" run={withdraw}>{t.provider.withdraw}</Act>
-    </span>
+      <Act kind="primary" disabled={!rate || !units} run={change}>{t.provider.save}</Act>
+      <button onclick={() => (editing = false)}>{t.cancel}</button>
+    </div>
+    {#if !isStorage}<SuggestedPrice unit={offer.unit} use={(suggested) => (price = suggested)} />{/if}
   {/if}
-</div>
+</li>
 
 <style>
+  li:not(:first-child) {
+    margin-top: var(--space-3);
+    padding-top: var(--space-3);
+    border-top: 1px solid var(--line);
+  }
+  .what,
+  .price {
+    flex: 1 1 16rem;
+    overflow-wrap: anywhere;
+  }
+  .what p {
+    font-weight: 550;
+  }
+  b {
+    margin-right: var(--space-1);
+  }
+  .fields {
+    align-items: end;
+  }
   label {
-    width: 9rem;
+    flex: 0 1 13rem;
   }
 </style>

@@ -4,6 +4,7 @@
   import { node } from '../lib/node.svelte';
   import { t } from '../lib/texts';
   import type { Plan } from '../lib/types';
+  import Notice from '../ui/Notice.svelte';
 
   let { plan }: { plan: Plan } = $props();
   const symbol = $derived(node.status?.symbol ?? '');
@@ -26,7 +27,7 @@
 </script>
 
 {#each plan.lost_disks ?? [] as lost (lost.lease)}
-  <div class="notice bad"><p>{t.deploy.deletes(lost.host_name, lost.replaced)}</p></div>
+  <Notice kind="bad" text={t.deploy.deletes(lost.host_name, lost.replaced)} />
 {/each}
 <ul class="stack">
   {#each plan.changes as change, at (at)}<li>{change}</li>{:else}<li>{t.deploy.same}</li>{/each}
@@ -37,8 +38,8 @@
     <tr>
       <th>{t.deploy.head.group}</th>
       <th>{t.deploy.head.machines}</th>
-      <th>{t.deploy.head.cheapest}</th>
-      <th>{t.deploy.head.most}</th>
+      <th class="number">{t.deploy.head.cheapest}</th>
+      <th class="number">{t.deploy.head.most}</th>
     </tr>
   </thead>
   <tbody>
@@ -46,8 +47,8 @@
       <tr class:sum={at === rows.length}>
         <td>{row.group}</td>
         <td>{row.machines}</td>
-        <td>{row.cheapest === undefined ? t.deploy.noOffer : price(row.cheapest)}</td>
-        <td>{price(row.most)}</td>
+        <td class="number">{row.cheapest === undefined ? t.deploy.noOffer : price(row.cheapest)}</td>
+        <td class="number">{price(row.most)}</td>
       </tr>
     {/each}
   </tbody>
@@ -57,7 +58,7 @@
   {plan.budget_total ? t.deploy.total(money(plan.budget_total)) : ''}
   {plan.budget_per_day || plan.budget_total ? '' : t.deploy.noBudget}
 </p>
-{#each plan.warnings as warning, at (at)}<div class="notice"><p>{warning}</p></div>{/each}
+{#each plan.warnings as warning, at (at)}<Notice text={warning} />{/each}
 
 <style>
   ul {

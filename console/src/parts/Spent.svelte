@@ -7,14 +7,7 @@
   const part = $derived(most && BigInt(most) > 0n ? Number((BigInt(spent) * 1000n) / BigInt(most)) : 0);
 </script>
 
-<div>
-  <p class="row apart"><span class="soft">{name}</span> <span><Amount base={spent} />{#if most}{' / '}<Amount base={most} />{/if}</span></p>
+<div class="stack tight">
+  <p class="row apart"><span class="soft">{name}</span> <span><Amount base={spent} />{#if most}&nbsp;/ <Amount base={most} />{/if}</span></p>
   {#if most}<meter min="0" max="1000" high="900" optimum="0" value={Math.min(1000, part)} aria-label={name}></meter>{/if}
 </div>
-
-<style>
-  meter {
-    width: 100%;
-    height: 10px;
-  }
-</style>

@@ -11,41 +11,19 @@
 
 {#if lease.state === 'active'}
   <div class="time">
-    <meter min="0" max={whole} value={left} low={whole / 4} optimum={whole} aria-label={t.machine.timeLeft}></meter>
-    <span class="soft">{t.lease.left(duration(left))}</span>
+    <meter min="0" max={whole} value={left} low={whole / 4} optimum={whole} aria-label={t.machines.timeLeft}></meter>
+    <span>{t.lease.left(duration(left))}</span>
   </div>
 {/if}
 
 <style>
   .time {
     display: flex;
-    align-items: center;
-    gap: 0.8rem;
-    min-width: 12rem;
-  }
-  meter {
-    flex: 1;
-    height: 8px;
-    border: 0;
-    border-radius: 8px;
-    background: var(--sunk);
-  }
-  meter::-webkit-meter-bar {
-    height: 8px;
-    border: 0;
-    border-radius: 8px;
-    background: var(--sunk);
-  }
-  meter::-webkit-meter-optimum-value {
-    border-radius: 8px;
-    background: var(--good);
-  }
-  meter::-webkit-meter-suboptimum-value {
-    border-radius: 8px;
-    background: var(--warn);
+    flex-direction: column-reverse;
+    gap: var(--space-1);
+    min-width: 6rem;
   }
   span {
     white-space: nowrap;
-    font-size: 0.9rem;
   }
 </style>

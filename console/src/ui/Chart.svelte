@@ -102,7 +102,7 @@
   }
 </script>
 
-<figure data-test="chart">
+<div class="chart" data-test="chart">
   <div
     class="plot"
     role="slider"
@@ -167,7 +167,7 @@
       </div>
     {/if}
   </div>
-  <figcaption class="row apart">
+  <div class="row apart foot">
     <span class="row legend">
       {#if series.length > 1}
         {#each series as { name }, at (at)}<span><i style:background={colour(at)}></i>{name}</span>{/each}
@@ -176,7 +176,7 @@
       {/if}
     </span>
     <button type="button" class="quiet" aria-expanded={showTable} onclick={() => (showTable = !showTable)}>{t.chart.table}</button>
-  </figcaption>
+  </div>
   {#if showTable}
     <!-- svelte-ignore a11y_no_noninteractive_tabindex -->
     <div class="values" role="group" tabindex="0" aria-label={label}>
@@ -192,10 +192,10 @@
       </table>
     </div>
   {/if}
-</figure>
+</div>
 
 <style>
-  figure {
+  .chart {
     min-width: 0;
   }
   .plot {
@@ -266,7 +266,7 @@
     margin-right: 0.5em;
     border-radius: 2px;
   }
-  figcaption {
+  .foot {
     color: var(--soft);
     font-size: var(--text-xs);
   }

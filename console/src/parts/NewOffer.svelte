@@ -1,0 +1,47 @@
+<script lang="ts">
+  import { post } from '../lib/api';
+  import { DAY } from '../lib/days';
+  import { parseAmount } from '../lib/format';
+  import { node } from '../lib/node.svelte';
+  import { t } from '../lib/texts';
+  import Act from './Act.svelte';
+  import Ask from './Ask.svelte';
+  import SuggestedPrice from './SuggestedPrice.svelte';
+
+  let { close }: { close: () => void } = $props();
+
+  const unit = $state({ vcpus: 1, memory_mib: 512, disk_gib: 1 });
+  let units = $state(1);
+  let price = $state('');
+  const rate = $derived((parseAmount(price) ?? 0n) / 3600n);
+
+  async function offer(): Promise<void> {
+    await post('/v1/offers', {
+      unit,
+      units,
+      price_per_second: String(rate),
+      bond_seconds: 600,
+      min_duration: 300,
+      max_duration: 30 * DAY,
+      activate_within: 300,
+      burn: false,
+      traits: [],
+    });
+    await node.readOffers();
+    close();
+  }
+</script>
+
+<Ask title={t.provider.newOffer} {close}>
+  <div class="grid" style:--column="7rem">
+    <label>{t.provider.vcpus}<input type="number" min="1" bind:value={unit.vcpus} /></label>
+    <label>{t.provider.memoryField}<input type="number" min="64" step="64" bind:value={unit.memory_mib} /></label>
+    <label>{t.provider.diskField}<input type="number" min="0" bind:value={unit.disk_gib} /></label>
+  </div>
+  <div class="grid" style:--column="9rem">
+    <label>{t.provider.units}<input type="number" min="1" bind:value={units} /></label>
+    <label>{t.provider.price} ({node.status?.symbol})<input inputmode="decimal" autocomplete="off" bind:value={price} /></label>
+  </div>
+  <SuggestedPrice {unit} use={(suggested) => (price = suggested)} />
+  <Act kind="primary" disabled={!rate || !units} run={offer}>{t.provider.post}</Act>
+</Ask>
