@@ -166,7 +166,7 @@ pub enum ChainError {
     },
     /// The same, and nobody else has sent the call in its place.
     #[error(
-        "{address} has no gas money for {call}, and the provider's node has not sent it in its place ({why}): send some of \
+        "{address} has no gas for {call}, and the provider's node has not sent it in its place ({why}): send some of \
          the chain's native currency to {address}"
     )]
     NotSentFor {
@@ -338,7 +338,7 @@ pub enum ChainError {
     },
     /// The faucet was asked for on a chain where money is not free.
     #[error(
-        "the chain at {url} is not a development chain ({version}) and has no faucet: get tokens and gas money \
+        "the chain at {url} is not a development chain ({version}) and has no faucet: get tokens and gas \
          from whoever runs the market"
     )]
     NotADevnet {

@@ -193,7 +193,9 @@ impl Application {
         let text = String::from_utf8(found.document.to_vec()).map_err(|error| problem(error.to_string()))?;
         let read = Specification::read_published(&text).map_err(|error| problem(error.to_string()))?;
         if typed(&read) != groups {
-            return Err(problem("its groups are not those that the contract deals seats by".to_owned()));
+            return Err(problem(
+                "its groups differ from those by which the contract assigns slots".to_owned(),
+            ));
         }
         Ok(Some(read))
     }

@@ -42,7 +42,7 @@ fn signed_in(input: &[u8], told: &Migration) -> Result<(Migration, [Bytes; 2]), 
         Ok(MigrationsCalls::activateAndRecord(call)) => {
             (Migration { started_at: 0, ..*told }, call.m, [call.giverSignature, call.takerSignature])
         }
-        _ => return Err(unreadable_log("its transaction records no move by itself".to_owned())),
+        _ => return Err(unreadable_log("its transaction records no migration by itself".to_owned())),
     };
     if said != solidity_migration(&signed) {
         return Err(unreadable_log("its transaction says something else".to_owned()));

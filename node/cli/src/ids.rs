@@ -24,6 +24,11 @@ pub(crate) fn whole(text: &str) -> Option<B256> {
     bare(text).parse().ok()
 }
 
+/// Whether a text names this id by its digits, and not by a machine's name.
+pub(crate) fn is_prefix(text: &str, id: B256) -> bool {
+    matches!(pick(text, &[(hex::encode(id), None)]), Ok(Some(_)))
+}
+
 fn bare(text: &str) -> &str {
     text.strip_suffix(&format!(".{DOMAIN}")).unwrap_or(text)
 }
@@ -53,10 +58,7 @@ pub(crate) fn pick(text: &str, choices: &[Choice<'_>]) -> Result<Option<usize>, 
     let shown = shortened(&all);
     let more = if shown.len() > NAMED { ", …" } else { "" };
     let named = shown.iter().take(NAMED).map(|id| format!("0x{id}")).collect::<Vec<_>>().join(", ");
-    Err(Refused(format!(
-        "'{text}' can be {} things: {named}{more}; give more digits of the one that is meant",
-        all.len()
-    )))
+    Err(Refused(format!("'{text}' has {} matches: {named}{more}; give more digits", all.len())))
 }
 
 /// The choices among leases. Only a machine that runs has its name; of the two leases that one of ours has while it moves, that in

@@ -6,7 +6,7 @@ use clap::{Arg, Command};
 pub(crate) fn add(command: Command) -> Command {
     let with_flag = |command: Command| {
         let flag = Arg::new("passphrase_file").long("passphrase-file").value_name("FILE");
-        command.arg(flag.help("Accepted and not read: this command needs no passphrase"))
+        command.arg(flag.help("Ignored: this command needs no passphrase"))
     };
     command.mut_subcommand("wallet", |wallet| {
         wallet

@@ -221,7 +221,7 @@ fn of_purchase(records: &Records<'_>, lease: &ChainLease, purchase: &Purchase) -
             add(Severity::Warning, "machine_down", &text, &show);
         }
         if let Some(why) = records.services.and_then(|services| services.migrations.evacuation_trouble(id)) {
-            let what = format!("its provider wants it to go, and it cannot: {why}");
+            let what = format!("its provider is draining the host, and it cannot migrate: {why}");
             add(Severity::Warning, "evacuation_blocked", &what, &format!("lease migrate {called}"));
         }
         if let Some(left) =
@@ -397,8 +397,9 @@ fn of_shortfall(Shortfall { lease, called, funded_until, missing }: Shortfall) -
     let what = format!(
         "{called}: its funds end at {}, and {} are missing to renew them",
         time(funded_until),
-        Amount(missing)
+        Amount(missing).at_least()
     );
-    let amount = sublet_market::amount::plain(sublet_market::Token::adopted().payable(missing));
+    let deposit = Amount(sublet_market::Token::adopted().payable(missing)).at_least();
+    let amount = deposit.split_once(' ').map_or(deposit.as_str(), |(number, _symbol)| number);
     condition(Severity::Warning, ("funds_short", lease), what, format!("sublet wallet deposit {amount}"))
 }

@@ -16,9 +16,9 @@ const MARKER: &str = ".sublet-machines";
 pub enum IntegrityError {
     /// The folder of machines is not the one that the leases ran in.
     #[error(
-        "state_dir {dir} has none of the {machines} leased machines: mount its disk, or correct state_dir in node.toml. If the \
-         disks are lost for good, run `mkdir -p {dir} && touch {dir}/{MARKER}`: the machines then start empty, and their buyers \
-         are told"
+        "state_dir {dir} has none of the {machines} leased machines: mount its disk, or correct state_dir in node.toml. If \
+         the disks are lost for good, run `mkdir -p {dir} && touch {dir}/{MARKER}`: the machines then start empty, and \
+         their buyers are notified"
     )]
     MachinesMissing {
         /// The folder.
@@ -28,7 +28,7 @@ pub enum IntegrityError {
     },
     /// Open leases name another node key.
     #[error(
-        "node.key is not the key under which the open lease {0} was made, so its partner would not know this node: restore \
+        "node.key is not the key under which the open lease {0} was made, so its counterparty would not know this node: restore \
          node.key from a backup of the home. If it is lost, end the lease with `sublet close {0}`, and move sublet.redb away"
     )]
     NodeKeyReplaced(B256),

@@ -121,7 +121,7 @@ impl Core {
         let is_over = seen.view.state == LeaseState::Ended;
         self.take_in(id, seen)?;
         if !is_over {
-            tracing::warn!(lease = %id, "an RPC endpoint has told of an end that this lease has not had");
+            tracing::warn!(lease = %id, "an RPC endpoint wrongly reported that this lease had ended");
             self.store.update::<ChainLease>(id.as_slice(), |lease| {
                 lease.end = None;
                 lease.events.retain(|logged| !matches!(logged.event, MarketEvent::LeaseEnded { .. }));

@@ -46,14 +46,14 @@ impl Core {
         let hash = match self.p2p.request(node, Vec::new(), request).await {
             Ok(TradeResponse::Sent(hash)) => hash,
             Ok(TradeResponse::Declined(no)) => return failed(&no.detail, true),
-            Ok(_) => return failed("its answer was none", false),
+            Ok(_) => return failed("unexpected response from provider", false),
             Err(error) => return failed(&error.to_string(), true),
         };
         let report = self.chain.report_of(name, hash).await?;
         if !report.events.iter().any(|event| event.lease() == Some(id)) {
             return failed("the transaction that it names does nothing for this lease", true);
         }
-        tracing::info!(lease = %id, tx = %hash, call = name, "sent by the provider's node: this one has no gas money");
+        tracing::info!(lease = %id, tx = %hash, call = name, "sent by the provider's node: this one has no gas");
         Ok(report)
     }
 }

@@ -132,7 +132,7 @@ pub(crate) async fn answer_with(stream: &mut TunnelStream, answer: &(impl Serial
 
 /// An answer to what cannot be judged now.
 pub(crate) fn not_now(error: &dyn std::fmt::Display) -> MoveAnswer {
-    tracing::warn!(%error, "cannot answer about a machine that moves");
+    tracing::warn!(%error, "cannot answer about a migrating machine");
     MoveAnswer::NotNow("the provider cannot answer now: try again".to_owned())
 }
 

@@ -64,7 +64,7 @@ impl Partners {
     /// What is on disk. A history that cannot be read is none: it is a help, and no condition for trading.
     pub(crate) fn open(store: &Store) -> Self {
         let stored = store.all::<Partner>().unwrap_or_else(|error| {
-            tracing::warn!(%error, "cannot read the history of partners: all are treated alike");
+            tracing::warn!(%error, "cannot read the history of counterparties: all are treated alike");
             Vec::new()
         });
         let known = stored.into_iter().map(|partner| (key(&partner), partner)).collect();
@@ -187,7 +187,7 @@ impl Partners {
     /// What cannot be written is remembered until the node ends.
     fn write(&self, partner: &Partner) {
         if let Err(error) = self.store.put(partner) {
-            tracing::warn!(account = %partner.account, %error, "cannot record what was seen of a partner");
+            tracing::warn!(account = %partner.account, %error, "cannot record a counterparty's outcome");
         }
     }
 

@@ -11,7 +11,7 @@ use std::{
 use alloy_primitives::B256;
 use sublet_base::phase::BuyerPhase;
 use sublet_chain::{Chain, ChainError};
-use sublet_market::{LeaseState, Maker, amount::format_amount};
+use sublet_market::{LeaseState, Maker, amount::format_about};
 use sublet_store::{ChainLease, Promise, Purchase, Store, StoreError};
 
 use super::{Core, EngineError};
@@ -147,7 +147,7 @@ impl Means {
     pub(super) fn beside(&self) -> String {
         match self.reserved {
             0 => String::new(),
-            promised => format!(" beside {} for other bids and bonds of yours", format_amount(promised)),
+            promised => format!(" beside {} for other bids and bonds of yours", format_about(promised)),
         }
     }
 }

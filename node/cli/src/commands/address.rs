@@ -20,29 +20,33 @@ use crate::{
 /// Who holds the key of a domain's certificate.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Tls {
-    /// The ingress gets and renews the certificate, and sends plain HTTP to the machine.
+    /// The ingress obtains and renews the certificate, and sends plain HTTP to the machine.
     Terminate,
-    /// The machine has the certificate. The ingress passes the encrypted connection on.
+    /// The machine holds the certificate, and the ingress forwards the encrypted connection.
     Passthrough,
 }
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Address {
-    /// Give a port of a machine a public HTTP address, or change the one that it has. Prints its URLs.
+    /// Give a machine's port a public HTTP address.
+    ///
+    /// Changes the address if the port already has one, and prints its URLs.
     Add {
-        /// The lease's id or its first digits, or the machine's name.
+        /// Machine name, lease id or id prefix.
         #[arg(value_parser = values::id)]
         lease: String,
-        /// A TCP port that was named by --port when the machine was rented.
+        /// A TCP port that was opened with --port when the machine was rented.
         #[arg(value_parser = clap::value_parser!(u16).range(1..))]
         port: u16,
-        /// A domain of your own. Its DNS records are printed.
+        /// Use your own domain, and print the DNS records that it needs.
         #[arg(long, value_parser = domain, value_name = "NAME")]
         domain: Option<String>,
-        /// Who holds the key of the domain's certificate; by default the ingress.
+        /// Where TLS ends, and so who holds the certificate's key; by default the ingress.
         #[arg(long, value_enum, requires = "domain", value_name = "MODE")]
         tls: Option<Tls>,
-        /// Another provider whose ingress serves it: the account, or its first digits, of one that offers `ingress=gateway`.
+        /// Use the ingress of another provider.
+        ///
+        /// Give the account, or its prefix, of a provider that offers `ingress=gateway`.
         #[arg(long, value_name = "PROVIDER")]
         via: Option<String>,
     },
@@ -51,7 +55,7 @@ pub(crate) enum Address {
     Ls,
     /// Remove an address.
     Rm {
-        /// Its name, as `sublet address ls` shows it.
+        /// The address's name, as shown by `sublet address ls`.
         name: String,
     },
 }

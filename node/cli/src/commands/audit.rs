@@ -19,23 +19,26 @@ use crate::{
 /// Show, export, check.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Audit {
-    /// Show the log, the oldest entry first.
+    /// Show the audit log, oldest entry first.
     Show {
-        /// Only entries about this lease: its id or first digits, or the machine's name.
+        /// Show only entries for this machine name, lease id or id prefix.
         #[arg(value_parser = values::id)]
         lease: Option<String>,
     },
-    /// Write the log into a new file, a line of JSON for each entry, or to stdout.
+    /// Export the audit log as JSON lines, to a new file or to stdout.
     Export {
-        /// The file.
+        /// The file to create.
         file: Option<PathBuf>,
     },
-    /// Check that each entry follows from the one before: that of the running node, or of an exported file.
+    /// Verify the audit log's hash chain.
+    ///
+    /// Checks the log of the running node, or an exported file.
     Verify {
-        /// The file.
+        /// An exported log.
         file: Option<PathBuf>,
-        /// The digest of an entry that must be in it, as an earlier check has said: so that nobody has written the whole log
-        /// anew since.
+        /// Require an entry with this digest.
+        ///
+        /// Pass the digest that an earlier check printed, to detect a log that has been rewritten since.
         #[arg(long, value_name = "DIGEST")]
         has: Option<B256>,
     },
@@ -96,8 +99,9 @@ fn verify(context: &Context, lines: &[String], has: Option<B256>) -> anyhow::Res
         check_audit(lines.iter().map(String::as_str)).map_err(|fault| Refused(fault.to_string()))?;
     let last = lines.last().map(|line| audit_digest(line)).unwrap_or_default();
     if let Some(digest) = has.filter(|digest| !lines.iter().any(|line| audit_digest(line) == *digest)) {
-        let why =
-            format!("no entry of this log has the digest {digest}: it was cut, or written anew since then");
+        let why = format!(
+            "no entry of this log has the digest {digest}: it has been truncated or rewritten since then"
+        );
         return Err(Refused(why).into());
     }
     context.output.print(&json!({ "entries": entries.len(), "last": last }), |_| {

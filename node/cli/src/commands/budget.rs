@@ -8,13 +8,16 @@ use crate::{context::Context, values};
 /// Set, show, remove.
 #[derive(Debug, Subcommand)]
 pub(crate) enum BudgetCommand {
-    /// Set the most that leases may cost on one day (UTC): a bid or a top-up beyond it is refused, and what runs goes on.
+    /// Set a daily spending limit.
+    ///
+    /// The limit covers the cost of leases on one day (UTC). Bids and top-ups that would exceed it are refused, and
+    /// running machines keep running.
     Set {
-        /// For example 20/day.
+        /// The limit, for example 20/day.
         #[arg(value_parser = per_day, value_name = "AMOUNT/day")]
         budget: u128,
     },
-    /// Show the budget, and what today's leases cost.
+    /// Show the budget and the cost of today's leases.
     Show,
     /// Remove the budget.
     Clear,
@@ -22,9 +25,11 @@ pub(crate) enum BudgetCommand {
 
 fn per_day(text: &str) -> Result<u128, String> {
     let amount = text.strip_suffix("/day").or_else(|| text.strip_suffix("/d"));
-    let amount = amount.ok_or_else(|| format!("'{text}' is no daily budget: write it as 20/day"))?;
+    let amount = amount.ok_or_else(|| format!("'{text}' is not a daily budget: write it as 20/day"))?;
     match values::amount(amount.trim())? {
-        0 => Err("a budget is more than nothing, such as 20/day; `sublet budget clear` removes it".into()),
+        0 => {
+            Err("a budget must be greater than zero, such as 20/day; `sublet budget clear` removes it".into())
+        }
         amount => Ok(amount),
     }
 }
@@ -39,8 +44,10 @@ impl BudgetCommand {
             Self::Show => client.budget().await?,
         };
         context.output.print(&now, |now| match now.per_day {
-            Some(budget) => format!("{budget} a day; today's leases and bids cost up to {}", now.today),
-            None => format!("there is no budget; today's leases and bids cost up to {}", now.today),
+            Some(budget) => {
+                format!("{budget} a day; today's leases and bids cost up to {}", now.today.about())
+            }
+            None => format!("there is no budget; today's leases and bids cost up to {}", now.today.about()),
         })
     }
 }

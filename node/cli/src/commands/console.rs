@@ -22,10 +22,14 @@ const SCREEN: [&str; 7] = [
 /// Open the node's console in a browser: balances, machines, the market.
 #[derive(Debug, Args)]
 pub(crate) struct Console {
-    /// Print the link and open nothing. It works once, for five minutes.
+    /// Print the link instead of opening a browser.
+    ///
+    /// The link works once, within five minutes.
     #[arg(long)]
     print_url: bool,
-    /// Print the link for a browser on another computer: for nodes with a section [api.tls].
+    /// Print a link for a browser on another computer.
+    ///
+    /// Requires an [api.tls] section in node.toml.
     #[arg(long)]
     remote: bool,
 }

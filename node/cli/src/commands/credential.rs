@@ -34,7 +34,9 @@ use crate::{
 /// Who this node is.
 #[derive(Debug, Subcommand)]
 pub(crate) enum IdCommand {
-    /// Show the DID documents of the account and the node, and their word for each other.
+    /// Show the DID documents of the account and the node.
+    ///
+    /// Also prints the credentials that link the two.
     Show,
 }
 
@@ -42,13 +44,13 @@ pub(crate) enum IdCommand {
 #[derive(Debug, Args)]
 #[command(group = clap::ArgGroup::new("claims").args(["require", "energy"]).multiple(true))]
 pub(crate) struct RequireArgs {
-    /// What a valid credential of the provider must say, for example certification=iso27001; may be given several times.
+    /// Require a claim in a valid credential of the provider, such as certification=iso27001 (repeatable).
     #[arg(long, value_name = "CLAIM=VALUE", requires = "issuer", help_heading = "Machine")]
     require: Vec<Claim>,
-    /// What the provider's energy must be, for example renewable; short for --require energy=KIND.
+    /// Require an energy source, such as renewable; short for --require energy=KIND.
     #[arg(long, value_name = "KIND", requires = "issuer", help_heading = "Machine")]
     energy: Option<String>,
-    /// Whose credentials count, as a DID; may be given several times.
+    /// DID of a trusted credential issuer (repeatable).
     #[arg(long, value_name = "DID", requires = "claims", help_heading = "Machine")]
     issuer: Vec<Did>,
 }
@@ -66,43 +68,52 @@ impl RequireArgs {
 /// Issue, keep, show, check, revoke.
 #[derive(Debug, Subcommand)]
 pub(crate) enum CredentialCommand {
-    /// Issue a credential in this wallet's name, and print it: whoever it is about can show it to others.
+    /// Issue and print a credential signed by this wallet.
+    ///
+    /// Its subject can present it to others.
     Issue(Issue),
-    /// Take in a credential that was issued to this account, so that offers can name it and it can be presented.
+    /// Import a credential that was issued to this account.
+    ///
+    /// It can then be named in offers and presented to others.
     Add {
-        /// The file with it; `-` for standard input.
+        /// The credential file, or `-` for standard input.
         file: PathBuf,
     },
-    /// List the credentials that this node has issued, and those of its account.
+    /// List the credentials issued by this node or held by its account.
     #[command(visible_alias = "ls")]
     List,
-    /// Show what a credential says.
+    /// Show a credential's claims.
     Show {
-        /// Its id, or the first digits.
+        /// Credential id or id prefix.
         #[arg(value_parser = values::id, value_name = "ID")]
         credential: String,
     },
-    /// Check a credential or a presentation, whoever has made it: who has signed it, its time, and whether it was revoked. Needs no
-    /// running node.
+    /// Verify a credential or presentation.
+    ///
+    /// Checks the signature, validity period and revocation status, for any issuer. Does not need a running node.
     Verify(Verify),
-    /// Print a presentation of a credential of this account, for one audience and ten minutes.
+    /// Print a presentation of one of this account's credentials.
+    ///
+    /// It is valid for one audience and for ten minutes.
     Present {
-        /// Its id, or the first digits.
+        /// Credential id or id prefix.
         #[arg(value_parser = values::id, value_name = "ID")]
         credential: String,
-        /// Who is to believe it: its DID, or any name that it knows itself by.
+        /// The verifier: its DID, or any name that it uses for itself.
         #[arg(long, value_name = "NAME")]
         audience: String,
-        /// What the audience has sent for this occasion.
+        /// The challenge that the verifier sent.
         #[arg(long, value_name = "TEXT")]
         nonce: String,
-        /// A hidden claim that the audience is to know, by its name; may be given several times.
+        /// Name of a hidden claim to disclose (repeatable).
         #[arg(long, value_name = "CLAIM")]
         disclose: Vec<String>,
     },
-    /// Revoke a credential that this wallet has issued, for good: one small transaction.
+    /// Revoke a credential that this wallet issued.
+    ///
+    /// Revocation is permanent, and costs one small transaction.
     Revoke {
-        /// Its id, or the first digits.
+        /// Credential id or id prefix.
         #[arg(value_parser = values::id, value_name = "ID")]
         credential: String,
     },
@@ -111,19 +122,23 @@ pub(crate) enum CredentialCommand {
 /// What to say of whom.
 #[derive(Debug, Args)]
 pub(crate) struct Issue {
-    /// Whom it is about: an account's address, or a DID.
+    /// The subject: an account address or a DID.
     #[arg(long, value_name = "ADDRESS|DID")]
     to: String,
-    /// What it says, for example region=eu-north-1; given several times with one name, it says all of them.
+    /// A claim, such as region=eu-north-1.
+    ///
+    /// Repeat a name to give the claim several values.
     #[arg(long = "claim", value_name = "NAME=VALUE", required = true)]
     claims: Vec<Claim>,
-    /// What kind of credential it is.
+    /// The credential's type.
     #[arg(long, default_value = "ProviderCredential", value_name = "NAME")]
     kind: String,
-    /// How long it is valid.
+    /// How long the credential is valid.
     #[arg(long = "for", default_value = "365d", value_parser = values::duration, value_name = "DURATION")]
     valid_for: u32,
-    /// Hide the claims: whoever it is about chooses which of them it tells to whom. For what is said of people.
+    /// Hide the claims, for selective disclosure.
+    ///
+    /// The subject chooses which claims to disclose to each verifier. Use this for personal data.
     #[arg(long)]
     private: bool,
 }
@@ -131,21 +146,21 @@ pub(crate) struct Issue {
 /// What to check, and what it must be.
 #[derive(Debug, Args)]
 pub(crate) struct Verify {
-    /// The file with it; `-` for standard input.
+    /// The credential file, or `-` for standard input.
     file: PathBuf,
-    /// Whose word counts, as a DID; anybody's if it is not given. May be given several times.
+    /// DID of a trusted issuer (repeatable); by default any issuer is accepted.
     #[arg(long, value_name = "DID")]
     issuer: Vec<Did>,
-    /// Whom it must be about.
+    /// The expected subject.
     #[arg(long, value_name = "DID")]
     subject: Option<Did>,
-    /// For whom a presentation must have been made.
+    /// The expected audience of a presentation.
     #[arg(long, value_name = "NAME", requires = "nonce")]
     audience: Option<String>,
-    /// What was sent to whoever presents it.
+    /// The challenge that was sent to the presenter.
     #[arg(long, value_name = "TEXT", requires = "audience")]
     nonce: Option<String>,
-    /// Do not ask the chain whether it was revoked.
+    /// Skip the revocation check on the chain.
     #[arg(long)]
     offline: bool,
 }
@@ -171,7 +186,7 @@ impl IdCommand {
             let document = |value: &Value| serde_json::to_string_pretty(value).unwrap_or_default();
             let Identity { account, node, vouchers } = identity;
             format!(
-                "account  {}\nnode     {}\n\n{}\n\n{}\n\nTheir word for each other, for `sublet credential verify`:\n\n{}",
+                "account  {}\nnode     {}\n\n{}\n\n{}\n\nThe credentials that link them, for `sublet credential verify`:\n\n{}",
                 account.did,
                 node.did,
                 document(&account.document),
@@ -246,7 +261,7 @@ impl Issue {
         };
         let issued: CredentialInfo = context.client()?.issue_credential(&body).await?;
         note(format!(
-            "issued {} about {}: give it to them, who run `sublet credential add FILE`",
+            "issued {} about {}: send it to the subject, who runs `sublet credential add FILE`",
             issued.id, issued.subject
         ));
         context.output.print(&issued, |issued| issued.jwt.clone())
@@ -289,7 +304,7 @@ impl Verify {
             return Ok(shown.credentials.into_iter().map(|(_, credential)| credential).collect());
         }
         if sublet_identity::is_presentation(jwt) {
-            let text = "it is a presentation: say --audience and --nonce, for whom it must have been made";
+            let text = "this is a presentation: pass the expected --audience and --nonce";
             return Err(Refusal::Malformed(text.into()));
         }
         Ok(vec![Credential::read_with(jwt, keys)?])

@@ -29,69 +29,73 @@ const SHOWN_EVENTS: usize = 8;
 /// `sublet deploy …`
 #[derive(Debug, Subcommand)]
 pub(crate) enum Deploy {
-    /// What a file would change and cost. Nothing is done.
+    /// Preview the changes and cost of a deployment file.
     Plan {
         #[command(flatten)]
         source: Source,
     },
-    /// Make it so, and keep it so: machines are rented, replaced when they are lost, and paid for within the budget.
+    /// Create or update a deployment from a file.
+    ///
+    /// The node rents the machines, replaces any that are lost, and pays for them within the budget.
     Apply {
         #[command(flatten)]
         source: Source,
         /// Skip the confirmation.
         #[arg(long, short)]
         yes: bool,
-        /// Tell what happens until all machines are up.
+        /// Show progress until all machines are up.
         #[arg(long)]
         watch: bool,
     },
-    /// Show all deployments, or one with its machines.
+    /// List deployments, or show one with its machines.
     #[command(visible_alias = "ls")]
     Show {
-        /// The deployment.
+        /// The deployment's name.
         name: Option<String>,
-        /// Go on telling what happens, until Ctrl-C or the end of the deployment.
+        /// Follow changes until Ctrl-C or the end of the deployment.
         #[arg(long, requires = "name")]
         watch: bool,
-        /// Print its file instead, with all inputs put in.
+        /// Print the deployment's file instead, with all inputs filled in.
         #[arg(long, requires = "name", conflicts_with = "watch")]
         file: bool,
     },
-    /// End all machines of a deployment, and forget it.
+    /// Close all machines of a deployment and delete it.
     Destroy {
-        /// The deployment.
+        /// The deployment's name.
         name: String,
         /// Skip the confirmation.
         #[arg(long, short)]
         yes: bool,
-        /// Tell what happens until the last machine is gone.
+        /// Show progress until the last machine is gone.
         #[arg(long)]
         watch: bool,
     },
-    /// Let a deployment take over machines that run already. Prints the file that describes them.
+    /// Add running machines to a deployment.
+    ///
+    /// Prints the deployment file that describes them.
     Import {
-        /// The deployment, a new one or one that is there.
+        /// Name of a new or existing deployment.
         name: String,
-        /// Leases by their names or first digits.
+        /// Machine names, lease ids or id prefixes.
         #[arg(required = true, value_parser = values::id, value_name = "LEASE")]
         leases: Vec<String>,
     },
-    /// Print the types of deployment files, for other tools that read TOSCA.
+    /// Print the TOSCA type definitions, for use in other tools.
     Types,
 }
 
 /// A file with what belongs to it.
 #[derive(Debug, Args)]
 pub(crate) struct Source {
-    /// What should run: TOSCA Simple Profile in YAML 1.0 to 1.3, or `-` for stdin.
+    /// The deployment file (TOSCA Simple Profile in YAML 1.0 to 1.3), or `-` for stdin.
     file: PathBuf,
-    /// Name of the deployment, in place of the one in the file.
+    /// Override the deployment name in the file.
     #[arg(long)]
     name: Option<String>,
-    /// Value of an input of the file; may be given several times.
+    /// Set an input of the file (repeatable).
     #[arg(long = "input", value_parser = input, value_name = "NAME=VALUE")]
     inputs: Vec<(String, String)>,
-    /// The most for each machine that has no `max_price` in the file, as in 9/h.
+    /// Maximum price of each machine that has no `max_price` in the file, such as 9/h.
     #[arg(long, value_parser = values::rate, value_name = "PRICE")]
     max_price: Option<u64>,
 }
@@ -154,13 +158,13 @@ impl Deploy {
                     1 => ("the machine".to_owned(), "its disk"),
                     count => (format!("{count} machines"), "their disks"),
                 };
-                note(format!("ends {machines} of {name}, with all that is on {disks} outside volumes"));
+                note(format!("ends {machines} of {name}, and deletes all data on {disks} outside volumes"));
                 confirm(yes)?;
                 let ending: FullDeployment = client.destroy_deployment(&name).await?;
                 let ending = if watch { follow(&client, ending, |_| false).await? } else { ending };
                 context
                     .output
-                    .print(&ending, |_| format!("{name} is being destroyed; what was not used comes back"))
+                    .print(&ending, |_| format!("{name} is being destroyed; unused funds are refunded"))
             }
             Self::Import { name, leases } => {
                 let mut ids = Vec::new();
@@ -293,7 +297,7 @@ fn listed(all: &[FullDeployment]) -> String {
     let rows = all.iter().map(|one| {
         let up = one.groups.iter().flat_map(|group| &group.machines).filter(|machine| is_up(machine)).count();
         let wanted: u32 = one.groups.iter().map(|group| group.wanted).sum();
-        vec![one.name.clone(), state(one).to_owned(), format!("{up}/{wanted}"), one.spent.to_string()]
+        vec![one.name.clone(), state(one).to_owned(), format!("{up}/{wanted}"), one.spent.about()]
     });
     table(&["deployment", "state", "machines", "spent and promised"], rows)
 }
@@ -327,8 +331,8 @@ fn shown(deployment: &FullDeployment) -> String {
     let mut rows = vec![
         ("deployment", deployment.name.clone()),
         ("state", state(deployment).to_owned()),
-        ("today", format!("{}{}", deployment.spent_today, limit(deployment.budget_per_day))),
-        ("in all", format!("{}{}", deployment.spent, limit(deployment.budget_total))),
+        ("today", format!("{}{}", deployment.spent_today.about(), limit(deployment.budget_per_day))),
+        ("in all", format!("{}{}", deployment.spent.about(), limit(deployment.budget_total))),
     ];
     for group in &deployment.groups {
         rows.push((

@@ -13,7 +13,7 @@ use crate::{context::Context, output::short, values::time};
 /// Show what has happened on the running node: bids, declines, leases, money, peers.
 #[derive(Debug, Args)]
 pub(crate) struct Events {
-    /// Go on with what happens from now on, until Ctrl-C.
+    /// Follow new events until Ctrl-C.
     #[arg(long, short)]
     follow: bool,
 }
@@ -57,7 +57,7 @@ fn text(news: &News) -> String {
         News::Lease(lease) => of_lease(lease),
         News::Book(book) => format!("{} offers and {} bids", book.offers, book.bids),
         News::Money(FreeFunds { free, reserved }) => {
-            format!("{free} free in the Market, {reserved} of it promised")
+            format!("{} free in the Market, {} of it reserved", free.about(), reserved.about())
         }
         News::Asks(Answers(asks)) => {
             let answers = asks.iter().map(|(answer, times)| format!("{answer} {times}")).collect::<Vec<_>>();

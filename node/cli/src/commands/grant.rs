@@ -14,37 +14,43 @@ use crate::{
 /// Give, list, take back.
 #[derive(Debug, Subcommand)]
 pub(crate) enum GrantCommand {
-    /// Give an account roles on a lease that you buy, in place of those that it has. They count within a block.
+    /// Grant an account roles on one of your leases.
+    ///
+    /// The roles replace any that the account has, and take effect within one block.
     Add {
-        /// The lease's id or its first digits, or the machine's name.
+        /// Machine name, lease id or id prefix.
         #[arg(value_parser = values::id)]
         lease: String,
-        /// Who: an account, as `sublet wallet address` prints it there, or an organisation.
+        /// The grantee: an organisation, or an account as shown by its `sublet wallet address`.
         #[arg(long, value_name = "ACCOUNT")]
         to: Address,
-        /// What for, with commas between them: view (read the console), ssh (log in, reach ports), operate (stop, start,
-        /// reboot), pay (prolong the lease with your money).
+        /// Comma-separated roles: view, ssh, operate, pay.
+        ///
+        /// view reads the console; ssh logs in and reaches ports; operate stops, starts and reboots; pay extends the
+        /// lease with your money.
         #[arg(long, value_name = "ROLES", default_value = "view,ssh")]
         role: Roles,
-        /// For how long, for example 8h; by default as long as the lease lasts.
+        /// How long it is valid, such as 8h; by default until the lease ends.
         #[arg(long = "for", value_name = "DURATION", value_parser = values::duration)]
         duration: Option<u32>,
-        /// Only while whoever uses them has so much of a token, in its smallest unit.
+        /// Require the user of the roles to hold this amount of a token, in its smallest unit.
         #[arg(long, value_name = "TOKEN:AMOUNT", value_parser = holding)]
         holding: Option<HoldingInfo>,
     },
-    /// List who has roles on a lease; without one, on which leases of others you have some.
+    /// List the grants on a lease, or your roles on other accounts' leases.
     List {
-        /// The lease's id or its first digits, or the machine's name.
+        /// Machine name, lease id or id prefix.
         #[arg(value_parser = values::id)]
         lease: Option<String>,
     },
-    /// Take all roles of an account on a lease back. Its connections end within a block.
+    /// Revoke all of an account's roles on a lease.
+    ///
+    /// Its connections are closed within one block.
     Revoke {
-        /// The lease's id or its first digits, or the machine's name.
+        /// Machine name, lease id or id prefix.
         #[arg(value_parser = values::id)]
         lease: String,
-        /// Whose.
+        /// The account whose roles are revoked.
         account: Address,
     },
 }
@@ -55,7 +61,7 @@ fn holding(text: &str) -> Result<HoldingInfo, String> {
         Some(HoldingInfo { token: token.parse().ok()?, at_least: Amount(amount.parse().ok()?) })
     };
     read().ok_or_else(|| {
-        format!("'{text}' is no condition: give the token's address and a whole number, as 0x…:1")
+        format!("'{text}' is not a valid condition: give the token's address and a whole number, as 0x…:1")
     })
 }
 

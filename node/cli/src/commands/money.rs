@@ -64,7 +64,7 @@ pub(crate) async fn send(
     amount: u128,
     yes: bool,
 ) -> anyhow::Result<()> {
-    note(format_args!("{} go to {to}, for good", Amount(amount)));
+    note(format_args!("sending {} to {to}; this cannot be undone", Amount(amount)));
     confirm(yes)?;
     make(context, passphrase, Move::Send { to, amount }).await
 }
@@ -100,7 +100,7 @@ fn all_free(wallet: &Wallet) -> Result<u128, Refused> {
     match token.base_units(token.coins(wallet.free.0.saturating_sub(reserved.0))) {
         0 if reserved.0 > 0 => Err(Refused(format!(
             "all {} that are free in the Market are reserved for bids and accepts: cancel the bids, or wait",
-            wallet.free
+            wallet.free.about()
         ))),
         0 => Err(Refused("nothing is free in the Market: running leases hold it until they end".into())),
         amount => Ok(amount),
@@ -122,7 +122,7 @@ fn silenced(wallet: &Wallet, offers: &[OfferInfo], amount: u128) -> Option<Strin
     Some(format!(
         "this leaves {} free in the Market, so buyers no longer see {} of this node's offers; to keep them, withdraw at \
          most {}",
-        Amount(rest),
+        Amount(rest).about(),
         lost.len(),
         Amount(free - most)
     ))
@@ -164,21 +164,23 @@ pub(crate) async fn balance(context: &Context) -> anyhow::Result<()> {
             let word = if operator.approved { "approved" } else { "NOT approved by the address" };
             rows.push(("operator key", format!("{} ({word})", operator.key)));
         }
-        rows.extend([("wallet", wallet.wallet.to_string()), ("free in the Market", free(wallet))]);
+        rows.extend([("wallet", wallet.wallet.about()), ("free in the Market", free(wallet))]);
         rows.extend(wallet.extras.for_validators.map(|amount| {
             let back = wallet.extras.for_validators_until.map(crate::values::time);
             let back = back.unwrap_or_else(|| "a day after the last lease with an uptime promise".to_owned());
-            ("for validators", format!("{amount}; back in the wallet: {back}"))
+            ("for validators", format!("{}; back in the wallet: {back}", amount.about()))
         }));
-        rows.extend([("gas money", native.format(wallet.gas_wei.0)), ("points", wallet.points.to_string())]);
+        rows.extend([("gas", native.format(wallet.gas_wei.0)), ("points", wallet.points.to_string())]);
         facts(&rows)
     })
 }
 
 fn free(wallet: &types::Wallet) -> String {
     match wallet.reserved {
-        Some(promised) if promised.0 > 0 => format!("{} ({promised} of it reserved)", wallet.free),
-        _ => wallet.free.to_string(),
+        Some(promised) if promised.0 > 0 => {
+            format!("{} ({} of it reserved)", wallet.free.about(), promised.about())
+        }
+        _ => wallet.free.about(),
     }
 }
 

@@ -11,16 +11,18 @@ use crate::{
 /// `sublet net …`
 #[derive(Debug, Subcommand)]
 pub(crate) enum NetCommand {
-    /// Make a network; machines get into it by `sublet rent --net NAME`.
+    /// Create a private network.
+    ///
+    /// Add machines to it with `sublet rent --net NAME`.
     Create {
-        /// Up to 12 of a-z, 0-9 and -, a letter first.
+        /// Up to 12 characters from a-z, 0-9 and -, starting with a letter.
         name: String,
     },
-    /// List the networks, and whether their machines reach each other.
+    /// List private networks and their connectivity.
     List,
-    /// Remove a network in which no machine is.
+    /// Delete a private network that has no machines.
     Delete {
-        /// The network.
+        /// The network's name.
         name: String,
     },
 }

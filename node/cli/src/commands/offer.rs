@@ -22,14 +22,16 @@ use crate::{
 /// Sell: post, list and cancel offers.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Offer {
-    /// Post an offer of this node's capacity; it is renewed until it is cancelled.
+    /// Offer this node's capacity for sale.
+    ///
+    /// The offer is renewed until you cancel it.
     Post(Post),
-    /// List the live offers that this node knows.
+    /// List the live offers in this node's order book.
     #[command(visible_alias = "ls")]
     List(Which),
-    /// Change an offer's price, or how many units there are.
+    /// Change an offer's price or number of units.
     Change {
-        /// The offer's series or its first digits, as `sublet offer list` shows it.
+        /// The offer's series or its prefix, as shown by `sublet offer list`.
         #[arg(value_parser = values::series)]
         series: String,
         /// Price of one unit, for example 9/h.
@@ -39,17 +41,21 @@ pub(crate) enum Offer {
         #[arg(long, value_parser = values::units, value_name = "N")]
         units: Option<u32>,
     },
-    /// Have a provider boot a unit of its offer, which proves its processors, memory and disk. It costs nothing; your account needs
-    /// money for ten minutes of it in the Market.
+    /// Test an offer with a free trial boot.
+    ///
+    /// The provider boots one unit, which proves its processors, memory and disk. Nothing is charged, but your account
+    /// needs enough funds in the Market for ten minutes of it.
     Try {
-        /// The offer's series or its first digits, as `sublet offer list` shows it.
+        /// The offer's series or its prefix, as shown by `sublet offer list`.
         #[arg(value_parser = values::series)]
         series: String,
     },
-    /// Cancel an offer; leases that came of it go on.
+    /// Cancel an offer.
+    ///
+    /// Existing leases keep running.
     #[command(visible_alias = "rm")]
     Cancel {
-        /// The offer's series or its first digits, as `sublet offer list` shows it.
+        /// The offer's series or its prefix, as shown by `sublet offer list`.
         #[arg(value_parser = values::series)]
         series: String,
     },
@@ -64,40 +70,43 @@ pub(crate) struct Post {
     #[arg(long, default_value = "1", value_parser = values::units)]
     #[arg(value_name = "N", help_heading = "Machine")]
     units: u32,
-    /// Sell so much disk for backups instead of machines, for example 500GiB. A unit is then one GiB, and the defaults are a bond of
-    /// 1d and leases of up to 366d.
+    /// Sell this much backup storage instead of machines, such as 500GiB.
+    ///
+    /// A unit is then one GiB, and the defaults are a bond of 1d and leases of up to 366d.
     #[arg(long, value_parser = values::disk, value_name = "SIZE", help_heading = "Storage")]
     #[arg(conflicts_with_all = ["vcpus", "memory", "disk", "gpus", "disk_iops", "net_mbps", "units", "uptime"])]
     storage: Option<u32>,
     /// Price of one unit, for example 0.0025/s, 9/h or 0.01/month.
     #[arg(long, value_parser = values::rate, value_name = "PRICE", help_heading = "Price and funds")]
     price: u64,
-    /// Bond that you lock for a lease, as time at its rate, at most 1d.
+    /// Bond that you lock for each lease, as time at the lease's rate; at most 1d.
     #[arg(long, default_value = "10m", value_parser = values::bond)]
     #[arg(value_name = "DURATION", help_heading = "Price and funds")]
     #[arg(default_value_if("storage", ArgPredicate::IsPresent, "1d"))]
     bond: u32,
-    /// Shortest lease, at least 5m.
+    /// Minimum lease duration; at least 5m.
     #[arg(long, default_value = "5m", value_parser = values::lease_duration)]
     #[arg(value_name = "DURATION", help_heading = "Time")]
     min_duration: u32,
-    /// Longest lease, with all extensions, at most 366d.
+    /// Maximum lease duration, including extensions; at most 366d.
     #[arg(long, default_value = "30d", value_parser = values::lease_duration)]
     #[arg(value_name = "DURATION", help_heading = "Time")]
     #[arg(default_value_if("storage", ArgPredicate::IsPresent, "366d"))]
     max_duration: u32,
-    /// Longest time from settlement to the running machine, from 1m to 30m.
+    /// Maximum time from settlement to a running machine, from 1m to 30m.
     #[arg(long, default_value = "5m", value_parser = values::activate_within)]
     #[arg(value_name = "DURATION", help_heading = "Time")]
     activate_within: u32,
     /// Burn the earnings instead of being paid.
     #[arg(long, help_heading = "Price and funds")]
     burn: bool,
-    /// Uptime that you promise, in percent of each day; what is missing is paid out of the bond. docs/trust/uptime.md has the long
-    /// form, as 99.5/1d/10m/48of71/5000ms.
+    /// Promised uptime, in percent of each day.
+    ///
+    /// Any shortfall is compensated from the bond. See docs/trust/uptime.md for the long form, such as
+    /// 99.5/1d/10m/48of71/5000ms.
     #[arg(long, value_name = "PERCENT", help_heading = "Machine")]
     uptime: Option<SlaTerms>,
-    /// A trait of the machines, besides those that the adapter adds; may be given several times.
+    /// A trait of the machines, in addition to those that the backend adds (repeatable).
     #[arg(long = "trait", value_parser = values::one_trait)]
     #[arg(value_name = "KEY=VALUE", help_heading = "Machine")]
     traits: Vec<String>,
@@ -161,7 +170,7 @@ impl Offer {
             Self::Try { series } => {
                 let client = context.client()?;
                 let series = whole(&client, series, false).await?;
-                eprintln!("a unit boots at its provider, and works for some seconds…");
+                eprintln!("the provider is booting a unit and running a short test…");
                 let tried: TrialInfo = client.try_offer(&series).await?;
                 context.output.print(&tried, proof)?;
                 anyhow::ensure!(tried.proven, "the unit is not what is offered");

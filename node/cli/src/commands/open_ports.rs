@@ -10,18 +10,22 @@ use crate::{context::Context, output::note, target::Leases, values};
 /// Changes of a machine's ports.
 #[derive(Debug, Subcommand)]
 pub(crate) enum OpenPorts {
-    /// Open more ports of the machine, as --port does when you rent it.
+    /// Open more ports of a machine.
+    ///
+    /// Has the same effect as --port when renting.
     OpenPort(Named),
-    /// Close ports of the machine. Their connections end, and they are no longer published.
+    /// Close ports of a machine.
+    ///
+    /// Their connections are closed, and the ports are unpublished.
     ClosePort(Named),
 }
 
 #[derive(Debug, Args)]
 pub(crate) struct Named {
-    /// The lease's id or its first digits, or the machine's name.
+    /// Machine name, lease id or id prefix.
     #[arg(value_parser = values::id)]
     lease: String,
-    /// For example 8080, or 53/udp.
+    /// Ports, such as 8080 or 53/udp.
     #[arg(required = true, value_parser = port, value_name = "PORT")]
     ports: Vec<values::OpenPort>,
 }

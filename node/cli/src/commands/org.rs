@@ -12,44 +12,52 @@ use crate::{
 /// Make, list, change.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Org {
-    /// Make an organisation, and print its address: roles are granted to it as to an account.
+    /// Create an organisation and print its address.
+    ///
+    /// Roles can be granted to an organisation as to an account.
     Create {
-        /// Make a council: its members are those to whom its signers agree. Each signer's address; may be given several times.
+        /// Address of a signer, to create a multisig organisation (repeatable).
+        ///
+        /// Its members are the accounts that its signers approve.
         #[arg(long = "signer", value_name = "ADDRESS")]
         signers: Vec<Address>,
-        /// How many of them must agree; all of them if it is not given.
+        /// Number of signers that must approve a member; by default all.
         #[arg(long, value_name = "N", requires = "signers")]
         needed: Option<u8>,
     },
-    /// List the organisations that you have made.
+    /// List the organisations that you created.
     List,
     /// Show an organisation's owner and members.
     Show {
-        /// Its address.
+        /// The organisation's address.
         organisation: Address,
     },
-    /// Take an account in: from then on it has the organisation's roles.
+    /// Add a member, who gains the organisation's roles.
     Add {
         /// The organisation's address.
         organisation: Address,
-        /// Who, as `sublet wallet address` prints it there.
+        /// The member's account, as shown by its `sublet wallet address`.
         account: Address,
     },
-    /// Agree to a member of a council, as one of its signers. It is in as soon as enough of them agree.
+    /// Approve a member of a multisig organisation.
+    ///
+    /// Run this as one of its signers. The account becomes a member once enough signers have approved it.
     Agree {
-        /// The council's address.
+        /// The multisig organisation's address.
         organisation: Address,
-        /// Who.
+        /// The member's account.
         account: Address,
-        /// Do not agree any more.
+        /// Withdraw your approval.
         #[arg(long)]
         undo: bool,
     },
-    /// Let a member go. Its connections by the organisation's roles end within a block. A member can leave by itself.
+    /// Remove a member.
+    ///
+    /// Connections that rely on the organisation's roles are closed within one block. Members can remove themselves.
     Remove {
         /// The organisation's address.
         organisation: Address,
-        /// Who.
+        /// The member's account.
         account: Address,
     },
 }

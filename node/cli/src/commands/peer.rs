@@ -13,7 +13,9 @@ use crate::{
 /// `sublet peer …`
 #[derive(Debug, Subcommand)]
 pub(crate) enum Peer {
-    /// List those that this node has traded with, and what came of it: who failed is asked last.
+    /// List this node's counterparties and the outcomes of its trades.
+    ///
+    /// Providers that have failed are asked last.
     History,
 }
 
@@ -30,7 +32,7 @@ impl Peer {
 
 fn list(partners: &[PartnerInfo]) -> String {
     if partners.is_empty() {
-        return "nobody yet: partners are noted with the first ask, accept or lease".into();
+        return "no counterparties yet: they are recorded at the first ask, accept or lease".into();
     }
     let rows = partners.iter().map(|info| {
         let partner = &info.partner;
@@ -38,7 +40,7 @@ fn list(partners: &[PartnerInfo]) -> String {
         let then = match (info.asked_later, info.declined_until) {
             (true, _) => "asked after others".into(),
             (_, 0) => String::new(),
-            (_, until) => format!("gets no accept before {}", time(until)),
+            (_, until) => format!("declined until {}", time(until)),
         };
         let mut row = vec![
             short(&partner.account),

@@ -16,51 +16,56 @@ use crate::{
 /// Ports of a machine for others.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Ports {
-    /// Let another node reach a port of the machine: prints a ticket for it, which nobody else can use.
+    /// Share a machine's port with another node.
+    ///
+    /// Prints a ticket that only that node can use.
     Share {
-        /// The lease's id or its first digits, or the machine's name.
+        /// Machine name, lease id or id prefix.
         #[arg(value_parser = values::id)]
         lease: String,
-        /// A TCP port: 22, or an open one.
+        /// TCP port 22, or an open TCP port.
         #[arg(long, value_parser = clap::value_parser!(u16).range(1..))]
         port: u16,
-        /// The other node: its key or peer id, as `sublet node status` shows them there.
+        /// The other node's key or peer id, as shown by its `sublet node status`.
         #[arg(long, value_name = "NODE", value_parser = values::node)]
         to: B256,
-        /// For how long, for example 8h; by default as long as the lease lasts.
+        /// How long it is valid, such as 8h; by default until the lease ends.
         #[arg(long = "for", value_name = "DURATION", value_parser = values::duration)]
         duration: Option<u32>,
     },
-    /// List the tickets to the machine that hold.
+    /// List a machine's valid tickets.
     Shares {
-        /// The lease's id or its first digits, or the machine's name.
+        /// Machine name, lease id or id prefix.
         #[arg(value_parser = values::id)]
         lease: String,
     },
-    /// Withdraw a ticket. Connections by it end.
+    /// Revoke a ticket and close its connections.
     Unshare {
-        /// The lease's id or its first digits, or the machine's name.
+        /// Machine name, lease id or id prefix.
         #[arg(value_parser = values::id)]
         lease: String,
-        /// The ticket's id, as `sublet lease shares` lists it.
+        /// The ticket's id, as shown by `sublet lease shares`.
         ticket: String,
     },
-    /// Let everybody reach a port of the machine, through a provider with the trait `ingress=tcp`: prints HOST:PORT.
-    /// Without a port, list those that are published.
+    /// Publish a machine's port on the internet.
+    ///
+    /// Uses a provider with the trait `ingress=tcp`, and prints HOST:PORT. Without a port, lists the published ports.
     Publish {
-        /// The lease's id or its first digits, or the machine's name.
+        /// Machine name, lease id or id prefix.
         #[arg(value_parser = values::id)]
         lease: String,
         /// An open TCP port.
         #[arg(value_parser = clap::value_parser!(u16).range(1..))]
         port: Option<u16>,
-        /// By a name and over HTTP instead, through a provider with the trait `ingress=http`: prints a URL.
+        /// Publish over HTTP under a host name, and print the URL.
+        ///
+        /// Uses a provider with the trait `ingress=http`.
         #[arg(long, requires = "port")]
         http: bool,
     },
-    /// Let nobody reach a port of the machine any more by what was published of it.
+    /// Stop publishing a machine's port.
     Unpublish {
-        /// The lease's id or its first digits, or the machine's name.
+        /// Machine name, lease id or id prefix.
         #[arg(value_parser = values::id)]
         lease: String,
         /// The machine's port.
@@ -96,7 +101,7 @@ impl Ports {
                 if let Some(port) = port {
                     warn_of_address(&client, id, port).await;
                 }
-                context.output.print(&left, |_| "the ticket is void".to_owned())
+                context.output.print(&left, |_| "the ticket is revoked".to_owned())
             }
             Self::Publish { port: Some(port), http, .. } => {
                 let all: Vec<PublishedPort> = client.publish_port(id, &PublishPort { port, http }).await?;

@@ -58,7 +58,9 @@ pub(crate) struct Standing {
 /// The options of `sublet status`.
 #[derive(Debug, Args)]
 pub(crate) struct Options {
-    /// First close the incidents of a lease, or all: what the node has ended or lost by itself is shown until then.
+    /// Acknowledge the incidents of one lease, or of all leases.
+    ///
+    /// An incident records something that the node ended or lost on its own. It is shown until you acknowledge it.
     #[arg(long, value_name = "LEASE", num_args = 0..=1, value_parser = values::id)]
     #[expect(clippy::option_option, reason = "clap's form of a flag whose value may be left out")]
     acknowledge: Option<Option<String>>,
@@ -84,7 +86,7 @@ async fn conditions_of(leases: &Leases) -> anyhow::Result<Vec<Condition>> {
             Err(ClientError::Refused(no)) if no.code == "not_found" || no.code == "chain" => {
                 Ok(vec![warning(
                     "node_outdated",
-                    "the running node is an earlier release, and does not tell how its machines are",
+                    "the running node is an earlier release, and does not report the state of its machines",
                     "sublet node stop, then sublet node start",
                 )])
             }
@@ -144,7 +146,7 @@ pub(crate) async fn look(context: &Context) -> anyhow::Result<Standing> {
         let (what, severity) = match running {
             0 => ("the node does not run".to_owned(), Severity::Warning),
             running => {
-                (format!("the node does not run, and nobody minds {running} leases"), Severity::Problem)
+                (format!("the node does not run, so {running} leases are unattended"), Severity::Problem)
             }
         };
         needs.push(condition(severity, ("node_stopped", ""), what, context.command("node start")));
@@ -213,7 +215,7 @@ fn of_node(node: &Status) -> Vec<Condition> {
     if node.watched_until > 0 && age > STALE_SECONDS {
         needs.push(warning(
             "chain_behind",
-            format!("the chain's news are {} old", sublet_market::amount::format_duration(age)),
+            format!("the latest data from the chain is {} old", sublet_market::amount::format_duration(age)),
             "check chain.rpc_url, and this host's clock",
         ));
     }
@@ -225,7 +227,7 @@ fn of_wallet(wallet: &Wallet, running: usize) -> Vec<Condition> {
     let gas = wallet.gas_wei.0;
     if gas < LITTLE_GAS_WEI {
         let key = wallet.operator.as_ref().map_or(wallet.address, |operator| operator.key);
-        let what = if gas == 0 { "there is no gas money" } else { "the gas money is nearly used up" };
+        let what = if gas == 0 { "the wallet has no gas" } else { "the wallet is low on gas" };
         let remedy = format!("send some of the chain's currency to {key}");
         needs.push(if gas == 0 && running > 0 {
             problem("gas_low", what, remedy)
@@ -241,7 +243,11 @@ fn of_wallet(wallet: &Wallet, running: usize) -> Vec<Condition> {
         ));
     }
     if wallet.free < wallet.floor && running == 0 {
-        let what = format!("{} is free in the Market: orders count from {} on", wallet.free, wallet.floor);
+        let what = format!(
+            "{} is free in the Market: orders need a balance of at least {}",
+            wallet.free.about(),
+            wallet.floor.at_least()
+        );
         needs.push(condition(Severity::Note, ("below_floor", ""), what, "sublet wallet deposit 10"));
     }
     needs
@@ -327,7 +333,7 @@ pub(crate) fn text(standing: &Standing, native: Native) -> String {
     let verdict = if standing.well { "all is well" } else { "this needs you:" };
     let has_incidents = standing.needs.iter().any(|need| need.incident_at.is_some());
     let hint = if has_incidents {
-        "\n\nwhat has a time stays here until you run `sublet status --acknowledge`"
+        "\n\nincidents (the entries with a time) stay here until you run `sublet status --acknowledge`"
     } else {
         ""
     };

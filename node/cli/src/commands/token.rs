@@ -16,26 +16,33 @@ use crate::{
 /// Tokens of the local API for other programs: each with a scope and an end.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Token {
-    /// Make a token and print it, this once.
+    /// Create an API token.
+    ///
+    /// The token is printed only once.
     Create {
-        /// What to call it: a-z, 0-9 and -.
+        /// The token's name, from a-z, 0-9 and -.
         #[arg(long, default_value = "token", value_name = "NAME")]
         name: String,
-        /// read: look at everything. trade: buy, sell and use machines with what is in the Market. wallet: everything.
+        /// What the token may do: read, trade or wallet.
+        ///
+        /// read views everything; trade buys, sells and uses machines with the funds in the Market; wallet allows
+        /// everything.
         #[arg(long, value_parser = ["read", "trade", "wallet"], value_name = "SCOPE")]
         scope: String,
-        /// How long it works, from 1m to 366d.
+        /// How long the token is valid, from 1m to 366d.
         #[arg(long, default_value = "30d", value_parser = humantime::parse_duration, value_name = "DURATION")]
         expires: std::time::Duration,
-        /// With the scope trade: the most that its leases may cost in all. It then sees and uses only its own machines.
+        /// Limit the total cost of the token's leases (scope trade only).
+        ///
+        /// The token can then see and use only its own machines.
         #[arg(long, value_parser = values::some_amount, value_name = "AMOUNT")]
         budget: Option<u128>,
     },
-    /// List the tokens.
+    /// List API tokens.
     List,
-    /// Revoke a token: from now on it is refused.
+    /// Revoke an API token immediately.
     Revoke {
-        /// What it is called.
+        /// The token's name.
         name: String,
     },
 }
@@ -68,7 +75,8 @@ impl Token {
 
 fn list(tokens: &[FullToken]) -> String {
     if tokens.is_empty() {
-        return "no tokens beside the home's own: make one with `sublet token create --scope read`".into();
+        return "no tokens other than the home's own: make one with `sublet token create --scope read`"
+            .into();
     }
     let row = |token: &FullToken| {
         vec![

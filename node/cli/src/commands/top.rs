@@ -10,7 +10,10 @@ use std::{
 
 use clap::Args;
 use serde::Serialize;
-use sublet_api::types::{Event, LeaseInfo, LeasesWanted, OfferInfo, OffersWanted};
+use sublet_api::{
+    extras::FullLease,
+    types::{Event, LeasesWanted, OfferInfo, OffersWanted},
+};
 use tokio::signal::unix::{SignalKind, signal};
 
 use super::{
@@ -40,7 +43,7 @@ const SCREEN_END: &str = "\u{1b}[J";
 /// Watch machines, money, market and events. Ends with q or Ctrl-C; where nobody watches, it prints once.
 #[derive(Debug, Args)]
 pub(crate) struct Top {
-    /// Seconds from one look to the next.
+    /// Refresh interval, in seconds.
     #[arg(long, default_value_t = 2, value_parser = clap::value_parser!(u64).range(1..=3_600), value_name = "SECONDS")]
     every: u64,
 }
@@ -49,7 +52,7 @@ pub(crate) struct Top {
 #[derive(Debug, Serialize)]
 struct Sight {
     status: Standing,
-    leases: Vec<LeaseInfo>,
+    leases: Vec<FullLease>,
     offers: Vec<OfferInfo>,
     events: Vec<Event>,
 }
@@ -69,7 +72,7 @@ impl Top {
             let (columns, lines) = size();
             let text = match &sight {
                 Ok(sight) => sight.text(context, Room::of(columns), lines),
-                Err(error) => format!("error: {}\n\ntrying again; q ends", one_line(error)),
+                Err(error) => format!("error: {}\n\ntrying again; press q to quit", one_line(error)),
             };
             draw(&text, columns, lines)?;
             tokio::select! {
@@ -108,7 +111,7 @@ impl Sight {
         };
         let offers = match self.offers.as_slice() {
             [] => "no offers are known".to_owned(),
-            offers => offers::list(room, offers),
+            offers => offers::list(room, offers, &[]),
         };
         let events: Vec<String> = self.events.iter().rev().map(events::line).collect();
         fit([&status::text(&self.status, Native::of(context)), &machines, &offers, &events.join("\n")], lines)

@@ -5,7 +5,7 @@ use std::{fs, path::PathBuf};
 use anyhow::Context as _;
 use clap::Subcommand;
 use serde::Serialize;
-use sublet_api::{functions::InvocationInfo, types::AnchorInfo};
+use sublet_api::{client::ClientError, functions::InvocationInfo, types::AnchorInfo};
 use sublet_base::text_file;
 use sublet_market::{
     UsageEntry,
@@ -28,44 +28,55 @@ const MAX_FILE_BYTES: u64 = 256 << 20;
 /// Show, export, verify, prove.
 #[derive(Debug, Subcommand)]
 pub(crate) enum UsageCommand {
-    /// Show what a machine has used: a record each five minutes, and what the buyer's node says to it. Needs no running
-    /// node.
+    /// Show a machine's usage records.
+    ///
+    /// There is one record every five minutes, with the response of the buyer's node. Does not need a running node.
     Show {
-        /// The lease's id or its first digits, or the machine's name.
+        /// Machine name, lease id or id prefix.
         #[arg(value_parser = values::id)]
         lease: String,
-        /// At most so many records, the latest.
+        /// Show only this many of the latest records.
         #[arg(long, value_name = "N", default_value_t = 24)]
         limit: usize,
     },
-    /// Write all records of a lease with their signatures to a file, for whoever wants to check them. Needs no running node.
+    /// Export a lease's signed usage records to a file.
+    ///
+    /// Anyone can verify the file. Does not need a running node.
     Export {
-        /// The lease's id or its first digits, or the machine's name.
+        /// Machine name, lease id or id prefix.
         #[arg(value_parser = values::id)]
         lease: String,
-        /// The new file.
+        /// The file to create.
         file: PathBuf,
     },
-    /// Check records or a proof: that nothing was changed or left out, and who has signed. Asks the chain whose lease it is.
+    /// Verify usage records or a proof.
+    ///
+    /// Checks that nothing was changed or omitted, and who signed. Looks up the lease's parties on the chain.
     Verify {
-        /// A file of `export` or `prove`; or a lease of this home.
+        /// A file written by `export` or `prove`, or a lease of this home.
         what: String,
-        /// Check signatures and hashes alone, without the chain or a home.
+        /// Check only signatures and hashes, without the chain or a home.
         #[arg(long)]
         offline: bool,
     },
-    /// Write the proof that a record was there when its root was anchored. Needs no running node.
+    /// Write an inclusion proof for a usage record.
+    ///
+    /// It proves that the record existed when its root was anchored. Does not need a running node.
     Prove {
-        /// The lease's id or its first digits, or the machine's name.
+        /// Machine name, lease id or id prefix.
         #[arg(value_parser = values::id)]
         lease: String,
-        /// The record's number; the last that is anchored counts for all before it.
+        /// The record's number.
+        ///
+        /// A proof of the last anchored record also covers all earlier ones.
         #[arg(long, value_name = "N")]
         record: u64,
-        /// The new file.
+        /// The file to create.
         file: PathBuf,
     },
-    /// Put the root of all records that are new since the last time on the chain: one small transaction.
+    /// Anchor new usage records on the chain.
+    ///
+    /// Publishes the root of all records since the last anchor, in one small transaction.
     Anchor,
 }
 
@@ -164,9 +175,13 @@ async fn usage(context: &Context, lease: &str) -> anyhow::Result<Used> {
     let leases = Leases::open(context).await?;
     let id = leases.find(lease).await?.id;
     let (chain, invocations) = match &leases {
-        // A node of an earlier release has no functions.
         Leases::Node(client) => {
-            (client.usage_records(id).await?, client.usage_invocations(id).await.unwrap_or_default())
+            let invocations = match client.usage_invocations(id).await {
+                // A node of an earlier release has no functions.
+                Err(ClientError::Refused(body)) if body.code == "not_found" => InvocationInfo::default(),
+                read => read?,
+            };
+            (client.usage_records(id).await?, invocations)
         }
         Leases::Stored(stored) => (stored.usage_records(context, id)?, stored.invocations(id)?),
     };

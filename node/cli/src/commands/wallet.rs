@@ -23,9 +23,13 @@ use crate::{
 /// Wallet: address, balances, passphrase, deposit, withdraw, operator keys.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Wallet {
-    /// Show the wallet's address (needs no running node and no passphrase).
+    /// Show the wallet's address.
+    ///
+    /// Does not need a running node or a passphrase.
     Address,
-    /// Encrypt the wallet's key with a passphrase: keystore.json replaces the plain wallet.key.
+    /// Encrypt the wallet's key with a passphrase.
+    ///
+    /// keystore.json replaces the unencrypted wallet.key.
     Encrypt {
         #[command(flatten)]
         passphrase: PassphraseArgs,
@@ -34,16 +38,23 @@ pub(crate) enum Wallet {
     Passphrase {
         #[command(flatten)]
         old: PassphraseArgs,
-        /// File (mode 0600) whose first line is the new passphrase. Without it: SUBLET_NEW_PASSPHRASE, then
-        /// the terminal.
+        /// Read the new passphrase from the first line of this file (mode 0600).
+        ///
+        /// By default it comes from SUBLET_NEW_PASSPHRASE, or else from the terminal.
         #[arg(long, value_name = "FILE")]
         new_passphrase_file: Option<PathBuf>,
     },
-    /// Show tokens in the wallet and in the Market, gas money, points (needs no running node).
+    /// Show balances and points.
+    ///
+    /// Shows the tokens in the wallet and in the Market, and the native balance for gas. Does not need a running node.
     Balance,
-    /// List every movement of tokens with its transaction, the latest first (needs no running node).
+    /// List token transfers and their transactions, latest first.
+    ///
+    /// Does not need a running node.
     History(History),
-    /// Move tokens from the wallet into the Market, where bids and bonds are paid from (needs no running node).
+    /// Deposit tokens from the wallet into the Market.
+    ///
+    /// Bids and bonds are paid from this balance. Does not need a running node.
     Deposit {
         /// Amount of tokens, for example `10` or `2.5`.
         #[arg(value_parser = values::some_amount, value_name = "AMOUNT")]
@@ -51,23 +62,27 @@ pub(crate) enum Wallet {
         #[command(flatten)]
         passphrase: PassphraseArgs,
     },
-    /// Move free tokens from the Market back to the wallet (needs no running node).
+    /// Withdraw free tokens from the Market to the wallet.
+    ///
+    /// Does not need a running node.
     Withdraw {
         /// Amount of tokens, for example `10` or `2.5`.
         #[arg(value_parser = values::some_amount, value_name = "AMOUNT", required_unless_present = "all")]
         amount: Option<u128>,
-        /// All that is free.
+        /// Withdraw the whole free balance.
         #[arg(long, conflicts_with = "amount")]
         all: bool,
-        /// Skip the confirmation that is asked for when offers of this node would no longer count.
+        /// Skip the confirmation when the withdrawal would leave this node's offers unfunded.
         #[arg(long, short)]
         yes: bool,
         #[command(flatten)]
         passphrase: PassphraseArgs,
     },
-    /// Send tokens from the wallet to another address (needs no running node).
+    /// Send tokens from the wallet to another address.
+    ///
+    /// Does not need a running node.
     Send {
-        /// Who gets them.
+        /// The recipient's address.
         #[arg(value_name = "ADDRESS")]
         to: Address,
         /// Amount of tokens, for example `10` or `2.5`.
@@ -79,11 +94,16 @@ pub(crate) enum Wallet {
         #[command(flatten)]
         passphrase: PassphraseArgs,
     },
-    /// Write the wallet's key into a keystore file, as other wallets import it.
+    /// Export the wallet's key as a keystore file that other wallets can import.
     Export(FileArgs),
-    /// Use another key from now on: a keystore file, or a plain key file. The old one is kept beside it.
+    /// Replace the wallet's key with a keystore or plain key file.
+    ///
+    /// The old key is kept beside the new one.
     Import(FileArgs),
-    /// Operator keys: they may trade for this wallet's account but never withdraw, for nodes without its key.
+    /// Manage operator keys.
+    ///
+    /// An operator key can trade for this wallet's account but cannot withdraw, so a node can run without the account's
+    /// key.
     #[command(subcommand)]
     Operator(OperatorKey),
 }
@@ -91,9 +111,11 @@ pub(crate) enum Wallet {
 /// Operators of the account.
 #[derive(Debug, Subcommand)]
 pub(crate) enum OperatorKey {
-    /// Approve a key: it may sign orders and drive leases in this account's name.
+    /// Allow a key to sign orders and manage leases for this account.
     Approve(KeyArgs),
-    /// Revoke a key at once: orders that it has signed and that are not settled no longer count.
+    /// Revoke a key immediately.
+    ///
+    /// Unsettled orders that it signed become invalid.
     Revoke(KeyArgs),
     /// Show whether a key is approved.
     Show {
@@ -106,7 +128,7 @@ pub(crate) enum OperatorKey {
 /// Which key.
 #[derive(Debug, Args)]
 pub(crate) struct KeyArgs {
-    /// The key's address, as `sublet wallet address` prints it in the key's home.
+    /// The key's address, as shown by `sublet wallet address` in the key's home.
     #[arg(value_name = "ADDRESS")]
     key: Address,
     #[command(flatten)]
@@ -127,7 +149,7 @@ impl OperatorKey {
 /// Reputation points.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Points {
-    /// Show points, free balance and uptime credits of an address.
+    /// Show an account's points, free balance and uptime credits.
     Show {
         /// The account's address; this node's own by default.
         #[arg(value_name = "ADDRESS")]
@@ -179,9 +201,9 @@ impl Points {
             facts(&[
                 ("address", points.address.to_string()),
                 ("points", points.points.to_string()),
-                ("free in the Market", points.free.to_string()),
-                ("uptime credits paid", points.extras.uptime_credited.to_string()),
-                ("uptime credits unpaid", points.extras.uptime_unpaid.to_string()),
+                ("free in the Market", points.free.about()),
+                ("uptime credits paid", points.extras.uptime_credited.about()),
+                ("uptime credits unpaid", points.extras.uptime_unpaid.about()),
             ])
         })
     }

@@ -23,16 +23,20 @@ const HOURS_PER_MONTH: f64 = 720.0;
 /// What a provider asks of its AWS account.
 #[derive(Debug, Subcommand)]
 pub(crate) enum AwsCommand {
-    /// See what [provider.aws.selling] in node.toml would offer now, and earn. Needs no running node.
+    /// Preview the offers and earnings of [provider.aws.selling] in node.toml.
+    ///
+    /// Does not need a running node.
     Plan,
-    /// Print the IAM policy that [provider.aws] in node.toml needs. Needs no credentials and no running node.
+    /// Print the IAM policy that [provider.aws] in node.toml requires.
+    ///
+    /// Does not need credentials or a running node.
     Policy,
-    /// List what is left in the account of leases that are over, and remove it.
+    /// List or remove AWS resources left over from ended leases.
     Audit {
-        /// Remove it, after a question.
+        /// Remove the resources, after confirmation.
         #[arg(long)]
         remove: bool,
-        /// Do not ask.
+        /// Skip the confirmation.
         #[arg(long, short, requires = "remove")]
         yes: bool,
     },
@@ -122,8 +126,8 @@ fn number(dollars: Dollars) -> f64 {
 
 async fn audit(context: &Context, account: &Aws, remove: bool, yes: bool) -> anyhow::Result<()> {
     // Only the node knows which leases there are: without it everything would look left.
-    let known: Vec<LeaseInfo> = context.client()?.leases(&LeasesWanted::default()).await?;
-    let ours = known.iter().filter(|lease| lease.role == Role::Provider);
+    let known = context.client()?.leases(&LeasesWanted::default()).await?;
+    let ours = known.iter().map(|lease| &lease.base).filter(|lease| lease.role == Role::Provider);
     let (open, over): (Vec<_>, Vec<_>) = ours.partition(|lease| lease.ended.is_none());
     let ids = |leases: Vec<&LeaseInfo>| leases.iter().map(|lease| lease.id).collect::<BTreeSet<_>>();
     // The node itself removes a kept disk when its time is over.
@@ -141,8 +145,7 @@ async fn audit(context: &Context, account: &Aws, remove: bool, yes: bool) -> any
 
 fn list(left: &[Leftover]) -> String {
     if left.is_empty() {
-        return "nothing is left in the account: all that was made for leases belongs to one that runs"
-            .to_owned();
+        return "nothing is left in the account: every resource belongs to a running lease".to_owned();
     }
     let rows = left.iter().map(|thing| {
         let lease = thing.lease.map_or_else(|| "unknown".to_owned(), |lease| lease.to_string());

@@ -45,10 +45,12 @@ const TAIL_BYTES: u64 = 1024 * 1024;
 /// How a node is started.
 #[derive(Debug, Clone, Args)]
 pub(crate) struct NodeArgs {
-    /// What to log, for example `info` or `sublet=debug`.
+    /// Log filter, such as `info` or `sublet=debug`.
     #[arg(long, env = "SUBLET_LOG", default_value = LOG_FILTER, value_name = "FILTER", help_heading = "Node")]
     pub(crate) log: String,
-    /// Run as root: only where root owns nothing, as in a container of its own.
+    /// Allow running as root.
+    ///
+    /// Use this only where root owns nothing else, such as in a dedicated container.
     #[arg(long, env = "SUBLET_ALLOW_ROOT", value_parser = FalseyValueParser::new(), help_heading = "Node")]
     pub(crate) allow_root: bool,
 }
@@ -214,12 +216,12 @@ pub(crate) async fn stop(context: &Context) -> anyhow::Result<()> {
     let deadline = Instant::now() + STOP_LIMIT;
     while running(&context.home) == Some(pid) {
         if Instant::now() > deadline {
-            bail!("the node, process {pid}, still stops; if it hangs, end it with `kill -9 {pid}`");
+            bail!("the node, process {pid}, is still stopping; if it hangs, end it with `kill -9 {pid}`");
         }
         tokio::time::sleep(POLL).await;
     }
     context.output.print(&json!({ "stopped": pid.as_raw() }), |_| {
-        "the node has stopped; machines of running leases go on, and so does what they cost".to_owned()
+        "the node has stopped; leased machines keep running and are still billed".to_owned()
     })
 }
 
@@ -280,7 +282,7 @@ pub(crate) async fn detached(home: Home) {
             // It is open for appending, so the next line is the first.
             let emptied = kept.and_then(|_| OpenOptions::new().write(true).open(&log)?.set_len(0));
             if let Err(error) = emptied {
-                tracing::warn!(%error, "the log cannot be made smaller");
+                tracing::warn!(%error, "cannot truncate the log");
             }
         }
         tokio::time::sleep(LOG_CHECK).await;

@@ -11,10 +11,7 @@ use sublet_api::{
 use sublet_base::wall;
 use sublet_chain::Chain;
 use sublet_daemon::bill::{self, By, Currency, Month, NATIVE, labels};
-use sublet_market::{
-    amount::{about, plain},
-    bill::Charge,
-};
+use sublet_market::{amount::about, bill::Charge};
 
 use super::unlock;
 use crate::{
@@ -27,25 +24,27 @@ use crate::{
 /// Which month, in which form.
 #[derive(Debug, Args)]
 pub(crate) struct Bill {
-    /// The month, in UTC; by default this one.
+    /// The month, in UTC; by default the current one.
     #[arg(long, value_name = "YEAR-MONTH")]
     month: Option<Month>,
-    /// Sum up by label, label:KEY, provider, region or deployment (the label of that name).
+    /// Group by label, label:KEY, provider, region or deployment (the label of that name).
     #[arg(long, value_parser = by, value_name = "WHAT")]
     by: Option<By>,
-    /// Print comma-separated values, for spreadsheets.
+    /// Print CSV.
     #[arg(long, conflicts_with_all = ["by", "focus"])]
     csv: bool,
-    /// Print comma-separated values as FOCUS 1.2, the open format for costs that FinOps tools read.
+    /// Print CSV in FOCUS 1.2, the open cost format that FinOps tools read.
     #[arg(long, conflicts_with = "by")]
     focus: bool,
-    /// With --focus: the billing currency, such as USD. Without it, costs are in the token.
+    /// Billing currency for --focus, such as USD; by default the market's token.
     #[arg(long, value_name = "CODE", requires_all = ["focus", "rate"])]
     currency: Option<String>,
-    /// The price of one token in that currency.
+    /// Price of one token in the billing currency.
     #[arg(long, value_name = "PRICE", requires = "currency")]
     rate: Option<String>,
-    /// The price of one ETH, or whatever pays for gas, in that currency. Without it, gas is left out.
+    /// Price of one ETH (or the chain's native coin) in the billing currency.
+    ///
+    /// Without it, gas is omitted.
     #[arg(long, value_name = "PRICE", requires = "currency")]
     gas_rate: Option<String>,
 }
@@ -122,7 +121,7 @@ const COLUMNS: [Column; 7] = [
 
 fn list(room: Room, bill: &FullBill) -> String {
     if bill.lines.is_empty() && bill.extras.validators.is_none() {
-        return format!("no lease has moved anything in {}", bill.month);
+        return format!("no charges or payments in {}", bill.month);
     }
     let hex = |value: String| if room.is_wide() { value } else { short(&value) };
     let rows = bill.lines.iter().map(|line| {
@@ -139,7 +138,7 @@ fn list(room: Room, bill: &FullBill) -> String {
     let mut sums = summed_up(&bill.total);
     let received = bill.extras.compensations.iter().filter(|line| line.amount.0 > 0);
     let received = received.map(|line| line.amount).reduce(Change::and);
-    sums.extend(received.map(|sum| ("of the refunds, compensation", sum.write(plain))));
+    sums.extend(received.map(|sum| ("compensation in refunds", sum.write(about))));
     sums.extend(bill.extras.validators.iter().flat_map(of_validators));
     format!("{}\n\n{}", fitted(room, &COLUMNS, rows.collect()), facts(&sums))
 }
@@ -155,22 +154,22 @@ fn of_validators(bill: &ValidatorsBill) -> Vec<(&'static str, String)> {
     ];
     rows.into_iter()
         .filter(|row| row.1.0 > 0)
-        .map(|(what, amount, more)| (what, plain(amount.0) + &more))
+        .map(|(what, amount, more)| (what, about(amount.0) + &more))
         .collect()
 }
 
 fn gas(wei: u128) -> String {
-    if wei == 0 { String::new() } else { format!("{} {NATIVE}", plain(wei)) }
+    if wei == 0 { String::new() } else { format!("{} {NATIVE}", about(wei)) }
 }
 
 /// Nothing that is 0.
 fn summed_up(total: &BillTotal) -> Vec<(&'static str, String)> {
     let mut rows: Vec<(&'static str, String)> =
-        total.charges.iter().map(|(charge, amount)| (charge.as_str(), amount.write(plain))).collect();
+        total.charges.iter().map(|(charge, amount)| (charge.as_str(), amount.write(about))).collect();
     let others = [
-        ("balance changed by", total.balance.write(plain)),
-        ("of the pay, fees", if total.fees.0 == 0 { String::new() } else { plain(total.fees.0) }),
-        ("forfeited", if total.forfeited.0 == 0 { String::new() } else { plain(total.forfeited.0) }),
+        ("balance changed by", total.balance.write(about)),
+        ("fees in pay", if total.fees.0 == 0 { String::new() } else { about(total.fees.0) }),
+        ("forfeited", if total.forfeited.0 == 0 { String::new() } else { about(total.forfeited.0) }),
         ("gas", gas(total.gas_wei.0)),
     ];
     rows.extend(others.into_iter().filter(|(_, value)| !value.is_empty()));

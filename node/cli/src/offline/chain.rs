@@ -27,13 +27,15 @@ use crate::{
 /// The contracts.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Chain {
-    /// Deploy the Market, with a CloudToken or for a token that exists, and write the deployment file that nodes read.
+    /// Deploy the Market and write the deployment file for nodes.
+    ///
+    /// Uses an existing token, or deploys a new CloudToken.
     Deploy(Deploy),
-    /// Deploy the contracts beside the Market that a deployment does not have yet, and add them to its file.
+    /// Deploy the auxiliary contracts that a deployment lacks, and add them to its file.
     Extend(Extend),
-    /// Verify that the contracts of a deployment file are those that this binary knows.
+    /// Verify that a deployment's contracts match this binary.
     Verify(Verify),
-    /// List the `[chain]` settings that suit well-known chains.
+    /// List the `[chain]` presets for well-known chains.
     Presets,
 }
 
@@ -54,12 +56,12 @@ pub(crate) struct Extend {
     /// JSON-RPC endpoint of the chain.
     #[arg(long, default_value = "http://127.0.0.1:8545", value_name = "URL", help_heading = "Chain")]
     rpc_url: String,
-    /// Key that pays the gas (0600 file); by default the home's wallet.
+    /// Key file (mode 0600) that pays for gas; by default the home's wallet.
     #[arg(long, value_name = "FILE", help_heading = "Wallet")]
     key: Option<PathBuf>,
     #[command(flatten)]
     passphrase: PassphraseArgs,
-    /// Deployment file to complete.
+    /// Deployment file to extend.
     #[arg(long, default_value = "deployment.json", value_name = "FILE", help_heading = "Chain")]
     deployment: PathBuf,
 }
@@ -70,12 +72,12 @@ pub(crate) struct Deploy {
     /// JSON-RPC endpoint of the chain.
     #[arg(long, default_value = "http://127.0.0.1:8545", value_name = "URL", help_heading = "Chain")]
     rpc_url: String,
-    /// Key that pays the gas and receives the token's whole supply (0600 file); by default the home's wallet.
+    /// Key file (mode 0600) that pays for gas and receives the token's whole supply; by default the home's wallet.
     #[arg(long, value_name = "FILE", help_heading = "Wallet")]
     key: Option<PathBuf>,
     #[command(flatten)]
     passphrase: PassphraseArgs,
-    /// Token that leases are paid in: an ERC-20 of at most 18 decimals; a new CloudToken (CTK) by default.
+    /// Payment token, an ERC-20 with at most 18 decimals; by default a new CloudToken (CTK).
     #[arg(long, value_name = "ADDRESS", help_heading = "Chain")]
     token: Option<Address>,
     /// Where to write the deployment file.
@@ -84,21 +86,21 @@ pub(crate) struct Deploy {
     /// Replace an existing deployment file.
     #[arg(long, help_heading = "Output")]
     force: bool,
-    /// Part of each payment that is burned, in hundredths of a percent.
+    /// Share of each payment that is burned, in basis points.
     #[arg(long, default_value_t = 100, value_name = "BPS", help_heading = "Market parameters")]
     fee_bps: u16,
-    /// How long accrued pay waits before it can be claimed.
+    /// How long accrued pay is held before it can be claimed.
     #[arg(long, default_value = "10m", value_parser = values::duration)]
     #[arg(value_name = "DURATION", help_heading = "Market parameters")]
     hold: u32,
-    /// Time beyond now that a buyer pays for when it closes a lease.
+    /// Notice period that a buyer pays for when it closes a lease.
     #[arg(long, default_value = "1m", value_parser = values::duration)]
     #[arg(value_name = "DURATION", help_heading = "Market parameters")]
     notice: u32,
     /// Half-life of points, in days.
     #[arg(long, default_value_t = 90, value_name = "DAYS", help_heading = "Market parameters")]
     half_life_days: u16,
-    /// What a reject costs its buyer besides, in hundredths of a percent of all that it burns.
+    /// Extra penalty for rejecting a lease, in basis points of all that the rejection burns.
     #[arg(long, default_value_t = 2500, value_name = "BPS", help_heading = "Market parameters")]
     reject_bps: u16,
     /// Salt of the orders' EIP-712 domain, 64 hexadecimal digits; random by default.

@@ -26,10 +26,10 @@ use crate::{
 /// are also validators.
 #[derive(Debug, Args)]
 pub(crate) struct Devnet {
-    /// Directory for homes and logs while it runs; must not exist yet.
+    /// Directory for homes and logs while the devnet runs; must not exist yet.
     #[arg(long, value_name = "DIR")]
     dir: Option<PathBuf>,
-    /// Folder of the guest images, all of which are offered; `tiny` is built there if it is missing.
+    /// Folder of guest images to offer; `tiny` is built there if it is missing.
     #[arg(long, default_value_os_t = default_images(), value_name = "DIR")]
     images: PathBuf,
 }

@@ -91,7 +91,7 @@ async fn network_and_money(context: &Context, config: &Config) -> anyhow::Result
             Finding::of(
                 "reachable",
                 Verdict::Skipped,
-                "peers tell a running node only",
+                "reachability can only be checked while the node runs",
                 "start the node, and ask again in a minute",
             ),
         ]),
@@ -171,15 +171,20 @@ fn sentence(finding: &Finding) -> String {
     }
 }
 
+/// The name of a check for people. Programs match on `part`.
+fn label(finding: &Finding) -> &str {
+    if finding.part == "gas money" { "gas" } else { &finding.part }
+}
+
 fn list(found: &[Finding]) -> String {
     let word = |verdict| match verdict {
         Verdict::Ok => "ok",
-        Verdict::Warning => "look",
+        Verdict::Warning => "warning",
         Verdict::Failed => "FAILED",
         Verdict::Skipped => "-",
     };
     let rows =
-        found.iter().map(|one| vec![one.part.to_owned(), word(one.verdict).to_owned(), one.detail.clone()]);
-    let remedies = found.iter().filter_map(|one| Some(format!("\n{}: {}", one.part, one.remedy.as_ref()?)));
+        found.iter().map(|one| vec![label(one).to_owned(), word(one.verdict).to_owned(), one.detail.clone()]);
+    let remedies = found.iter().filter_map(|one| Some(format!("\n{}: {}", label(one), one.remedy.as_ref()?)));
     std::iter::once(table(&["part", "", "seen"], rows)).chain(remedies).collect::<Vec<_>>().join("\n")
 }

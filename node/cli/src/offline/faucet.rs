@@ -31,7 +31,7 @@ impl Faucet {
         let data = json!({ "address": address, "ctk": Amount(self.amount), "tx": tx });
         context.output.print(&data, |_| {
             format!(
-                "{address} got {} and gas money, in {}\nnext: `sublet wallet deposit {}`",
+                "{address} got {} and gas, in {}\nnext: `sublet wallet deposit {}`",
                 Amount(self.amount),
                 short(&tx),
                 plain(self.amount)

@@ -25,10 +25,10 @@ use crate::{
 /// Which movements, in which form.
 #[derive(Debug, Args)]
 pub(crate) struct History {
-    /// At most so many, the latest.
+    /// Show only this many of the latest entries.
     #[arg(long, value_name = "N")]
     limit: Option<usize>,
-    /// Print comma-separated values, for spreadsheets.
+    /// Print CSV.
     #[arg(long)]
     csv: bool,
 }
@@ -162,7 +162,7 @@ const COLUMNS: [Column; 7] =
 
 fn list(room: Room, all: &[Movement]) -> String {
     if all.is_empty() {
-        return "no movements yet".into();
+        return "no transfers yet".into();
     }
     let hex = |value: String| if room.is_wide() { value } else { short(&value) };
     let rows = all.iter().map(|movement| {

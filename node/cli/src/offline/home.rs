@@ -21,21 +21,25 @@ const VARIABLE: &str = "SUBLET_BACKUP_PASSPHRASE";
 /// Back up the home (keys, configuration, store), or make one of a backup.
 #[derive(Debug, Subcommand)]
 pub(crate) enum HomeCommand {
-    /// Write keys, configuration and store into one new file, encrypted with a passphrase. The node may run
-    /// meanwhile.
+    /// Back up keys, configuration and store to a new encrypted file.
+    ///
+    /// The file is encrypted with a passphrase. The node can keep running.
     Backup(BackupArgs),
-    /// Make the home of a backup. It must not exist yet: nothing is ever replaced.
+    /// Restore a home from a backup.
+    ///
+    /// The home must not exist yet; nothing is overwritten.
     Restore(BackupArgs),
 }
 
 /// A backup and what opens it.
 #[derive(Debug, Args)]
 pub(crate) struct BackupArgs {
-    /// The backup; `age --decrypt FILE | tar x` opens it as well.
+    /// The backup file; `age --decrypt FILE | tar x` also opens it.
     #[arg(value_name = "FILE")]
     file: PathBuf,
-    /// File (mode 0600) whose first line is the backup's passphrase. Without it: SUBLET_BACKUP_PASSPHRASE, then
-    /// the terminal.
+    /// Read the backup's passphrase from the first line of this file (mode 0600).
+    ///
+    /// By default it comes from SUBLET_BACKUP_PASSPHRASE, or else from the terminal.
     #[arg(long, value_name = "FILE")]
     passphrase_file: Option<PathBuf>,
 }
@@ -147,9 +151,9 @@ async fn restore(context: &Context, args: BackupArgs) -> anyhow::Result<()> {
     })?;
     note(
         "this is the same node as the one that was backed up, with the same keys: if that one still runs, here or \
-         elsewhere, stop it before you start this one, and do not start it again. Two at once send transactions in \
-         each other's way and remove each other's machines. Machines and their disks are not in a backup; leases \
-         that were opened since are read from the chain, offers that were posted since are not known",
+         elsewhere, stop it before you start this one, and do not start it again. Two running copies send conflicting \
+         transactions and remove each other's machines. Machines and their disks are not in a backup; leases that were \
+         opened since are read from the chain, offers that were posted since are not known",
     );
     Ok(())
 }

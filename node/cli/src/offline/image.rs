@@ -30,8 +30,10 @@ const SILENCE: Duration = Duration::from_secs(60);
 /// Images that this host's machines boot.
 #[derive(Debug, Args)]
 pub(crate) struct ImageCommand {
-    /// Folder of the images; by default that of the home's configuration (`provider.hypervisor.images_dir`), or else
-    /// `SUBLET_IMAGES` or ~/.cache/sublet/images.
+    /// The image folder.
+    ///
+    /// By default `provider.hypervisor.images_dir` of the home's configuration, or else `SUBLET_IMAGES` or
+    /// ~/.cache/sublet/images.
     #[arg(long, global = true, value_name = "DIR")]
     dir: Option<PathBuf>,
     #[command(subcommand)]
@@ -42,43 +44,53 @@ pub(crate) struct ImageCommand {
 enum Action {
     /// List the images.
     List,
-    /// Build an image from Debian packages; takes a minute or two, and nothing when it is there.
+    /// Build an image from Debian packages.
+    ///
+    /// Takes a minute or two. Does nothing if the image already exists.
     Build {
-        /// `debian-12`, `debian-13`, `docker` for `sublet run` and `sublet compose`, or `tiny`, which is small and boots in two seconds.
+        /// The image to build: `debian-12`, `debian-13`, `docker` or `tiny`.
+        ///
+        /// `docker` is for `sublet run` and `sublet compose`. `tiny` is small and boots in two seconds.
         #[arg(value_name = "NAME")]
         name: String,
     },
-    /// Import a disk that boots by itself and has cloud-init, as Debian, Ubuntu, Fedora and others publish them for clouds; or a
-    /// container image, whose program becomes the machine's service.
+    /// Import a cloud disk image or a container image.
+    ///
+    /// A disk must be bootable and have cloud-init, like the cloud images of Debian, Ubuntu and Fedora. A container
+    /// image's program becomes the machine's service.
     Import(ImportArgs),
-    /// Read an image's files and compare them with its digest.
+    /// Verify an image's files against its digest.
     Verify {
-        /// The image.
+        /// The image's name.
         name: String,
     },
-    /// Remove an image; machines that were made of it run on.
+    /// Remove an image.
+    ///
+    /// Machines created from it keep running.
     Remove {
-        /// The image.
+        /// The image's name.
         name: String,
     },
 }
 
 #[derive(Debug, Args)]
 struct ImportArgs {
-    /// A qcow2 or raw disk: a file, or its address (https://…). A container image: `oci:REF` as `docker run` takes it
-    /// (`oci:nginx:1.27`), `oci-layout:DIR[:TAG]`, `docker-archive:FILE` of `docker save`, or `oci-archive:FILE`.
+    /// The disk or container image to import.
+    ///
+    /// A disk is a qcow2 or raw file, or its URL (https://…). A container image is `oci:REF` as for `docker run`
+    /// (`oci:nginx:1.27`), `oci-layout:DIR[:TAG]`, `docker-archive:FILE` from `docker save`, or `oci-archive:FILE`.
     #[arg(value_name = "SOURCE")]
     source: String,
-    /// The file's SHA-256, as its maker publishes it; needed for an address.
+    /// The file's published SHA-256; required for a URL.
     #[arg(long, value_parser = values::sha256, value_name = "HEX")]
     sha256: Option<String>,
-    /// The image's name; by default the file's.
+    /// The image's name; by default the file name.
     #[arg(long, value_name = "NAME")]
     name: Option<String>,
-    /// How it boots: `bios` or `uefi`; by default as its boot sector says.
+    /// Boot mode, `bios` or `uefi`; by default detected from the boot sector.
     #[arg(long, value_parser = ["bios", "uefi"], value_name = "HOW")]
     boot: Option<String>,
-    /// Who the buyers' keys log in as.
+    /// The user that buyers log in as.
     #[arg(long, default_value = "root", value_name = "USER")]
     user: String,
 }
@@ -139,14 +151,14 @@ async fn import(dir: &Path, qemu_img: PathBuf, args: ImportArgs) -> anyhow::Resu
     let file = if is_address {
         ensure!(
             args.sha256.is_some(),
-            "what comes over the network needs --sha256: its maker publishes it beside the file"
+            "a download needs --sha256: use the checksum that is published beside the file"
         );
         fetch(&args.source, download.as_file_mut()).await?;
         download.path().to_owned()
     } else {
         PathBuf::from(&args.source)
     };
-    note("checking the disk and writing it anew; this may take a minute…");
+    note("checking and converting the disk; this may take a minute…");
     let (sha256, user, source) = (args.sha256, args.user, args.source);
     let import = Import { sha256, boot, user, source, qemu_img, ..Import::new(file, name) };
     Ok(images::import(dir, &import).await?)

@@ -13,17 +13,20 @@ use crate::context::Context;
 /// What a provider asks of its server.
 #[derive(Debug, Subcommand)]
 pub(crate) enum IncusCommand {
-    /// Move a lease's machine to another member of the cluster, or to another storage pool. It stands still meanwhile, and the
-    /// running node starts it again.
+    /// Migrate a machine to another cluster member or storage pool.
+    ///
+    /// The machine is stopped during the migration, and the running node starts it again.
     Move {
-        /// The lease's id, or its first digits.
+        /// Lease id or id prefix.
         lease: String,
         #[command(flatten)]
         to: To,
     },
-    /// Create the network of the leases and apply its firewall rules, for a node whose restricted certificate cannot.
+    /// Create the lease network and apply its firewall rules.
+    ///
+    /// Use this when the node's restricted certificate cannot do so.
     SetupNetwork {
-        /// An unrestricted certificate with its private key (PEM), used in place of client_certificate.
+        /// An unrestricted certificate with its private key (PEM), used instead of client_certificate.
         #[arg(long, value_name = "FILE")]
         certificate: Option<PathBuf>,
     },
@@ -32,10 +35,10 @@ pub(crate) enum IncusCommand {
 #[derive(Debug, Args)]
 #[group(required = true, multiple = true)]
 pub(crate) struct To {
-    /// The member that is to run it.
+    /// The destination cluster member.
     #[arg(long, value_name = "NAME")]
     member: Option<String>,
-    /// The storage pool that is to have its disk.
+    /// The destination storage pool.
     #[arg(long, value_name = "NAME")]
     pool: Option<String>,
 }
@@ -51,7 +54,7 @@ impl IncusCommand {
                 let lease = context.lease_id(&lease).await?;
                 Incus::new(settings, owner)?.relocate(lease, &Place { member, pool }).await?;
                 context.output.print(&json!({ "lease": lease, "moved": true }), |_| {
-                    format!("the machine of lease {lease} is moved; the node starts it again")
+                    format!("the machine of lease {lease} has been migrated; the node starts it again")
                 })
             }
             Self::SetupNetwork { certificate } => {

@@ -32,16 +32,16 @@ pub(crate) struct Init {
     market: MarketArgs,
     #[command(flatten)]
     wallet: WalletArgs,
-    /// Confirmations: blocks on top of an event before the node acts on it; a well-known chain has a preset.
+    /// Blocks to wait after an event before acting on it; well-known chains have a preset.
     #[arg(long, default_value_t = 2, value_name = "BLOCKS", help_heading = "Chain")]
     confirmations: u64,
-    /// How often to ask for the newest block; a well-known chain has a preset.
+    /// How often to poll for new blocks; well-known chains have a preset.
     #[arg(long, default_value = "1s", value_name = "DURATION", help_heading = "Chain")]
     poll: humantime::Duration,
-    /// Sell machines: by default those of this host, run by QEMU.
+    /// Sell machines; by default they run on this host under QEMU.
     #[arg(long, help_heading = "Provider")]
     provider: bool,
-    /// Folder of the images, made by `sublet image`.
+    /// Folder of the images created by `sublet image`.
     #[arg(
         long,
         default_value = "images",
@@ -50,22 +50,24 @@ pub(crate) struct Init {
         help_heading = "Provider"
     )]
     images: PathBuf,
-    /// Acceleration: `kvm`, or `tcg` to sell emulated machines; `auto` is `kvm`, with a fallback only on a development chain.
+    /// Acceleration: `kvm`, `tcg` or `auto`.
+    ///
+    /// `tcg` sells emulated machines. `auto` uses `kvm`, and falls back to `tcg` only on a development chain.
     #[arg(long, default_value = "auto", value_parser = ["auto", "kvm", "tcg"], requires = "provider")]
     #[arg(value_name = "KIND", help_heading = "Provider")]
     accel: String,
-    /// Virtual CPUs that all leases may use together.
+    /// Total virtual CPUs available to leases.
     #[arg(long, default_value_t = 2, requires = "provider", value_name = "N", help_heading = "Provider")]
     capacity_vcpus: u32,
-    /// Memory that all leases may use together.
+    /// Total memory available to leases.
     #[arg(long, default_value = "2GiB", value_parser = values::memory, requires = "provider")]
     #[arg(value_name = "SIZE", help_heading = "Provider")]
     capacity_memory: u32,
-    /// Disk that all leases may use together.
+    /// Total disk available to leases.
     #[arg(long, default_value = "20GiB", value_parser = values::disk, requires = "provider")]
     #[arg(value_name = "SIZE", help_heading = "Provider")]
     capacity_disk: u32,
-    /// How many times over this host's cores, memory and disk may be leased; offers say it.
+    /// Overcommit ratio for this host's cores, memory and disk; offers disclose it.
     #[arg(long, default_value_t = 1, requires = "provider", value_name = "N", help_heading = "Provider")]
     overcommit: u32,
     #[cfg(feature = "aws")]

@@ -33,23 +33,25 @@ const PORTS_TRIED: u16 = 32;
 /// The market.
 #[derive(Debug, Args)]
 pub(crate) struct MarketArgs {
-    /// Join the market of this network file: path, HTTP(S) URL, or the name of one that this host has. Its publisher has it
-    /// from `sublet network create`.
+    /// Join the market that this network file describes.
+    ///
+    /// Give a path, an HTTP(S) URL, or the name of a network file installed on this host. Publishers write the file
+    /// with `sublet network create`.
     #[arg(long, value_name = "FILE|URL|NAME", conflicts_with = "deployment", help_heading = "Network")]
     pub(crate) network: Option<String>,
-    /// Peer id of the network file's publisher, from a place that you trust.
+    /// Peer id of the network file's publisher, from a source that you trust.
     #[arg(long, value_name = "PEERID", requires = "network", help_heading = "Network")]
     publisher: Option<PeerId>,
     /// JSON-RPC endpoint of the EVM chain that has the contracts [default: the network file's, or http://127.0.0.1:8545].
     #[arg(long, value_name = "URL", help_heading = "Chain")]
     rpc_url: Option<String>,
-    /// Deployment file that `sublet chain deploy` wrote; a copy goes into the home.
+    /// Deployment file written by `sublet chain deploy`; it is copied into the home.
     #[arg(long, value_name = "FILE", help_heading = "Chain")]
     deployment: Option<PathBuf>,
-    /// Address to listen on for peers, for example /ip4/0.0.0.0/tcp/4001; may be given several times.
+    /// Address to listen on for peers, such as /ip4/0.0.0.0/tcp/4001 (repeatable).
     #[arg(long, value_name = "MULTIADDR", value_parser = values::listen_address, help_heading = "Network")]
     listen: Vec<String>,
-    /// Bootstrap peer, as /ip4/ADDRESS/tcp/PORT/p2p/PEERID; may be given several times.
+    /// Bootstrap peer, as /ip4/ADDRESS/tcp/PORT/p2p/PEERID (repeatable).
     #[arg(long, value_name = "MULTIADDR", value_parser = values::peer_address, help_heading = "Network")]
     bootstrap: Vec<String>,
 }
@@ -108,19 +110,22 @@ pub(crate) fn free_listen() -> Vec<String> {
 /// The wallet.
 #[derive(Debug, Args)]
 pub(crate) struct WalletArgs {
-    /// Use this wallet key (0600 file, 64 hexadecimal digits) instead of a new one.
+    /// Use this key file (mode 0600, 64 hexadecimal digits) instead of a new wallet key.
     #[arg(long, value_name = "FILE", help_heading = "Wallet")]
     wallet_key: Option<PathBuf>,
-    /// Use this keystore (Web3 Secret Storage, as geth and `cast wallet` write it) and its passphrase.
+    /// Use this keystore and its passphrase.
+    ///
+    /// The format is Web3 Secret Storage, as written by geth and `cast wallet`.
     #[arg(long, value_name = "FILE", conflicts_with = "wallet_key", help_heading = "Wallet")]
     keystore: Option<PathBuf>,
     #[command(flatten)]
     pub(crate) passphrase: PassphraseArgs,
-    /// Keep the wallet's key in a plain file, and do not ask for a passphrase on the terminal.
+    /// Store the wallet's key unencrypted, and do not prompt for a passphrase.
     #[arg(long, conflicts_with_all = ["passphrase_file", "keystore"], help_heading = "Wallet")]
     no_passphrase: bool,
-    /// Trade for this account: the node's key is only its operator (`sublet wallet operator approve` in its
-    /// home).
+    /// Trade for this account, with the node's key as its operator.
+    ///
+    /// Approve the key with `sublet wallet operator approve` in the account's home.
     #[arg(long, value_name = "ADDRESS", help_heading = "Wallet")]
     pub(crate) maker: Option<Address>,
     #[cfg(feature = "kms")]
@@ -136,10 +141,10 @@ struct KmsArgs {
     #[arg(long, conflicts_with_all = ["wallet_key", "keystore", "passphrase_file", "no_passphrase"])]
     #[arg(value_name = "KEY", help_heading = "Wallet")]
     kms_key: Option<String>,
-    /// Region of the KMS key; may be left out when the key is named by its ARN.
+    /// Region of the KMS key; optional if the key is given as an ARN.
     #[arg(long, value_name = "REGION", requires = "kms_key", help_heading = "Wallet")]
     kms_region: Option<String>,
-    /// KMS endpoint, if not the region's own.
+    /// Override the region's KMS endpoint.
     #[arg(long, value_name = "URL", requires = "kms_key", help_heading = "Wallet")]
     kms_endpoint_url: Option<String>,
 }

@@ -25,7 +25,7 @@ use crate::{
 /// A key file and what protects it.
 #[derive(Debug, Args)]
 pub(crate) struct FileArgs {
-    /// The file.
+    /// The key file.
     #[arg(value_name = "FILE")]
     file: PathBuf,
     #[command(flatten)]

@@ -18,12 +18,15 @@ use crate::{
 /// Machines over their whole lives, wherever they have run.
 #[derive(Debug, Subcommand)]
 pub(crate) enum MachineCommand {
-    /// Show where a machine has run, since when, for how much, and the records of its moves that both providers have signed.
+    /// Show a machine's migration history.
+    ///
+    /// Lists where the machine has run, since when and at what cost, with the migration records that both providers
+    /// signed.
     History {
-        /// Any lease of the machine, also another's: its id, its first digits, or the machine's name.
+        /// Machine name, or the id or id prefix of any of its leases, including another account's.
         #[arg(value_parser = values::id)]
         lease: String,
-        /// Check all of it: who has signed, and that the records are one line that no other one contradicts.
+        /// Verify the signatures, and that the records form one chain without conflicts.
         #[arg(long)]
         verify: bool,
     },
@@ -119,10 +122,13 @@ async fn contradictions(chain: &Chain, machine: B256, moves: &[Moved]) -> anyhow
     for (moved, lease) in moves.iter().zip(&left) {
         let record = &moved.migration;
         if !is_charged_as_leased(record, lease.view.rate, place(lease, None, None).since) {
-            wrong.push(format!("{} names another charge than the lease {} had", moved.tx, lease.id));
+            wrong.push(format!(
+                "{} records a charge that differs from that of the lease {}",
+                moved.tx, lease.id
+            ));
         }
         if record.from_lease != at || record.stopped_at < since || record.started_at < record.stopped_at {
-            wrong.push(format!("{} does not go on where the machine was", moved.tx));
+            wrong.push(format!("{} does not continue from the machine's previous location", moved.tx));
         }
         (at, since) = (record.to_lease, record.started_at);
         match chain.signers_of(moved).await {
@@ -172,7 +178,9 @@ fn text(room: Room, life: &Life) -> String {
     match &life.contradictions {
         None => table,
         Some(wrong) if wrong.is_empty() => {
-            format!("{table}\n\nchecked: each move is signed by both providers, and nothing contradicts it")
+            format!(
+                "{table}\n\nchecked: each migration is signed by both providers, and nothing contradicts it"
+            )
         }
         Some(wrong) => format!("{table}\n\n{}", wrong.join("\n")),
     }

@@ -33,19 +33,24 @@ use crate::{
 /// Network files: what others join this market with.
 #[derive(Debug, Subcommand)]
 pub(crate) enum NetworkCommand {
-    /// Write the market of this home into a file that `sublet up --network` takes, signed with the node's identity. Without a
-    /// home it makes a new market first: wallet, contracts, first peer.
+    /// Create a signed network file for `sublet up --network`.
+    ///
+    /// The file describes this home's market, and is signed with the node's identity. Without a home, this first
+    /// creates a new market: wallet, contracts and first peer.
     Create(Box<Create>),
-    /// Serve a web page that gives newcomers tokens and gas from this home's wallet, within limits.
+    /// Serve a faucet web page.
+    ///
+    /// It gives new users limited amounts of tokens and gas from this home's wallet.
     Faucet(PublicFaucet),
-    /// Check a network file's signature, and show what is in it.
+    /// Verify a network file's signature and show its contents.
     Show(Source),
-    /// Check a network file against the chain too: each endpoint must serve its contracts, with the code that this binary
-    /// knows.
+    /// Verify a network file against the chain.
+    ///
+    /// Every endpoint must serve the file's contracts, with code that matches this binary.
     Verify(Source),
-    /// Write the network file by which this home has joined, to ask others in.
+    /// Export the network file that this home joined with, to invite others.
     Export {
-        /// Where to write it.
+        /// The file to write.
         #[arg(value_name = "FILE", default_value = "network.json")]
         out: PathBuf,
     },
@@ -54,28 +59,28 @@ pub(crate) enum NetworkCommand {
 /// What the file is to say beside what the home knows.
 #[derive(Debug, Args)]
 pub(crate) struct Create {
-    /// What people call the market, for example testnet-1.
+    /// The market's name, such as testnet-1.
     #[arg(long, value_name = "NAME")]
     name: String,
-    /// JSON-RPC endpoint that everybody may use; may be given several times, best first.
+    /// Public JSON-RPC endpoint (repeatable, in order of preference).
     #[arg(long, value_name = "URL", required = true)]
     rpc_url: Vec<String>,
-    /// Peer to meet first; may be given several times. Without one, the running node itself.
+    /// Bootstrap peer (repeatable); by default the running node.
     #[arg(long, value_name = "MULTIADDR", value_parser = values::peer_address)]
     bootstrap: Vec<String>,
-    /// Address on which the first peer listens, where this makes a new market.
+    /// Listen address of the first peer, when creating a new market.
     #[arg(long, value_name = "MULTIADDR", value_parser = values::listen_address)]
     listen: Vec<String>,
-    /// Token of a new market: an ERC-20 of at most 18 decimals, such as USDC; a new CloudToken by default.
+    /// Token of a new market: an ERC-20 with at most 18 decimals, such as USDC; by default a new CloudToken.
     #[arg(long, value_name = "ADDRESS")]
     token: Option<Address>,
-    /// Web page on which newcomers get tokens and gas money.
+    /// URL of a faucet where new users get tokens and gas.
     #[arg(long, value_name = "URL")]
     faucet: Option<String>,
-    /// Web site that shows the chain's transactions, at /tx/HASH.
+    /// URL of a block explorer that shows transactions at /tx/HASH.
     #[arg(long, value_name = "URL")]
     explorer: Option<String>,
-    /// Where to write it.
+    /// The file to write.
     #[arg(long, value_name = "FILE", default_value = "network.json")]
     out: PathBuf,
     #[command(flatten)]
@@ -87,10 +92,10 @@ pub(crate) struct Create {
 /// Where a network file is, and whose it must be.
 #[derive(Debug, Args)]
 pub(crate) struct Source {
-    /// Path or HTTP(S) URL of the file, or the name of one that this host has.
+    /// Path or HTTP(S) URL of the file, or the name of one installed on this host.
     #[arg(value_name = "FILE|URL|NAME")]
     from: String,
-    /// Peer id of the publisher that is trusted.
+    /// Peer id of the trusted publisher.
     #[arg(long, value_name = "PEERID")]
     publisher: Option<PeerId>,
 }

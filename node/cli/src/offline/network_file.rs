@@ -73,7 +73,7 @@ pub enum NetworkError {
         problem: String,
     },
     /// The signature is not the publisher's.
-    #[error("it is not what {0} has signed: get it anew from its publisher")]
+    #[error("it is not what {0} has signed: get a new copy from its publisher")]
     Signature(String),
     /// It cannot be written.
     #[error(transparent)]

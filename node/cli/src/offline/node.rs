@@ -19,44 +19,55 @@ use crate::{context::Context, output::facts};
 /// Run the node, or show its state.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Node {
-    /// Run the node until Ctrl-C or SIGTERM. Machines of running leases go on without it.
+    /// Run the node in the foreground.
+    ///
+    /// It runs until Ctrl-C or SIGTERM. Leased machines keep running after it stops.
     Run {
         #[command(flatten)]
         node: NodeArgs,
-        /// Override a key of node.toml, for example chain.rpc_url=http://host:8545; may be given several
-        /// times. Stronger than the environment variable of the same key, here SUBLET__CHAIN__RPC_URL.
+        /// Override a key of node.toml (repeatable).
+        ///
+        /// An example is chain.rpc_url=http://host:8545. This takes precedence over the key's environment variable,
+        /// here SUBLET__CHAIN__RPC_URL.
         #[arg(long, value_name = "KEY=VALUE", value_parser = Override::from_flag)]
         set: Vec<Override>,
-        /// Leave the terminal, and keep the log small: what `node start` asks for.
+        /// Detach from the terminal and limit the log's size; used by `node start`.
         #[arg(long, hide = true)]
         detached: bool,
         #[command(flatten)]
         passphrase: PassphraseArgs,
     },
-    /// Start the node in the background, and return when it answers. Its log is node.log in the home.
+    /// Start the node in the background.
+    ///
+    /// Returns once the node responds. Its log is node.log in the home.
     Start {
         #[command(flatten)]
         node: NodeArgs,
         #[command(flatten)]
         passphrase: PassphraseArgs,
     },
-    /// Stop the node, however it was started. Machines of running leases go on without it.
+    /// Stop the node, however it was started.
+    ///
+    /// Leased machines keep running.
     Stop,
     /// Show the log of a node that runs in the background.
     Logs {
-        /// Go on with what comes, until Ctrl-C.
+        /// Follow the log until Ctrl-C.
         #[arg(long, short)]
         follow: bool,
-        /// How many lines of what is there.
+        /// Number of existing lines to show.
         #[arg(long, short = 'n', default_value_t = 100, value_name = "N")]
         lines: usize,
     },
-    /// Show peers, order book and chain time of the running node.
+    /// Show the running node's peers, order book and chain time.
     Status,
-    /// Show whether others reach the running node, how it knows, and what to do if they do not (exit code 4).
+    /// Check whether other peers can reach this node.
+    ///
+    /// Shows the evidence. If the node is unreachable, suggests a fix and exits with code 4.
     Reach,
-    /// Show one number for all orders in the running node's book: nodes with the same number know the same
-    /// orders.
+    /// Show a digest of the running node's order book.
+    ///
+    /// Nodes with the same digest have the same orders.
     BookDigest,
 }
 

@@ -28,16 +28,16 @@ pub(crate) struct PublicFaucet {
     /// Address to serve the page on.
     #[arg(long, default_value = "127.0.0.1:8080", value_name = "IP:PORT")]
     listen: SocketAddr,
-    /// Tokens in one gift.
+    /// Tokens to give per request.
     #[arg(long, default_value = "100", value_parser = values::some_amount, value_name = "AMOUNT")]
     amount: u128,
-    /// Native balance that a gift fills an account up to, in ether or the chain's own unit.
+    /// Native balance to top each account up to, in ether or the chain's own unit.
     #[arg(long, default_value = "0.002", value_parser = native_amount, value_name = "AMOUNT")]
     gas: u128,
-    /// Gifts in 24 hours, in total. An account gets one.
+    /// Maximum payouts in 24 hours; each account gets one.
     #[arg(long, default_value_t = 100, value_parser = value_parser!(u16).range(1..), value_name = "N")]
     per_day: u16,
-    /// Gifts in 24 hours to one IP address.
+    /// Maximum payouts to one IP address in 24 hours.
     #[arg(long, default_value_t = 3, value_parser = value_parser!(u16).range(1..), value_name = "N")]
     per_client: u16,
     /// Network file to serve at /network.json.
@@ -71,7 +71,7 @@ impl PublicFaucet {
         let (url, address, stopped) =
             (format!("http://{}", socket.local_addr()?), chain.address(), stop_signal()?);
         let data = json!({ "url": url, "address": address });
-        context.output.print(&data, |_| format!("the wallet {address} gives at {url}"))?;
+        context.output.print(&data, |_| format!("the faucet of the wallet {address} is at {url}"))?;
 
         let limits = Limits { per_client: self.per_client.into(), total: self.per_day.into() };
         let tokens = chain.deployment().unit().payable(self.amount);

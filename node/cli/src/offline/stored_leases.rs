@@ -1,7 +1,10 @@
 //! Reads a home's leases while no node runs.
 
 use alloy_primitives::{Address, B256};
-use sublet_api::types::{Condition, LeaseInfo};
+use sublet_api::{
+    extras::FullLease,
+    types::{Condition, LeaseInfo},
+};
 use sublet_base::wall;
 use sublet_chain::{Chain, LeaseHistory};
 use sublet_daemon::{
@@ -34,7 +37,7 @@ impl StoredLeases {
             opened => opened?,
         };
         let maker = context.maker().await?;
-        note("no node is running: this is what the last one has written down");
+        note("no node is running: showing the last stored state");
         Ok(Some(Self { store, maker, _temporary: None }))
     }
 
@@ -47,7 +50,7 @@ impl StoredLeases {
         for history in chain.leases_of(maker).await? {
             store.put(&record_of(history))?;
         }
-        note("no node is running, and none has written anything down: this is what the chain says");
+        note("no node is running, and nothing is stored: showing the state on the chain");
         Ok(Self { store, maker, _temporary: Some(made) })
     }
 
@@ -78,6 +81,10 @@ impl StoredLeases {
 
     pub(crate) fn one(&self, id: B256) -> anyhow::Result<LeaseInfo> {
         self.records().one(id)?.ok_or_else(|| anyhow::anyhow!(no_such_lease(id)))
+    }
+
+    pub(crate) fn detailed(&self, lease: LeaseInfo) -> anyhow::Result<FullLease> {
+        Ok(self.records().detailed(lease)?)
     }
 
     pub(crate) fn conditions(&self) -> anyhow::Result<Vec<Condition>> {

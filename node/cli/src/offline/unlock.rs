@@ -27,8 +27,10 @@ const TRIES: usize = 3;
 /// The passphrase of a keystore.
 #[derive(Debug, Clone, Default, Args)]
 pub(crate) struct PassphraseArgs {
-    /// File (mode 0600) whose first line is the keystore's passphrase. Without it: SUBLET_PASSPHRASE, then
-    /// wallet.passphrase_file in node.toml, then the terminal.
+    /// Read the keystore's passphrase from the first line of this file (mode 0600).
+    ///
+    /// By default it comes from SUBLET_PASSPHRASE, then from wallet.passphrase_file in node.toml, then from the
+    /// terminal.
     #[arg(long, value_name = "FILE", help_heading = "Wallet")]
     pub(crate) passphrase_file: Option<PathBuf>,
 }

@@ -32,8 +32,9 @@ pub(crate) struct Up {
     market: MarketArgs,
     #[command(flatten)]
     wallet: WalletArgs,
-    /// How much is to be free in the Market, from where leases are paid: what is missing is moved there from the wallet. It can
-    /// be withdrawn at any time.
+    /// Free balance to have in the Market, from which leases are paid.
+    ///
+    /// Any shortfall is deposited from the wallet. You can withdraw it at any time.
     #[arg(long, default_value = "10", value_parser = values::amount)]
     #[arg(value_name = "AMOUNT", help_heading = "Price and funds")]
     deposit: u128,
@@ -49,8 +50,8 @@ impl Up {
         } else {
             if !self.market.names_one() {
                 return Err(Refused(format!(
-                    "{} is no home yet, and a new one needs a market: `sublet up --network FILE|URL`, with the network file of \
-                     its publisher; `sublet devnet` runs a market on this machine",
+                    "{} is not a home yet, and a new one needs a market: `sublet up --network FILE|URL`, with the network \
+                     file of its publisher; `sublet devnet` runs a market on this machine",
                     context.home.path().display()
                 ))
                 .into());
@@ -79,8 +80,8 @@ impl Up {
         });
         context.output.print(&data, |_| {
             format!(
-                "ready: {} free in the Market, {} peers and {} offers known\nrent a machine:  {}\nhow it stands:   {}",
-                wallet.free,
+                "ready: {} free in the Market, {} peers and {} offers known\nrent a machine:  {}\ncheck status:    {}",
+                wallet.free.about(),
                 status.peers.len(),
                 status.book.offers,
                 context.command("rent --for 1h"),
@@ -124,7 +125,7 @@ impl Up {
         }
         let amount = missing(&wallet).min(wallet.wallet.0);
         if amount > 0 {
-            note(format!("moving {} into the Market…", Amount(amount)));
+            note(format!("depositing {} into the Market…", Amount(amount).about()));
             let body = MoveTokens { amount: Amount(amount) };
             client.deposit(&body).await?;
             wallet = client.wallet().await?.base;

@@ -36,8 +36,8 @@ pub async fn effect(application: &Application, token: &Token, call: &[u8]) -> Re
             let drawn =
                 if is_first { format!(" and is drawn {drawBlocks} blocks ahead") } else { String::new() };
             Some(format!(
-                "a seat takes {stake}, a worker earns {pay}; an epoch lasts {epochSeconds} s{drawn}; at most {mostHosts} hosts \
-                 of at least {leastSeats} seats, who leave in {leaveSeconds} s and are out after {mostMisses} misses"
+                "a slot takes {stake}, a worker earns {pay}; an epoch lasts {epochSeconds} s{drawn}; at most {mostHosts} hosts \
+                 of at least {leastSeats} slots, who leave in {leaveSeconds} s and are out after {mostMisses} misses"
             ))
         }
         Ok(Calls::entrust(call)) => {

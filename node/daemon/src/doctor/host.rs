@@ -34,12 +34,7 @@ pub fn disk(folders: &[PathBuf]) -> Finding {
         seen.push((free, size, folder));
     }
     let Some((free, size, folder)) = seen.into_iter().min_by_key(|(free, ..)| *free) else {
-        return Finding::of(
-            PART,
-            Verdict::Skipped,
-            "no disk can be looked at",
-            "see that the home can be read",
-        );
+        return Finding::of(PART, Verdict::Skipped, "cannot check any disk", "see that the home can be read");
     };
     let detail = format!("{free} MiB of {size} MiB are free for {}", folder.display());
     let verdict = match free {
@@ -47,7 +42,7 @@ pub fn disk(folders: &[PathBuf]) -> Finding {
         _ if free.saturating_mul(100) < size.saturating_mul(LOW_PERCENT) => Verdict::Warning,
         _ => return Finding::ok(PART, detail),
     };
-    Finding::of(PART, verdict, detail, "free some space; machines stand still while there is none")
+    Finding::of(PART, verdict, detail, "free some space; machines are paused while the disk is full")
 }
 
 /// Whether a node that does not run yet gets the ports that it wants to listen on.

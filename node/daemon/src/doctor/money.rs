@@ -33,11 +33,14 @@ pub fn gas(wallet: &Wallet, price_wei: u128) -> Finding {
 #[must_use]
 pub fn funds(wallet: &Wallet, sells: bool) -> Finding {
     const PART: &str = "funds";
-    let detail = format!("{} free in the Market, {} in the wallet", wallet.free, wallet.wallet);
+    let detail =
+        format!("{} free in the Market, {} in the wallet", wallet.free.about(), wallet.wallet.about());
     let short = wallet.floor.0.saturating_sub(wallet.free.0);
     if sells && short > 0 {
-        let remedy =
-            format!("buyers do not see this node's offers: `sublet wallet deposit \"{}\"`", Amount(short));
+        let remedy = format!(
+            "buyers do not see this node's offers: `sublet wallet deposit \"{}\"`",
+            Amount(short).at_least()
+        );
         return Finding::of(PART, Verdict::Failed, detail, remedy);
     }
     if wallet.free.0.saturating_add(wallet.wallet.0) == 0 {

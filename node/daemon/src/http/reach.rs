@@ -60,7 +60,7 @@ fn because(reachable: &Reachable) -> String {
             )
         }
         Reachable::Unknown => {
-            "no peer has told yet where it sees this node, or whether it gets through".into()
+            "no peer has reported this node's address yet, or whether it can connect".into()
         }
     }
 }

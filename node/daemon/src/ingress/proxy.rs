@@ -141,6 +141,9 @@ impl Proxy {
             if let Ok(stream) = self.routes.connect_replica(invocation, destination.0).await {
                 break (stream, Some(destination));
             }
+            if !self.routes.serves(invocation) {
+                return Err(refused(TunnelRefusal::Closed));
+            }
         };
         let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await.map_err(silent)?;
         tokio::spawn(connection.with_upgrades());
@@ -215,7 +218,7 @@ fn canonical(host: &str) -> String {
 
 fn refused(refusal: TunnelRefusal) -> Response<Body> {
     match refusal {
-        TunnelRefusal::Busy => plain(StatusCode::SERVICE_UNAVAILABLE, "the machine has too many visitors"),
+        TunnelRefusal::Busy => plain(StatusCode::SERVICE_UNAVAILABLE, "the machine has too many clients"),
         TunnelRefusal::NoAnswer => plain(StatusCode::BAD_GATEWAY, "the machine does not answer on this port"),
         _ => plain(StatusCode::NOT_FOUND, "no machine is published under this name"),
     }

@@ -73,7 +73,7 @@ fn moved(purchase: &Purchase) -> Option<Alert> {
             format!("lease {old} failed, and a machine at another provider has taken its place: lease {id}")
         }
         None if purchase.remade => {
-            format!("the machine of lease {id} was lost with its disk and made anew: what was on it is gone")
+            format!("the machine of lease {id} was lost with its disk and recreated: its data is gone")
         }
         None => return None,
     };
@@ -85,7 +85,8 @@ async fn update(state: &ApiState) -> Option<Alert> {
     let newer = peers.iter().filter(|peer| doctor::is_newer(&peer.agent)).count();
     // A few may say anything.
     (peers.len() >= SOME_PEERS && newer * 2 > peers.len()).then(|| {
-        let text = format!("{newer} of {} peers run a newer release: see docs/operating/updates.md", peers.len());
+        let text =
+            format!("{newer} of {} peers run a newer release: see docs/operating/updates.md", peers.len());
         Alert::new("update_available", "", text)
     })
 }

@@ -74,7 +74,7 @@ pub async fn run(state: ApiState, channels: Channels, stop: CancellationToken) {
             memory.write(&state.core.store)
         };
         if let Some(Err(error)) = stop.run_until_cancelled(round).await {
-            tracing::warn!(%error, "cannot remember what was told");
+            tracing::warn!(%error, "cannot record which notifications were sent");
         }
     }
 }

@@ -249,7 +249,7 @@ impl Machines {
                 let left = self.give_up_after.saturating_sub(now - since).as_secs();
                 format!("the lease is ended in {left} s unless that changes")
             }
-            None => "its provider's word stands against that, or it has time left to start, so the lease goes on and is billed"
+            None => "its provider reports otherwise, or it has time left to start, so the lease goes on and is billed"
                 .to_owned(),
         };
         Some(format!(

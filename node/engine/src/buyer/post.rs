@@ -25,7 +25,7 @@ use crate::{
 };
 
 /// What a bid says whose node has nothing to pay gas with.
-const WITHOUT_GAS: &str = "this node has no gas money: only providers that settle themselves take the bid, and only the \
+const WITHOUT_GAS: &str = "this node has no gas: only providers that settle themselves take the bid, and only the \
                            provider's node can send the close or a top-up; send some of the chain's native currency to the \
                            wallet to depend on nobody";
 

@@ -14,7 +14,7 @@ pub enum AccessError {
     ConsoleProviderUnknown { id: B256 },
     #[error("cannot fetch the machine's console from the provider: {why}")]
     Console { why: String },
-    #[error("the machine does not tell its load: {why}")]
+    #[error("the machine does not report its load: {why}")]
     Load { why: String },
     #[error("this node cannot log in to the machine to look: rent it with the home's own ssh key")]
     NoLoginKey,
@@ -22,7 +22,7 @@ pub enum AccessError {
     NoLoginNow,
     #[error("its ssh server does not answer; it may be booting or migrating")]
     LoginUnanswered,
-    #[error("the machine does not say what it uses")]
+    #[error("the machine does not report its resource usage")]
     NoUsage,
     #[error("the organisation is made; see `sublet org list` for its address")]
     OrganisationUnseen,
@@ -53,12 +53,12 @@ pub enum AccessError {
     PortsUnconfirmed { why: String },
     #[error("this node reaches the machine without a ticket")]
     NeedsNoTicket,
-    #[error("{max} tickets of this lease hold already: withdraw one with `sublet lease unshare`")]
+    #[error("{max} tickets of this lease are already valid: withdraw one with `sublet lease unshare`")]
     TooManyTickets { max: usize },
     #[error("this lease has no ticket {number:016x}: see `sublet lease shares {id}`")]
     NoTicket { number: u64, id: B256 },
     #[error(
-        "the provider cannot be told now: {why}; the ticket holds until this node has told it, which it goes on trying"
+        "cannot notify the provider now: {why}; the ticket stays valid until it is notified, and this node keeps trying"
     )]
     WithdrawalPending { why: String },
     #[error("the provider's answer is invalid")]

@@ -3,9 +3,16 @@
 use std::fmt;
 
 use alloy_primitives::{Address, B256};
-use sublet_market::{amount::format_amount, budget::OverBudget, login_keys::LoginKeyError};
+use sublet_market::{
+    amount::{format_about, format_at_least},
+    budget::OverBudget,
+    login_keys::LoginKeyError,
+};
 
-use super::{kind::Kind, wallet::to_deposit};
+use super::{
+    kind::Kind,
+    wallet::{rounded_up, to_deposit},
+};
 
 /// Why a bid cannot be posted or withdrawn.
 #[derive(Debug, thiserror::Error)]
@@ -63,15 +70,16 @@ pub struct Unfunded {
 
 impl fmt::Display for Unfunded {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let [needed, free, wallet] = [self.needed, self.free, self.wallet].map(format_amount);
+        let needed = format_at_least(self.needed);
+        let [free, wallet] = [self.free, self.wallet].map(format_about);
         let why = if self.by_floor {
-            "orders of makers with less do not count; its budget, top rate × duration, is smaller"
+            "the market's minimum balance; its budget, top rate × duration, is smaller"
         } else {
             "top rate × duration"
         };
         write!(f, "this bid needs {needed} free in the Market{} ({why})", self.beside)?;
         if self.renewals > 0 {
-            write!(f, ", and running machines are paid first with {}", format_amount(self.renewals))?;
+            write!(f, ", and running machines are paid first with {}", format_about(self.renewals))?;
         }
         write!(f, "; there is {free} free in the Market and {wallet} in the wallet: ")?;
         let missing = self.missing;
@@ -79,7 +87,7 @@ impl fmt::Display for Unfunded {
             write!(
                 f,
                 "get {} more into the wallet {}, then ",
-                format_amount(missing - self.wallet),
+                format_at_least(rounded_up(missing) - self.wallet),
                 self.maker
             )?;
         }

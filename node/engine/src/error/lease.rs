@@ -1,7 +1,7 @@
 //! [`LeaseError`]. Amounts are base units.
 
 use alloy_primitives::B256;
-use sublet_market::amount::format_amount;
+use sublet_market::amount::{format_about, format_at_least};
 
 use super::{kind::Kind, wallet::to_deposit};
 
@@ -9,7 +9,7 @@ use super::{kind::Kind, wallet::to_deposit};
 #[derive(Debug, thiserror::Error)]
 #[expect(missing_docs, reason = "each variant has its message")]
 pub enum LeaseError {
-    #[error("the lease is over, or never was: nothing to end")]
+    #[error("the lease is over, or does not exist: nothing to end")]
     NothingToEnd,
     #[error("only the buyer can reject a lease; give it up with `sublet lease close`")]
     OnlyBuyerRejects,
@@ -43,7 +43,7 @@ pub enum LeaseError {
     TopUpTooLong { secs: u32, max: u32 },
     #[error(
         "{secs} s cost {}, and {} is free in the Market{beside}: run `sublet wallet deposit {}` first",
-        format_amount(*.cost), format_amount(*.free), to_deposit(*.missing)
+        format_at_least(*.cost), format_about(*.free), to_deposit(*.missing)
     )]
     TopUpUnfunded { secs: u32, cost: u128, free: u128, beside: String, missing: u128 },
     #[error(

@@ -15,7 +15,7 @@ pub enum LocalError {
     SshKey { error: std::io::Error },
     #[error("{0}")]
     Home(HomeError),
-    #[error("the node's key is not of ed25519")]
+    #[error("the node's key is not an ed25519 key")]
     NodeKey,
     #[error("{0}")]
     Network(HandleError),

@@ -32,7 +32,7 @@ pub enum NetError {
     NoLoginKey,
     #[error("the machine cannot be logged in to yet: try again in a moment")]
     NoLoginYet,
-    #[error("the machine says no key of WireGuard")]
+    #[error("the machine reports no WireGuard key")]
     NoWireGuardKey,
 }
 

@@ -1,7 +1,11 @@
 //! [`ProviderError`]. Amounts are base units.
 
 use alloy_primitives::B256;
-use sublet_market::{Resources, amount::format_amount, inquiry::Reply};
+use sublet_market::{
+    Resources,
+    amount::{format_about, format_at_least},
+    inquiry::Reply,
+};
 
 use super::kind::Kind;
 
@@ -9,12 +13,12 @@ use super::kind::Kind;
 #[derive(Debug, thiserror::Error)]
 #[expect(missing_docs, reason = "each variant has its message")]
 pub enum ProviderError {
-    #[error("the lease {id} is over, or never was: nothing to give up")]
+    #[error("the lease {id} is over, or does not exist: nothing to give up")]
     NothingToGiveUp { id: B256 },
     #[error("the machine of the lease {id} is still being removed: the lease is given up after that")]
     StillRemoving { id: B256 },
     #[error(
-        "`sublet=yes` is said by this node itself, of machines that it leases from others: see provider.overflow in \
+        "`sublet=yes` is set by this node itself, on machines that it leases from others: see provider.overflow in \
          docs/reference/configuration.md"
     )]
     ReservedTrait,
@@ -32,7 +36,7 @@ pub enum ProviderError {
     #[error(
         "an offer counts only while the bond of one unit is covered: needed {}, free in the Market {}; run `sublet wallet \
          deposit` first",
-        format_amount(*.needed), format_amount(*.free)
+        format_at_least(*.needed), format_about(*.free)
     )]
     BondUnfunded { needed: u128, free: u128 },
     #[error("this node has no offer of series {series:016x}")]

@@ -1,9 +1,9 @@
-//! [`WalletError`]. Amounts are base units.
+//! [`WalletError`]. Amounts are base units. The messages give them exactly, as they are limits for what the user types.
 
 use alloy_primitives::Address;
 use sublet_market::{
     Token,
-    amount::{format_amount, plain},
+    amount::{format_amount, format_at_least, parse_amount, plain},
     budget::OverBudget,
 };
 
@@ -13,7 +13,7 @@ use super::kind::Kind;
 #[derive(Debug, thiserror::Error)]
 #[expect(missing_docs, reason = "each variant has its message")]
 pub enum WalletError {
-    #[error("the key {address} has no gas money: send some of the native currency of chain {chain_id} to it")]
+    #[error("the key {address} has no gas: send some of the native currency of chain {chain_id} to it")]
     NoGas { address: Address, chain_id: u64 },
     #[error(
         "the wallet {wallet} holds {}, not {}: get more first",
@@ -26,7 +26,7 @@ pub enum WalletError {
     )]
     WithdrawalUnfunded { free: u128, amount: u128 },
     #[error(
-        "{to} is no other wallet, and what is sent there may be lost: `sublet wallet deposit` moves tokens into the Market"
+        "{to} is not another wallet, and what is sent there may be lost: `sublet wallet deposit` moves tokens into the Market"
     )]
     NotAWallet { to: Address },
     #[error(
@@ -78,7 +78,13 @@ impl WalletError {
     }
 }
 
+/// What is missing, rounded up to a short amount that the token can pay.
+pub(super) fn rounded_up(missing: u128) -> u128 {
+    let payable = Token::adopted().payable(missing);
+    parse_amount(&format_at_least(payable)).unwrap_or(payable)
+}
+
 /// What is missing as `sublet wallet deposit` takes it.
 pub(crate) fn to_deposit(missing: u128) -> String {
-    plain(Token::adopted().payable(missing))
+    plain(rounded_up(missing))
 }

@@ -219,9 +219,9 @@ impl Provider {
                 have,
                 need,
                 open,
-                "declining asks: the wallet lacks the gas money for one more lease (wei)"
+                "declining asks: the wallet lacks the gas for one more lease (wei)"
             );
-            return Err(decline(DeclineCode::ProviderFunds, "the provider has no gas money"));
+            return Err(decline(DeclineCode::ProviderFunds, "the provider has no gas"));
         }
         Ok((buyer, ours))
     }

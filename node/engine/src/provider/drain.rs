@@ -64,7 +64,7 @@ fn prospect(promise: &Promise, answer: Option<&MoveAnswer>) -> (bool, String) {
     let (leaves, state) = match (promise.phase, answer) {
         (ProviderPhase::Held, _) => (true, "its bid is accepted, and not settled yet".to_owned()),
         _ if promise.departure.is_some() => (true, "it is leaving".to_owned()),
-        (_, None) => (true, "its buyer's node is being asked to move it".to_owned()),
+        (_, None) => (true, "its buyer's node is being asked to migrate it".to_owned()),
         (_, Some(MoveAnswer::Noted)) => (true, "its buyer's node looks for another provider".to_owned()),
         (_, Some(MoveAnswer::Refused(_))) => (false, format!("it stays: {}", answer_text(answer))),
         (_, Some(_)) => (false, format!("it stays for now: {}", answer_text(answer))),

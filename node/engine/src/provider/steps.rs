@@ -6,7 +6,7 @@ use alloy_primitives::B256;
 use sublet_adapter::{ErrorKind, Instance, InstanceState, LeaseOrder};
 use sublet_base::{failpoint, phase::ProviderPhase};
 use sublet_chain::{Call, ChainError};
-use sublet_market::{LeaseState, MarketEvent, amount::format_amount};
+use sublet_market::{LeaseState, MarketEvent, amount::format_about};
 use sublet_runtime::JobEnd;
 use sublet_store::{ChainLease, Promise};
 
@@ -122,7 +122,7 @@ impl Provider {
             if let MarketEvent::LeaseEnded { reason, bond_to_provider, .. } = logged.event
                 && bond_to_provider < bond
             {
-                let lost = format_amount(bond - bond_to_provider);
+                let lost = format_about(bond - bond_to_provider);
                 let what = format!("lease {id} ended ({reason}) and cost {lost} of its bond");
                 self.core.raise(BOND_LOST, id, what, format!("sublet lease show {id}"))?;
             }
@@ -185,7 +185,7 @@ impl Provider {
         if remade {
             // On disk before another one is there: its buyer is told, whatever happens.
             self.update(id, |p| p.remade = true)?;
-            tracing::error!(lease = %id, "the machine is gone with its disk: another one is made, and its buyer is told");
+            tracing::error!(lease = %id, "the machine is gone with its disk: another one is made, and its buyer is notified");
         }
         let Instance { id: name, access, .. } =
             if exists { self.adapter.resume(id).await? } else { self.adapter.provision(&order).await? };

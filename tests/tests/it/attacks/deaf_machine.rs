@@ -51,7 +51,7 @@ async fn a_machine_that_only_stops_greeting_is_kept_and_its_buyer_is_warned() {
     .await
     .unwrap();
     let warning = lease.warning.unwrap();
-    for part in ["its provider's word stands against that", "sublet lease close", "sublet lease reject"] {
+    for part in ["its provider reports otherwise", "sublet lease close", "sublet lease reject"] {
         assert!(warning.contains(part), "{warning}");
     }
     let list = ask(&buyer, &["lease", "list"]).await;

@@ -73,12 +73,12 @@ async fn two_of_three_keys_decide_also_when_the_third_is_lost() {
     let adas = approval(&ada, &import).await;
     told(&ada, &[&import[..], &["--signed", &adas]].concat()).await;
     assert_eq!(state(&ada).await["version"], 1, "one member counts once");
-    refused(&ben, &["infra", "block", "shop", &c, "--signed", &adas], "for this very command").await;
+    refused(&ben, &["infra", "block", "shop", &c, "--signed", &adas], "for this exact command").await;
     together([&ada, &cleo], &import).await;
     assert_eq!(state(&ada).await["version"], 2);
 
     together([&ben, &ada], &committee).await;
-    refused(&cleo, &["infra", "configure", "shop", &file], "no member").await;
+    refused(&cleo, &["infra", "configure", "shop", &file], "not a member").await;
     together([&ada, &ben], &["infra", "configure", "shop", &file]).await;
     assert_eq!(
         told(&ada, &["infra", "configure", "shop", &file]).await["transactions"],

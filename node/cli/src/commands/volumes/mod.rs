@@ -18,18 +18,22 @@ use crate::{ask::confirm, context::Context, output::note};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Volumes {
-    /// Create a volume, or adopt the backups that the target has under its name.
+    /// Create a volume.
+    ///
+    /// If the target already has backups under this name, the volume adopts them.
     Create {
-        /// What `-v` calls it.
+        /// The volume's name, as used with `-v`.
         #[arg(value_parser = name)]
         name: String,
         #[command(flatten)]
         settings: SettingsArgs,
-        /// The output of `sublet volume export`, or the key alone, for backups that another home has made.
+        /// Key file for backups made by another home.
+        ///
+        /// It contains the output of `sublet volume export`, or only the key.
         #[arg(long, value_name = "FILE")]
         key_file: Option<PathBuf>,
     },
-    /// List the volumes, with the age of their newest backups.
+    /// List volumes and the age of their latest backups.
     #[command(visible_alias = "ls")]
     List,
     /// Show a volume and its backups.
@@ -41,15 +45,15 @@ pub(crate) enum Volumes {
         #[command(flatten)]
         settings: SettingsArgs,
     },
-    /// Make a backup now, and wait for it.
+    /// Back up a volume now, and wait for the backup to finish.
     Backup(Named),
-    /// Go back to an earlier backup, or write one into a local folder.
+    /// Restore a backup to the volume or to a local folder.
     Restore(restore::Restore),
-    /// Read all backups to find damage, and delete the data that none of them uses.
+    /// Check all backups for damage, and prune unused data.
     Check(Named),
-    /// Print the repository and its key as shell variables, for stock restic.
+    /// Print the repository and its key as shell variables for restic.
     Export(Named),
-    /// Let a lease that you have closed end without the volume's last backup.
+    /// Let a closed lease end without the volume's final backup.
     Detach {
         #[command(flatten)]
         volume: Named,
@@ -57,12 +61,12 @@ pub(crate) enum Volumes {
         #[arg(long, short)]
         yes: bool,
     },
-    /// Delete a volume with all its backups.
+    /// Delete a volume and all its backups.
     #[command(visible_alias = "rm")]
     Delete {
         #[command(flatten)]
         volume: Named,
-        /// Leave the backups in the target, where `sublet volume create` finds them again.
+        /// Keep the backups in the target, where `sublet volume create` can adopt them.
         #[arg(long)]
         keep_backups: bool,
         /// Skip the confirmation.
@@ -73,7 +77,7 @@ pub(crate) enum Volumes {
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Named {
-    /// The volume.
+    /// The volume's name.
     #[arg(value_parser = name)]
     name: String,
 }

@@ -13,12 +13,14 @@ use crate::{context::Context, errors::Refused, values};
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Restore {
-    /// The volume.
+    /// The volume's name.
     name: String,
-    /// The backup's id or its first digits, from `sublet volume show`. With --into, by default the current one.
+    /// Backup id or id prefix, from `sublet volume show`.
+    ///
+    /// With --into, the default is the current backup.
     #[arg(required_unless_present = "into")]
     backup: Option<String>,
-    /// Write the files into this new folder, and leave the volume as it is.
+    /// Restore into this new folder, and leave the volume unchanged.
     #[arg(long, value_name = "FOLDER")]
     into: Option<PathBuf>,
 }
@@ -31,7 +33,7 @@ impl Restore {
         let time = values::time(backup.at);
         let Some(folder) = &self.into else {
             let volume = client.restore_volume(name, &backup.id).await?;
-            return context.output.print(&volume, |_| format!("{name} goes on from its backup of {time}"));
+            return context.output.print(&volume, |_| format!("{name} is restored to its backup of {time}"));
         };
         write_files(&client.export_volume(name).await?, &backup.id, folder)?;
         context.output.print(backup, |_| format!("{} has the files of {name} as of {time}", folder.display()))

@@ -12,23 +12,25 @@ use crate::{commands::quote, context::Context, values};
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct SettingsArgs {
-    /// Where backups go: `market` for rented storage, a folder, or `s3:https://HOST/BUCKET` with the key in `AWS_ACCESS_KEY_ID` and
-    /// `AWS_SECRET_ACCESS_KEY`. A new volume's default is the folder volumes in the home.
+    /// Backup target: `market`, a folder, or `s3:https://HOST/BUCKET`.
+    ///
+    /// `market` rents storage. A bucket takes its key from `AWS_ACCESS_KEY_ID` and `AWS_SECRET_ACCESS_KEY`. The default
+    /// for a new volume is the folder `volumes` in the home.
     #[arg(long, value_name = "TARGET")]
     to: Option<String>,
     /// The bucket's region; by default `AWS_REGION`, `AWS_DEFAULT_REGION`, or us-east-1.
     #[arg(long, requires = "to", value_name = "REGION")]
     region: Option<String>,
-    /// The age that the newest backup should not exceed, from 30s to 7d; 5m for a new volume.
+    /// Maximum age of the latest backup, from 30s to 7d; 5m for a new volume.
     #[arg(long, value_parser = values::duration, value_name = "DURATION")]
     every: Option<u32>,
-    /// How many of the newest backups are kept; 12 for a new volume.
+    /// Number of latest backups to keep; 12 for a new volume.
     #[arg(long, value_name = "N")]
     keep_last: Option<u16>,
-    /// For how many hours the last backup of each is kept; 24 for a new volume.
+    /// Number of hourly backups to keep; 24 for a new volume.
     #[arg(long, value_name = "N")]
     keep_hourly: Option<u16>,
-    /// For how many days the last backup of each is kept; 14 for a new volume.
+    /// Number of daily backups to keep; 14 for a new volume.
     #[arg(long, value_name = "N")]
     keep_daily: Option<u16>,
     /// Shell command that runs as root in the machine before each snapshot; '' removes it.
@@ -37,19 +39,23 @@ pub(crate) struct SettingsArgs {
     /// Shell command that runs after each snapshot, even a failed one; '' removes it.
     #[arg(long, value_name = "COMMAND")]
     after: Option<String>,
-    /// How many providers hold a copy, from 1 to 5; 1 at first. For a volume without a target it implies --to market.
+    /// Number of providers that hold a copy, from 1 to 5; initially 1.
+    ///
+    /// Implies --to market for a volume without a target.
     #[arg(long, value_parser = clap::value_parser!(u8).range(1..=5), value_name = "N", help_heading = "Rented storage")]
     copies: Option<u8>,
-    /// The size of each copy, up to 4TiB; 10GiB at first.
+    /// Size of each copy, up to 4TiB; initially 10GiB.
     #[arg(long, value_parser = size, value_name = "SIZE", help_heading = "Rented storage")]
     size: Option<u32>,
-    /// The highest price of one GiB, such as 0.02/month; by default from today's offers.
+    /// Maximum price of one GiB, such as 0.02/month; by default derived from current offers.
     #[arg(long, value_parser = price, value_name = "PRICE", help_heading = "Rented storage")]
     max_price: Option<u64>,
-    /// How far ahead it is paid, from 1h to 366d; 30d at first. The node renews it at half of that.
+    /// How far ahead to pay, from 1h to 366d; initially 30d.
+    ///
+    /// The node renews the storage when half of this time is left.
     #[arg(long, value_parser = prepay, value_name = "DURATION", help_heading = "Rented storage")]
     prepay: Option<u32>,
-    /// Skip the confirmation of its cost.
+    /// Skip the cost confirmation.
     #[arg(long, short, help_heading = "Rented storage")]
     yes: bool,
 }

@@ -30,21 +30,23 @@ use crate::{
 /// A new application.
 #[derive(Debug, Args)]
 pub(crate) struct Create {
-    /// The document, in YAML or JSON.
+    /// The specification, in YAML or JSON.
     file: PathBuf,
-    /// From a proposal to the moment whose stakes vote.
-    #[arg(long, default_value = "1d", value_parser = values::duration, value_name = "DURATION", help_heading = "Votes, for good")]
+    /// Delay from a proposal to the snapshot of the stakes that vote on it.
+    #[arg(long, default_value = "1d", value_parser = values::duration, value_name = "DURATION", help_heading = "Voting (permanent)")]
     voting_delay: u32,
-    /// How long is voted.
-    #[arg(long, default_value = "3d", value_parser = values::duration, value_name = "DURATION", help_heading = "Votes, for good")]
+    /// How long voting lasts.
+    #[arg(long, default_value = "3d", value_parser = values::duration, value_name = "DURATION", help_heading = "Voting (permanent)")]
     voting_period: u32,
-    /// From a vote to its effect.
-    #[arg(long, default_value = "2d", value_parser = values::duration, value_name = "DURATION", help_heading = "Votes, for good")]
+    /// Delay from a successful vote to its execution.
+    #[arg(long, default_value = "2d", value_parser = values::duration, value_name = "DURATION", help_heading = "Voting (permanent)")]
     execution_delay: u32,
-    /// Part of all stake that has to vote, in percent.
-    #[arg(long, default_value_t = 40, value_parser = clap::value_parser!(u8).range(1..=100), value_name = "PERCENT", help_heading = "Votes, for good")]
+    /// Share of the total stake that must vote, in percent.
+    #[arg(long, default_value_t = 40, value_parser = clap::value_parser!(u8).range(1..=100), value_name = "PERCENT", help_heading = "Voting (permanent)")]
     quorum: u8,
-    /// Blocks from the end of the joins to the one whose randomness deals the seats; on a market without the second contracts only.
+    /// Blocks from the end of joining to the block whose randomness assigns the slots.
+    ///
+    /// Applies only to a market without version 2 of the contracts.
     #[arg(long, default_value_t = 32, value_name = "N")]
     draw_blocks: u16,
     #[command(flatten)]
@@ -58,9 +60,9 @@ pub(crate) struct Create {
 pub(crate) struct Change {
     #[command(flatten)]
     managed: Managed,
-    /// The document, in YAML or JSON.
+    /// The specification, in YAML or JSON.
     file: PathBuf,
-    /// Do not ask about images that hosts may not get.
+    /// Skip the confirmation about images that hosts may be unable to fetch.
     #[arg(long, short)]
     yes: bool,
 }
@@ -78,10 +80,10 @@ enum Choice {
 pub(crate) struct Vote {
     #[command(flatten)]
     target: Target,
-    /// The proposal's id, or its first digits.
+    /// Proposal id or id prefix.
     #[arg(value_parser = proposal_id)]
     proposal: String,
-    /// The choice.
+    /// Your vote.
     #[arg(value_enum)]
     choice: Choice,
 }
@@ -91,7 +93,7 @@ pub(crate) struct Vote {
 pub(crate) struct Execute {
     #[command(flatten)]
     target: Target,
-    /// The proposal's id, or its first digits.
+    /// Proposal id or id prefix.
     #[arg(value_parser = proposal_id)]
     proposal: String,
 }
@@ -129,7 +131,7 @@ impl Create {
         };
         let manager = unlock::address(context).await?;
         let call = Infra::createCall { name: specification.name.clone(), settings, rules, manager };
-        note("making its contracts…");
+        note("deploying its contracts…");
         let data = call.abi_encode().into();
         let making = InfraOrder { application: None, part: InfraPart::Factory, data, stake: 0 };
         let mut done = order(context, &self.passphrase, making).await?;
@@ -337,7 +339,7 @@ impl Execute {
         let state = state_of(&application, proposal.id).await?;
         let Some((step, text)) = carry_out(&application, proposal, state) else {
             return Err(Refused(format!(
-                "the proposal is {state}: only one that has won can be carried out"
+                "the proposal is {state}: only one that has passed can be executed"
             ))
             .into());
         };

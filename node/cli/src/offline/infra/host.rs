@@ -15,16 +15,16 @@ use crate::{ask::despite, context::Context, errors::Refused, output::note};
 pub(crate) struct Join {
     #[command(flatten)]
     target: Target,
-    /// Each can be given one worker.
+    /// Number of slots to stake for; each can be assigned one worker.
     #[arg(long, default_value_t = 1, value_name = "N")]
     seats: u16,
-    /// Who the host says it is: a decentralized identifier.
+    /// The host's self-declared decentralized identifier (DID).
     #[arg(long, default_value = "", value_name = "DID")]
     did: String,
-    /// Hash of a credential or certificate that speaks for the host.
+    /// Hash of a credential or certificate that vouches for the host.
     #[arg(long, value_name = "HASH")]
     certificate: Option<B256>,
-    /// Stake at most so much for each seat, where the contract wants more than its document says.
+    /// Maximum stake per slot, if the contract requires more than the specification states.
     #[arg(long, value_parser = values::amount, value_name = "AMOUNT")]
     most_stake: Option<u128>,
 }
@@ -34,16 +34,17 @@ pub(crate) struct Join {
 pub(crate) struct Fund {
     #[command(flatten)]
     target: Target,
-    /// How much.
+    /// Amount of tokens.
     #[arg(value_parser = values::some_amount)]
     amount: u128,
-    /// Do not ask.
+    /// Skip the confirmation.
     #[arg(long, short)]
     yes: bool,
 }
 
-const UNSAFE_POT: &str = "this application has the first Treasury contract, which is not safe for real money: validators, also former ones, can pay a whole pot to any \
-                          account, and the application's manager can take it. Give no more than you can lose";
+const UNSAFE_POT: &str = "this application has the first Treasury contract, which is not safe for real money: validators, \
+    also former ones, can pay a whole reward pool to any account, and the application's manager can take it. Give no more than \
+    you can lose";
 
 impl Join {
     pub(super) async fn run(self, context: &Context) -> anyhow::Result<()> {
@@ -51,7 +52,7 @@ impl Join {
         if self.target.application.parse::<Address>().is_err() {
             let (_, application) = find(context, &self.target.application).await?;
             return Err(Refused(format!(
-                "{} may be anybody's name for it: make sure that you mean {}, and give that address",
+                "anybody can name an application {}: make sure that you mean {}, and give that address",
                 self.target.application, application.address
             ))
             .into());
@@ -64,14 +65,15 @@ impl Join {
         let seat = chain.deployment().unit().base_units(settings.seatStake.to::<u128>());
         if seat > self.most_stake.unwrap_or(told) {
             return Err(Refused(format!(
-                "a seat takes {}, more than the {} of its document: allow it with --most-stake if that is right",
+                "a slot requires a stake of {}, more than the {} in the specification: allow it with --most-stake if that \
+                 is right",
                 format_amount(seat),
                 format_amount(told)
             ))
             .into());
         }
         let stake = seat.saturating_mul(self.seats.into());
-        note(format_args!("staking {} for {} seats…", format_amount(stake), self.seats));
+        note(format_args!("staking {} for {} slots…", format_amount(stake), self.seats));
         let call = Contract::joinCall {
             seats: self.seats,
             did: self.did,
@@ -82,7 +84,8 @@ impl Join {
         let joining = InfraOrder { application: application_, part, data, stake };
         let done = order(context, &self.target.passphrase, joining).await?;
         let text = format!(
-            "staked; workers fall to the seats from the next epoch on: restart the node with this in node.toml\n[orchestrator]\napplication = \"{}\"",
+            "staked; workers are assigned to the slots from the next epoch on: restart the node with this in \
+             node.toml\n[orchestrator]\napplication = \"{}\"",
             application.address
         );
         said(context, &application, &done, &text)
@@ -133,6 +136,11 @@ impl Fund {
         let (application_, part) = (Some(application.address), InfraPart::Treasury);
         let order_ = InfraOrder { application: application_, part, data, stake: self.amount };
         let done = order(context, &self.target.passphrase, order_).await?;
-        said(context, &application, &done, &format!("its hosts are paid {} more", format_amount(self.amount)))
+        said(
+            context,
+            &application,
+            &done,
+            &format!("added {} to the reward pool", format_amount(self.amount)),
+        )
     }
 }

@@ -35,10 +35,10 @@ sol! {
 pub(super) struct Managed {
     #[command(flatten)]
     pub(super) target: Target,
-    /// Why, for those who vote.
+    /// The reason, shown to voters.
     #[arg(long, default_value = "", value_name = "TEXT")]
     why: String,
-    /// Where a committee decides: what the same command has printed for another member; may be given several times.
+    /// Another committee member's approval, as printed by the same command (repeatable).
     #[arg(long, value_name = "APPROVAL")]
     signed: Vec<Approval>,
 }
@@ -57,7 +57,7 @@ impl FromStr for Approval {
         let parts = text.split_once(':');
         let read = parts.and_then(|(until, signature)| until.parse().ok().zip(signature.parse().ok()));
         let (until, signature) =
-            read.ok_or("it is no approval: copy what the command has printed for another member")?;
+            read.ok_or("this is not an approval: copy what the command has printed for another member")?;
         Ok(Self { until, signature })
     }
 }
@@ -156,7 +156,7 @@ impl Managed {
         // Endpoints differ in their time.
         if until < chain.now() || until > latest.saturating_add(3_600) {
             return Err(
-                Refused("an approval lasts for a week: begin anew, without --signed".to_owned()).into()
+                Refused("an approval lasts for a week: start again, without --signed".to_owned()).into()
             );
         }
         let domain = eip712_domain! {
@@ -170,9 +170,9 @@ impl Managed {
         let wallet = self.target.passphrase.unlock(context, &context.reader().await?.0.wallet).await?;
         let own = (
             wallet.sign_digest(digest).await?,
-            "this wallet is no member of the committee, which decides that",
+            "this wallet is not a member of the committee, which decides that",
         );
-        let stale = "an approval is not a member's for this very command, or the committee has acted since: begin anew";
+        let stale = "an approval is not a member's for this exact command, or the committee has acted since: start again";
         // In the order of their signers, as the contract wants them.
         let mut approvals = BTreeMap::new();
         for (signature, otherwise) in self.signed.iter().map(|one| (one.signature, stale)).chain([own]) {

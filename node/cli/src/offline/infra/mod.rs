@@ -27,64 +27,94 @@ use crate::{context::Context, errors::Refused, target, values};
 /// Infrastructure on chain.
 #[derive(Debug, Subcommand)]
 pub(crate) enum InfraCommand {
-    /// Make an application of a specification: contracts of its own, with the document on chain.
+    /// Create an application from a specification.
+    ///
+    /// Deploys the application's own contracts, and stores the specification on the chain.
     Create(change::Create),
-    /// Make a document the next version, where this wallet or its committee may change it.
+    /// Publish a new version of the specification.
+    ///
+    /// This wallet or its committee must be allowed to change it.
     Import(change::Change),
-    /// Print the document as the chain has it; as JSON with `-o json`.
+    /// Print the specification stored on the chain.
+    ///
+    /// Use `-o json` for JSON.
     Export {
         /// The application's address or name.
         application: String,
-        /// An older version.
+        /// Export this earlier version.
         #[arg(long = "at", value_name = "VERSION")]
         number: Option<u32>,
     },
-    /// Show what a document would change, and who decides; nothing is done.
+    /// Preview a specification's changes, and who must approve them.
     Plan {
         /// The application's address or name.
         application: String,
-        /// The document, in YAML or JSON.
+        /// The specification, in YAML or JSON.
         file: PathBuf,
     },
-    /// Put a document to the vote.
+    /// Propose a specification for a vote.
     Propose(change::Change),
-    /// Vote on a proposal, with the stake that was there when it was made.
+    /// Vote on a proposal.
+    ///
+    /// Your vote is weighted by your stake when the proposal was made.
     Vote(change::Vote),
-    /// Carry out a proposal that has won: the first time begins its delay, the second time makes it so.
+    /// Execute a proposal that has passed.
+    ///
+    /// The first call starts its delay, and the second applies it.
     Execute(change::Execute),
-    /// Show applications; or one, with its epoch, workers, hosts and proposals.
+    /// List applications, or show one with its epoch, workers, hosts and proposals.
     Status {
         /// The application's address or name.
         application: Option<String>,
     },
-    /// Check that the chain's document, groups and allotment are what this node works out itself.
+    /// Verify the on-chain specification, groups and worker assignment.
+    ///
+    /// Compares them with what this node computes itself.
     Verify {
         /// The application's address or name.
         application: String,
     },
-    /// Stake for seats: workers fall to them by lot.
+    /// Stake for slots; workers are assigned at random.
     Join(host::Join),
-    /// Give up the seats; the stake comes back with `withdraw` after a while.
+    /// Give up your slots.
+    ///
+    /// After a delay, `withdraw` returns the stake.
     Leave(Target),
-    /// Take the stake back.
+    /// Withdraw your stake.
     Withdraw(Target),
-    /// Decide who changes a module: governance, the committee, or an account.
+    /// Set who manages a module: governance, the committee or an account.
     Entrust(security::Entrust),
-    /// Add to what an application's hosts are paid from. It never comes back.
+    /// Add tokens to an application's reward pool.
+    ///
+    /// Hosts are paid from the pool. The tokens cannot be withdrawn.
     Fund(host::Fund),
-    /// Take what this wallet has earned as a host, up to the epoch before the last.
+    /// Collect this wallet's host earnings.
+    ///
+    /// Covers all epochs up to the one before the last.
     Collect(Target),
-    /// Keep a host out, and burn a part of its stake; for who manages security.
+    /// Ban a host and burn part of its stake.
+    ///
+    /// Only the manager of the security module can do this.
     Expel(security::Expel),
-    /// Keep out an account, a DID, a certificate or a worker's address; for who manages security.
+    /// Block an account, DID, certificate or worker address.
+    ///
+    /// Only the manager of the security module can do this.
     Block(security::Block),
-    /// Name the keys of the committee, and how many have to sign; for who manages security.
+    /// Set the committee's keys and signing threshold.
+    ///
+    /// Only the manager of the security module can do this.
     Committee(security::Committee),
-    /// End a proposal before it is carried out; for who manages security.
+    /// Veto a proposal before it is executed.
+    ///
+    /// Only the manager of the security module can do this.
     Veto(security::Veto),
-    /// Release the images of a document, and leave the rest as it is; for who manages artifacts.
+    /// Release a specification's images, and change nothing else.
+    ///
+    /// Only the manager of the artifacts module can do this.
     Publish(change::Change),
-    /// Set stakes, epochs and pay as a document's policies say; for who manages core.
+    /// Set stakes, epochs and pay from a specification's policies.
+    ///
+    /// Only the manager of the core module can do this.
     Configure(change::Change),
 }
 
@@ -100,13 +130,13 @@ pub(crate) struct Target {
 /// What somebody may change.
 #[derive(Debug, Clone, Copy, ValueEnum)]
 enum Module {
-    /// Stakes, epochs, how many hosts.
+    /// Stakes, epochs and the number of hosts.
     Core,
     /// The images.
     Artifacts,
     /// The specification.
     Topology,
-    /// Who may change what, who is kept out, who validates.
+    /// Permissions, block lists and validators.
     Security,
 }
 
@@ -261,6 +291,6 @@ fn proposal_id(text: &str) -> Result<String, String> {
     if is_id {
         Ok(digits.to_ascii_lowercase())
     } else {
-        Err(format!("'{text}' is no id: see `sublet infra status`"))
+        Err(format!("'{text}' is not an id: see `sublet infra status`"))
     }
 }

@@ -10,9 +10,9 @@ use crate::{commands::deploy, context::Context, errors::Refused};
 /// Who runs the machines.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 enum By {
-    /// Hosts that stake for seats, by contracts of the application's own.
+    /// Hosts that stake for slots in the application's own contracts.
     Hosts,
-    /// Providers of the market, by leases that this node's deployment engine keeps.
+    /// Market providers, through leases that this node's deployment engine maintains.
     Market,
 }
 
@@ -20,19 +20,21 @@ enum By {
 #[derive(Debug, Args)]
 #[command(next_help_heading = "Rented machines")]
 pub(super) struct Rent {
-    /// Who runs the machines. On the market, nothing goes on chain but leases.
+    /// Who runs the machines.
+    ///
+    /// With the market, only the leases go on the chain.
     #[arg(long, value_enum, default_value_t = By::Hosts)]
     by: By,
-    /// The most for each machine, as in 0.1/h.
+    /// Maximum price of each machine, such as 0.1/h.
     #[arg(long, value_parser = values::rate, value_name = "PRICE")]
     max_price: Option<u64>,
-    /// How long is paid for in advance.
+    /// How far ahead to pay.
     #[arg(long, default_value = "1h", value_parser = values::lease_duration, value_name = "DURATION")]
     lease: u32,
-    /// The most that all of them may cost on a day.
+    /// Maximum daily cost of all machines together.
     #[arg(long, value_parser = values::amount, value_name = "AMOUNT")]
     budget: Option<u128>,
-    /// Where content of IPFS is had over HTTP, if images are there.
+    /// HTTP gateway for images stored on IPFS.
     #[arg(long, value_name = "URL")]
     ipfs_gateway: Option<String>,
     /// Skip the confirmation.
@@ -49,8 +51,7 @@ impl Rent {
     pub(super) async fn run(self, context: &Context, specification: &Specification) -> anyhow::Result<()> {
         let max_rate = self.max_price.ok_or_else(|| {
             Refused(
-                "a machine on the market has a price: say the most, as in --max-price \"0.1 CTK/h\""
-                    .to_owned(),
+                "renting on the market needs a maximum price, such as --max-price \"0.1 CTK/h\"".to_owned(),
             )
         })?;
         let terms = RentTerms {

@@ -4,7 +4,7 @@ use alloy::sol_types::SolValue as _;
 use alloy_primitives::{Address, B256, keccak256};
 use clap::Args;
 use sublet_contracts::Application as Contract;
-use sublet_market::amount::format_amount;
+use sublet_market::amount::format_about;
 
 use super::{
     Module,
@@ -36,7 +36,9 @@ pub(crate) struct Expel {
     managed: Managed,
     /// The host.
     host: Address,
-    /// How much of its stake is burned. With the second contracts: a tenth at most, and only if it does not leave in time.
+    /// How much of the host's stake to burn.
+    ///
+    /// With version 2 of the contracts, at most a tenth is burned, and only if the host does not leave in time.
     #[arg(long, default_value = "0", value_parser = values::amount, value_name = "AMOUNT")]
     burn: u128,
 }
@@ -46,9 +48,9 @@ pub(crate) struct Expel {
 pub(crate) struct Block {
     #[command(flatten)]
     managed: Managed,
-    /// An account's address, a DID, or the hash of a certificate or of a worker's address.
+    /// An account address, a DID, or the hash of a certificate or worker address.
     what: String,
-    /// Let it in again.
+    /// Remove the block.
     #[arg(long)]
     undo: bool,
 }
@@ -58,10 +60,10 @@ pub(crate) struct Block {
 pub(crate) struct Committee {
     #[command(flatten)]
     managed: Managed,
-    /// A member's address; given once for each.
+    /// A member's address (repeatable).
     #[arg(long = "member", required = true, value_name = "ADDRESS")]
     members: Vec<Address>,
-    /// How many of them have to sign.
+    /// Number of members that must sign.
     #[arg(long, value_parser = clap::value_parser!(u8).range(1..), value_name = "N")]
     needed: u8,
 }
@@ -71,7 +73,7 @@ pub(crate) struct Committee {
 pub(crate) struct Veto {
     #[command(flatten)]
     managed: Managed,
-    /// The proposal's id, or its first digits.
+    /// Proposal id or id prefix.
     #[arg(value_parser = proposal_id)]
     proposal: String,
 }
@@ -84,7 +86,9 @@ impl Entrust {
             "governance" => Address::ZERO,
             "committee" => application.address,
             account => account.parse().map_err(|_| {
-                anyhow::anyhow!("'{account}' is nobody: write governance, committee, or an account's address")
+                anyhow::anyhow!(
+                    "'{account}' is not a valid manager: write governance, committee, or an account's address"
+                )
             })?,
         };
         if manager_ == application.address && application.ask(Contract::committeeCall {}).await?.needed == 0 {
@@ -112,7 +116,7 @@ impl Expel {
         let call = Contract::expelCall { account: self.host, forfeit };
         self.managed.decide(context, &found, Module::Security, call).await?;
         if let Some((amount, due_at)) = found.1.forfeit(self.host).await? {
-            let (amount, due_at) = (format_amount(amount), values::time(due_at));
+            let (amount, due_at) = (format_about(amount), values::time(due_at));
             note(format_args!("{amount} are burned unless its stake is free by {due_at}"));
         }
         Ok(())

@@ -92,7 +92,14 @@ fn told(status: &ApplicationStatus) -> String {
         ("epoch", format!("{} since {}", status.epoch, time(status.epoch_since))),
         ("workers", format!("{up} up of {}", status.workers.len())),
         ("hosts", status.hosts.len().to_string()),
-        ("pay", format!("{} for a worker and epoch, {} are left", status.pay, status.pot)),
+        (
+            "pay",
+            format!(
+                "{} per worker and epoch, {} left in the reward pool",
+                status.pay.about(),
+                status.pot.about()
+            ),
+        ),
     ]);
     let row = |worker: &WorkerInfo| {
         let state = if worker.alive {
@@ -110,13 +117,13 @@ fn told(status: &ApplicationStatus) -> String {
         vec![
             host.host.to_string(),
             host.seats.to_string(),
-            host.due.to_string(),
-            host.pending.to_string(),
+            host.due.about(),
+            host.pending.about(),
             host.misses.to_string(),
         ]
     };
     if !status.hosts.is_empty() {
-        let heads = ["host", "seats", "can collect", "may still lose", "misses"];
+        let heads = ["host", "slots", "can collect", "may still lose", "misses"];
         text = format!("{text}\n\n{}", table(&heads, status.hosts.iter().map(earned)));
     }
     for proposal in &status.proposals {
@@ -133,7 +140,7 @@ pub(super) async fn verify(context: &Context, text: &str) -> anyhow::Result<()> 
     let (epoch, ours) = application.current().await?;
     if ours != application.allotment_on_chain().await? {
         return Err(Refused(format!(
-            "the contract deals the seats of epoch {} in another way than this binary: take the release that matches it",
+            "the contract assigns the slots of epoch {} differently from this binary: use the release that matches it",
             epoch.number
         ))
         .into());

@@ -8,7 +8,7 @@ use sublet_market::{amount::parse_amount, limits::SSH_PORT};
 /// An AWS account as the provider's backend.
 #[derive(Debug, Args)]
 pub(super) struct AwsArgs {
-    /// Sell EC2 instances of an AWS account instead. Needs --aws-region and --aws-ami.
+    /// Sell EC2 instances from an AWS account instead; requires --aws-region and --aws-ami.
     #[arg(long, requires_all = ["provider", "aws_region", "aws_ami"], help_heading = "AWS")]
     #[arg(conflicts_with_all = ["images", "accel", "capacity_vcpus", "capacity_memory", "capacity_disk", "overcommit"])]
     aws: bool,
@@ -27,16 +27,18 @@ pub(super) struct AwsArgs {
     /// Subnet of the instances, if not a default one.
     #[arg(long, requires = "aws", value_name = "ID", help_heading = "AWS")]
     aws_subnet: Option<String>,
-    /// Role with which AWS stops unpaid instances if this node dies.
+    /// IAM role that AWS uses to stop unpaid instances if this node fails.
     #[arg(long, requires = "aws", value_name = "ARN", help_heading = "AWS")]
     aws_stop_role: Option<String>,
     /// Maximum number of leases at once.
     #[arg(long, default_value_t = 4, requires = "aws", value_name = "N", help_heading = "AWS")]
     aws_max_instances: u32,
-    /// Value of a dollar in the market's token. With it, the node posts and prices its own offers.
+    /// Value of one dollar in the market's token.
+    ///
+    /// When set, the node prices and posts its offers automatically.
     #[arg(long, requires = "aws", value_name = "AMOUNT", help_heading = "AWS")]
     aws_dollar: Option<String>,
-    /// Price of those offers in dollars an hour, with their egress allowance.
+    /// Price of automatic offers in dollars per hour, with their egress allowance.
     #[arg(long, default_value = "on-demand * 1.2 + 2 GiB/day", requires = "aws_dollar")]
     #[arg(value_name = "RULE", help_heading = "AWS")]
     aws_price: Policy,

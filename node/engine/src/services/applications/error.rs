@@ -7,20 +7,20 @@ use crate::error::{Kind, ServiceError};
 pub(crate) enum ApplicationError {
     #[error("there is no block since {slot}")]
     NoBlock { slot: u64 },
-    #[error("the endpoint is behind: it tells of epoch {epoch} after {newest}")]
+    #[error("the endpoint is behind: it reports epoch {epoch} after {newest}")]
     EndpointBehind { epoch: u32, newest: u32 },
     #[error("the allotment names a group that is not there")]
     UnknownGroup,
     #[error("{uri} is on IPFS: set orchestrator.ipfs_gateway, for example \"https://ipfs.example.org\"")]
     NoIpfsGateway { uri: String },
-    #[error("no other endpoint bears out epoch {epoch}: nothing is removed on the word of one")]
+    #[error("no other endpoint confirms epoch {epoch}: nothing is removed until one does")]
     EpochUnconfirmed { epoch: u32 },
     #[error(
         "the worker {worker} needs a host with {lacks}: add that to orchestrator.traits if it is so, or leave with `sublet \
          infra leave`"
     )]
     HostLacks { worker: String, lacks: String },
-    #[error("the worker {worker} does not fit: raise orchestrator.capacity, or take fewer seats")]
+    #[error("the worker {worker} does not fit: raise orchestrator.capacity, or take fewer slots")]
     NoRoom { worker: String },
     #[error("the worker {worker} has gone just now")]
     WorkerGone { worker: String },

@@ -270,7 +270,7 @@ impl Orchestrator {
         self.workers.set(&self.inside, doors.collect(), named);
         tracing::info!(
             application = %self.settings.application, epoch = epoch.number, workers = plan.seats.len(),
-            "the seats are dealt"
+            "the slots are assigned"
         );
         let mut state = self.lock();
         state.plan = Some(Arc::clone(&plan));

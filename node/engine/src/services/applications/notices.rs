@@ -28,7 +28,7 @@ impl Orchestrator {
         let mut notices = Vec::new();
         if is_host && let Some((settings, due_at)) = application.announced().await? {
             notices.push(format!(
-                "in {}, a worker earns {}, an epoch lasts {} s, and {} misses burn a seat's stake",
+                "in {}, a worker earns {}, an epoch lasts {} s, and {} misses burn a slot's stake",
                 until(due_at),
                 format_amount(token.base_units(settings.pay.to())),
                 settings.epochSeconds,

@@ -75,7 +75,7 @@ impl Applications {
         let outcome = if must_resign {
             "resigns, as more misses would burn its stake"
         } else {
-            "takes no more seats, to keep its stake"
+            "takes no more slots, to keep its stake"
         };
         Some(format!("this node cannot run version {version} of its application and {outcome}: {why}"))
     }

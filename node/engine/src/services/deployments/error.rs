@@ -38,7 +38,7 @@ pub(crate) enum DeploymentError {
     Metric { group: String, port: u16, why: String },
     #[error("{why}")]
     BackingOff { why: String },
-    #[error("{host} is to move, and does not run: run `sublet lease start {host}`")]
+    #[error("{host} must migrate, but is not running: run `sublet lease start {host}`")]
     Stopped { host: String },
 }
 

@@ -12,7 +12,7 @@ pub(crate) enum MigrationError {
          it answers, or first run `sublet lease close {old}`"
     )]
     Incomplete { old: B256 },
-    #[error("the machine is moving already: see `sublet bid show {bid}`")]
+    #[error("the machine is already migrating: see `sublet bid show {bid}`")]
     UnderWay { bid: B256 },
     #[error(
         "the deployment {deployment} decides where this machine runs. It migrates a container or a Compose project when its \
@@ -35,17 +35,17 @@ pub(crate) enum MigrationError {
     DestinationSays { no: String },
     #[error("the machine was lost at the destination of its last migration: it is restored first")]
     BeingRestored,
-    #[error("the lease's activation is not deep enough in the chain yet")]
+    #[error("the lease's activation is not confirmed yet")]
     ActivationUnconfirmed,
-    #[error("it has not left in time")]
+    #[error("the machine did not leave the source in time")]
     LeftLate,
-    #[error("the machine's giver has not signed yet")]
+    #[error("the source provider has not signed yet")]
     Unsigned,
-    #[error("the machine was cut off on its way: {error}")]
+    #[error("the machine's transfer was interrupted: {error}")]
     CutOff { error: String },
-    #[error("the machine that comes cannot be written: {error}")]
+    #[error("cannot write the incoming machine: {error}")]
     CannotWrite { error: String },
-    #[error("the machine was not here in time")]
+    #[error("the machine did not arrive in time")]
     ArrivedLate,
     #[error("{why}")]
     SignatureDeferred { why: String },

@@ -84,14 +84,15 @@ impl Migrations {
             return Ok(MoveAnswer::Noted);
         }
         if !purchase.policy.allow_evacuation || self.buyer.manager().managed(id)?.is_some() {
-            return no("its buyer has not allowed that it is moved");
+            return no("its buyer has not allowed migration");
         }
         if how == Evacuation::Replace {
             return self.replace(&purchase, &lease).await;
         }
         if self.tracker().goes_on_in(id)?.is_none() {
             let (bid, _) = self.migrate(id, MigrationTerms::default()).await?;
-            tracing::info!(lease = %id, bid = %bid.id, "the machine's provider empties its host: it is moved to another one");
+            tracing::info!(lease = %id, bid = %bid.id, "the machine's provider is draining its host; migrating to another \
+             provider");
         }
         Ok(MoveAnswer::Noted)
     }
@@ -113,7 +114,7 @@ impl Migrations {
         let mut new = again(purchase, lease, left);
         new.terms.provider = None;
         let (bid, _) = self.buyer.post_bid(new).await?;
-        tracing::warn!(lease = %purchase.id, bid = %bid.id, "the machine's cloud takes it back: its like is rented elsewhere");
+        tracing::warn!(lease = %purchase.id, bid = %bid.id, "spot interruption; renting a replacement");
         Ok(MoveAnswer::Noted)
     }
 }

@@ -128,7 +128,7 @@ impl Transfers for Host {
                 match Destination::new(&engine, &state).record_move(id, activated_at).await {
                     Ok(()) => JobEnd::Done,
                     Err(error) => {
-                        tracing::warn!(lease = %id, %error, "a move is not on record yet; trying again");
+                        tracing::warn!(lease = %id, %error, "a migration is not on record yet; trying again");
                         JobEnd::Failed
                     }
                 }

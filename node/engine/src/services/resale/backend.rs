@@ -35,17 +35,14 @@ fn passing(error: EngineError) -> AdapterError {
     match error {
         EngineError::Adapter(error) => error,
         error => AdapterError::retryable(
-            format!("the partner's machine: {error}"),
+            format!("the upstream provider's machine: {error}"),
             "it is tried again; `sublet lease list` has the lease",
         ),
     }
 }
 
 fn gone() -> AdapterError {
-    AdapterError::permanent(
-        "the partner who ran the machine has ended its lease",
-        "see `sublet lease list` for why",
-    )
+    AdapterError::permanent("the upstream provider has ended its lease", "see `sublet lease list` for why")
 }
 
 impl Partners {
@@ -99,7 +96,10 @@ impl Partners {
                 _ => sleep(LOOK_EVERY).await,
             }
         }
-        Err(AdapterError::retryable("the partner's machine does not run yet", "it is asked for again"))
+        Err(AdapterError::retryable(
+            "the upstream provider's machine does not run yet",
+            "it is asked for again",
+        ))
     }
 
     async fn set_power(&self, lease: B256, power: Power) -> Result<(), AdapterError> {
@@ -314,7 +314,7 @@ impl Meter for Partners {
         };
         let none = || {
             AdapterError::retryable(
-                "the partner has not counted yet what its machine uses",
+                "the upstream provider has not reported the machine's usage yet",
                 "ask again later",
             )
         };

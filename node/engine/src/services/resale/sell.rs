@@ -100,7 +100,7 @@ impl Reseller for Resale {
             return no(DeclineCode::Capacity, "this provider leases no machines from others any more");
         };
         if mandate.is_none() && !provider.may_settle(request.bid.order.settler) {
-            let text = "the machine is a partner's: this provider settles both leases in one transaction";
+            let text = "the machine is resold: this provider settles both leases in one transaction";
             return no(DeclineCode::Mandate, text);
         }
         if request.manifest.disk_of.is_some() || request.manifest.migrate_from.is_some() {
@@ -116,12 +116,17 @@ impl Reseller for Resale {
         let bid = bid_for(&request, &accept.order, settings)?;
         let bought = match self.reserve(bid, ACCEPTED_WITHIN).await {
             Ok(Some(purchase)) => purchase.id,
-            Ok(None) => return no(DeclineCode::Capacity, "no partner has such a machine for this price now"),
+            Ok(None) => {
+                return no(
+                    DeclineCode::Capacity,
+                    "no upstream provider has such a machine for this price now",
+                );
+            }
             Err(error) if error.kind() == Kind::Funds => {
-                tracing::warn!(%error, "cannot lease a machine from a partner");
+                tracing::warn!(%error, "cannot lease a machine from an upstream provider");
                 return no(
                     DeclineCode::ProviderFunds,
-                    "the provider cannot pay a partner for the machine now",
+                    "the provider cannot pay an upstream provider for the machine now",
                 );
             }
             Err(error) => return Err(busy(&error)),

@@ -3,7 +3,7 @@
 use sublet_chain::{LEAST_SEATS, Version};
 use sublet_market::{
     Traits,
-    amount::{format_amount, format_duration},
+    amount::{format_about, format_at_least, format_duration},
     sla::{EPOCH, SlaTerms},
 };
 use sublet_store::Purchase;
@@ -61,7 +61,7 @@ impl UptimeService {
         Ok((missing > 0).then(|| {
             format!(
                 "up to {} are missing for the validators' deposit: nobody checks the uptime promise until they are in the wallet",
-                format_amount(missing)
+                format_at_least(missing)
             )
         }))
     }
@@ -102,13 +102,13 @@ impl UptimeService {
     /// Where the validators' stake does not back the credit for one hour of an outage.
     async fn doubt_about_backing(&self, terms: &SlaTerms, rate: u64) -> Option<String> {
         if usize::from(terms.committee) < LEAST_SEATS {
-            return Some(format!("a committee needs {LEAST_SEATS} seats: the uptime promise pays nothing"));
+            return Some(format!("a committee needs {LEAST_SEATS} slots: the uptime promise pays nothing"));
         }
         let most = self.core.chain.backing(terms).await.ok()?;
         (1..u128::from(rate).saturating_mul(3_600)).contains(&most).then(|| {
             format!(
                 "the validators' stake backs credits of {} a week from one provider, less than an hour of this rent",
-                format_amount(most)
+                format_about(most)
             )
         })
     }

@@ -2,7 +2,7 @@
 
 use alloy_primitives::Address;
 use sublet_chain::ChainError;
-use sublet_market::amount::format_amount;
+use sublet_market::amount::{format_about, format_at_least};
 
 use crate::error::{Kind, ServiceError};
 
@@ -12,9 +12,9 @@ pub(crate) enum UptimeError {
     #[error("epoch {epoch} has not begun")]
     EpochNotBegun { epoch: u64 },
     #[error(
-        "validators look at this node's machines only while {} more are there for them: the wallet {key} holds {}, and {} are \
+        "validators check this node's machines only once their deposit has {} more: the wallet {key} holds {}, and {} are \
          free in the Market",
-        format_amount(*.missing), format_amount(*.wallet), format_amount(*.left)
+        format_at_least(*.missing), format_about(*.wallet), format_about(*.left)
     )]
     DepositUnfunded { missing: u128, key: Address, wallet: u128, left: u128 },
     #[error(
@@ -28,7 +28,7 @@ pub(crate) enum UptimeError {
     #[error(
         "a validator locks {} in version {version} of the contracts, the wallet {key} holds {}: get more, or change \
          [validator] in node.toml",
-        format_amount(*.stake), format_amount(*.wallet)
+        format_at_least(*.stake), format_about(*.wallet)
     )]
     StakeUnfunded { stake: u128, version: u8, key: Address, wallet: u128 },
     #[error("no answer in time")]

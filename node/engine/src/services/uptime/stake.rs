@@ -71,7 +71,8 @@ impl Stakes {
         }
         if self.wanted == Staking::Once && self.wanted_versions().await? == [Version::First] {
             return Ok(Some(
-                "this validator serves old leases and applications only: set validator.versions = [1, 2] to lock a second stake, or [2] to move"
+                "this validator serves old leases and applications only: set validator.versions = [1, 2] to lock a second \
+                 stake, or [2] to switch"
                     .to_owned(),
             ));
         }

@@ -48,7 +48,7 @@ impl Destination<'_> {
             // Either way: a reorganisation may have taken an earlier one back.
             self.note_arrival(id, |arrival| arrival.recorded = sent.is_ok())?;
             let Err(error) = sent else { return Ok(()) };
-            tracing::info!(lease = %id, %error, "the lease is activated without the record of the move, which follows");
+            tracing::info!(lease = %id, %error, "the lease is activated without the record of the migration, which follows");
         }
         self.provider.transact(Call::Activate { id }, id).await
     }

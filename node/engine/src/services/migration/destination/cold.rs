@@ -125,7 +125,7 @@ impl Destination<'_> {
     async fn fetch_machine(&self, promise: Promise, arrival: Arrival) -> Result<(), Fault> {
         let (id, order) = (promise.id, arrival.order);
         let lacks =
-            || AdapterError::permanent("this backend takes in no machines", "move it to another provider");
+            || AdapterError::permanent("this backend takes in no machines", "migrate it to another provider");
         let mover = self.provider.backend().capabilities().migration.ok_or_else(lacks)?;
         let wanted = order_of(promise);
         self.provider.make_room(&wanted).await?;

@@ -96,10 +96,11 @@ impl Source<'_> {
             order.taker == node && order.giver == self.core.node && is_signed(order, promise.bid.order.node)
         };
         let promise = promise.filter(is_meant);
-        let promise = promise.ok_or_else(|| never("the buyer of a machine here has signed no such move"))?;
+        let promise =
+            promise.ok_or_else(|| never("the buyer of a machine here has signed no such migration"))?;
         match promise.phase {
             _ if promise.is_sublet() => {
-                Err(never("the machine runs at another provider's, and cannot move from there"))
+                Err(never("the machine runs at another provider, and cannot migrate from there"))
             }
             ProviderPhase::Leased => Ok(promise),
             _ => Err(never("the lease is over")),
@@ -141,7 +142,7 @@ impl Source<'_> {
         let stands_on = self.mover()?.stands_on(order.from).await.map_err(|e| not_now(&e))?;
         if stands_on.image.rsplit_once('@').is_none_or(|(_, digest)| digest != image) {
             return Err(never(&format!(
-                "the machine stands on the image {}, which the taker lacks",
+                "the machine is based on the image {}, which the destination lacks",
                 stands_on.image
             )));
         }
@@ -154,7 +155,8 @@ impl Source<'_> {
         });
         noted.map_err(|e| not_now(&e))?;
         failpoint::reach(&["provider.leave.noted"]);
-        tracing::info!(lease = %order.from, to = %order.to, taker = %node, "its buyer moves the machine to another provider");
+        tracing::info!(lease = %order.from, to = %order.to, taker = %node, "its buyer is migrating the machine to another \
+         provider");
         self.core.wake.provider.notify_one();
         Ok(MoveAnswer::Packing)
     }

@@ -68,7 +68,8 @@ impl Source<'_> {
         let noted = self.provider.update_if_there(order.from, |promise| promise.departure = Some(departure));
         noted.map_err(|e| not_now(&e))?;
         failpoint::reach(&["provider.leave_running.noted"]);
-        tracing::info!(lease = %order.from, to = %order.to, taker = %node, "its buyer moves the machine to another provider while it runs");
+        tracing::info!(lease = %order.from, to = %order.to, taker = %node, "its buyer is migrating the machine to another \
+         provider while it runs");
         Ok(MoveAnswer::Travels(who))
     }
 

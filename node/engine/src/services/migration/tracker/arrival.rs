@@ -15,7 +15,7 @@ pub(crate) const COMPLETE_WITHIN: Duration = Duration::from_secs(40);
 const POLL: Duration = Duration::from_millis(200);
 
 /// What is said of a machine that has not come along.
-const ANOTHER: &str = "the machine at the new provider has another host key than the one that was to move there: the old lease is \
+const ANOTHER: &str = "the machine at the new provider has a different host key from the one that was migrated: the old lease is \
                        kept, as its disk may be the only one; reject this lease, or close the old one yourself";
 
 /// The leases that a machine had before `new` and that nobody has ended, newest first. There are several where it has migrated
