@@ -23,7 +23,8 @@ pub struct FunctionRequest {
     /// The node of its gateway, whose offers have the trait `ingress=functions`.
     #[schemars(with = "schema::B256")]
     pub via: B256,
-    /// Each machine and its highest price. `duration` is the time that is paid at once. Only the node's own ssh key is used.
+    /// Each machine and its highest price. `duration` is the time that is paid at once. Only the node's own ssh key is used,
+    /// and `min_bond` is not: the bond is the default one.
     #[schemars(with = "PostBid")]
     pub machine: BidRequest,
     /// All else.

@@ -105,6 +105,8 @@ fn a_broken_function_backs_off_and_a_spent_budget_turns_requests_away() {
         }
         assert!(answers >= 10 && refusal(world, &url).await.contains("cannot start now"), "{answers}");
         assert!(buyer.function("api").await?.problem.unwrap().contains("function set api --budget"));
+        let too_low = buyer.node.post("functions/api/limits", json!({ "scaling": {}, "budget": "1" })).await;
+        assert!(too_low.unwrap_err().to_string().contains("does not pay for the shortest lease"));
         buyer.allow("api", 2_000);
         buyer.node.post("functions/api/limits", json!({ "scaling": {} })).await?;
         assert_eq!(world.call(&url, 0).await?, "v2");

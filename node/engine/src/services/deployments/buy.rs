@@ -209,9 +209,7 @@ impl Deployments {
 
     /// What a budget must have left for any machine on these terms, base units.
     pub(crate) fn cost_of_shortest(&self, terms: &TradeTerms) -> u128 {
-        let mut spending = Spending::default();
-        spending.add(&self.promise_of(terms, MIN_DURATION_SECONDS.into()));
-        spending.total()
+        self.promise_of(terms, MIN_DURATION_SECONDS.into()).total()
     }
 
     /// What a bid on these terms promises if it is paid for so many seconds.
@@ -270,7 +268,7 @@ impl Deployments {
 }
 
 /// The terms of a group's bids.
-pub(super) fn terms_of(group: &Group) -> Result<TradeTerms, EngineError> {
+pub(crate) fn terms_of(group: &Group) -> Result<TradeTerms, EngineError> {
     let machine = &group.machine;
     let image = image_trait(&machine.image);
     Ok(TradeTerms {

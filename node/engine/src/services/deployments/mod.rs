@@ -54,6 +54,7 @@ use crate::{
 };
 
 pub use self::alarms::Alarms;
+pub(crate) use self::buy::terms_of;
 pub use self::plan::{LostDisk, Plan, Planned};
 pub use self::show::{MachineState, ShownMachine, Status};
 

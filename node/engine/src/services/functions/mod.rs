@@ -18,7 +18,7 @@ use futures::future::join_all;
 use parking_lot::Mutex;
 use sublet_base::home::Home;
 use sublet_infra::{Budget, Instances, Reading};
-use sublet_market::amount::format_about;
+use sublet_market::{TradeTerms, amount::format_at_least};
 use sublet_runtime::Runner;
 use sublet_store::{Deployment, Function, FunctionReplica, FunctionSettings, PublicAddress};
 use tokio::{
@@ -36,7 +36,7 @@ use self::{
 use super::{
     Services,
     addresses::Addresses,
-    deployments::{Deployments, MachineState, Status},
+    deployments::{Deployments, MachineState, Status, terms_of},
     workloads::bundles::Bundles,
 };
 use crate::{Core, EngineError, PASS_INTERVAL, buyer::Buyer, random};
@@ -164,10 +164,7 @@ impl Functions {
     pub fn check(&self, new: &NewFunction) -> Result<Reading, EngineError> {
         self.core.chain.deployment().require_current()?;
         let (reading, name) = (new.deployment()?, new.name.clone());
-        let cost = self.deployments.cost_of_shortest(&new.bid.terms);
-        if new.budget.total.into_iter().chain(new.budget.per_day).any(|limit| limit < cost) {
-            return Err(FunctionError::Budget { cost: format_about(cost) }.into());
-        }
+        self.check_budget(&new.bid.terms, new.budget)?;
         match self.core.store.get::<Deployment>(name.as_bytes())? {
             Some(found) if found.ending => return Err(FunctionError::Ending { name }.into()),
             Some(found) if !found.is_pool => return Err(FunctionError::NameTaken { name }.into()),
@@ -180,6 +177,14 @@ impl Functions {
             ..PublicAddress::default()
         })?;
         Ok(reading)
+    }
+
+    fn check_budget(&self, terms: &TradeTerms, budget: Budget) -> Result<(), FunctionError> {
+        let cost = self.deployments.cost_of_shortest(terms);
+        if budget.total.into_iter().chain(budget.per_day).any(|limit| limit < cost) {
+            return Err(FunctionError::Budget { cost: format_at_least(cost) });
+        }
+        Ok(())
     }
 
     /// Deploys a function, or a new revision of it.
@@ -207,7 +212,7 @@ impl Functions {
     /// Changes a function's limits and ends its back-off. Its servers keep running, so `change` must leave what they run.
     ///
     /// # Errors
-    /// There is none of this name, or a limit is out of range.
+    /// There is none of this name, a limit is out of range, or the budget pays for no lease.
     pub async fn set_limits(
         &self,
         name: &str,
@@ -223,6 +228,9 @@ impl Functions {
         }
         change(&mut settings);
         order::check_scaling(&settings, min, max)?;
+        for group in template.groups.values() {
+            self.check_budget(&terms_of(group)?, budget)?;
+        }
         template.budget = budget;
         template.groups.values_mut().for_each(|group| group.instances = Instances { min, max, start: min });
         self.deployments.apply_pool(template, extras)?;

@@ -149,6 +149,11 @@ impl Routes {
             .transpose()
     }
 
+    /// Whether the function of a request still has its route.
+    pub fn serves(&self, invocation: &Invocation) -> bool {
+        self.functions.lock().values().any(|it| invocation.is_for(&it.balancer))
+    }
+
     /// Connects to the replica that a request was assigned. Its host name may be gone by now.
     ///
     /// # Errors
