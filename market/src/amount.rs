@@ -39,13 +39,23 @@ pub fn format_about(base_units: u128) -> String {
     format!("{} {}", about(base_units), Token::adopted())
 }
 
+/// Like [`format_about`], but rounded up: for an amount that must suffice when it is typed.
+pub fn format_at_least(base_units: u128) -> String {
+    format_amount(base_units.checked_next_multiple_of(rounding_step(base_units)).unwrap_or(base_units))
+}
+
 /// The number alone, rounded to six digits that count; whole tokens are never rounded.
 pub fn about(base_units: u128) -> String {
-    let digits = base_units.checked_ilog10().map_or(1, |log| log.saturating_add(1));
-    let kept = SIGNIFICANT_DIGITS.max(digits.saturating_sub(u32::from(BOOK_DECIMALS)));
-    let step = 10_u128.saturating_pow(digits.saturating_sub(kept));
+    let step = rounding_step(base_units);
     let rounded = base_units.saturating_add(step / 2).checked_div(step).unwrap_or_default();
     plain(rounded.saturating_mul(step))
+}
+
+/// The value of the last digit that is shown, in base units.
+fn rounding_step(base_units: u128) -> u128 {
+    let digits = base_units.checked_ilog10().map_or(1, |log| log.saturating_add(1));
+    let kept = SIGNIFICANT_DIGITS.max(digits.saturating_sub(u32::from(BOOK_DECIMALS)));
+    10_u128.saturating_pow(digits.saturating_sub(kept))
 }
 
 /// The number alone: `2.5`.

@@ -6,7 +6,10 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::{amount::format_amount, text_number};
+use crate::{
+    amount::{format_about, format_amount},
+    text_number,
+};
 
 /// Seconds of a day.
 const DAY: u64 = 86_400;
@@ -53,7 +56,7 @@ impl Spending {
 #[error(
     "this costs up to {} on one day, beside {} for other leases and bids, and the budget is {} a day: pay less, or for less \
      time, end something, or raise it with `sublet budget set`",
-    format_amount(*.new), format_amount(*.others), format_amount(*.budget)
+    format_about(*.new), format_about(*.others), format_amount(*.budget)
 )]
 pub struct OverBudget {
     /// When the day begins, Unix seconds.

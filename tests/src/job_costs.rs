@@ -52,9 +52,8 @@ async fn sublet(buyer: &NodeProcess, line: &str, more: &[&str]) -> anyhow::Resul
 
 /// Those of a job, or with `None` the others.
 async fn leases(buyer: &NodeProcess, job: Option<&str>) -> anyhow::Result<Vec<LeaseInfo>> {
-    let mut all = buyer.client()?.leases(&LeasesWanted::default()).await?;
-    all.retain(|lease| lease.labels.get("job").map(String::as_str) == job);
-    Ok(all)
+    let all = buyer.client()?.leases(&LeasesWanted::default()).await?.into_iter().map(|lease| lease.base);
+    Ok(all.filter(|lease| lease.labels.get("job").map(String::as_str) == job).collect())
 }
 
 impl Tale for Bench {

@@ -144,6 +144,13 @@ impl SlaTerms {
         attestation.up && attestation.latency_ms <= self.latency_ms
     }
 
+    /// Whether these terms promise at least the uptime of `wanted`, and are otherwise the same. A provider must not choose who
+    /// judges it, or what the buyer pays them.
+    #[must_use]
+    pub fn satisfies(&self, wanted: &Self) -> bool {
+        self.uptime_bps >= wanted.uptime_bps && *wanted == Self { uptime_bps: wanted.uptime_bps, ..*self }
+    }
+
     /// The trait that names these terms.
     #[must_use]
     pub fn uptime_trait(&self) -> String {

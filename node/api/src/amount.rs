@@ -4,11 +4,25 @@ use std::{borrow::Cow, fmt};
 
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error as _};
-use sublet_market::amount::format_amount;
+use sublet_market::amount::{format_about, format_amount, format_at_least};
 
 /// Base units of the token; a decimal string in JSON.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
 pub struct Amount(pub u128);
+
+impl Amount {
+    /// Rounded for people: `0.584944 CTK`. `Display` is exact.
+    #[must_use]
+    pub fn about(self) -> String {
+        format_about(self.0)
+    }
+
+    /// Rounded up, for an amount that must suffice when it is typed.
+    #[must_use]
+    pub fn at_least(self) -> String {
+        format_at_least(self.0)
+    }
+}
 
 impl fmt::Display for Amount {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

@@ -3,17 +3,18 @@
 //! Programs construct and destructure the released types, so those get no new fields. On the wire the new ones stand beside the
 //! old: read an answer as the released type, or as [`Extended`] to get both.
 
-use std::{collections::BTreeMap, ops::Deref};
+use std::{collections::BTreeMap, net::Ipv4Addr, ops::Deref};
 
 use alloy_primitives::B256;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use sublet_market::Resources;
 
 use crate::{
     amount::Amount,
     deployments::{DeploymentInfo, PlanInfo},
     schema,
-    types::{BidCheck, BidInfo, Bill, BillLine, Drain, Points, TokenInfo, Wallet},
+    types::{BidCheck, BidInfo, Bill, BillLine, Drain, LeaseInfo, Points, TokenInfo, Wallet},
 };
 
 /// One JSON object with the fields of a released type and of its extras.
@@ -60,6 +61,8 @@ pub type FullBill = Extended<Bill, BillExtras>;
 pub type FullDeployment = Extended<DeploymentInfo, DeploymentExtras>;
 /// `GET /v1/provider/drain`
 pub type FullDrain = Extended<Drain, DrainExtras>;
+/// `GET /v1/leases/{id}`
+pub type FullLease = Extended<LeaseInfo, LeaseExtras>;
 /// `POST /v1/plans`
 pub type FullPlan = Extended<PlanInfo, PlanExtras>;
 /// `GET /v1/points/{address}`
@@ -79,6 +82,40 @@ pub struct BidExtras {
     /// What its machine is waiting for although `access` is known: the end of its boot, or of its migration.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub waits_for: Option<String>,
+}
+
+/// Of a [`LeaseInfo`].
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
+#[non_exhaustive]
+pub struct LeaseExtras {
+    /// What the whole machine has.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "Option<schema::Resources>")]
+    pub size: Option<Resources>,
+    /// The image that it boots.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub image: Option<String>,
+    /// The URLs of its public addresses (role buyer).
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub addresses: Vec<String>,
+    /// Its address in a private network (role buyer).
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub private_address: Option<Ipv4Addr>,
+    /// The provider's short name.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub provider_name: String,
+}
+
+/// `GET /v1/leases/{id}/total`
+#[derive(Debug, Clone, Copy, Default, Serialize, Deserialize, JsonSchema)]
+#[non_exhaustive]
+pub struct LeaseTotal {
+    /// The time that was billed, with the notice period.
+    pub billed_seconds: u64,
+    /// The price of that time, and the penalty of a reject. Gas and uptime credits are not counted.
+    pub cost: Amount,
+    /// What has gone back from the escrow to the buyer's balance in the Market.
+    pub refund: Amount,
 }
 
 /// Of a [`TokenInfo`].

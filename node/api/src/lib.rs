@@ -30,6 +30,7 @@ pub mod jobs;
 pub mod launch;
 pub mod nets;
 pub mod programs;
+pub mod providers;
 pub mod reach;
 pub mod schema;
 pub mod tasks;

@@ -170,6 +170,16 @@ impl Chain {
         Ok(leases)
     }
 
+    /// A lease's last event and perhaps some earlier ones, the oldest first. Reads no further back than that takes.
+    ///
+    /// # Errors
+    /// As [`Chain::transfers`].
+    pub async fn newest_events(&self, id: B256) -> Result<Vec<MarketEvent>, ChainError> {
+        let of_lease = Filter::new().address(self.deployment().market).topic1(id);
+        let history = self.scan(&[of_lease], self.deployment().block, (1, |_| true)).await?;
+        history.logs.iter().filter_map(|log| event::decode(log).transpose()).collect()
+    }
+
     /// The newest logs that any of the filters lets through, each once, the oldest first.
     pub(crate) async fn past(&self, filters: &[Filter]) -> Result<Vec<Log>, ChainError> {
         let mut logs = self.reached(filters, (MOST, |_| true)).await?;

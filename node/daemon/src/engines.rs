@@ -136,12 +136,35 @@ fn assemble(
         Workloads::new(Arc::clone(&core), &services, Arc::clone(&deployments), home, stop.clone());
     let functions = Functions::new(Arc::clone(&core), &services, Arc::clone(&deployments), home);
     let (home, config, stop) = (home.clone(), Arc::new(config.clone()), stop.clone());
-    ApiState { core, buyer, deployments, workloads, functions, provider, services, home, config, stop }
+    ApiState {
+        core,
+        buyer,
+        deployments,
+        workloads,
+        functions,
+        provider,
+        services,
+        home,
+        config,
+        stop,
+        market_records: Arc::default(),
+    }
 }
 
 fn spawn(state: &ApiState, inbound: mpsc::Receiver<Inbound>) -> Result<JoinSet<()>, NodeError> {
-    let ApiState { core, buyer, deployments, workloads, functions, provider, services, home, config, stop } =
-        state;
+    let ApiState {
+        core,
+        buyer,
+        deployments,
+        workloads,
+        functions,
+        provider,
+        services,
+        home,
+        config,
+        stop,
+        ..
+    } = state;
     let cursor = core.store.cursor()?;
     let events = chain::watch(core.chain.clone(), cursor, watch_config(home, config), stop.clone());
     let mut tasks = JoinSet::new();

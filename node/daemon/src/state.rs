@@ -12,7 +12,10 @@ use sublet_engine::{
 };
 use tokio_util::sync::CancellationToken;
 
-use crate::{config::Config, http::error::ApiError};
+use crate::{
+    config::Config,
+    http::{error::ApiError, providers::MarketRecords},
+};
 
 /// What the handlers need.
 #[derive(Clone)]
@@ -37,6 +40,7 @@ pub struct ApiState {
     pub config: Arc<Config>,
     /// Stops the node as a signal does.
     pub stop: CancellationToken,
+    pub(crate) market_records: Arc<MarketRecords>,
 }
 
 impl ApiState {

@@ -4,10 +4,10 @@ use alloy_primitives::B256;
 
 use super::declare::endpoints;
 use crate::{
-    extras::MigrateOptions,
+    extras::{FullBidCheck, FullLease, LeaseTotal, MigrateOptions},
     types::{
-        BidInfo, EndCost, EndedLease, Isolation, LeaseInfo, LeaseUptime, LeasesWanted, Migrate, Revive,
-        TopUp, Transaction,
+        BidCheck, BidInfo, EndCost, EndedLease, Isolation, LeaseInfo, LeaseUptime, LeasesWanted, Migrate,
+        Revive, TopUp, Transaction,
     },
 };
 
@@ -15,12 +15,12 @@ endpoints! {
     /// The node's leases, the newest first
     /// - response: list of Lease, newest first
     /// - command: `sublet lease list`
-    leases(): GET "/v1/leases", needs Read, query LeasesWanted => Json Vec<LeaseInfo>;
+    leases(): GET "/v1/leases", needs Read, query LeasesWanted => Json Vec<FullLease> as Vec<LeaseInfo>;
 
     /// A lease
     /// - response: Lease
     /// - command: `sublet lease show`
-    lease(id: B256): GET "/v1/leases/{id}", needs Read => Json LeaseInfo;
+    lease(id: B256): GET "/v1/leases/{id}", needs Read => Json FullLease as LeaseInfo;
 
     /// What validators have found of the machine
     /// - response: the validators' measurements: `{"terms":"99.5", "counts_from":1795220400, "uptime":{"up":143,
@@ -47,6 +47,18 @@ endpoints! {
     /// - response: Bid for the destination
     /// - command: `sublet lease migrate`
     migrate(id: B256): POST "/v1/leases/{id}/migrate", needs Trade, query MigrateOptions, body Migrate => Json BidInfo;
+
+    /// Whether a migration could start, and what has to be deposited for it; nothing is posted
+    /// - request: as for the migration
+    /// - response: as for `POST /v1/bids/check`
+    /// - command: `sublet lease migrate`, before it deposits
+    check_migration(id: B256): POST "/v1/leases/{id}/migrate/check",
+        needs Trade, query MigrateOptions, body Migrate => Json FullBidCheck as BidCheck;
+
+    /// What an ended lease has cost its buyer, and what was refunded
+    /// - response: `LeaseTotal`, as of the newest block, so it is known before the end is confirmed
+    /// - command: `sublet lease close`, `reject`, for their output
+    lease_total(id: B256): GET "/v1/leases/{id}/total", needs Read => Json LeaseTotal;
 
     /// What ending the lease would move now
     /// - response: EndCost: the funds that the `POST` would move now

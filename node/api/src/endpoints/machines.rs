@@ -50,7 +50,7 @@ endpoints! {
     /// Take a snapshot
     /// - request: `{"name": "before-upgrade"}`
     /// - response: the updated list
-    /// - command: `sublet lease snapshot`
+    /// - command: `sublet snapshot create`, `sublet lease snapshot`
     take_snapshot(id: B256): POST "/v1/leases/{id}/snapshots",
         needs Trade, body NewSnapshot => Json Vec<Snapshot> as Vec<schema::Snapshot>;
 

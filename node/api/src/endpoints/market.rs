@@ -5,6 +5,7 @@ use alloy_primitives::{Address, B256};
 use super::declare::endpoints;
 use crate::{
     extras::{FullBid, FullBidCheck, FullDrain, FullPoints},
+    providers::ProviderProfile,
     types::{
         BidCheck, BidInfo, BidRequest, BidsWanted, CancelledBid, CancelledOffer, ChangeOffer, Drain,
         OfferInfo, OffersWanted, Points, PostBid, PostOffer, PriceInfo, Selling, TrialInfo,
@@ -16,6 +17,16 @@ endpoints! {
     /// - response: Points, with `uptime_credited` and `uptime_unpaid`
     /// - command: `sublet points show`
     points(address: Address): GET "/v1/points/{address}", needs Read => Json FullPoints as Points;
+
+    /// The records of the providers that have an offer in the book
+    /// - response: list of `ProviderProfile`, counted over the market's newest 10,000 leases, and up to ten minutes old
+    /// - command: `sublet offer list`
+    providers(): GET "/v1/providers", needs Read => Json Vec<ProviderProfile>;
+
+    /// A provider's record: paid time, attested uptime and failures
+    /// - response: `ProviderProfile`, counted over its newest 10,000 leases
+    /// - command: `sublet provider show`
+    provider(address: Address): GET "/v1/providers/{address}", needs Read => Json ProviderProfile;
 
     /// What machines were let for, by everybody, the oldest first
     /// - response: `[{"at","unit","price_per_second"}]`, oldest first: the prices of the market's last 2,000 leases

@@ -50,7 +50,12 @@ pub fn versions(status: Option<&Status>) -> Finding {
     // A few may say anything.
     if status.newer_peers * 2 > peers {
         let detail = format!("{} of {peers} peers run a newer release than {own}", status.newer_peers);
-        return Finding::of(PART, Verdict::Warning, detail, "install the newer release: see docs/operating/updates.md");
+        return Finding::of(
+            PART,
+            Verdict::Warning,
+            detail,
+            "install the newer release: see docs/operating/updates.md",
+        );
     }
     Finding::ok(PART, format!("sublet {own}, as most peers have it"))
 }

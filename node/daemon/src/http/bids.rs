@@ -87,11 +87,14 @@ pub(super) async fn check(
     State(state): State<ApiState>,
     BidBody(body): BidBody,
 ) -> Result<Json<FullBidCheck>, ApiError> {
-    let BidCosts { missing, validators_deposit, warnings } = state.buyer.check_bid(&new(body)?).await?;
-    Ok(Json(FullBidCheck::new(BidCheck { missing: Amount(missing) }, |extras| {
+    Ok(Json(checked(state.buyer.check_bid(&new(body)?).await?)))
+}
+
+pub(super) fn checked(BidCosts { missing, validators_deposit, warnings }: BidCosts) -> FullBidCheck {
+    FullBidCheck::new(BidCheck { missing: Amount(missing) }, |extras| {
         extras.validators_deposit = Amount(validators_deposit);
         extras.warnings = warnings;
-    })))
+    })
 }
 
 pub(super) fn new(mut body: BidRequest) -> Result<NewBid, ApiError> {

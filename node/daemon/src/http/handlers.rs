@@ -6,8 +6,8 @@ use sublet_api::endpoints as api;
 use super::{
     MAX_BODY_BYTES, MAX_DOCUMENT_BODY_BYTES, addresses, allowances, applications, bids, bills, book,
     conditions, credentials, deployments, drain, end_cost, error::ApiError, functions, grants, health, jobs,
-    leases, machine, nets, offers, openapi, operations, peers, ports, programs, reach, routes::Routes,
-    status, store, terminal, tunnel, usage, volumes, wallet, workloads,
+    lease_total, leases, machine, nets, offers, openapi, operations, peers, ports, programs, providers,
+    reach, routes::Routes, status, store, terminal, tunnel, usage, volumes, wallet, workloads,
 };
 use crate::state::ApiState;
 
@@ -84,6 +84,8 @@ fn of_money() -> Routes<ApiState> {
 fn of_market() -> Routes<ApiState> {
     Routes::new()
         .serve(api::points(), wallet::points)
+        .serve(api::providers(), providers::list)
+        .serve(api::provider(), providers::show)
         .serve(api::prices(), book::prices)
         .serve(api::offers(), offers::list)
         .serve(api::post_offer(), offers::create)
@@ -136,6 +138,8 @@ fn of_leases() -> Routes<ApiState> {
         .serve(api::isolate(), leases::isolate)
         .serve(api::revive(), leases::revive)
         .serve(api::migrate(), machine::migrate)
+        .serve(api::check_migration(), machine::check_migration)
+        .serve(api::lease_total(), lease_total::show)
         .serve(api::close_cost(), end_cost::close)
         .serve(api::close(), leases::close)
         .serve(api::reject_cost(), end_cost::reject)

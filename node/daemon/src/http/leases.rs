@@ -7,9 +7,12 @@ use axum::{
     http::Uri,
     response::Response,
 };
-use sublet_api::types::{
-    Amount, AttestedUptime, BidInfo, Console, EndedLease, Isolation, LeaseEnded, LeaseInfo, LeaseUptime,
-    LeasesWanted, Revive, Role, SlotInfo, TopUp, Transaction,
+use sublet_api::{
+    extras::FullLease,
+    types::{
+        Amount, AttestedUptime, BidInfo, Console, EndedLease, Isolation, LeaseEnded, LeaseInfo, LeaseUptime,
+        LeasesWanted, Revive, Role, SlotInfo, TopUp, Transaction,
+    },
 };
 use sublet_engine::{
     buyer::{Ended, fund::ending_in},
@@ -80,7 +83,8 @@ pub(super) async fn list(
             && wanted.open.is_none_or(|open| open == lease.ended.is_none())
     });
     tell_relayed(&state, &mut all).await?;
-    Ok(part(&uri, wanted.limit, wanted.after.as_deref(), all, place))
+    let all = all.into_iter().map(|lease| state.records().detailed(lease)).collect::<Result<Vec<_>, _>>()?;
+    Ok(part(&uri, wanted.limit, wanted.after.as_deref(), all, |lease| place(lease)))
 }
 
 /// The newest lease first.
@@ -109,12 +113,18 @@ async fn tell_relayed(state: &ApiState, leases: &mut [LeaseInfo]) -> Result<(), 
 pub(super) async fn show(
     State(state): State<ApiState>,
     Path(id): Path<B256>,
-) -> Result<Json<LeaseInfo>, ApiError> {
+) -> Result<Json<FullLease>, ApiError> {
+    let lease = current(&state, id).await?;
+    Ok(Json(state.records().detailed(lease)?))
+}
+
+/// A lease, with what only a running node knows of it.
+pub(super) async fn current(state: &ApiState, id: B256) -> Result<LeaseInfo, ApiError> {
     let mut lease = match state.records().one(id)? {
         Some(lease) => lease,
         None if state.buyer.is_taken(id).unwrap_or(false) => {
             return Err(ApiError::not_found(&format!(
-                "the lease {id} is not deep enough in the chain yet: see `sublet bid show {id}`, and ask again in a moment"
+                "the lease {id} is not confirmed on chain yet: see `sublet bid show {id}`, and ask again in a moment"
             )));
         }
         None => state.granted_lease(id).await?.ok_or_else(|| unknown(id))?,
@@ -123,8 +133,8 @@ pub(super) async fn show(
         let moves = state.provider.as_ref().and_then(|provider| provider.move_progress(id));
         lease.trouble = state.core.stall().or(moves.map(|progress| progress.to_string())).or(lease.trouble);
     }
-    tell_relayed(&state, std::slice::from_mut(&mut lease)).await?;
-    Ok(Json(lease))
+    tell_relayed(state, std::slice::from_mut(&mut lease)).await?;
+    Ok(lease)
 }
 
 pub(super) async fn console(
@@ -370,13 +380,13 @@ fn warning(records: &Records<'_>, lease: &ChainLease, purchase: &Purchase) -> Op
         return None;
     }
     let left = ending_in(&lease.view, purchase.bid.order.duration, records.now);
-    let funds = left
-        .map(|left| format!("the funds end in {left} s: run `sublet lease top-up {} --for 10m`", lease.id));
+    let name = purchase.called();
+    let funds =
+        left.map(|left| format!("the funds end in {left} s: run `sublet lease top-up {name} --for 10m`"));
     let machine = records.services.and_then(|services| services.buyer.machine_warning(lease.id));
     let stopped = purchase.stopped.then(|| {
-        let id = lease.id;
         format!(
-            "the machine is stopped, and billed: start it with `sublet lease start {id}`, or end the lease"
+            "the machine is stopped, and billed: start it with `sublet lease start {name}`, or end the lease"
         )
     });
     let warnings: Vec<String> = machine.into_iter().chain(stopped).chain(funds).collect();

@@ -6,7 +6,7 @@ use axum::{
     extract::{Path, Query, State},
 };
 use sublet_api::{
-    extras::MigrateOptions,
+    extras::{FullBidCheck, MigrateOptions},
     types::{BidInfo, LeaseInfo, Migrate, NewSnapshot, PowerOrder},
 };
 use sublet_engine::services::migration::MigrationTerms;
@@ -26,7 +26,7 @@ pub(super) async fn power(
     } else {
         state.buyer.set_power(id, body.power).await?;
     }
-    leases::show(State(state), Path(id)).await
+    Ok(Json(leases::current(&state, id).await?))
 }
 
 /// Answers when the bid for the machine's new place is out.
@@ -36,11 +36,21 @@ pub(super) async fn migrate(
     Query(options): Query<MigrateOptions>,
     Json(body): Json<Migrate>,
 ) -> Result<Json<BidInfo>, ApiError> {
-    let Migrate { provider, traits, max_rate, live } = body;
-    let to =
-        MigrationTerms { provider, traits, max_rate, live, now: true, keeps_ports: !options.without_ports };
-    let (purchase, explanation) = state.services.migrations.migrate(id, to).await?;
+    let (purchase, explanation) = state.services.migrations.migrate(id, terms(&options, body)).await?;
     Ok(Json(bids::info(purchase, Some(&explanation))))
+}
+
+pub(super) async fn check_migration(
+    State(state): State<ApiState>,
+    Path(id): Path<B256>,
+    Query(options): Query<MigrateOptions>,
+    Json(body): Json<Migrate>,
+) -> Result<Json<FullBidCheck>, ApiError> {
+    Ok(Json(bids::checked(state.services.migrations.check(id, terms(&options, body)).await?)))
+}
+
+fn terms(options: &MigrateOptions, Migrate { provider, traits, max_rate, live }: Migrate) -> MigrationTerms {
+    MigrationTerms { provider, traits, max_rate, live, now: true, keeps_ports: !options.without_ports }
 }
 
 async fn act(state: &ApiState, id: B256, action: SnapshotAction) -> Result<Json<Vec<Snapshot>>, ApiError> {

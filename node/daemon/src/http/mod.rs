@@ -26,6 +26,8 @@ mod health;
 mod hello;
 mod jobs;
 mod launch;
+mod lease_details;
+pub mod lease_total;
 pub mod leases;
 mod legacy;
 pub mod listener;
@@ -39,6 +41,7 @@ mod parts;
 mod peers;
 mod ports;
 mod programs;
+pub(crate) mod providers;
 mod reach;
 #[cfg(test)]
 mod reference;
@@ -53,6 +56,7 @@ pub mod visitors;
 mod volumes;
 pub mod waiting;
 pub mod wallet;
+mod websocket;
 mod workloads;
 
 use std::{net::SocketAddr, sync::Arc};

@@ -54,6 +54,7 @@ fn with_extras(schemas: &mut SchemaGenerator) -> Map<String, Value> {
         ("Bill", extras::BillExtras::json_schema(schemas)),
         ("DeploymentInfo", extras::DeploymentExtras::json_schema(schemas)),
         ("Drain", extras::DrainExtras::json_schema(schemas)),
+        ("LeaseInfo", extras::LeaseExtras::json_schema(schemas)),
         ("PlanInfo", extras::PlanExtras::json_schema(schemas)),
         ("Points", extras::PointsExtras::json_schema(schemas)),
         ("PostBid", extras::PostBidExtras::json_schema(schemas)),

@@ -18,8 +18,7 @@ pub(super) async fn stop(State(state): State<ApiState>) -> Json<Stopping> {
 }
 
 pub(super) async fn test_alert(State(state): State<ApiState>) -> Result<Json<AlertSent>, ApiError> {
-    let missing =
-        "the node has no [notify] section: add one to node.toml (see docs/operating/alerts.md) and restart it";
+    let missing = "the node has no [notify] section: add one to node.toml (see docs/operating/alerts.md) and restart it";
     let section = state.config.notify.as_ref().ok_or_else(|| ApiError::invalid(missing))?;
     let failed =
         |error: NotifyError| ApiError::new(StatusCode::BAD_GATEWAY, "unavailable", &error.to_string());

@@ -11,28 +11,19 @@ use std::{
 
 use alloy_primitives::B256;
 use axum::{
-    body::Body,
     extract::{Path, Request, State},
-    http::{HeaderMap, StatusCode, header},
-    response::{IntoResponse as _, Response},
+    http::StatusCode,
+    response::Response,
 };
 use futures::{Sink, SinkExt as _, Stream, StreamExt as _};
-use hyper_util::rt::TokioIo;
 use portable_pty::{ChildKiller, CommandBuilder, MasterPty, PtySize, native_pty_system};
 use serde::Deserialize;
 use sublet_base::ssh;
 use sublet_store::Purchase;
 use tokio::sync::{Semaphore, mpsc};
-use tokio_tungstenite::{
-    WebSocketStream,
-    tungstenite::{
-        self, Message,
-        handshake::derive_accept_key,
-        protocol::{Role, WebSocketConfig},
-    },
-};
+use tokio_tungstenite::tungstenite::{self, Message};
 
-use super::error::ApiError;
+use super::{error::ApiError, websocket};
 use crate::state::ApiState;
 
 /// Shells at a time: each is a process and three threads.
@@ -42,8 +33,6 @@ const CHUNK_BYTES: usize = 16 * 1_024;
 const CHUNKS: usize = 16;
 /// What is pasted at once.
 const MAX_MESSAGE_BYTES: usize = 1024 * 1_024;
-/// The protocol that the page speaks.
-const PROTOCOL: &str = "sublet-terminal";
 
 static PLACES: Semaphore = Semaphore::const_new(MOST);
 
@@ -58,49 +47,25 @@ struct Size {
 pub(super) async fn open(
     State(state): State<ApiState>,
     Path(id): Path<B256>,
-    mut request: Request,
+    request: Request,
 ) -> Result<Response, ApiError> {
-    let accept = accept_key(request.headers()).ok_or_else(|| {
-        let text = format!("this path is a web socket with the protocol {PROTOCOL}: see docs/reference/api.md");
-        ApiError::new(StatusCode::UPGRADE_REQUIRED, "invalid", &text)
-    })?;
+    let (response, upgrade) = websocket::accept(request)?;
     let command = ssh_to(&state, id)?;
     let place = PLACES.try_acquire().map_err(|_| {
         let text = format!("{MOST} terminals are open: close one, or use `sublet lease ssh {id}`");
         ApiError::new(StatusCode::SERVICE_UNAVAILABLE, "unavailable", &text)
     })?;
-    let upgrade = hyper::upgrade::on(&mut request);
     tokio::spawn(async move {
         let _place = place;
         // A page that has left before the answer needs no shell.
-        let Ok(client) = upgrade.await else { return };
-        let config = WebSocketConfig::default()
-            .max_message_size(Some(MAX_MESSAGE_BYTES))
-            .max_frame_size(Some(MAX_MESSAGE_BYTES));
-        let client = TokioIo::new(client);
-        let mut socket = WebSocketStream::from_raw_socket(client, Role::Server, Some(config)).await;
+        let Some(mut socket) = websocket::open(upgrade, MAX_MESSAGE_BYTES).await else { return };
         match Shell::start(&command) {
             Ok(shell) => shell.serve(&mut socket).await,
             Err(error) => _ = socket.send(Message::text(format!("cannot start ssh: {error:#}"))).await,
         }
         let _ = socket.close(None).await;
     });
-    let headers = [
-        (header::CONNECTION, "upgrade"),
-        (header::UPGRADE, "websocket"),
-        (header::SEC_WEBSOCKET_ACCEPT, accept.as_str()),
-        (header::SEC_WEBSOCKET_PROTOCOL, PROTOCOL),
-    ];
-    Ok((StatusCode::SWITCHING_PROTOCOLS, headers, Body::empty()).into_response())
-}
-
-/// The answer to the handshake of RFC 6455, if that is what this is.
-fn accept_key(headers: &HeaderMap) -> Option<String> {
-    let text = |name| headers.get(name).and_then(|value| value.to_str().ok());
-    let speaks = text(header::SEC_WEBSOCKET_PROTOCOL)?.split(',').any(|one| one.trim() == PROTOCOL);
-    let is_socket = text(header::UPGRADE)?.eq_ignore_ascii_case("websocket");
-    let key = headers.get(header::SEC_WEBSOCKET_KEY).filter(|_| speaks && is_socket)?;
-    Some(derive_accept_key(key.as_bytes()))
+    Ok(response)
 }
 
 /// The command that logs in to the machine of a lease of ours.

@@ -72,7 +72,8 @@ pub(super) async fn connect_as_guest(
 fn require_upgrade(request: &Request) -> Result<(), ApiError> {
     let asked = request.headers().get(header::UPGRADE).and_then(|value| value.to_str().ok());
     if !asked.is_some_and(|protocol| protocol.eq_ignore_ascii_case(TUNNEL)) {
-        let text = format!("this path answers only to the header `upgrade: {TUNNEL}`: see docs/reference/api.md");
+        let text =
+            format!("this path answers only to the header `upgrade: {TUNNEL}`: see docs/reference/api.md");
         return Err(ApiError::new(StatusCode::UPGRADE_REQUIRED, "invalid", &text));
     }
     Ok(())

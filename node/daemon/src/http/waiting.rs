@@ -11,6 +11,7 @@ use axum::{
 };
 use sublet_api::{
     endpoints as api,
+    extras::FullLease,
     types::{Condition, LeaseInfo, StoreCopy},
 };
 use sublet_base::{home::Home, wall};
@@ -79,14 +80,15 @@ impl Memory {
     }
 }
 
-async fn list(State(memory): State<Memory>) -> Result<Json<Vec<LeaseInfo>>, ApiError> {
+async fn list(State(memory): State<Memory>) -> Result<Json<Vec<FullLease>>, ApiError> {
     let leases = memory.records().all()?;
-    Ok(Json(leases.into_iter().map(|lease| memory.marked(lease)).collect()))
+    let leases = leases.into_iter().map(|lease| memory.records().detailed(memory.marked(lease)));
+    Ok(Json(leases.collect::<Result<_, _>>()?))
 }
 
-async fn show(State(memory): State<Memory>, Path(id): Path<B256>) -> Result<Json<LeaseInfo>, ApiError> {
+async fn show(State(memory): State<Memory>, Path(id): Path<B256>) -> Result<Json<FullLease>, ApiError> {
     let lease = memory.records().one(id)?.ok_or_else(|| ApiError::not_found(&no_such_lease(id)))?;
-    Ok(Json(memory.marked(lease)))
+    Ok(Json(memory.records().detailed(memory.marked(lease))?))
 }
 
 async fn conditions(State(memory): State<Memory>) -> Result<Json<Vec<Condition>>, ApiError> {

@@ -125,8 +125,7 @@ async fn authorize(
     };
     if let Some(allowance) = allowance {
         if matched(&*ALLOWED, &request).is_none() {
-            let text =
-                "a token with a budget may only rent and use machines of its own: see docs/workloads/agents.md";
+            let text = "a token with a budget may only rent and use machines of its own: see docs/workloads/agents.md";
             return ApiError::new(StatusCode::FORBIDDEN, "forbidden", text).into_response();
         }
         request.extensions_mut().insert(allowance);

@@ -9,11 +9,12 @@ use sublet_market::{
     traits::LIVE,
 };
 use sublet_store::{Purchase, Source};
+use tokio::sync::MutexGuard;
 
 use super::{Migrations, error::MigrationError, tracker::arrival::COMPLETE_WITHIN};
 use crate::{
     EngineError,
-    buyer::{NewBid, adopt::require_terms, hooks::Managed, rebid::like, successor::fits},
+    buyer::{BidCosts, NewBid, adopt::require_terms, hooks::Managed, rebid::like, successor::fits},
 };
 
 /// How long the book is watched for a destination: an offer that has just become free takes a moment to arrive.
@@ -47,8 +48,27 @@ impl Migrations {
         id: B256,
         to: MigrationTerms,
     ) -> Result<(Purchase, Explanation), EngineError> {
+        let (new, _turn) = self.successor(id, to).await?;
+        self.buyer.post_bid(new).await
+    }
+
+    /// What has to be deposited before [`Migrations::migrate`] can post its bid.
+    ///
+    /// # Errors
+    /// The migration would be refused for another reason.
+    pub async fn check(&self, id: B256, to: MigrationTerms) -> Result<BidCosts, EngineError> {
+        let (new, _) = self.successor(id, to).await?;
+        self.buyer.check_bid(&new).await
+    }
+
+    /// The bid for the machine's next lease, and the lock that keeps a second migration from starting.
+    async fn successor(
+        &self,
+        id: B256,
+        to: MigrationTerms,
+    ) -> Result<(NewBid, MutexGuard<'_, ()>), EngineError> {
         self.tracker().until_arrived(id, if to.now { COMPLETE_WITHIN } else { Duration::ZERO }).await?;
-        let _turn = self.moving.lock().await;
+        let turn = self.moving.lock().await;
         let (purchase, _) = self.buyer.running(id)?;
         require_terms(&purchase)?;
         if let Some(other) = self.tracker().goes_on_in(id)? {
@@ -92,7 +112,7 @@ impl Migrations {
             }
             tokio::time::sleep(POLL).await;
         }
-        self.buyer.post_bid(NewBid { source: Some(source), ..new }).await
+        Ok((NewBid { source: Some(source), ..new }, turn))
     }
 
     /// Why no offer in the book can take a machine, if none can.

@@ -1,0 +1,82 @@
+//! Providers' records: paid time, attested uptime and failures.
+
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
+
+use alloy_primitives::Address;
+use axum::{
+    Json,
+    extract::{Path, State},
+};
+use sublet_api::providers::{ProviderProfile, short_name};
+use sublet_chain::{Chain, ChainError, TrackRecords};
+use sublet_market::sla::Uptime;
+use tokio::{sync::Mutex, time::Instant};
+
+use super::error::{ApiError, to_its_end};
+use crate::state::ApiState;
+
+/// The market's records are kept this long for each lease in them, which bounds the requests to the RPC endpoint: a hundred
+/// leases are one request.
+const KEPT_PER_LEASE: Duration = Duration::from_millis(60);
+const MIN_KEPT: Duration = Duration::from_secs(30);
+
+/// The records of the whole market, and when they expire.
+#[derive(Default)]
+pub(crate) struct MarketRecords(Mutex<Option<(Instant, Arc<TrackRecords>)>>);
+
+impl MarketRecords {
+    async fn get(&self, chain: &Chain) -> Result<Arc<TrackRecords>, ChainError> {
+        let mut cached = self.0.lock().await;
+        if let Some((_, records)) = cached.as_ref().filter(|(until, _)| Instant::now() < *until) {
+            return Ok(Arc::clone(records));
+        }
+        let records = Arc::new(chain.track_records(None).await?);
+        let leases: u32 = records.by_provider.values().map(|record| record.leases).sum();
+        *cached = Some((Instant::now() + MIN_KEPT.max(KEPT_PER_LEASE * leases), Arc::clone(&records)));
+        Ok(records)
+    }
+}
+
+pub(super) async fn list(State(state): State<ApiState>) -> Result<Json<Vec<ProviderProfile>>, ApiError> {
+    // A client that does not wait finds the records in the cache next time.
+    let (cache, chain) = (Arc::clone(&state.market_records), state.core.chain.clone());
+    let records = to_its_end(Box::pin(async move { Ok(cache.get(&chain).await?) })).await?;
+    let uptimes = state.services.uptime.uptimes()?;
+    let sellers: BTreeMap<Address, u64> = {
+        let book = state.core.market.book();
+        let providers = book.offers().chain(book.taken()).map(|(_, signed)| signed.order.provider);
+        providers.map(|address| (address, book.maker(&address).map_or(0, |maker| maker.points))).collect()
+    };
+    let each = sellers
+        .into_iter()
+        .map(|(address, points)| profile(address, points, uptimes.get(&address), &records));
+    Ok(Json(each.collect()))
+}
+
+pub(super) async fn show(
+    State(state): State<ApiState>,
+    Path(address): Path<Address>,
+) -> Result<Json<ProviderProfile>, ApiError> {
+    let chain = &state.core.chain;
+    let (points, records) = (chain.maker(address).await?.points, chain.track_records(Some(address)).await?);
+    Ok(Json(profile(address, points, state.services.uptime.uptimes()?.get(&address), &records)))
+}
+
+fn profile(
+    address: Address,
+    points: u64,
+    uptime: Option<&Uptime>,
+    records: &TrackRecords,
+) -> ProviderProfile {
+    let mut profile = ProviderProfile::default();
+    (profile.address, profile.name, profile.points) = (address, short_name(address), points);
+    (profile.uptime, profile.counted_since) = (uptime.copied().unwrap_or_default().into(), records.since);
+    if let Some(record) = records.by_provider.get(&address) {
+        (profile.leases, profile.running, profile.paid_seconds) =
+            (record.leases, record.running, record.paid_seconds);
+        profile.buyers = u32::try_from(record.buyers.len()).unwrap_or(u32::MAX);
+        (profile.never_started, profile.rejected, profile.given_up) =
+            (record.never_started, record.rejected, record.given_up);
+    }
+    profile
+}
