@@ -58,7 +58,7 @@ tests:
         eval_time: 1h
         exp_alerts:
           - exp_labels: { severity: warning, job: sublet, instance: ill }
-            exp_annotations: { summary: 'the key that sends transactions has little gas money' }
+            exp_annotations: { summary: 'the key that sends transactions has little gas' }
   - name: SubletGasMissing
     interval: 1m
     input_series:

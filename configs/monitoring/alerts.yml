@@ -26,7 +26,7 @@ groups:
         expr: 'sublet_wallet_gas_native < 0.01'
         for: 5m
         labels: { severity: warning }
-        annotations: { summary: 'the key that sends transactions has little gas money' }
+        annotations: { summary: 'the key that sends transactions has little gas' }
       - alert: SubletGasMissing
         expr: 'increase(sublet_transactions_total{result="gas_money"}[10m]) > 0'
         labels: { severity: critical }

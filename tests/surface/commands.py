@@ -8,6 +8,8 @@ from .release import Release
 OPTION = re.compile(r"(?:(-\w), )?(--[\w-]+)(\[?[ =]\[?<[^>]+>)?")
 ARGUMENT = re.compile(r"([<\[])[A-Z][^ ]*")
 ENTRY = re.compile(r"^(?:  (?=\S)|      (?=--))", re.MULTILINE)
+#: The headings above the top-level commands in `sublet help --all`.
+GROUPS = ("Run", "Machines", "Money", "Selling", "Network")
 
 
 def take(release: Release) -> Surface:
@@ -16,15 +18,22 @@ def take(release: Release) -> Surface:
     pending: list[list[str]] = [[]]
     while pending:
         path = pending.pop()
-        shown = release.run(*path, "--help")
-        shown.check_returncode()
-        found, subcommands = parse(" ".join(["sublet", *path]), shown.stdout)
+        found, subcommands = parse(" ".join(["sublet", *path]), help_of(release, path))
         for item, value in found.items():
             flag = item[item.find(" --") :] if " --" in item else None
             if flag is None or surface.get(f"sublet{flag}") != value:
                 surface[item] = value
         pending.extend([*path, name] for name in subcommands)
     return surface
+
+
+def help_of(release: Release, path: list[str]) -> str:
+    """A command's help. Where the top level shows only the common commands, the help that has all."""
+    shown = release.run(*path, "--help")
+    if not path and "sublet help --all" in shown.stdout:
+        shown = release.run("help", "--all")
+    shown.check_returncode()
+    return shown.stdout
 
 
 def parse(command: str, text: str) -> tuple[Surface, list[str]]:
@@ -35,7 +44,7 @@ def parse(command: str, text: str) -> tuple[Surface, list[str]]:
     position = 0
     for heading, section in re.findall(r"^(\S.*):\n((?:(?: .*)?\n)*)", body, re.MULTILINE):
         for entry in (" ".join(entry.split()) for entry in ENTRY.split(section)[1:]):
-            if heading == "Commands":
+            if heading == "Commands" or (heading in GROUPS and command in ("", "sublet")):
                 name = entry.split()[0]
                 if name != "help":
                     subcommands.append(name)

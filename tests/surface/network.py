@@ -45,7 +45,7 @@ class Network:
         if parent and not self.has(parent):
             return False
         if parent not in self._subcommands:
-            self._subcommands[parent] = commands.parse(parent, self.release.run(*parent.split(), "--help").stdout)[1]
+            self._subcommands[parent] = commands.parse(parent, commands.help_of(self.release, parent.split()))[1]
         return last in self._subcommands[parent]
 
     def start(self, name: str, *command: str | Path) -> "subprocess.Popen[bytes]":

@@ -1,6 +1,6 @@
 //! The global options, and the connection to the home's node.
 
-use std::path::PathBuf;
+use std::{path::PathBuf, time::Duration};
 
 use sublet_api::client::{ApiClient, ClientError};
 use sublet_base::home::Home;
@@ -48,6 +48,11 @@ impl Context {
         }
         format!("sublet --home {} {arguments}", self.home.path().display())
     }
+}
+
+/// Waits briefly for details that the output can do without.
+pub(crate) async fn optional<T, E>(request: impl Future<Output = Result<T, E>>) -> Option<T> {
+    tokio::time::timeout(Duration::from_secs(3), request).await.ok()?.ok()
 }
 
 pub(crate) fn is_down(error: &ClientError) -> bool {

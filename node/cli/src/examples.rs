@@ -12,10 +12,10 @@ const EXAMPLES: &[(&[&str], &[Example])] = &[
         &[
             ("sublet up --network https://example.org/network.json", "join a market, ready to rent"),
             ("sublet run -d -p 80 nginx:1.27", "a container; prints its address"),
-            ("sublet rent --name web1 --for 2h", "a machine; says the price and asks first"),
+            ("sublet rent --name web1 --for 2h", "a machine; quotes the price and asks first"),
             ("sublet ssh web1", "log in"),
-            ("sublet close web1", "end it; what was not used comes back"),
-            ("sublet status", "what is mine, and what needs me"),
+            ("sublet close web1", "end the lease; unused time is refunded"),
+            ("sublet status", "what you have, and what needs attention"),
         ],
     ),
     (
@@ -40,6 +40,8 @@ const EXAMPLES: &[(&[&str], &[Example])] = &[
         &[
             ("sublet rent --name web1 --memory 1G --for 2h", "the cheapest that fits"),
             ("sublet rent --image debian-12 --port 80 --for 30d --max-rate 9/month", "a web server"),
+            ("sublet rent --for 1d --auto-top-up 500 --uptime 99", "renewed daily, within a budget"),
+            ("sublet rent --name web2 --from-snapshot web1:before-upgrade", "a clone of another machine"),
             ("sublet rent --trait region=eu-north-1 --yes", "without a question, for scripts"),
         ],
     ),
@@ -62,18 +64,15 @@ const EXAMPLES: &[(&[&str], &[Example])] = &[
             ("sublet compose down", "end its machine, with the volumes"),
         ],
     ),
-    (
-        &["ssh"],
-        &[("sublet ssh web1", "a shell"), ("sublet ssh 9ead -- uname -a", "by the id's first digits")],
-    ),
+    (&["ssh"], &[("sublet ssh web1", "a shell"), ("sublet ssh web1 uname -a", "one command")]),
     (
         &["infra"],
         &[
             (
                 "sublet infra create examples/infrastructure/shards.yaml",
-                "contracts of its own, with the document on chain",
+                "deploy its contracts, with the document on chain",
             ),
-            ("sublet infra join shards --seats 5", "stake for seats; workers fall to them by lot"),
+            ("sublet infra join shards --seats 5", "stake for slots; workers are assigned at random"),
             (
                 "sublet infra propose shards shards.yaml --why \"more visitors\"",
                 "let the hosts vote on a change",
@@ -83,9 +82,9 @@ const EXAMPLES: &[(&[&str], &[Example])] = &[
     (
         &["usage"],
         &[
-            ("sublet usage show web1", "what it has used, and what both sides say to that"),
-            ("sublet usage export web1 web1.json", "for somebody who wants to check it"),
-            ("sublet usage verify web1.json", "who checks it"),
+            ("sublet usage show web1", "its usage, and whether both sides agree"),
+            ("sublet usage export web1 web1.json", "export the signed records"),
+            ("sublet usage verify web1.json", "check exported records"),
         ],
     ),
     (
@@ -102,28 +101,35 @@ const EXAMPLES: &[(&[&str], &[Example])] = &[
                 "sublet credential issue --to 0x5aAeb6053F3E94C9b9A09f33669435E7Ef1BeAed --claim certification=iso27001",
                 "as an auditor",
             ),
-            ("sublet credential add provider.jwt", "as who was audited"),
+            ("sublet credential add provider.jwt", "as the provider that was audited"),
             ("sublet credential verify provider.jwt", "as anybody"),
         ],
     ),
     (&["budget"], &[("sublet budget set 20/day", "refuse what would cost more")]),
     (&["exec"], &[("sublet exec web1 -- ls \"my file\"", "each word arrives as it is")]),
-    (&["cp"], &[("sublet cp site web1:/srv/", "there"), ("sublet cp web1:/var/log/syslog .", "and back")]),
+    (
+        &["cp"],
+        &[
+            ("sublet cp -r site app.conf web1:/srv/", "upload"),
+            ("sublet cp web1:/var/log/syslog .", "download"),
+        ],
+    ),
     (&["logs"], &[("sublet logs -f web1", "what the machine prints, as it comes")]),
-    (&["close"], &[("sublet close web1", "pay until now and for the notice; the rest comes back")]),
+    (&["close"], &[("sublet close web1", "pay until now and for the notice period; the rest is refunded")]),
+    (&["top-up"], &[("sublet top-up web1 --for 1d", "one more day")]),
+    (&["forward"], &[("sublet forward web1 8080:80", "the machine's port 80 on localhost:8080")]),
+    (&["migrate"], &[("sublet migrate web1 --wait", "to the best other provider")]),
     (
         &["lease"],
         &[
-            ("sublet lease list --state active --sort price", "what runs, the dearest first"),
+            ("sublet lease list --state active --sort price", "running leases, the most expensive first"),
             ("sublet lease show web1", "money, time, events"),
-            ("sublet lease top-up web1 --for 1d", "more time"),
-            ("sublet lease forward web1 8080:80", "a port of the machine on this host"),
         ],
     ),
     (
         &["lease", "list"],
         &[
-            ("sublet lease list --state ended --limit 20", "the last that are over"),
+            ("sublet lease list --state ended --limit 20", "the most recently ended leases"),
             ("sublet lease list -o jsonl", "one JSON object a line"),
         ],
     ),
@@ -149,7 +155,13 @@ const EXAMPLES: &[(&[&str], &[Example])] = &[
     ),
     (
         &["offer", "list"],
-        &[("sublet offer list --trait region=eu-north-1 --min-points 100 --max-price 5/h", "good and near")],
+        &[
+            (
+                "sublet offer list --trait region=eu-north-1 --min-points 100 --max-price 5/h",
+                "filter by region, points and price",
+            ),
+            ("sublet offer list --gpus 1", "machines with a GPU"),
+        ],
     ),
     (
         &["bid"],
@@ -162,7 +174,7 @@ const EXAMPLES: &[(&[&str], &[Example])] = &[
         &["deploy"],
         &[
             ("sublet deploy plan shop.yaml", "what it would change and cost"),
-            ("sublet deploy apply shop.yaml --input replicas=3 --watch", "make it so, and keep it so"),
+            ("sublet deploy apply shop.yaml --input replicas=3 --watch", "apply it and follow the progress"),
             ("sublet deploy show shop", "machines, money, what has happened"),
         ],
     ),
@@ -171,7 +183,7 @@ const EXAMPLES: &[(&[&str], &[Example])] = &[
         &[
             ("sublet node start", "in the background"),
             ("sublet node logs -f", "what it does"),
-            ("sublet node stop", "machines that are paid for go on"),
+            ("sublet node stop", "paid machines keep running"),
         ],
     ),
     (
@@ -181,7 +193,7 @@ const EXAMPLES: &[(&[&str], &[Example])] = &[
                 "sublet network create --name testnet-1 --rpc-url https://rpc.example.org",
                 "a new market, or a file for this one",
             ),
-            ("sublet network verify network.json", "is it what its publisher says?"),
+            ("sublet network verify network.json", "check its signature and contracts"),
         ],
     ),
     (
@@ -191,7 +203,13 @@ const EXAMPLES: &[(&[&str], &[Example])] = &[
             ("sublet home restore sublet.age", "on another host"),
         ],
     ),
-    (&["snapshot"], &[("sublet snapshot list web1", "of this machine's disk")]),
+    (
+        &["snapshot"],
+        &[
+            ("sublet snapshot create web1 before-upgrade", "take one"),
+            ("sublet snapshot restore web1 before-upgrade", "go back to it"),
+        ],
+    ),
     (&["image"], &[("sublet image build debian-12", "what most buyers ask for")]),
 ];
 

@@ -13,17 +13,22 @@
 
 mod ask;
 mod commands;
+mod completion;
 mod context;
 pub mod devnet;
 mod errors;
 mod examples;
 mod findings;
 mod formats;
+mod help;
 mod ids;
 mod legacy;
 pub mod offline;
 mod output;
 mod program;
+// The page describes the default features.
+#[cfg(all(test, feature = "aws", feature = "kms"))]
+mod reference;
 mod target;
 mod terminal;
 mod values;

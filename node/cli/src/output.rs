@@ -28,9 +28,9 @@ use crate::{
 /// The form of what goes to stdout.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum Output {
-    /// Lines and tables.
+    /// Lines and tables, with rounded amounts.
     Text,
-    /// One JSON document; the shapes are in docs/reference/api.md.
+    /// One JSON document, with exact amounts; the shapes are in docs/reference/api.md.
     Json,
     /// JSON Lines: each entry of a list on a line of its own, for lists that grow.
     Jsonl,
@@ -221,6 +221,17 @@ impl Room {
     pub(crate) fn is_wide(self) -> bool {
         self.0.is_none()
     }
+}
+
+/// As [`fitted`], without the columns that are empty in every row.
+pub(crate) fn fitted_sparse(room: Room, columns: &[Column], rows: Vec<Vec<String>>) -> String {
+    fn used<T>(cells: impl IntoIterator<Item = T>, is_used: &[bool]) -> Vec<T> {
+        cells.into_iter().zip(is_used).filter_map(|(cell, is_used)| is_used.then_some(cell)).collect()
+    }
+    let is_used = |at: usize| rows.iter().any(|row| row.get(at).is_some_and(|cell| !cell.is_empty()));
+    let is_used: Vec<bool> = (0..columns.len()).map(is_used).collect();
+    let rows = rows.into_iter().map(|row| used(row, &is_used)).collect();
+    fitted(room, &used(columns.iter().copied(), &is_used), rows)
 }
 
 /// A table that is as wide as there is room, with the columns that matter most. What is still too long is cut.

@@ -11,8 +11,9 @@ use crate::{
         everyday, grant, lease, leases, mcp, net, offer, org, peer, power, provider, rent, ssh_config,
         status, token, top, usage, volumes, wallet,
     },
+    completion::{Completions, MachineNames},
     context::{Context, default_home},
-    examples, legacy,
+    examples, help, legacy,
     offline::{
         KEEPER_COMMAND, bill, chain, devnet, doctor, faucet, home, image, infra, init, keep_machine,
         machines, network, node, notify, up,
@@ -20,7 +21,7 @@ use crate::{
     output::Output,
 };
 
-/// A peer-to-peer compute market: rent out spare machines, or rent one, settled by the second on an EVM chain.
+/// Rent machines on a peer-to-peer market, or sell your spare capacity.
 #[derive(Debug, Parser)]
 #[command(name = "sublet", version, propagate_version = true)]
 pub struct Cli {
@@ -32,7 +33,7 @@ pub struct Cli {
     #[arg(long, short, global = true, value_enum, default_value_t = Output::Text)]
     #[arg(value_name = "FORMAT", help_heading = "Global options")]
     pub output: Output,
-    /// Show lists whole: long ids and all columns, however long the lines get.
+    /// Show all columns and full ids in lists, whatever the terminal's width.
     #[arg(long, global = true, help_heading = "Global options")]
     wide: bool,
     #[command(subcommand)]
@@ -41,121 +42,125 @@ pub struct Cli {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Join a market and be ready to rent: home, node in the background, money in the Market.
+    /// Join a market: create the home, start a node and deposit tokens.
     Up(Box<up::Up>),
-    /// Create a home: configuration, wallet, node key.
+    /// Create a home with its configuration, wallet and node key.
     Init(Box<init::Init>),
     /// Back up the home, or restore it.
     #[command(subcommand)]
     Home(home::HomeCommand),
-    /// Run the node.
+    /// Start, stop and inspect the node.
     #[command(subcommand)]
     Node(node::Node),
-    /// How it stands: what is mine, what it costs, and what needs somebody (exit code 4).
+    /// Show what you have, what it costs, and what needs attention (exit code 4).
     Status(status::Options),
     Top(top::Top),
-    /// Rent a machine in one step: estimate the price, ask to confirm, deposit, bid, wait, print the ssh
-    /// command.
+    /// Rent a machine.
+    ///
+    /// Quotes the price, asks for confirmation, deposits what is missing, posts a bid, and waits until you can log in.
     Rent(Box<rent::Rent>),
     #[command(flatten)]
     Containers(Containers),
-    /// List the machines that run, and what they cost.
+    /// List running machines with their size, image, region, price and addresses.
     Ps(leases::Ps),
     #[command(flatten)]
     Everyday(everyday::Everyday),
-    /// Public web addresses of machines, also under your own domain.
+    /// Manage public web addresses of machines, also under your own domain.
     #[command(subcommand)]
     Address(address::Address),
-    /// Volumes: data that is backed up, and outlives its machine.
+    /// Manage volumes: data that is backed up and outlives its machine.
     #[command(subcommand)]
     Volume(Box<volumes::Volumes>),
-    /// Let an AI agent rent and use machines, within the budget of the token in `SUBLET_TOKEN`: an MCP server on stdio.
+    /// Serve machines to an AI agent over MCP on stdio, within the budget of the token in `SUBLET_TOKEN`.
     Mcp,
-    /// Wallet: address, balances, passphrase, deposit, withdraw, operator keys.
+    /// Show balances, deposit, withdraw, and manage the wallet's keys.
     #[command(subcommand)]
     Wallet(wallet::Wallet),
-    /// This host as a provider: see whether it can run machines.
+    /// Check or drain this host, or show a provider's record.
     #[command(subcommand)]
     Provider(provider::Provider),
-    /// Sell: post, list and cancel offers.
+    /// List the market's offers, or post and manage your own.
     #[command(subcommand)]
     Offer(offer::Offer),
-    /// Buy: post, list and cancel bids, and see why nothing fits.
+    /// Post and manage bids, and see why no offer matches.
     #[command(subcommand)]
     Bid(bid::Bid),
-    /// Running and past leases: list, show, log in, stop and start, read the console, top up, end, revive.
+    /// List, show and manage running and past leases.
     #[command(subcommand)]
     Lease(lease::Lease),
-    /// What leases have cost and brought in a month, line by line with the transactions.
+    /// Show a month's costs and earnings, line by line with their transactions.
     Bill(bill::Bill),
-    /// The most that leases may cost on one day: bids beyond it are refused.
+    /// Set a daily spending limit. Bids that would exceed it are refused.
     #[command(subcommand)]
     Budget(budget::BudgetCommand),
-    /// Let others use a lease of yours: log in, read the console, operate, pay. See who may.
+    /// Share access to a lease: to view, log in, operate or pay.
     #[command(subcommand)]
     Grant(grant::GrantCommand),
-    /// Organisations: what is granted to one, its members may.
+    /// Manage organisations. A role granted to one applies to its members.
     #[command(subcommand)]
     Org(org::Org),
-    /// Who was granted roles on your leases, who has used them, and who was refused.
+    /// Show who was granted roles on your leases, who used them, and who was refused.
     #[command(subcommand)]
     Audit(audit::Audit),
-    /// What machines have used, signed by both sides of their leases: show, export, verify, prove.
+    /// Show, export and verify usage records, which both sides of a lease sign.
     #[command(subcommand)]
     Usage(usage::UsageCommand),
-    /// Who this node is to others: decentralized identifiers.
+    /// Show and resolve decentralized identifiers (DIDs).
     #[command(subcommand)]
     Id(credential::IdCommand),
-    /// Credentials: say something of others that they can show, and check what others say.
+    /// Issue and verify W3C credentials.
     #[command(subcommand)]
     Credential(credential::CredentialCommand),
-    /// Deployments: a file says which machines should run, the node keeps them running, within a budget.
+    /// Keep the machines of a deployment file running, within a budget.
     #[command(subcommand)]
     Deploy(deploy::Deploy),
-    /// Infrastructure on chain: a document that its hosts stake for and vote on, and whose workers fall to them by lot.
+    /// Run applications on chain. Hosts stake and vote, and workers are assigned to them at random.
     #[command(subcommand)]
     Infra(infra::InfraCommand),
-    /// Machines over their whole lives: where they have run, by what is on the chain.
+    /// Show where a machine has run, from the migrations recorded on chain.
     #[command(subcommand)]
     Machine(machines::MachineCommand),
-    /// Private networks of the machines that you rent: they reach each other by name, wherever they run.
+    /// Manage private networks, in which your machines reach each other by name across providers.
     #[command(subcommand)]
     Net(net::NetCommand),
-    /// What this node has seen of others.
+    /// Show this node's experience with its peers.
     #[command(subcommand)]
     Peer(peer::Peer),
     Console(console::Console),
     Events(events::Events),
     #[command(subcommand)]
     Token(token::Token),
-    /// Snapshots of a machine's disk: list them, go back to one, delete one, take one to another provider.
+    /// Create, restore, download and delete snapshots of a machine's disk.
     #[command(subcommand)]
     Snapshot(power::Snapshots),
-    /// Let ssh, scp, rsync and ansible know the machines that you rent.
+    /// Configure ssh, scp, rsync and Ansible for the machines that you rent.
     SshConfig(ssh_config::SshConfig),
-    /// Images that this host's machines boot: list, build, import, verify, remove.
+    /// Build, import and manage the images that this host's machines boot.
     Image(image::ImageCommand),
-    /// Look for what keeps this node from its work, with a remedy for each finding.
+    /// Diagnose problems of this node, with a remedy for each.
     Doctor(doctor::Doctor),
-    /// Send a test alert by what [notify] in node.toml names.
+    /// Send a test alert to the targets under `[notify]` in node.toml.
     Notify,
-    /// Reputation points.
+    /// Show an account's reputation points.
     #[command(subcommand)]
     Points(wallet::Points),
-    /// Get free tokens and gas money on a development chain.
+    /// Get test tokens and gas on a development chain.
     Faucet(faucet::Faucet),
-    /// Contracts: deploy them, or verify those of a deployment file.
+    /// Deploy the contracts, or verify those of a deployment file.
     #[command(subcommand)]
     Chain(chain::Chain),
-    /// Network files: what others join this market with.
+    /// Create and verify network files, with which others join a market.
     #[command(subcommand)]
     Network(network::NetworkCommand),
-    /// Run a whole network on this machine: chain, contracts, providers, a buyer.
+    /// Run a test market on this machine: a chain, contracts, providers and a buyer.
     Devnet(devnet::Devnet),
-    /// Versions: of the binary, of the messages between peers, of the home's store.
+    /// Show the versions of the binary, the peer messages and the store.
     Version,
-    /// Print the script that completes commands in a shell.
-    Completions(about::Completions),
+    /// Print a shell completion script.
+    Completions(Completions),
+    /// Print the names of machines, for the completion scripts.
+    #[command(hide = true)]
+    MachineNames(MachineNames),
     /// Write the manual pages of all commands.
     #[command(hide = true)]
     Manual(about::Manual),
@@ -173,7 +178,11 @@ enum Command {
 /// # Errors
 /// Wrong usage; or the help or the version, when they are asked for.
 pub fn parse(arguments: &[OsString]) -> Result<Cli, clap::Error> {
-    let matches = definition().try_get_matches_from(arguments)?;
+    let matches = if help::wants_full(arguments) {
+        help::full(definition()).try_get_matches_from(["sublet", "--help"])?
+    } else {
+        help::short(definition()).try_get_matches_from(arguments)?
+    };
     Cli::from_arg_matches(&matches).map_err(|error| error.format(&mut definition()))
 }
 
@@ -242,6 +251,7 @@ impl Cli {
                     command.run(definition());
                     Ok(())
                 }
+                Command::MachineNames(command) => command.run(definition()).await,
                 Command::Manual(command) => command.run(definition()),
                 // Done above.
                 Command::KeepMachine { .. } => Ok(()),

@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use alloy_primitives::{B256, hex};
 use sublet_api::{
     client::ApiClient,
+    extras::FullLease,
     types::{BidsWanted, GrantInfo, LeaseInfo, LeasesWanted},
 };
 
@@ -60,9 +61,14 @@ impl Leases {
 
     /// All leases, newest first.
     pub(crate) async fn all(&self) -> anyhow::Result<Vec<LeaseInfo>> {
+        Ok(self.all_detailed().await?.into_iter().map(|lease| lease.base).collect())
+    }
+
+    /// The same, with their machines' details.
+    pub(crate) async fn all_detailed(&self) -> anyhow::Result<Vec<FullLease>> {
         match self {
             Self::Node(client) => Ok(client.leases(&LeasesWanted::default()).await?),
-            Self::Stored(stored) => stored.all(),
+            Self::Stored(stored) => stored.all()?.into_iter().map(|lease| stored.detailed(lease)).collect(),
         }
     }
 
@@ -94,11 +100,20 @@ impl Leases {
         .into())
     }
 
+    /// As [`Leases::find`], with its machine's details.
+    pub(crate) async fn find_detailed(&self, text: &str) -> anyhow::Result<FullLease> {
+        self.detailed(if let Some(id) = ids::whole(text) { id } else { self.find(text).await?.id }).await
+    }
+
     /// One lease.
     pub(crate) async fn one(&self, id: B256) -> anyhow::Result<LeaseInfo> {
+        Ok(self.detailed(id).await?.base)
+    }
+
+    async fn detailed(&self, id: B256) -> anyhow::Result<FullLease> {
         match self {
             Self::Node(client) => Ok(client.lease(id).await?),
-            Self::Stored(stored) => stored.one(id),
+            Self::Stored(stored) => stored.detailed(stored.one(id)?),
         }
     }
 }

@@ -9,14 +9,14 @@ use libp2p::{Multiaddr, multiaddr::Protocol};
 use sublet_base::{login_keys, phase::OnFailure, text_file};
 use sublet_market::{
     Given, Resources, Token, TraitError, Traits,
-    amount::{parse_amount, parse_duration, parse_gib, parse_mib, parse_rate},
+    amount::{format_mib, parse_amount, parse_duration, parse_gib, parse_mib, parse_rate},
     given,
     limits::SSH_PORT,
     manifest::check_image,
     sla::{Percent, SlaTerms},
 };
 
-use crate::formats::node_key;
+use crate::{formats::node_key, output::Room};
 
 pub(crate) use crate::formats::{describe, is_storage, time};
 
@@ -175,6 +175,15 @@ pub(crate) fn port_list(tcp: &[u16], udp: &[u16]) -> String {
     tcp.chain(udp.iter().map(|port| format!("{port}/udp"))).collect::<Vec<_>>().join(", ")
 }
 
+/// A size for a list: `2 vCPU 4GiB`, with any GPUs. Wide lists have everything.
+pub(crate) fn size(unit: &Resources, room: Room) -> String {
+    if room.is_wide() || *unit == sublet_market::storage::UNIT {
+        return describe(unit);
+    }
+    let gpus = if unit.gpus > 0 { format!(" {} GPU", unit.gpus) } else { String::new() };
+    format!("{} vCPU {}{gpus}", unit.vcpus, format_mib(unit.memory_mib))
+}
+
 /// The series of an offer, as the lists show it.
 pub(crate) fn series(text: &str) -> Result<String, String> {
     let digits = text.trim_start_matches("0x");
@@ -266,13 +275,13 @@ pub(crate) struct UnitArgs {
     /// Disk of one unit, for example "10GiB".
     #[arg(long, default_value = "1GiB", value_parser = disk, value_name = "SIZE", help_heading = "Machine")]
     disk: u32,
-    /// GPUs of one unit; which ones, the trait gpu=MODEL says.
+    /// GPUs of one unit. Choose the model with --trait gpu=MODEL.
     #[arg(long, default_value = "0", value_name = "N", help_heading = "Machine")]
     gpus: u32,
-    /// Requests a second that the disk of one unit serves; 0 for no promise.
+    /// Guaranteed disk IOPS of one unit; 0 for no guarantee.
     #[arg(long, default_value = "0", value_name = "N", help_heading = "Machine")]
     disk_iops: u32,
-    /// Mbit/s of one unit's network, each way; 0 for no promise.
+    /// Guaranteed bandwidth of one unit in Mbit/s, each way; 0 for no guarantee.
     #[arg(long, default_value = "0", value_name = "N", help_heading = "Machine")]
     net_mbps: u32,
 }

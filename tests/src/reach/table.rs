@@ -1,4 +1,4 @@
-//! The report as the manual shows it: `reports/reach.md` is what stands in docs/operating/routers.md.
+//! The report as tables: `reports/reach.md`, which docs/reference/performance.md condenses.
 
 use std::fmt::Write as _;
 

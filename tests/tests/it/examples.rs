@@ -2,6 +2,7 @@
 //!
 //! [`markdown`] describes what is extracted from a page and the comments by which a page prepares or skips a command.
 
+mod everyday;
 mod guides;
 mod markdown;
 mod session;
@@ -34,6 +35,11 @@ mod pages {
     use sublet_market::sla::EPOCH;
 
     use super::run_page;
+
+    #[test]
+    fn getting_started_runs_as_typed() {
+        run_page("docs/start/getting-started.md").finish();
+    }
 
     #[test]
     fn buyer_runs_as_typed() {

@@ -1,10 +1,9 @@
-//! What the binary says of itself: its versions, completions for shells, and manual pages.
+//! What the binary says of itself: its versions and its manual pages.
 
-use std::{fs, io, path::PathBuf};
+use std::{fs, path::PathBuf};
 
 use anyhow::Context as _;
 use clap::Args;
-use clap_complete::Shell;
 use serde::Serialize;
 use sublet_market::codec;
 
@@ -39,19 +38,6 @@ pub(crate) fn versions(context: &Context) -> anyhow::Result<()> {
             versions.sublet, versions.messages, versions.store
         )
     })
-}
-
-#[derive(Debug, Args)]
-pub(crate) struct Completions {
-    /// Whose.
-    shell: Shell,
-}
-
-impl Completions {
-    /// Prints the script.
-    pub(crate) fn run(&self, mut definition: clap::Command) {
-        clap_complete::generate(self.shell, &mut definition, "sublet", &mut io::stdout());
-    }
 }
 
 #[derive(Debug, Args)]

@@ -1,9 +1,10 @@
 //! Formats bids for people.
 
 use alloy_primitives::B256;
-use sublet_api::types::{Amount, BidInfo, CancelledBid, DeclineInfo};
+use sublet_api::types::{BidInfo, CancelledBid, DeclineInfo};
 use sublet_market::amount::{format_duration, format_hourly};
 
+use super::provider;
 use crate::{
     context::Context,
     ids,
@@ -41,8 +42,12 @@ pub(crate) fn running(context: &Context, bid: &BidInfo, name: Option<&str>) -> S
 }
 
 pub(crate) fn posted(bid: &BidInfo) -> String {
-    let mut text =
-        format!("bid {} is valid until {} and locks up to {}", bid.id, time(bid.valid_until), bid.budget);
+    let mut text = format!(
+        "bid {} is valid until {} and locks up to {}",
+        bid.id,
+        time(bid.valid_until),
+        bid.budget.about()
+    );
     if bid.explanation.as_ref().is_some_and(|e| e.fit == 0) {
         text = format!("{text}\n{}", explain(bid, "\n"));
     }
@@ -74,7 +79,7 @@ pub(super) fn list(room: Room, bids: &[BidInfo]) -> String {
             describe(&bid.unit),
             format_hourly(bid.rate.unwrap_or(bid.max_rate)),
             format_duration(u64::from(bid.duration)),
-            bid.provider.as_ref().map(short).unwrap_or_default(),
+            bid.provider.map(|address| provider::label(address, room)).unwrap_or_default(),
         ]
     });
     fitted(room, &COLUMNS, rows.collect())
@@ -85,17 +90,17 @@ pub(super) fn show(bid: &BidInfo) -> String {
         ("id", bid.id.to_string()),
         ("phase", bid.phase.as_str().to_owned()),
         ("wanted", format!("{} × ({})", bid.units, describe(&bid.unit))),
-        ("top rate", price(bid.max_rate)),
+        ("maximum price", price(bid.max_rate)),
         ("for", format_duration(u64::from(bid.duration))),
-        ("budget", Amount::to_string(&bid.budget)),
+        ("budget", bid.budget.about()),
         ("valid until", time(bid.valid_until)),
     ];
-    rows.extend(bid.provider.map(|provider| ("provider", provider.to_string())));
+    rows.extend(bid.provider.map(|provider| ("provider", provider::label(provider, Room::wide()))));
     rows.extend(bid.rate.map(|rate| ("price", price(rate))));
     rows.extend(bid.settle_tx.map(|tx| ("settled in", tx.to_string())));
     rows.extend(bid.failure.clone().map(|failure| ("ended because", failure)));
     rows.extend(bid.continues.map(|failed| ("replaces", failed.to_string())));
-    rows.extend(bid.trouble.clone().map(|trouble| ("last problem", trouble)));
+    rows.extend(bid.trouble.clone().map(|trouble| ("last error", trouble)));
     let mut text = facts(&rows);
     if bid.explanation.is_some() || !bid.declines.is_empty() {
         text = format!("{text}\n\n{}", explain(bid, "\n"));

@@ -18,6 +18,8 @@ use crate::context::Context;
 /// What the machine says first: whether a file or a folder follows.
 const FILE: &str = "file";
 const FOLDER: &str = "folder";
+/// Several sources would overwrite each other.
+const NO_FOLDER: &str = "is not a folder: several sources need an existing one";
 /// Longest first line of a machine, in bytes: it may say anything.
 const MAX_LINE_BYTES: u64 = 64;
 
@@ -35,19 +37,34 @@ fn place(text: &str) -> Place<'_> {
     }
 }
 
-/// Copies a file or a folder.
-pub(crate) async fn copy(context: &Context, from: &str, to: &str) -> anyhow::Result<()> {
-    match (place(from), place(to)) {
-        (Place::Here(from), Place::There { lease, path }) => {
-            let command = ssh_command(context, lease).await?;
-            tokio::task::block_in_place(|| send(command, from, path))
+/// Copies files and folders. Nothing is copied unless all the arguments fit together.
+pub(crate) async fn copy(context: &Context, sources: &[String], to: &str) -> anyhow::Result<()> {
+    let several = sources.len() > 1;
+    for source in sources {
+        match (place(source), place(to)) {
+            (Place::Here(from), Place::There { .. }) => drop(name(from)?),
+            (Place::There { .. }, Place::Here(to)) => {
+                ensure!(!several || to.is_dir(), "{} {NO_FOLDER}", to.display());
+            }
+            _ => bail!(
+                "either the sources or the destination must be on a machine: write MACHINE:PATH, for example web1:/root/"
+            ),
         }
-        (Place::There { lease, path }, Place::Here(to)) => {
-            let command = ssh_command(context, lease).await?;
-            tokio::task::block_in_place(|| fetch(command, path, to))
-        }
-        _ => bail!("one of the two has to be on a machine: write it as LEASE:PATH, for example web1:/root/"),
     }
+    for source in sources {
+        match (place(source), place(to)) {
+            (Place::Here(from), Place::There { lease, path }) => {
+                let command = ssh_command(context, lease).await?;
+                tokio::task::block_in_place(|| send(command, from, path, several))?;
+            }
+            (Place::There { lease, path }, _) => {
+                let command = ssh_command(context, lease).await?;
+                tokio::task::block_in_place(|| fetch(command, path, Path::new(to)))?;
+            }
+            (Place::Here(_), Place::Here(_)) => {}
+        }
+    }
+    Ok(())
 }
 
 /// The last part of a path, by which a copy in a folder is called.
@@ -56,14 +73,17 @@ fn name(path: &Path) -> anyhow::Result<String> {
     Ok(whole.file_name().unwrap_or_default().to_string_lossy().into_owned())
 }
 
-/// A shell's words for a path on the machine: nothing is its home folder.
+/// A shell's word for a path on the machine. A login starts in the home folder, which `~` and the empty path name.
 fn there(path: &str) -> String {
+    let path = if path == "~" { "" } else { path.strip_prefix("~/").unwrap_or(path) };
     quoted(if path.is_empty() { "." } else { path })
 }
 
-fn send(mut command: Command, from: &Path, to: &str) -> anyhow::Result<()> {
+fn send(mut command: Command, from: &Path, to: &str, needs_folder: bool) -> anyhow::Result<()> {
     let metadata = fs::metadata(from).with_context(|| from.display().to_string())?;
-    let into = format!("d={}; [ -d \"$d\" ] && d=\"$d\"/{}; ", there(to), quoted(&name(from)?));
+    let otherwise =
+        if needs_folder { format!(" || {{ echo \"$d {NO_FOLDER}\" >&2; exit 1; }}") } else { String::new() };
+    let into = format!("d={}; [ -d \"$d\" ] && d=\"$d\"/{}{otherwise}; ", there(to), quoted(&name(from)?));
     let what = if metadata.is_dir() {
         "mkdir -p \"$d\" && tar -xof - -C \"$d\"".to_owned()
     } else {
@@ -145,16 +165,33 @@ mod tests {
         let text = |name: &str| at(name).display().to_string();
         fs::create_dir_all(at("it's a folder/deep")).unwrap();
         fs::write(at("it's a folder/deep/file"), "content").unwrap();
-        send(shell(), &at("it's a folder"), &text("there")).unwrap();
-        send(shell(), &at("it's a folder"), &text("there")).unwrap();
+        send(shell(), &at("it's a folder"), &text("there"), false).unwrap();
+        send(shell(), &at("it's a folder"), &text("there"), false).unwrap();
         assert!(at("there/deep/file").is_file() && at("there/it's a folder/deep/file").is_file());
         fetch(shell(), &text("there/deep"), &at("back")).unwrap();
         assert_eq!(fs::read_to_string(at("back/file")).unwrap(), "content");
         fetch(shell(), &text("there/deep/file"), dir.path()).unwrap();
-        send(shell(), &at("file"), &text("renamed")).unwrap();
+        send(shell(), &at("file"), &text("renamed"), false).unwrap();
         assert_eq!(fs::read_to_string(at("renamed")).unwrap(), "content");
         let missing = fetch(shell(), &text("nothing"), &at("x")).unwrap_err();
         assert!(missing.to_string().contains("nothing was copied") && !at("x").exists(), "{missing}");
+    }
+
+    #[test]
+    fn one_of_several_sources_goes_only_into_a_folder() {
+        let dir = tempfile::tempdir().unwrap();
+        let (file, folder) = (dir.path().join("file"), dir.path().join("folder"));
+        fs::write(&file, "content").unwrap();
+        send(shell(), &file, folder.to_str().unwrap(), true).unwrap_err();
+        assert!(!folder.exists());
+        fs::create_dir(&folder).unwrap();
+        send(shell(), &file, folder.to_str().unwrap(), true).unwrap();
+        assert!(folder.join("file").is_file());
+    }
+
+    #[test]
+    fn a_tilde_is_the_home_folder() {
+        assert_eq!(["~", "~/", "~/a b", "~x"].map(there), [".", ".", "a b", "~x"].map(quoted));
     }
 
     #[test]

@@ -46,8 +46,10 @@ pub(super) fn with_debian(
     let unit = Resources { disk_gib: wish.unit.disk_gib.max(MIN_DISK_GIB), ..wish.unit };
     let wishes =
         PREFERRED.map(|image| Wish { image: image.into(), unit, traits: wish.traits.clone(), ..*wish });
-    wishes.into_iter().find(|wish| {
-        unit.memory_mib >= MIN_MEMORY_MIB && quote::estimate(wish, offers, peers, max_rate).is_ok()
+    wishes.into_iter().find_map(|mut wish| {
+        wish.take_offered_uptime(offers).ok()?;
+        (unit.memory_mib >= MIN_MEMORY_MIB && quote::estimate(&wish, offers, peers, max_rate).is_ok())
+            .then_some(wish)
     })
 }
 

@@ -3,17 +3,19 @@
 use alloy_primitives::B256;
 use clap::Args;
 use sublet_api::{
-    types::{EndCost, EndedLease},
+    extras::{Extended, LeaseTotal},
+    types::{Amount, EndCost, EndedLease},
     volumes::{VolumeInfo, VolumeState},
 };
+use sublet_market::amount::format_duration;
 
 use super::volumes;
 use crate::{
     ask::confirm,
-    context::Context,
+    context::{Context, optional},
     formats::Ending,
     offline::{native::Native, stored_leases, unlock::PassphraseArgs},
-    output::{note, short},
+    output::{facts, note, short},
     target::Target,
     values,
 };
@@ -21,7 +23,7 @@ use crate::{
 /// Which lease ends, and who has agreed to what it costs.
 #[derive(Debug, Args)]
 pub(crate) struct End {
-    /// The lease's id or its first digits, or the machine's name.
+    /// Machine name, lease id or id prefix.
     #[arg(value_parser = values::id)]
     lease: String,
     /// Skip the confirmation of what is forfeited.
@@ -34,14 +36,15 @@ pub(crate) struct End {
 impl End {
     pub(crate) async fn run(self, context: &Context, ending: Ending) -> anyhow::Result<()> {
         let id = context.lease_id(&self.lease).await?;
+        let name = &self.lease;
         let target = Target::open(context, &self.passphrase).await?;
         let cost = target.cost(id, ending).await?;
         if cost.forfeits() {
             let is_v1 = context.deployment().is_ok_and(|deployment| deployment.is_market_v1());
             note(if is_v1 && cost.call != "reject" {
-                price_on_market_v1(id, &cost)
+                price_on_market_v1(name, &cost)
             } else {
-                price(id, &cost)
+                price(name, &cost)
             });
         }
         let (saved, lost) = target.volumes(context, id, ending).await?;
@@ -52,44 +55,52 @@ impl End {
         if let (Target::Node(client), EndedLease::Queued { .. }) = (&target, &done) {
             volumes::wait::until_saved(client, &saved).await?;
         }
-        let native = Native::of(context);
-        context.output.print(&done, |done| match done {
-            EndedLease::Sent(tx) => format!(
-                "{} in {} (fee {}); see who was paid what: sublet lease show {}",
-                tx.call,
-                short(&tx.tx),
-                native.format(tx.fee.0),
-                id
-            ),
-            EndedLease::Queued { .. } if !saved.is_empty() => format!("the node closes the lease now; see sublet lease show {id}"),
+        let total = if matches!(done, EndedLease::Sent(_)) { target.total(id).await } else { None };
+        let (native, show) = (Native::of(context), context.command(&format!("lease show {name}")));
+        context.output.print(&Extended { base: done, extras: total }, |done| match &done.base {
+            EndedLease::Sent(tx) => {
+                let amounts = total.as_ref().map_or_else(|| format!("see its cost and refund: {show}"), amounts);
+                format!("{name} has ended: {} in {} (gas {})\n{amounts}", tx.call, short(&tx.tx), native.format(tx.fee.0))
+            }
+            EndedLease::Queued { .. } if !saved.is_empty() => {
+                format!("the node closes the lease now; see its cost and refund: {show}")
+            }
             EndedLease::Queued { .. } => format!(
-                "the machine has not started yet, or still finishes requests: the node ends the lease as soon as it can; see sublet lease show {id}"
+                "the machine has not started yet, or still finishes requests: the node ends the lease as soon as it can; see {show}"
             ),
         })
     }
 }
 
+fn amounts(total: &LeaseTotal) -> String {
+    facts(&[
+        ("cost", format!("{} for {}", total.cost.about(), format_duration(total.billed_seconds))),
+        ("refund", format!("{}, to the buyer's balance in the Market", total.refund.about())),
+    ])
+}
+
 /// What somebody loses by it.
-fn price(id: B256, cost: &EndCost) -> String {
-    let EndCost { bond_lost, unpaid, burned, penalty, to_buyer, call } = cost;
-    if call == "reject" {
+fn price(name: &str, cost: &EndCost) -> String {
+    let [bond_lost, unpaid, burned, penalty, to_buyer] =
+        [cost.bond_lost, cost.unpaid, cost.burned, cost.penalty, cost.to_buyer].map(Amount::about);
+    if cost.call == "reject" {
         return format!(
-            "rejecting lease {id} burns {burned} of your money and {bond_lost} of the provider's bond, and costs you \
-             {penalty} besides; {to_buyer} comes back. If the machine works, `sublet lease close {id}` pays the provider \
+            "rejecting lease {name} burns {burned} of your money and {bond_lost} of the provider's bond, and costs you \
+             {penalty} besides; {to_buyer} comes back. If the machine works, `sublet lease close {name}` pays the provider \
              instead"
         );
     }
-    let pay = if unpaid.0 > 0 { format!(" and {unpaid} of pay") } else { String::new() };
+    let pay = if cost.unpaid.0 > 0 { format!(" and {unpaid} of pay") } else { String::new() };
     format!(
-        "giving up lease {id} costs you {bond_lost} of the bond{pay}, which are burned; the buyer gets {to_buyer} back"
+        "giving up lease {name} costs you {bond_lost} of the bond{pay}, which are burned; the buyer gets {to_buyer} back"
     )
 }
 
 /// What a provider loses on a version 1 Market.
-fn price_on_market_v1(id: B256, cost: &EndCost) -> String {
-    let EndCost { bond_lost, unpaid, .. } = cost;
+fn price_on_market_v1(name: &str, cost: &EndCost) -> String {
+    let (bond_lost, unpaid) = (cost.bond_lost.about(), cost.unpaid.about());
     format!(
-        "giving up lease {id} costs you the whole bond, {bond_lost}, and {unpaid} of pay: the buyer gets both"
+        "giving up lease {name} costs you the whole bond, {bond_lost}, and {unpaid} of pay: the buyer gets both"
     )
 }
 
@@ -125,6 +136,14 @@ impl Target {
         }
     }
 
+    /// The lease has ended whether or not this can be read.
+    async fn total(&self, id: B256) -> Option<LeaseTotal> {
+        match self {
+            Self::Node(client) => optional(client.lease_total(id)).await,
+            Self::Chain(sender) => optional(sender.total(id)).await.flatten(),
+        }
+    }
+
     async fn end(&self, id: B256, ending: Ending, cost: &EndCost) -> anyhow::Result<EndedLease> {
         match self {
             Self::Node(client) => Ok(match ending {
@@ -138,8 +157,6 @@ impl Target {
 
 #[cfg(test)]
 mod tests {
-    use sublet_api::types::Amount;
-
     use super::*;
 
     #[test]
@@ -147,11 +164,11 @@ mod tests {
         let ctk = |tenths: u128| Amount(tenths * 10_u128.pow(17));
         let given_up =
             EndCost { bond_lost: ctk(15), unpaid: ctk(3), to_buyer: ctk(20), ..EndCost::default() };
-        let said = price(B256::ZERO, &given_up);
+        let said = price("web1", &given_up);
         assert!(said.contains("costs you 1.5 CTK of the bond and 0.3 CTK of pay"), "{said}");
         let rejected =
             EndCost { call: "reject".into(), burned: ctk(7), to_buyer: ctk(1), ..EndCost::default() };
-        let said = price(B256::ZERO, &rejected);
+        let said = price("web1", &rejected);
         assert!(
             said.contains("burns 0.7 CTK of your money") && said.contains("0.1 CTK comes back"),
             "{said}"

@@ -1,69 +1,105 @@
-//! What people do with a machine day by day. Each is a command of `sublet lease`, and one of its own: `sublet ssh web1`.
+//! Everyday commands for a machine. Each exists below `sublet lease` and at the top level: `sublet ssh web1`.
 
 use clap::Subcommand;
 use sublet_market::Power;
 
-use super::{copy, ending::End, logs, machine, power};
+use super::{
+    copy,
+    ending::End,
+    logs,
+    machine::{self, Forward},
+    migrate::Migrate,
+    power,
+    top_up::TopUp,
+};
 use crate::{context::Context, formats::Ending, values};
 
 /// Log in, copy, stop, end.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Everyday {
-    /// Log in to the machine by ssh, or run a command: `sublet ssh web1 -- uname -a`.
+    /// Log in to a machine, or run a command in its shell.
     Ssh {
-        /// The lease's id or its first digits, or the machine's name.
+        /// Machine name, lease id or id prefix.
         #[arg(value_parser = values::id)]
         lease: String,
-        /// A command instead of a shell.
-        #[arg(last = true)]
+        /// The command to run, with its arguments.
+        #[arg(trailing_var_arg = true)]
         command: Vec<String>,
     },
-    /// Run a command on the machine, each of its words as it is: `sublet exec web1 -- ls "my file"`.
+    /// Run a command on a machine without shell expansion.
     Exec {
-        /// The lease's id or its first digits, or the machine's name.
+        /// Machine name, lease id or id prefix.
         #[arg(value_parser = values::id)]
         lease: String,
-        /// The command.
-        #[arg(last = true, required = true)]
+        /// The command to run. Each argument arrives unchanged.
+        #[arg(trailing_var_arg = true, required = true)]
         command: Vec<String>,
     },
-    /// Copy a file or a folder to the machine or back: `sublet cp site web1:/srv/`.
+    /// Copy files and folders to or from a machine.
     Cp {
-        /// What: a path, or LEASE:PATH.
-        from: String,
-        /// Where to: a path, or LEASE:PATH.
+        /// The sources: local paths, or MACHINE:PATH.
+        #[arg(required = true)]
+        from: Vec<String>,
+        /// The destination: a local path, or MACHINE:PATH. With several sources it must be a folder.
         to: String,
+        /// Accepted as in cp and scp. Folders are always copied with their contents.
+        #[arg(long = "recursive", short = 'r', short_alias = 'R')]
+        _recursive: bool,
     },
-    /// Show the machine's last console lines; of an ended lease, those that were kept. Needs no running node.
-    Logs {
-        /// The lease's id or its first digits, or the machine's name.
+    /// Forward local ports to a machine, until Ctrl-C.
+    Forward {
+        /// The machine's name, its lease's id, or a ticket to a port of another account's machine.
         #[arg(value_parser = values::id)]
         lease: String,
-        /// Go on with what the machine prints, until Ctrl-C.
+        /// LOCAL:REMOTE, or one number for both; local port 0 takes a free one. For UDP: udp/5353:53.
+        #[arg(required = true, value_parser = machine::forward, value_name = "PORTS")]
+        ports: Vec<Forward>,
+    },
+    /// Show a machine's console output.
+    ///
+    /// For an ended lease, shows the lines that were kept. Needs no running node.
+    Logs {
+        /// Machine name, lease id or id prefix.
+        #[arg(value_parser = values::id)]
+        lease: String,
+        /// Keep printing new output, until Ctrl-C.
         #[arg(long, short)]
         follow: bool,
     },
-    /// Stop the machine. Its disk is kept, and the lease goes on and is billed.
+    /// Stop a machine. Its disk is kept, and the lease is still billed.
     Stop {
-        /// The lease's id or its first digits, or the machine's name.
+        /// Machine name, lease id or id prefix.
         #[arg(value_parser = values::id)]
         lease: String,
     },
     /// Start a machine that was stopped.
     Start {
-        /// The lease's id or its first digits, or the machine's name.
+        /// Machine name, lease id or id prefix.
         #[arg(value_parser = values::id)]
         lease: String,
     },
-    /// Reboot the machine: its power button first, then without asking.
+    /// Reboot a machine.
+    ///
+    /// The machine is asked to shut down, and is reset if it does not.
     #[command(visible_alias = "restart")]
     Reboot {
-        /// The lease's id or its first digits, or the machine's name.
+        /// Machine name, lease id or id prefix.
         #[arg(value_parser = values::id)]
         lease: String,
     },
-    /// End a lease: a buyer pays until now and for the notice; a provider forfeits the notice period's worth of its
-    /// bond (all of it if the activation is overdue) and the pay that is still on hold. Needs no running node.
+    /// Pay for more time on a running lease.
+    ///
+    /// Needs no running node.
+    TopUp(TopUp),
+    /// Migrate a machine to another provider.
+    ///
+    /// It keeps its disk, host key, name and private address. A new lease is rented for the remaining time, and the old one is
+    /// closed once the machine runs there. Snapshots stay behind, so download those that you need first.
+    Migrate(Migrate),
+    /// End a lease, and show its cost and refund.
+    ///
+    /// A buyer pays until now and for the notice period. A provider forfeits the notice period's worth of its bond (all of it if
+    /// the activation is overdue) and the pay that is still on hold. Needs no running node.
     #[command(visible_alias = "rm")]
     Close(End),
 }
@@ -73,7 +109,10 @@ impl Everyday {
         match self {
             Self::Ssh { lease, command } => machine::log_in(context, &lease, &command).await,
             Self::Exec { lease, command } => machine::execute(context, &lease, &command).await,
-            Self::Cp { from, to } => copy::copy(context, &from, &to).await,
+            Self::Cp { from, to, .. } => copy::copy(context, &from, &to).await,
+            Self::Forward { lease, ports } => machine::forward_all(context, &lease, &ports).await,
+            Self::TopUp(top_up) => top_up.run(context).await,
+            Self::Migrate(migrate) => migrate.run(context).await,
             Self::Logs { lease, follow } => logs::print(context, &lease, follow).await,
             Self::Stop { lease } => power::switch(context, &lease, Power::Stop).await,
             Self::Start { lease } => power::switch(context, &lease, Power::Start).await,

@@ -1,15 +1,19 @@
 //! Which offers of the book would do for a machine, what they cost, and why none does: full is another thing than not sold,
 //! and an image that nobody has another than no peers.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    cmp::Reverse,
+    collections::{BTreeMap, BTreeSet},
+};
 
 use alloy_primitives::Address;
 use sublet_api::types::OfferInfo;
 use sublet_market::{
-    DEFAULT_BOND_SECONDS, Resources, Traits,
+    DEFAULT_BOND_SECONDS, Resources, TraitError, Traits,
     amount::format_duration,
     limits::MAX_RAISED_BOND_SECONDS,
     manifest::{image_trait, is_own},
+    sla::SlaTerms,
 };
 
 use crate::values::describe;
@@ -24,6 +28,7 @@ const NAMED: usize = 8;
 pub(crate) const CHOOSE_IMAGE: &str = " (--image NAME)";
 
 /// What somebody wants to rent.
+#[derive(Clone)]
 pub(crate) struct Wish {
     pub(crate) unit: Resources,
     /// What the offer must say, beside the image.
@@ -79,6 +84,25 @@ impl Wish {
         let cheapest = *prices.first()?;
         let providers = prices.iter().filter(|price| **price <= top).count();
         Some(Estimate { providers, cheapest, top, is_ceiling: max_rate.is_none() && covered > ceiling, bond })
+    }
+
+    /// Replaces the uptime that is wanted by the promise of the cheapest offer that fits and promises at least as much, because
+    /// a bid must name an offer's terms exactly.
+    pub(crate) fn take_offered_uptime(&mut self, offers: &[OfferInfo]) -> Result<(), TraitError> {
+        let Ok(Some(wanted)) = SlaTerms::of(&self.traits) else { return Ok(()) };
+        let others = self.traits.iter().filter(|one| !one.starts_with("uptime="));
+        let rest = Self { traits: Traits::new(others)?, ..self.clone() };
+        let promises = offers.iter().filter(|offer| rest.is_met(offer, None)).filter_map(|offer| {
+            let terms = SlaTerms::of(&offer.terms.traits).ok()??;
+            terms.satisfies(&wanted).then_some((offer, terms))
+        });
+        let best = promises.min_by_key(|(offer, terms)| {
+            (offer.terms.units == 0, offer.terms.price_per_second, Reverse(terms.uptime_bps))
+        });
+        if let Some((_, terms)) = best {
+            self.traits = Traits::new(rest.traits.iter().chain([terms.uptime_trait().as_str()]))?;
+        }
+        Ok(())
     }
 
     /// Whether an offer meets all that is wanted, but for one demand that is left out.
@@ -236,6 +260,28 @@ pub(super) mod tests {
 
     fn at(prices: &[u64]) -> Vec<OfferInfo> {
         (1..).zip(prices).map(|(who, price)| offer(who, *price, 1, &["image=debian-12"])).collect()
+    }
+
+    #[test]
+    fn a_higher_uptime_will_do_but_not_under_other_terms() {
+        let promising = |who, price, units, terms: &str| {
+            offer(who, price, units, &["image=debian-12", &format!("uptime={terms}")])
+        };
+        let offers = [
+            promising(1, 1, 1, "98"),
+            promising(2, 2, 1, "100/1d/10m/1of1/5000ms/100%"),
+            promising(3, 3, 0, "99.1"),
+            offer(4, 4, 1, &["image=tiny", "uptime=99.2"]),
+            promising(5, 5, 1, "99.5"),
+            promising(6, 6, 1, "99.9"),
+        ];
+        for (wanted, taken) in
+            [("99", "99.5"), ("99.5", "99.5"), ("99.6", "99.9"), ("99.99", "99.99"), ("90", "98")]
+        {
+            let mut wish = Wish { traits: Traits::new([format!("uptime={wanted}")]).unwrap(), ..wish() };
+            wish.take_offered_uptime(&offers).unwrap();
+            assert_eq!(wish.traits.iter().collect::<Vec<_>>(), [format!("uptime={taken}")], "{wanted}");
+        }
     }
 
     #[test]

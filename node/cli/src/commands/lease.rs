@@ -1,25 +1,21 @@
 //! `sublet lease`
 
 use clap::Subcommand;
-use sublet_api::types::{Amount, Isolation, LeaseInfo, LeaseUptime, Revive, Role, SlotInfo};
-use sublet_market::{Usage, limits::SSH_PORT, sla::Uptime};
+use sublet_api::{
+    extras::FullLease,
+    providers::short_name,
+    types::{Amount, Isolation, LeaseUptime, Revive, Role, SlotInfo},
+};
+use sublet_market::{PublishedPort, Usage, amount::format_duration, limits::SSH_PORT, sla::Uptime};
 
 use super::{
-    ending::End,
-    everyday::Everyday,
-    follow,
-    leases::Which,
-    machine::{self, Forward},
-    migrate::Migrate,
-    open_ports::OpenPorts,
-    ports::Ports,
+    ending::End, everyday::Everyday, follow, leases::Which, machine, open_ports::OpenPorts, ports::Ports,
     power::Machine,
-    top_up::TopUp,
 };
 use crate::{
-    context::Context,
+    context::{Context, optional},
     formats::{Ending, bond_to_buyer},
-    output::{facts, price, table},
+    output::{Output, facts, price, table},
     target::Leases,
     values::{self, time},
 };
@@ -30,19 +26,19 @@ pub(crate) enum Lease {
     /// List this node's leases, newest first.
     #[command(visible_alias = "ls")]
     List(Which),
-    /// Show one lease: money, time, machine, events.
+    /// Show a lease: its machine, addresses, cost and events.
     Show {
-        /// The lease's id or its first digits, or the machine's name.
+        /// Machine name, lease id or id prefix.
         #[arg(value_parser = values::id)]
         lease: String,
-        /// Show what the machine has used instead, with a running node: as its host counts it for its provider, as it counts itself for
-        /// its buyer.
+        /// Show the machine's resource usage instead: the host's counters for a provider, the guest's for a buyer. Needs a
+        /// running node.
         #[arg(long)]
         usage: bool,
     },
-    /// Show what validators have found of the machine, slot by slot, where its provider promises uptime.
+    /// Show the attested uptime of a machine with an uptime promise, slot by slot.
     Uptime {
-        /// The lease's id or its first digits, or the machine's name.
+        /// Machine name, lease id or id prefix.
         #[arg(value_parser = values::id)]
         lease: String,
     },
@@ -54,57 +50,45 @@ pub(crate) enum Lease {
     OpenPorts(OpenPorts),
     #[command(flatten)]
     Ports(Ports),
-    /// Let ports of this host lead to ports of the machine, until Ctrl-C: `sublet lease forward web1 8080:80`.
-    Forward {
-        /// The lease's id or its first digits, the machine's name, or the ticket to a port of another's machine.
-        #[arg(value_parser = values::id)]
-        lease: String,
-        /// LOCAL:REMOTE, or one number for both; local port 0 takes a free one. For UDP: udp/5353:53.
-        #[arg(required = true, value_parser = machine::forward, value_name = "PORTS")]
-        ports: Vec<Forward>,
-    },
-    /// Connect stdin and stdout with a port of the machine: what `ssh -o ProxyCommand` needs.
+    /// Connect stdin and stdout to a port of a machine, for `ssh -o ProxyCommand`.
     Connect {
-        /// The lease's id or its first digits, the machine's name, or the ticket to a port of another's machine.
+        /// The machine's name, its lease's id, or a ticket to a port of another account's machine.
         #[arg(value_parser = values::id)]
         lease: String,
         /// A TCP port: 22, or one that was named by --port when the machine was rented.
         #[arg(default_value_t = SSH_PORT, value_parser = clap::value_parser!(u16).range(1..))]
         port: u16,
     },
-    /// Cut a machine off from every network, as its provider: the answer to abuse that costs no bond. Its buyer still
-    /// reaches it.
+    /// Disconnect a machine from all networks, as its provider.
+    ///
+    /// This answers abuse without losing the bond. The buyer can still log in.
     Isolate {
-        /// The lease's id or its first digits, or the machine's name.
+        /// Machine name, lease id or id prefix.
         #[arg(value_parser = values::id)]
         lease: String,
-        /// Give it back the network that it had.
+        /// Reconnect it.
         #[arg(long)]
         undo: bool,
     },
-    /// Move the machine to another provider, for the rest of its time: with its disk, host key, name and private address. The
-    /// old lease is closed once the machine runs there. Snapshots stay behind, so download those that you need first.
-    Migrate(Migrate),
-    /// Rent again with the disk of an ended lease, from the same provider, while it keeps the disk.
+    /// Rent a machine with the disk of an ended lease, while its provider keeps that disk.
     Revive {
         /// The ended lease's id, or its first digits.
         #[arg(value_parser = values::id)]
         lease: String,
-        /// How long, from 5m to 366d; paid in advance into escrow, what is not used comes back.
+        /// Length of the lease, from 5m to 366d. It is prepaid, and unused time is refunded.
         #[arg(long = "for", default_value = "1h", value_parser = values::lease_duration)]
         #[arg(value_name = "DURATION")]
         duration: u32,
-        /// Top rate, for example 9/h; by default that of the first lease's bid.
+        /// Maximum price, for example 9/h; by default that of the ended lease's bid.
         #[arg(long, value_parser = values::rate, value_name = "PRICE")]
         max_rate: Option<u64>,
         /// Wait until the machine accepts logins.
         #[arg(long)]
         wait: bool,
     },
-    /// Top up: pay for more time of a running lease. Needs no running node.
-    TopUp(TopUp),
-    /// Reject: end a lease whose machine does not work; the last minutes' pay is burned, not paid.
-    /// Needs no running node.
+    /// End a lease whose machine does not work.
+    ///
+    /// The pay of the last minutes is burned instead of paid out. Needs no running node.
     Reject(End),
 }
 
@@ -123,14 +107,15 @@ impl Lease {
                 context.output.print(&found, uptime)
             }
             Self::Show { lease, usage: false } => {
-                let lease = Leases::open(context).await?.find(&lease).await?;
-                context.output.print(&lease, show)
+                let leases = Leases::open(context).await?;
+                let lease = leases.find_detailed(&lease).await?;
+                let published = published_ports(context, &leases, &lease).await;
+                context.output.print(&lease, |lease| show(lease, &published))
             }
             Self::Everyday(everyday) => everyday.run(context).await,
             Self::Machine(machine) => machine.run(context).await,
             Self::OpenPorts(ports) => ports.run(context).await,
             Self::Ports(ports) => ports.run(context).await,
-            Self::Forward { lease, ports } => machine::forward_all(context, &lease, &ports).await,
             Self::Connect { lease, port } => machine::connect(context, &lease, port).await,
             Self::Isolate { lease, undo } => {
                 let id = context.lease_id(&lease).await?;
@@ -140,14 +125,12 @@ impl Lease {
                     format!("the machine has {network}")
                 })
             }
-            Self::Migrate(migrate) => migrate.run(context).await,
             Self::Revive { lease, duration, max_rate, wait } => {
                 let id = context.lease_id(&lease).await?;
                 let body = Revive { duration, max_rate };
                 let (client, waits) = (context.client()?, follow::Wait::WhileThereIsHope.when(wait));
                 follow::place(context, &client, client.revive(id, &body), None, waits).await
             }
-            Self::TopUp(top_up) => top_up.run(context).await,
             Self::Reject(end) => end.run(context, Ending::Reject).await,
         }
     }
@@ -159,7 +142,7 @@ fn uptime(found: &LeaseUptime) -> String {
         return "its provider promises no uptime: rent with `--uptime 99.5` for that".into();
     };
     let since = match found.counts_from {
-        0 => "nobody yet: its buyer's node asks for validators in a moment".to_owned(),
+        0 => "not yet: the buyer's node is about to request validators".to_owned(),
         from => time(from),
     };
     let sign = |slot: &SlotInfo| match slot.up {
@@ -169,8 +152,8 @@ fn uptime(found: &LeaseUptime) -> String {
     };
     facts(&[
         ("promised", terms.clone()),
-        ("validators look since", since),
-        ("found up", Uptime::from(found.uptime).to_string()),
+        ("probed since", since),
+        ("attested uptime", Uptime::from(found.uptime).to_string()),
         ("credited slots", found.credited.to_string()),
         ("slots", found.slots.iter().map(sign).collect()),
     ])
@@ -190,46 +173,67 @@ pub(crate) fn used(usage: &Usage) -> String {
     ])
 }
 
-fn show(lease: &LeaseInfo) -> String {
+/// The provider knows which ports it publishes. For people, they are shown if it answers at once.
+async fn published_ports(context: &Context, leases: &Leases, lease: &FullLease) -> Vec<PublishedPort> {
+    let may_have = lease.role == Role::Buyer && lease.access.is_some() && context.output == Output::Text;
+    match leases {
+        Leases::Node(client) if may_have => optional(client.ports(lease.id)).await.unwrap_or_default(),
+        _ => Vec::new(),
+    }
+}
+
+fn show(lease: &FullLease, published: &[PublishedPort]) -> String {
+    let extras = &lease.extras;
+    let addresses = extras.addresses.iter().cloned();
+    let addresses = addresses.chain(published.iter().map(|one| format!("{} (port {})", one.at, one.port)));
     let mut rows = vec![
         ("id", lease.id.to_string()),
-        ("role", if lease.role == Role::Buyer { "buyer" } else { "provider" }.to_owned()),
-        ("state", lease.state.to_string()),
         ("name", lease.name.clone().unwrap_or_default()),
+        ("role", if lease.role == Role::Buyer { "buyer" } else { "provider" }.to_owned()),
+        ("state", if lease.stopped { "stopped".to_owned() } else { lease.state.to_string() }),
+        ("size", extras.size.as_ref().map(values::describe).unwrap_or_default()),
+        ("image", extras.image.clone().unwrap_or_default()),
+        ("region", lease.region.clone().unwrap_or_default()),
+        ("addresses", addresses.collect::<Vec<_>>().join(", ")),
+        ("private address", extras.private_address.map(|address| address.to_string()).unwrap_or_default()),
         ("open ports", values::port_list(&lease.ports, &lease.udp_ports)),
         ("buyer", lease.buyer.to_string()),
-        ("provider", lease.provider.to_string()),
+        ("provider", format!("{} {}", short_name(lease.provider), lease.provider)),
         ("price", price(lease.rate)),
-        ("bond", lease.bond.to_string()),
+        ("bond", lease.bond.about()),
     ];
+    rows.retain(|(_, value)| !value.is_empty());
     if values::is_storage(lease) {
         rows.retain(|(name, _)| *name != "open ports");
         rows.extend(lease.labels.get("volume").map(|name| ("storage of", name.clone())));
     }
     if lease.started_at > 0 {
         rows.push(("billing since", time(lease.started_at)));
-        rows.push(("metered", format!("{} s, {}", lease.metered_seconds, lease.metered)));
+        rows.push((
+            "metered",
+            format!("{}, {}", format_duration(lease.metered_seconds), lease.metered.about()),
+        ));
         rows.push(("funded until", time(lease.funded_until)));
     }
     rows.extend(lease.granted.map(|roles| ("your roles", roles.to_string())));
-    rows.extend(lease.instance.clone().map(|instance| ("machine", instance)));
+    rows.extend(lease.instance.clone().map(|instance| ("instance", instance)));
     rows.extend(
         lease.access.as_ref().map(|a| ("reached at", format!("{}@{} port {}", a.user, a.host, a.port))),
     );
     rows.extend(lease.relayed.then(|| ("connection", machine::RELAYED.to_owned())));
     rows.extend(lease.ending.clone().map(|ending| ("ending", ending)));
     rows.extend(lease.warning.clone().map(|warning| ("warning", warning)));
-    rows.extend(lease.trouble.clone().map(|trouble| ("last problem", trouble)));
+    rows.extend(lease.trouble.clone().map(|trouble| ("last error", trouble)));
     if let Some(end) = &lease.ended {
         rows.push(("ended", format!("{} at {}", end.reason, time(end.at))));
-        rows.push(("paid to the provider", end.paid.to_string()));
-        rows.push(("fee, burned", end.fee.to_string()));
-        rows.push(("burned besides", end.burned.to_string()));
-        rows.push(("back to the buyer", end.refunded.to_string()));
-        rows.push(("bond to the provider", end.bond_to_provider.to_string()));
+        rows.push(("paid to the provider", end.paid.about()));
+        rows.push(("fee, burned", end.fee.about()));
+        rows.push(("forfeited, burned", end.burned.about()));
+        rows.push(("refunded", end.refunded.about()));
+        rows.push(("bond to the provider", end.bond_to_provider.about()));
         let to_buyer: u128 = lease.events.iter().map(|e| bond_to_buyer(&e.event, lease.bond.0)).sum();
-        rows.extend((to_buyer > 0).then(|| ("bond to the buyer", Amount(to_buyer).to_string())));
-        rows.push(("penalty of the buyer", end.penalty.to_string()));
+        rows.extend((to_buyer > 0).then(|| ("bond to the buyer", Amount(to_buyer).about())));
+        rows.push(("penalty of the buyer", end.penalty.about()));
     }
     let events = lease.events.iter().map(|e| {
         vec![time(e.timestamp), e.event.name().to_owned(), format!("block {}", e.block), e.tx.to_string()]

@@ -3,18 +3,24 @@
 use std::cmp::Reverse;
 
 use clap::{Args, ValueEnum};
-use sublet_api::types::{LeaseInfo, Role};
+use sublet_api::{
+    extras::FullLease,
+    types::{LeaseInfo, Role},
+};
 use sublet_base::wall;
 use sublet_market::{
     LeaseState,
     amount::{format_about, format_duration, format_hourly},
+    manifest::{is_own, split_image},
 };
 
+use super::provider;
 use crate::{
     context::Context,
     ids,
-    output::{Column, Room, fitted, short},
+    output::{Column, Room, fitted_sparse, short},
     target::Leases,
+    values,
 };
 
 /// Where a lease stands, for people.
@@ -26,7 +32,7 @@ enum State {
     Active,
     /// The machine is stopped, and billed.
     Stopped,
-    /// Over.
+    /// The lease has ended.
     Ended,
 }
 
@@ -43,9 +49,9 @@ enum Side {
 enum Order {
     /// The newest first.
     Newest,
-    /// The dearest by the hour first.
+    /// The most expensive first.
     Price,
-    /// Those whose money ends next first.
+    /// Those whose funds end soonest first.
     End,
 }
 
@@ -55,13 +61,13 @@ pub(crate) struct Which {
     /// Only those in this state; may be given several times.
     #[arg(long, value_enum, value_name = "STATE")]
     state: Vec<State>,
-    /// Only those of this side.
+    /// Only those in which this account has this role.
     #[arg(long, value_enum, value_name = "SIDE")]
     role: Option<Side>,
-    /// What comes first.
+    /// Sort order.
     #[arg(long, value_enum, default_value_t = Order::Newest, value_name = "ORDER")]
     sort: Order,
-    /// At most so many.
+    /// Maximum number of leases to list.
     #[arg(long, value_name = "N")]
     limit: Option<usize>,
 }
@@ -69,7 +75,7 @@ pub(crate) struct Which {
 /// `sublet ps`: what runs.
 #[derive(Debug, Args)]
 pub(crate) struct Ps {
-    /// Also leases that are over.
+    /// Include ended leases.
     #[arg(long, short)]
     all: bool,
 }
@@ -95,7 +101,7 @@ impl Ps {
 
 impl Which {
     pub(crate) async fn run(self, context: &Context) -> anyhow::Result<()> {
-        let all = Leases::open(context).await?.all().await?;
+        let all = Leases::open(context).await?.all_detailed().await?;
         let had = all.len();
         let leases = self.of(all);
         context.output.print(&leases, |leases| match (leases.is_empty(), had) {
@@ -105,7 +111,7 @@ impl Which {
         })
     }
 
-    fn of(&self, mut leases: Vec<LeaseInfo>) -> Vec<LeaseInfo> {
+    fn of(&self, mut leases: Vec<FullLease>) -> Vec<FullLease> {
         let is_side = |lease: &LeaseInfo| match self.role {
             None => true,
             Some(Side::Buyer) => lease.role == Role::Buyer,
@@ -126,43 +132,58 @@ impl Which {
     }
 }
 
-const COLUMNS: [Column; 8] = [
+const COLUMNS: [Column; 12] = [
     ("id", 0),
     ("name", 1),
     ("state", 0),
+    ("size", 3),
+    ("image", 5),
+    ("region", 6),
     ("price", 2),
-    ("paid for", 3),
-    ("cost", 4),
-    ("role", 5),
-    ("with", 6),
+    ("paid for", 4),
+    ("cost", 7),
+    ("private address", 8),
+    ("role", 9),
+    ("with", 10),
 ];
 
-pub(crate) fn list(room: Room, leases: &[LeaseInfo]) -> String {
+pub(crate) fn list(room: Room, leases: &[FullLease]) -> String {
     let now = wall::unix_seconds();
     let ids = ids::listed(leases.iter().map(|lease| lease.id), room.is_wide());
     let rows = leases.iter().zip(&ids).map(|(lease, id)| {
         let (role, other) = match lease.role {
-            Role::Buyer => ("buyer", lease.provider),
-            Role::Provider => ("provider", lease.buyer),
+            Role::Buyer => ("buyer", provider::label(lease.provider, room)),
+            Role::Provider => {
+                ("provider", if room.is_wide() { lease.buyer.to_string() } else { short(&lease.buyer) })
+            }
         };
         let stopped = if lease.stopped { "stopped".to_owned() } else { lease.state.to_string() };
-        let left = lease.funded_until.saturating_sub(now);
+        let (left, extras) = (lease.funded_until.saturating_sub(now), &lease.extras);
+        let image =
+            extras.image.as_deref().map(|image| if is_own(image) { "custom" } else { split_image(image).0 });
         vec![
             id.clone(),
             lease.name.clone().unwrap_or_default(),
             lease.ended.as_ref().map_or(stopped, |end| end.reason.to_string()),
+            extras.size.map(|size| values::size(&size, room)).unwrap_or_default(),
+            image.unwrap_or_default().to_owned(),
+            lease.region.clone().unwrap_or_default(),
             format_hourly(lease.rate),
             if lease.ended.is_some() || left == 0 { String::new() } else { roughly(left) },
             format_about(lease.metered.0),
+            extras.private_address.map(|address| address.to_string()).unwrap_or_default(),
             role.into(),
-            if room.is_wide() { other.to_string() } else { short(&other) },
+            other,
         ]
     });
-    let table = fitted(room, &COLUMNS, rows.collect());
-    let warnings = leases.iter().zip(&ids).filter_map(|(lease, id)| {
-        lease.warning.as_ref().map(|warning| format!("\nwarning, lease {id}: {warning}"))
-    });
-    std::iter::once(table).chain(warnings).collect()
+    let mut lines = vec![fitted_sparse(room, &COLUMNS, rows.collect())];
+    // URLs are too long for a column.
+    for (lease, id) in leases.iter().zip(&ids) {
+        let name = lease.name.as_ref().unwrap_or(id);
+        lines.extend(lease.extras.addresses.iter().map(|url| format!("{name} is served at {url}")));
+        lines.extend(lease.warning.as_ref().map(|warning| format!("warning, lease {id}: {warning}")));
+    }
+    lines.join("\n")
 }
 
 /// `3d4h`, `59m`: two parts are enough.
@@ -181,13 +202,14 @@ mod tests {
 
     use super::*;
 
-    fn lease(number: u8, role: &str, state: &str, rate: u64) -> LeaseInfo {
+    fn lease(number: u8, role: &str, state: &str, rate: u64) -> FullLease {
         serde_json::from_value(json!({
             "id": B256::repeat_byte(number), "name": format!("machine-{number}"), "role": role, "state": state,
             "buyer": Address::ZERO, "provider": Address::ZERO, "rate": rate.to_string(), "started_at": 1,
             "paid_until": 1, "funded_until": 1_000 - u64::from(number), "metered_seconds": 60, "metered": "1000000000000000000",
             "bond": "0", "ended": null, "provider_phase": null, "instance": null, "access": null, "trouble": null,
-            "console": [], "events": []
+            "console": [], "events": [], "size": {"vcpus": 2, "memory_mib": 4096, "disk_gib": 20},
+            "image": format!("debian-12@sha256:{}", "0".repeat(64)), "region": "eu-north-1"
         }))
         .unwrap()
     }
@@ -207,6 +229,18 @@ mod tests {
         assert_eq!(ask(&[State::Active], None, Order::Price, None), [2, 1]);
         assert_eq!(ask(&[], Some(Side::Buyer), Order::End, Some(1)), [3]);
         assert!(ask(&[State::Ended], None, Order::Newest, None).is_empty());
+    }
+
+    #[test]
+    fn a_list_shows_size_image_region_and_addresses() {
+        let mut web = lease(1, "buyer", "active", 2_500_000_000_000_000);
+        web.extras.addresses = vec!["https://shop.example.org".into()];
+        let text = list(Room::of(80), &[web]);
+        for part in
+            ["2 vCPU 4GiB", " debian-12 ", "eu-north-1", "machine-1 is served at https://shop.example.org"]
+        {
+            assert!(text.contains(part), "{text}");
+        }
     }
 
     #[test]

@@ -8,37 +8,41 @@ use sublet_market::{PublishedPort, Traits};
 use super::{
     bid_text::{posted, running},
     follow::{self, Wait},
+    quote,
 };
-use crate::{context::Context, values};
+use crate::{ask::confirm, context::Context, ids, output::note, values};
 
 /// Which machine goes where.
 #[derive(Debug, Args)]
 pub(crate) struct Migrate {
-    /// The lease's id or its first digits, or the machine's name.
+    /// Machine name, lease id or id prefix.
     #[arg(value_parser = values::id)]
     lease: String,
-    /// The provider that it goes to, by its address; by default the best other one.
+    /// The destination provider's address; by default the best other provider.
     #[arg(long, value_name = "ADDRESS")]
     to: Option<Address>,
     /// A trait that the new provider's offer must have, such as region=eu-north-1; in place of those that the machine was
     /// rented with. May be repeated.
     #[arg(long = "trait", value_name = "KEY=VALUE", value_parser = values::one_trait)]
     traits: Vec<String>,
-    /// Top rate there, for example 9/h; by default that of the machine's bid.
+    /// Maximum price at the destination, for example 9/h; by default that of the machine's bid.
     #[arg(long, value_parser = values::rate, value_name = "PRICE")]
     max_rate: Option<u64>,
-    /// Only while it runs: it stands still for a moment, and is the same one there. By default so where both hosts are of one kind.
+    /// Require a live migration, which only pauses the machine. By default one is used if both hosts are compatible.
     #[arg(long, conflicts_with = "cold")]
     live: bool,
-    /// Shut the machine down, and start it there once its disk has come.
+    /// Shut the machine down, copy its disk, and start it at the destination.
     #[arg(long)]
     cold: bool,
-    /// Also to a provider that cannot publish the ports that are published now.
+    /// Allow a destination that cannot publish the machine's public ports.
     #[arg(long)]
     without_ports: bool,
-    /// Wait until the machine accepts logins in its new place.
+    /// Wait until the machine accepts logins at the destination.
     #[arg(long)]
     wait: bool,
+    /// Deposit what the new lease needs without asking.
+    #[arg(long, short)]
+    yes: bool,
 }
 
 impl Migrate {
@@ -50,15 +54,28 @@ impl Migrate {
         let (client, waits) = (context.client()?, Wait::WhileThereIsHope.when(self.wait));
         let mut options = MigrateOptions::default();
         options.without_ports = self.without_ports;
+        let check = client.check_migration(id, &options, &body).await?;
+        if check.missing.0 > 0 {
+            quote::can_deposit(context, &client.wallet().await?.base, check.missing.0).await?;
+            note(format_args!(
+                "the new lease is paid before the old one is refunded\n  moves {} from the wallet into the Market first",
+                check.missing.about()
+            ));
+            quote::print_extras(&check);
+            confirm(self.yes)?;
+            quote::deposit(&client, check.missing).await?;
+        }
         let bid = follow::post(&client, client.migrate(id, &options, &body), waits).await?;
         if !self.wait {
             return context.output.print(&bid, posted);
         }
+        // The name follows the machine, and the id does not.
+        let name = Some(self.lease.as_str()).filter(|text| !ids::is_prefix(text, id));
         // A provider without ingress refuses the question.
         let ports: Vec<PublishedPort> = client.ports(bid.id).await.unwrap_or_default();
         context.output.print(&bid, |bid| {
             let ports = ports.iter().map(|one| format!("port {} is now at {}", one.port, one.at));
-            std::iter::once(running(context, bid, None)).chain(ports).collect::<Vec<_>>().join("\n")
+            std::iter::once(running(context, bid, name)).chain(ports).collect::<Vec<_>>().join("\n")
         })
     }
 }

@@ -3,17 +3,22 @@
 use std::cmp::Reverse;
 
 use clap::{Args, ValueEnum};
-use sublet_api::types::{OfferInfo, OffersWanted};
+use sublet_api::{
+    providers::ProviderProfile,
+    types::{OfferInfo, OffersWanted},
+};
 use sublet_market::{
     Traits,
     amount::{format_about, format_hourly, format_monthly},
+    shard::regions_of,
     sla::{Percent, Uptime},
 };
 
+use super::{provider, provider_record::hours};
 use crate::{
-    context::Context,
-    output::{Column, Room, fitted, short},
-    values::{self, describe},
+    context::{Context, optional},
+    output::{Column, Output, Room, fitted_sparse},
+    values,
 };
 
 #[derive(Debug, Clone, Copy, ValueEnum)]
@@ -33,7 +38,7 @@ pub(crate) struct Which {
     #[arg(long)]
     mine: bool,
     /// Offers of storage instead of machines. Their unit is one GiB.
-    #[arg(long, conflicts_with_all = ["image", "memory", "vcpus"])]
+    #[arg(long, conflicts_with_all = ["image", "memory", "vcpus", "gpus"])]
     storage: bool,
     /// Only those with this trait, for example region=eu-north-1; may be given several times.
     #[arg(long = "trait", value_parser = values::one_trait, value_name = "KEY=VALUE")]
@@ -41,26 +46,28 @@ pub(crate) struct Which {
     /// Only those that boot this image.
     #[arg(long, value_parser = values::image, value_name = "NAME")]
     image: Option<String>,
-    /// Only those with so much memory at least.
+    /// Minimum memory.
     #[arg(long, value_parser = values::memory, value_name = "SIZE")]
     memory: Option<u32>,
-    /// Only those with so many virtual CPUs at least.
+    /// Minimum number of virtual CPUs.
     #[arg(long, value_name = "N")]
     vcpus: Option<u32>,
-    /// Only those that cost no more, for example 9/h.
+    /// Minimum number of GPUs.
+    #[arg(long, value_name = "N")]
+    gpus: Option<u32>,
+    /// Maximum price, for example 9/h.
     #[arg(long, value_parser = values::rate, value_name = "PRICE")]
     max_price: Option<u64>,
-    /// Only those of providers with so many reputation points.
+    /// Minimum reputation points of the provider.
     #[arg(long, default_value_t = 0, value_name = "POINTS")]
     min_points: u64,
-    /// Only those of providers whose machines validators have found up so much, in percent: 99.5 takes 199 slots without a
-    /// fault at least.
+    /// Minimum attested uptime of the provider, in percent. 99.5 needs at least 199 attested slots.
     #[arg(long, value_parser = values::percent, value_name = "PERCENT")]
     min_uptime: Option<u16>,
-    /// What comes first.
+    /// Sort order.
     #[arg(long, value_enum, default_value_t = Order::Price, value_name = "ORDER")]
     sort: Order,
-    /// At most so many.
+    /// Maximum number of offers to list.
     #[arg(long, value_name = "N")]
     limit: Option<usize>,
 }
@@ -75,12 +82,14 @@ impl Which {
         };
         let had = all.len();
         let offers = self.of(all)?;
+        let shows_records = context.output == Output::Text && offers.iter().any(|offer| !offer.mine);
+        let records = if shows_records { optional(client.providers()).await } else { None };
         context.output.print(&offers, |offers| match (offers.is_empty(), had) {
             (true, 0) => {
                 "no offers yet: peers may not be connected (see `sublet node status`), or nobody sells".into()
             }
-            (true, had) => format!("none of {had} offers is like that: ask for less"),
-            _ => list(context.room(), offers),
+            (true, had) => format!("none of {had} offers matches: use fewer filters"),
+            _ => list(context.room(), offers, &records.unwrap_or_default()),
         })
     }
 
@@ -93,6 +102,7 @@ impl Which {
                 && terms.traits.contains_all(&wanted)
                 && terms.unit.memory_mib >= self.memory.unwrap_or_default()
                 && terms.unit.vcpus >= self.vcpus.unwrap_or_default()
+                && terms.unit.gpus >= self.gpus.unwrap_or_default()
                 && terms.price_per_second <= self.max_price.unwrap_or(u64::MAX)
                 && offer.points >= self.min_points
                 && Uptime::from(offer.uptime).proves(Percent(self.min_uptime.unwrap_or_default()))
@@ -108,26 +118,30 @@ impl Which {
     }
 }
 
-const COLUMNS: [Column; 10] = [
-    ("series", 4),
-    ("provider", 3),
-    ("units", 2),
-    ("unit", 0),
+const COLUMNS: [Column; 12] = [
+    ("series", 3),
+    ("provider", 2),
+    ("size", 0),
     ("price", 0),
-    ("a month", 5),
-    ("points", 6),
-    ("uptime", 7),
-    ("traits", 8),
+    ("a month", 9),
+    ("units", 7),
+    ("paid", 4),
+    ("uptime", 6),
+    ("failed", 5),
+    ("region", 8),
+    ("traits", 10),
     ("", 1),
 ];
 
-pub(crate) fn list(room: Room, offers: &[OfferInfo]) -> String {
+/// Offers of providers without a record have no paid time and no failures.
+pub(crate) fn list(room: Room, offers: &[OfferInfo], records: &[ProviderProfile]) -> String {
     let rows = offers.iter().map(|offer| {
         let state = match &offer.refused {
             Some(reason) => format!("{reason}: buyers do not see it"),
             None if offer.digest.is_none() => "all units leased, or announced in a moment".into(),
             None => String::new(),
         };
+        let record = records.iter().find(|record| record.address == offer.provider);
         let price = offer.terms.price_per_second;
         let monthly = format_monthly(price);
         vec![
@@ -136,33 +150,31 @@ pub(crate) fn list(room: Room, offers: &[OfferInfo]) -> String {
             } else {
                 offer.series.get(..8).unwrap_or_default().to_owned()
             },
-            match offer.mine {
-                true => "me".into(),
-                false if room.is_wide() => offer.provider.to_string(),
-                false => short(&offer.provider),
-            },
-            offer.terms.units.to_string(),
-            describe(&offer.terms.unit),
+            if offer.mine { "me".into() } else { provider::label(offer.provider, room) },
+            values::size(&offer.terms.unit, room),
             if offer.terms.unit == sublet_market::storage::UNIT {
                 monthly.clone()
             } else {
                 format_hourly(price)
             },
             monthly.split_once('/').map_or(monthly.clone(), |(amount, _)| amount.to_owned()),
-            offer.points.to_string(),
-            Uptime::from(offer.uptime).to_string(),
+            offer.terms.units.to_string(),
+            record.map(|record| hours(record.paid_seconds)).unwrap_or_default(),
+            Uptime::from(offer.uptime).percent().map(|percent| format!("{percent}%")).unwrap_or_default(),
+            record.map(|record| format!("{}/{}", record.failures(), record.leases)).unwrap_or_default(),
+            regions_of(&offer.terms.traits).next().unwrap_or_default().to_owned(),
             offer.terms.traits.iter().collect::<Vec<_>>().join(" "),
             state,
         ]
     });
-    // Beside a remark the unit gives way, and not the series that `offer cancel` needs.
+    // Beside a remark the size gives way, and not the series that `offer cancel` needs.
     let has_remarks = offers.iter().any(|offer| offer.digest.is_none());
     let columns = COLUMNS.map(|column| match column {
         ("series", _) if has_remarks => ("series", 0),
-        ("unit", _) if has_remarks => ("unit", 2),
+        ("size", _) if has_remarks => ("size", 2),
         other => other,
     });
-    fitted(room, &columns, rows.collect())
+    fitted_sparse(room, &columns, rows.collect())
 }
 
 /// What a provider earns at most by an offer, all units leased.

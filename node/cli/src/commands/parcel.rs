@@ -14,12 +14,12 @@ use anyhow::{Context as _, ensure};
 use serde_json::json;
 use sublet_api::{
     client::ApiClient,
-    types::{BidInfo, LeaseInfo, PowerOrder},
+    types::{BidInfo, PowerOrder},
 };
 use sublet_base::ssh;
 use sublet_market::{
     Power, SnapshotHead,
-    amount::format_rate,
+    amount::format_mib,
     machine::{BundleHead, MAX_HEAD_BYTES},
     manifest::split_image,
 };
@@ -41,15 +41,14 @@ fn key(context: &Context) -> anyhow::Result<LoginKey> {
     Ok(LoginKey::from_seed(&*context.home.ssh_seed()?))
 }
 
-/// Writes a snapshot of a machine into a new file.
-pub(crate) async fn download(
+/// Saves a machine's snapshot in a new file, and returns its size in bytes.
+pub(super) async fn save(
     context: &Context,
     id: B256,
     name: &str,
-    to: Option<PathBuf>,
+    to: &Path,
     with_image: bool,
-) -> anyhow::Result<()> {
-    let to = to.unwrap_or_else(|| format!("{name}.snapshot").into());
+) -> anyhow::Result<u64> {
     ensure!(to.symlink_metadata().is_err(), "{} exists already: name another file with --to", to.display());
     let dir = to.parent().filter(|dir| !dir.as_os_str().is_empty()).unwrap_or(Path::new("."));
     let cannot = || format!("cannot write {}", to.display());
@@ -61,7 +60,7 @@ pub(crate) async fn download(
     let bytes = match transfer::download(&mut provider, name, with_image).await {
         Err(TransferError::Io(_)) if with_image => {
             note(
-                "the provider gives no image out: this file goes on only at providers who have the same build",
+                "the provider does not export its image: this snapshot starts only at providers with the same build",
             );
             provider = context.client()?.connect_to(id, "snapshots").await?;
             transfer::download(&mut provider, name, false).await?
@@ -82,19 +81,30 @@ pub(crate) async fn download(
     }
     drop(sealer.finish().with_context(cannot)?);
     partial.as_file().sync_all().with_context(cannot)?;
-    partial.persist_noclobber(&to).with_context(cannot)?;
+    partial.persist_noclobber(to).with_context(cannot)?;
+    Ok(bytes)
+}
+
+/// `sublet snapshot download`
+pub(crate) async fn download(
+    context: &Context,
+    id: B256,
+    name: &str,
+    to: Option<PathBuf>,
+    with_image: bool,
+) -> anyhow::Result<()> {
+    let to = to.unwrap_or_else(|| format!("{name}.snapshot").into());
+    let bytes = save(context, id, name, &to, with_image).await?;
     let data = json!({ "file": to, "bytes": bytes });
     // A grantee has no bid for the machine.
     let bid: Option<BidInfo> = context.client()?.bid(id).await.ok().map(|bid| bid.base);
     context.output.print(&data, |_| {
-        let size = bid.as_ref().filter(|bid| bid.unit.vcpus > 0).map(|BidInfo { unit, units, .. }| {
-            format!(" --vcpus {} --memory {}MiB --units {units}", unit.vcpus, unit.memory_mib)
-        });
-        let rate = bid.as_ref().map_or_else(|| "PRICE".to_owned(), |bid| format_rate(bid.max_rate));
+        let size = bid.and_then(|bid| bid.unit.checked_mul(bid.units)).filter(|size| size.vcpus > 0);
+        let size =
+            size.map(|size| format!(" --vcpus {} --memory {}", size.vcpus, format_mib(size.memory_mib)));
         let file = ssh::quoted(&to.display().to_string());
-        let command =
-            format!("bid post --from-snapshot {file}{} --max-rate '{rate}'", size.unwrap_or_default());
-        format!("{} has the snapshot; go on with it elsewhere: {}", to.display(), context.command(&command))
+        let command = context.command(&format!("rent --from-snapshot {file}{}", size.unwrap_or_default()));
+        format!("saved the snapshot in {}; start a machine from it: {command}", to.display())
     })
 }
 
@@ -164,7 +174,7 @@ impl Parcel {
             }
         }
         transfer::finish_upload(&mut provider).await?;
-        let lease: LeaseInfo = client.lease(id).await?;
+        let lease = client.lease(id).await?;
         if !lease.stopped {
             note("the machine starts with this disk…");
             let order = PowerOrder { power: Power::Start };

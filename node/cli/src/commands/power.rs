@@ -2,7 +2,6 @@
 
 use std::path::PathBuf;
 
-use alloy_primitives::B256;
 use clap::Subcommand;
 use sublet_adapter::Connection;
 use sublet_api::types::{LeaseInfo, NewSnapshot, PowerOrder, Role};
@@ -26,18 +25,18 @@ use crate::{
 /// Power and snapshots of a machine.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Machine {
-    /// Open the machine's serial console, for who has locked itself out of ssh. Ctrl-] ends it.
+    /// Attach to a machine's serial console. Ctrl-] detaches.
     Console {
-        /// The lease's id or its first digits, or the machine's name.
+        /// Machine name, lease id or id prefix.
         #[arg(value_parser = values::id)]
         lease: String,
     },
-    /// Take a snapshot of the machine's disk while it runs; see `sublet snapshot`.
+    /// Take a snapshot of a machine's disk, as `sublet snapshot create` does.
     Snapshot {
-        /// The lease's id or its first digits, or the machine's name.
+        /// Machine name, lease id or id prefix.
         #[arg(value_parser = values::id)]
         lease: String,
-        /// What it is called: a-z, 0-9, `-`, `_` and `.`; by default after the time.
+        /// The snapshot's name: a-z, 0-9, `-`, `_` and `.`; by default made from the time.
         #[arg(long)]
         name: Option<String>,
     },
@@ -52,17 +51,21 @@ impl Machine {
                 note("connected; Ctrl-] ends the session, Return may show where it stands");
                 Ok(terminal::connect(console).await?)
             }
-            Self::Snapshot { lease, name } => {
-                let id = context.lease_id(&lease).await?;
-                let name = name.unwrap_or_else(|| format!("at-{}", wall::unix_seconds()));
-                let body = NewSnapshot { name: name.clone() };
-                let all: Vec<Snapshot> = context.client()?.take_snapshot(id, &body).await?;
-                context.output.print(&all, |_| {
-                    format!("took {name}; go back to it with `sublet snapshot restore {id} {name}`")
-                })
-            }
+            Self::Snapshot { lease, name } => create(context, &lease, name).await,
         }
     }
+}
+
+async fn create(context: &Context, lease: &str, name: Option<String>) -> anyhow::Result<()> {
+    let id = context.lease_id(lease).await?;
+    let name = name.unwrap_or_else(|| format!("at-{}", wall::unix_seconds()));
+    let all = context.client()?.take_snapshot(id, &NewSnapshot { name: name.clone() }).await?;
+    context.output.print(&all, |_| {
+        format!(
+            "took {name}; restore it with `{}`",
+            context.command(&format!("snapshot restore {lease} {name}"))
+        )
+    })
 }
 
 /// The way to a machine's console: for its buyer through both nodes; on its provider's host through the backend itself, with
@@ -77,15 +80,27 @@ async fn console(context: &Context, lease: &LeaseInfo) -> anyhow::Result<Connect
 /// Snapshots of machines' disks: kept by the provider as long as the disk.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Snapshots {
+    /// Take a snapshot of a running machine's disk.
+    Create {
+        /// Machine name, lease id or id prefix.
+        #[arg(value_parser = values::id)]
+        lease: String,
+        /// The snapshot's name: a-z, 0-9, `-`, `_` and `.`; by default made from the time.
+        name: Option<String>,
+        /// The name, as `lease snapshot` takes it.
+        #[arg(long = "name", id = "name_flag", conflicts_with = "name", hide = true)]
+        name_flag: Option<String>,
+    },
     /// List a machine's snapshots, the oldest first.
+    #[command(visible_alias = "ls")]
     List {
-        /// The lease's id or its first digits, or the machine's name.
+        /// Machine name, lease id or id prefix.
         #[arg(value_parser = values::id)]
         lease: String,
     },
-    /// Set the disk back to a snapshot. What has been written since is lost, and the machine starts anew.
+    /// Restore a snapshot. Everything written since is lost, and the machine reboots.
     Restore {
-        /// The lease's id or its first digits, or the machine's name.
+        /// Machine name, lease id or id prefix.
         #[arg(value_parser = values::id)]
         lease: String,
         /// The snapshot.
@@ -94,9 +109,11 @@ pub(crate) enum Snapshots {
         #[arg(long, short)]
         yes: bool,
     },
-    /// Write a snapshot into a file that only this home can read. It can go on at any provider who has a build of its image.
+    /// Download a snapshot into a file that only this home can decrypt.
+    ///
+    /// `sublet rent --from-snapshot FILE` starts it at any provider that has a build of its image.
     Download {
-        /// The lease's id or its first digits, or the machine's name.
+        /// Machine name, lease id or id prefix.
         #[arg(value_parser = values::id)]
         lease: String,
         /// The snapshot.
@@ -104,14 +121,15 @@ pub(crate) enum Snapshots {
         /// The new file; by default the snapshot's name with `.snapshot`.
         #[arg(long, value_name = "FILE")]
         to: Option<PathBuf>,
-        /// Leave the image out: the file is smaller, and goes on only at providers who have the same build.
+        /// Leave the base image out. The file is smaller, but starts only at providers with the same build.
         #[arg(long)]
         without_image: bool,
     },
-    /// Give a machine the disk of a snapshot that was downloaded before. What it has now is lost, its snapshots too, and it
-    /// starts anew.
+    /// Replace a machine's disk with a downloaded snapshot.
+    ///
+    /// Its current disk and its snapshots are lost, and it reboots.
     Upload {
-        /// The lease's id or its first digits, or the machine's name.
+        /// Machine name, lease id or id prefix.
         #[arg(value_parser = values::id)]
         lease: String,
         /// The file.
@@ -121,8 +139,9 @@ pub(crate) enum Snapshots {
         yes: bool,
     },
     /// Delete a snapshot.
+    #[command(visible_alias = "rm")]
     Delete {
-        /// The lease's id or its first digits, or the machine's name.
+        /// Machine name, lease id or id prefix.
         #[arg(value_parser = values::id)]
         lease: String,
         /// The snapshot.
@@ -133,16 +152,17 @@ pub(crate) enum Snapshots {
 impl Snapshots {
     pub(crate) async fn run(self, context: &Context) -> anyhow::Result<()> {
         match self {
+            Self::Create { lease, name, name_flag } => create(context, &lease, name.or(name_flag)).await,
             Self::List { lease } => {
                 let id = context.lease_id(&lease).await?;
                 let all: Vec<Snapshot> = context.client()?.snapshots(id).await?;
-                context.output.print(&all, |all| list(id, all))
+                context.output.print(&all, |all| list(&lease, all))
             }
             Self::Restore { lease, name, yes } => {
                 let id = context.lease_id(&lease).await?;
                 note(format!("what the machine has written since {name} will be lost"));
                 confirm(yes)?;
-                note("setting the disk back…");
+                note("restoring the disk…");
                 let all: Vec<Snapshot> = context.client()?.restore_snapshot(id, &name).await?;
                 context.output.print(&all, |_| format!("the disk is as it was at {name}"))
             }
@@ -157,7 +177,7 @@ impl Snapshots {
                 confirm(yes)?;
                 let client = context.client()?;
                 parcel.give(&client, id).await?;
-                let lease: LeaseInfo = client.lease(id).await?;
+                let lease = client.lease(id).await?;
                 context.output.print(&lease, |_| format!("the machine has the disk of {}", file.display()))
             }
             Self::Delete { lease, name } => {
@@ -169,16 +189,16 @@ impl Snapshots {
     }
 }
 
-fn list(id: B256, all: &[Snapshot]) -> String {
+fn list(lease: &str, all: &[Snapshot]) -> String {
     if all.is_empty() {
-        return format!("no snapshots yet: take one with `sublet lease snapshot {id}`");
+        return format!("no snapshots yet: take one with `sublet snapshot create {lease}`");
     }
     table(&["name", "taken"], all.iter().map(|one| vec![one.name.clone(), time(one.taken_at)]))
 }
 
 /// Stops, starts or reboots a machine.
-pub(crate) async fn switch(context: &Context, lease: &str, power: Power) -> anyhow::Result<()> {
-    let id = context.lease_id(lease).await?;
+pub(crate) async fn switch(context: &Context, name: &str, power: Power) -> anyhow::Result<()> {
+    let id = context.lease_id(name).await?;
     let client = context.client()?;
     if power == Power::Stop {
         volumes::wait::back_up_all(&client, id).await?;
@@ -191,10 +211,10 @@ pub(crate) async fn switch(context: &Context, lease: &str, power: Power) -> anyh
     let lease: LeaseInfo = client.power(id, &PowerOrder { power }).await?;
     context.output.print(&lease, |lease| match power {
         Power::Stop => format!(
-            "the machine is stopped and its disk is kept. The lease goes on and costs {}: `sublet start {id}` starts the \
-             machine, `sublet close {id}` ends the lease",
+            "the machine is stopped and its disk is kept. The lease goes on and costs {}: `sublet start {name}` starts the \
+             machine, `sublet close {name}` ends the lease",
             price(lease.rate)
         ),
-        Power::Start | Power::Reboot => format!("the machine runs: log in with `sublet ssh {id}`"),
+        Power::Start | Power::Reboot => format!("the machine runs: log in with `sublet ssh {name}`"),
     })
 }

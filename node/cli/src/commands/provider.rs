@@ -1,10 +1,12 @@
-//! `sublet provider`: this host, seen by who wants to lease it out.
+//! `sublet provider`: any provider's record, and this host as a provider.
 
 use std::time::{Duration, Instant};
 
+use alloy_primitives::Address;
 use clap::Subcommand;
-use sublet_api::extras::FullDrain;
+use sublet_api::{extras::FullDrain, providers::short_name};
 
+use super::provider_record;
 use crate::{
     context::Context,
     errors::Shown,
@@ -16,10 +18,19 @@ use crate::{
 /// What a provider asks of its own host.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Provider {
-    /// See whether this host can run machines as node.toml says: programs, images, KVM, isolation, GPUs. Needs no running node.
+    /// Show a provider's record: paid hours, attested uptime and failures.
+    Show {
+        /// Its address, or the short name of one that has an offer in the book.
+        provider: String,
+    },
+    /// Check that this host can run machines as configured.
+    ///
+    /// Checks programs, images, KVM, isolation and GPUs. Needs no running node.
     Check,
-    /// Empty this host, to restart or mend it: sell nothing more, and let the buyers' nodes take their machines to other providers,
-    /// where they have allowed that. The other buyers get a maintenance notice, and wait as long as the offer stated. Lists what is left; exit code 4 while that stays.
+    /// Stop selling, and empty this host for maintenance.
+    ///
+    /// Buyers who have allowed it migrate their machines to other providers. The others get a maintenance notice, and wait as long
+    /// as the offer stated. Lists the machines that are left, and exits with 4 while there are any.
     Drain {
         /// Wait until all machines that can leave have left.
         #[arg(long)]
@@ -27,11 +38,11 @@ pub(crate) enum Provider {
     },
     /// Sell again after `drain`.
     Resume,
-    /// An AWS account whose instances are leased out: what it would sell, and what is left in it.
+    /// Plan and audit an AWS account whose instances are sold.
     #[cfg(feature = "aws")]
     #[command(subcommand)]
     Aws(crate::offline::aws::AwsCommand),
-    /// An Incus or LXD server whose machines are leased out.
+    /// Manage an Incus or LXD server whose machines are sold.
     #[command(subcommand)]
     Incus(crate::offline::incus::IncusCommand),
 }
@@ -39,6 +50,7 @@ pub(crate) enum Provider {
 impl Provider {
     pub(crate) async fn run(self, context: &Context) -> anyhow::Result<()> {
         match self {
+            Self::Show { provider } => provider_record::show(context, &provider).await,
             Self::Check => host::check(context).await,
             Self::Drain { wait } => drain(context, wait).await,
             Self::Resume => {
@@ -52,7 +64,13 @@ impl Provider {
     }
 }
 
-/// How often it is looked whether machines have left.
+/// A provider in a list: its short name, and its address or the first digits of that.
+pub(super) fn label(provider: Address, room: Room) -> String {
+    let digits = if room.is_wide() { usize::MAX } else { "0x1234".len() };
+    format!("{} {}", short_name(provider), provider.to_string().chars().take(digits).collect::<String>())
+}
+
+/// How often the machines that are left are polled.
 const POLL: Duration = Duration::from_millis(500);
 
 /// How long the buyers' answers to the maintenance notice are waited for.

@@ -102,7 +102,7 @@ pub(super) fn prices(estimate: &Estimate) -> String {
     let Estimate { providers, cheapest, top, is_ceiling, .. } = *estimate;
     let up_to = if top > cheapest { format!(", at most {}", prices(top)) } else { String::new() };
     let ceiling = if is_ceiling {
-        "\n  there are dearer offers: without --max-rate no more is paid than three times the median"
+        "\n  there are more expensive offers: without --max-rate, the limit is three times the median price"
     } else {
         ""
     };
@@ -146,13 +146,13 @@ pub(super) async fn heard(client: &ApiClient) -> anyhow::Result<(Vec<OfferInfo>,
 
 /// Moves tokens into the Market. Ctrl-C does not call the transactions back.
 pub(super) async fn deposit(client: &ApiClient, amount: Amount) -> anyhow::Result<()> {
-    note(format!("depositing {amount}…"));
+    note(format!("depositing {}…", amount.about()));
     let mut signals = Signals::new()?;
     let body = MoveTokens { amount };
     tokio::select! {
         done = client.deposit(&body) => done.map(drop).map_err(Into::into),
         _ = signals.next() => Err(Interrupted(format!(
-            "{amount} may still go into the Market, and no bid was posted: see `sublet wallet balance`"
+            "{} may still go into the Market, and no bid was posted: see `sublet wallet balance`", amount.about()
         ))
         .into()),
     }
@@ -164,17 +164,17 @@ pub(super) async fn can_deposit(context: &Context, wallet: &Wallet, missing: u12
         return Err(Refused(format!(
             "this needs {} in the Market; {} is free there and {} in the wallet {}: get {} more (on a devnet, `sublet \
              faucet`)",
-            Amount(missing.saturating_add(wallet.free.0)),
-            wallet.free,
-            wallet.wallet,
+            Amount(missing.saturating_add(wallet.free.0)).at_least(),
+            wallet.free.about(),
+            wallet.wallet.about(),
             short(&wallet.address),
-            Amount(missing - wallet.wallet.0)
+            Amount(missing - wallet.wallet.0).at_least()
         )));
     }
     // A deposit is a transaction of the wallet; what follows, the provider can send.
     if wallet.gas_wei.0 == 0 && !context.is_gas_free().await {
         return Err(Refused(format!(
-            "the wallet {} has no gas money: send some of the chain's native currency to it (on a devnet, `sublet \
+            "the wallet {} has no gas: send some of the chain's native currency to it (on a devnet, `sublet \
              faucet`)",
             wallet.address
         )));

@@ -4,15 +4,20 @@
 //! follows it to the ssh command. Everything that it does can be done in single steps with `wallet` and `bid`.
 
 use alloy_primitives::Address;
-use clap::Args;
-use sublet_api::types::Amount;
-use sublet_market::{TradeTerms, amount::format_duration, sla::SlaTerms};
+use clap::{ArgGroup, Args};
+use sublet_api::types::{Amount, Wallet};
+use sublet_market::{
+    Token, TradeTerms,
+    amount::format_duration,
+    sla::{Percent, SlaTerms},
+};
 
 use super::{
     bid_text,
     default_image::{self, ImageIsDefault},
     fitting::{CHOOSE_IMAGE, Estimate, Wish},
     follow::{self, Wait},
+    from_snapshot::FromSnapshot,
     quote::{self, cost},
     start::StartArgs,
     volumes,
@@ -27,14 +32,16 @@ use crate::{
 
 /// Rent a machine: estimate the price, ask to confirm, deposit, bid, wait, print the ssh command.
 #[derive(Debug, Args)]
+// A new disk would replace what was restored into the volumes.
+#[command(group(ArgGroup::new("first_disk").args(["from_snapshot", "volumes"])))]
 pub(crate) struct Rent {
     #[command(flatten)]
     unit: UnitArgs,
-    /// Length of the lease, from 5m to 366d; paid in advance into escrow, what is not used comes back.
+    /// Length of the lease, from 5m to 366d. It is prepaid, and unused time is refunded.
     #[arg(long = "for", default_value = "1h", value_parser = values::lease_duration)]
     #[arg(value_name = "DURATION", help_heading = "Time")]
     duration: u32,
-    /// Top rate: the most to pay, for example 9/h; by default the price of the third cheapest
+    /// Maximum price, for example 9/h; by default the price of the third cheapest
     /// provider that fits, and never more than three times the median.
     #[arg(long, value_parser = values::rate, value_name = "PRICE", help_heading = "Price and funds")]
     max_rate: Option<u64>,
@@ -42,8 +49,8 @@ pub(crate) struct Rent {
     #[arg(long = "trait", value_parser = values::one_trait)]
     #[arg(value_name = "KEY=VALUE", help_heading = "Machine")]
     traits: Vec<String>,
-    /// Uptime that the provider must promise, in percent of each day, in the words of its offer: what is missing is paid
-    /// back out of its bond.
+    /// Minimum uptime that the provider must promise, in percent of each day. Downtime beyond its promise is refunded from its
+    /// bond.
     #[arg(long, value_name = "PERCENT", help_heading = "Machine")]
     uptime: Option<SlaTerms>,
     /// The only account that may provide it.
@@ -51,6 +58,8 @@ pub(crate) struct Rent {
     provider: Option<Address>,
     #[command(flatten)]
     image_is_default: ImageIsDefault,
+    #[command(flatten)]
+    from_snapshot: FromSnapshot,
     #[command(flatten)]
     start: StartArgs,
     /// Skip the confirmation. Without --image and --volume the machine then boots tiny, and otherwise Debian where an offer has it.
@@ -71,6 +80,7 @@ impl Rent {
             image: self.start.image()?,
             duration: self.duration,
         };
+        let snapshot = self.from_snapshot.open(context, &mut wish, 1).await?;
         let (mut offers, peers) = quote::heard(&client).await?;
         if let Some(provider) = self.provider {
             offers.retain(|offer| offer.provider == provider);
@@ -84,6 +94,7 @@ impl Rent {
         quote::retain_acceptable(&mut offers, &policy);
         // Scripts pass --yes, and keep the default that they were written for. That one cannot mount volumes.
         if self.image_is_default.0
+            && snapshot.is_none()
             && (!self.yes || !policy.volumes.is_empty())
             && let Some(debian) = default_image::with_debian(&wish, &offers, peers, self.max_rate)
         {
@@ -95,13 +106,21 @@ impl Rent {
             }
             wish = debian;
         }
+        wish.take_offered_uptime(&offers)?;
         let estimate = quote::estimate(&wish, &offers, peers, self.max_rate)?;
         // Before any money is moved: a key file that cannot be read, a name that is taken and a budget are found out here.
         let terms = TradeTerms { provider: self.provider, ..quote::terms(&wish, &estimate)? };
-        let bid = self.start.bid(context, terms, wish.image.clone())?;
+        let mut bid = self.start.bid(context, terms, wish.image.clone())?;
+        if let Some(snapshot) = &snapshot {
+            snapshot.allow_any_build(&mut bid, &offers)?;
+        }
         let check = quote::check(context, &client, &bid).await?;
-        let missing = check.missing.0;
-        note(self.describe(&wish, &estimate, deployment.params.notice, missing));
+        let mut missing = check.missing.0;
+        if policy.top_up_budget > 0 {
+            let prepaid = u128::from(estimate.top) * u128::from(self.duration);
+            missing = with_top_ups(missing, prepaid, policy.top_up_budget, &client.wallet().await?.base);
+        }
+        note(self.describe(&wish, &estimate, deployment.params.notice, (missing, policy.top_up_budget)));
         quote::print_extras(&check);
         confirm(self.yes)?;
         if missing > 0 {
@@ -109,31 +128,53 @@ impl Rent {
         }
         let name = bid.machine.name.as_deref();
         let posted = follow::post(&client, client.post_bid(&bid), Wait::WhileThereIsHope).await?;
+        if let Some(snapshot) = snapshot {
+            snapshot.upload(&client, posted.id).await?;
+        }
         volumes::wait::until_mounted(&client, posted.id, &policy.volumes).await?;
         context.output.print(&posted, |posted| bid_text::running(context, posted, name))
     }
 
     /// All that somebody should know before saying yes.
-    fn describe(&self, wish: &Wish, estimate: &Estimate, notice: u32, missing: u128) -> String {
+    fn describe(
+        &self,
+        wish: &Wish,
+        estimate: &Estimate,
+        notice: u32,
+        (missing, top_ups): (u128, u128),
+    ) -> String {
         let Estimate { cheapest, top, .. } = *estimate;
         let deposit = if missing == 0 {
             String::new()
         } else {
-            format!("\n  moves {} from the wallet into the Market first", Amount(missing))
+            format!("\n  moves {} from the wallet into the Market first", Amount(missing).about())
         };
+        let promise = SlaTerms::of(&wish.traits).ok().flatten();
+        let promise = promise.map(|terms| format!(", and is promised {}% uptime", Percent(terms.uptime_bps)));
+        let top_ups = (top_ups > 0).then(|| {
+            format!("\n  while the node runs, it spends up to {} more on top-ups", Amount(top_ups).about())
+        });
         let length = format_duration(u64::from(self.duration));
         format!(
-            "{} for {length}\n  boots the image {}\n{}\n  {length} cost {}, at most {}, paid in advance; what is not used comes back\n  ending it sooner \
+            "{} for {length}\n  boots the image {}{}\n{}\n  {length} cost {}, at most {}, paid in advance; what is not used comes back{}\n  ending it sooner \
              costs the time until then and {} of notice, {}\n  transactions cost gas besides, in the chain's native currency{deposit}",
             describe(&wish.unit),
             wish.image,
+            promise.unwrap_or_default(),
             quote::prices(estimate),
             cost(cheapest, self.duration),
             cost(top, self.duration),
+            top_ups.unwrap_or_default(),
             format_duration(u64::from(notice)),
             cost(cheapest, notice),
         )
     }
+}
+
+/// What to deposit so that top-ups can be paid too, as far as the wallet reaches: the node pays them from the Market only.
+fn with_top_ups(missing: u128, prepaid: u128, budget: u128, wallet: &Wallet) -> u128 {
+    let spare = if missing > 0 { 0 } else { wallet.free.0.saturating_sub(prepaid) };
+    Token::adopted().payable(missing.saturating_add(budget.saturating_sub(spare))).min(wallet.wallet.0)
 }
 
 #[cfg(test)]

@@ -32,7 +32,7 @@ pub(crate) struct StartArgs {
     /// Port of the machine that you can reach, beside ssh's: 80, or 53/udp; may be given several times.
     #[arg(long = "port", value_parser = values::port, value_name = "PORT", help_heading = "Machine")]
     ports: Vec<values::OpenPort>,
-    /// Uptime that validators must have found of the provider's machines in thirty days, in percent.
+    /// Minimum attested uptime of the provider's machines over thirty days, in percent.
     #[arg(long, default_value = "0", value_parser = values::percent, value_name = "PERCENT", help_heading = "Machine")]
     min_uptime: u16,
     #[command(flatten)]
@@ -44,19 +44,19 @@ pub(crate) struct StartArgs {
     /// SHA-256 of the disk that --image names by its address, as `sha256sum` prints it.
     #[arg(long, value_parser = values::sha256, value_name = "HEX", help_heading = "Machine")]
     image_sha256: Option<String>,
-    /// What the machine is called, by itself and by `sublet lease ssh NAME`; by default a name made of the lease's id.
+    /// The machine's name, for commands and as its host name; by default made from the lease's id.
     #[arg(long, value_parser = host_name, value_name = "NAME", help_heading = "Machine")]
     name: Option<String>,
-    /// File of at most 16 KiB that the machine carries out at its first start: a script that begins with `#!`, or
+    /// File of at most 16 KiB that the machine runs at its first boot: a script that begins with `#!`, or
     /// cloud-init's `#cloud-config`. Needs an image with cloud-init, such as debian-12.
     #[arg(long, value_name = "FILE", help_heading = "Machine")]
     user_data: Option<PathBuf>,
-    /// Variable that logins, services and user data find in their environment; `NAME` alone takes the value that it has
-    /// here. May be given several times.
+    /// Environment variable for logins, services and user data; `NAME` alone takes its local
+    /// value. May be given several times.
     #[arg(long = "env", value_name = "NAME=VALUE", help_heading = "Machine")]
     env: Vec<String>,
-    /// File that the machine has from its first start on, `LOCAL:REMOTE` or `LOCAL:REMOTE:MODE`, for example
-    /// `app.conf:/etc/app.conf:0600`. May be given several times; all together have room for 56 KiB.
+    /// File to write at the first boot, `LOCAL:REMOTE` or `LOCAL:REMOTE:MODE`, for example
+    /// `app.conf:/etc/app.conf:0600`. May be given several times; 56 KiB in all.
     #[arg(long = "file", value_name = "LOCAL:REMOTE", help_heading = "Machine")]
     files: Vec<String>,
     /// Volume to mount and back up, for example data:/srv; a new name creates one. May be given several times.
@@ -66,17 +66,21 @@ pub(crate) struct StartArgs {
     /// layout with other machines.
     #[arg(long, help_heading = "Machine")]
     cold_boot: bool,
-    /// Private network that the machine is to be in, where others reach it by its name: see `sublet net create`.
+    /// Private network to join, in which others reach the machine by its name: see `sublet net create`.
     #[arg(long, requires = "name", value_name = "NAME", help_heading = "Machine")]
     net: Option<String>,
-    /// Label by which `sublet bill` sorts what it costs, for example team=ml; may be given several times.
+    /// Label by which `sublet bill` groups costs, for example team=ml; may be given several times.
     #[arg(long = "label", value_name = "KEY=VALUE", help_heading = "Price and funds")]
     labels: Vec<String>,
-    /// Let the provider ask your node to take the machine to another one when it empties its host: for the rest of the time, at
-    /// the same top rate. A spot machine that its cloud takes back is rented anew, with a new disk.
+    /// Budget for automatic top-ups, for example 5. Whenever the funds run low, the lease is extended by its original length.
+    #[arg(long, default_value = "0", value_parser = values::amount)]
+    #[arg(value_name = "AMOUNT", help_heading = "Price and funds")]
+    auto_top_up: u128,
+    /// Migrate the machine when its provider drains the host, for the remaining time and at the same maximum price. After a spot
+    /// interruption, a replacement with an empty disk is rented.
     #[arg(long, help_heading = "Behaviour")]
     allow_evacuation: bool,
-    /// Refuse machines that their provider leases from another one because its own host is full: offers of such say sublet=yes.
+    /// Refuse resold machines, whose offers have the trait sublet=yes.
     #[arg(long, help_heading = "Machine")]
     no_sublet: bool,
     /// What to do if the machine is unreachable, or its provider gives the lease up.
@@ -112,6 +116,7 @@ impl StartArgs {
         policy.no_sublet = self.no_sublet;
         policy.on_failure = self.on_failure;
         policy.allow_evacuation = self.allow_evacuation;
+        policy.top_up_budget = self.auto_top_up;
         policy.labels = self.labels()?;
         for given in &self.volumes {
             let (name, path) =
@@ -172,7 +177,7 @@ impl StartArgs {
                 .with_context(|| format!("cannot read {}", local.display()))?;
             ensure!(
                 bytes.len() <= MAX_MANIFEST_CONTENT_BYTES,
-                "{} has more than {MAX_MANIFEST_CONTENT_BYTES} bytes: copy it with `sublet lease cp` once the machine runs",
+                "{} has more than {MAX_MANIFEST_CONTENT_BYTES} bytes: copy it with `sublet cp` once the machine runs",
                 local.display()
             );
             let file = MachineFile { content: bytes.into(), mode: mode.unwrap_or(own_mode) };

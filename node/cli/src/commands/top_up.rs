@@ -1,7 +1,7 @@
 //! `sublet lease top-up`: by the running node, or sender on the chain.
 
 use clap::Args;
-use sublet_api::types::{LeaseInfo, TopUp as Body, Transaction};
+use sublet_api::types::{TopUp as Body, Transaction};
 
 use crate::{
     context::Context,
@@ -14,10 +14,10 @@ use crate::{
 /// Which lease goes on for how long.
 #[derive(Debug, Args)]
 pub(crate) struct TopUp {
-    /// The lease's id or its first digits, or the machine's name.
+    /// Machine name, lease id or id prefix.
     #[arg(value_parser = values::id)]
     lease: String,
-    /// Time to add, within the provider's longest lease.
+    /// Time to add, up to the offer's maximum duration.
     #[arg(long = "for", value_parser = values::top_up, value_name = "DURATION")]
     duration: u32,
     #[command(flatten)]
@@ -33,15 +33,14 @@ impl TopUp {
         let (done, funded_until) = match target {
             Target::Node(client) => {
                 let done = client.top_up(id, &Body { seconds }).await?;
-                let lease: LeaseInfo = client.lease(id).await?;
-                (done, lease.funded_until)
+                (done, client.lease(id).await?.funded_until)
             }
             Target::Chain(sender) => sender.top_up(id, seconds).await?,
         };
         let native = Native::of(context);
         context.output.print(&done, |tx: &Transaction| {
             format!(
-                "{} in {} (fee {}); the lease is funded until {}",
+                "{} in {} (gas {}); the lease is funded until {}",
                 tx.call,
                 short(&tx.tx),
                 native.format(tx.fee.0),

@@ -3,12 +3,15 @@
 use std::sync::Arc;
 
 use alloy_primitives::{Address, B256};
-use sublet_api::types::{EndCost, EndedLease, Operator, Role, Transaction};
+use sublet_api::{
+    extras::LeaseTotal,
+    types::{EndCost, EndedLease, Operator, Role, Transaction},
+};
 use sublet_chain::{Call, Chain, ChainOptions, InfraOrder};
 use sublet_daemon::{
     config::Config,
     http::{
-        end_cost,
+        end_cost, lease_total,
         wallet::{transaction, transactions},
     },
     node::connect_chain,
@@ -88,6 +91,10 @@ impl Sender {
         );
         let role = if view.buyer == maker { Role::Buyer } else { Role::Provider };
         Ok(end_cost::cost(&view, role, ending, self.chain.now(), self.chain.params())?)
+    }
+
+    pub(crate) async fn total(&self, id: B256) -> anyhow::Result<Option<LeaseTotal>> {
+        Ok(lease_total::read(&self.chain, id, Vec::new()).await?)
     }
 
     /// Makes the call whose cost the user has confirmed.

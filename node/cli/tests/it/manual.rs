@@ -1,12 +1,16 @@
 //! The manual says what is so: its commands are those of this binary, its links lead somewhere, its site has all pages.
 
 use std::{
+    collections::BTreeSet,
     fs,
     path::{Path, PathBuf},
 };
 
-use clap::{CommandFactory as _, Parser as _};
+use clap::{CommandFactory as _, error::ErrorKind};
 use sublet::Cli;
+
+/// The pages that are generated from the code.
+const GENERATED: [&str; 4] = ["commands", "configuration", "metrics", "routes"];
 
 /// What stands for a value in examples, and a value.
 const PLACES: [(&str, &str); 7] = [
@@ -19,41 +23,62 @@ const PLACES: [(&str, &str); 7] = [
     ("MULTIADDR", "/ip4/192.0.2.7/tcp/4001/p2p/12D3KooWGtkEdZpKjL22X7whouCCzKJAZEWauST4cvhbGAjWJFv2"),
 ];
 
-fn docs() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs")
+fn root() -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../..").canonicalize().unwrap()
 }
 
-/// Name and text of each page.
-fn pages() -> Vec<(String, String)> {
-    let entries = fs::read_dir(docs()).unwrap().map(|entry| entry.unwrap().path());
-    let pages = entries.filter(|path| path.extension().is_some_and(|extension| extension == "md"));
+/// Path from the root and text of each file that a pattern matches.
+fn files(pattern: &str) -> Vec<(String, String)> {
+    let root = root();
+    let paths = glob::glob(&format!("{}/{pattern}", glob::Pattern::escape(root.to_str().unwrap()))).unwrap();
     let read = |path: PathBuf| {
-        (path.file_name().unwrap().to_str().unwrap().to_owned(), fs::read_to_string(path).unwrap())
+        (path.strip_prefix(&root).unwrap().display().to_string(), fs::read_to_string(&path).unwrap())
     };
-    pages.map(read).collect()
+    paths.map(|path| read(path.unwrap())).collect()
+}
+
+/// The manual, and the pages at the root.
+fn pages() -> Vec<(String, String)> {
+    [files("docs/**/*.md"), files("*.md")].concat()
+}
+
+fn is_generated(page: &str) -> bool {
+    GENERATED.iter().any(|name| page == format!("docs/reference/{name}.md"))
+}
+
+/// A page without its fenced blocks.
+fn prose(text: &str) -> String {
+    text.split("\n```").step_by(2).collect()
 }
 
 /// The commands of a page's blocks, each in one line.
 fn commands(text: &str) -> Vec<String> {
     let blocks = text.split("\n```").skip(1).step_by(2);
     let whole = blocks.map(|block| block.replace("\\\n", " ")).collect::<Vec<_>>().join("\n");
-    let commands = whole.lines().map(|line| line.trim().trim_start_matches("sudo "));
-    let ours = commands.filter_map(|line| {
-        let line = line.replacen("sublet-service ", "sublet ", 1);
-        line.starts_with("sublet ").then_some(line)
-    });
-    // What is left out cannot be tried.
-    ours.filter(|line| !line.contains('…') && !line.contains(" | ")).collect()
+    let typed = whole.lines().map(|line| line.split_once("$ ").map_or(line, |(_, command)| command));
+    typed.filter_map(ours).collect()
+}
+
+/// The commands that a page's sentences and tables name.
+fn mentions(text: &str) -> Vec<String> {
+    prose(text).split('`').skip(1).step_by(2).filter_map(|span| ours(&span.replace('\n', " "))).collect()
+}
+
+fn ours(line: &str) -> Option<String> {
+    let line = line.trim().trim_start_matches("sudo ").replacen("sublet-service ", "sublet ", 1);
+    line.starts_with("sublet ").then_some(line)
 }
 
 /// Words as a shell has them, as far as the manual needs it.
 fn words(line: &str) -> Vec<String> {
-    let (mut words, mut word, mut quoted, mut begun) = (Vec::new(), String::new(), false, false);
+    let (mut words, mut word, mut quote, mut begun) = (Vec::new(), String::new(), None, false);
     for c in line.chars() {
         match c {
-            '"' => (quoted, begun) = (!quoted, true),
-            '#' | '>' if !quoted && !begun => break,
-            ' ' if !quoted => {
+            _ if quote == Some(c) => quote = None,
+            _ if quote.is_some() => word.push(c),
+            '"' | '\'' => (quote, begun) = (Some(c), true),
+            '#' | '>' | '<' | '|' | '&' | '…' if !begun => break,
+            ' ' => {
                 if begun {
                     words.push(std::mem::take(&mut word));
                 }
@@ -72,40 +97,90 @@ fn words(line: &str) -> Vec<String> {
     words.into_iter().map(filled).collect()
 }
 
+/// Why the binary does not take a command. Of one that is not `whole`, only the names of commands and flags are checked.
+fn refusal(command: &str, whole: bool) -> Option<clap::Error> {
+    let error = sublet::parse(&words(command).into_iter().map(Into::into).collect::<Vec<_>>()).err()?;
+    let is_unknown = matches!(error.kind(), ErrorKind::InvalidSubcommand | ErrorKind::UnknownArgument);
+    (error.use_stderr() && (whole || is_unknown)).then_some(error)
+}
+
 #[test]
 fn every_command_of_the_manual_is_one_that_the_binary_takes() {
     let (mut tried, mut wrong) = (0, Vec::new());
-    for (page, text) in pages() {
-        for command in commands(&text) {
-            let read = Cli::try_parse_from(words(&command));
-            wrong.extend(
-                read.err().filter(clap::Error::use_stderr).map(|e| format!("docs/{page}: `{command}`: {e}")),
-            );
+    for (page, text) in pages().into_iter().filter(|(page, _)| page != "docs/reference/commands.md") {
+        let typed = commands(&text).into_iter().map(|command| (!command.contains('…'), command));
+        for (whole, command) in typed.chain(mentions(&text).into_iter().map(|command| (false, command))) {
+            wrong.extend(refusal(&command, whole).map(|error| format!("{page}: `{command}`: {error}")));
             tried += 1;
         }
     }
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
-    assert!(tried > 50, "{tried} commands were found");
+    assert!(tried > 400, "{tried} commands were found");
+    assert!(refusal("sublet rent --nothing", false).is_some() && refusal("sublet ssh", true).is_some());
+}
+
+/// The anchors of a page's headings, as GitHub and mdBook make them.
+fn anchors(text: &str) -> BTreeSet<String> {
+    let anchor = |heading: &str| {
+        let kept = heading.trim().chars().filter(|c| c.is_alphanumeric() || "-_ ".contains(*c));
+        kept.collect::<String>().to_lowercase().replace(' ', "-")
+    };
+    prose(text)
+        .lines()
+        .filter(|line| line.starts_with('#'))
+        .map(|line| anchor(line.trim_start_matches('#')))
+        .collect()
 }
 
 #[test]
-fn every_link_of_the_manual_leads_to_a_page() {
+fn every_link_leads_to_a_file_and_to_a_heading_in_it() {
+    let mut dead = Vec::new();
     for (page, text) in pages() {
-        for link in text.split("](").skip(1).filter_map(|rest| rest.split([')', ' ']).next()) {
-            let path = link.split('#').next().unwrap_or_default();
-            if !path.is_empty() && !path.contains("://") {
-                assert!(docs().join(path).exists(), "docs/{page} links to {link}");
+        for link in prose(&text).split("](").skip(1).filter_map(|rest| rest.split([')', ' ']).next()) {
+            let (path, anchor) = link.split_once('#').unwrap_or((link, ""));
+            let here = root().join(&page);
+            let target = if path.is_empty() { here } else { here.with_file_name(path) };
+            let has_anchor =
+                || anchor.is_empty() || anchors(&fs::read_to_string(&target).unwrap()).contains(anchor);
+            if !(path.contains("://") || (target.exists() && has_anchor())) {
+                dead.push(format!("{page} links to {link}"));
             }
+        }
+    }
+    assert!(dead.is_empty(), "{dead:#?}");
+}
+
+#[test]
+fn every_page_that_a_message_or_a_comment_names_exists() {
+    let sources =
+        ["node/*/src/**/*.rs", "provider-adapters/*/src/**/*.rs", "configs/*.toml"].map(files).concat();
+    let name = regex_lite::Regex::new(r"[ `(](docs/[a-z/-]+\.md)").unwrap();
+    let named = sources
+        .iter()
+        .flat_map(|(file, text)| name.captures_iter(text).map(move |found| (file, found[1].to_owned())));
+    let (found, missing): (Vec<_>, Vec<_>) = named.partition(|(_, page)| root().join(page).exists());
+    assert!(missing.is_empty() && found.len() > 50, "{missing:#?}");
+}
+
+#[test]
+fn the_site_and_the_contents_have_every_page() {
+    for list in ["docs/SUMMARY.md", "docs/README.md"] {
+        let text = fs::read_to_string(root().join(list)).unwrap();
+        for (page, _) in files("docs/*/*.md") {
+            assert!(text.contains(&format!("]({})", &page["docs/".len()..])), "{list} does not have {page}");
         }
     }
 }
 
 #[test]
-fn the_site_has_every_page() {
-    let summary = fs::read_to_string(docs().join("SUMMARY.md")).unwrap();
-    for (page, _) in pages().into_iter().filter(|(page, _)| page != "SUMMARY.md") {
-        assert!(summary.contains(&format!("]({page})")), "docs/SUMMARY.md does not have {page}");
-    }
+fn the_manual_and_the_readme_stay_short() {
+    let count = |files: Vec<(String, String)>| {
+        let written =
+            files.iter().filter(|(page, _)| !is_generated(page) && !page.starts_with("docs/design/"));
+        written.map(|(_, text)| text.split_whitespace().count()).sum::<usize>()
+    };
+    let (manual, readme) = (count(files("docs/**/*.md")), count(files("README.md")));
+    assert!(manual <= 60_000 && readme <= 800, "the manual has {manual} words, and the README {readme}");
 }
 
 /// The visible commands that have no subcommands, by their full names.

@@ -133,6 +133,11 @@ impl Session {
         self.facts[name].as_str().unwrap()
     }
 
+    /// The screen of the last command.
+    pub(super) fn previous(&self) -> &str {
+        &self.previous
+    }
+
     /// The devnet's folder.
     pub(super) fn dir(&self) -> PathBuf {
         self.root.path().join("net")

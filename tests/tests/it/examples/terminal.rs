@@ -24,7 +24,7 @@ fn dialogue(command: &str) -> &'static [(&'static str, &'static str)] {
         ["sublet", "node", "run"] => &[("is up;", CTRL_C)],
         ["sublet", "top"] => &[("free in the Market", "q")],
         ["sublet", "lease", "console", _] => &[("connected;", "\x1d")],
-        ["sublet", "lease", "forward", ..] => &[("until Ctrl-C", CTRL_C)],
+        ["sublet", "forward", ..] | ["sublet", "lease", "forward", ..] => &[("until Ctrl-C", CTRL_C)],
         _ => &[],
     }
 }

@@ -302,13 +302,10 @@ impl Launch {
             let traits =
                 Traits::new(machine.traits.iter().chain(more.iter().copied()).collect::<BTreeSet<_>>())?;
             let image_hint = if machine.unit.gpus > 0 { "; GPUs need the image docker-gpu" } else { "" };
-            anyhow::Ok(Wish {
-                unit: machine.unit,
-                traits,
-                image: machine.image.clone(),
-                image_hint,
-                duration,
-            })
+            let mut wish =
+                Wish { unit: machine.unit, traits, image: machine.image.clone(), image_hint, duration };
+            wish.take_offered_uptime(offers)?;
+            anyhow::Ok(wish)
         };
         let with_ingress = ingress.into_iter().flat_map(|ingress| [vec![ingress, INTERNET], vec![ingress]]);
         for more in with_ingress.chain([vec![INTERNET]]) {

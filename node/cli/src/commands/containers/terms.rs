@@ -32,7 +32,7 @@ pub(super) struct MarketArgs {
     pub(super) disk: Option<u32>,
     #[command(flatten)]
     pub(super) offers: OfferArgs,
-    /// Uptime that the provider must promise, in percent of each day, in the words of its offer.
+    /// Minimum uptime that the provider must promise, in percent of each day.
     #[arg(long, value_name = "PERCENT", help_heading = "Machine")]
     uptime: Option<SlaTerms>,
     /// The most to pay, for example 9/h; by default as for `sublet rent`.
@@ -169,8 +169,11 @@ impl MarketArgs {
     pub(super) fn lacks(&self, needs: &Needs, machine: &Machine) -> anyhow::Result<Vec<String>> {
         let (unit, traits) = (self.minimum_unit(needs)?, self.required_traits(needs)?);
         let size = (!machine.unit.covers(&unit)).then(|| format!("the size {}", values::describe(&unit)));
-        let traits =
-            traits.iter().filter(|one| !machine.traits.contains(one)).map(|one| format!("the trait {one}"));
+        let promised = SlaTerms::of(&machine.traits)?;
+        let kept = self.uptime.filter(|wanted| promised.is_some_and(|terms| terms.satisfies(wanted)));
+        let is_met =
+            |one: &str| machine.traits.contains(one) || kept.is_some_and(|kept| kept.uptime_trait() == one);
+        let traits = traits.iter().filter(|one| !is_met(one)).map(|one| format!("the trait {one}"));
         Ok(size.into_iter().chain(traits).collect())
     }
 

@@ -1,0 +1,97 @@
+//! `sublet provider show`
+
+use alloy_primitives::Address;
+use sublet_api::{
+    client::ApiClient,
+    providers::{ProviderProfile, short_name},
+    types::OffersWanted,
+};
+use sublet_market::sla::Uptime;
+
+use crate::{context::Context, errors::Refused, output::facts, values::time};
+
+pub(super) async fn show(context: &Context, text: &str) -> anyhow::Result<()> {
+    let client = context.client()?;
+    let address = match text.parse() {
+        Ok(address) => address,
+        Err(_) => named(text, sellers(&client).await?)?,
+    };
+    context.output.print(&client.provider(address).await?, describe)
+}
+
+async fn sellers(client: &ApiClient) -> anyhow::Result<Vec<Address>> {
+    let machines = client.offers(&OffersWanted { taken: true, ..OffersWanted::default() }).await?;
+    Ok(machines.iter().chain(&client.storage_offers().await?).map(|offer| offer.provider).collect())
+}
+
+/// Anybody can take an address with another's short name, so a shared name means nobody.
+fn named(name: &str, mut sellers: Vec<Address>) -> Result<Address, Refused> {
+    sellers.retain(|address| short_name(*address) == name);
+    sellers.sort_unstable();
+    sellers.dedup();
+    match sellers[..] {
+        [address] => Ok(address),
+        [] => Err(Refused(format!(
+            "'{name}' is neither an address nor the name of a provider with an offer: see `sublet offer list --wide`"
+        ))),
+        _ => {
+            let all = sellers.iter().map(Address::to_string).collect::<Vec<_>>().join(", ");
+            Err(Refused(format!("several providers are called {name}: give one of {all}")))
+        }
+    }
+}
+
+/// `0.4 h`, `1250 h`; rounded down.
+pub(super) fn hours(seconds: u64) -> String {
+    match seconds / 360 {
+        tenths @ 1..100 => format!("{}.{} h", tenths / 10, tenths % 10),
+        tenths => format!("{} h", tenths / 10),
+    }
+}
+
+fn describe(profile: &ProviderProfile) -> String {
+    let ProviderProfile { leases, running, buyers, never_started, rejected, given_up, .. } = profile;
+    let uptime = Uptime::from(profile.uptime);
+    let uptime =
+        if uptime.slots == 0 { "none attested".to_owned() } else { format!("{uptime} slots in 30 days") };
+    let failures = profile.failures();
+    let mut rows = vec![
+        ("name", profile.name.clone()),
+        ("address", profile.address.to_string()),
+        ("paid time", hours(profile.paid_seconds)),
+        ("leases", format!("{leases}, {running} running")),
+        ("buyers", buyers.to_string()),
+        (
+            "failures",
+            format!("{failures}: {never_started} never started, {rejected} rejected, {given_up} given up"),
+        ),
+        ("uptime", uptime),
+        ("points", profile.points.to_string()),
+    ];
+    rows.extend(profile.counted_since.map(|since| ("counted since", time(since))));
+    facts(&rows)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_name_that_two_providers_share_means_neither() {
+        let (honest, name) = (Address::ZERO, short_name(Address::ZERO));
+        let mut others = (1_u32..).map(|n| Address::left_padding_from(&n.to_be_bytes()));
+        let impostor = others.find(|address| short_name(*address) == name).unwrap();
+        assert_eq!(named(&name, vec![honest, Address::repeat_byte(1), honest]).unwrap(), honest);
+        let refused = named(&name, vec![honest, impostor]).unwrap_err().to_string();
+        assert!(
+            refused.contains(&honest.to_string()) && refused.contains(&impostor.to_string()),
+            "{refused}"
+        );
+        named("nobody", vec![honest]).unwrap_err();
+    }
+
+    #[test]
+    fn short_times_have_a_decimal() {
+        assert_eq!([0, 359, 1_500, 35_999, 36_000].map(hours), ["0 h", "0 h", "0.4 h", "9.9 h", "10 h"]);
+    }
+}
