@@ -159,7 +159,9 @@ pub(crate) fn load(text: &str, findings: &Findings) -> Result<Node, DocumentErro
         let (event, span) = event.map_err(|error| DocumentError::at(error.marker().into(), error.info()))?;
         loader.take(event, &span)?;
     }
-    loader.root.ok_or_else(|| DocumentError::whole("the document is empty: see docs/workloads/deployments.md for one"))
+    loader.root.ok_or_else(|| {
+        DocumentError::whole("the document is empty: see docs/workloads/deployments.md for one")
+    })
 }
 
 impl Loader<'_> {
