@@ -1,9 +1,10 @@
 // A machine's page.
 
 import assert from 'node:assert/strict';
+import { readFileSync } from 'node:fs';
 
 import { until } from './network.mjs';
-import { go, narrow, number } from './page.mjs';
+import { downloaded, go, narrow, number } from './page.mjs';
 
 const COLLEAGUE = `0x${'c0'.repeat(20)}`;
 const MARKUP = '<img src=x onerror=alert(1)>';
@@ -11,6 +12,11 @@ const SCRIPT_URL = 'javascript:alert(1)';
 
 const web1 = async (net) => JSON.parse(await net.sublet('-o', 'json', 'lease', 'list')).find((lease) => lease.name === 'web1');
 const links = (within) => within.getByRole('link').evaluateAll((all) => all.map((link) => link.getAttribute('href')));
+const tab = (page, name) => page.getByRole('navigation', { name: 'Parts of this machine' }).getByRole('link', { name }).click();
+const confirm = async (page, name) => {
+  await page.getByRole('dialog').getByRole('button', { name, exact: true }).click();
+  await page.getByRole('dialog').waitFor({ state: 'detached', timeout: 60_000 });
+};
 
 /** Starts on the page of web1. */
 export const terminal = [
@@ -27,7 +33,64 @@ export const terminal = [
     await picture(page, 'machine');
     await page.getByRole('button', { name: 'Close the terminal' }).click();
     // Its own counters, which the node logs in to read.
-    await page.locator('polyline').first().waitFor({ timeout: 20_000 });
+    await page.getByTestId('chart').first().waitFor({ timeout: 20_000 });
+  }],
+
+  ['its page tells what it is, and time is added at the price that is shown', async ({ page, net }) => {
+    const before = await web1(net);
+    assert.match(await page.getByTestId('details').innerText(), /1 vCPU[^]*tiny[^]*Region[^]*Addresses/);
+    await page.getByRole('button', { name: 'Add time' }).click();
+    await page.getByRole('radio', { name: '10 minutes' }).check();
+    assert.equal(await number(page.getByTestId('price')), Number(BigInt(before.rate) * 600n) / 1e18);
+    await confirm(page, 'Pay');
+    await until('ten more minutes', 10, async () => (await web1(net)).funded_until === before.funded_until + 600);
+  }],
+
+  ['a file goes to the machine and back, and its serial console answers', async ({ page, net, check }) => {
+    await tab(page, 'Files');
+    await page.getByLabel('Files to upload').setInputFiles({ name: 'a note.txt', mimeType: 'text/plain', buffer: Buffer.from('there and back') });
+    await page.getByLabel('Folder on the machine').fill('/tmp');
+    await page.getByRole('button', { name: 'Upload', exact: true }).click();
+    await page.getByText('written to /tmp').waitFor();
+    await page.getByLabel('Path on the machine').fill('/tmp/a note.txt');
+    assert.equal(readFileSync(await downloaded(page, 'Download'), 'utf8'), 'there and back');
+    await check(page, 'files');
+    await tab(page, 'Console');
+    await page.getByRole('button', { name: 'Connect' }).click();
+    await until('the serial console', 15, async () => {
+      await net.sublet('lease', 'ssh', 'web1', '--', 'echo over the wire >/dev/console');
+      return (await page.locator('.xterm-rows').innerText()).includes('over the wire');
+    });
+    await page.getByRole('button', { name: 'Disconnect' }).click();
+  }],
+
+  ['a snapshot is taken, and deleted after a question', async ({ page, check }) => {
+    await tab(page, 'Snapshots');
+    await page.getByLabel('Name (optional)').fill('first');
+    await page.getByRole('button', { name: 'Take a snapshot' }).click();
+    await page.getByTestId('snapshot').filter({ hasText: 'first' }).getByRole('button', { name: 'Delete' }).click();
+    await check(page, 'snapshots');
+    await confirm(page, 'Delete');
+    await page.getByText('There is no snapshot yet').waitFor();
+  }],
+
+  ['a migration shows its cost, and bids no more than that', async ({ page, net, check }) => {
+    // The node checks it. Carrying it out would take minutes.
+    let asked;
+    await page.route('**/migrate', (route) => (asked = route.request().postDataJSON()) && route.fulfill({ status: 409, json: { detail: 'not now' } }));
+    await tab(page, 'Manage');
+    await page.getByRole('button', { name: 'Migrate' }).click();
+    await page.getByRole('radio', { name: 'Cold' }).check();
+    const migrate = page.getByRole('dialog').getByRole('button', { name: 'Migrate' });
+    await migrate.click({ trial: true });
+    await check(page, 'migration');
+    const shown = await number(page.getByTestId('price'));
+    await migrate.click();
+    await page.getByText('not now').waitFor();
+    assert.deepEqual([asked.max_rate, asked.live], [(await web1(net)).rate, false]);
+    assert(shown > 1.5 && shown <= 3, `it costs ${shown}`);
+    await page.keyboard.press('Escape');
+    await page.unroute('**/migrate');
   }],
 ];
 
@@ -42,8 +105,8 @@ export const running = [
     await page.goto(await net.link(home));
     await go(page, 'Provider');
     await page.getByTestId('lease').getByRole('link').first().click();
-    const line = page.locator('polyline').first();
-    await line.waitFor();
+    const line = page.getByTestId('chart').locator('polyline').first();
+    await line.waitFor({ state: 'attached' });
     const before = await line.getAttribute('points');
     await until('the plot moves', 10, async () => (await line.getAttribute('points')) !== before);
     await check(page, 'usage');
@@ -54,6 +117,7 @@ export const running = [
   ['a colleague is let in to the machine, and out again', async ({ page, check }) => {
     await go(page, 'Overview');
     await page.getByRole('link', { name: 'web1' }).click();
+    await tab(page, 'Access');
     await page.getByRole('button', { name: 'Let somebody in' }).click();
     await page.getByLabel('Account').fill(COLLEAGUE);
     await page.getByLabel('For how long').fill('2h');
@@ -63,6 +127,17 @@ export const running = [
     await grant.getByText('view,ssh').waitFor({ timeout: 20_000 });
     await grant.getByRole('button', { name: 'Take back' }).click();
     await grant.waitFor({ state: 'detached', timeout: 20_000 });
+  }],
+
+  ['a port is shared with another node, and taken back', async ({ page }) => {
+    await page.getByRole('button', { name: 'Share a port' }).click();
+    await page.getByLabel('Node key').fill(`0x${'c0'.repeat(32)}`);
+    await confirm(page, 'Create the ticket');
+    const share = page.getByTestId('share');
+    await share.getByText(/^ticket-/).waitFor();
+    await share.getByRole('button', { name: 'Take back' }).click();
+    await share.waitFor({ state: 'detached' });
+    await tab(page, 'Overview');
   }],
 
   ['its uptime is seen, slot by slot', async ({ page, check, picture }) => {
@@ -84,10 +159,11 @@ export const running = [
   ['a port gets a public address, which serves its page until it is removed', async ({ page, context, net, check }) => {
     await net.sublet('lease', 'ssh', 'web1', '--', 'mkdir -p /tmp/www && echo it works >/tmp/www/page.txt && httpd -p 80 -h /tmp/www');
     await page.getByRole('link', { name: 'web1' }).click();
-    await page.getByLabel('TCP port').fill('81');
+    await tab(page, 'Networking');
+    await page.getByLabel('Port number').fill('81');
     await page.getByRole('button', { name: 'Open the port' }).click();
     await page.getByRole('button', { name: 'Close port 81' }).click();
-    await page.getByRole('button', { name: 'Let everybody reach port 81' }).waitFor({ state: 'detached' });
+    await page.getByRole('button', { name: 'Publish port 81 as TCP' }).waitFor({ state: 'detached' });
     assert.deepEqual((await web1(net)).ports, [80]);
     await page.getByRole('button', { name: 'Add an address' }).click();
     const form = page.getByRole('dialog');
@@ -103,6 +179,10 @@ export const running = [
     await address.getByText('ready', { exact: true }).waitFor();
     const [url] = await links(address);
     assert.match(url, /^http:\/\/web1-[\w.-]+\.localhost:\d+/);
+
+    await tab(page, 'Overview');
+    await page.getByTestId('details').getByRole('link', { name: url }).waitFor();
+    await tab(page, 'Networking');
 
     const visitor = await context.newPage();
     const visit = () => visitor.goto(new URL('/page.txt', url).href);
@@ -128,7 +208,7 @@ export const running = [
     ];
     const page = await context.newPage();
     await page.route('**/v1/addresses', (route) => route.fulfill({ json: fake }));
-    await page.goto(`${base}/#/machine/${id}`);
+    await page.goto(`${base}/#/machine/${id}/network`);
     const [own, shop] = [0, 1].map((at) => page.getByTestId('address').nth(at));
     await own.getByRole('button', { name: 'Remove' }).waitFor();
     for (const text of ['waiting', MARKUP, SCRIPT_URL, ...records.map(({ value }) => value)]) await own.getByText(text).waitFor();
@@ -139,6 +219,41 @@ export const running = [
     await narrow(page, 'addresses', check);
     await page.close();
   }],
+
+  ['fake warnings have buttons in place of commands', async ({ context, base, net, check }) => {
+    const { id } = await web1(net);
+    const warning = (kind, subject, what, remedy, more) => ({ kind, subject, what, remedy, severity: 'warning', ...more });
+    const fake = [
+      warning('lease_ends_soon', id, 'web1: the funds end in 50 s', 'sublet lease top-up web1 --for 10m'),
+      warning('machine_down', id, 'web1: it does not answer: see `sublet logs web1`', 'sublet lease show web1'),
+      warning('funds_short', id, 'web1: 3 CTK are missing', 'sublet wallet deposit 3'),
+      warning('job_paused', 'render', `the job is paused: ${MARKUP}`, 'sublet job retry render', { severity: 'problem', incident_at: 1 }),
+      warning('of_a_later_release', '', 'something is wrong', 'ask its provider', { severity: 'note' }),
+    ];
+    const page = await context.newPage();
+    await page.route('**/v1/conditions', (route) => route.fulfill({ json: fake }));
+    await page.goto(`${base}/#/overview`);
+    const all = page.getByTestId('conditions');
+    for (const text of [MARKUP, 'something is wrong: ask its provider']) await all.getByText(text).waitFor();
+    assert.doesNotMatch(await all.innerText(), /sublet/);
+    const buttons = (await all.getByRole('button').allInnerTexts()).map((text) => text.trim());
+    assert.deepEqual(buttons, ['Add time', 'Reboot', 'Reject', 'Add funds', 'Acknowledge']);
+    assert((await links(all)).includes('#/jobs'));
+    await narrow(page, 'warnings', check);
+    await all.getByRole('button', { name: 'Reject' }).click();
+    await page.getByRole('dialog').getByText('The provider loses reputation').waitFor();
+    await page.close();
+  }],
+
+  ['a machine that is powered off has a warning, whose button powers it on', async ({ page, net }) => {
+    await page.getByRole('link', { name: 'web1' }).click();
+    await tab(page, 'Manage');
+    await page.getByRole('button', { name: 'Power off' }).click();
+    await page.getByRole('dialog').getByRole('button', { name: 'Power off' }).click();
+    await page.getByTestId('conditions').getByRole('button', { name: 'Power on' }).click({ timeout: 60_000 });
+    await until('it runs', 60, async () => !(await web1(net)).stopped);
+    await go(page, 'Overview');
+  }],
 ];
 
 /** Ends web1, and leaves its cost in `given.paid`. Starts and ends on the overview. */
@@ -146,7 +261,7 @@ export const ending = [
   ['the lease is ended, and the money is back', async (given) => {
     const { page } = given;
     await page.getByRole('link', { name: 'web1' }).click();
-    await page.getByRole('button', { name: 'End the lease' }).click();
+    await page.getByRole('button', { name: 'End the lease' }).first().click();
     await page.getByText('comes back to you').waitFor();
     await page.getByRole('dialog').getByRole('button', { name: 'End the lease' }).click();
     await page.getByTestId('reason').getByText('closed by its buyer').waitFor({ timeout: 30_000 });

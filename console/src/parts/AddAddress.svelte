@@ -8,6 +8,7 @@
   import { node } from '../lib/node.svelte';
   import { t } from '../lib/texts';
   import type { PublicAddress } from '../lib/types';
+  import Notice from '../ui/Notice.svelte';
   import Act from './Act.svelte';
   import Ask from './Ask.svelte';
 
@@ -62,7 +63,7 @@
     </select>
     <small>{t.addresses.gatewayHint}</small>
   </label>
-  {#if replaced}<div class="notice"><p>{t.addresses.replaces(replaced.name)}</p></div>{/if}
+  {#if replaced}<Notice text={t.addresses.replaces(replaced.name)} />{/if}
   <Act kind="primary" run={add}>{replaced ? t.addresses.replace : t.addresses.confirm}</Act>
 </Ask>
 

@@ -1,13 +1,38 @@
 <script lang="ts">
-  // Pays for as much time again as the machine was rented for.
+  // A button that pays for more time of a running machine, after a dialog with the cost.
+  import ClockPlus from '@lucide/svelte/icons/clock-plus';
+
   import { post } from '../lib/api';
-  import { duration } from '../lib/format';
+  import { time } from '../lib/format';
   import { node } from '../lib/node.svelte';
   import { t } from '../lib/texts';
-  import Act from './Act.svelte';
+  import Purchase from '../machine/Purchase.svelte';
+  import Time from '../machine/Time.svelte';
+  import Ask from './Ask.svelte';
 
   let { id, kind = '' }: { id: string; kind?: string } = $props();
-  const seconds = $derived(Math.max(300, node.bids.find((bid) => bid.id === id)?.duration ?? 3600));
+  const lease = $derived(node.leases.find((one) => one.id === id));
+  let asking = $state(false);
+  let seconds = $state(0);
+
+  const topUp = (seconds: number) => async () => {
+    await post(`/v1/leases/${id}/top-up`, { seconds });
+    asking = false;
+  };
 </script>
 
-<Act {kind} run={() => post(`/v1/leases/${id}/top-up`, { seconds })}>{t.machine.topUp}: {duration(seconds)}</Act>
+<button class={kind} onclick={() => ([asking, seconds] = [true, 3600])}><ClockPlus />{t.machine.topUp}</button>
+
+{#if asking && lease}
+  <Ask title={t.machine.topUp} close={() => (asking = false)}>
+    <Time bind:seconds />
+    <!-- The owner's money pays for a granted machine. -->
+    <Purchase
+      label={t.machine.topUpUntil(time(lease.funded_until + seconds))}
+      cost={BigInt(lease.rate) * BigInt(seconds)}
+      missing={lease.granted ? 0n : undefined}
+      action={t.machine.pay}
+      run={topUp(seconds)}
+    />
+  </Ask>
+{/if}

@@ -1,13 +1,18 @@
 <script lang="ts">
   // The public HTTP addresses of a machine.
+  import Globe from '@lucide/svelte/icons/globe';
+
   import { get, remove } from '../lib/api';
+  import { node } from '../lib/node.svelte';
   import { mayTrade } from '../lib/scope';
   import { t } from '../lib/texts';
   import type { Lease, PublicAddress } from '../lib/types';
   import { watching } from '../lib/watching';
+  import Badge from '../ui/Badge.svelte';
+  import Card from '../ui/Card.svelte';
+  import Notice from '../ui/Notice.svelte';
   import Act from './Act.svelte';
   import AddAddress from './AddAddress.svelte';
-  import Pill from './Pill.svelte';
   import Url from './Url.svelte';
 
   const EVERY_MS = 3_000;
@@ -36,6 +41,13 @@
   $effect(() => watching(EVERY_MS, () => void read()));
   void mayTrade().then((may) => (mayChange = may));
 
+  // The machine's overview shows them too.
+  const urls = $derived(addresses.flatMap((one) => one.urls).join());
+  $effect(() => {
+    void urls;
+    void node.readDetails().catch(() => undefined);
+  });
+
   async function changed() {
     revision += 1;
     await read();
@@ -49,18 +61,17 @@
   const TONES = { ready: 'good', waiting: 'warn', ending: '' } as const;
 </script>
 
-<section class="card stack" data-test="addresses">
-  <div class="row apart">
-    <h2>{t.addresses.title}</h2>
+<Card title={t.addresses.title} icon={Globe} hint={t.addresses.hint} data-test="addresses">
+  {#snippet actions()}
     {#if mayChange && all && ports.length}<button class="small" onclick={() => (adding = true)}>{t.addresses.add}</button>{/if}
-  </div>
-  {#if problem}<div class="notice bad"><p>{problem}</p></div>{/if}
+  {/snippet}
+  {#if problem}<Notice kind="bad" text={problem} />{/if}
   {#each addresses as one (one.name)}
     <div class="stack address" data-test="address">
       <div class="row apart">
         <div class="row">
           <b>{one.name}</b>
-          <Pill text={t.addresses.state[stateOf(one)]} kind={TONES[stateOf(one)]} />
+          <Badge dot text={t.addresses.state[stateOf(one)]} kind={TONES[stateOf(one)]} />
           <span class="soft">{t.addresses.target(one.port, one.passthrough)}</span>
         </div>
         {#if one.workload}
@@ -70,7 +81,7 @@
         {/if}
       </div>
       {#each one.urls as url, at (at)}<p><Url {url} /></p>{/each}
-      {#if one.problem}<div class="notice"><p>{one.problem}</p></div>{/if}
+      {#if one.problem}<Notice text={one.problem} />{/if}
       {#if one.domain && !one.ending}
         <table>
           <caption class="soft">{t.addresses.records(one.domain)}</caption>
@@ -96,7 +107,7 @@
   {:else}
     {#if all}<p class="soft">{ports.length ? t.addresses.none : t.addresses.noPorts}</p>{/if}
   {/each}
-</section>
+</Card>
 
 {#if adding}<AddAddress id={lease.id} {ports} {addresses} added={changed} close={() => (adding = false)} />{/if}
 

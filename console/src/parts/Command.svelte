@@ -1,4 +1,7 @@
 <script lang="ts">
+  import Check from '@lucide/svelte/icons/check';
+  import Copy from '@lucide/svelte/icons/copy';
+
   import { t } from '../lib/texts';
 
   let { text }: { text: string } = $props();
@@ -13,7 +16,7 @@
 
 <div class="command">
   <code>{text}</code>
-  <button class="small" onclick={copy}><span aria-live="polite">{copied ? t.copied : t.copy}</span></button>
+  <button type="button" class="small" onclick={copy}>{#if copied}<Check />{:else}<Copy />{/if}<span aria-live="polite">{copied ? t.copied : t.copy}</span></button>
 </div>
 
 <style>
@@ -23,8 +26,12 @@
     justify-content: space-between;
     gap: 0.8rem;
     padding: 0.5rem 0.5rem 0.5rem 0.9rem;
-    border-radius: 10px;
+    border-radius: var(--radius-sm);
+    text-align: left;
     background: var(--sunk);
+  }
+  button {
+    flex: none;
   }
   code {
     overflow-wrap: anywhere;

@@ -1,42 +1,100 @@
 <script lang="ts">
-  // What `sublet status` shows of machines, deployments and the chain.
-  import { get, post } from '../lib/api';
+  // What `sublet status` warns of, each with the buttons that resolve it.
+  import { post, remove } from '../lib/api';
+  import { node } from '../lib/node.svelte';
+  import { Polled } from '../lib/polled.svelte';
   import { t } from '../lib/texts';
-  import type { Condition } from '../lib/types';
-  import { watching } from '../lib/watching';
+  import type { Condition, Lease } from '../lib/types';
+  import { backUp, power, withoutCommand } from '../machine/actions';
+  import Confirm from '../machine/Confirm.svelte';
+  import Migrate from '../machine/Migrate.svelte';
+  import { type Remedy, pageOf, remediesOf } from '../machine/remedies';
+  import Revive from '../machine/Revive.svelte';
+  import Notice from '../ui/Notice.svelte';
   import Act from './Act.svelte';
+  import AddTime from './AddTime.svelte';
+  import EndLease from './EndLease.svelte';
+  import MoveTokens from './MoveTokens.svelte';
 
+  /** With a lease, only the conditions of that one. */
+  let { lease }: { lease?: Lease } = $props();
   const EVERY_MS = 5_000;
+  const KINDS = { note: 'info', warning: 'warn', problem: 'bad' } as const;
+  const texts = t.conditions;
 
-  let all = $state.raw<Condition[]>([]);
+  const polled = new Polled<Condition[]>('/v1/conditions', EVERY_MS);
+  const all = $derived((polled.value ?? []).filter(({ subject }) => !lease || subject === lease.id));
+  /** What a lease says of itself before it runs, or if it is another account's. */
+  const others = $derived(!lease || all.length || lease.ended ? [] : [lease.warning, lease.trouble].filter((text) => text != null));
+  const summary = $derived(lease && [lease.state, lease.stopped, lease.funded_until, lease.warning, lease.trouble].join());
+  let dialog = $state.raw<{ remedy: Remedy; id: string } | undefined>();
 
-  async function read(): Promise<void> {
-    all = await get<Condition[]>('/v1/conditions');
+  $effect(() => {
+    if (summary) void polled.read();
+  });
+
+  const leaseOf = (id: string) => node.leases.find((one) => one.id === id);
+  /** An incident outlasts its lease, whose machine nothing can be done with then. */
+  const applies = (remedy: Remedy, { subject }: Condition) =>
+    ['deposit', 'resume', 'backUp'].includes(remedy) || leaseOf(subject)?.state === (remedy === 'revive' ? 'ended' : 'active');
+
+  function textOf({ what, remedy }: Condition, hasButtons: boolean) {
+    const isCommand = remedy.includes('sublet ');
+    return hasButtons && isCommand ? withoutCommand(what) : `${what}: ${remedy}`;
   }
 
-  async function acknowledge(subject: string): Promise<void> {
-    await post('/v1/conditions/acknowledge', { subject });
-    await read();
+  const then = (work: () => Promise<unknown>) => async () => {
+    await work();
+    await polled.read();
+  };
+  function close() {
+    dialog = undefined;
+    void polled.read();
   }
-
-  $effect(() => watching(EVERY_MS, () => void read().catch(() => undefined)));
 </script>
 
-{#if all.length}
-  <section class="stack" aria-label={t.overview.conditions} data-test="conditions">
-    {#each all as one, at (at)}
-      <div class:notice={one.severity !== 'note'} class:bad={one.severity === 'problem'} class:soft={one.severity === 'note'}>
-        <p>{one.what}: <code>{one.remedy}</code></p>
-        {#if one.incident_at}<Act kind="small" run={() => acknowledge(one.subject)}>{t.overview.acknowledge}</Act>{/if}
-      </div>
+{#if all.length || others.length}
+  <section class="stack tight" aria-label={texts.title} data-test="conditions">
+    {#each all as one, at (`${one.kind} ${one.subject} ${all.findIndex((other) => other.kind === one.kind && other.subject === one.subject) - at}`)}
+      {@const remedies = remediesOf(one).filter((remedy) => applies(remedy, one))}
+      {@const link = pageOf(one)}
+      {@const id = one.subject}
+      <Notice kind={KINDS[one.severity]} text={textOf(one, remedies.length > 0 || !!link)}>
+        {#each remedies as remedy (remedy)}
+          {#if remedy === 'addTime'}
+            <AddTime {id} kind="small" />
+          {:else if remedy === 'start'}
+            <Act kind="small" run={then(() => power(id, 'start'))}>{t.machine.start}</Act>
+          {:else if remedy === 'reboot'}
+            <Confirm kind="small" action={t.machine.reboot} title={t.machine.manage.rebootTitle} text={t.machine.manage.rebootText} run={then(() => power(id, 'reboot'))} />
+          {:else if remedy === 'resume'}
+            <Act kind="small" run={then(() => remove('/v1/provider/drain'))}>{texts.remedies.resume}</Act>
+          {:else if remedy === 'backUp'}
+            <Act kind="small" run={then(() => backUp(id))}>{texts.remedies.backUp}</Act>
+          {:else}
+            <button class="small" onclick={() => (dialog = { remedy, id })}>{texts.remedies[remedy]}</button>
+          {/if}
+        {/each}
+        {#if link && !lease}<a class="button small" href={link.href}>{texts.open[link.page]}</a>{/if}
+        {#if one.incident_at}
+          <Act kind="small" run={then(() => post('/v1/conditions/acknowledge', { subject: id }))}>{texts.acknowledge}</Act>
+        {/if}
+      </Notice>
     {/each}
+    {#each others as text, at (at)}<Notice {text} />{/each}
   </section>
 {/if}
 
-<style>
-  p,
-  code {
-    overflow-wrap: anywhere;
-    white-space: normal;
-  }
-</style>
+{#if dialog}
+  {@const { remedy, id } = dialog}
+  {@const subject = leaseOf(id)}
+  {#if remedy === 'deposit'}
+    <MoveTokens way="deposit" {close} />
+  {:else if remedy === 'close' || remedy === 'reject'}
+    <EndLease {id} way={remedy} {close} />
+  {:else if remedy === 'revive'}
+    <Revive {id} {close} />
+  {:else if subject}
+    <Migrate lease={subject} {close} />
+  {/if}
+{/if}

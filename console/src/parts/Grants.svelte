@@ -1,9 +1,12 @@
 <script lang="ts">
   // Who else may use a machine, and for what. All of it is on the chain, and counts within a block.
+  import Users from '@lucide/svelte/icons/users';
+
   import { get, post, remove } from '../lib/api';
   import { parseDuration, short, time } from '../lib/format';
   import { t } from '../lib/texts';
   import type { Grant } from '../lib/types';
+  import Card from '../ui/Card.svelte';
   import Act from './Act.svelte';
   import Ask from './Ask.svelte';
 
@@ -32,11 +35,8 @@
 </script>
 
 {#if all}
-  <section class="card stack">
-    <div class="row apart">
-      <h2>{t.grants.title}</h2>
-      <button class="small" onclick={() => (asking = true)}>{t.grants.add}</button>
-    </div>
+  <Card title={t.grants.title} icon={Users} hint={t.grants.hint}>
+    {#snippet actions()}<button class="small" onclick={() => (asking = true)}>{t.grants.add}</button>{/snippet}
     {#each all as one (one.account)}
       <div class="row apart" data-test="grant">
         <span><code title={one.account}>{short(one.account)}</code> <b>{one.roles}</b> <span class="soft">{until(one)}</span></span>
@@ -45,7 +45,7 @@
     {:else}
       <p class="soft">{t.grants.none}</p>
     {/each}
-  </section>
+  </Card>
 {/if}
 
 {#if asking}
@@ -61,27 +61,3 @@
     <Act kind="primary" disabled={!isReady} run={grant}>{t.grants.give}</Act>
   </Ask>
 {/if}
-
-<style>
-  fieldset {
-    display: grid;
-    gap: 0.3rem;
-    margin: 0;
-    padding: 0;
-    border: none;
-  }
-  legend {
-    font-size: 0.9rem;
-    color: var(--soft);
-  }
-  .check {
-    display: flex;
-    align-items: center;
-    gap: 0.5rem;
-    color: var(--text);
-  }
-  .check input {
-    width: auto;
-    min-height: 0;
-  }
-</style>

@@ -1,31 +1,32 @@
 <script lang="ts">
+  import HistoryIcon from '@lucide/svelte/icons/history';
+
   import { short, time } from '../lib/format';
   import { t } from '../lib/texts';
   import type { Lease } from '../lib/types';
+  import Card from '../ui/Card.svelte';
 
   let { lease }: { lease: Lease } = $props();
   const name = (event: object) => Object.keys(event)[0] ?? '';
 </script>
 
-<section class="card stack">
-  <h2>{t.machine.history}</h2>
+<Card title={t.machine.history} icon={HistoryIcon}>
   <ol>
     {#each lease.events.toReversed() as logged (`${logged.block}-${logged.log_index}`)}
-      <li>
+      <li class="row apart">
         <b>{t.machine.events[name(logged.event)] ?? name(logged.event)}</b>
         <span class="soft">{time(logged.timestamp)} · {t.machine.tx} <code title={logged.tx}>{short(logged.tx)}</code></span>
       </li>
     {/each}
   </ol>
-</section>
+</Card>
 
 <style>
-  li {
+  ol {
     display: grid;
-    padding: 0.5rem 0 0.5rem 1rem;
-    border-left: 2px solid var(--line);
+    gap: var(--space-2);
   }
-  span {
-    font-size: 0.9rem;
+  li {
+    row-gap: 0;
   }
 </style>

@@ -1,14 +1,15 @@
 <script lang="ts">
   import { t } from '../lib/texts';
 
-  let { lease }: { lease: string } = $props();
+  /** A shell by SSH, or else the serial console. */
+  let { lease, serial = false }: { lease: string; serial?: boolean } = $props();
   let place: HTMLElement;
 
   $effect(() => {
     let end: (() => void) | undefined;
     let gone = false;
     // Read here, so that the effect runs again for another machine.
-    const wanted = lease;
+    const wanted = serial ? `${lease}/serial` : lease;
     void import('../lib/terminal').then(({ open }) => {
       if (!gone) end = open(place, wanted);
     });
@@ -19,13 +20,13 @@
   });
 </script>
 
-<div class="terminal" bind:this={place} role="group" aria-label={t.machine.terminal}></div>
+<div class="terminal" bind:this={place} role="group" aria-label={serial ? t.machine.serial : t.machine.terminal}></div>
 
 <style>
   .terminal {
     height: 24rem;
     padding: 0.6rem;
-    border-radius: 10px;
+    border-radius: var(--radius);
     background: #11151b;
     font-family: var(--mono);
     overflow: hidden;

@@ -1,10 +1,13 @@
 <script lang="ts">
   // What validators have found of a machine whose provider promises uptime: a bar for each slot of the last day.
+  import ShieldCheck from '@lucide/svelte/icons/shield-check';
+
   import { get } from '../lib/api';
   import { time } from '../lib/format';
   import { t } from '../lib/texts';
   import type { Uptime } from '../lib/types';
   import { watching } from '../lib/watching';
+  import Card from '../ui/Card.svelte';
 
   let { id }: { id: string } = $props();
   const EVERY_MS = 30_000;
@@ -22,11 +25,7 @@
 </script>
 
 {#if found?.terms}
-  <section class="card stack" data-test="uptime">
-    <div class="row apart">
-      <h2>{t.uptime.title}</h2>
-      <span class="soft">{t.uptime.promised(found.terms)}</span>
-    </div>
+  <Card title={t.uptime.title} icon={ShieldCheck} hint={t.uptime.promised(t.launch.place.promise(found.terms))} data-test="uptime">
     {#if found.slots.length}
       <p><b class="big">{part(found.uptime)}</b> <span class="soft">{t.uptime.slots(found.uptime.slots)}</span></p>
       <ol aria-label={t.uptime.title}>
@@ -36,7 +35,7 @@
     {:else}
       <p class="soft">{found.counts_from ? t.uptime.from(time(found.counts_from)) : t.uptime.soon}</p>
     {/if}
-  </section>
+  </Card>
 {/if}
 
 <style>

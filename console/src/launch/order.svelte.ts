@@ -1,0 +1,136 @@
+import { parseAmount, parseDuration } from '../lib/format';
+import { common, topRate } from '../lib/market';
+import { node } from '../lib/node.svelte';
+import { route } from '../lib/route.svelte';
+import type { Offer } from '../lib/types';
+import { type Criteria, type Size, covers, fitting, forRent, sizeOf, sizes, traitsOf } from './offers';
+
+/** What a form needs of its machine. */
+export interface Needs {
+  /** Smaller sizes are not listed. */
+  minimum: Size;
+  /** The size that is suggested has at least this much memory, if any has. */
+  memoryMib: number;
+  /** Whether the machine pulls and runs containers. */
+  docker: boolean;
+  /** The trait of an ingress, which is required if any fitting offer has it. */
+  ingress?: string;
+  /** Seconds that are paid at once, where the form does not ask for a time. */
+  prepay?: number;
+}
+
+export const SMALLEST = sizeOf({});
+/** What Docker and a usual image need. */
+export const SMALLEST_WITH_DOCKER = sizeOf({ memory_mib: 512, disk_gib: 4 });
+
+/** The smallest machine for containers that state their needs. */
+export const minimumOf = ({ memoryMib = 0, diskGib = 0 }: { memoryMib?: number; diskGib?: number }): Size => ({
+  ...SMALLEST_WITH_DOCKER,
+  memory_mib: Math.max(SMALLEST_WITH_DOCKER.memory_mib, memoryMib),
+  disk_gib: Math.max(SMALLEST_WITH_DOCKER.disk_gib, diskGib),
+});
+
+const HOUR = 3600;
+/** Seconds that a bid stands. */
+const BID_LIFE = 300;
+
+/** The machine that a form orders, and its price by the order book as it is now. Rates are base units a second. */
+export class Order {
+  /** Until somebody chooses, a size is suggested. */
+  chosenSize = $state<Size | undefined>();
+  chosenImage = $state('');
+  wantsGpus = $state(false);
+  region = $state(route.query.get('region') ?? '');
+  uptime = $state((route.query.get('uptime') ?? '').replace(/^uptime=/, ''));
+  provider = $state('');
+  /** Seconds, `other` for a time that is typed, or `renew`. */
+  period = $state(String(HOUR));
+  typedTime = $state('');
+  typedLimit = $state('');
+  typedPrice = $state('');
+
+  readonly #needs: () => Needs;
+  readonly needs: Needs = $derived.by(() => this.#needs());
+  #frozen = $state.raw<Offer[] | undefined>();
+  readonly #live = $derived(forRent(node.offers ?? []));
+  readonly offers = $derived(this.#frozen ?? this.#live);
+
+  /** Whether the node keeps paying, up to a spending limit. */
+  readonly renews = $derived(this.period === 'renew' || !!this.needs.prepay);
+  readonly limit = $derived(this.renews ? parseAmount(this.typedLimit) : undefined);
+  readonly duration = $derived(
+    this.needs.prepay ?? (this.renews ? HOUR : this.period === 'other' ? (parseDuration(this.typedTime) ?? 0) : Number(this.period)),
+  );
+
+  readonly minimum: Size = $derived({ ...this.needs.minimum, gpus: this.wantsGpus ? 1 : 0 });
+  readonly #basis: Criteria = $derived({
+    size: this.minimum,
+    image: '',
+    region: this.region,
+    uptime: this.uptime,
+    provider: this.provider,
+    duration: this.duration || HOUR,
+    pulls: this.needs.docker,
+    ingress: '',
+  });
+  /** The offers that have the images to choose from. */
+  readonly anyImage = $derived(fitting(this.offers, { ...this.#basis, region: '', uptime: '', duration: HOUR }));
+  readonly image = $derived(
+    this.chosenImage || (this.needs.docker ? (this.wantsGpus ? 'docker-gpu' : 'docker') : (common(this.anyImage, 'image')[0] ?? 'tiny')),
+  );
+  readonly ingress = $derived.by(() => {
+    const ingress = this.needs.ingress ?? '';
+    return ingress && fitting(this.offers, { ...this.#basis, image: this.image, ingress }).length ? ingress : '';
+  });
+  readonly #anySize: Criteria = $derived({ ...this.#basis, image: this.image, ingress: this.ingress });
+  readonly sizes = $derived(sizes(fitting(this.offers, this.#anySize).filter(({ unit }) => this.wantsGpus || !unit.gpus)));
+  readonly size: Size = $derived.by(() => {
+    const suggested = this.sizes.find(({ unit }) => unit.memory_mib >= this.needs.memoryMib) ?? this.sizes[0];
+    return this.chosenSize ?? (suggested ? sizeOf(suggested.unit) : { ...this.minimum, memory_mib: this.needs.memoryMib });
+  });
+  readonly criteria: Criteria = $derived({ ...this.#anySize, size: this.size });
+  readonly traits = $derived(traitsOf(this.criteria));
+
+  /** Those that fit at any price. */
+  readonly matching = $derived(fitting(this.offers, this.criteria));
+  readonly #usual = $derived(topRate(this.matching));
+  readonly #ownRate = $derived((parseAmount(this.typedPrice) ?? 0n) / BigInt(HOUR));
+  /** The most that is bid. */
+  readonly top = $derived(this.#ownRate || this.#usual.top);
+  readonly isCeiling = $derived(!this.#ownRate && this.#usual.isCeiling);
+  readonly fit: Offer[] = $derived(this.matching.filter((offer) => BigInt(offer.price_per_second) <= this.top));
+  /** What is locked at first, at most. */
+  readonly prepaid = $derived(this.top * BigInt(this.duration));
+  readonly isTooSmall = $derived(!covers(this.size, this.minimum));
+  readonly isPriced = $derived(this.fit.length > 0 && this.duration > 0 && !this.isTooSmall);
+
+  constructor(needs: () => Needs) {
+    this.#needs = needs;
+  }
+
+  /** Keeps size and price as they are while a confirmed order is carried out. */
+  freeze(): void {
+    this.#frozen = this.#live;
+  }
+
+  thaw(): void {
+    this.#frozen = undefined;
+  }
+
+  /** The bid for this machine, to which a form adds its own fields. */
+  get bid(): Record<string, unknown> {
+    const key = node.status?.ssh_public_key;
+    return {
+      unit: { ...this.size },
+      units: 1,
+      traits: [`image=${this.image}`, ...this.traits],
+      max_rate: String(this.top),
+      min_points: 0,
+      duration: this.duration,
+      valid_for: BID_LIFE,
+      image: this.image,
+      ssh_authorized_keys: key ? [key] : [],
+      ...(this.provider ? { provider: this.provider } : {}),
+    };
+  }
+}

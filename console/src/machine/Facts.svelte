@@ -1,0 +1,82 @@
+<script lang="ts">
+  // What a machine is, where it runs, and what it costs.
+  import Server from '@lucide/svelte/icons/server';
+  import Wallet from '@lucide/svelte/icons/wallet';
+
+  import { short, size, time } from '../lib/format';
+  import { cost } from '../lib/market';
+  import { node } from '../lib/node.svelte';
+  import { t } from '../lib/texts';
+  import type { Lease } from '../lib/types';
+  import Amount from '../parts/Amount.svelte';
+  import ProviderName from '../parts/ProviderName.svelte';
+  import TimeLeft from '../parts/TimeLeft.svelte';
+  import Url from '../parts/Url.svelte';
+  import Card from '../ui/Card.svelte';
+
+  let { lease }: { lease: Lease } = $props();
+  const texts = t.machine;
+  const mine = $derived(lease.role !== 'provider');
+</script>
+
+<div class="grid">
+  <Card title={texts.details} icon={Server} data-test="details">
+    <dl class="facts">
+      <dt>{texts.size}</dt>
+      <dd>{lease.size ? size(lease.size) : t.none}</dd>
+      <dt>{texts.image}</dt>
+      <dd title={lease.image}>{lease.image?.split('@')[0] ?? t.none}</dd>
+      <dt>{texts.region}</dt>
+      <dd>{lease.region ?? t.none}</dd>
+      {#if mine}
+        <dt>{texts.provider}</dt>
+        <dd><ProviderName address={lease.provider} name={lease.provider_name} /></dd>
+      {:else}
+        <dt>{texts.buyer}</dt>
+        <dd><code>{lease.buyer}</code></dd>
+      {/if}
+      {#if mine && lease.state === 'active'}
+        <dt>{texts.addresses}</dt>
+        <dd>
+          {#each lease.addresses ?? [] as url, at (at)}
+            <p><Url {url} /></p>
+          {:else}
+            {#if lease.granted}{t.none}{:else}<a href="#/machine/{lease.id}/network">{texts.addAddress}</a>{/if}
+          {/each}
+        </dd>
+      {/if}
+      {#if lease.private_address}
+        <dt>{texts.privateAddress}</dt>
+        <dd><code>{lease.private_address}</code></dd>
+      {/if}
+      {#if lease.granted}
+        <dt>{texts.granted}</dt>
+        <dd>{lease.granted}</dd>
+      {/if}
+      <dt>{texts.lease}</dt>
+      <dd><code title={lease.id}>{short(lease.id)}</code></dd>
+    </dl>
+  </Card>
+
+  <Card title={texts.cost} icon={Wallet}>
+    <p><span class="big" data-test="cost"><Amount base={cost(lease, node.now)} /></span> <span class="soft">{lease.ended ? texts.paid : t.lease.soFar}</span></p>
+    <TimeLeft {lease} />
+    <dl class="facts">
+      <dt>{texts.rate}</dt>
+      <dd><Amount base={BigInt(lease.rate) * 3600n} per={t.perHour} /></dd>
+      {#if lease.ended}
+        <dt>{texts.ended}</dt>
+        <dd data-test="reason">{time(lease.ended.at)}: {texts.reasons[lease.ended.reason] ?? lease.ended.reason}</dd>
+        <dt>{texts.refunded}</dt>
+        <dd data-test="refunded"><Amount base={lease.ended.refunded} /></dd>
+      {:else if lease.state === 'active'}
+        <dt>{texts.paidUntil}</dt>
+        <dd data-test="paid-until">{time(lease.funded_until)}</dd>
+      {/if}
+      {#if lease.started_at}
+        <dt>{texts.usage}</dt>
+        <dd><a href="#/usage/{lease.id}">{texts.records}</a></dd>
+      {/if}
+    </dl>
+  </Card>
+</div>

@@ -1,0 +1,94 @@
+<script lang="ts">
+  // Moves a machine to another provider for the rest of its time, as `sublet migrate` does.
+  import { untrack } from 'svelte';
+
+  import { Checked } from '../launch/checked.svelte';
+  import Choices from '../launch/Choices.svelte';
+  import { money } from '../launch/funds';
+  import { covers, forRent } from '../launch/offers';
+  import { post } from '../lib/api';
+  import { duration, short } from '../lib/format';
+  import { topRate, trait, values } from '../lib/market';
+  import { node } from '../lib/node.svelte';
+  import { providers } from '../lib/providers.svelte';
+  import { t } from '../lib/texts';
+  import type { Bid, BidCheck, Lease } from '../lib/types';
+  import Ask from '../parts/Ask.svelte';
+  import Notice from '../ui/Notice.svelte';
+  import { showBid } from './actions';
+  import Purchase from './Purchase.svelte';
+
+  let { lease, close }: { lease: Lease; close: () => void } = $props();
+  const texts = t.machine.migration;
+  const MAX_PROVIDERS = 100;
+
+  // Read once, so that the cost stays as it is shown.
+  const { bid, offers, left, image } = untrack(() => {
+    const bid = node.bids.find(({ id }) => id === lease.id);
+    const image = `image=${lease.image?.split('@')[0]}`;
+    const others = forRent(node.offers ?? []).filter((offer) => offer.provider !== lease.provider && (!bid || covers(offer.unit, bid.unit)));
+    const withImage = others.filter((offer) => offer.traits.includes(image));
+    return { bid, offers: withImage.length ? withImage : others, left: Math.max(0, lease.funded_until - node.now), image };
+  });
+  const units = BigInt(bid?.units ?? 1);
+  providers.refresh();
+
+  let region = $state('');
+  let provider = $state('');
+  let mode = $state('any');
+  let withoutPorts = $state(false);
+
+  const inRegion = $derived(offers.filter((offer) => !region || trait(offer, 'region').includes(region)));
+  const cheapest = $derived(inRegion.filter((offer, at) => at < MAX_PROVIDERS && inRegion.findIndex((other) => other.provider === offer.provider) === at));
+  const rate = $derived(topRate(inRegion.filter((offer) => !provider || offer.provider === provider)).top * units);
+  const query = $derived(withoutPorts ? '?without_ports=true' : '');
+  const body = $derived({
+    provider: provider || null,
+    traits: region ? [`region=${region}`, ...(offers[0]?.traits.includes(image) ? [image] : [])] : null,
+    max_rate: String(rate),
+    live: mode === 'any' ? null : mode === 'live',
+  });
+  const check = new Checked<BidCheck>(() => (rate ? [`/v1/leases/${lease.id}/migrate/check${query}`, body] : undefined));
+
+  const migrate = (path: string, body: object) => async () => {
+    showBid(await post<Bid>(path, body));
+    close();
+  };
+</script>
+
+<Ask title={texts.title} {close}>
+  <p>{texts.text}</p>
+  <div class="grid" style:--column="11rem">
+    <label>
+      {t.launch.place.region}
+      <select bind:value={region} onchange={() => (provider = '')}>
+        <option value="">{texts.asRented}</option>
+        {#each values(offers, 'region') as one (one)}<option>{one}</option>{/each}
+      </select>
+      {#if region}<small>{texts.regionHint}</small>{/if}
+    </label>
+    <label>
+      {t.machine.provider}
+      <select bind:value={provider}>
+        <option value="">{texts.best}</option>
+        {#each cheapest as offer (offer.provider)}
+          <option value={offer.provider}>
+            {providers.of(offer.provider)?.name ?? ''} {short(offer.provider)} · {money(BigInt(offer.price_per_second) * units * 3600n)}{t.perHour}
+          </option>
+        {/each}
+      </select>
+    </label>
+  </div>
+  <Choices label={texts.mode} options={Object.entries(texts.modes).map(([value, [text = '', hint]]) => ({ value, text, hint }))} bind:value={mode} />
+  <label class="check"><input type="checkbox" bind:checked={withoutPorts} />{texts.withoutPorts}</label>
+  {#if !rate || check.problem}<Notice alert text={check.problem || texts.none} />{/if}
+  {#each check.isGood ? (check.value?.warnings ?? []) : [] as text (text)}<Notice {text} />{/each}
+  <Purchase
+    label={texts.cost(duration(left), money(rate * 3600n))}
+    cost={rate && rate * BigInt(left) + BigInt(check.value?.validators_deposit ?? 0)}
+    missing={check.isGood ? BigInt(check.value?.missing ?? 0) : 0n}
+    action={texts.go}
+    disabled={!check.isGood}
+    run={migrate(`/v1/leases/${lease.id}/migrate${query}`, body)}
+  />
+</Ask>

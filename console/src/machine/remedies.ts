@@ -1,0 +1,47 @@
+// The buttons of each kind of condition. docs/operating/alerts.md lists the kinds.
+
+import type { t } from '../lib/texts';
+import type { Condition } from '../lib/types';
+
+export type Remedy = 'addTime' | 'deposit' | 'start' | 'reboot' | 'migrate' | 'reject' | 'close' | 'revive' | 'resume' | 'backUp';
+type Page = keyof typeof t.conditions.open;
+
+const REMEDIES: Record<string, Remedy[]> = {
+  lease_ends_soon: ['addTime'],
+  funds_short: ['deposit'],
+  uptime_unchecked: ['deposit'],
+  offer_silent: ['deposit'],
+  machine_stopped: ['start', 'close'],
+  machine_down: ['reboot', 'reject'],
+  maintenance: ['migrate'],
+  evacuation_blocked: ['migrate'],
+  migration_failed: ['migrate'],
+  lease_adopted: ['close'],
+  disk_kept: ['revive'],
+  disk_not_restored: ['revive'],
+  draining: ['resume'],
+  backup_overdue: ['backUp'],
+  volume_problem: ['backUp'],
+};
+
+/** By the beginning of a kind. */
+const PAGES: [RegExp, Page][] = [
+  [/^container_/, 'containers'],
+  [/^job_/, 'jobs'],
+  [/^function_/, 'functions'],
+  [/^(volume|backup|cop(y|ies)|storage)_/, 'volumes'],
+  [/^(offer_|trial_boot|image_|bond_|draining)/, 'provider'],
+  [/^host_/, 'applications'],
+  [/^address_/, 'machines'],
+  [/^(chain_|catching_up|history_cut|events_missed)/, 'network'],
+];
+
+export const remediesOf = ({ kind }: Condition): Remedy[] => (Object.hasOwn(REMEDIES, kind) ? REMEDIES[kind]! : []);
+
+/** The page that shows what a condition is about. */
+export function pageOf({ kind, subject }: Condition): { page: Page; href: string } | undefined {
+  if (/^0x[0-9a-f]{64}$/.test(subject)) return { page: 'machine', href: `#/machine/${subject}` };
+  if (kind.startsWith('deployment_')) return { page: 'deployment', href: `#/deployment/${encodeURIComponent(subject)}` };
+  const page = PAGES.find(([pattern]) => pattern.test(kind))?.[1];
+  return page && { page, href: `#/${page}` };
+}
