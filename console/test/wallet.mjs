@@ -7,6 +7,7 @@ import { openSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 
+import { chooseMachine } from './launch.mjs';
 import { until } from './network.mjs';
 
 const run = promisify(execFile);
@@ -75,13 +76,7 @@ export async function experiments({ browser, net, check, picture }) {
     await page.getByRole('button', { name: 'Approve with Test Wallet' }).click();
     await page.getByText('has not approved its key yet').waitFor({ state: 'detached' });
 
-    const rent = async () => {
-      await page.getByRole('link', { name: 'Rent', exact: true }).click();
-      await page.getByRole('combobox', { name: 'For', exact: true }).selectOption('another time…');
-      await page.getByLabel('How long').fill('4000s');
-      // After a jump in time offers come back one by one, and the first one's image would be suggested.
-      await page.getByRole('combobox', { name: 'Image' }).selectOption('tiny');
-    };
+    const rent = () => chooseMachine(page, '4000s');
     const free = async () => parseFloat(await page.getByTestId('free').innerText());
     const all = async (ctk) => {
       await page.getByRole('link', { name: 'Overview', exact: true }).click();

@@ -8,11 +8,11 @@ import type { Lease, Offer, Resources } from './types';
 export const POINT = 10n ** 9n;
 
 /** Pay arrives with claims and with the end of a lease. The fee of each becomes reputation points. */
-export const payments = (lease: Lease): { at: number; amount: bigint; points: bigint }[] =>
+export const payments = (lease: Lease): { at: number; amount: bigint; fee: bigint }[] =>
   lease.events.flatMap(({ timestamp, event }) => {
     const amount = event.lease_claimed?.net ?? event.lease_ended?.paid_to_provider;
     const fee = (event.lease_claimed ?? event.lease_ended)?.fee ?? 0;
-    return amount === undefined ? [] : [{ at: timestamp, amount: BigInt(String(amount)), points: BigInt(String(fee)) / POINT }];
+    return amount === undefined ? [] : [{ at: timestamp, amount: BigInt(String(amount)), fee: BigInt(String(fee)) }];
   });
 
 /** The share of `capacity` that was leased on a day, in percent. Today counts up to `now`. */

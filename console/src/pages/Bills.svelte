@@ -64,7 +64,7 @@
   {#if bill && (all.length || validators || bill.lines.length)}
     <Stats>
       <Stat
-        label={t.bills.spentIn(monthName(month))}
+        label={node.now < bill.until ? t.bills.thisMonth : t.bills.spentIn(monthName(month))}
         hint={validators ? t.bills.withValidators(`${decimal(validators)} ${symbol}`) : t.bills.machineTime(duration(seconds))}
         test="spent"
       >

@@ -91,14 +91,15 @@
 <style>
   .columns {
     display: grid;
-    grid-template-columns: minmax(0, 1.2fr) minmax(0, 1fr);
+    grid-template-columns: minmax(0, 1.4fr) minmax(0, 1fr);
     gap: var(--space-4);
     margin-top: var(--space-5);
     align-items: start;
   }
   textarea {
     font-family: var(--mono);
-    font-size: var(--text-sm);
+    font-size: var(--text-xs);
+    white-space: pre;
   }
   aside {
     position: sticky;

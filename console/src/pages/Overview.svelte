@@ -97,7 +97,7 @@
   {#if machines.length || coming.length}
     <Card title={t.pages.machines}>
       {#snippet actions()}<a class="button small" href="#/machines">{t.overview.allMachines}</a>{/snippet}
-      <MachineTable leases={machines} bids={coming} />
+      <MachineTable leases={machines} bids={coming} quiet />
     </Card>
   {:else if node.offers}
     <Card title={t.overview.start} hint={t.overview.startHint(forSale(node.offers).length)}>

@@ -8,17 +8,23 @@
   import { t } from '../lib/texts';
   import type { Bid, Lease } from '../lib/types';
   import { watching } from '../lib/watching';
-  import Notice from '../ui/Notice.svelte';
-  import AddTime from './AddTime.svelte';
   import Amount from './Amount.svelte';
+  import Conditions from './Conditions.svelte';
   import Pill from './Pill.svelte';
   import ProviderName from './ProviderName.svelte';
   import State from './State.svelte';
   import TimeLeft from './TimeLeft.svelte';
   import Url from './Url.svelte';
 
-  /** `sold`: the machines are those that this node runs for others. */
-  let { leases, bids = [], sold = false }: { leases: Lease[]; bids?: Bid[]; sold?: boolean } = $props();
+  interface Props {
+    leases: Lease[];
+    bids?: Bid[];
+    /** Whether this node runs the machines for others. */
+    sold?: boolean;
+    /** Leaves warnings to a page that shows all of them itself. */
+    quiet?: boolean;
+  }
+  let { leases, bids = [], sold = false, quiet = false }: Props = $props();
 
   /** No event reports a machine's addresses. */
   const EVERY_MS = 10_000;
@@ -45,11 +51,11 @@
     {#each bids as bid (bid.id)}
       <tbody>
         <tr>
-          <td class="what" colspan="4">
+          <td class="bid" colspan="4">
             <div class="named">
               <span class="tile off"><Server /></span>
               <div>
-                <a class="name" href="#/machine/{bid.id}">{t.lease.unnamed} {short(bid.id)}</a>
+                <a class="name" href="#/machine/{bid.id}">{short(bid.id)}</a>
                 <Pill text={t.machines.phase[bid.phase as keyof typeof t.machines.phase]} />
                 <small class="soft">{size(bid.unit)}</small>
               </div>
@@ -62,16 +68,18 @@
     {#each leases.slice(0, limit) as lease (lease.id)}
       {@const addresses = isOpen(lease) ? (lease.addresses ?? []) : []}
       {@const privateAddress = isOpen(lease) && lease.private_address}
-      {@const problem = lease.warning ?? (isOpen(lease) ? lease.trouble : undefined)}
       <tbody data-test="lease">
         <tr>
           <td class="what">
             <div class="named">
               <span class="tile" class:off={!isOpen(lease)}><Server /></span>
               <div>
-                <a class="name" href="#/machine/{lease.id}">{lease.name ?? `${t.lease.unnamed} ${short(lease.id)}`}</a>
+                <a class="name" href="#/machine/{lease.id}">{lease.name ?? short(lease.id)}</a>
                 <State {lease} />
-                <small class="soft">{[lease.size && size(lease.size), lease.image].filter(Boolean).join(' · ')}</small>
+                <small class="soft">
+                  {#if lease.size}{size(lease.size)}{/if}
+                  {#if lease.image}· <span class="image">{lease.image}</span>{/if}
+                </small>
               </div>
             </div>
           </td>
@@ -100,15 +108,8 @@
             <small class="soft">{rate(lease.rate)}</small>
           </td>
         </tr>
-        {#if problem}
-          <tr>
-            <td class="problem" colspan={sold ? 4 : 5}>
-              <Notice text={problem}>
-                {#if lease.role === 'buyer' && lease.state === 'active'}<AddTime id={lease.id} kind="small" />{/if}
-                <a class="button small" href="#/machine/{lease.id}">{t.lease.open}</a>
-              </Notice>
-            </td>
-          </tr>
+        {#if !quiet && isOpen(lease) && (lease.warning || lease.trouble)}
+          <tr><td class="problem" colspan={sold ? 4 : 5}><Conditions {lease} /></td></tr>
         {/if}
       </tbody>
     {/each}
@@ -137,6 +138,16 @@
   }
   small {
     display: block;
+    font-size: var(--text-xs);
+  }
+  .image {
+    display: inline-block;
+  }
+  .what {
+    width: 34%;
+  }
+  .place small {
+    white-space: nowrap;
   }
   .named {
     display: flex;
@@ -153,7 +164,7 @@
     color: var(--soft);
   }
   .url {
-    max-width: 12rem;
+    max-width: clamp(7rem, 16cqw, 18rem);
     overflow: hidden;
     line-height: 24px;
     text-overflow: ellipsis;
@@ -165,7 +176,7 @@
   button {
     margin-top: var(--space-4);
   }
-  @container (max-width: 46rem) {
+  @container (max-width: 50rem) {
     thead,
     .none {
       display: none;
@@ -189,6 +200,9 @@
     }
     td {
       padding: 0;
+    }
+    .what {
+      width: auto;
     }
     .what,
     .place,

@@ -39,6 +39,13 @@
   const ingressOf = (offer: Offer) =>
     [...t.market.ingresses].filter(([key]) => trait(offer, 'ingress').includes(key)).map(([, text]) => text);
 
+  /** The GPUs, if there are any, and the disk. */
+  function extrasOf(offer: Offer): string {
+    const { gpus, disk_gib } = offer.unit;
+    const model = trait(offer, 'gpu')[0];
+    return [...(gpus ? [model ? `${gpus} × ${model}` : t.size.gpus(gpus)] : []), t.size.disk(disk_gib ?? 0)].join(' · ');
+  }
+
   function href(offer: Offer): string {
     const { vcpus, memory_mib, disk_gib, gpus } = offer.unit;
     const machine = [vcpus, memory_mib, disk_gib ?? 0, imagesOf(offer)[0] ?? ''].map(encodeURIComponent).join(',');
@@ -69,20 +76,20 @@
       {@const promised = promisedUptime(offer)}
       {@const record = providers.of(offer.provider)}
       <div class="offer" role="row" aria-rowindex={first + at + 2} data-test="offer" style:height="{row}px">
-        <div role="cell" class="size">
-          <b title={trait(offer, 'gpu').join(', ')}>{compute(offer.unit)}</b>
-          <small>{[...trait(offer, 'gpu').slice(0, 1), t.size.disk(offer.unit.disk_gib ?? 0)].join(' · ')}</small>
+        <div role="cell" class="size" title={extrasOf(offer)}>
+          <b>{compute({ ...offer.unit, gpus: 0 })}</b>
+          <small>{extrasOf(offer)}</small>
         </div>
         <div role="cell" class="image" title={images.join(', ')}>
           <span>{images[0] ?? t.none}</span>
           {#if images.length > 1}<small>{images.slice(1).join(', ')}</small>{/if}
         </div>
         <div role="cell" class="region" title={trait(offer, 'region').join(', ')}><span>{trait(offer, 'region')[0] ?? t.none}</span></div>
-        <div role="cell" class="ingress" title={ingress.join(', ')}>
+        <div role="cell" class="ingress" class:none={!ingress.length} title={ingress.join(', ')}>
           <span>{ingress.slice(0, 2).join(', ') || t.none}</span>
           {#if ingress.length > 2}<small>{ingress.slice(2).join(', ')}</small>{/if}
         </div>
-        <div role="cell" class="uptime">
+        <div role="cell" class="uptime" class:none={!promised}>
           <span>{promised ? t.market.promised(promised) : t.none}</span>
           {#if offer.uptime?.slots}<small>{t.market.attested(percent(offer.uptime.up, offer.uptime.slots))}</small>{/if}
         </div>
@@ -117,9 +124,15 @@
     overflow-y: auto;
     outline-offset: -2px;
   }
+  /* The head leaves room for the scrollbar of the rows, so that the columns line up. */
+  .head,
+  .scroll {
+    scrollbar-gutter: stable;
+    scrollbar-width: thin;
+  }
   .offer {
     display: grid;
-    grid-template-columns: minmax(0, 14fr) minmax(0, 9fr) minmax(0, 8fr) minmax(0, 9fr) minmax(0, 9fr) minmax(0, 20fr) 6.5rem 3.5rem;
+    grid-template-columns: minmax(0, 15fr) minmax(0, 9fr) minmax(0, 8fr) minmax(0, 9fr) minmax(0, 9fr) minmax(0, 20fr) 6rem 3.25rem;
     align-items: center;
     gap: 0 var(--space-3);
     padding: 0 var(--space-5);
@@ -130,6 +143,7 @@
   }
   .head:not(.sr-only) {
     height: 38px;
+    overflow: hidden;
     font-size: var(--text-sm);
     font-weight: 550;
   }
@@ -164,6 +178,9 @@
   }
   .narrow :is(.image, .ingress, .uptime) small {
     display: none;
+  }
+  .narrow .none {
+    visibility: hidden;
   }
   .narrow .size {
     grid-area: size;

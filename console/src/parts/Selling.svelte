@@ -4,11 +4,11 @@
   import Tag from '@lucide/svelte/icons/tag';
 
   import { DAY, dayOf, lastDays } from '../lib/days';
-  import { decimal, memory, rounded, tokens } from '../lib/format';
+  import { decimal, memory, tokens } from '../lib/format';
   import { isOpen, sum, totalRate } from '../lib/market';
   import { node } from '../lib/node.svelte';
   import { Polled } from '../lib/polled.svelte';
-  import { payments, utilisation } from '../lib/selling';
+  import { POINT, payments, utilisation } from '../lib/selling';
   import { t } from '../lib/texts';
   import type { Selling } from '../lib/types';
   import Card from '../ui/Card.svelte';
@@ -155,15 +155,14 @@
 </div>
 
 {#if pay.length}
-  <Card title={t.provider.dailyPoints} hint={t.provider.pointsHint(rounded(node.wallet?.points ?? 0))}>
+  <Card title={t.provider.dailyFees} hint={t.provider.feesHint(`${decimal(BigInt(node.wallet?.points ?? 0) * POINT)} ${symbol}`)}>
     <Chart
-      label={t.provider.dailyPoints}
+      label={t.provider.dailyFees}
       kind="bars"
       x="day"
-      unit={t.provider.points}
-      format={(points) => points.toLocaleString('en', { notation: 'compact' })}
+      unit={symbol}
       height={140}
-      series={[{ name: t.provider.points, points: daily(({ points }) => Number(points)) }]}
+      series={[{ name: t.provider.fees, points: daily(({ fee }) => tokens(fee)) }]}
     />
   </Card>
 {/if}

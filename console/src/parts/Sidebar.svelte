@@ -138,6 +138,14 @@
   .account button {
     font-size: var(--text-md);
   }
+  @media (max-height: 800px) {
+    nav p {
+      margin-top: var(--space-2);
+    }
+    nav a {
+      min-height: 29px;
+    }
+  }
   @media (max-width: 860px) {
     header {
       z-index: 5;

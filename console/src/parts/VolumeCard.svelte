@@ -1,5 +1,6 @@
 <script lang="ts">
   import HardDrive from '@lucide/svelte/icons/hard-drive';
+  import Server from '@lucide/svelte/icons/server';
 
   import { post } from '../lib/api';
   import { bytes, duration, time } from '../lib/format';
@@ -34,7 +35,7 @@
   ]}
 >
   {#snippet actions()}
-    {#if volume.lease}<a class="button small" href="#/machine/{volume.lease}">{volume.machine ?? t.pages.machine}</a>{/if}
+    {#if volume.lease}<a class="button small" href="#/machine/{volume.lease}"><Server />{volume.machine ?? t.pages.machine}</a>{/if}
     {#if volume.pending}
       <span class="soft">{t.working}</span>
     {:else if mayChange && volume.state === 'attached'}

@@ -25,7 +25,7 @@
   let { label, series, kind = 'line', x = 'time', unit, format, binary = false, max = 0, height = 200 }: Props = $props();
 
   /** Pixels around the plot, of a tick's letter, and between the ticks of the x axis. */
-  const [TOP, RIGHT, BOTTOM, LETTER, TICK] = [26, 8, 24, 7, 84];
+  const [TOP, RIGHT, BOTTOM, LETTER, TICK] = [26, 8, 24, 7, 72];
   const MAX_BAR = 36;
   /** Lines with at most this many points show them as dots. */
   const FEW = 12;
@@ -60,7 +60,7 @@
   const px = (at: number) => left + ((at - from) / (to - from)) * span;
   const py = (value: number) => height - BOTTOM - (value / top) * (height - TOP - BOTTOM);
   const xTicks = $derived.by(() => {
-    const count = Math.max(2, Math.floor(span / TICK));
+    const count = Math.max(3, Math.floor(span / TICK));
     if (!xs.length) return [];
     if (x === 'time') return timeTicks(from, to, count);
     if (x === 'day') return xs.filter((_, at) => at % Math.ceil(xs.length / count) === 0).map((at) => ({ at, text: dayName(at) }));

@@ -45,12 +45,13 @@
     display: flex;
     flex-wrap: wrap;
     align-items: center;
+    min-height: 36px;
     justify-content: space-between;
     gap: var(--space-3) var(--space-5);
   }
   .what {
     display: flex;
-    flex: 1 1 18rem;
+    flex: 1 1 auto;
     align-items: center;
     gap: var(--space-4);
     min-width: 0;

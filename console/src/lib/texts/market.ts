@@ -56,7 +56,7 @@ export const market = {
     paidHours: 'Paid hours',
     inLeases: (leases: number): string => `In ${counted(leases, 'lease')}`,
     uptime: 'Attested uptime',
-    slots: (slots: number): string => (slots ? `${counted(slots, 'check')} in 30 days` : 'Not checked by validators'),
+    slots: (slots: number): string => (slots ? `Over ${counted(slots, 'slot')}, in 30 days` : 'Not checked by validators'),
     failures: 'Failures',
     failed: (share: string): string => `${share} of its leases`,
     buyers: 'Buyers',

@@ -21,6 +21,7 @@ export const money = {
     noneHint: 'Machines are billed by the second. Their costs appear here as they run.',
     create: 'Run something',
     spentIn: (month: string): string => `Spent in ${month}`,
+    thisMonth: 'Spent this month',
     machineTime: (time: string): string => `${time} of machine time`,
     withValidators: (amount: string): string => `Includes ${amount} for validators`,
     today: 'Spent today',

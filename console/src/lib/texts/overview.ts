@@ -2,8 +2,6 @@
 
 export const overview = {
   overview: {
-    conditions: 'Needs attention',
-    acknowledge: 'Acknowledge',
     available: 'Available balance',
     inWallet: (amount: string): string => `${amount} in the wallet`,
     locked: 'Prepaid for machines',
