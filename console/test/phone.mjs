@@ -16,7 +16,7 @@ async function tap(link, name) {
 }
 
 export const phone = [
-  ['on a phone every page is reached by the menu, and none is too wide', async ({ context, base, check, picture }) => {
+  ['on a phone every page is reached by the menu, and none is too wide', async ({ context, base, check }) => {
     const page = await context.newPage();
     await page.setViewportSize(PHONE);
     await page.goto(`${base}/#/overview`);
@@ -47,9 +47,6 @@ export const phone = [
       await page.goto(`${base}/#/${name}`);
       await fits(name);
     }
-    await page.goto(`${base}/#/overview`);
-    await page.emulateMedia({ colorScheme: 'dark' });
-    await picture(page, 'phone');
     await page.close();
   }],
 

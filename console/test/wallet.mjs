@@ -52,7 +52,7 @@ async function operator(net, account) {
   return { child, sublet, link: () => sublet('console', '--print-url') };
 }
 
-export async function experiments({ browser, net, check, picture }) {
+export async function experiments({ browser, net, check }) {
   const chain = (method, params) => rpc(net.facts.rpc_url, method, params);
   const account = (await chain('eth_accounts')).at(-1);
   const { token } = net.facts.deployment;
@@ -86,7 +86,6 @@ export async function experiments({ browser, net, check, picture }) {
     await page.getByText('The wallet is 10 CTK short').waitFor();
     assert(await page.getByRole('button', { name: 'Rent it' }).isDisabled());
     await check(page, 'refused');
-    await picture(page, 'refused');
 
     for (const [given, before, after] of [[50, 50, 40], [60, 100, 90]]) {
       await give(given);
