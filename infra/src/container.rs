@@ -35,6 +35,9 @@ const DEFAULT_PREPAID_SECONDS: u32 = 3600;
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum ContainerError {
+    /// More published ports than this.
+    #[error("more than {0} ports are published: publish only those that are used from outside")]
+    TooManyMappings(usize),
     /// A workload's name.
     #[error(
         "{0:?} cannot name a workload: use at most {MAX_NAME_BYTES} lower-case letters, digits and inner hyphens, and begin with a letter"

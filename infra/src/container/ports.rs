@@ -9,6 +9,9 @@ use super::ContainerError;
 /// Container ports that are taken for HTTP unless they say otherwise.
 const HTTP_PORTS: [u16; 10] = [80, 3000, 4000, 5000, 5173, 7860, 8000, 8080, 8501, 8888];
 
+/// Far more than a machine can open. The search for free ports takes quadratic time.
+const MAX_MAPPINGS: usize = 1_024;
+
 /// A published port of a container.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Mapping {
@@ -83,8 +86,11 @@ impl Ports {
     /// Also returns the machine's port for each mapping. One that names none gets its container's, or the next free one.
     ///
     /// # Errors
-    /// A port of the machine is named twice, or is that of ssh.
+    /// A port of the machine is named twice or is that of ssh, or there are too many.
     pub fn assign(mappings: &[Mapping]) -> Result<(Self, Vec<u16>), ContainerError> {
+        if mappings.len() > MAX_MAPPINGS {
+            return Err(ContainerError::TooManyMappings(MAX_MAPPINGS));
+        }
         let mut taken = BTreeSet::from([(SSH_PORT, false)]);
         for (port, is_udp) in mappings.iter().filter_map(|one| Some((one.published?, one.is_udp))) {
             if !taken.insert((port, is_udp)) {

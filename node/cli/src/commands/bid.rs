@@ -12,6 +12,7 @@ use super::{
     fitting::{CHOOSE_IMAGE, Wish},
     follow::{self, Wait},
     from_snapshot::FromSnapshot,
+    quote,
     start::StartArgs,
 };
 use crate::{
@@ -149,7 +150,13 @@ async fn post(context: &Context, args: Post) -> anyhow::Result<()> {
     if snapshot.is_some() || args.uptime.is_some() {
         // A taken offer may be free again in a moment.
         offers = client.offers(&OffersWanted { taken: true, ..OffersWanted::default() }).await?;
-        offers.retain(|offer| args.provider.is_none_or(|provider| provider == offer.provider));
+        offers.retain(|offer| {
+            args.provider.is_none_or(|provider| provider == offer.provider)
+                && offer.points >= args.min_points
+                && offer.terms.activate_within <= args.max_activate_within
+                && !(1..args.units).contains(&offer.terms.units)
+        });
+        quote::retain_acceptable(&mut offers, &args.start.policy()?);
         wish.take_offered_uptime(&offers)?;
     }
     let terms = TradeTerms {

@@ -86,10 +86,13 @@ impl Wish {
         Some(Estimate { providers, cheapest, top, is_ceiling: max_rate.is_none() && covered > ceiling, bond })
     }
 
-    /// Replaces the uptime that is wanted by the promise of the cheapest offer that fits and promises at least as much, because
-    /// a bid must name an offer's terms exactly.
+    /// A bid must name an offer's uptime terms exactly. Unless a free offer has those that are wanted, this takes the terms of the
+    /// cheapest one that fits and promises more.
     pub(crate) fn take_offered_uptime(&mut self, offers: &[OfferInfo]) -> Result<(), TraitError> {
         let Ok(Some(wanted)) = SlaTerms::of(&self.traits) else { return Ok(()) };
+        if offers.iter().any(|offer| offer.terms.units > 0 && self.is_met(offer, None)) {
+            return Ok(());
+        }
         let others = self.traits.iter().filter(|one| !one.starts_with("uptime="));
         let rest = Self { traits: Traits::new(others)?, ..self.clone() };
         let promises = offers.iter().filter(|offer| rest.is_met(offer, None)).filter_map(|offer| {
@@ -274,10 +277,16 @@ pub(super) mod tests {
             offer(4, 4, 1, &["image=tiny", "uptime=99.2"]),
             promising(5, 5, 1, "99.5"),
             promising(6, 6, 1, "99.9"),
+            promising(7, 7, 1, "99.3"),
         ];
-        for (wanted, taken) in
-            [("99", "99.5"), ("99.5", "99.5"), ("99.6", "99.9"), ("99.99", "99.99"), ("90", "98")]
-        {
+        for (wanted, taken) in [
+            ("99", "99.5"),
+            ("99.5", "99.5"),
+            ("99.6", "99.9"),
+            ("99.3", "99.3"),
+            ("99.99", "99.99"),
+            ("90", "98"),
+        ] {
             let mut wish = Wish { traits: Traits::new([format!("uptime={wanted}")]).unwrap(), ..wish() };
             wish.take_offered_uptime(&offers).unwrap();
             assert_eq!(wish.traits.iter().collect::<Vec<_>>(), [format!("uptime={taken}")], "{wanted}");

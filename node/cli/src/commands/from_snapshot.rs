@@ -14,10 +14,7 @@ use sublet_market::{
     traits::TAKES_BUILDS,
 };
 
-use super::{
-    fitting::Wish,
-    parcel::{self, Parcel},
-};
+use super::{fitting::Wish, parcel::Parcel};
 use crate::context::Context;
 
 /// Where the first disk comes from.
@@ -44,13 +41,7 @@ impl FromSnapshot {
         let of_machine = path.to_str().filter(|text| !path.exists() && !text.contains('/'));
         let parcel = match of_machine.and_then(|text| text.split_once(':')) {
             None => Parcel::open(context, path)?,
-            Some((machine, name)) => {
-                // Not in /tmp, which may be memory. The open file outlives its folder.
-                let folder = tempfile::tempdir_in(context.home.path())?;
-                let file = folder.path().join("snapshot");
-                parcel::save(context, context.lease_id(machine).await?, name, &file, true).await?;
-                Parcel::open(context, &file)?
-            }
+            Some((machine, name)) => Parcel::fetch(context, context.lease_id(machine).await?, name).await?,
         };
         wish.unit.disk_gib = wish.unit.disk_gib.max(parcel.head.disk_gib.div_ceil(units.max(1)));
         wish.image.clone_from(&parcel.head.image);
@@ -83,7 +74,8 @@ impl FirstDisk {
     pub(super) async fn upload(self, client: &ApiClient, lease: B256) -> anyhow::Result<()> {
         self.0.give(client, lease).await.with_context(|| {
             format!(
-                "the machine runs without the snapshot: `sublet snapshot upload {lease} FILE` tries again"
+                "the machine runs without the snapshot: give it a downloaded one with `sublet snapshot upload {lease} FILE`, or end \
+                 the lease with `sublet close`"
             )
         })
     }

@@ -2,7 +2,7 @@
 
 use alloy_primitives::Address;
 use clap::Args;
-use sublet_api::{extras::MigrateOptions, types::Migrate as Body};
+use sublet_api::{client::ClientError, extras::MigrateOptions, types::Migrate as Body};
 use sublet_market::{PublishedPort, Traits};
 
 use super::{
@@ -54,8 +54,12 @@ impl Migrate {
         let (client, waits) = (context.client()?, Wait::WhileThereIsHope.when(self.wait));
         let mut options = MigrateOptions::default();
         options.without_ports = self.without_ports;
-        let check = client.check_migration(id, &options, &body).await?;
-        if check.missing.0 > 0 {
+        let check = match client.check_migration(id, &options, &body).await {
+            // A node of an earlier release lacks the route. An unknown lease is reported below.
+            Err(ClientError::Refused(body)) if body.code == "not_found" => None,
+            checked => Some(checked?),
+        };
+        if let Some(check) = check.filter(|check| check.missing.0 > 0) {
             quote::can_deposit(context, &client.wallet().await?.base, check.missing.0).await?;
             note(format_args!(
                 "the new lease is paid before the old one is refunded\n  moves {} from the wallet into the Market first",

@@ -5,7 +5,7 @@
 
 use std::{
     fs::File,
-    io::{self, BufRead as _, BufReader, BufWriter, Read, Write as _},
+    io::{self, BufRead as _, BufReader, BufWriter, Read, Seek as _, Write as _},
     path::{Path, PathBuf},
 };
 
@@ -41,20 +41,16 @@ fn key(context: &Context) -> anyhow::Result<LoginKey> {
     Ok(LoginKey::from_seed(&*context.home.ssh_seed()?))
 }
 
-/// Saves a machine's snapshot in a new file, and returns its size in bytes.
-pub(super) async fn save(
+/// Writes a machine's snapshot into `file`, which is in or at `place`, and returns its size in bytes.
+async fn receive(
     context: &Context,
     id: B256,
     name: &str,
-    to: &Path,
     with_image: bool,
+    (file, place): (&File, &Path),
 ) -> anyhow::Result<u64> {
-    ensure!(to.symlink_metadata().is_err(), "{} exists already: name another file with --to", to.display());
-    let dir = to.parent().filter(|dir| !dir.as_os_str().is_empty()).unwrap_or(Path::new("."));
-    let cannot = || format!("cannot write {}", to.display());
-    // Only its owner can read it, and it has its name when it is whole.
-    let partial = tempfile::NamedTempFile::new_in(dir).with_context(cannot)?;
-    let mut sealer = Sealer::new(BufWriter::new(partial.as_file()), &key(context)?).with_context(cannot)?;
+    let cannot = || format!("cannot write {}", place.display());
+    let mut sealer = Sealer::new(BufWriter::new(file), &key(context)?).with_context(cannot)?;
     let mut provider = context.client()?.connect_to(id, "snapshots").await?;
     note("the provider prepares the snapshot…");
     let bytes = match transfer::download(&mut provider, name, with_image).await {
@@ -80,8 +76,6 @@ pub(super) async fn save(
         left -= u64::try_from(read)?;
     }
     drop(sealer.finish().with_context(cannot)?);
-    partial.as_file().sync_all().with_context(cannot)?;
-    partial.persist_noclobber(to).with_context(cannot)?;
     Ok(bytes)
 }
 
@@ -94,7 +88,14 @@ pub(crate) async fn download(
     with_image: bool,
 ) -> anyhow::Result<()> {
     let to = to.unwrap_or_else(|| format!("{name}.snapshot").into());
-    let bytes = save(context, id, name, &to, with_image).await?;
+    ensure!(to.symlink_metadata().is_err(), "{} exists already: name another file with --to", to.display());
+    let dir = to.parent().filter(|dir| !dir.as_os_str().is_empty()).unwrap_or(Path::new("."));
+    let cannot = || format!("cannot write {}", to.display());
+    // Only its owner can read it, and it has its name when it is whole.
+    let partial = tempfile::NamedTempFile::new_in(dir).with_context(cannot)?;
+    let bytes = receive(context, id, name, with_image, (partial.as_file(), &to)).await?;
+    partial.as_file().sync_all().with_context(cannot)?;
+    partial.persist_noclobber(&to).with_context(cannot)?;
     let data = json!({ "file": to, "bytes": bytes });
     // A grantee has no bid for the machine.
     let bid: Option<BidInfo> = context.client()?.bid(id).await.ok().map(|bid| bid.base);
@@ -120,8 +121,22 @@ pub(crate) struct Parcel {
 
 impl Parcel {
     pub(crate) fn open(context: &Context, path: &Path) -> anyhow::Result<Self> {
-        let cannot = || format!("cannot use {}", path.display());
-        let file = File::open(path).with_context(cannot)?;
+        let file = File::open(path).with_context(|| format!("cannot use {}", path.display()))?;
+        Self::read(context, file, &path.display().to_string())
+    }
+
+    /// Downloads a machine's snapshot into a file without a name. That is in the home, because /tmp may be memory.
+    pub(super) async fn fetch(context: &Context, id: B256, name: &str) -> anyhow::Result<Self> {
+        let home = context.home.path();
+        let mut file =
+            tempfile::tempfile_in(home).with_context(|| format!("cannot write {}", home.display()))?;
+        receive(context, id, name, true, (&file, home)).await?;
+        file.rewind()?;
+        Self::read(context, file, name)
+    }
+
+    fn read(context: &Context, file: File, called: &str) -> anyhow::Result<Self> {
+        let cannot = || format!("cannot use {called}");
         let sealed = file.metadata().with_context(cannot)?.len();
         let opened = Opener::new(BufReader::new(file), &key(context)?).with_context(cannot)?;
         let bytes = opened.opened_length(sealed);
@@ -130,10 +145,10 @@ impl Parcel {
         let bundle = BundleHead::from_line(&line);
         let line_bytes = u64::try_from(line.len())?;
         let image_bytes = bundle.as_ref().map_or(0, |bundle| bundle.image_bytes.saturating_add(line_bytes));
-        let head =
-            bundle.map(|bundle| bundle.snapshot).or_else(|| SnapshotHead::from_line(&line)).with_context(
-                || format!("{} is no snapshot: `sublet snapshot download` writes them", path.display()),
-            )?;
+        let head = bundle
+            .map(|bundle| bundle.snapshot)
+            .or_else(|| SnapshotHead::from_line(&line))
+            .with_context(|| format!("{called} is no snapshot: `sublet snapshot download` writes them"))?;
         Ok(Self { head, image_bytes, bytes, content: Box::new(Read::chain(io::Cursor::new(line), content)) })
     }
 

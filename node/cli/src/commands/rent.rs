@@ -118,7 +118,12 @@ impl Rent {
         let mut missing = check.missing.0;
         if policy.top_up_budget > 0 {
             let prepaid = u128::from(estimate.top) * u128::from(self.duration);
-            missing = with_top_ups(missing, prepaid, policy.top_up_budget, &client.wallet().await?.base);
+            let wallet = client.wallet().await?.base;
+            let wanted = with_top_ups(missing, prepaid, policy.top_up_budget, &wallet);
+            // A buyer without gas can rent, but not deposit.
+            if quote::can_deposit(context, &wallet, wanted).await.is_ok() {
+                missing = wanted;
+            }
         }
         note(self.describe(&wish, &estimate, deployment.params.notice, (missing, policy.top_up_budget)));
         quote::print_extras(&check);

@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, fmt::Display, path::PathBuf};
 use axum::{Extension, Json, extract::State, http::StatusCode};
 use sublet_api::{
     deployments::Document,
-    jobs::{JobInfo, JobRequest},
+    jobs::{JobInfo, JobRequest, TaskRequest},
     launch::{JobLaunch, LaunchInfo, WorkloadLaunch},
     tasks::{self, TaskRange},
     types::Amount,
@@ -149,13 +149,26 @@ pub(super) async fn job(
     if options.bundle.is_some() {
         return Err(invalid("this request takes no bundle: share files with `sublet job run --share`"));
     }
-    let range = range.as_deref().map(TaskRange::parse).transpose().map_err(invalid)?;
-    let sources = [range.as_ref().map(TaskRange::tasks), lines.as_deref().map(tasks::of_lines)];
-    let all = tasks::combine(sources.into_iter().flatten().collect()).map_err(invalid)?;
+    let all = tasks_of(range.as_deref(), lines.as_deref())?;
     let out = results_folder(&state.home, &name)?.display().to_string();
     let mut request = JobRequest::new(name, command, all, out, budget, machine);
     request.options = options;
     jobs::start(State(state), Json(request)).await
+}
+
+fn tasks_of(range: Option<&str>, lines: Option<&str>) -> Result<Vec<TaskRequest>, ApiError> {
+    /// What the parameters of all tasks may take in memory. Each number gets a copy of every line.
+    const MAX_BYTES: usize = 64 << 20;
+    let numbers = range.map(TaskRange::parse).transpose().map_err(invalid)?.as_ref().map(TaskRange::tasks);
+    let lines = lines.map(tasks::of_lines);
+    let fields = lines.iter().flatten().flat_map(|task| &task.parameters);
+    let bytes: usize = fields.map(|field| field.len() + size_of::<String>()).sum();
+    if bytes.saturating_mul(numbers.as_ref().map_or(1, Vec::len)) > MAX_BYTES {
+        return Err(invalid(
+            "the tasks' parameters are more than 64 MiB in all: use a shorter range, or fewer or shorter lines",
+        ));
+    }
+    tasks::combine(numbers.into_iter().chain(lines).collect()).map_err(invalid)
 }
 
 /// `HOME-results/NAME`. It is beside the home, because what providers send is never unpacked among the keys.
@@ -204,6 +217,13 @@ mod tests {
     fn without_an_ingress_no_port_is_public() {
         let (request, info, _) = draft(&launch(json!([]))).ok().unwrap();
         assert_eq!((request.http_ports, info.http_ports), (Vec::new(), vec![80]));
+    }
+
+    #[test]
+    fn a_range_cannot_multiply_long_lines_without_bound() {
+        let line = "x".repeat(40_000);
+        assert_eq!(tasks_of(Some("1..3"), Some(&line)).ok().unwrap().len(), 3);
+        assert!(tasks_of(Some("1..250000"), Some(&line)).is_err());
     }
 
     #[test]

@@ -6,9 +6,10 @@ use alloy_primitives::Address;
 use axum::{
     Json,
     extract::{Path, State},
+    http::StatusCode,
 };
 use sublet_api::providers::{ProviderProfile, short_name};
-use sublet_chain::{Chain, ChainError, TrackRecords};
+use sublet_chain::{Chain, TrackRecords};
 use sublet_market::sla::Uptime;
 use tokio::{sync::Mutex, time::Instant};
 
@@ -20,27 +21,32 @@ use crate::state::ApiState;
 const KEPT_PER_LEASE: Duration = Duration::from_millis(60);
 const MIN_KEPT: Duration = Duration::from_secs(30);
 
-/// The records of the whole market, and when they expire.
+/// The records of the whole market, or why there are none.
+type Counted = Result<Arc<TrackRecords>, String>;
+
+/// The last count, and when it expires. A failure is kept too, or waiting requests would each repeat it.
 #[derive(Default)]
-pub(crate) struct MarketRecords(Mutex<Option<(Instant, Arc<TrackRecords>)>>);
+pub(crate) struct MarketRecords(Mutex<Option<(Instant, Counted)>>);
 
 impl MarketRecords {
-    async fn get(&self, chain: &Chain) -> Result<Arc<TrackRecords>, ChainError> {
+    async fn get(&self, chain: &Chain) -> Counted {
         let mut cached = self.0.lock().await;
-        if let Some((_, records)) = cached.as_ref().filter(|(until, _)| Instant::now() < *until) {
-            return Ok(Arc::clone(records));
+        if let Some((_, counted)) = cached.as_ref().filter(|(until, _)| Instant::now() < *until) {
+            return counted.clone();
         }
-        let records = Arc::new(chain.track_records(None).await?);
-        let leases: u32 = records.by_provider.values().map(|record| record.leases).sum();
-        *cached = Some((Instant::now() + MIN_KEPT.max(KEPT_PER_LEASE * leases), Arc::clone(&records)));
-        Ok(records)
+        let counted = chain.track_records(None).await.map(Arc::new).map_err(|error| error.to_string());
+        let leases: u32 =
+            counted.iter().flat_map(|all| all.by_provider.values()).map(|record| record.leases).sum();
+        *cached = Some((Instant::now() + MIN_KEPT.max(KEPT_PER_LEASE * leases), counted.clone()));
+        counted
     }
 }
 
 pub(super) async fn list(State(state): State<ApiState>) -> Result<Json<Vec<ProviderProfile>>, ApiError> {
     // A client that does not wait finds the records in the cache next time.
     let (cache, chain) = (Arc::clone(&state.market_records), state.core.chain.clone());
-    let records = to_its_end(Box::pin(async move { Ok(cache.get(&chain).await?) })).await?;
+    let records = to_its_end(Box::pin(async move { Ok(cache.get(&chain).await) })).await?;
+    let records = records.map_err(|why| ApiError::new(StatusCode::SERVICE_UNAVAILABLE, "chain", &why))?;
     let uptimes = state.services.uptime.uptimes()?;
     let sellers: BTreeMap<Address, u64> = {
         let book = state.core.market.book();
