@@ -6,7 +6,7 @@ import { t } from './texts';
 import type { Bill, BillLine, Lease } from './types';
 
 /** What costs are grouped by. Leases and the lines of a bill both have it. */
-type Subject = Pick<Lease, 'name' | 'labels' | 'provider' | 'region'> & { lease: string };
+type Subject = Pick<BillLine, 'lease' | 'name' | 'provider' | 'region'> & Partial<Pick<BillLine, 'labels'>>;
 
 export interface Cost {
   subject: Subject;

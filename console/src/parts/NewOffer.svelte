@@ -10,7 +10,7 @@
 
   let { close }: { close: () => void } = $props();
 
-  const unit = $state({ vcpus: 1, memory_mib: 512, disk_gib: 1 });
+  const unit = $state({ vcpus: 1, memory_mib: 512, disk_gib: 1, gpus: 0, disk_iops: 0, net_mbps: 0 });
   let units = $state(1);
   let price = $state('');
   const rate = $derived((parseAmount(price) ?? 0n) / 3600n);
