@@ -5,7 +5,6 @@ import { execFileSync } from 'node:child_process';
 import { readFileSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 
-import { until } from './network.mjs';
 import { go, narrow, number } from './page.mjs';
 
 export const RENT = 'Rent it';
@@ -16,6 +15,12 @@ const json = async (net, ...words) => JSON.parse(await net.sublet('-o', 'json', 
 async function total(page) {
   const [whole, part = ''] = (await page.getByTestId('total').locator('[title]').getAttribute('title')).split(' ')[0].replaceAll(',', '').split('.');
   return BigInt(whole + part.padEnd(18, '0'));
+}
+
+async function addVariable(page, name, value) {
+  await page.getByRole('button', { name: 'Add a variable' }).click();
+  await page.getByLabel('Variable 1', { exact: true }).fill(name);
+  await page.getByLabel('Value 1').fill(value);
 }
 
 /** Opens the form for a machine of 256 MiB with the image tiny. `duration` is typed, such as `4000s`. */
@@ -65,8 +70,7 @@ export const renting = [
     await chooseMachine(page, '10m');
     await page.getByRole('textbox', { name: /^Name/ }).fill('web1');
     await page.getByRole('textbox', { name: /^Ports/ }).fill('80');
-    await page.getByRole('button', { name: 'Add a variable' }).click();
-    await page.keyboard.type('GREETING\thello');
+    await addVariable(page, 'GREETING', 'hello');
     assert.equal(await number(page.getByTestId('total')), 1.5);
     await check(page, 'rent');
     await page.getByRole('heading', { level: 1 }).scrollIntoViewIfNeeded();
@@ -105,7 +109,7 @@ export const launching = [
   ['a job of lines is started within its budget', async ({ page, net, check }) => {
     await go(page, 'Create');
     await page.getByTestId('launch-job').click();
-    await choose(page, 'Where each task runs', 'On the machine');
+    await choose(page, 'Where each task runs', 'Directly');
     await choose(page, 'Machine image', /^tiny/);
     await page.getByRole('textbox', { name: /^Command/ }).fill(`echo 'a  b' {1}`);
     await choose(page, 'One task for each', 'Line');
@@ -163,8 +167,7 @@ export const launching = [
     await file.fill('services: { web: { image: nginx, ports: [80], environment: { WHERE: $HOME } } }');
     await page.getByText('needs the variable HOME').waitFor();
     await check(page, 'new Compose project');
-    await page.getByRole('button', { name: 'Add a variable' }).click();
-    await page.keyboard.type('HOME\t/typed');
+    await addVariable(page, 'HOME', '/typed');
     await choose(page, 'Duration', 'Until I end it');
     await page.getByLabel('Spending limit').fill('2');
     await page.getByRole('button', { name: 'Start it' }).click();

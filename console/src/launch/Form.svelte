@@ -108,13 +108,14 @@
           <div><dt>{texts.cheapest(order.fit.length)}</dt><dd><Amount base={cheapest * 3600n} per={t.perHour} /></dd></div>
           {#if order.top > cheapest}<div><dt>{texts.top}</dt><dd><Amount base={order.top * 3600n} per={t.perHour} /></dd></div>{/if}
           <div><dt>{texts.prepaid(duration(order.duration))}</dt><dd><Amount base={order.prepaid} /></dd></div>
-          {#if extra}<div><dt>{reserve === undefined ? texts.validators : texts.reserve}</dt><dd><Amount base={extra} /></dd></div>{/if}
+          {#if extra}<div><dt>{reserve === undefined ? texts.validators : order.uptime ? texts.both : texts.reserve}</dt><dd><Amount base={extra} /></dd></div>{/if}
         </dl>
         <div class="total" aria-live="polite">
           <p class="soft">{order.renews ? texts.limit : texts.total}</p>
           <p class="big" data-test="total"><Amount base={total || undefined} /></p>
           <p class="soft"><small>{texts.refund}{order.isCeiling ? ` ${texts.ceiling}` : ''}</small></p>
         </div>
+        {#if order.renews && order.limit === undefined}<Notice kind="info" text={texts.limitMissing} />{/if}
         {#if isLimitLow}<Notice text={texts.limitLow(money(order.prepaid + extra))} />{/if}
         <Deposit amount={deposit} />
         {#each check.isGood ? (check.value?.warnings ?? []) : [] as text (text)}<Notice {text} />{/each}

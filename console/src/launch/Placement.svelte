@@ -45,7 +45,7 @@
   {/if}
   <label>
     {t.launch.place.price(node.status?.symbol ?? '')}
-    <input class="short" inputmode="decimal" pattern={'\\s*\\d+([.,]\\d+)?\\s*'} autocomplete="off" bind:value={order.typedPrice} />
+    <input class="short" inputmode="decimal" pattern="\s*\d+([.,]\d+)?\s*" autocomplete="off" bind:value={order.typedPrice} />
     <small>{t.launch.place.priceHint}</small>
   </label>
 </Card>

@@ -76,9 +76,9 @@ export const misfits = (offers: Offer[], criteria: Criteria): [Rule, number][] =
     .map((rule): [Rule, number] => [rule, offers.filter((offer) => !RULES[rule](offer, criteria)).length])
     .filter(([, count]) => count > 0);
 
-/** The traits that a bid with these criteria names, beside its image. */
+/** The traits that a bid with these criteria names, beside its image. The node takes them sorted. */
 export const traitsOf = ({ region, uptime, pulls, ingress }: Criteria): string[] =>
-  [region && `region=${region}`, uptime && `uptime=${uptime}`, ingress, ...(pulls ? PULL_TRAITS : [])].filter(Boolean);
+  [region && `region=${region}`, uptime && `uptime=${uptime}`, ingress, ...(pulls ? PULL_TRAITS : [])].filter(Boolean).sort();
 
 /** The cheapest offer of each size among sorted offers. A size is left out if a larger machine costs less. */
 export function sizes(offers: Offer[]): Offer[] {

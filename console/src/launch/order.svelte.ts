@@ -123,7 +123,7 @@ export class Order {
     return {
       unit: { ...this.size },
       units: 1,
-      traits: [`image=${this.image}`, ...this.traits],
+      traits: [`image=${this.image}`, ...this.traits].sort(),
       max_rate: String(this.top),
       min_points: 0,
       duration: this.duration,

@@ -27,7 +27,7 @@
       <dt>{texts.image}</dt>
       <dd title={lease.image}>{lease.image?.split('@')[0] ?? t.none}</dd>
       <dt>{texts.region}</dt>
-      <dd>{lease.region ?? t.none}</dd>
+      <dd>{lease.region ?? texts.noRegion}</dd>
       {#if mine}
         <dt>{texts.provider}</dt>
         <dd><ProviderName address={lease.provider} name={lease.provider_name} /></dd>

@@ -44,11 +44,12 @@
   const query = $derived(withoutPorts ? '?without_ports=true' : '');
   const body = $derived({
     provider: provider || null,
-    traits: region ? [`region=${region}`, ...(offers[0]?.traits.includes(image) ? [image] : [])] : null,
+    traits: region ? [`region=${region}`, ...(offers[0]?.traits.includes(image) ? [image] : [])].sort() : null,
     max_rate: String(rate),
     live: mode === 'any' ? null : mode === 'live',
   });
   const check = new Checked<BidCheck>(() => (rate ? [`/v1/leases/${lease.id}/migrate/check${query}`, body] : undefined));
+  const validators = $derived(BigInt(check.value?.validators_deposit ?? 0));
 
   const migrate = (path: string, body: object) => async () => {
     showBid(await post<Bid>(path, body));
@@ -84,8 +85,8 @@
   {#if !rate || check.problem}<Notice alert text={check.problem || texts.none} />{/if}
   {#each check.isGood ? (check.value?.warnings ?? []) : [] as text (text)}<Notice {text} />{/each}
   <Purchase
-    label={texts.cost(duration(left), money(rate * 3600n))}
-    cost={rate && rate * BigInt(left) + BigInt(check.value?.validators_deposit ?? 0)}
+    label={texts.cost(duration(left), money(rate * 3600n)) + (validators ? texts.validators(money(validators)) : '')}
+    cost={rate && rate * BigInt(left) + validators}
     missing={check.isGood ? BigInt(check.value?.missing ?? 0) : 0n}
     action={texts.go}
     disabled={!check.isGood}

@@ -90,7 +90,7 @@
       {/if}
       {#if isUsable}<AddTime {id} />{/if}
       {#if lease && isOpen(lease) && !lease.granted && tab !== 'manage'}
-        <button class="danger" onclick={() => (ending = 'close')}>{t.machine.close}</button>
+        <button class="danger" class:wide={running} onclick={() => (ending = 'close')}>{t.machine.close}</button>
       {/if}
     </PageHeader>
 
@@ -100,7 +100,7 @@
     {#if hasShell && canLogIn}<Terminal lease={id} />{/if}
 
     {#if lease}
-      <Tabs label={t.machine.parts} {tabs} current={tab} />
+      <div class="tabs"><Tabs label={t.machine.parts} {tabs} current={tab} /></div>
       {#if tab === 'overview'}
         <Facts {lease} />
         {#if canLogIn}
@@ -129,3 +129,13 @@
 {/if}
 
 {#if ending}<EndLease {id} way={ending} close={() => (ending = undefined)} />{/if}
+
+<style>
+  @media (max-width: 520px) {
+    /* The tab Manage has that button too. */
+    .wide,
+    .tabs :global(.lucide) {
+      display: none;
+    }
+  }
+</style>

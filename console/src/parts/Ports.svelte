@@ -20,9 +20,11 @@
   let added = $state<number | null | undefined>();
   let protocol = $state<Protocol>('tcp');
   const path = $derived(`/v1/leases/${lease.id}/ports`);
+  /** Only root may listen on a low port of the user's own host. */
+  const forward = (port: number) => (port < 1024 ? `${port + 8000}:${port}` : `${port}`);
   const all = $derived([
-    ...(lease.ports ?? []).map((port) => ({ port, protocol: 'tcp' as Protocol, name: `${port}` })),
-    ...(lease.udp_ports ?? []).map((port) => ({ port, protocol: 'udp' as Protocol, name: `udp/${port}` })),
+    ...(lease.ports ?? []).map((port) => ({ port, protocol: 'tcp' as Protocol, name: `${port}`, forward: forward(port) })),
+    ...(lease.udp_ports ?? []).map((port) => ({ port, protocol: 'udp' as Protocol, name: `${port}/udp`, forward: `udp/${forward(port)}` })),
   ]);
 
   $effect(() => {
@@ -62,7 +64,7 @@
           <Act kind="small danger" run={change('close', one.protocol, one.port)}>{texts.close(one.name)}</Act>
         </div>
       </div>
-      <Command text="sublet forward {lease.name ?? lease.id} {one.name}" />
+      <Command text="sublet forward {lease.name ?? lease.id} {one.forward}" />
     </div>
   {/each}
   <div class="row port">

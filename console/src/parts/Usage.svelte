@@ -83,7 +83,7 @@
   {/snippet}
   {#if problem}<p class="soft">{problem}</p>{/if}
   {#if last}
-    <div class="grid" style:--column="19rem">
+    <div class="grid" style:--column="19rem" style:column-gap="var(--space-6)">
       {#each PLOTS as { part, format, max } (part)}
         {@const [name = '', unit = ''] = t.machine.plots[part]}
         <div>

@@ -29,6 +29,7 @@ export const machine = {
     size: 'Size',
     image: 'Image',
     region: 'Region',
+    noRegion: 'Not stated',
     provider: 'Provider',
     buyer: 'Buyer',
     addresses: 'Addresses',
@@ -114,6 +115,7 @@ export const machine = {
       withoutPorts: 'Also to a provider that cannot publish its ports',
       none: 'No other provider offers a machine of this size now.',
       cost: (left: string, price: string): string => `For the ${left} that are left, at up to ${price} an hour`,
+      validators: (amount: string): string => `, with a deposit of ${amount} for validators`,
       go: 'Migrate',
     },
     ports: {
@@ -235,7 +237,7 @@ export const machine = {
     down: 'down',
     unknown: 'not measured',
     credited: (n: number): string => `${n} ${n === 1 ? 'slot is' : 'slots are'} counted as missing: what is missing to the promise comes back to the buyer.`,
-    from: (when: string): string => `Validators look at this machine from ${when} on.`,
+    from: (when: string): string => `Validators measure this machine from ${when} on.`,
     soon: 'The buyer’s node asks validators to look at this machine within a minute.',
   },
   grants: {
