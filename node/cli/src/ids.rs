@@ -151,7 +151,7 @@ mod tests {
     #[test]
     fn a_machine_that_is_called_like_another_lease_is_not_taken_for_it() {
         let said = meant("beef").unwrap_err();
-        assert!(said.contains("2 things"), "{said}");
+        assert!(said.contains("has 2 matches"), "{said}");
     }
 
     #[test]

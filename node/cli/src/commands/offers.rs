@@ -118,18 +118,19 @@ impl Which {
     }
 }
 
-const COLUMNS: [Column; 12] = [
+const COLUMNS: [Column; 13] = [
     ("series", 3),
     ("provider", 2),
     ("size", 0),
     ("price", 0),
-    ("a month", 9),
-    ("units", 7),
+    ("a month", 10),
+    ("images", 7),
+    ("units", 8),
     ("paid", 4),
     ("uptime", 6),
     ("failed", 5),
-    ("region", 8),
-    ("traits", 10),
+    ("region", 9),
+    ("traits", 11),
     ("", 1),
 ];
 
@@ -158,6 +159,13 @@ pub(crate) fn list(room: Room, offers: &[OfferInfo], records: &[ProviderProfile]
                 format_hourly(price)
             },
             monthly.split_once('/').map_or(monthly.clone(), |(amount, _)| amount.to_owned()),
+            offer
+                .terms
+                .traits
+                .iter()
+                .filter_map(|one| one.strip_prefix("image="))
+                .collect::<Vec<_>>()
+                .join(" "),
             offer.terms.units.to_string(),
             record.map(|record| hours(record.paid_seconds)).unwrap_or_default(),
             Uptime::from(offer.uptime).percent().map(|percent| format!("{percent}%")).unwrap_or_default(),

@@ -41,10 +41,11 @@ fn named(name: &str, mut sellers: Vec<Address>) -> Result<Address, Refused> {
     }
 }
 
-/// `0.4 h`, `1250 h`; rounded down.
+/// `25 min`, `9.9 h`, `1250 h`; rounded down.
 pub(super) fn hours(seconds: u64) -> String {
     match seconds / 360 {
-        tenths @ 1..100 => format!("{}.{} h", tenths / 10, tenths % 10),
+        0..10 => format!("{} min", seconds / 60),
+        tenths @ 10..100 => format!("{}.{} h", tenths / 10, tenths % 10),
         tenths => format!("{} h", tenths / 10),
     }
 }
@@ -91,7 +92,10 @@ mod tests {
     }
 
     #[test]
-    fn short_times_have_a_decimal() {
-        assert_eq!([0, 359, 1_500, 35_999, 36_000].map(hours), ["0 h", "0 h", "0.4 h", "9.9 h", "10 h"]);
+    fn short_times_are_not_rounded_away() {
+        assert_eq!(
+            [0, 3_599, 3_600, 35_999, 36_000].map(hours),
+            ["0 min", "59 min", "1.0 h", "9.9 h", "10 h"]
+        );
     }
 }

@@ -13,8 +13,7 @@ use sublet::Cli;
 const GENERATED: [&str; 4] = ["commands", "configuration", "metrics", "routes"];
 
 /// What stands for a value in examples, and a value.
-const PLACES: [(&str, &str); 7] = [
-    ("0xKEY", "0x72195ff0550661D38DA550c0e87Fe15C22f480ef"),
+const PLACES: [(&str, &str); 6] = [
     ("ID", "0x9eadc9c4d523dee2c9222ed7c1e579b50067541757da8b46f5c02f1bec55ba0c"),
     ("PEERID", "12D3KooWGtkEdZpKjL22X7whouCCzKJAZEWauST4cvhbGAjWJFv2"),
     ("ADDRESS", "0x72195ff0550661D38DA550c0e87Fe15C22f480ef"),
@@ -22,6 +21,9 @@ const PLACES: [(&str, &str); 7] = [
     ("URL", "https://rpc.example.org"),
     ("MULTIADDR", "/ip4/192.0.2.7/tcp/4001/p2p/12D3KooWGtkEdZpKjL22X7whouCCzKJAZEWauST4cvhbGAjWJFv2"),
 ];
+
+/// Other words for an address.
+const ACCOUNTS: [&str; 6] = ["0xKEY", "ORG", "COLLEAGUE", "ADA", "BEN", "CLEO"];
 
 fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../..").canonicalize().unwrap()
@@ -59,9 +61,10 @@ fn commands(text: &str) -> Vec<String> {
     typed.filter_map(ours).collect()
 }
 
-/// The commands that a page's sentences and tables name.
+/// The commands that a page's sentences and tables name. What ends with a version is the prefix of a signed message.
 fn mentions(text: &str) -> Vec<String> {
-    prose(text).split('`').skip(1).step_by(2).filter_map(|span| ours(&span.replace('\n', " "))).collect()
+    let prose = prose(text).replace('\n', " ");
+    prose.split('`').skip(1).step_by(2).filter(|span| !span.ends_with(" 1")).filter_map(ours).collect()
 }
 
 fn ours(line: &str) -> Option<String> {
@@ -92,6 +95,7 @@ fn words(line: &str) -> Vec<String> {
     }
     words.extend(begun.then_some(word));
     let filled = |word: String| {
+        let word = if ACCOUNTS.contains(&word.as_str()) { "ADDRESS".into() } else { word };
         PLACES.iter().find(|(place, _)| *place == word).map_or(word, |(_, value)| (*value).into())
     };
     words.into_iter().map(filled).collect()
