@@ -21,20 +21,20 @@ export const offers = [
     await until('all five again', 5, async () => (await rows.count()) === 5);
   }],
 
-  ['a fake offer that promises 99.5 % is found by a filter of 99', async ({ context, base }) => {
+  ['a fake offer that promises 99.9 % is found by a filter of 99.6', async ({ context, base }) => {
     const page = await context.newPage();
     await page.route('**/v1/offers', async (route) => {
       const [one, ...others] = (await (await route.fetch()).json()).filter((offer) => offer.digest);
-      const traits = [...one.traits.filter((trait) => !/^(uptime|ingress)=/.test(trait)), 'uptime=99.5/1d', 'ingress=tcp', 'ingress=http'];
+      const traits = [...one.traits.filter((trait) => !/^(uptime|ingress)=/.test(trait)), 'uptime=99.9/1d', 'ingress=tcp', 'ingress=http'];
       await route.fulfill({ json: [{ ...one, traits, uptime: { up: 99_999, slots: 100_000 } }, ...others] });
     });
     // No page waits for the providers' records.
     await page.route('**/v1/providers', () => undefined);
     await page.goto(`${base}/#/market`);
     await page.getByRole('button', { name: 'More filters' }).click();
-    await page.getByLabel('Min. uptime').fill('99');
-    assert.match(await page.getByTestId('offer').innerText(), /HTTP, TCP\s+99\.5 % SLA\s+99\.99 % seen/);
-    await page.getByLabel('Min. uptime').fill('99.9');
+    await page.getByLabel('Min. uptime').fill('99.6');
+    assert.match(await page.getByTestId('offer').innerText(), /HTTP, TCP\s+99\.9 % SLA\s+99\.99 % seen/);
+    await page.getByLabel('Min. uptime').fill('99.95');
     await page.getByText('No offer matches').waitFor();
     await page.close();
   }],

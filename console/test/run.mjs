@@ -49,11 +49,15 @@ async function serveBuilt(context) {
   return context;
 }
 
-/** Takes a picture, if the manual or the README shows it. */
+/** Takes a picture, if the manual or the README shows it. Its font is Inter, if that is installed (Debian's fonts-inter). */
 async function picture(page, name) {
   const file = `images/console-${name}.png`;
   const isShown = (document) => readFileSync(join(root, document), 'utf8').includes(file);
-  if (process.env.SCREENSHOTS && ['docs/start/console.md', 'README.md'].some(isShown)) await page.screenshot({ path: join(root, 'docs', file) });
+  if (!process.env.SCREENSHOTS || !['docs/start/console.md', 'README.md'].some(isShown)) return;
+  const setFont = (family) => page.evaluate((family) => (document.body.style.fontFamily = family), family);
+  await setFont('Inter, system-ui');
+  await page.screenshot({ path: join(root, 'docs', file) });
+  await setFont('');
 }
 
 selectors.setTestIdAttribute('data-test');
@@ -89,6 +93,8 @@ try {
       console.error(`FAILED  ${failed}`);
       report.error = failed;
       errors.length = 0;
+      // A dialog that is left open would fail the next steps too.
+      await page.keyboard.press('Escape');
       continue;
     }
     report.steps.push({ name, seconds: seconds(since) });

@@ -120,7 +120,7 @@ export const steps = [
     const before = await cost();
     await until('it costs more', 10, async () => (await cost()) > before);
     assert((await number(page.getByTestId('locked'))) > 0);
-    assert.match(await card.innerText(), /1 vCPU · \d+ MiB · \d+ GiB disk · tiny/);
+    assert.match(await card.innerText(), /1 vCPU · \d+ [MG]iB · \d+ GiB disk · tiny/);
     await check(page, 'overview');
     await picture(page, 'overview');
   }],

@@ -9,6 +9,7 @@ import { promisify } from 'node:util';
 
 import { chooseMachine } from './launch.mjs';
 import { until } from './network.mjs';
+import { go } from './page.mjs';
 
 const run = promisify(execFile);
 const HOUR = 3_600;
@@ -79,7 +80,7 @@ export async function experiments({ browser, net, check }) {
     const rent = () => chooseMachine(page, '4000s');
     const free = async () => parseFloat(await page.getByTestId('free').innerText());
     const all = async (ctk) => {
-      await page.getByRole('link', { name: 'Overview', exact: true }).click();
+      await go(page, 'Overview');
       await until(`${ctk} CTK are free`, 20, async () => (await free()) === ctk);
     };
     await rent();
@@ -89,7 +90,7 @@ export async function experiments({ browser, net, check }) {
 
     for (const [given, before, after] of [[50, 50, 40], [60, 100, 90]]) {
       await give(given);
-      await page.getByRole('link', { name: 'Overview', exact: true }).click();
+      await go(page, 'Overview');
       await page.getByRole('button', { name: 'Add funds' }).first().click();
       await page.getByLabel('Amount').fill(String(given));
       await page.getByRole('button', { name: 'Add from Test Wallet' }).click();
