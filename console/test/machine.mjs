@@ -129,15 +129,15 @@ export const running = [
     await grant.waitFor({ state: 'detached', timeout: 20_000 });
   }],
 
-  ['a port is shared with another node, and taken back', async ({ page }) => {
+  ['a port is shared with another node, and taken back', async ({ page, net }) => {
     await page.getByRole('button', { name: 'Share a port' }).click();
-    await page.getByLabel('Node key').fill(`0x${'c0'.repeat(32)}`);
+    await page.getByLabel('Node key').fill(JSON.parse(await net.at(net.homeOf('buyer'), '-o', 'json', 'node', 'status')).peer_id);
     await confirm(page, 'Create the ticket');
     const share = page.getByTestId('share');
     await share.getByText(/^ticket-/).waitFor();
     await share.getByRole('button', { name: 'Take back' }).click();
     await share.waitFor({ state: 'detached' });
-    await tab(page, 'Overview');
+    await tab(page, 'Summary');
   }],
 
   ['its uptime is seen, slot by slot', async ({ page, check, picture }) => {
@@ -180,7 +180,7 @@ export const running = [
     const [url] = await links(address);
     assert.match(url, /^http:\/\/web1-[\w.-]+\.localhost:\d+/);
 
-    await tab(page, 'Overview');
+    await tab(page, 'Summary');
     await page.getByTestId('details').getByRole('link', { name: url }).waitFor();
     await tab(page, 'Networking');
 

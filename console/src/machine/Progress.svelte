@@ -30,7 +30,7 @@
       <p class="soft">{t.machine.declined(short(no.provider), no.detail)}</p>
     {/each}
     {#if explanation?.fit === 0}<p class="soft">{explanation.text}</p>{/if}
-    {#if bid?.trouble}<p class="soft">{bid.trouble}</p>{/if}
+    {#if bid?.trouble ?? lease?.trouble}<p class="soft">{bid?.trouble ?? lease?.trouble}</p>{/if}
     {#if bid?.phase === 'seeking'}
       <div class="row"><Act run={() => remove(`/v1/bids/${bid.id}`)}>{t.machine.cancelBid}</Act></div>
     {/if}

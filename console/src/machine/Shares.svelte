@@ -23,13 +23,22 @@
   let to = $state('');
   let howLong = $state('');
   const seconds = $derived(howLong.trim() ? parseDuration(howLong) : null);
+  const key = $derived(keyOf(to.trim()));
+
+  /** A node's key, also from its peer id, which is that key behind a prefix in base 58. */
+  function keyOf(text: string) {
+    if (/^0x[0-9a-f]{64}$/i.test(text)) return text;
+    const DIGITS = '123456789ABCDEFGHJKLMNPQRSTUVWXYZabcdefghijkmnopqrstuvwxyz';
+    if (!/^12D3KooW[1-9A-HJ-NP-Za-km-z]{44}$/.test(text)) return undefined;
+    return `0x${[...text].reduce((sum, digit) => sum * 58n + BigInt(DIGITS.indexOf(digit)), 0n).toString(16).slice(-64)}`;
+  }
 
   $effect(() => {
     void get<TicketInfo[]>(path).then((found) => (all = found), () => undefined);
   });
 
   async function share() {
-    await post(path, { port, to: to.trim(), seconds });
+    await post(path, { port, to: key, seconds });
     [all, asking, to] = [await get<TicketInfo[]>(path), false, ''];
   }
 </script>
@@ -60,8 +69,8 @@
         {#each ports as one (one)}<option value={one}>{one}</option>{/each}
       </select>
     </label>
-    <label>{texts.node}<input bind:value={to} placeholder="0x…" autocomplete="off" /><small>{texts.nodeHint}</small></label>
+    <label>{texts.node}<input bind:value={to} placeholder="12D3KooW…" autocomplete="off" /><small>{texts.nodeHint}</small></label>
     <label>{t.grants.time}<input bind:value={howLong} autocomplete="off" /><small>{t.grants.timeHint}</small></label>
-    <Act kind="primary" disabled={!/^\s*0x[0-9a-f]{64}\s*$/i.test(to) || seconds === undefined} run={share}>{texts.create}</Act>
+    <Act kind="primary" disabled={!key || seconds === undefined} run={share}>{texts.create}</Act>
   </Ask>
 {/if}

@@ -24,8 +24,8 @@
 
   const polled = new Polled<Condition[]>('/v1/conditions', EVERY_MS);
   const all = $derived((polled.value ?? []).filter(({ subject }) => !lease || subject === lease.id));
-  /** What a lease says of itself before it runs, or if it is another account's. */
-  const others = $derived(!lease || all.length || lease.ended ? [] : [lease.warning, lease.trouble].filter((text) => text != null));
+  /** What a running lease says of itself without a condition, as another account's does. */
+  const others = $derived(!lease || all.length || lease.state !== 'active' ? [] : [lease.warning, lease.trouble].filter((text) => text != null));
   const summary = $derived(lease && [lease.state, lease.stopped, lease.funded_until, lease.warning, lease.trouble].join());
   let dialog = $state.raw<{ remedy: Remedy; id: string } | undefined>();
 

@@ -32,7 +32,8 @@
     content: '';
     position: absolute;
     left: 0.2rem;
-    top: 0.22rem;
+    top: 0.12rem;
+    box-sizing: border-box;
     width: 1.05rem;
     height: 1.05rem;
     border: 2px solid var(--line);
@@ -48,7 +49,7 @@
     color: var(--good);
     font-size: 0.75rem;
     font-weight: 700;
-    line-height: 1.05rem;
+    line-height: 0.8rem;
     text-align: center;
   }
   li.now {

@@ -17,7 +17,7 @@ export const machine = {
     unknown: 'This node has no such machine',
     parts: 'Parts of this machine',
     tabs: {
-      overview: 'Overview',
+      overview: 'Summary',
       network: 'Networking',
       snapshots: 'Snapshots',
       files: 'Files',
@@ -161,7 +161,7 @@ export const machine = {
       none: 'No port is shared.',
       add: 'Share a port',
       port: (port: number): string => `Port ${port}`,
-      node: 'Node key',
+      node: 'Peer id or node key',
       nodeHint: 'As sublet node status prints it on that node.',
       create: 'Create the ticket',
     },
