@@ -39,7 +39,7 @@ export const bills = [
     const balance = await number(row.locator('b'));
     assert(Math.abs(balance - paid) < 0.001, `${balance} on the bill, ${paid} was paid`);
     assert(Math.abs((await number(page.getByTestId('spent'))) - paid) < 0.001);
-    assert.equal(await number(page.getByTestId('locked')), 0);
+    assert.equal(await number(page.getByTestId('prepaid')), 0);
     assert.match(readFileSync(await downloaded(page, 'Download CSV'), 'utf8'), /^time,charge,amount[^]*,web1,buyer,/);
     assert.match(readFileSync(await downloaded(page, 'Download FOCUS'), 'utf8'), /^BilledCost,[^]*web1/);
     await check(page, 'bills');
@@ -47,7 +47,7 @@ export const bills = [
   }],
 
   ['a fake month counts rent on the days of its use, by project, and keeps prepaid time apart', async ({ context, base, net, check, picture }) => {
-    const [real] = JSON.parse(await net.sublet('-o', 'json', 'lease', 'list'));
+    const real = JSON.parse(await net.sublet('-o', 'json', 'lease', 'list')).find(({ ended }) => ended);
     const from = Date.UTC(2026, 10) / 1000;
     const lease = (id, perHour, start, hours, labels) => ({
       ...real,
@@ -70,7 +70,7 @@ export const bills = [
     await page.route(/\/v1\/leases(\?|$)/, (route) => route.fulfill({ json: leases }));
     await page.goto(`${base}/#/bills/2026-11`);
     assert.equal(await number(page.getByTestId('spent')), 720 + 72 + 192);
-    assert(Math.abs((await number(page.getByTestId('locked'))) - 90) < 1);
+    assert(Math.abs((await number(page.getByTestId('prepaid'))) - 90) < 1);
     const rows = page.getByTestId('groups').locator('tbody tr');
     assert.deepEqual(await rows.locator('td:first-child').allInnerTexts(), ['shop', 'research', 'job frames']);
     await picture(page, 'bills');

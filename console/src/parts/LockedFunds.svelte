@@ -19,11 +19,11 @@
 </script>
 
 <Card title={t.bills.locked} hint={t.bills.lockedHint} icon={Lock}>
-  <p class="big" data-test="locked"><Amount base={sum(amounts.map(([, amount]) => amount))} /></p>
+  <p class="big"><Amount base={sum(amounts.map(([, amount]) => amount))} /></p>
   <dl class="facts">
     {#each amounts.filter(([key, amount]) => amount || key === 'prepaid') as [key, amount] (key)}
       <dt>{t.bills.locks[key]}</dt>
-      <dd class="number"><Amount base={amount} /></dd>
+      <dd class="number" data-test={key}><Amount base={amount} /></dd>
     {/each}
   </dl>
 </Card>
