@@ -267,7 +267,8 @@ export const ending = [
     await page.getByTestId('reason').getByText('closed by its buyer').waitFor({ timeout: 30_000 });
     const [back, paid] = [await number(page.getByTestId('refunded')), await number(page.getByTestId('cost'))];
     await go(page, 'Overview');
-    await until(`${20 - paid} CTK are free`, 10, async () => Math.abs((await number(page.getByTestId('free'))) - (20 - paid)) < 0.001);
+    // Both are rounded to three decimals.
+    await until(`${20 - paid} CTK are free`, 10, async () => Math.abs((await number(page.getByTestId('free'))) - (20 - paid)) < 0.0011);
     assert(back > 0 && paid > 0 && paid < 1, `${back} came back, ${paid} was paid`);
     given.paid = paid;
   }],
