@@ -19,7 +19,7 @@ export const bills = [
     await page.getByRole('searchbox').fill('WEB');
     await check(page, 'ended machines');
     await page.getByRole('link', { name: 'web1' }).click();
-    await page.getByRole('link', { name: 'What both sides have signed' }).click();
+    await page.getByRole('link', { name: 'Signed records' }).click();
     await page.getByTestId('record').getByText('agrees').waitFor({ timeout: 30_000 });
     assert((await number(page.getByTestId('cpu'))) > 0);
     const records = await downloaded(page, 'Download with signatures');
