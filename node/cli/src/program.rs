@@ -62,6 +62,7 @@ enum Command {
     #[command(flatten)]
     Containers(Containers),
     /// List running machines with their size, image, region, price and addresses.
+    #[command(aliases = ["ls", "list"])]
     Ps(leases::Ps),
     #[command(flatten)]
     Everyday(everyday::Everyday),

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, path::PathBuf};
 
-use alloy_primitives::B256;
+use alloy_primitives::{Address, B256};
 use anyhow::Context as _;
 use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
 use libp2p::{Multiaddr, multiaddr::Protocol};
@@ -252,6 +252,13 @@ pub(crate) fn id(text: &str) -> Result<String, String> {
     Ok(text.to_owned())
 }
 
+/// A provider that money may go to. Short names and prefixes can be imitated.
+pub(crate) fn provider(text: &str) -> Result<Address, String> {
+    text.parse().map_err(|_| {
+        "expected the provider's whole address: `sublet provider show NAME` prints it".to_owned()
+    })
+}
+
 /// A node by its key, or by its peer id.
 pub(crate) fn node(text: &str) -> Result<B256, String> {
     let by_peer_id = || text.parse().ok().and_then(|peer| node_key(&peer));
@@ -266,7 +273,7 @@ pub(crate) fn node(text: &str) -> Result<B256, String> {
 #[derive(Debug, Clone, Copy, clap::Args)]
 pub(crate) struct UnitArgs {
     /// Virtual CPUs of one unit.
-    #[arg(long, default_value = "1", value_parser = vcpus, value_name = "N", help_heading = "Machine")]
+    #[arg(long, alias = "cpus", default_value = "1", value_parser = vcpus, value_name = "N", help_heading = "Machine")]
     vcpus: u32,
     /// Memory of one unit, for example "512MiB" or "2GiB".
     #[arg(long, default_value = "512MiB", value_parser = memory)]

@@ -91,7 +91,7 @@ pub(crate) struct Post {
     #[arg(value_name = "DURATION", help_heading = "Time")]
     max_activate_within: u32,
     /// The only account that may provide it.
-    #[arg(long, value_name = "ADDRESS", help_heading = "Machine")]
+    #[arg(long, value_parser = values::provider, value_name = "ADDRESS", help_heading = "Machine")]
     provider: Option<Address>,
     /// How long the bid is valid, from 15s to 10m.
     #[arg(long, default_value = "5m", value_parser = values::bid_life)]

@@ -47,7 +47,7 @@ pub(crate) async fn copy(context: &Context, sources: &[String], to: &str) -> any
                 ensure!(!several || to.is_dir(), "{} {NO_FOLDER}", to.display());
             }
             _ => bail!(
-                "either the sources or the destination must be on a machine: write MACHINE:PATH, for example web1:/root/"
+                "one side must be local and the other on a machine: write MACHINE:PATH, for example web1:/root/"
             ),
         }
     }

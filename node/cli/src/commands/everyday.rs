@@ -36,6 +36,7 @@ pub(crate) enum Everyday {
         command: Vec<String>,
     },
     /// Copy files and folders to or from a machine.
+    #[command(alias = "scp")]
     Cp {
         /// The sources: local paths, or MACHINE:PATH.
         #[arg(required = true)]
@@ -90,6 +91,7 @@ pub(crate) enum Everyday {
     /// Pay for more time on a running lease.
     ///
     /// Needs no running node.
+    #[command(alias = "extend")]
     TopUp(TopUp),
     /// Migrate a machine to another provider.
     ///

@@ -79,11 +79,21 @@ impl Wish {
         let ceiling = usual.saturating_mul(MOST_TIMES_USUAL);
         let top = max_rate.unwrap_or(covered.min(ceiling));
         // A generous `max_rate` does not raise the bond: that would shut out the offers at the usual price.
-        let bond = u128::from(top.min(covered).min(ceiling)) * u128::from(DEFAULT_BOND_SECONDS);
+        let bond_at = |price: u64| u128::from(price) * u128::from(DEFAULT_BOND_SECONDS);
+        let mut bond = bond_at(top.min(covered).min(ceiling));
+        // Nor does a limit below the usual price shut out the only offers that are within it.
+        if max_rate.is_some() && self.prices(offers, bond).first().is_none_or(|price| *price > top) {
+            bond = prices.iter().copied().rfind(|price| *price <= top).map_or(bond, bond_at);
+        }
         let prices = self.prices(offers, bond);
         let cheapest = *prices.first()?;
         let providers = prices.iter().filter(|price| **price <= top).count();
         Some(Estimate { providers, cheapest, top, is_ceiling: max_rate.is_none() && covered > ceiling, bond })
+    }
+
+    /// The price of the cheapest offer that was left out of an estimate because it cannot lock the bond.
+    pub(crate) fn too_cheap_for_bond(&self, offers: &[OfferInfo], estimate: &Estimate) -> Option<u64> {
+        self.prices(offers, 0).first().copied().filter(|price| *price < estimate.cheapest)
     }
 
     /// A bid must name an offer's uptime terms exactly. Unless a free offer has those that are wanted, this takes the terms of the
@@ -303,6 +313,10 @@ pub(super) mod tests {
         assert_eq!(quote(&at(&[10]), Some(900)), (1, 10, 6_000));
         assert_eq!(quote(&at(&[10, 11, 900]), Some(900)), (3, 10, 19_800));
         assert_eq!(quote(&at(&[10, 11, 12]), Some(11)), (2, 10, 6_600));
+        let with_bargain = at(&[10, 90, 90]);
+        assert_eq!(quote(&with_bargain, Some(80)), (1, 10, 6_000), "a limit below the others finds it");
+        let usual = wish().estimate(&with_bargain, None).unwrap();
+        assert_eq!((usual.cheapest, wish().too_cheap_for_bond(&with_bargain, &usual)), (90, Some(10)));
         // Who asks next to nothing cannot lower the bond, and is quoted only if it risks as much as the others.
         let mut bait = at(&[1, 11, 12]);
         assert_eq!(quote(&bait, None), (2, 11, 7_200));

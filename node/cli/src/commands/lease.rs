@@ -6,7 +6,9 @@ use sublet_api::{
     providers::short_name,
     types::{Amount, Isolation, LeaseUptime, Revive, Role, SlotInfo},
 };
-use sublet_market::{PublishedPort, Usage, amount::format_duration, limits::SSH_PORT, sla::Uptime};
+use sublet_market::{
+    LeaseState, MarketEvent, PublishedPort, Usage, amount::format_duration, limits::SSH_PORT, sla::Uptime,
+};
 
 use super::{
     ending::End, everyday::Everyday, follow, leases::Which, machine, open_ports::OpenPorts, ports::Ports,
@@ -206,6 +208,13 @@ fn show(lease: &FullLease, published: &[PublishedPort]) -> String {
     if values::is_storage(lease) {
         rows.retain(|(name, _)| *name != "open ports");
         rows.extend(lease.labels.get("volume").map(|name| ("storage of", name.clone())));
+    }
+    if lease.state == LeaseState::Opened {
+        let deadline = lease.events.iter().find_map(|logged| match logged.event {
+            MarketEvent::LeaseOpened { activate_by, .. } => Some(time(u64::from(activate_by))),
+            _ => None,
+        });
+        rows.extend(deadline.map(|at| ("must start by", format!("{at}, or everything is refunded"))));
     }
     if lease.started_at > 0 {
         rows.push(("billing since", time(lease.started_at)));

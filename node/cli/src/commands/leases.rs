@@ -106,7 +106,9 @@ impl Which {
         let leases = self.of(all);
         context.output.print(&leases, |leases| match (leases.is_empty(), had) {
             (true, 0) => format!("no leases yet: rent a machine with `{}`", context.command("rent --for 1h")),
-            (true, had) => format!("none of {had} leases: `{}` shows all", context.command("lease list")),
+            (true, had) => {
+                format!("none of your {had} leases matches: `{}` shows all", context.command("lease list"))
+            }
             _ => list(context.room(), leases),
         })
     }

@@ -72,6 +72,9 @@ fn access(lease: &LeaseInfo) -> Result<&Access, Refused> {
             let stopped = lease.warning.as_ref().filter(|_| lease.stopped);
             let why = match (stopped.or(lease.trouble.as_ref()), lease.state) {
                 (Some(trouble), LeaseState::Opened | LeaseState::Active) => trouble.clone(),
+                (None, LeaseState::Opened) => {
+                    "it has not started yet: `sublet logs` shows its console".to_owned()
+                }
                 _ => format!("the lease is {}", lease.state),
             };
             Err(Refused(format!("the machine cannot be reached: {why}")))

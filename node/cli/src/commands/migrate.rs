@@ -19,7 +19,7 @@ pub(crate) struct Migrate {
     #[arg(value_parser = values::id)]
     lease: String,
     /// The destination provider's address; by default the best other provider.
-    #[arg(long, value_name = "ADDRESS")]
+    #[arg(long, value_parser = values::provider, value_name = "ADDRESS")]
     to: Option<Address>,
     /// A trait that the new provider's offer must have, such as region=eu-north-1; in place of those that the machine was
     /// rented with. May be repeated.

@@ -56,7 +56,7 @@ pub(crate) struct Which {
     #[arg(long, value_name = "N")]
     gpus: Option<u32>,
     /// Maximum price, for example 9/h.
-    #[arg(long, value_parser = values::rate, value_name = "PRICE")]
+    #[arg(long, alias = "max-rate", value_parser = values::rate, value_name = "PRICE")]
     max_price: Option<u64>,
     /// Minimum reputation points of the provider.
     #[arg(long, default_value_t = 0, value_name = "POINTS")]

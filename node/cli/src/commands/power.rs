@@ -62,7 +62,7 @@ async fn create(context: &Context, lease: &str, name: Option<String>) -> anyhow:
     let all = context.client()?.take_snapshot(id, &NewSnapshot { name: name.clone() }).await?;
     context.output.print(&all, |_| {
         format!(
-            "took {name}; restore it with `{}`",
+            "took {name}, without the writes that the machine had not synced to its disk; restore it with `{}`",
             context.command(&format!("snapshot restore {lease} {name}"))
         )
     })

@@ -20,7 +20,7 @@ use crate::{
 pub(crate) enum Provider {
     /// Show a provider's record: paid hours, attested uptime and failures.
     Show {
-        /// Its address, or the short name of one that has an offer in the book.
+        /// Its address. The short name or the first digits will do for one that has an offer in the book.
         provider: String,
     },
     /// Check that this host can run machines as configured.

@@ -24,9 +24,13 @@ async fn sellers(client: &ApiClient) -> anyhow::Result<Vec<Address>> {
     Ok(machines.iter().chain(&client.storage_offers().await?).map(|offer| offer.provider).collect())
 }
 
-/// Anybody can take an address with another's short name, so a shared name means nobody.
+/// By its name, the first digits of its address, or both. Anybody can take an address with another's short name, so a shared name means nobody.
 fn named(name: &str, mut sellers: Vec<Address>) -> Result<Address, Refused> {
-    sellers.retain(|address| short_name(*address) == name);
+    let fits = |address: &Address, word: &str| {
+        short_name(*address) == word
+            || (word.starts_with("0x") && format!("{address:#x}").starts_with(&word.to_lowercase()))
+    };
+    sellers.retain(|address| name.split(' ').all(|word| fits(address, word)));
     sellers.sort_unstable();
     sellers.dedup();
     match sellers[..] {
@@ -36,7 +40,7 @@ fn named(name: &str, mut sellers: Vec<Address>) -> Result<Address, Refused> {
         ))),
         _ => {
             let all = sellers.iter().map(Address::to_string).collect::<Vec<_>>().join(", ");
-            Err(Refused(format!("several providers are called {name}: give one of {all}")))
+            Err(Refused(format!("several providers match {name}: give one of {all}")))
         }
     }
 }
@@ -88,6 +92,7 @@ mod tests {
             refused.contains(&honest.to_string()) && refused.contains(&impostor.to_string()),
             "{refused}"
         );
+        assert_eq!(named(&format!("{name} {impostor}"), vec![honest, impostor]).unwrap(), impostor);
         named("nobody", vec![honest]).unwrap_err();
     }
 

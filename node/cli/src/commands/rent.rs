@@ -8,7 +8,7 @@ use clap::{ArgGroup, Args};
 use sublet_api::types::{Amount, Wallet};
 use sublet_market::{
     Token, TradeTerms,
-    amount::format_duration,
+    amount::{format_duration, format_hourly},
     sla::{Percent, SlaTerms},
 };
 
@@ -54,7 +54,7 @@ pub(crate) struct Rent {
     #[arg(long, value_name = "PERCENT", help_heading = "Machine")]
     uptime: Option<SlaTerms>,
     /// The only account that may provide it.
-    #[arg(long, value_name = "ADDRESS", help_heading = "Machine")]
+    #[arg(long, value_parser = values::provider, value_name = "ADDRESS", help_heading = "Machine")]
     provider: Option<Address>,
     #[command(flatten)]
     image_is_default: ImageIsDefault,
@@ -126,6 +126,13 @@ impl Rent {
             }
         }
         note(self.describe(&wish, &estimate, deployment.params.notice, (missing, policy.top_up_budget)));
+        if let Some(price) = wish.too_cheap_for_bond(&offers, &estimate) {
+            note(format_args!(
+                "  an offer at {} cannot lock the bond of {}; a --max-rate near its price accepts it",
+                format_hourly(price),
+                Amount(estimate.bond).about()
+            ));
+        }
         quote::print_extras(&check);
         confirm(self.yes)?;
         if missing > 0 {

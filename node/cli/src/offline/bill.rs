@@ -113,9 +113,9 @@ const COLUMNS: [Column; 7] = [
     ("time", 0),
     ("what for", 0),
     ("amount", 0),
-    ("machine", 2),
+    ("machine", 1),
     ("labels", 3),
-    ("gas", 1),
+    ("gas", 2),
     ("transaction", 4),
 ];
 
