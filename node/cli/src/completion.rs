@@ -44,7 +44,7 @@ pub(crate) struct Completions {
 
 impl Completions {
     /// Prints the script.
-    pub(crate) fn run(&self, mut definition: Command) {
+    pub(crate) fn run(&self, mut definition: Command) -> anyhow::Result<()> {
         let mut script = Vec::new();
         clap_complete::generate(self.shell, &mut definition, "sublet", &mut script);
         let script = String::from_utf8_lossy(&script);
@@ -55,8 +55,10 @@ impl Completions {
             Shell::Fish => format!("{script}{FISH}"),
             _ => script.to_string(),
         };
-        // A reader that has gone away is no error.
-        let _ = io::stdout().write_all(script.as_bytes());
+        match io::stdout().write_all(script.as_bytes()) {
+            Err(error) if error.kind() != io::ErrorKind::BrokenPipe => Err(error.into()),
+            _ => Ok(()),
+        }
     }
 }
 

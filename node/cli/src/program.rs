@@ -248,10 +248,7 @@ impl Cli {
                 Command::Network(command) => command.run(&context).await,
                 Command::Devnet(command) => command.run(&context).await,
                 Command::Version => about::versions(&context),
-                Command::Completions(command) => {
-                    command.run(definition());
-                    Ok(())
-                }
+                Command::Completions(command) => command.run(definition()),
                 Command::MachineNames(command) => command.run(definition()).await,
                 Command::Manual(command) => command.run(definition()),
                 // Done above.

@@ -1,5 +1,7 @@
 //! Keeps the manual's reference of commands equal to their help. `UPDATE=1` rewrites the page.
 
+#![allow(clippy::unwrap_used, reason = "this is a test")]
+
 use std::fmt::Write as _;
 
 use clap::{Arg, Command};

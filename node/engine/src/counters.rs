@@ -67,6 +67,15 @@ pub struct Counters {
     pub(crate) machines: MachineMeters,
 }
 
+const TRANSACTIONS_HELP: &str = "Transaction outcomes, by the contract's function. `mined`: succeeded. `refused`: the contract would \
+    have refused it, so nothing was sent. `failed`: mined and failed, so the gas is spent. \
+    `unconfirmed`: sent, and may still be mined. `superseded`: another program used the key. \
+    `gas_money`: the wallet cannot pay the gas. `gas_price`: gas costs more than `chain.max_fee_gwei`, \
+    or more than the lease holds at `chain.native_price`. `error`: anything else, mainly an unresponsive \
+    RPC endpoint.";
+const STEPS_HELP: &str = "Steps that the engines ran. `later` means that the step did not fail and will be retried, for \
+    example when nobody has accepted a bid yet. Provider steps exist only on nodes that sell.";
+
 impl Counters {
     /// All at 0, in `registry`.
     ///
@@ -92,12 +101,7 @@ impl Counters {
             )?,
             transactions: new.counters(
                 "sublet_transactions_total",
-                "Transaction outcomes, by the contract's function. `mined`: succeeded. `refused`: the contract would \
-                 have refused it, so nothing was sent. `failed`: mined and failed, so the gas is spent. \
-                 `unconfirmed`: sent, and may still be mined. `superseded`: another program used the key. \
-                 `gas_money`: the wallet cannot pay the gas. `gas_price`: gas costs more than `chain.max_fee_gwei`, \
-                 or more than the lease holds at `chain.native_price`. `error`: anything else, mainly an unresponsive \
-                 RPC endpoint.",
+                TRANSACTIONS_HELP,
                 &["call", "result"],
             )?,
             gas: new.counters(
@@ -107,8 +111,7 @@ impl Counters {
             )?,
             steps: new.counters(
                 "sublet_engine_steps_total",
-                "Steps that the engines ran. `later` means that the step did not fail and will be retried, for \
-                 example when nobody has accepted a bid yet. Provider steps exist only on nodes that sell.",
+                STEPS_HELP,
                 &["engine", "step", "result"],
             )?,
             reorgs: new

@@ -233,6 +233,21 @@ fn show(lease: &FullLease, published: &[PublishedPort]) -> String {
     rows.extend(lease.ending.clone().map(|ending| ("ending", ending)));
     rows.extend(lease.warning.clone().map(|warning| ("warning", warning)));
     rows.extend(lease.trouble.clone().map(|trouble| ("last error", trouble)));
+    rows.extend(ending(lease));
+    let events = lease.events.iter().map(|e| {
+        vec![time(e.timestamp), e.event.name().to_owned(), format!("block {}", e.block), e.tx.to_string()]
+    });
+    let mut text =
+        format!("{}\n\n{}", facts(&rows), table(&["time", "event", "block", "transaction"], events));
+    if !lease.console.is_empty() {
+        text = format!("{text}\n\nlast console lines\n{}", lease.console.join("\n"));
+    }
+    text
+}
+
+/// Who was paid what, once the lease has ended.
+fn ending(lease: &FullLease) -> Vec<(&'static str, String)> {
+    let mut rows = Vec::new();
     if let Some(end) = &lease.ended {
         rows.push(("ended", format!("{} at {}", end.reason, time(end.at))));
         rows.push(("paid to the provider", end.paid.about()));
@@ -244,13 +259,5 @@ fn show(lease: &FullLease, published: &[PublishedPort]) -> String {
         rows.extend((to_buyer > 0).then(|| ("bond to the buyer", Amount(to_buyer).about())));
         rows.push(("penalty of the buyer", end.penalty.about()));
     }
-    let events = lease.events.iter().map(|e| {
-        vec![time(e.timestamp), e.event.name().to_owned(), format!("block {}", e.block), e.tx.to_string()]
-    });
-    let mut text =
-        format!("{}\n\n{}", facts(&rows), table(&["time", "event", "block", "transaction"], events));
-    if !lease.console.is_empty() {
-        text = format!("{text}\n\nlast console lines\n{}", lease.console.join("\n"));
-    }
-    text
+    rows
 }

@@ -5,7 +5,11 @@
 
 use alloy_primitives::Address;
 use clap::{ArgGroup, Args};
-use sublet_api::types::{Amount, Wallet};
+use sublet_api::{
+    client::ApiClient,
+    types::{Amount, BidRequest, OfferInfo},
+};
+use sublet_infra::BidPolicy;
 use sublet_market::{
     Token, TradeTerms,
     amount::{format_duration, format_hourly},
@@ -81,17 +85,8 @@ impl Rent {
             duration: self.duration,
         };
         let snapshot = self.from_snapshot.open(context, &mut wish, 1).await?;
-        let (mut offers, peers) = quote::heard(&client).await?;
-        if let Some(provider) = self.provider {
-            offers.retain(|offer| offer.provider == provider);
-            if offers.is_empty() {
-                return Err(
-                    Refused(format!("{provider} has no offer in the book: see `sublet offer list`")).into()
-                );
-            }
-        }
         let policy = self.start.policy()?;
-        quote::retain_acceptable(&mut offers, &policy);
+        let (offers, peers) = self.acceptable_offers(&client, &policy).await?;
         // Scripts pass --yes, and keep the default that they were written for. That one cannot mount volumes.
         if self.image_is_default.0
             && snapshot.is_none()
@@ -115,16 +110,7 @@ impl Rent {
             snapshot.allow_any_build(&mut bid, &offers)?;
         }
         let check = quote::check(context, &client, &bid).await?;
-        let mut missing = check.missing.0;
-        if policy.top_up_budget > 0 {
-            let prepaid = u128::from(estimate.top) * u128::from(self.duration);
-            let wallet = client.wallet().await?.base;
-            let wanted = with_top_ups(missing, prepaid, policy.top_up_budget, &wallet);
-            // A buyer without gas can rent, but not deposit.
-            if quote::can_deposit(context, &wallet, wanted).await.is_ok() {
-                missing = wanted;
-            }
-        }
+        let missing = with_top_ups(context, &client, &bid, check.missing.0).await?;
         note(self.describe(&wish, &estimate, deployment.params.notice, (missing, policy.top_up_budget)));
         if let Some(price) = wish.too_cheap_for_bond(&offers, &estimate) {
             note(format_args!(
@@ -145,6 +131,25 @@ impl Rent {
         }
         volumes::wait::until_mounted(&client, posted.id, &policy.volumes).await?;
         context.output.print(&posted, |posted| bid_text::running(context, posted, name))
+    }
+
+    /// The offers that the flags allow, and the number of peers.
+    async fn acceptable_offers(
+        &self,
+        client: &ApiClient,
+        policy: &BidPolicy,
+    ) -> anyhow::Result<(Vec<OfferInfo>, usize)> {
+        let (mut offers, peers) = quote::heard(client).await?;
+        if let Some(provider) = self.provider {
+            offers.retain(|offer| offer.provider == provider);
+            if offers.is_empty() {
+                return Err(
+                    Refused(format!("{provider} has no offer in the book: see `sublet offer list`")).into()
+                );
+            }
+        }
+        quote::retain_acceptable(&mut offers, policy);
+        Ok((offers, peers))
     }
 
     /// All that somebody should know before saying yes.
@@ -184,9 +189,22 @@ impl Rent {
 }
 
 /// What to deposit so that top-ups can be paid too, as far as the wallet reaches: the node pays them from the Market only.
-fn with_top_ups(missing: u128, prepaid: u128, budget: u128, wallet: &Wallet) -> u128 {
+async fn with_top_ups(
+    context: &Context,
+    client: &ApiClient,
+    bid: &BidRequest,
+    missing: u128,
+) -> anyhow::Result<u128> {
+    if bid.policy.top_up_budget == 0 {
+        return Ok(missing);
+    }
+    let wallet = client.wallet().await?.base;
+    let prepaid = u128::from(bid.terms.max_rate) * u128::from(bid.terms.duration);
     let spare = if missing > 0 { 0 } else { wallet.free.0.saturating_sub(prepaid) };
-    Token::adopted().payable(missing.saturating_add(budget.saturating_sub(spare))).min(wallet.wallet.0)
+    let wanted = missing.saturating_add(bid.policy.top_up_budget.saturating_sub(spare));
+    let wanted = Token::adopted().payable(wanted).min(wallet.wallet.0);
+    // A buyer without gas can rent, but not deposit.
+    Ok(if quote::can_deposit(context, &wallet, wanted).await.is_ok() { wanted } else { missing })
 }
 
 #[cfg(test)]

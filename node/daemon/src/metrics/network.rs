@@ -30,6 +30,10 @@ pub(super) struct NetworkMetrics {
     blamed: IntCounterVec,
 }
 
+const GOSSIP_ORDERS_HELP: &str = "The outcome of each gossip message. `rejected`: the message itself is invalid, which lowers its \
+    sender's score. `shed`: dropped because of a full queue or a rate limit. `late`: dropped after 2 s \
+    in the queue.";
+
 impl NetworkMetrics {
     pub(super) fn new(new: Register<'_>) -> prometheus::Result<Self> {
         let metrics = Self {
@@ -40,9 +44,7 @@ impl NetworkMetrics {
                 .counter("sublet_gossip_received_total", "Gossip messages not seen before.")?,
             gossip: new.counters(
                 "sublet_gossip_orders_total",
-                "The outcome of each gossip message. `rejected`: the message itself is invalid, which lowers its \
-                 sender's score. `shed`: dropped because of a full queue or a rate limit. `late`: dropped after 2 s \
-                 in the queue.",
+                GOSSIP_ORDERS_HELP,
                 &["result"],
             )?,
             gossip_expired: new.counter(
