@@ -4,7 +4,8 @@
 use alloy_primitives::{Address, B256};
 use sublet_infra::BidPolicy;
 use sublet_market::{
-    Best, Bid, DeclineCode, Explanation, Offer, Order as _, Quote, Rule, Signed, Spec, TradeTerms,
+    Best, Bid, DeclineCode, Explanation, Maker, MatchContext, Offer, Order as _, Quote, Rule, Signed, Spec,
+    TradeTerms, first_miss,
 };
 use sublet_store::{Decline, DeclineReason, Purchase, is_sublet};
 
@@ -80,13 +81,40 @@ impl Buyer {
         policy: &BidPolicy,
     ) -> Result<Vec<Quote>, EngineError> {
         let (bid, spec) = self.imagined(terms)?;
-        let mut quotes = self.core.market.book().search(&bid, &spec, self.core.now(), MOST_QUOTES).quotes;
-        let passes = self.screening(policy);
-        quotes.retain(|quote| {
-            let offer = &quote.offer.order;
-            passes(quote) && !is_refused_resale(policy, offer)
+        let quotes = self.core.market.book().search(&bid, &spec, self.core.now(), MOST_QUOTES).quotes;
+        Ok(self.acceptable(quotes, policy))
+    }
+
+    /// As [`Buyer::quotes_for`], but as if the bid were funded, and then in no order. The book's search finds nothing for a buyer
+    /// that has yet to deposit.
+    pub(crate) fn quotes_once_funded(
+        &self,
+        terms: &TradeTerms,
+        policy: &BidPolicy,
+    ) -> Result<Vec<Quote>, EngineError> {
+        let ((bid, spec), now) = (self.imagined(terms)?, self.core.now());
+        let book = self.core.market.book();
+        if book.maker(&bid.buyer).is_some_and(|buyer| buyer.free >= bid.budget().max(self.floor)) {
+            drop(book);
+            return self.quotes_for(terms, policy);
+        }
+        let buyer = Maker { free: u128::MAX, points: 0, epoch: bid.epoch };
+        let fitting = book.offers().filter_map(|(digest, offer)| {
+            let provider = book.maker(&offer.order.provider)?;
+            let context = MatchContext { now, provider, buyer: &buyer, floor: self.floor };
+            let fits = first_miss(&offer.order, &bid, &spec, &context).is_none();
+            let rate = offer.order.price_per_second.saturating_mul(spec.units.into());
+            fits.then_some(Quote { digest, offer, points: provider.points, rate })
         });
-        Ok(quotes)
+        let quotes = fitting.take(MOST_QUOTES).collect();
+        drop(book);
+        Ok(self.acceptable(quotes, policy))
+    }
+
+    fn acceptable(&self, mut quotes: Vec<Quote>, policy: &BidPolicy) -> Vec<Quote> {
+        let passes = self.screening(policy);
+        quotes.retain(|quote| passes(quote) && !is_refused_resale(policy, &quote.offer.order));
+        quotes
     }
 
     /// Why offers would not fit a bid on these terms.

@@ -117,7 +117,7 @@ impl Migrations {
 
     /// Why no offer in the book can take a machine, if none can.
     fn why_no_destination(&self, new: &NewBid, source: &Source) -> Result<Option<&'static str>, EngineError> {
-        let mut quotes = self.buyer.quotes_for(&new.terms, &new.policy)?;
+        let mut quotes = self.buyer.quotes_once_funded(&new.terms, &new.policy)?;
         quotes.retain(|quote| !new.avoid.contains(&quote.offer.order.provider));
         let none_fits = |source: &Source| !quotes.iter().any(|quote| fits(source, &quote.offer.order));
         Ok(if quotes.is_empty() {
