@@ -137,11 +137,21 @@ impl Visitor for Search<'_> {
     }
 }
 
-pub(super) fn best(book: &Book, bid: &Bid, spec: &Spec, now: u64, k: usize, of: Option<Address>) -> Best {
+/// How a search differs from one among all offers, for the buyer as the book knows it.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Scope {
+    /// Only this provider's offers.
+    pub(super) of: Option<Address>,
+    /// The buyer's balance suffices.
+    pub(super) is_funded: bool,
+}
+
+pub(super) fn best(book: &Book, bid: &Bid, spec: &Spec, now: u64, k: usize, scope: Scope) -> Best {
     let nothing = Best { quotes: Vec::new(), complete: true };
     let traits = book.offers.sets.known(&spec.traits);
     let buyer = book.makers.get(&bid.buyer).copied().unwrap_or_default();
-    let of = of.or((!bid.provider.is_zero()).then_some(bid.provider));
+    let buyer = if scope.is_funded { Maker { free: u128::MAX, ..buyer } } else { buyer };
+    let of = scope.of.or((!bid.provider.is_zero()).then_some(bid.provider));
     if k == 0 || traits.len() < spec.traits.len() || now > bid.valid_until || bid.epoch != buyer.epoch {
         return nothing;
     }

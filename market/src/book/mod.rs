@@ -32,6 +32,8 @@ mod outcome;
 mod pages;
 mod room;
 mod serve;
+#[cfg(test)]
+mod tests;
 mod traitsets;
 mod views;
 

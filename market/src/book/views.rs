@@ -3,7 +3,7 @@
 use alloy_primitives::{Address, B256};
 
 use super::Book;
-use super::best::{self, Best, Quote};
+use super::best::{self, Best, Quote, Scope};
 use super::bids::BidEntry;
 use super::explain::{self, Explanation};
 use super::serve::{self, Served};
@@ -23,12 +23,17 @@ impl Book {
 
     /// [`Book::best`], and whether a flood of offers that nearly fit kept the search from looking at all of them.
     pub fn search(&self, bid: &Bid, spec: &Spec, now: u64, k: usize) -> Best {
-        best::best(self, bid, spec, now, k, None)
+        best::best(self, bid, spec, now, k, Scope::default())
+    }
+
+    /// [`Book::search`] as if the buyer had deposited enough for the bid.
+    pub fn search_as_funded(&self, bid: &Bid, spec: &Spec, now: u64, k: usize) -> Best {
+        best::best(self, bid, spec, now, k, Scope { is_funded: true, ..Scope::default() })
     }
 
     /// [`Book::search`] among the offers of one provider.
     pub fn search_of(&self, provider: Address, bid: &Bid, spec: &Spec, now: u64, k: usize) -> Best {
-        best::best(self, bid, spec, now, k, Some(provider))
+        best::best(self, bid, spec, now, k, Scope { of: Some(provider), ..Scope::default() })
     }
 
     /// The bids that an offer fits, best paying first: all of them, as far as one search looks.

@@ -128,3 +128,32 @@ fn a_restored_node_reports_no_loss_for_a_lease_that_spent_its_top_up_budget() {
         Ok(())
     });
 }
+
+#[test]
+fn a_plan_tells_missing_funds_from_a_missing_offer() {
+    scenario(async |world| {
+        world.provider("ada", "").await?;
+        let buyer = world.buyer("kim", "").await?;
+        let free = buyer.node.get::<serde_json::Value>("wallet").await?["free"].take();
+        buyer.node.post("wallet/withdraw", json!({ "amount": free })).await?;
+        sleep(10).await;
+        for (price, warning, has_price) in
+            [("3.6 CTK/h", "sublet wallet deposit", true), ("1 CTK/h", "no offer fits now", false)]
+        {
+            let host = json!({ "num_cpus": 1, "mem_size": "512 MiB", "disk_size": "2 GiB" });
+            let web = json!({
+                "type": "sublet.nodes.Machine", "properties": { "max_price": price },
+                "capabilities": { "host": { "properties": host } },
+            });
+            let document = json!({
+                "tosca_definitions_version": "tosca_simple_yaml_1_3", "imports": ["sublet_types.yaml"],
+                "topology_template": { "node_templates": { "web": web } },
+            });
+            let body = json!({ "name": "shop", "document": document.to_string() });
+            let plan = buyer.node.post("plans", body).await?;
+            assert!(plan["warnings"].to_string().contains(warning), "{plan}");
+            assert_eq!(plan["groups"][0]["cheapest"].is_string(), has_price, "{plan}");
+        }
+        Ok(())
+    });
+}

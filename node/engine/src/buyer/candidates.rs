@@ -4,8 +4,7 @@
 use alloy_primitives::{Address, B256};
 use sublet_infra::BidPolicy;
 use sublet_market::{
-    Best, Bid, DeclineCode, Explanation, Maker, MatchContext, Offer, Order as _, Quote, Rule, Signed, Spec,
-    TradeTerms, first_miss,
+    Best, Bid, DeclineCode, Explanation, Offer, Order as _, Quote, Rule, Signed, Spec, TradeTerms,
 };
 use sublet_store::{Decline, DeclineReason, Purchase, is_sublet};
 
@@ -85,30 +84,22 @@ impl Buyer {
         Ok(self.acceptable(quotes, policy))
     }
 
-    /// As [`Buyer::quotes_for`], but as if the bid were funded, and then in no order. The book's search finds nothing for a buyer
-    /// that has yet to deposit.
+    /// As [`Buyer::quotes_for`], which finds nothing for a buyer that has yet to deposit, but as if the bid were funded.
     pub(crate) fn quotes_once_funded(
         &self,
         terms: &TradeTerms,
         policy: &BidPolicy,
     ) -> Result<Vec<Quote>, EngineError> {
-        let ((bid, spec), now) = (self.imagined(terms)?, self.core.now());
-        let book = self.core.market.book();
-        if book.maker(&bid.buyer).is_some_and(|buyer| buyer.free >= bid.budget().max(self.floor)) {
-            drop(book);
-            return self.quotes_for(terms, policy);
-        }
-        let buyer = Maker { free: u128::MAX, points: 0, epoch: bid.epoch };
-        let fitting = book.offers().filter_map(|(digest, offer)| {
-            let provider = book.maker(&offer.order.provider)?;
-            let context = MatchContext { now, provider, buyer: &buyer, floor: self.floor };
-            let fits = first_miss(&offer.order, &bid, &spec, &context).is_none();
-            let rate = offer.order.price_per_second.saturating_mul(spec.units.into());
-            fits.then_some(Quote { digest, offer, points: provider.points, rate })
-        });
-        let quotes = fitting.take(MOST_QUOTES).collect();
-        drop(book);
-        Ok(self.acceptable(quotes, policy))
+        let (bid, spec) = self.imagined(terms)?;
+        let best = self.core.market.book().search_as_funded(&bid, &spec, self.core.now(), MOST_QUOTES);
+        Ok(self.acceptable(best.quotes, policy))
+    }
+
+    /// What a bid on these terms lacks of the free balance that was read last, base units.
+    pub(crate) fn lack_of_funds(&self, terms: &TradeTerms) -> Result<u128, EngineError> {
+        let (bid, _) = self.imagined(terms)?;
+        let free = self.core.market.book().maker(&bid.buyer).map_or(0, |buyer| buyer.free);
+        Ok(bid.budget().max(self.floor).saturating_sub(free))
     }
 
     fn acceptable(&self, mut quotes: Vec<Quote>, policy: &BidPolicy) -> Vec<Quote> {
@@ -291,9 +282,6 @@ impl Buyer {
         at: u64,
     ) -> Explanation {
         let mut explanation = self.core.market.book().explain(bid, spec, at);
-        if !policy.is_selective() {
-            return explanation;
-        }
         let quotes = self.core.market.book().search(bid, spec, at, MOST_QUOTES).quotes;
         let mut take_out = |rule, why_not: &dyn Fn(&Quote) -> Option<String>| {
             let mut failing = quotes.iter().filter_map(|quote| Some((quote.digest, why_not(quote)?)));

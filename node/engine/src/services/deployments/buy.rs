@@ -104,6 +104,7 @@ impl Deployments {
                     (Some(lease), None, RESTORE_BID_LIFE);
                 // Only one provider has the disk, and it may be unable to lock more than it did.
                 new.terms.min_bond = Some(bond.min(new.terms.least_bond()));
+                new.policy.interruptible = deployment.extras.providers_of(wish.group).interruptible;
                 "its kept disk"
             }
             Disk::New => {
@@ -255,7 +256,7 @@ impl Deployments {
         let failed = deployment.avoid.iter().filter(|(_, until)| *until > now).map(|(provider, _)| *provider);
         let failed: Vec<Address> = failed.collect();
         let excluded = self.no_takers(moves)?;
-        let mut quotes = self.buyer.quotes_for(&new.terms, &new.policy)?;
+        let mut quotes = self.buyer.quotes_once_funded(&new.terms, &new.policy)?;
         quotes.retain(|quote| !excluded.contains(&quote.offer.order.provider));
         // A bid that is narrowed to a provider with a false credential would never be served.
         let quotes = self.buyer.verified(&new.policy, quotes).await;

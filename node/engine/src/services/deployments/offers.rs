@@ -53,6 +53,7 @@ impl Deployments {
             terms.max_rate = u64::try_from(most).unwrap_or(u64::MAX).max(1);
             let mut excluded = self.no_takers(group.migrates.then_some(one))?;
             excluded.extend(deployment.avoid.iter().map(|(provider, _)| *provider));
+            // A move that only saves money is not attempted without the funds for it.
             if self
                 .buyer
                 .quotes_for(&terms, &deployment.extras.providers_of(&one.machine.group))?
@@ -72,10 +73,11 @@ impl Deployments {
         terms: &TradeTerms,
         policy: &BidPolicy,
     ) -> Result<Option<u128>, EngineError> {
-        if !self.buyer.quotes_for(terms, policy)?.is_empty() {
+        if !self.buyer.quotes_once_funded(terms, policy)?.is_empty() {
             return Ok(None);
         }
-        let unbonded = self.buyer.quotes_for(&TradeTerms { min_bond: Some(0), ..terms.clone() }, policy)?;
+        let unbonded =
+            self.buyer.quotes_once_funded(&TradeTerms { min_bond: Some(0), ..terms.clone() }, policy)?;
         let dearest = unbonded.iter().map(|quote| quote.rate).max();
         Ok(dearest.map(|max_rate| TradeTerms { max_rate, ..terms.clone() }.least_bond()))
     }

@@ -19,7 +19,7 @@ use super::{
     members::can_join,
     sight::Known,
 };
-use crate::EngineError;
+use crate::{EngineError, error::wallet::to_deposit};
 
 /// What a machine of a group would cost now.
 #[derive(Debug, Clone)]
@@ -166,13 +166,13 @@ impl Deployments {
                     .filter_map(|one| Some(format!("{}: {}", one.purchase.called(), too_dear(one, group)?))),
             );
             warnings.extend(staying.iter().filter_map(|one| unchecked(one, &policy)));
-            let quotes = self.buyer.quotes_for(&terms, &policy)?;
+            let quotes = self.buyer.quotes_once_funded(&terms, &policy)?;
             let new = machines.saturating_sub(staying.len().try_into().unwrap_or(u32::MAX));
             let may_need_offer =
                 |one: &&Known| one.purchase.phase == BuyerPhase::Seeking || unchecked(one, &policy).is_some();
-            if quotes.is_empty() && (new > 0 || staying.iter().any(may_need_offer)) {
-                let why = self.buyer.explain_terms(&terms, &policy)?;
-                warnings.push(format!("{name}: no offer fits now: {why}"));
+            if new > 0 || staying.iter().any(may_need_offer) {
+                let why = self.why_no_machine(&terms, &policy, !quotes.is_empty())?;
+                warnings.extend(why.map(|why| format!("{name}: {why}")));
             }
             warnings.extend(self.over_node_budget(template, &spending, (name, &terms), new));
             // Machines that stay need more time, which costs what a new one does.
@@ -199,6 +199,22 @@ impl Deployments {
             });
         }
         Ok(groups)
+    }
+
+    /// Why no machine could be rented on these terms now.
+    fn why_no_machine(
+        &self,
+        terms: &TradeTerms,
+        policy: &BidPolicy,
+        has_offer: bool,
+    ) -> Result<Option<String>, EngineError> {
+        if !has_offer {
+            return Ok(Some(format!("no offer fits now: {}", self.buyer.explain_terms(terms, policy)?)));
+        }
+        let missing = self.buyer.lack_of_funds(terms)?;
+        Ok((missing > 0).then(|| {
+            format!("a machine needs more in the Market: run `sublet wallet deposit {}`", to_deposit(missing))
+        }))
     }
 
     /// What to say where the budget of the whole node has no room for the `new` machines of a group.

@@ -139,11 +139,8 @@ impl Renter<'_> {
         policy.labels.insert(LABEL.to_owned(), volume.name.clone());
         let claim: Arc<dyn Claim> = Arc::new(CopyOf { name: volume.name.clone(), gib: plan.gib });
         let new = NewBid { avoid, claim: Some(claim), ..NewBid::new(terms(plan)?, machine, policy) };
-        let quotes = self.buyer.quotes_for(&new.terms, &new.policy)?;
-        // An unfunded bid finds no offer either, and is refused with the better message.
-        if quotes.iter().all(|quote| new.avoid.contains(&quote.offer.order.provider))
-            && self.buyer.check_bid(&new).await?.missing == 0
-        {
+        let quotes = self.buyer.quotes_once_funded(&new.terms, &new.policy)?;
+        if quotes.iter().all(|quote| new.avoid.contains(&quote.offer.order.provider)) {
             return Err(VolumeError::NoStorageOffer { gib: plan.gib });
         }
         self.buyer.post_bid(new).await?;
