@@ -47,3 +47,29 @@ fn a_stopped_machine_stays_stopped_across_restarts_and_keeps_its_lease_and_disk(
         Ok(())
     });
 }
+
+#[test]
+fn orders_for_a_machine_that_fails_to_start_are_refused_with_the_reason() {
+    scenario(async |world| {
+        world.provider("ada", "").await?;
+        let buyer = world.buyer("kim", "").await?;
+        sleep(10).await;
+        world.machines().broken.insert(1);
+        let lease = buyer.rent("web", json!({})).await?;
+        sleep(20).await;
+        for (route, body) in [
+            ("snapshots", json!({ "name": "first" })),
+            ("power", json!({ "power": "stop" })),
+            ("top-up", json!({ "seconds": 60 })),
+            ("migrate", json!({})),
+        ] {
+            let refusal = buyer.node.post(&format!("leases/{lease}/{route}"), body).await.unwrap_err();
+            let refusal = refusal.to_string();
+            assert!(refusal.contains("web has not started yet") && refusal.contains("not boot"), "{refusal}");
+        }
+        buyer.order(lease, "close", Value::Null).await?;
+        sleep(10).await;
+        assert!(buyer.node.get::<Value>("leases").await?[0]["ending"].is_string());
+        Ok(())
+    });
+}

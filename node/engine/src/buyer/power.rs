@@ -5,15 +5,19 @@
 //! Each look at the machine compares what its provider says with that, and says it again where they differ: an order that
 //! got lost is carried out all the same.
 
+mod delay;
+
 use std::time::Duration;
 
 use alloy_primitives::B256;
 use sublet_market::{
     DeclineCode, LeaseState, Power, STOPPED, STOPPING, Snapshot, SnapshotAction, TradeRequest, TradeResponse,
 };
+use sublet_p2p::RequestError;
 use sublet_store::{ChainLease, Purchase};
 use tokio::time::{Instant, sleep};
 
+use self::delay::Delay;
 use super::{Buyer, adopt::require_machine, machine_report::Word, machines::Trouble};
 use crate::{
     EngineError,
@@ -33,6 +37,17 @@ pub(super) enum Told {
     NotNow(String),
     /// It will not.
     Refused(String),
+}
+
+impl From<Result<TradeResponse, RequestError>> for Told {
+    fn from(answer: Result<TradeResponse, RequestError>) -> Self {
+        match answer {
+            Ok(TradeResponse::Declined(no)) if no.code == DeclineCode::Busy => Self::NotNow(no.detail),
+            Ok(TradeResponse::Declined(no)) => Self::Refused(no.detail),
+            Ok(answer) => Self::Taken(Box::new(answer)),
+            Err(error) => Self::NotNow(error.to_string()),
+        }
+    }
 }
 
 impl Buyer {
@@ -79,7 +94,12 @@ impl Buyer {
             self.update(id, |purchase| purchase.downtimes.note(self.core.now(), Some(self.started_by())))?;
             Box::pin(self.send_stop_notice(id, node)).await?;
         }
-        let all = match self.tell(node, TradeRequest::Snapshots { lease: id, action }).await {
+        let (begun, order) = (Instant::now(), TradeRequest::Snapshots { lease: id, action: action.clone() });
+        let answer = self.core.p2p.request(node, Vec::new(), order).await;
+        if let Some(delay) = Delay::of_snapshots(&action, &answer, begun.elapsed(), purchase.called()) {
+            return Err(delay.into());
+        }
+        let all = match Told::from(answer) {
             Told::Taken(answer) => match *answer {
                 TradeResponse::Snapshots(all) => all,
                 _ => return Err(AccessError::ProviderAnswerInvalid.into()),
@@ -91,7 +111,12 @@ impl Buyer {
         };
         if restores && !purchase.stopped {
             self.machines.forget(&id);
-            self.until_done(id, node, Power::Start).await?;
+            self.until_done(id, node, Power::Start).await.map_err(|error| match error {
+                EngineError::Access(AccessError::PowerTimedOut { after: seconds, why, .. }) => {
+                    Delay::RestoredNotRunning { called: purchase.called(), seconds, why }.into()
+                }
+                error => error,
+            })?;
         }
         Ok(all)
     }
@@ -99,7 +124,29 @@ impl Buyer {
     /// [`Buyer::running`] for a lease that begins just now: its machine can be reached a moment before it is billed.
     pub(crate) async fn started(&self, id: B256) -> Result<(Purchase, B256), EngineError> {
         self.until_billed(id).await?;
+        Box::pin(self.refuse_unstarted(id)).await?;
         self.running(id).and_then(|running| require_machine(&running.0).map(|()| running))
+    }
+
+    /// Explains why nothing can be done with a lease of ours that is not billed yet.
+    ///
+    /// # Errors
+    /// Its machine has not started. The error has its provider's reason.
+    pub async fn refuse_unstarted(&self, id: B256) -> Result<(), EngineError> {
+        let lease = self.core.store.find::<ChainLease>(id.as_slice())?;
+        let node = lease.filter(|it| it.view.state == LeaseState::Opened).and_then(|it| it.provider_node());
+        let Some(node) = node else { return Ok(()) };
+        let Some(purchase) = self.core.store.find::<Purchase>(id.as_slice())? else { return Ok(()) };
+        let why = match self.ask_state(&purchase, node).await {
+            Word::Runs(_) => "its activation is not confirmed on chain".to_owned(),
+            Word::DoesNotRun(why) | Word::None { why, .. } => why,
+        };
+        // It may have started while its provider was asked.
+        if self.is_opened(id)? {
+            Err(Delay::NotStarted { called: purchase.called(), why }.into())
+        } else {
+            Ok(())
+        }
     }
 
     /// Gives a lease that is opened some blocks to become active.
@@ -153,12 +200,7 @@ impl Buyer {
     }
 
     pub(super) async fn tell(&self, node: B256, order: TradeRequest) -> Told {
-        match self.core.p2p.request(node, Vec::new(), order).await {
-            Ok(TradeResponse::Declined(no)) if no.code == DeclineCode::Busy => Told::NotNow(no.detail),
-            Ok(TradeResponse::Declined(no)) => Told::Refused(no.detail),
-            Ok(answer) => Told::Taken(Box::new(answer)),
-            Err(error) => Told::NotNow(error.to_string()),
-        }
+        self.core.p2p.request(node, Vec::new(), order).await.into()
     }
 
     /// Waits until the provider says that the machine is as it is wanted.

@@ -32,7 +32,7 @@ use tokio_util::sync::CancellationToken;
 
 use self::{
     machine::{TrialMachine, is_trial},
-    verdicts::{Failure, Verdict, Verdicts},
+    verdicts::{Cause, Failure, Verdict, Verdicts},
 };
 use super::Provider;
 use crate::{Core, EngineError};
@@ -235,15 +235,14 @@ impl TrialBoots {
             Ok(access) if self.settings.logs_in => machine.log_in(order.lease, &access, &size).await,
             booted => booted.map(drop),
         };
-        let stored = outcome.and_then(|()| {
-            self.core.store.put_meta(&stored_as(key), &self.core.now()).map_err(|error| error.to_string())
-        });
+        let stored = outcome
+            .and_then(|()| self.core.store.put_meta(&stored_as(key), &self.core.now()).map_err(Cause::fault));
         match stored {
             Ok(()) => {
                 tracing::info!(image, seconds = started.elapsed().as_secs(), "the trial boot has passed")
             }
             Err(why) => {
-                tracing::warn!(image, why, "the trial boot has failed: this image is not offered");
+                tracing::warn!(image, %why, "the trial boot has failed: this image is not offered");
                 let failure = Failure::after(self.failure(series, image, key).as_ref(), key, why);
                 self.state()
                     .by_series

@@ -3,11 +3,12 @@
 use std::time::Duration;
 
 use alloy_primitives::{Address, B256};
-use sublet_adapter::{AdapterError, ErrorKind, LeaseOrder, backend::Backend};
+use sublet_adapter::{AdapterError, LeaseOrder, backend::Backend};
 use sublet_base::{home::Home, ssh};
 use sublet_market::{Access, Manifest, OfferTerms, Resources, Spec};
 use tokio::time::Instant;
 
+use super::verdicts::Cause;
 use crate::{
     EngineError,
     buyer::inspect::{Finding, inspect},
@@ -64,11 +65,9 @@ impl TrialMachine<'_> {
     }
 
     /// Starts the machine, and says where it is reached.
-    pub(super) async fn boot(&self, order: &LeaseOrder) -> Result<Access, String> {
-        // The remedy for a boot that fails names the machine's logs, which are about to be removed.
-        let explain = |error: AdapterError| {
-            if error.kind() == ErrorKind::Retryable { error.problem().to_owned() } else { error.to_string() }
-        };
+    pub(super) async fn boot(&self, order: &LeaseOrder) -> Result<Access, Cause> {
+        let started = Instant::now();
+        let explain = |error: AdapterError| Cause::of_boot(&error, started.elapsed());
         let can = self.adapter.capabilities();
         if let Some(pre_boot) = can.pre_boot {
             pre_boot.prepare(order).await.map_err(explain)?;
@@ -80,13 +79,13 @@ impl TrialMachine<'_> {
         }
         let machine = self.adapter.provision(order).await.map_err(explain)?;
         if let Some(watchdog) = can.watchdog {
-            watchdog.stop_after(order.lease, LIFETIME).await.map_err(|error| error.to_string())?;
+            watchdog.stop_after(order.lease, LIFETIME).await.map_err(Cause::fault)?;
         }
-        machine.access.ok_or_else(|| "the machine has no address".to_owned())
+        machine.access.ok_or_else(|| Cause::fault("the machine has no address"))
     }
 
     /// Checks the host key, the login and the size.
-    pub(super) async fn log_in(&self, id: B256, access: &Access, size: &Resources) -> Result<(), String> {
+    pub(super) async fn log_in(&self, id: B256, access: &Access, size: &Resources) -> Result<(), Cause> {
         let started = Instant::now();
         loop {
             let ssh = OpenSsh(self.home.clone());
@@ -100,9 +99,14 @@ impl TrialMachine<'_> {
                     );
                     return Ok(());
                 }
-                Ok(Finding::Short(why) | Finding::Another(why)) => return Err(why),
-                Ok(Finding::Refused(why)) => format!("the login as {} failed: {why}", access.user),
-                Err(error) => error.to_string(),
+                Ok(Finding::Short(why) | Finding::Another(why)) => return Err(Cause::Fault(why)),
+                Ok(Finding::Refused(why)) => {
+                    // This node's limit, or one of ssh's.
+                    let is_late = why.contains("no answer within") || why.contains("timed out");
+                    let cause = if is_late { Cause::TimedOut } else { Cause::Fault };
+                    cause(format!("the login as {} failed: {why}", access.user))
+                }
+                Err(error) => Cause::fault(error),
             };
             if started.elapsed() >= LOGIN_WITHIN {
                 return Err(why);

@@ -1,9 +1,9 @@
 //! What the trial boots allow each offer to sell.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{collections::BTreeMap, fmt::Display, time::Duration};
 
 use alloy_primitives::B256;
-use sublet_adapter::AdapterError;
+use sublet_adapter::{AdapterError, ErrorKind};
 use tokio::time::Instant;
 
 /// The reason for an offer that waits for a trial boot.
@@ -17,6 +17,8 @@ const NOTHING_TO_TRY: &str = "no image of this host fits the offer, so no trial 
 /// The pause after a failure doubles from the first to the longest: a cloud bills each attempt.
 const FIRST_PAUSE: Duration = Duration::from_secs(300);
 const LONGEST_PAUSE: Duration = Duration::from_secs(6 * 3_600);
+/// Backends have no error of its own for a time-out. A machine that cannot start at all ends sooner than this.
+const SLOW_BOOT: Duration = Duration::from_secs(30);
 
 /// Of one image of one offer.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -52,17 +54,43 @@ impl Verdict {
     }
 }
 
+/// Why a trial has not passed.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub(super) enum Cause {
+    #[error("{0}")]
+    Fault(String),
+    /// A hung image and a busy host look the same.
+    #[error("{0}")]
+    TimedOut(String),
+}
+
+impl Cause {
+    /// Of a backend's error after a boot has taken so long.
+    pub(super) fn of_boot(error: &AdapterError, took: Duration) -> Self {
+        match error.kind() {
+            // The remedy names the machine's logs, which are about to be removed.
+            ErrorKind::Retryable if took >= SLOW_BOOT => Self::TimedOut(error.problem().to_owned()),
+            ErrorKind::Retryable => Self::Fault(error.problem().to_owned()),
+            _ => Self::Fault(error.to_string()),
+        }
+    }
+
+    pub(super) fn fault(error: impl Display) -> Self {
+        Self::Fault(error.to_string())
+    }
+}
+
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Failure {
     /// The image revision and configuration that failed.
     pub(super) key: B256,
-    why: String,
+    why: Cause,
     at: Instant,
     pause: Duration,
 }
 
 impl Failure {
-    pub(super) fn after(earlier: Option<&Self>, key: B256, why: String) -> Self {
+    pub(super) fn after(earlier: Option<&Self>, key: B256, why: Cause) -> Self {
         let pause = earlier.map_or(FIRST_PAUSE, |earlier| (earlier.pause * 2).min(LONGEST_PAUSE));
         Self { key, why, at: Instant::now(), pause }
     }
@@ -108,6 +136,10 @@ impl Verdicts {
             Verdict::Refused(why) => Some(format!("the image {image} cannot be used: {why}")),
             Verdict::Postponed(why) => Some(format!("the image {image} cannot be tried yet: {why}")),
             Verdict::NothingToTry => Some(NOTHING_TO_TRY.to_owned()),
+            Verdict::Failed(Failure { why: Cause::TimedOut(why), .. }) => Some(format!(
+                "the trial boot of {image} timed out ({why}); this host may only be busy, so try again when it is idle, or \
+                 raise boot_timeout, before you suspect the image"
+            )),
             Verdict::Failed(Failure { why, .. }) => {
                 Some(format!("the image {image} failed its trial boot: {why}"))
             }
@@ -128,7 +160,7 @@ mod tests {
     #[test]
     fn an_offer_sells_its_working_images_once_no_trial_is_pending() {
         use Verdict::{NoRoom, Passed, Pending};
-        let failed = || Verdict::Failed(Failure::after(None, B256::ZERO, "no ssh".into()));
+        let failed = || Verdict::Failed(Failure::after(None, B256::ZERO, Cause::fault("no ssh")));
         for (first, second, sells, refusal) in [
             (Passed, Pending, false, Some(TRIAL_BOOT)),
             (Passed, failed(), true, None),
@@ -147,7 +179,9 @@ mod tests {
     fn an_outage_of_the_backend_keeps_results_and_refuses_nothing() {
         let (outage, gone) =
             (AdapterError::retryable("no answer", "wait"), AdapterError::permanent("gone", "add it"));
-        for result in [Verdict::Passed, Verdict::Failed(Failure::after(None, B256::ZERO, "no ssh".into()))] {
+        for result in
+            [Verdict::Passed, Verdict::Failed(Failure::after(None, B256::ZERO, Cause::fault("no ssh")))]
+        {
             assert_eq!(Verdict::without_revision(Some(result.clone()), &outage), result);
             assert_eq!(Verdict::without_revision(Some(result), &gone), Verdict::Refused(gone.to_string()));
         }
@@ -158,9 +192,23 @@ mod tests {
 
     #[test]
     fn failures_are_retried_ever_more_rarely() {
-        let again = |earlier: Option<&Failure>| Some(Failure::after(earlier, B256::ZERO, String::new()));
+        let again = |earlier: Option<&Failure>| Some(Failure::after(earlier, B256::ZERO, Cause::fault("")));
         let failures = std::iter::successors(again(None), |earlier| again(Some(earlier)));
         let minutes: Vec<u64> = failures.take(9).map(|failure| failure.pause.as_secs() / 60).collect();
         assert_eq!(minutes, [5, 10, 20, 40, 80, 160, 320, 360, 360]);
+    }
+
+    #[test]
+    fn a_boot_that_times_out_is_not_blamed_on_its_image() {
+        let fault = |seconds| {
+            let cause =
+                Cause::of_boot(&AdapterError::retryable("no ssh", "wait"), Duration::from_secs(seconds));
+            let failed = Verdict::Failed(Failure::after(None, B256::ZERO, cause));
+            Verdicts([("tiny".into(), failed)].into()).faults().concat()
+        };
+        assert_eq!(fault(1), "the image tiny failed its trial boot: no ssh");
+        assert!(
+            fault(180).starts_with("the trial boot of tiny timed out (no ssh); this host may only be busy")
+        );
     }
 }
