@@ -59,3 +59,51 @@ fn a_resold_machine_has_a_margin_and_ends_with_its_buyers_lease() {
         Ok(())
     });
 }
+
+#[test]
+fn a_hint_names_a_lease_that_was_bought_for_resale_by_its_id() {
+    scenario(async |world| {
+        world.provider("ada", "settle_for_unknown = false").await?;
+        let reseller = world.reseller("ben").await?;
+        let options = json!({ "provider": reseller.node.address, "max_activate_within": 600, "max_rate": (RATE * 2).to_string() });
+        // The first machine fills the reseller's own host.
+        let (buyer, _) = rented(world, options.clone()).await?;
+        let sold = buyer.rent("db", options).await?;
+        world.until("the resale", 180, || world.lease(sold).started_at.is_some()).await?;
+        sleep(10).await;
+        buyer.order(sold, "power", json!({ "power": "stop" })).await?;
+        let bought: Value = reseller.node.get("leases?role=buyer").await?;
+        let (id, warning) = (bought[0]["id"].as_str().unwrap(), bought[0]["warning"].to_string());
+        assert!(warning.contains(&id[..10]) && !warning.contains("start db"), "{warning}");
+        Ok(())
+    });
+}
+
+#[test]
+fn pages_of_leases_are_filtered_and_have_their_details() {
+    scenario(async |world| {
+        world.provider("ada", "").await?;
+        let (buyer, web) = rented(world, json!({})).await?;
+        world.until_running(buyer.rent("db", json!({})).await?).await?;
+        buyer.order(web, "close", Value::Null).await?;
+        sleep(20).await;
+        let names = async |query: &str| {
+            let page: Vec<Value> = buyer.node.get(&format!("leases?{query}")).await.unwrap();
+            assert!(page.iter().all(|lease| lease["image"] == "tiny" && lease["size"].is_object()));
+            page.iter().map(|lease| lease["name"].as_str().unwrap()).collect::<Vec<_>>().join(" ")
+        };
+        let db = buyer.node.get::<Value>("leases").await?[0].take();
+        let block = db["events"][0]["block"].as_u64().unwrap();
+        let after = format!("limit=1&after={:016x}{}", u64::MAX - block, db["id"].as_str().unwrap());
+        for (query, expected) in [
+            ("limit=2", "db web"),
+            ("limit=1", "db"),
+            (&after, "web"),
+            ("limit=1&open=false", "web"),
+            ("role=provider", ""),
+        ] {
+            assert_eq!(names(query).await, expected, "{query}");
+        }
+        Ok(())
+    });
+}

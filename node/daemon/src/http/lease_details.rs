@@ -1,42 +1,56 @@
 //! Adds the machine's size, image and addresses to a lease.
 
+use alloy_primitives::B256;
 use sublet_api::{
     extras::FullLease,
     providers::short_name,
     types::{LeaseInfo, Role},
 };
-use sublet_market::{Manifest, Resources, Spec};
 use sublet_store::{Promise, PublicAddress, Purchase, StoreError};
 
 use super::leases::Records;
 
+/// This node's own record of a lease. It has at most one of them.
+pub(super) struct Trade {
+    pub(super) purchase: Option<Purchase>,
+    pub(super) promise: Option<Promise>,
+}
+
 impl Records<'_> {
     /// A lease with what the store knows of its machine.
     pub fn detailed(&self, lease: LeaseInfo) -> Result<FullLease, StoreError> {
-        let mut full = FullLease::from(lease);
-        let (lease, extras) = (&full.base, &mut full.extras);
-        extras.provider_name = short_name(lease.provider);
-        // The offer's unit is what runs, and may be more than the bid asked for.
-        let mut describe = |unit: Resources, spec: &Spec, manifest: Manifest| {
-            if unit != sublet_market::storage::UNIT {
-                (extras.size, extras.image) = (unit.checked_mul(spec.units), Some(manifest.image));
-            }
-        };
-        let key = lease.id.as_slice();
-        if lease.role == Role::Provider {
-            if let Some(promise) = self.store.find::<Promise>(key)? {
-                describe(promise.offer.order.unit, &promise.spec, promise.manifest);
-            }
-        } else if let Some(purchase) = self.store.find::<Purchase>(key)?.filter(|it| !it.adopted) {
-            let unit = purchase.offer.map_or(purchase.spec.unit, |offer| offer.order.unit);
-            describe(unit, &purchase.spec, purchase.manifest);
-            if lease.ended.is_none() {
-                extras.private_address = purchase.net.map(|place| place.address);
-                let its =
-                    self.store.all_where(|it: &PublicAddress| it.route.lease == lease.id && !it.ending)?;
-                extras.addresses = its.iter().flat_map(PublicAddress::urls).collect();
-            }
-        }
-        Ok(full)
+        let trade = self.trade(lease.id, lease.role)?;
+        let addresses = self.store.all_where(|it: &PublicAddress| it.route.lease == lease.id)?;
+        Ok(with_details(lease, &trade, &addresses))
     }
+
+    pub(super) fn trade(&self, id: B256, role: Role) -> Result<Trade, StoreError> {
+        Ok(match role {
+            Role::Buyer => Trade { purchase: self.store.find(id.as_slice())?, promise: None },
+            Role::Provider => Trade { purchase: None, promise: self.store.find(id.as_slice())? },
+        })
+    }
+}
+
+/// `addresses` may include those of other leases.
+pub(super) fn with_details(lease: LeaseInfo, trade: &Trade, addresses: &[PublicAddress]) -> FullLease {
+    let mut full = FullLease::from(lease);
+    let (lease, extras) = (&full.base, &mut full.extras);
+    extras.provider_name = short_name(lease.provider);
+    if let Some(promise) = trade.promise.as_ref().filter(|it| !it.is_storage()) {
+        (extras.size, extras.image) = (Some(promise.machine()), Some(promise.manifest.image.clone()));
+    }
+    let Some(purchase) = trade.purchase.as_ref().filter(|it| !it.adopted) else { return full };
+    if !purchase.is_storage() {
+        // The offer's unit is what runs, and may be more than the bid asked for.
+        let unit = purchase.offer.as_ref().map_or(purchase.spec.unit, |offer| offer.order.unit);
+        extras.size = unit.checked_mul(purchase.spec.units);
+        extras.image = Some(purchase.manifest.image.clone());
+    }
+    if lease.ended.is_none() {
+        extras.private_address = purchase.net.as_ref().map(|place| place.address);
+        let its = addresses.iter().filter(|it| it.route.lease == lease.id && !it.ending);
+        extras.addresses = its.flat_map(PublicAddress::urls).collect();
+    }
+    full
 }

@@ -15,17 +15,20 @@ use sublet_api::{
     },
 };
 use sublet_engine::{
+    EngineError,
     buyer::{Ended, fund::ending_in},
+    error::LeaseError,
     services::{Services, uptime::FoundSlot},
 };
 use sublet_market::{
     LeaseState, LoggedEvent, MarketEvent, Power, REMADE, Usage, given, shard::regions_of, sla::Uptime,
 };
-use sublet_store::{ChainLease, Ending, Promise, Purchase, Store, StoreError};
+use sublet_store::{ChainLease, Ending, Promise, PublicAddress, Purchase, Store, StoreError};
 
 use super::{
     allowances::Capped,
     error::{ApiError, to_its_end},
+    lease_details::{Trade, with_details},
     parts::part,
     wallet::transaction,
 };
@@ -46,10 +49,37 @@ pub struct Records<'a> {
 impl Records<'_> {
     /// All leases, newest first.
     pub fn all(&self) -> Result<Vec<LeaseInfo>, StoreError> {
-        let leases = self.store.all_and_past::<ChainLease>()?.into_iter();
-        let mut infos = leases.map(|lease| info(self, lease)).collect::<Result<Vec<_>, _>>()?;
-        infos.sort_by_cached_key(place);
-        Ok(infos)
+        self.newest_first()?.into_iter().map(|lease| info(self, lease)).collect()
+    }
+
+    fn newest_first(&self) -> Result<Vec<ChainLease>, StoreError> {
+        let mut leases = self.store.all_and_past::<ChainLease>()?;
+        leases.sort_by_cached_key(|lease| place(lease.id, &lease.events));
+        Ok(leases)
+    }
+
+    /// One page of leases, and one more if a next page exists. The records of later leases are not read.
+    fn page(
+        &self,
+        wanted: &LeasesWanted,
+        is_visible: impl Fn(&LeaseInfo) -> bool,
+    ) -> Result<Vec<FullLease>, StoreError> {
+        let is_wanted = |lease: &ChainLease| {
+            wanted.role.is_none_or(|role| role == role_in(self.maker, lease))
+                && wanted.open.is_none_or(|open| open == end_of(lease).is_none())
+                && wanted.after.as_ref().is_none_or(|after| *after < place(lease.id, &lease.events))
+        };
+        let limit = wanted.limit.and_then(|limit| usize::try_from(limit.get()).ok()).unwrap_or(usize::MAX);
+        let (addresses, mut page) = (self.store.all::<PublicAddress>()?, Vec::new());
+        for lease in self.newest_first()?.into_iter().filter(is_wanted) {
+            let trade = self.trade(lease.id, role_in(self.maker, &lease))?;
+            let lease = Some(info_of(self, lease, &trade)).filter(&is_visible);
+            page.extend(lease.map(|lease| with_details(lease, &trade, &addresses)));
+            if page.len() > limit {
+                break;
+            }
+        }
+        Ok(page)
     }
 
     /// One lease.
@@ -76,32 +106,32 @@ pub(super) async fn list(
     capped: Capped,
     Query(wanted): Query<LeasesWanted>,
 ) -> Result<Response, ApiError> {
-    let mut all = state.records().all()?;
-    all.retain(|lease| {
-        wanted.role.is_none_or(|role| role == lease.role)
-            && capped.as_ref().is_none_or(|own| own.covers(&lease.labels))
-            && wanted.open.is_none_or(|open| open == lease.ended.is_none())
-    });
-    tell_relayed(&state, &mut all).await?;
-    let all = all.into_iter().map(|lease| state.records().detailed(lease)).collect::<Result<Vec<_>, _>>()?;
-    Ok(part(&uri, wanted.limit, wanted.after.as_deref(), all, |lease| place(lease)))
+    let is_visible = |lease: &LeaseInfo| capped.as_ref().is_none_or(|own| own.covers(&lease.labels));
+    let mut page = state.records().page(&wanted, is_visible)?;
+    add_live_state(&state, page.iter_mut().map(|lease| &mut lease.base).collect()).await?;
+    Ok(part(&uri, wanted.limit, None, page, |lease| place(lease.id, &lease.events)))
 }
 
 /// The newest lease first.
-fn place(lease: &LeaseInfo) -> String {
-    let block = lease.events.first().map_or(0, |event| event.block);
-    format!("{:016x}{}", u64::MAX - block, lease.id)
+fn place(id: B256, events: &[LoggedEvent]) -> String {
+    let block = events.first().map_or(0, |event| event.block);
+    format!("{:016x}{id}", u64::MAX - block)
 }
 
-/// Notes to which machines the way leads over a relay now.
-async fn tell_relayed(state: &ApiState, leases: &mut [LeaseInfo]) -> Result<(), ApiError> {
-    let is_bought = |lease: &LeaseInfo| lease.role == Role::Buyer && lease.ended.is_none();
-    if !leases.iter().any(is_bought) {
+/// Adds what only a running node knows: what holds a lease up, and whether its machine is reached over a relay.
+async fn add_live_state(state: &ApiState, mut leases: Vec<&mut LeaseInfo>) -> Result<(), ApiError> {
+    let stall = state.core.stall();
+    for lease in leases.iter_mut().filter(|it| matches!(it.state, LeaseState::Opened | LeaseState::Active)) {
+        let moves = state.provider.as_ref().and_then(|provider| provider.move_progress(lease.id));
+        lease.trouble = stall.clone().or(moves.map(|progress| progress.to_string())).or(lease.trouble.take());
+    }
+    leases.retain(|lease| lease.role == Role::Buyer && lease.ended.is_none());
+    if leases.is_empty() {
         return Ok(());
     }
     let peers = state.core.p2p.status().await.map_err(|error| ApiError::internal(&error))?.peers;
     let relayed = |node: B256| peers.iter().any(|peer| peer.node == Some(node) && peer.is_relayed);
-    for lease in leases.iter_mut().filter(|lease| is_bought(lease)) {
+    for lease in leases {
         lease.relayed = lease.events.iter().any(|logged| match logged.event {
             MarketEvent::LeaseOpened { provider_node, .. } => relayed(provider_node),
             _ => false,
@@ -129,11 +159,7 @@ pub(super) async fn current(state: &ApiState, id: B256) -> Result<LeaseInfo, Api
         }
         None => state.granted_lease(id).await?.ok_or_else(|| unknown(id))?,
     };
-    if matches!(lease.state, LeaseState::Opened | LeaseState::Active) {
-        let moves = state.provider.as_ref().and_then(|provider| provider.move_progress(id));
-        lease.trouble = state.core.stall().or(moves.map(|progress| progress.to_string())).or(lease.trouble);
-    }
-    tell_relayed(state, std::slice::from_mut(&mut lease)).await?;
+    add_live_state(state, vec![&mut lease]).await?;
     Ok(lease)
 }
 
@@ -276,7 +302,13 @@ pub(super) async fn top_up(
         return Ok(Json(Transaction { call, tx, gas: 0, fee: Amount(0), block: 0 }));
     }
     match role(&state, id)? {
-        Role::Buyer => Ok(Json(transaction("topUp", &state.buyer.top_up(id, body.seconds).await?))),
+        Role::Buyer => {
+            let sent = state.buyer.top_up(id, body.seconds).await;
+            if matches!(sent, Err(EngineError::Lease(LeaseError::TopUpNotRunning { .. }))) {
+                state.buyer.refuse_unstarted(id).await?;
+            }
+            Ok(Json(transaction("topUp", &sent?)))
+        }
         Role::Provider => Err(ApiError::invalid("only the buyer can top up a lease")),
     }
 }
@@ -301,23 +333,23 @@ pub fn no_such_lease(id: B256) -> String {
 
 /// A lease as the API shows it, with what the store knows beside the chain.
 pub fn info(records: &Records<'_>, lease: ChainLease) -> Result<LeaseInfo, StoreError> {
-    let &Records { store, maker, now, .. } = records;
-    let role = role_in(maker, &lease);
-    let key = lease.id.as_slice();
-    let purchase = if role == Role::Buyer { store.find::<Purchase>(key)? } else { None };
-    let promise = if role == Role::Provider { store.find::<Promise>(key)? } else { None };
-    let meter = Meter::read(&lease, now);
+    let trade = records.trade(lease.id, role_in(records.maker, &lease))?;
+    Ok(info_of(records, lease, &trade))
+}
+
+fn info_of(records: &Records<'_>, lease: ChainLease, Trade { purchase, promise }: &Trade) -> LeaseInfo {
+    let (role, meter) = (role_in(records.maker, &lease), Meter::read(&lease, records.now));
     let view = &lease.view;
     let ending = purchase.as_ref().and_then(|purchase| end_wanted(&lease, purchase));
     let warning = purchase.as_ref().and_then(|purchase| warning(records, &lease, purchase));
     let warning = warning.or_else(|| purchase.as_ref()?.remade.then(|| REMADE.to_owned()));
     let access = purchase.as_ref().and_then(|p| p.access.clone());
     let access = access.or_else(|| promise.as_ref().filter(|p| !p.is_storage())?.access.clone());
-    let console = match (&purchase, &promise) {
+    let console = match (purchase, promise) {
         (Some(purchase), _) => purchase.console.clone(),
         (None, promise) => promise.as_ref().map(|p| p.console.clone()).unwrap_or_default(),
     };
-    let stopped = match (&purchase, &promise) {
+    let stopped = match (purchase, promise) {
         (Some(purchase), _) => purchase.stopped,
         (None, promise) => promise.as_ref().is_some_and(|promise| promise.power == Power::Stop),
     };
@@ -329,9 +361,9 @@ pub fn info(records: &Records<'_>, lease: ChainLease) -> Result<LeaseInfo, Store
     let (ports, udp_ports) = open_ports(purchase.as_ref(), promise.as_ref());
     // What is bought for a tenant has the name that this one has chosen: its sold lease answers to that.
     let is_named = purchase.as_ref().is_none_or(|p| p.serves.is_none());
-    let trouble =
-        purchase.and_then(|p| p.trouble).or_else(|| promise.as_ref().and_then(|p| p.trouble.clone()));
-    Ok(LeaseInfo {
+    let trouble = purchase.as_ref().and_then(|p| p.trouble.clone());
+    let trouble = trouble.or_else(|| promise.as_ref()?.trouble.clone());
+    LeaseInfo {
         id: lease.id,
         name: name.filter(|_| is_named),
         ports,
@@ -350,7 +382,7 @@ pub fn info(records: &Records<'_>, lease: ChainLease) -> Result<LeaseInfo, Store
         metered_seconds: meter.seconds,
         metered: Amount(u128::from(view.rate) * u128::from(meter.seconds)),
         bond: Amount(u128::from(view.rate) * u128::from(view.bond_seconds)),
-        ended: ended(&lease.events).or_else(|| ended_unseen(&lease)),
+        ended: end_of(&lease),
         provider_phase: promise.as_ref().map(|p| p.phase),
         instance: promise.as_ref().and_then(|p| p.instance.clone()),
         // The file of a lease keeps it; the machine is gone.
@@ -362,7 +394,7 @@ pub fn info(records: &Records<'_>, lease: ChainLease) -> Result<LeaseInfo, Store
         ending,
         console,
         events: lease.events,
-    })
+    }
 }
 
 /// The TCP and the UDP ports, by whichever record this node has.
@@ -380,7 +412,8 @@ fn warning(records: &Records<'_>, lease: &ChainLease, purchase: &Purchase) -> Op
         return None;
     }
     let left = ending_in(&lease.view, purchase.bid.order.duration, records.now);
-    let name = purchase.called();
+    // The name of a resold machine leads to the lease that was sold.
+    let name = if purchase.serves.is_some() { lease.id.to_string() } else { purchase.called() };
     let funds =
         left.map(|left| format!("the funds end in {left} s: run `sublet lease top-up {name} --for 10m`"));
     let machine = records.services.and_then(|services| services.buyer.machine_warning(lease.id));
@@ -418,6 +451,10 @@ impl Meter {
         let until = lease.end.as_ref().map_or(now, |end| end.at).min(u64::from(lease.view.funded_until));
         Self { started_at, seconds: until.saturating_sub(started_at) }
     }
+}
+
+fn end_of(lease: &ChainLease) -> Option<LeaseEnded> {
+    ended(&lease.events).or_else(|| ended_unseen(lease))
 }
 
 /// An end whose event the endpoint had pruned. What it moved is unknown, so it shows no payment and no loss.
