@@ -75,6 +75,17 @@ pub enum ClientError {
     },
 }
 
+/// Gives `None` for the answer of a node whose release lacks the route. An unknown lease or name in the path looks the same.
+///
+/// # Errors
+/// Any other error of the request.
+pub fn if_supported<T>(answer: Result<T, ClientError>) -> Result<Option<T>, ClientError> {
+    match answer {
+        Err(ClientError::Refused(body)) if body.code == "not_found" => Ok(None),
+        answer => answer.map(Some),
+    }
+}
+
 /// A connection to the node of one home.
 #[derive(Clone)]
 pub struct ApiClient {
@@ -350,6 +361,15 @@ mod tests {
         assert_eq!(asked, "DELETE /v1/deployments/shop%232%2F..%2Fa%3Fb");
         let wanted = crate::types::LeasesWanted { after: Some("a&b".into()), ..Default::default() };
         assert_eq!(client.leases(&wanted).await.unwrap_err().to_string(), "GET /v1/leases?after=a%26b");
+    }
+
+    #[test]
+    fn only_a_missing_route_is_no_error() {
+        let refused =
+            |code: &str| Err(ClientError::Refused(ErrorBody { error: "no".into(), code: code.into() }));
+        assert!(matches!(if_supported(Ok(7)), Ok(Some(7))));
+        assert!(matches!(if_supported::<u8>(refused("not_found")), Ok(None)));
+        assert!(if_supported(refused("chain")).is_err());
     }
 
     #[tokio::test]

@@ -9,6 +9,7 @@ use sublet_api::{
 };
 use sublet_market::route::{GATEWAY, check_domain};
 
+use super::machine::starting::explained;
 use crate::{
     context::Context,
     errors::Refused,
@@ -72,7 +73,7 @@ impl Address {
                 if let Some(via) = via {
                     request.via = Some(gateway(&client, &via).await?);
                 }
-                let address = client.add_address(id, &request).await?;
+                let address = explained(&client, id, &lease, client.add_address(id, &request)).await?;
                 context.output.print(&address, |address| match &address.urls[..] {
                     [] => address.name.clone(),
                     urls => urls.join("\n"),
@@ -122,7 +123,7 @@ pub(crate) async fn gateway_with(client: &ApiClient, via: &str, wanted: &str) ->
 
 /// Warns that a port is still public, or will be again, because an address leads to it.
 pub(crate) async fn warn_of_address(client: &ApiClient, lease: B256, port: u16) {
-    // A node of an earlier release has no addresses.
+    // The port has changed already, so no error may fail the command.
     let all = client.addresses().await.unwrap_or_default();
     for AddressInfo { name, .. } in
         all.iter().filter(|one| (one.lease, one.port, one.ending) == (lease, port, false))

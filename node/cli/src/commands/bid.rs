@@ -9,10 +9,9 @@ use sublet_market::{TradeTerms, sla::SlaTerms};
 
 use super::{
     bid_text::{cancelled, explain, list, running, show},
-    fitting::{CHOOSE_IMAGE, Wish},
+    fitting::{CHOOSE_IMAGE, Criteria, Wish},
     follow::{self, Wait},
     from_snapshot::FromSnapshot,
-    quote,
     start::StartArgs,
 };
 use crate::{
@@ -148,15 +147,10 @@ async fn post(context: &Context, args: Post) -> anyhow::Result<()> {
     let snapshot = args.from_snapshot.open(context, &mut wish, args.units).await?;
     let mut offers = Vec::new();
     if snapshot.is_some() || args.uptime.is_some() {
-        // A taken offer may be free again in a moment.
         offers = client.offers(&OffersWanted { taken: true, ..OffersWanted::default() }).await?;
-        offers.retain(|offer| {
-            args.provider.is_none_or(|provider| provider == offer.provider)
-                && offer.points >= args.min_points
-                && offer.terms.activate_within <= args.max_activate_within
-                && !(1..args.units).contains(&offer.terms.units)
-        });
-        quote::retain_acceptable(&mut offers, &args.start.policy()?);
+        let Post { provider, min_points, max_activate_within, units, .. } = args;
+        Criteria { provider, min_points, max_activate_within, units }
+            .retain(&mut offers, &args.start.policy()?);
         wish.take_offered_uptime(&offers)?;
     }
     let terms = TradeTerms {
@@ -178,7 +172,8 @@ async fn post(context: &Context, args: Post) -> anyhow::Result<()> {
             .await;
     };
     snapshot.allow_any_build(&mut body, &offers)?;
-    let bid = follow::post(&client, client.post_bid(&body), Wait::WhileThereIsHope).await?;
+    let name = body.machine.name.as_deref();
+    let bid = follow::post(&client, client.post_bid(&body), name, Wait::WhileThereIsHope).await?;
     snapshot.upload(&client, bid.id).await?;
-    context.output.print(&bid, |bid| running(context, bid, body.machine.name.as_deref()))
+    context.output.print(&bid, |bid| running(context, bid, name))
 }

@@ -1,7 +1,10 @@
 //! `sublet lease cp`: files and folders to a machine and back, over ssh. The machine needs a shell and tar, which the
 //! smallest has; for more there are `scp`, `sftp` and `rsync` with `sublet ssh-config`.
 
+mod pattern;
+
 use std::{
+    collections::{HashMap, hash_map::Entry},
     fs::{self, File},
     io::{self, BufRead as _, BufReader, Read, Write},
     os::unix::fs::PermissionsExt as _,
@@ -9,10 +12,10 @@ use std::{
     process::{Child, Command, Stdio},
 };
 
-use anyhow::{Context as _, bail, ensure};
+use anyhow::{Context as _, ensure};
 use sublet_base::ssh::{self, quoted};
 
-use super::machine::ssh_command;
+use super::machine::Login;
 use crate::context::Context;
 
 /// What the machine says first: whether a file or a folder follows.
@@ -20,6 +23,8 @@ const FILE: &str = "file";
 const FOLDER: &str = "folder";
 /// Several sources would overwrite each other.
 const NO_FOLDER: &str = "is not a folder: several sources need an existing one";
+const TWO_SIDES: &str =
+    "one side must be local and the other on a machine: write MACHINE:PATH, for example web1:/root/";
 /// Longest first line of a machine, in bytes: it may say anything.
 const MAX_LINE_BYTES: u64 = 64;
 
@@ -27,6 +32,16 @@ const MAX_LINE_BYTES: u64 = 64;
 enum Place<'a> {
     Here(&'a Path),
     There { lease: &'a str, path: &'a str },
+}
+
+impl<'a> Place<'a> {
+    fn here(self) -> Option<&'a Path> {
+        if let Self::Here(path) = self { Some(path) } else { None }
+    }
+
+    fn there(self) -> Option<(&'a str, &'a str)> {
+        if let Self::There { lease, path } = self { Some((lease, path)) } else { None }
+    }
 }
 
 /// `LEASE:PATH` is on a machine. A path of this host with a colon in its first part is written with `./`.
@@ -39,30 +54,49 @@ fn place(text: &str) -> Place<'_> {
 
 /// Copies files and folders. Nothing is copied unless all the arguments fit together.
 pub(crate) async fn copy(context: &Context, sources: &[String], to: &str) -> anyhow::Result<()> {
-    let several = sources.len() > 1;
-    for source in sources {
-        match (place(source), place(to)) {
-            (Place::Here(from), Place::There { .. }) => drop(name(from)?),
-            (Place::There { .. }, Place::Here(to)) => {
-                ensure!(!several || to.is_dir(), "{} {NO_FOLDER}", to.display());
-            }
-            _ => bail!(
-                "one side must be local and the other on a machine: write MACHINE:PATH, for example web1:/root/"
-            ),
+    let sources = sources.iter().map(|source| place(source));
+    match place(to) {
+        Place::There { lease, path } => {
+            let sources: Option<Vec<_>> = sources.map(Place::here).collect();
+            upload(context, &sources.context(TWO_SIDES)?, lease, path).await
+        }
+        Place::Here(to) => {
+            let sources: Option<Vec<_>> = sources.map(Place::there).collect();
+            download(context, &sources.context(TWO_SIDES)?, to).await
         }
     }
+}
+
+async fn upload(context: &Context, sources: &[&Path], machine: &str, to: &str) -> anyhow::Result<()> {
+    sources.iter().try_for_each(|source| name(source).map(drop))?;
+    let login = Login::find(context, machine).await?;
     for source in sources {
-        match (place(source), place(to)) {
-            (Place::Here(from), Place::There { lease, path }) => {
-                let command = ssh_command(context, lease).await?;
-                tokio::task::block_in_place(|| send(command, from, path, several))?;
-            }
-            (Place::There { lease, path }, _) => {
-                let command = ssh_command(context, lease).await?;
-                tokio::task::block_in_place(|| fetch(command, path, Path::new(to)))?;
-            }
-            (Place::Here(_), Place::Here(_)) => {}
-        }
+        let command = login.command(context).await?;
+        tokio::task::block_in_place(|| send(command, source, to, sources.len() > 1))?;
+    }
+    Ok(())
+}
+
+/// `sources` are machines with a path on each.
+async fn download(context: &Context, sources: &[(&str, &str)], to: &Path) -> anyhow::Result<()> {
+    let (mut logins, mut files) = (HashMap::new(), Vec::new());
+    for &(machine, path) in sources {
+        let login = match logins.entry(machine) {
+            Entry::Occupied(known) => known.into_mut(),
+            Entry::Vacant(new) => new.insert(Login::find(context, machine).await?),
+        };
+        let paths = if pattern::has_wildcard(path) {
+            let command = login.command(context).await?;
+            tokio::task::block_in_place(|| pattern::expand(command, path))?
+        } else {
+            vec![path.to_owned()]
+        };
+        files.extend(paths.into_iter().map(|path| (machine, path)));
+    }
+    ensure!(files.len() == 1 || to.is_dir(), "{} {NO_FOLDER}", to.display());
+    for (machine, path) in files {
+        let command = logins[machine].command(context).await?;
+        tokio::task::block_in_place(|| fetch(command, &path, to))?;
     }
     Ok(())
 }
@@ -152,7 +186,7 @@ mod tests {
     use super::*;
 
     /// A shell of this host in place of ssh's: it runs what comes after `-T`.
-    fn shell() -> Command {
+    pub(super) fn shell() -> Command {
         let mut command = Command::new("sh");
         command.args(["-c", "shift; exec sh -c \"$1\"", "ssh"]);
         command

@@ -1,6 +1,7 @@
 //! `sublet lease close` and `reject`: says first what is forfeited, and works without a running node.
 
 use alloy_primitives::B256;
+use anyhow::Context as _;
 use clap::Args;
 use sublet_api::{
     extras::{Extended, LeaseTotal},
@@ -13,6 +14,7 @@ use super::volumes;
 use crate::{
     ask::confirm,
     context::{Context, optional},
+    errors::{Interrupted, Shown},
     formats::Ending,
     offline::{native::Native, stored_leases, unlock::PassphraseArgs},
     output::{facts, note, short},
@@ -20,12 +22,12 @@ use crate::{
     values,
 };
 
-/// Which lease ends, and who has agreed to what it costs.
+/// Which leases end, and who has agreed to what it costs.
 #[derive(Debug, Args)]
 pub(crate) struct End {
-    /// Machine name, lease id or id prefix.
-    #[arg(value_parser = values::id)]
-    lease: String,
+    /// Machine names, lease ids or id prefixes. With several, JSON output is a list.
+    #[arg(value_parser = values::id, required = true)]
+    lease: Vec<String>,
     /// Skip the confirmation of what is forfeited.
     #[arg(long, short)]
     yes: bool,
@@ -33,12 +35,78 @@ pub(crate) struct End {
     passphrase: PassphraseArgs,
 }
 
+/// The end of one lease, as its user is asked to confirm it.
+struct Planned<'a> {
+    name: &'a str,
+    id: B256,
+    cost: EndCost,
+    /// The volumes that get a last backup.
+    saved: Vec<VolumeInfo>,
+    loses_data: bool,
+}
+
+/// What is printed of one lease, as JSON and as text.
+type Report = (Extended<EndedLease, Option<LeaseTotal>>, String);
+
 impl End {
+    /// Ends nothing unless every lease is found and can be ended. After that, one failure does not stop the others.
     pub(crate) async fn run(self, context: &Context, ending: Ending) -> anyhow::Result<()> {
-        let id = context.lease_id(&self.lease).await?;
-        let name = &self.lease;
-        let target = Target::open(context, &self.passphrase).await?;
-        let cost = target.cost(id, ending).await?;
+        let leases = self.find(context).await?;
+        let (target, mut all) = (Target::open(context, &self.passphrase).await?, Vec::new());
+        for (name, id) in leases {
+            all.push(Planned::new(context, &target, name, id, ending).await?);
+        }
+        confirm(self.yes || all.iter().all(|one| !one.cost.forfeits() && !one.loses_data))?;
+        note("waiting for the chain…");
+        // Billing stops for all of them before any backup is waited for.
+        let mut answers = Vec::new();
+        for one in &all {
+            answers.push(target.end(one.id, ending, &one.cost).await);
+        }
+        let (mut data, mut texts) = (Vec::new(), Vec::new());
+        for (one, answer) in all.iter().zip(answers) {
+            match one.report(context, &target, answer).await {
+                Ok((json, text)) if self.lease.len() == 1 => return context.output.print(&json, |_| text),
+                Ok((json, text)) => {
+                    data.push(json);
+                    texts.push(text);
+                }
+                Err(error) if self.lease.len() == 1 || error.is::<Interrupted>() => return Err(error),
+                Err(error) => note(format_args!("error: {}: {error:#}", one.name)),
+            }
+        }
+        context.output.print(&data, |_| texts.join("\n"))?;
+        match all.len() - data.len() {
+            0 => Ok(()),
+            failed => {
+                Err(Shown(format!("{failed} of {} leases had an error: see `sublet ps`", all.len())).into())
+            }
+        }
+    }
+
+    /// Each lease once, with what the user has called it.
+    async fn find(&self, context: &Context) -> anyhow::Result<Vec<(&str, B256)>> {
+        let mut leases: Vec<(&str, B256)> = Vec::new();
+        for name in &self.lease {
+            let id = context.lease_id(name).await?;
+            if leases.iter().all(|(_, other)| *other != id) {
+                leases.push((name, id));
+            }
+        }
+        Ok(leases)
+    }
+}
+
+impl<'a> Planned<'a> {
+    /// Prints what would be lost.
+    async fn new(
+        context: &Context,
+        target: &Target,
+        name: &'a str,
+        id: B256,
+        ending: Ending,
+    ) -> anyhow::Result<Self> {
+        let cost = target.cost(id, ending).await.with_context(|| format!("cannot end {name}"))?;
         if cost.forfeits() {
             let is_v1 = context.deployment().is_ok_and(|deployment| deployment.is_market_v1());
             note(if is_v1 && cost.call != "reject" {
@@ -49,26 +117,37 @@ impl End {
         }
         let (saved, lost) = target.volumes(context, id, ending).await?;
         lost.iter().for_each(|warning| note(format_args!("warning: {warning}")));
-        confirm(self.yes || (!cost.forfeits() && lost.is_empty()))?;
-        note("waiting for the chain…");
-        let done = target.end(id, ending, &cost).await?;
-        if let (Target::Node(client), EndedLease::Queued { .. }) = (&target, &done) {
-            volumes::wait::until_saved(client, &saved).await?;
+        Ok(Self { name, id, cost, saved, loses_data: !lost.is_empty() })
+    }
+
+    /// Waits for the last backups, and reads what the lease has cost.
+    async fn report(
+        &self,
+        context: &Context,
+        target: &Target,
+        answer: anyhow::Result<EndedLease>,
+    ) -> anyhow::Result<Report> {
+        let (name, done) = (self.name, answer?);
+        if let (Target::Node(client), EndedLease::Queued { .. }) = (target, &done) {
+            volumes::wait::until_saved(client, &self.saved).await?;
         }
-        let total = if matches!(done, EndedLease::Sent(_)) { target.total(id).await } else { None };
-        let (native, show) = (Native::of(context), context.command(&format!("lease show {name}")));
-        context.output.print(&Extended { base: done, extras: total }, |done| match &done.base {
+        let total = if matches!(done, EndedLease::Sent(_)) { target.total(self.id).await } else { None };
+        let show = context.command(&format!("lease show {name}"));
+        let text = match &done {
             EndedLease::Sent(tx) => {
-                let amounts = total.as_ref().map_or_else(|| format!("see its cost and refund: {show}"), amounts);
-                format!("{name} has ended: {} in {} (gas {})\n{amounts}", tx.call, short(&tx.tx), native.format(tx.fee.0))
+                let amounts =
+                    total.as_ref().map_or_else(|| format!("see its cost and refund: {show}"), amounts);
+                let gas = Native::of(context).format(tx.fee.0);
+                format!("{name} has ended: {} in {} (gas {gas})\n{amounts}", tx.call, short(&tx.tx))
             }
-            EndedLease::Queued { .. } if !saved.is_empty() => {
+            EndedLease::Queued { .. } if !self.saved.is_empty() => {
                 format!("the node closes the lease now; see its cost and refund: {show}")
             }
             EndedLease::Queued { .. } => format!(
                 "the machine has not started yet, or still finishes requests: the node ends the lease as soon as it can; see {show}"
             ),
-        })
+        };
+        Ok((Extended { base: done, extras: total }, text))
     }
 }
 
@@ -173,5 +252,17 @@ mod tests {
             said.contains("burns 0.7 CTK of your money") && said.contains("0.1 CTK comes back"),
             "{said}"
         );
+    }
+
+    #[tokio::test]
+    async fn several_leases_are_named_and_each_ends_once() {
+        use clap::FromArgMatches as _;
+        let ids = [1, 2, 1].map(|number| B256::repeat_byte(number).to_string());
+        let command = End::augment_args(clap::Command::new("close").no_binary_name(true));
+        let end = End::from_arg_matches(&command.get_matches_from(ids)).unwrap();
+        let home = sublet_base::home::Home::new("unused");
+        let context = Context { home, output: crate::output::Output::Text, wide: false };
+        let found = end.find(&context).await.unwrap();
+        assert_eq!(found.iter().map(|(_, id)| id[0]).collect::<Vec<_>>(), [1, 2]);
     }
 }

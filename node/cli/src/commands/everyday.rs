@@ -19,7 +19,7 @@ use crate::{context::Context, formats::Ending, values};
 pub(crate) enum Everyday {
     /// Log in to a machine, or run a command in its shell.
     Ssh {
-        /// Machine name, lease id or id prefix.
+        /// Machine name, lease id or id prefix; USER@MACHINE logs in as another user.
         #[arg(value_parser = values::id)]
         lease: String,
         /// The command to run, with its arguments.
@@ -28,7 +28,7 @@ pub(crate) enum Everyday {
     },
     /// Run a command on a machine without shell expansion.
     Exec {
-        /// Machine name, lease id or id prefix.
+        /// Machine name, lease id or id prefix; USER@MACHINE runs it as another user.
         #[arg(value_parser = values::id)]
         lease: String,
         /// The command to run. Each argument arrives unchanged.
@@ -38,7 +38,7 @@ pub(crate) enum Everyday {
     /// Copy files and folders to or from a machine.
     #[command(alias = "scp")]
     Cp {
-        /// The sources: local paths, or MACHINE:PATH.
+        /// The sources: local paths, or MACHINE:PATH. A quoted path on a machine may have the wildcards `*`, `?` and `[a-z]`.
         #[arg(required = true)]
         from: Vec<String>,
         /// The destination: a local path, or MACHINE:PATH. With several sources it must be a folder.
@@ -98,7 +98,7 @@ pub(crate) enum Everyday {
     /// It keeps its disk, host key, name and private address. A new lease is rented for the remaining time, and the old one is
     /// closed once the machine runs there. Snapshots stay behind, so download those that you need first.
     Migrate(Migrate),
-    /// End a lease, and show its cost and refund.
+    /// End leases, and show their cost and refund.
     ///
     /// A buyer pays until now and for the notice period. A provider forfeits the notice period's worth of its bond (all of it if
     /// the activation is overdue) and the pay that is still on hold. Needs no running node.

@@ -1,6 +1,8 @@
 //! Which offers of the book would do for a machine, what they cost, and why none does: full is another thing than not sold,
 //! and an image that nobody has another than no peers.
 
+mod criteria;
+
 use std::{
     cmp::Reverse,
     collections::{BTreeMap, BTreeSet},
@@ -16,6 +18,7 @@ use sublet_market::{
     sla::SlaTerms,
 };
 
+pub(crate) use self::criteria::Criteria;
 use crate::values::describe;
 
 /// Offers that the top rate covers when none is given: enough to get past one or two that decline.
@@ -103,7 +106,9 @@ impl Wish {
         if offers.iter().any(|offer| offer.terms.units > 0 && self.is_met(offer, None)) {
             return Ok(());
         }
-        let others = self.traits.iter().filter(|one| !one.starts_with("uptime="));
+        let is_other =
+            |one: &&str| Traits::new([*one]).is_ok_and(|one| matches!(SlaTerms::of(&one), Ok(None)));
+        let others = self.traits.iter().filter(is_other);
         let rest = Self { traits: Traits::new(others)?, ..self.clone() };
         let promises = offers.iter().filter(|offer| rest.is_met(offer, None)).filter_map(|offer| {
             let terms = SlaTerms::of(&offer.terms.traits).ok()??;

@@ -15,17 +15,21 @@ use sublet_api::{
     types::BidInfo,
 };
 use sublet_base::phase::BuyerPhase;
+use sublet_market::amount::format_hourly;
 use tokio::{
     signal::unix::{Signal, SignalKind, signal},
     sync::oneshot,
 };
 
-use super::bid_text::{cancelled, decline, explain, posted, running};
+use super::{
+    bid_text::{cancelled, decline, explain, posted, running},
+    provider,
+};
 use crate::{
     ask,
     context::Context,
     errors::{Interrupted, Refused},
-    output::note,
+    output::{Room, note},
     values::time,
 };
 
@@ -80,16 +84,17 @@ pub(crate) async fn place(
     name: Option<&str>,
     waits: Wait,
 ) -> anyhow::Result<()> {
-    let bid = post(client, request, waits).await?;
+    let bid = post(client, request, name, waits).await?;
     context
         .output
         .print(&bid, |bid| if waits == Wait::No { posted(bid) } else { running(context, bid, name) })
 }
 
-/// Posts a bid, and waits for its machine if that is wanted.
+/// Posts a bid, and waits for its machine if that is wanted. Hints use `name`, which must mean no other lease.
 pub(crate) async fn post(
     client: &ApiClient,
     request: impl Future<Output = Result<BidInfo, ClientError>>,
+    name: Option<&str>,
     waits: Wait,
 ) -> anyhow::Result<BidInfo> {
     // Before the bid is out: from then on an end without a word would be a lie.
@@ -105,13 +110,14 @@ pub(crate) async fn post(
         return Ok(bid);
     }
     note(format_args!("bid {}, valid until {}", bid.id, time(bid.valid_until)));
-    wait(client, bid.into(), waits, &mut signals).await
+    wait(client, bid.into(), name, waits, &mut signals).await
 }
 
 /// Follows a bid until its machine answers, with a spinner and every decline on stderr.
 async fn wait(
     client: &ApiClient,
     mut bid: FullBid,
+    name: Option<&str>,
     waits: Wait,
     signals: &mut Signals,
 ) -> anyhow::Result<BidInfo> {
@@ -124,7 +130,7 @@ async fn wait(
         } else if had_hope.elapsed() >= HOPELESS_FOR {
             progress.spinner.finish_and_clear();
             let declines: Vec<String> = bid.declines.iter().map(decline).collect();
-            let cancelled = cancel(client, bid.id).await?;
+            let cancelled = cancel(client, bid.id, name).await?;
             return Err(Refused(format!("no machine: {}; {cancelled}", declines.join("; "))).into());
         }
         if let Some(end) = end(&bid) {
@@ -139,7 +145,7 @@ async fn wait(
             seen = next => seen.with_context(|| format!("the bid {} goes on, but cannot be followed", bid.id))?,
             can_ask = signals.next() => {
                 progress.spinner.finish_and_clear();
-                return Err(interrupted(client, &bid, can_ask && ask::can_ask(), signals).await);
+                return Err(interrupted(client, &bid, name, can_ask && ask::can_ask(), signals).await);
             }
         };
     }
@@ -165,29 +171,30 @@ pub(super) fn end(bid: &FullBid) -> Option<anyhow::Result<()>> {
 async fn interrupted(
     client: &ApiClient,
     bid: &BidInfo,
+    name: Option<&str>,
     can_ask: bool,
     signals: &mut Signals,
 ) -> anyhow::Error {
     if can_ask {
-        note(goes_on(bid));
+        note(goes_on(bid, name));
         eprint!("cancel it? [y/N] ");
         if is_yes(answer(signals).await) {
             let cancelled = tokio::select! {
-                done = cancel(client, bid.id) => done,
+                done = cancel(client, bid.id, name) => done,
                 // The node does it all the same, and may wait for the chain.
                 _ = signals.next() => Ok(format!("bid {} is being cancelled: see `sublet bid show`", bid.id)),
             };
             return match cancelled {
                 Ok(done) => Interrupted(done).into(),
-                Err(error) => anyhow::Error::new(error).context(goes_on(bid)),
+                Err(error) => anyhow::Error::new(error).context(goes_on(bid, name)),
             };
         }
     }
-    Interrupted(goes_on(bid)).into()
+    Interrupted(goes_on(bid, name)).into()
 }
 
 /// Both the truth and the way out.
-fn goes_on(bid: &BidInfo) -> String {
+fn goes_on(bid: &BidInfo, name: Option<&str>) -> String {
     let id = bid.id;
     if bid.phase == BuyerPhase::Seeking {
         return format!(
@@ -196,14 +203,21 @@ fn goes_on(bid: &BidInfo) -> String {
             time(bid.valid_until)
         );
     }
+    // Until the lease is confirmed, only its whole id can close it.
+    let called = if bid.phase == BuyerPhase::Leased { called(id, name) } else { id.to_string() };
     format!(
-        "a provider has accepted bid {id}, and its machine is bought in the background; see `sublet lease show {id}`, \
-         end it with `sublet lease close {id}`"
+        "a provider has accepted the bid, and its machine is bought in the background; see `sublet lease show {called}`, \
+         end it with `sublet lease close {called}`"
     )
 }
 
+/// What a hint calls a confirmed lease: its machine's name, or the first digits of its id.
+pub(crate) fn called(id: B256, name: Option<&str>) -> String {
+    name.map_or_else(|| id.to_string().chars().take("0x12345678".len()).collect(), str::to_owned)
+}
+
 /// Cancels a bid, or ends the lease that it has become meanwhile.
-async fn cancel(client: &ApiClient, id: B256) -> Result<String, ClientError> {
+async fn cancel(client: &ApiClient, id: B256, name: Option<&str>) -> Result<String, ClientError> {
     match client.cancel_bid(id).await {
         Ok(done) => return Ok(cancelled(id, &done)),
         Err(ClientError::Refused(no)) if no.code == "invalid" => {}
@@ -211,8 +225,20 @@ async fn cancel(client: &ApiClient, id: B256) -> Result<String, ClientError> {
     }
     client.close(id).await?;
     Ok(format!(
-        "a provider had accepted, so its lease is ended as soon as that can be: see `sublet lease show {id}`"
+        "a provider had accepted, so its lease is ended as soon as that can be: see `sublet lease show {}`",
+        called(id, name)
     ))
+}
+
+/// [`ask::confirm`] for after a [`post`], when Ctrl-C no longer ends the program by itself.
+pub(super) async fn confirm(yes: bool) -> anyhow::Result<()> {
+    if yes {
+        return Ok(());
+    }
+    let mut signals = Signals::new()?;
+    eprint!("continue? [y/N] ");
+    let is_confirmed = is_yes(answer(&mut signals).await);
+    if is_confirmed { Ok(()) } else { Err(Refused("not confirmed: nothing was done".into()).into()) }
 }
 
 fn is_yes(answer: Option<String>) -> bool {
@@ -239,6 +265,7 @@ async fn answer(signals: &mut Signals) -> Option<String> {
 struct Progress {
     spinner: ProgressBar,
     declines: usize,
+    is_accepted: bool,
     stage: String,
 }
 
@@ -249,7 +276,7 @@ impl Progress {
             spinner.set_style(style);
         }
         spinner.enable_steady_tick(Duration::from_millis(120));
-        Self { spinner, declines: 0, stage: String::new() }
+        Self { spinner, declines: 0, is_accepted: false, stage: String::new() }
     }
 
     fn show(&mut self, bid: &FullBid) {
@@ -257,6 +284,10 @@ impl Progress {
             self.spinner.suspend(|| note(decline(no)));
         }
         self.declines = bid.declines.len();
+        if let Some(line) = accepted(bid).filter(|_| !self.is_accepted) {
+            self.spinner.suspend(|| note(line));
+            self.is_accepted = true;
+        }
         let now = waiting_for(bid);
         if now == self.stage {
             return;
@@ -268,6 +299,12 @@ impl Progress {
         }
         self.stage = now;
     }
+}
+
+/// Who provides the machine at which price, once that is known.
+pub(super) fn accepted(bid: &BidInfo) -> Option<String> {
+    let provider = provider::label(bid.provider?, Room::of_terminal());
+    Some(format!("the provider is {provider}, at {}", format_hourly(bid.rate?)))
 }
 
 fn waiting_for(bid: &FullBid) -> String {
@@ -292,5 +329,37 @@ fn waiting_for(bid: &FullBid) -> String {
         Some(trouble) if bid.phase == BuyerPhase::Leased => trouble.clone(),
         Some(trouble) => format!("{stage}: {trouble}"),
         None => stage.into(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use alloy_primitives::Address;
+    use serde_json::json;
+
+    use super::*;
+
+    fn bid(phase: &str) -> BidInfo {
+        serde_json::from_value(json!({
+            "id": B256::repeat_byte(1), "phase": phase, "unit": {"vcpus": 1, "memory_mib": 512, "disk_gib": 2}, "units": 1,
+            "max_rate": "5000000000000000", "duration": 600, "budget": "0", "valid_until": 0, "provider": Address::repeat_byte(2),
+            "rate": "2500000000000000", "declines": [], "on_failure": "end", "avoid": []
+        }))
+        .unwrap()
+    }
+
+    #[test]
+    fn a_hint_has_the_name_as_soon_as_that_closes_the_lease() {
+        let whole = B256::repeat_byte(1).to_string();
+        let leased = goes_on(&bid("leased"), Some("web1"));
+        assert!(leased.contains("lease close web1`") && !leased.contains(&whole), "{leased}");
+        assert!(goes_on(&bid("leased"), None).contains("lease close 0x01010101`"));
+        assert!(goes_on(&bid("settled"), Some("web1")).contains(&format!("lease close {whole}`")));
+    }
+
+    #[test]
+    fn an_accepted_bid_names_its_provider_and_price() {
+        assert!(accepted(&bid("accepted")).unwrap().ends_with(" 0x0202, at 9 CTK/h"));
+        assert_eq!(accepted(&BidInfo { provider: None, ..bid("seeking") }), None);
     }
 }

@@ -11,7 +11,13 @@ use sublet_market::{
 };
 
 use super::{
-    ending::End, everyday::Everyday, follow, leases::Which, machine, open_ports::OpenPorts, ports::Ports,
+    ending::End,
+    everyday::Everyday,
+    follow,
+    leases::{Which, state_text},
+    machine,
+    open_ports::OpenPorts,
+    ports::Ports,
     power::Machine,
 };
 use crate::{
@@ -192,7 +198,7 @@ fn show(lease: &FullLease, published: &[PublishedPort]) -> String {
         ("id", lease.id.to_string()),
         ("name", lease.name.clone().unwrap_or_default()),
         ("role", if lease.role == Role::Buyer { "buyer" } else { "provider" }.to_owned()),
-        ("state", if lease.stopped { "stopped".to_owned() } else { lease.state.to_string() }),
+        ("state", state_text(lease)),
         ("size", extras.size.as_ref().map(values::describe).unwrap_or_default()),
         ("image", extras.image.clone().unwrap_or_default()),
         ("region", lease.region.clone().unwrap_or_default()),

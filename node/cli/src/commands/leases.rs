@@ -91,6 +91,15 @@ fn state(lease: &LeaseInfo) -> Option<State> {
     }
 }
 
+/// The state on chain, unless the buyer has asked for something else.
+pub(super) fn state_text(lease: &LeaseInfo) -> String {
+    match (&lease.ending, lease.stopped) {
+        (Some(_), _) => "closing".to_owned(),
+        (None, true) => "stopped".to_owned(),
+        (None, false) => lease.state.to_string(),
+    }
+}
+
 impl Ps {
     pub(crate) async fn run(self, context: &Context) -> anyhow::Result<()> {
         let running = vec![State::Opened, State::Active, State::Stopped];
@@ -159,14 +168,13 @@ pub(crate) fn list(room: Room, leases: &[FullLease]) -> String {
                 ("provider", if room.is_wide() { lease.buyer.to_string() } else { short(&lease.buyer) })
             }
         };
-        let stopped = if lease.stopped { "stopped".to_owned() } else { lease.state.to_string() };
         let (left, extras) = (lease.funded_until.saturating_sub(now), &lease.extras);
         let image =
             extras.image.as_deref().map(|image| if is_own(image) { "custom" } else { split_image(image).0 });
         vec![
             id.clone(),
             lease.name.clone().unwrap_or_default(),
-            lease.ended.as_ref().map_or(stopped, |end| end.reason.to_string()),
+            lease.ended.as_ref().map_or_else(|| state_text(lease), |end| end.reason.to_string()),
             extras.size.map(|size| values::size(&size, room)).unwrap_or_default(),
             image.unwrap_or_default().to_owned(),
             lease.region.clone().unwrap_or_default(),
@@ -183,6 +191,7 @@ pub(crate) fn list(room: Room, leases: &[FullLease]) -> String {
     for (lease, id) in leases.iter().zip(&ids) {
         let name = lease.name.as_ref().unwrap_or(id);
         lines.extend(lease.extras.addresses.iter().map(|url| format!("{name} is served at {url}")));
+        lines.extend(lease.ending.as_ref().map(|ending| format!("{name} is closing: {ending}")));
         lines.extend(lease.warning.as_ref().map(|warning| format!("warning, lease {id}: {warning}")));
     }
     lines.join("\n")
@@ -198,13 +207,13 @@ fn roughly(seconds: u64) -> String {
 }
 
 #[cfg(test)]
-mod tests {
+pub(super) mod tests {
     use alloy_primitives::{Address, B256};
     use serde_json::json;
 
     use super::*;
 
-    fn lease(number: u8, role: &str, state: &str, rate: u64) -> FullLease {
+    pub(in crate::commands) fn lease(number: u8, role: &str, state: &str, rate: u64) -> FullLease {
         serde_json::from_value(json!({
             "id": B256::repeat_byte(number), "name": format!("machine-{number}"), "role": role, "state": state,
             "buyer": Address::ZERO, "provider": Address::ZERO, "rate": rate.to_string(), "started_at": 1,
@@ -261,6 +270,17 @@ mod tests {
         assert_eq!(
             (roughly(93_700), roughly(3_700), roughly(59)),
             ("1d2h".into(), "1h1m".into(), "59s".into())
+        );
+    }
+
+    #[test]
+    fn a_list_shows_a_close_that_is_queued() {
+        let mut web = lease(1, "buyer", "opened", 5);
+        web.base.ending = Some("it is closed once it has started".into());
+        let text = list(Room::of(80), &[web]);
+        assert!(
+            !text.contains("opened") && text.contains("machine-1 is closing: it is closed once"),
+            "{text}"
         );
     }
 }

@@ -1,6 +1,9 @@
 //! What people do with a machine: log in, run commands, reach its ports. All of it goes through the node, which knows the
 //! way.
 
+mod login;
+pub(crate) mod starting;
+
 use std::{
     io::Read as _,
     net::{Ipv4Addr, SocketAddr},
@@ -14,7 +17,7 @@ use reqwest::Upgraded;
 use serde_json::json;
 use sublet_api::{
     client::{ApiClient, ClientError},
-    types::{LeaseInfo, LoginInfo, Role},
+    types::{LeaseInfo, Role},
 };
 use sublet_base::ssh;
 use sublet_market::{Access, LeaseState, Ticket, limits::SSH_PORT};
@@ -25,6 +28,7 @@ use tokio::{
     task::JoinSet,
 };
 
+pub(crate) use self::login::Login;
 use super::{
     forward_limits::{ACCEPT_PAUSE, MOST_FORWARDED},
     udp,
@@ -84,21 +88,7 @@ fn access(lease: &LeaseInfo) -> Result<&Access, Refused> {
 
 /// The command that logs in to the machine of a lease. What is to run there can be added.
 pub(crate) async fn ssh_command(context: &Context, lease: &str) -> anyhow::Result<Command> {
-    let leases = Leases::open(context).await?;
-    let lease = leases.find(lease).await?;
-    say_if_relayed(&lease);
-    let mut command = match lease.granted {
-        None => ssh::command(&context.home, &ssh::known_hosts(lease.id), access(&lease)?)?,
-        Some(_) => {
-            let login: LoginInfo = context.client()?.machine_login(lease.id).await?;
-            ssh::command_as_guest(&context.home, lease.id, &login.access, &login.certificate)?
-        }
-    };
-    // Without a node there is no tunnel: whoever has been told where the machine is can go there.
-    if let Leases::Node(_) = &leases {
-        ssh::through_node(&mut command, &std::env::current_exe()?, lease.id);
-    }
-    Ok(command)
+    Login::find(context, lease).await?.command(context).await
 }
 
 /// Replaces this process by `ssh`.

@@ -1,16 +1,32 @@
 //! `sublet lease migrate`: a machine goes on with another provider.
 
-use alloy_primitives::Address;
+use std::time::Duration;
+
+use alloy_primitives::{Address, B256};
 use clap::Args;
-use sublet_api::{client::ClientError, extras::MigrateOptions, types::Migrate as Body};
-use sublet_market::{PublishedPort, Traits};
+use sublet_api::{
+    client::{ApiClient, ClientError, if_supported},
+    extras::{FullBidCheck, MigrateOptions},
+    types::Migrate as Body,
+};
+use sublet_market::{PublishedPort, Traits, amount::format_hourly};
 
 use super::{
     bid_text::{posted, running},
     follow::{self, Wait},
-    quote,
+    machine::starting::explained,
+    provider, quote,
 };
-use crate::{ask::confirm, context::Context, ids, output::note, values};
+use crate::{
+    ask::can_ask,
+    context::{Context, optional},
+    ids,
+    output::{Output, Room, code, note},
+    values,
+};
+
+/// How often a new bid is polled for its provider.
+const POLL: Duration = Duration::from_millis(100);
 
 /// Which machine goes where.
 #[derive(Debug, Args)]
@@ -48,29 +64,32 @@ pub(crate) struct Migrate {
 impl Migrate {
     pub(crate) async fn run(self, context: &Context) -> anyhow::Result<()> {
         let id = context.lease_id(&self.lease).await?;
-        let traits = if self.traits.is_empty() { None } else { Some(Traits::new(self.traits)?) };
+        let traits = if self.traits.is_empty() { None } else { Some(Traits::new(self.traits.clone())?) };
         let live = (self.live || self.cold).then_some(self.live);
         let body = Body { provider: self.to, traits, max_rate: self.max_rate, live };
         let (client, waits) = (context.client()?, Wait::WhileThereIsHope.when(self.wait));
         let mut options = MigrateOptions::default();
         options.without_ports = self.without_ports;
-        let check = match client.check_migration(id, &options, &body).await {
-            // A node of an earlier release lacks the route. An unknown lease is reported below.
-            Err(ClientError::Refused(body)) if body.code == "not_found" => None,
-            checked => Some(checked?),
-        };
-        if let Some(check) = check.filter(|check| check.missing.0 > 0) {
-            quote::can_deposit(context, &client.wallet().await?.base, check.missing.0).await?;
-            note(format_args!(
-                "the new lease is paid before the old one is refunded\n  moves {} from the wallet into the Market first",
-                check.missing.about()
-            ));
-            quote::print_extras(&check);
-            confirm(self.yes)?;
-            quote::deposit(&client, check.missing).await?;
+        if let Some(old) = optional(client.bid(id)).await {
+            note(self.describe(old.rate, old.max_rate));
         }
-        let bid = follow::post(&client, client.migrate(id, &options, &body), waits).await?;
+        // Until it has arrived, the name means the old lease.
+        let post = || {
+            let request = explained(&client, id, &self.lease, client.migrate(id, &options, &body));
+            Box::pin(follow::post(&client, request, None, waits))
+        };
+        let bid = match post().await {
+            Err(refusal) if code(&refusal) == "funds" && (self.yes || can_ask()) => {
+                let check = if_supported(client.check_migration(id, &options, &body).await)?;
+                self.deposit(context, &client, &check.filter(|it| it.missing.0 > 0).ok_or(refusal)?).await?;
+                post().await?
+            }
+            bid => bid?,
+        };
         if !self.wait {
+            if context.output == Output::Text {
+                note_destination(&client, bid.id).await;
+            }
             return context.output.print(&bid, posted);
         }
         // The name follows the machine, and the id does not.
@@ -81,5 +100,71 @@ impl Migrate {
             let ports = ports.iter().map(|one| format!("port {} is now at {}", one.port, one.at));
             std::iter::once(running(context, bid, name)).chain(ports).collect::<Vec<_>>().join("\n")
         })
+    }
+
+    /// Where the machine goes and what it may cost there, from the rates of its present bid.
+    fn describe(&self, rate: Option<u64>, max_rate: u64) -> String {
+        let to = self.to.map(|to| provider::label(to, Room::of_terminal()));
+        let now = rate.map(|rate| format!("; it costs {} now", format_hourly(rate)));
+        format!(
+            "migrating {} to {}, for at most {}{}",
+            self.lease,
+            to.as_deref().unwrap_or("the best other provider"),
+            format_hourly(self.max_rate.unwrap_or(max_rate)),
+            now.unwrap_or_default()
+        )
+    }
+
+    async fn deposit(
+        &self,
+        context: &Context,
+        client: &ApiClient,
+        check: &FullBidCheck,
+    ) -> anyhow::Result<()> {
+        quote::can_deposit(context, &client.wallet().await?.base, check.missing.0).await?;
+        note(format_args!(
+            "  moves {} from the wallet into the Market first, as the new lease is paid before the old one is refunded",
+            check.missing.about()
+        ));
+        quote::print_extras(check);
+        follow::confirm(self.yes).await?;
+        quote::deposit(client, check.missing).await
+    }
+}
+
+/// Prints the provider that takes the bid, if one does within seconds.
+async fn note_destination(client: &ApiClient, bid: B256) {
+    let accepted = async {
+        loop {
+            if let Some(line) = follow::accepted(&client.bid(bid).await?.base) {
+                return Ok::<_, ClientError>(line);
+            }
+            tokio::time::sleep(POLL).await;
+        }
+    };
+    if let Some(line) = optional(accepted).await {
+        note(line);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::FromArgMatches as _;
+
+    use super::*;
+
+    #[test]
+    fn a_migration_states_its_destination_and_price() {
+        let said = |words: &[&str]| {
+            let command = Migrate::augment_args(clap::Command::new("migrate").no_binary_name(true));
+            let migrate = Migrate::from_arg_matches(&command.get_matches_from(words)).unwrap();
+            migrate.describe(Some(2_500_000_000_000_000), 5_000_000_000_000_000)
+        };
+        assert_eq!(
+            said(&["web1"]),
+            "migrating web1 to the best other provider, for at most 18 CTK/h; it costs 9 CTK/h now"
+        );
+        let chosen = said(&["web1", "--to", &Address::repeat_byte(2).to_string(), "--max-rate", "36/h"]);
+        assert!(chosen.contains(" 0x0202, for at most 36 CTK/h"), "{chosen}");
     }
 }

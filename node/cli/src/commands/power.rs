@@ -9,6 +9,7 @@ use sublet_base::wall;
 use sublet_market::{Power, Snapshot};
 
 use super::{
+    machine::starting::explained,
     parcel::{self, Parcel},
     volumes,
 };
@@ -59,7 +60,8 @@ impl Machine {
 async fn create(context: &Context, lease: &str, name: Option<String>) -> anyhow::Result<()> {
     let id = context.lease_id(lease).await?;
     let name = name.unwrap_or_else(|| format!("at-{}", wall::unix_seconds()));
-    let all = context.client()?.take_snapshot(id, &NewSnapshot { name: name.clone() }).await?;
+    let (client, new) = (context.client()?, NewSnapshot { name: name.clone() });
+    let all = explained(&client, id, lease, client.take_snapshot(id, &new)).await?;
     context.output.print(&all, |_| {
         format!(
             "took {name}, without the writes that the machine had not synced to its disk; restore it with `{}`",
@@ -155,7 +157,8 @@ impl Snapshots {
             Self::Create { lease, name, name_flag } => create(context, &lease, name.or(name_flag)).await,
             Self::List { lease } => {
                 let id = context.lease_id(&lease).await?;
-                let all: Vec<Snapshot> = context.client()?.snapshots(id).await?;
+                let client = context.client()?;
+                let all: Vec<Snapshot> = explained(&client, id, &lease, client.snapshots(id)).await?;
                 context.output.print(&all, |all| list(&lease, all))
             }
             Self::Restore { lease, name, yes } => {
@@ -163,7 +166,9 @@ impl Snapshots {
                 note(format!("what the machine has written since {name} will be lost"));
                 confirm(yes)?;
                 note("restoring the disk…");
-                let all: Vec<Snapshot> = context.client()?.restore_snapshot(id, &name).await?;
+                let client = context.client()?;
+                let all: Vec<Snapshot> =
+                    explained(&client, id, &lease, client.restore_snapshot(id, &name)).await?;
                 context.output.print(&all, |_| format!("the disk is as it was at {name}"))
             }
             Self::Download { lease, name, to, without_image } => {
@@ -182,7 +187,9 @@ impl Snapshots {
             }
             Self::Delete { lease, name } => {
                 let id = context.lease_id(&lease).await?;
-                let all: Vec<Snapshot> = context.client()?.delete_snapshot(id, &name).await?;
+                let client = context.client()?;
+                let all: Vec<Snapshot> =
+                    explained(&client, id, &lease, client.delete_snapshot(id, &name)).await?;
                 context.output.print(&all, |_| format!("deleted {name}"))
             }
         }
@@ -208,7 +215,7 @@ pub(crate) async fn switch(context: &Context, name: &str, power: Power) -> anyho
         Power::Stop => "stopping the machine…",
         Power::Reboot => "rebooting the machine…",
     });
-    let lease: LeaseInfo = client.power(id, &PowerOrder { power }).await?;
+    let lease: LeaseInfo = explained(&client, id, name, client.power(id, &PowerOrder { power })).await?;
     context.output.print(&lease, |lease| match power {
         Power::Stop => format!(
             "the machine is stopped and its disk is kept. The lease goes on and costs {}: `sublet start {name}` starts the \

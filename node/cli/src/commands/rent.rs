@@ -3,23 +3,26 @@
 //! It reads the book, shows the highest cost, asks to confirm, deposits what is missing, posts the bid and
 //! follows it to the ssh command. Everything that it does can be done in single steps with `wallet` and `bid`.
 
+mod funds;
+
 use alloy_primitives::Address;
 use clap::{ArgGroup, Args};
 use sublet_api::{
     client::ApiClient,
-    types::{Amount, BidRequest, OfferInfo},
+    types::{Amount, OfferInfo},
 };
 use sublet_infra::BidPolicy;
 use sublet_market::{
-    Token, TradeTerms,
+    TradeTerms,
     amount::{format_duration, format_hourly},
     sla::{Percent, SlaTerms},
 };
 
+use self::funds::Funds;
 use super::{
     bid_text,
     default_image::{self, ImageIsDefault},
-    fitting::{CHOOSE_IMAGE, Estimate, Wish},
+    fitting::{CHOOSE_IMAGE, Criteria, Estimate, Wish},
     follow::{self, Wait},
     from_snapshot::FromSnapshot,
     quote::{self, cost},
@@ -110,8 +113,8 @@ impl Rent {
             snapshot.allow_any_build(&mut bid, &offers)?;
         }
         let check = quote::check(context, &client, &bid).await?;
-        let missing = with_top_ups(context, &client, &bid, check.missing.0).await?;
-        note(self.describe(&wish, &estimate, deployment.params.notice, (missing, policy.top_up_budget)));
+        let funds = Funds::plan(context, &client, &bid, check.missing.0).await?;
+        note(self.describe(&wish, &estimate, deployment.params.notice, &funds));
         if let Some(price) = wish.too_cheap_for_bond(&offers, &estimate) {
             note(format_args!(
                 "  an offer at {} cannot lock the bond of {}; a --max-rate near its price accepts it",
@@ -121,15 +124,15 @@ impl Rent {
         }
         quote::print_extras(&check);
         confirm(self.yes)?;
-        if missing > 0 {
-            quote::deposit(&client, Amount(missing)).await?;
+        if funds.deposit > 0 {
+            quote::deposit(&client, Amount(funds.deposit)).await?;
         }
         let name = bid.machine.name.as_deref();
-        let posted = follow::post(&client, client.post_bid(&bid), Wait::WhileThereIsHope).await?;
+        let posted = follow::post(&client, client.post_bid(&bid), name, Wait::WhileThereIsHope).await?;
         if let Some(snapshot) = snapshot {
             snapshot.upload(&client, posted.id).await?;
         }
-        volumes::wait::until_mounted(&client, posted.id, &policy.volumes).await?;
+        volumes::wait::until_mounted(&client, posted.id, name, &policy.volumes).await?;
         context.output.print(&posted, |posted| bid_text::running(context, posted, name))
     }
 
@@ -140,71 +143,35 @@ impl Rent {
         policy: &BidPolicy,
     ) -> anyhow::Result<(Vec<OfferInfo>, usize)> {
         let (mut offers, peers) = quote::heard(client).await?;
-        if let Some(provider) = self.provider {
-            offers.retain(|offer| offer.provider == provider);
-            if offers.is_empty() {
-                return Err(
-                    Refused(format!("{provider} has no offer in the book: see `sublet offer list`")).into()
-                );
-            }
+        if let Some(provider) = self.provider.filter(|it| offers.iter().all(|offer| offer.provider != *it)) {
+            return Err(
+                Refused(format!("{provider} has no offer in the book: see `sublet offer list`")).into()
+            );
         }
-        quote::retain_acceptable(&mut offers, policy);
+        Criteria { provider: self.provider, ..Criteria::default() }.retain(&mut offers, policy);
         Ok((offers, peers))
     }
 
     /// All that somebody should know before saying yes.
-    fn describe(
-        &self,
-        wish: &Wish,
-        estimate: &Estimate,
-        notice: u32,
-        (missing, top_ups): (u128, u128),
-    ) -> String {
+    fn describe(&self, wish: &Wish, estimate: &Estimate, notice: u32, funds: &Funds) -> String {
         let Estimate { cheapest, top, .. } = *estimate;
-        let deposit = if missing == 0 {
-            String::new()
-        } else {
-            format!("\n  moves {} from the wallet into the Market first", Amount(missing).about())
-        };
         let promise = SlaTerms::of(&wish.traits).ok().flatten();
         let promise = promise.map(|terms| format!(", and is promised {}% uptime", Percent(terms.uptime_bps)));
-        let top_ups = (top_ups > 0).then(|| {
-            format!("\n  while the node runs, it spends up to {} more on top-ups", Amount(top_ups).about())
-        });
         let length = format_duration(u64::from(self.duration));
         format!(
-            "{} for {length}\n  boots the image {}{}\n{}\n  {length} cost {}, at most {}, paid in advance; what is not used comes back{}\n  ending it sooner \
-             costs the time until then and {} of notice, {}\n  transactions cost gas besides, in the chain's native currency{deposit}",
+            "{} for {length}\n  boots the image {}{}\n{}\n  {length} cost {}, at most {}, paid in advance; what is not used comes back\n  ending it sooner \
+             costs the time until then and {} of notice, {}\n  transactions cost gas besides, in the chain's native currency{}",
             describe(&wish.unit),
             wish.image,
             promise.unwrap_or_default(),
             quote::prices(estimate),
             cost(cheapest, self.duration),
             cost(top, self.duration),
-            top_ups.unwrap_or_default(),
             format_duration(u64::from(notice)),
             cost(cheapest, notice),
+            funds.describe(),
         )
     }
-}
-
-/// What to deposit so that top-ups can be paid too, as far as the wallet reaches: the node pays them from the Market only.
-async fn with_top_ups(
-    context: &Context,
-    client: &ApiClient,
-    bid: &BidRequest,
-    missing: u128,
-) -> anyhow::Result<u128> {
-    if bid.policy.top_up_budget == 0 {
-        return Ok(missing);
-    }
-    let wallet = client.wallet().await?.base;
-    let prepaid = u128::from(bid.terms.max_rate) * u128::from(bid.terms.duration);
-    let spare = if missing > 0 { 0 } else { wallet.free.0.saturating_sub(prepaid) };
-    let wanted = missing.saturating_add(bid.policy.top_up_budget.saturating_sub(spare));
-    let wanted = Token::adopted().payable(wanted).min(wallet.wallet.0);
-    // A buyer without gas can rent, but not deposit.
-    Ok(if quote::can_deposit(context, &wallet, wanted).await.is_ok() { wanted } else { missing })
 }
 
 #[cfg(test)]

@@ -1,9 +1,14 @@
-//! `sublet lease top-up`: by the running node, or sender on the chain.
+//! `sublet lease top-up`: through the running node, or directly on chain.
 
+pub(super) mod deposit;
+
+use alloy_primitives::B256;
 use clap::Args;
 use sublet_api::types::{TopUp as Body, Transaction};
 
+use super::machine::starting::explained;
 use crate::{
+    ask::can_ask,
     context::Context,
     offline::{native::Native, unlock::PassphraseArgs},
     output::{note, short},
@@ -20,22 +25,25 @@ pub(crate) struct TopUp {
     /// Time to add, up to the offer's maximum duration.
     #[arg(long = "for", value_parser = values::top_up, value_name = "DURATION")]
     duration: u32,
+    /// Deposit what is missing without asking.
+    #[arg(long, short)]
+    yes: bool,
     #[command(flatten)]
     passphrase: PassphraseArgs,
 }
 
 impl TopUp {
     pub(crate) async fn run(self, context: &Context) -> anyhow::Result<()> {
-        let Self { lease, duration: seconds, passphrase } = self;
-        let id = context.lease_id(&lease).await?;
-        let target = Target::open(context, &passphrase).await?;
+        let id = context.lease_id(&self.lease).await?;
+        let target = Target::open(context, &self.passphrase).await?;
         note("waiting for the chain…");
-        let (done, funded_until) = match target {
-            Target::Node(client) => {
-                let done = client.top_up(id, &Body { seconds }).await?;
-                (done, client.lease(id).await?.funded_until)
+        let (done, funded_until) = match self.send(&target, id).await {
+            // A script gets the refusal, as it did before there was a question.
+            Err(refusal) if self.yes || can_ask() => {
+                deposit::offer(context, &target, (id, self.duration), refusal, self.yes).await?;
+                self.send(&target, id).await?
             }
-            Target::Chain(sender) => sender.top_up(id, seconds).await?,
+            sent => sent?,
         };
         let native = Native::of(context);
         context.output.print(&done, |tx: &Transaction| {
@@ -47,5 +55,17 @@ impl TopUp {
                 time(funded_until)
             )
         })
+    }
+
+    /// Gives the transaction, and the new end of the funds in Unix seconds.
+    async fn send(&self, target: &Target, id: B256) -> anyhow::Result<(Transaction, u64)> {
+        match target {
+            Target::Node(client) => {
+                let body = Body { seconds: self.duration };
+                let done = explained(client, id, &self.lease, client.top_up(id, &body)).await?;
+                Ok((done, client.lease(id).await?.funded_until))
+            }
+            Target::Chain(sender) => sender.top_up(id, self.duration).await,
+        }
     }
 }

@@ -5,7 +5,7 @@ use std::{fs, path::PathBuf};
 use anyhow::Context as _;
 use clap::Subcommand;
 use serde::Serialize;
-use sublet_api::{client::ClientError, functions::InvocationInfo, types::AnchorInfo};
+use sublet_api::{client::if_supported, functions::InvocationInfo, types::AnchorInfo};
 use sublet_base::text_file;
 use sublet_market::{
     UsageEntry,
@@ -176,11 +176,7 @@ async fn usage(context: &Context, lease: &str) -> anyhow::Result<Used> {
     let id = leases.find(lease).await?.id;
     let (chain, invocations) = match &leases {
         Leases::Node(client) => {
-            let invocations = match client.usage_invocations(id).await {
-                // A node of an earlier release has no functions.
-                Err(ClientError::Refused(body)) if body.code == "not_found" => InvocationInfo::default(),
-                read => read?,
-            };
+            let invocations = if_supported(client.usage_invocations(id).await)?.unwrap_or_default();
             (client.usage_records(id).await?, invocations)
         }
         Leases::Stored(stored) => (stored.usage_records(context, id)?, stored.invocations(id)?),

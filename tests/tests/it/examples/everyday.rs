@@ -45,6 +45,9 @@ fn a_machine_is_rented_used_cloned_migrated_and_closed_with_the_short_commands()
         &["one", "two"],
     );
 
+    shows(net, "sublet ssh root@web1 id -un", &["root"]);
+    shows(net, "mkdir all && sublet cp 'root@web1:/data/[bs]*' all && cat all/site/a all/b", &["one", "two"]);
+
     typed(net, "sublet address add web1 80");
     let web = json(net, "lease show web1");
     let (name, url) = (web["provider_name"].as_str().unwrap(), web["addresses"][0].as_str().unwrap());
@@ -75,8 +78,17 @@ fn a_machine_is_rented_used_cloned_migrated_and_closed_with_the_short_commands()
     assert_eq!(u128::from(record["paid_seconds"].as_u64().unwrap()) * amount(&web["rate"]), cost, "{record}");
     assert_eq!((&record["buyers"], &record["rejected"]), (&1.into(), &0.into()), "{record}");
 
-    typed(net, "sublet wallet withdraw --all");
-    shows(net, "sublet migrate web2 --cold --wait", &["from the wallet into the Market", "ssh web2"]);
-    shows(net, "sublet ssh web2 cat /data/b", &["two"]);
+    deposits_what_is_missing_and_closes_two_machines(net);
     session.finish();
+}
+
+fn deposits_what_is_missing_and_closes_two_machines(net: &mut Session) {
+    typed(net, "sublet wallet withdraw --all");
+    shows(net, "sublet top-up web2 --for 5m", &["from the wallet into the Market", "funded until"]);
+    let parts = ["for at most", "from the wallet into the Market", "the provider is", "ssh web2"];
+    shows(net, "sublet migrate web2 --cold --wait", &parts);
+    shows(net, "sublet ssh web2 cat /data/b", &["two"]);
+
+    typed(net, "sublet rent --name web3 --for 5m");
+    shows(net, "sublet close web2 web3", &["web2 has ended", "web3 has ended"]);
 }

@@ -5,13 +5,17 @@ use std::time::Duration;
 use alloy_primitives::B256;
 use anyhow::{bail, ensure};
 use sublet_api::{
-    client::{ApiClient, ClientError},
+    client::{ApiClient, ClientError, if_supported},
     volumes::{CopyState, VolumeInfo, VolumeState},
 };
 use sublet_infra::volume::Mounts;
 
 use super::text;
-use crate::{commands::follow::Signals, errors::Interrupted, output::note};
+use crate::{
+    commands::follow::{self, Signals},
+    errors::Interrupted,
+    output::note,
+};
 
 const POLL: Duration = Duration::from_millis(300);
 
@@ -26,12 +30,8 @@ fn newest(volume: &VolumeInfo) -> Option<String> {
     volume.backups.last().map(|backup| backup.id.clone())
 }
 
-/// A node of an earlier release has no such route, and no volumes.
 pub(crate) async fn all(client: &ApiClient) -> Result<Vec<VolumeInfo>, ClientError> {
-    match client.volumes().await {
-        Err(ClientError::Refused(no)) if no.code == "not_found" => Ok(Vec::new()),
-        all => all,
-    }
+    Ok(if_supported(client.volumes().await)?.unwrap_or_default())
 }
 
 /// The volumes that a lease's machine has.
@@ -103,7 +103,13 @@ pub(crate) async fn back_up_all(client: &ApiClient, lease: B256) -> anyhow::Resu
 }
 
 /// Waits until a new machine has its volumes.
-pub(crate) async fn until_mounted(client: &ApiClient, lease: B256, mounts: &Mounts) -> anyhow::Result<()> {
+pub(crate) async fn until_mounted(
+    client: &ApiClient,
+    lease: B256,
+    machine: Option<&str>,
+    mounts: &Mounts,
+) -> anyhow::Result<()> {
+    let called = follow::called(lease, machine);
     let mut signals = Signals::new()?;
     for (name, path) in mounts {
         note(format_args!("mounting the volume {name} at {path}…"));
@@ -117,7 +123,7 @@ pub(crate) async fn until_mounted(client: &ApiClient, lease: B256, mounts: &Moun
                 Some(volume) if volume.state != VolumeState::Restoring => break,
                 Some(VolumeInfo { problem: Some(problem), .. }) => {
                     bail!(
-                        "the volume {name}: {problem}; the machine is still rented, and `sublet close {lease}` ends it"
+                        "the volume {name}: {problem}; the machine is still rented, and `sublet close {called}` ends it"
                     );
                 }
                 _ => ensure!(
