@@ -7,7 +7,6 @@ use super::{market::Market, passed};
 const PROGRAM: &str = r#"case $3 in
   big) mkdir log full summary; cp "$1" "$2.copy" ;;
   fails) seq 100000; echo "no luck" >&2; exit 3 ;;
-  hangs) sleep 1000 ;;
   huge) head -c 5000000 /dev/zero >"$2" ;;
   link) ln -s /etc/passwd "$2" ;;
   stray) touch "${2%/*}/.bashrc" ;;
@@ -21,7 +20,7 @@ share = ["program"]
 budget = 10
 cpus = 0.25
 retries = 0
-timeout = "10s"
+timeout = "10m"
 max-output = "4MiB"
 env = { GREETING = "good 'day'" }
 command = ["sh", "{shared}/program", "{in}", "{out}", "{name}", " $(reboot) `x` \\n\n", ""]
@@ -29,12 +28,12 @@ command = ["sh", "{shared}/program", "{in}", "{out}", "{name}", " $(reboot) `x` 
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn files_come_back_and_each_failure_is_named() {
-    let market = Market::start(&["ada"], 1).await;
+    let market = Market::start(&["ada"], 2).await;
     for (name, text) in [("program", PROGRAM), ("job.toml", JOB)] {
         fs::write(market.folder.path().join(name), text).unwrap();
     }
     market.shell(
-        r#"mkdir in; touch in/{fails,hangs,huge,link,stray}; head -c 2500000 /dev/urandom >in/big.bin; echo odd >'in/-a b\;$(x).txt'
+        r#"mkdir in; touch in/{fails,huge,link,stray}; head -c 2500000 /dev/urandom >in/big.bin; echo odd >'in/-a b\;$(x).txt'
         fails 1 'no file matches' run -y --each 'in/*.mov' -- true
         fails 1 'as code' run -y --each 'in/*' -- sh -c 'cat {in}'
         fails 1 'in the way of a result' run -y --each 'in/*' --out in -- true
@@ -47,7 +46,7 @@ async fn files_come_back_and_each_failure_is_named() {
     passed("wrong jobs are refused before money moves");
 
     market.shell(
-        "cd in; fails 1 '2/7 done, 5 failed' sublet job run -f ../job.toml -y; cmp big.bin ../mixed/big.copy",
+        "cd in; fails 1 '2/6 done, 4 failed' sublet job run -f ../job.toml -y; cmp big.bin ../mixed/big.copy",
     );
     assert_eq!(
         market.shell("ls -A mixed; cat mixed/*/said"),
@@ -55,10 +54,15 @@ async fn files_come_back_and_each_failure_is_named() {
     );
     passed("a job from a file gets its inputs, and its arguments pass through no shell");
 
+    // Only tasks that must exceed it get a short timeout. The second one runs after the first was killed, on the same machine.
+    market.shell(
+        r#"fails 1 '0/2 done, 2 failed' run -y --name late --range 1..2 --cpus 1 --retries 0 --timeout 1s -- sleep 1000{1}
+        [[ $(sublet job show late --tasks | grep -c 'longer than --timeout') == 2 ]]
+        sublet -o json lease list | jq -e '[.[].name | select(startswith("late-"))] | length == 1'
+        sublet job rm late"#,
+    );
     let tasks = market.shell("sublet job show mixed --tasks; sublet job logs mixed fails | tail -n 1");
-    for text in
-        ["code 3", "--timeout", "--max-output", "is a link", "\".bashrc\", which does not begin", "no luck"]
-    {
+    for text in ["code 3", "--max-output", "is a link", "\".bashrc\", which does not begin", "no luck"] {
         assert!(tasks.contains(text), "{text}");
     }
     passed("an exit code, a timeout, a large output, a link and a foreign name each fail their task alone");
