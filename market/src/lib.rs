@@ -22,6 +22,7 @@
 
 mod access;
 pub mod amount;
+pub mod availability;
 pub mod bill;
 #[allow(
     clippy::arithmetic_side_effects,
@@ -40,6 +41,7 @@ pub mod given;
 pub mod grant;
 pub mod host;
 pub mod inquiry;
+pub mod interruptible;
 pub mod labels;
 pub mod lease;
 pub mod limits;
@@ -49,9 +51,12 @@ pub mod maintenance;
 pub mod manifest;
 pub mod message;
 pub mod migration;
+pub mod offer_policy;
 pub mod on_failure;
 pub mod orders;
 pub mod ports;
+pub mod pricing;
+pub mod relay;
 pub mod resources;
 pub mod route;
 pub mod rule;
@@ -61,6 +66,7 @@ pub mod settle;
 pub mod shard;
 pub mod signature;
 pub mod sla;
+pub mod sponsor;
 pub mod stop;
 pub mod storage;
 pub mod terms;

@@ -1,0 +1,239 @@
+//! Weekly opening hours: `19:00-07:00, sat-sun`.
+
+use std::{fmt, str::FromStr};
+
+use serde::{Deserialize, Serialize};
+
+const DAY: u64 = 86_400;
+const WEEK: u64 = 7 * DAY;
+/// Unix time began on a Thursday, and weeks begin on Monday.
+const EPOCH_IN_WEEK: u64 = 3 * DAY;
+/// Clocks change only at whole quarters of an hour in UTC.
+const QUARTER_HOUR: u64 = 900;
+/// What has not changed in a week and a day never does, whatever the clocks do in between.
+const HORIZON: u64 = WEEK + DAY;
+/// Room for several windows on each day.
+const MAX_BYTES: usize = 512;
+const DAYS: [&str; 7] = ["monday", "tuesday", "wednesday", "thursday", "friday", "saturday", "sunday"];
+
+/// A text that is no timetable.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum TimetableError {
+    /// One of its windows does not read.
+    #[error(
+        "{0:?} is not a window of a timetable: write days, hours or both, like \"mon-fri 19:00-07:00, sat-sun\""
+    )]
+    Window(String),
+    /// It is too long.
+    #[error("a timetable has at most {MAX_BYTES} characters: use ranges of days, like \"mon-fri\"")]
+    TooLong,
+}
+
+/// Windows of local time that return each week, separated by commas. A window has days (`sat`, `mon-fri`), hours
+/// (`19:00-07:00`) or both. Hours that cross midnight belong to the day on which they begin. Windows that touch are one.
+///
+/// Methods take `offset`, which gives the seconds that local time is ahead of UTC at a Unix time.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(try_from = "String", into = "String")]
+pub struct Timetable {
+    text: String,
+    /// Start, in seconds since Monday 00:00, and length in seconds.
+    windows: Vec<(u64, u64)>,
+}
+
+impl Timetable {
+    /// Whether `at` is inside a window.
+    pub fn is_open(&self, at: u64, offset: impl Fn(u64) -> i32) -> bool {
+        let local = in_week(at, offset(at));
+        self.windows.iter().any(|(start, length)| forward(*start, local) < *length)
+    }
+
+    /// When it next opens or closes after `now`; `None` if it is always open.
+    pub fn next_change(&self, now: u64, offset: impl Fn(u64) -> i32) -> Option<u64> {
+        let (was_open, mut at) = (self.is_open(now, &offset), now);
+        while at < now.saturating_add(HORIZON) {
+            let local = in_week(at, offset(at));
+            let edges =
+                self.windows.iter().flat_map(|(start, length)| [*start, start.saturating_add(*length)]);
+            let to_edges = edges.map(|edge| forward(local, edge)).filter(|seconds| *seconds > 0);
+            at = at.saturating_add(to_edges.fold(QUARTER_HOUR.saturating_sub(at % QUARTER_HOUR), u64::min));
+            if self.is_open(at, &offset) != was_open {
+                return Some(at);
+            }
+        }
+        None
+    }
+
+    /// The seconds of its longest opening; `None` if it is always open.
+    #[must_use]
+    pub fn longest(&self) -> Option<u64> {
+        self.windows.iter().try_fold(0, |longest, (start, _)| {
+            let opens = forward(EPOCH_IN_WEEK, *start);
+            Some(self.next_change(opens, |_| 0)?.saturating_sub(opens).max(longest))
+        })
+    }
+}
+
+/// Seconds since Monday 00:00, local time.
+fn in_week(at: u64, offset: i32) -> u64 {
+    at.saturating_add(WEEK + EPOCH_IN_WEEK).saturating_add_signed(offset.into()) % WEEK
+}
+
+/// Seconds from one time of the week to the next occurrence of another.
+fn forward(from: u64, to: u64) -> u64 {
+    to.saturating_add(WEEK).saturating_sub(from) % WEEK
+}
+
+/// `sat` or `fri-mon`, as days since Monday.
+fn days(text: &str) -> Option<Vec<u64>> {
+    let day = |name: &str| DAYS.iter().position(|day| name.len() >= 3 && day.starts_with(name));
+    let (first, last) = text.split_once('-').unwrap_or((text, text));
+    let (first, last) = (day(first)?, day(last)?);
+    let count = (last.saturating_add(7).saturating_sub(first) % 7).saturating_add(1);
+    Some((0..7).cycle().skip(first).take(count).collect())
+}
+
+/// `19:00-07:00`, as the start in seconds since midnight and the length.
+fn hours(text: &str) -> Option<(u64, u64)> {
+    let time = |text: &str| {
+        let (hour, minute) = text.split_once(':').filter(|(_, minute)| minute.len() == 2)?;
+        let (hour, minute) = (hour.parse::<u64>().ok()?, minute.parse::<u64>().ok().filter(|it| *it < 60)?);
+        hour.checked_mul(60)?.checked_add(minute)?.checked_mul(60).filter(|seconds| *seconds <= DAY)
+    };
+    let (from, until) = text.split_once('-')?;
+    let (from, until) = (time(from).filter(|from| *from < DAY)?, time(until)?);
+    let until = if until < from { until.saturating_add(DAY) } else { until };
+    (until > from).then(|| (from, until.saturating_sub(from)))
+}
+
+fn window(words: &[&str]) -> Option<Vec<(u64, u64)>> {
+    let (days, (from, length)) = match words {
+        [first, second] => (days(first)?, hours(second)?),
+        [only] => match days(only) {
+            Some(days) => (days, (0, DAY)),
+            None => ((0..7).collect(), hours(only)?),
+        },
+        _ => return None,
+    };
+    Some(days.into_iter().map(|day| (day.saturating_mul(DAY).saturating_add(from), length)).collect())
+}
+
+impl FromStr for Timetable {
+    type Err = TimetableError;
+
+    fn from_str(text: &str) -> Result<Self, TimetableError> {
+        if text.len() > MAX_BYTES {
+            return Err(TimetableError::TooLong);
+        }
+        let (mut parts, mut windows) = (Vec::new(), Vec::new());
+        for part in text.to_ascii_lowercase().split(',') {
+            let words: Vec<&str> = part.split_whitespace().collect();
+            windows.extend(window(&words).ok_or_else(|| TimetableError::Window(words.join(" ")))?);
+            parts.push(words.join(" "));
+        }
+        // What is stored must read again.
+        let text = Some(parts.join(", ")).filter(|text| text.len() <= MAX_BYTES);
+        Ok(Self { text: text.ok_or(TimetableError::TooLong)?, windows })
+    }
+}
+
+impl fmt::Display for Timetable {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.text)
+    }
+}
+
+impl TryFrom<String> for Timetable {
+    type Error = TimetableError;
+
+    fn try_from(text: String) -> Result<Self, TimetableError> {
+        text.parse()
+    }
+}
+
+impl From<Timetable> for String {
+    fn from(timetable: Timetable) -> Self {
+        timetable.text
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    const HOUR: u64 = 3_600;
+    /// 2027-03-22 00:00 UTC.
+    const MONDAY: u64 = 1_805_673_600;
+
+    fn table(text: &str) -> Timetable {
+        text.parse().unwrap()
+    }
+
+    #[test]
+    fn nights_and_a_weekend_run_into_each_other() {
+        let table = table("19:00-07:00,  Sat-Sunday");
+        assert_eq!(table.to_string(), "19:00-07:00, sat-sunday");
+        assert!(table.is_open(MONDAY + 7 * HOUR - 1, |_| 0) && !table.is_open(MONDAY + 7 * HOUR, |_| 0));
+        assert_eq!(table.next_change(MONDAY + 12 * HOUR, |_| 0), Some(MONDAY + 19 * HOUR));
+        assert_eq!(table.next_change(MONDAY + 12 * HOUR, |_| -18_000), Some(MONDAY + 24 * HOUR));
+        assert_eq!(table.next_change(MONDAY + 4 * DAY + 20 * HOUR, |_| 0), Some(MONDAY + WEEK + 7 * HOUR));
+        assert_eq!(table.longest(), Some(60 * HOUR));
+    }
+
+    #[test]
+    fn a_night_is_an_hour_shorter_when_clocks_go_forward() {
+        let sunday = MONDAY + 6 * DAY;
+        let berlin = |at| if at < sunday + HOUR { 3_600 } else { 7_200 };
+        assert_eq!(table("19:00-07:00").next_change(sunday, berlin), Some(sunday + 5 * HOUR));
+        assert_eq!(table("19:00-02:30").next_change(sunday, berlin), Some(sunday + HOUR), "02:30 is skipped");
+    }
+
+    #[test]
+    fn a_whole_week_never_closes() {
+        for text in ["mon-sun", "fri-thu", "00:00-24:00", "06:00-18:00, 18:00-06:00"] {
+            assert_eq!(
+                (table(text).next_change(MONDAY, |_| 0), table(text).longest()),
+                (None, None),
+                "{text}"
+            );
+        }
+    }
+
+    #[test]
+    fn what_is_no_timetable_is_refused_with_an_example() {
+        for wrong in [
+            "",
+            "sat,",
+            "nights",
+            "s",
+            "19-7",
+            "7:00-7:00",
+            "24:00-1:00",
+            "1:60-3:00",
+            "1:00-25:00",
+            "sat sun",
+        ] {
+            assert!(wrong.parse::<Timetable>().unwrap_err().to_string().contains("sat-sun"), "{wrong}");
+        }
+        assert_eq!(["sat"; 120].join(",").parse::<Timetable>(), Err(TimetableError::TooLong));
+    }
+
+    proptest! {
+        #[test]
+        fn the_next_change_is_the_first_minute_that_differs(
+            first in 0..7_usize, last in 0..7_usize, from in 0..1_440_u64, length in 1..1_440_u64,
+            minute in 0..10_080_u64, shift_at in 0..336_u64, shift in -1..=1_i32,
+        ) {
+            let time = |minute: u64| format!("{}:{:02}", minute / 60 % 24, minute % 60);
+            let table = table(&format!("{}-{} {}-{}", DAYS[first], DAYS[last], time(from), time(from + length)));
+            let offset = |at| if at < MONDAY + shift_at * HOUR { 19_800 } else { 19_800 + shift * 3_600 };
+            let now = MONDAY + minute * 60;
+            let was_open = table.is_open(now, offset);
+            let expected = (now..=now + HORIZON).step_by(60).find(|at| table.is_open(*at, offset) != was_open);
+            prop_assert_eq!(table.next_change(now, offset).filter(|at| *at <= now + HORIZON), expected);
+        }
+    }
+}
