@@ -151,6 +151,9 @@ pub struct BillExtras {
     /// provider's are negative and part of `forfeited`; they have no line, as a bond is not part of the free balance.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub compensations: Vec<BillLine>,
+    /// The feed's rate when the bill was made, not that of each payment. Missing where there is no feed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub price_feed: Option<crate::pricing::PriceFeedInfo>,
 }
 
 /// The query of `GET /v1/bills/{month}/focus`.
@@ -270,6 +273,8 @@ pub struct MigrateOptions {
 pub struct PostBidExtras {
     /// Whether the machine must boot, and not start from a memory snapshot.
     pub cold_boot: bool,
+    /// Whether offers are taken whose provider may take the machine back after a notice.
+    pub interruptible: bool,
     /// The mount point of each volume, by its name. A volume that does not exist is created.
     pub volumes: BTreeMap<String, String>,
 }

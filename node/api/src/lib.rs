@@ -29,6 +29,8 @@ pub mod infra;
 pub mod jobs;
 pub mod launch;
 pub mod nets;
+pub mod payments;
+pub mod pricing;
 pub mod programs;
 pub mod providers;
 pub mod reach;

@@ -2,6 +2,7 @@
 //! what the real ones become.
 
 mod credentials;
+mod pricing;
 mod usage;
 
 use std::{borrow::Cow, collections::BTreeMap};
@@ -11,6 +12,7 @@ use serde_json::{Map, Value};
 use sublet_market::DEFAULT_ACTIVATE_WITHIN;
 
 pub use self::credentials::Requirements;
+pub use self::pricing::{OfferPolicy, Price, PriceRule};
 pub use self::usage::{Domain, UsageChain, UsageEntry, UsageProof, UsageReceipt, UsageRecord};
 use super::amount::Amount;
 
@@ -37,6 +39,8 @@ text! {
     Address: "^0x[0-9a-fA-F]{40}$";
     /// 32 bytes in hexadecimal: an id, a digest, a transaction, a node's key.
     B256: "^0x[0-9a-fA-F]{64}$";
+    /// US dollars as a decimal number: `0.05`.
+    Usd: "^[0-9]+([.][0-9]{1,18})?$";
     /// A file's place on the node's host.
     PathBuf: "^/";
 }

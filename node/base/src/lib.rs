@@ -8,6 +8,7 @@
 //! - [`login_keys`]: whose keys may log in;
 //! - [`child`]: programs that a node starts, without its secrets;
 //! - [`process`]: what a process does for its own safety;
+//! - [`cpu`]: how busy this host's processors are;
 //! - [`reach`]: from how far an IP address can be reached;
 //! - [`port`]: free TCP ports for children and tests;
 //! - [`phase`]: where a trade stands on either side, as store, engines and API name it;
@@ -22,6 +23,7 @@
 
 pub mod certificate;
 pub mod child;
+pub mod cpu;
 pub mod failpoint;
 pub mod history;
 pub mod home;

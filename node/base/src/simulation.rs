@@ -8,6 +8,9 @@ pub trait SimulatedHost {
     /// The time of day.
     fn now(&self) -> SystemTime;
 
+    /// The counters of its processors.
+    fn cpu_times(&self) -> crate::cpu::CpuTimes;
+
     /// Called at each failpoint. To crash the node, the simulator discards all its later effects.
     fn reach(&self, failpoint: &[&str]);
 }

@@ -11,6 +11,7 @@
 //! on offer.
 
 mod child;
+mod fake_price_feed;
 
 use std::{
     fmt,
@@ -31,6 +32,8 @@ use nix::{
 };
 use tempfile::TempDir;
 use tokio::sync::watch;
+
+pub use self::fake_price_feed::FakePriceFeed;
 
 pub use child::find_anvil;
 pub use child::on_path;

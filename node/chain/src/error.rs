@@ -358,6 +358,14 @@ pub enum ChainError {
         /// What the decoder said.
         reason: String,
     },
+    /// What is at the address does not answer as a price feed.
+    #[error(
+        "there is no price feed at {address}: give a contract with Chainlink's `AggregatorV3Interface` on this chain"
+    )]
+    NoPriceFeed {
+        /// Where it was expected.
+        address: Address,
+    },
     /// Signing failed, or the system gave no randomness.
     #[error("cannot sign: {0}; check the wallet's key")]
     Signing(String),

@@ -5,7 +5,7 @@ use sublet_api::types::{Amount, Condition, Severity};
 use sublet_engine::{
     EngineError,
     buyer::{Shortfall, fund::ending_in},
-    provider::{MARKET_V1, Provider, TRIAL_BOOT, TRIAL_BOOT_FAILED},
+    provider::{MARKET_V1, Pause, Provider, TRIAL_BOOT, TRIAL_BOOT_FAILED},
     services::{
         deployments::{MachineState, Status},
         functions::FunctionStatus,
@@ -21,15 +21,17 @@ use crate::{http::leases::Records, state::ApiState, text::time};
 /// A chain that has shown no new block for so long is down, seconds.
 const CHAIN_DOWN_AFTER: u64 = 120;
 /// Kinds that come and go by themselves, or that the owner has caused: they are shown, and raise no alert.
-pub(crate) const QUIET: [&str; 10] = [
+pub(crate) const QUIET: [&str; 12] = [
     "copies_changing",
     "deployment_changing",
     "draining",
     "history_cut",
     "lease_trouble",
+    "machine_late",
     "machine_migrating",
     "machine_remade",
     "machine_stopped",
+    "offer_waiting",
     TRIAL_BOOT,
     "volume_moving",
 ];
@@ -99,6 +101,9 @@ pub(crate) fn of_node(state: &ApiState) -> Result<Vec<Condition>, EngineError> {
     }
     all.extend(state.buyer.shortfalls()?.into_iter().map(of_shortfall));
     all.extend(state.provider.iter().flat_map(|provider| of_offers(provider)));
+    if let Some(provider) = &state.provider {
+        all.extend(provider.pauses()?.iter().map(|(series, pause)| of_pause(*series, pause)));
+    }
     all.sort_by_key(|one| std::cmp::Reverse(one.severity));
     Ok(all)
 }
@@ -145,6 +150,16 @@ fn of_offers(provider: &Provider) -> Vec<Condition> {
     all
 }
 
+fn of_pause(series: u64, pause: &Pause) -> Condition {
+    let (severity, kind) = if pause.is_planned() {
+        (Severity::Note, "offer_waiting")
+    } else {
+        (Severity::Problem, "offer_paused")
+    };
+    let series = format!("{series:016x}");
+    condition(severity, (kind, &series), format!("the offer {series} is paused: {pause}"), pause.remedy())
+}
+
 fn of_chain(state: &ApiState) -> impl Iterator<Item = Condition> {
     let chain = &state.core.chain;
     let down = state.core.stall().filter(|_| chain.silence().as_secs() >= CHAIN_DOWN_AFTER);
@@ -187,7 +202,33 @@ pub fn of_records(records: &Records<'_>) -> Result<Vec<Condition>, StoreError> {
         let trouble = store.get::<Promise>(key)?.and_then(|promise| promise.trouble);
         all.extend(trouble.map(|text| lease_trouble(lease.id, &id, &text)));
     }
+    all.extend(late_machines(records)?);
     all.extend(kept_disks(records)?);
+    Ok(all)
+}
+
+/// Machines that have not started within half of the time that their provider has for that.
+fn late_machines(records: &Records<'_>) -> Result<Vec<Condition>, StoreError> {
+    let mut all = Vec::new();
+    for lease in records.store.all_where(|one: &ChainLease| one.view.state == LeaseState::Opened)? {
+        let Some(purchase) = records.store.get::<Purchase>(lease.id.as_slice())? else { continue };
+        let (since, by) = (purchase.settled_at, u64::from(lease.view.activate_by));
+        let is_awaited =
+            purchase.ending.is_none() && purchase.manifest.migrate_from.is_none() && !purchase.pooled;
+        if is_awaited && since > 0 && records.now >= since.midpoint(by) {
+            let (called, waited) = (purchase.called(), format_duration(records.now.saturating_sub(since)));
+            let what = format!(
+                "{called}: it has not started after {waited}; nothing is billed, and its provider has until {}",
+                time(by)
+            );
+            all.push(condition(
+                Severity::Warning,
+                ("machine_late", lease.id),
+                what,
+                format!("sublet logs {called}"),
+            ));
+        }
+    }
     Ok(all)
 }
 

@@ -11,6 +11,7 @@ mod api;
 mod check;
 #[cfg(feature = "aws")]
 mod cloudwatch;
+mod gasless;
 mod human;
 mod identity;
 mod ingress;
@@ -19,6 +20,7 @@ mod notify;
 mod orchestrator;
 mod overflow;
 mod overrides;
+mod pricing;
 mod problem;
 mod provider;
 #[cfg(test)]
@@ -49,12 +51,14 @@ use sublet_market::{BookLimits, Shard, amount::ctk};
 pub use self::cloudwatch::CloudWatchConfig;
 pub use self::{
     api::{ApiConfig, ApiTlsConfig},
+    gasless::GaslessConfig,
     identity::IdentityConfig,
     ingress::{AcmeConfig, HttpIngressConfig, IngressConfig},
     notify::NotifySection,
     orchestrator::OrchestratorConfig,
     overflow::OverflowConfig,
     overrides::Override,
+    pricing::{GeneratedOffersConfig, GeneratedPrice, IdleConfig, PriceFeedConfig},
     provider::ProviderConfig,
     routers::RelaySection,
     storage::{BucketConfig, StorageConfig},
@@ -126,12 +130,19 @@ pub struct Config {
     /// The limits of this node's order book, and the lifetime of its offers.
     #[serde(default)]
     pub market: MarketConfig,
+    /// Where the token's price in dollars comes from, and when offers stop following it. See
+    /// `docs/providing/pricing.md`.
+    #[serde(default)]
+    pub price_feed: PriceFeedConfig,
     /// How the node rents machines and watches them.
     #[serde(default)]
     pub buyer: BuyerConfig,
     /// Records of what machines have used.
     #[serde(default)]
     pub usage: UsageConfig,
+    /// Deposits and withdrawals of wallets without gas. See `docs/workloads/paying.md`.
+    #[serde(default)]
+    pub gasless: GaslessConfig,
     /// Where the keys of credential issuers may be fetched.
     #[serde(default)]
     pub identity: IdentityConfig,

@@ -37,6 +37,7 @@ pub mod metrics;
 pub mod node;
 pub mod notify;
 pub mod precautions;
+pub mod price_feed;
 #[cfg(feature = "aws")]
 pub mod spot_host;
 mod state;

@@ -9,10 +9,10 @@ use std::{
     sync::atomic::{AtomicBool, Ordering},
 };
 
-use alloy_primitives::B256;
+use alloy_primitives::{Address, B256};
 use parking_lot::{Mutex, MutexGuard};
 use serde::{Deserialize, Serialize};
-use sublet_market::{Book, LoggedEvent, MarketEvent, Resources, text_number};
+use sublet_market::{Book, LoggedEvent, MarketEvent, Resources, pricing::auto::Trade, text_number};
 use sublet_store::Store;
 
 /// Leases that are remembered, some 250 bytes each.
@@ -34,6 +34,9 @@ pub struct Price {
     /// Price of one unit, base units a second.
     #[serde(with = "text_number")]
     pub price_per_second: u64,
+    /// Who sold; earlier releases did not note it.
+    #[serde(default)]
+    pub provider: Option<Address>,
 }
 
 /// The latest prices, the oldest first. They outlast the process, but for the last seconds before a crash.
@@ -64,9 +67,17 @@ impl Prices {
         self.known().iter().cloned().collect()
     }
 
+    /// Those whose provider is known.
+    pub(crate) fn trades(&self) -> Vec<Trade> {
+        let trade = |&Price { provider, at, unit, price_per_second, .. }: &Price| {
+            Some(Trade { provider: provider?, at, unit, price_per_second })
+        };
+        self.known().iter().filter_map(trade).collect()
+    }
+
     /// Notes a lease that was opened, while `book` still has its bid. The same event may come again.
     pub(crate) fn note(&self, logged: &LoggedEvent, book: &Book) {
-        let MarketEvent::LeaseOpened { id, offer, rate, .. } = &logged.event else { return };
+        let MarketEvent::LeaseOpened { id, provider, offer, rate, .. } = &logged.event else { return };
         let asked = book.bid(id).map(|entry| (entry.spec.unit, entry.spec.units));
         // A bid that its buyer never gossiped, or that has expired since. How many units it was for is not known then.
         let sold = || book.offer(offer).filter(|signed| signed.order.price_per_second == *rate);
@@ -82,6 +93,7 @@ impl Prices {
             at: logged.timestamp,
             unit,
             price_per_second,
+            provider: Some(*provider),
         });
         if known.len() > MOST {
             known.pop_front();

@@ -1,5 +1,4 @@
-//! The records of the store: what the operator wants to sell, what was promised, what was bought, and what
-//! the chain said of our leases.
+//! The records of the store: what was promised, what was bought, and what the chain said of our leases.
 
 use alloy_primitives::{Address, B256};
 use serde::{Deserialize, Serialize};
@@ -10,8 +9,8 @@ use sublet_base::{
 use sublet_chain::LeaseView;
 use sublet_infra::BidPolicy;
 use sublet_market::{
-    Accept, Access, Bid, EndReason, LoggedEvent, Manifest, MarketEvent, Offer, OfferTerms, Power, Resources,
-    Signed, Spec, ports::PortSet, stop::StopNotice, traits::DISK_KEPT,
+    Accept, Access, Bid, EndReason, LoggedEvent, Manifest, MarketEvent, Offer, Power, Resources, Signed,
+    Spec, ports::PortSet, stop::StopNotice, traits::DISK_KEPT,
 };
 
 use super::{
@@ -19,33 +18,6 @@ use super::{
     Source, Sublease,
 };
 use crate::sublets::is_sublet;
-
-/// What the operator wants to sell. The engine keeps a live, signed offer of it in gossip.
-#[derive(Debug, Clone, Serialize, Deserialize)]
-pub struct OfferTemplate {
-    /// Names the line of offers that replace each other.
-    pub series: u64,
-    /// What it offers when nothing is leased, with the adapter's traits beside the operator's.
-    #[serde(flatten)]
-    pub terms: OfferTerms,
-    /// The highest sequence number ever signed for this series.
-    pub seq: u64,
-    /// Withdrawn by the operator; kept until every older offer of the series has expired.
-    pub cancelled: bool,
-    /// The latest end of life of any version that had units.
-    pub live_until: u64,
-    /// Made by the backend, which also changes its terms; otherwise by the operator.
-    #[serde(default)]
-    pub ware: bool,
-}
-
-impl Row for OfferTemplate {
-    const TABLE: &'static str = "offers";
-    const PAST_TABLE: &'static str = "past_offers";
-    fn key(&self) -> Vec<u8> {
-        self.series.to_be_bytes().to_vec()
-    }
-}
 
 /// A provider's commitment to one bid, from the signature of the accept to the end of the lease.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -328,6 +300,12 @@ pub struct Purchase {
 }
 
 impl Purchase {
+    /// The seconds of notice after which its provider may take the machine back, if it was sold so.
+    #[must_use]
+    pub fn notice(&self) -> Option<u32> {
+        sublet_market::interruptible::notice_of(&self.offer.as_ref()?.order.traits)
+    }
+
     /// A bid that was signed just now and looks for its provider.
     pub fn new(id: B256, bid: Signed<Bid>, spec: Spec, manifest: Manifest) -> Self {
         Self {

@@ -5,6 +5,7 @@ use alloy_primitives::{Address, B256};
 use super::declare::endpoints;
 use crate::{
     extras::{FullBid, FullBidCheck, FullDrain, FullPoints},
+    pricing::PriceFeedInfo,
     providers::ProviderProfile,
     types::{
         BidCheck, BidInfo, BidRequest, BidsWanted, CancelledBid, CancelledOffer, ChangeOffer, Drain,
@@ -35,6 +36,12 @@ endpoints! {
     /// - command: the web console
     prices(): GET "/v1/prices", needs Read => Json Vec<PriceInfo>;
 
+    /// The price of the token in US dollars
+    /// - response: `{"feed":"0x…","usd_per_token":"0.05","updated_at":…,"problem":null}`; all null without a
+    ///   [price feed](../providing/pricing.md)
+    /// - command: the dollars in quotes, `sublet offer list` and `sublet budget show`
+    price_feed(): GET "/v1/price-feed", needs Read => Json PriceFeedInfo;
+
     /// The offers in the book, the cheapest first, and the node's own
     /// - request: `?taken=true`: includes sold-out and withdrawn offers, with 0 units
     /// - response: list of Offer, cheapest first
@@ -42,14 +49,15 @@ endpoints! {
     offers(): GET "/v1/offers", needs Read, query OffersWanted => Json Vec<OfferInfo>;
 
     /// Offer machines
-    /// - request: PostOffer
+    /// - request: PostOffer, with an optional [`policy`](../providing/pricing.md):
+    ///   `{"price":{"fixed":{"usd_per_hour":"0.05"}},"timetable":"sat-sun","time_zone":"UTC","when_idle":true}`
     /// - response: Offer
     /// - command: `sublet offer post`
     post_offer(): POST "/v1/offers", needs Trade, body PostOffer => Json OfferInfo;
 
-    /// Change an offer's price, or how many units there are
-    /// - request: `{"price_per_second":"…","units":2}`, or either field alone
-    /// - response: Offer. Buyers who were quoted the old price can still get it for some minutes
+    /// Change an offer's price, its policy, or how many units there are
+    /// - request: `{"price_per_second":"…","units":2,"policy":{…}}`, or some of these fields
+    /// - response: Offer. Buyers who were quoted an old fixed price in tokens can still get it for some minutes
     /// - command: `sublet offer change`
     change_offer(series: &str): POST "/v1/offers/{series}", needs Trade, body ChangeOffer => Json OfferInfo;
 

@@ -3,6 +3,7 @@
 use clap::Subcommand;
 use sublet_api::types::{Amount, BudgetInfo, SetBudget};
 
+use super::dollars;
 use crate::{context::Context, values};
 
 /// Set, show, remove.
@@ -43,11 +44,14 @@ impl BudgetCommand {
             Self::Clear => set(None).await?,
             Self::Show => client.budget().await?,
         };
-        context.output.print(&now, |now| match now.per_day {
-            Some(budget) => {
-                format!("{budget} a day; today's leases and bids cost up to {}", now.today.about())
-            }
-            None => format!("there is no budget; today's leases and bids cost up to {}", now.today.about()),
+        dollars::learn(&client).await;
+        context.output.print(&now, |now| {
+            let budget = match now.per_day {
+                Some(budget) => format!("{budget}{} a day", dollars::beside(budget.0)),
+                None => "there is no budget".to_owned(),
+            };
+            let today = now.today.about() + &dollars::beside(now.today.0);
+            format!("{budget}; today's leases and bids cost up to {today}{}", dollars::footnote("\n"))
         })
     }
 }

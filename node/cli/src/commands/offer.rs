@@ -3,16 +3,24 @@
 use clap::{Args, Subcommand, builder::ArgPredicate};
 use sublet_api::{
     client::ApiClient,
-    types::{ChangeOffer, OfferInfo, OffersWanted, PostOffer, TrialInfo},
+    pricing::{FullOffer, OfferRequest},
+    types::{OfferInfo, OffersWanted, TrialInfo},
 };
 use sublet_market::{
     OfferTerms,
-    amount::{format_hourly, format_monthly},
+    amount::{SECONDS_PER_MONTH, format_hourly, format_monthly},
+    interruptible,
+    offer_policy::OfferPolicy,
     sla::SlaTerms,
     storage,
 };
 
-use super::offers::{Which, earns};
+use super::{
+    dollars,
+    offer_change::Change,
+    offer_policy::{self, Asked, PolicyArgs},
+    offers::{Which, earns},
+};
 use crate::{
     context::Context,
     ids,
@@ -25,22 +33,12 @@ pub(crate) enum Offer {
     /// Offer this node's capacity for sale.
     ///
     /// The offer is renewed until you cancel it.
-    Post(Post),
+    Post(Box<Post>),
     /// List the live offers in this node's order book.
     #[command(visible_alias = "ls")]
     List(Which),
-    /// Change an offer's price or number of units.
-    Change {
-        /// The offer's series or its prefix, as shown by `sublet offer list`.
-        #[arg(value_parser = values::series)]
-        series: String,
-        /// Price of one unit, for example 9/h.
-        #[arg(long, value_parser = values::rate, value_name = "PRICE", required_unless_present = "units")]
-        price: Option<u64>,
-        /// Number of units for sale.
-        #[arg(long, value_parser = values::units, value_name = "N")]
-        units: Option<u32>,
-    },
+    /// Change an offer's price, hours or number of units.
+    Change(Box<Change>),
     /// Test an offer with a free trial boot.
     ///
     /// The provider boots one unit, which proves its processors, memory and disk. Nothing is charged, but your account
@@ -77,8 +75,16 @@ pub(crate) struct Post {
     #[arg(conflicts_with_all = ["vcpus", "memory", "disk", "gpus", "disk_iops", "net_mbps", "units", "uptime"])]
     storage: Option<u32>,
     /// Price of one unit, for example 0.0025/s, 9/h or 0.01/month.
-    #[arg(long, value_parser = values::rate, value_name = "PRICE", help_heading = "Price and funds")]
-    price: u64,
+    ///
+    /// A price in dollars, such as 0.05USD/h, follows the market's price feed. `auto` follows utilisation and recent
+    /// trades between --floor and --ceiling.
+    #[arg(long, value_parser = offer_policy::asked, value_name = "PRICE", help_heading = "Price and funds")]
+    price: Asked,
+    #[command(flatten)]
+    policy: PolicyArgs,
+    /// Reserve the right to take machines back after this notice, from 1m to 1d.
+    #[arg(long, value_parser = notice, value_name = "NOTICE", conflicts_with = "storage", help_heading = "Time")]
+    interruptible: Option<u32>,
     /// Bond that you lock for each lease, as time at the lease's rate; at most 1d.
     #[arg(long, default_value = "10m", value_parser = values::bond)]
     #[arg(value_name = "DURATION", help_heading = "Price and funds")]
@@ -112,29 +118,55 @@ pub(crate) struct Post {
     traits: Vec<String>,
 }
 
+fn notice(text: &str) -> Result<u32, String> {
+    let seconds = Some(values::duration(text)?).filter(|seconds| interruptible::NOTICES.contains(seconds));
+    seconds.ok_or_else(|| "a notice lasts from 1m to 1d, for example 2m".to_owned())
+}
+
 impl Post {
-    fn terms(mut self) -> anyhow::Result<OfferTerms> {
+    fn request(mut self) -> anyhow::Result<OfferRequest> {
+        let mut policy = OfferPolicy::default();
+        let price_per_second = self.policy.apply(Some(self.price), &mut policy)?.unwrap_or_default();
+        self.traits.extend(self.interruptible.map(|notice| format!("{}={notice}s", interruptible::TRAIT)));
         self.traits.extend(self.storage.map(|_| storage::TRAIT.to_owned()));
-        Ok(OfferTerms {
+        let terms = OfferTerms {
             unit: if self.storage.is_some() { storage::UNIT } else { self.unit.resources() },
             units: self.storage.unwrap_or(self.units),
-            price_per_second: self.price,
+            price_per_second,
             bond_seconds: self.bond,
             min_duration: self.min_duration,
             max_duration: self.max_duration,
             activate_within: self.activate_within,
             burn: self.burn,
             traits: values::with_uptime(self.traits, self.uptime)?,
-        })
+        };
+        Ok(OfferRequest::new(terms, policy))
     }
 }
 
 /// What is offered, at which price.
-fn summary(terms: &OfferTerms) -> String {
-    if terms.unit == storage::UNIT {
-        return format!("{} GiB of storage at {} a GiB", terms.units, format_monthly(terms.price_per_second));
+pub(super) fn summary(&OfferTerms { unit, units, price_per_second: price, .. }: &OfferTerms) -> String {
+    let beside = |seconds| dollars::beside(u128::from(price) * seconds);
+    if unit == storage::UNIT {
+        return format!(
+            "{units} GiB of storage at {}{} a GiB",
+            format_monthly(price),
+            beside(SECONDS_PER_MONTH)
+        );
     }
-    format!("{} × ({}) at {}", terms.units, describe(&terms.unit), format_hourly(terms.price_per_second))
+    format!("{units} × ({}) at {}{}", describe(&unit), format_hourly(price), beside(3_600))
+}
+
+/// Further lines about an offer's policy, if it has one.
+pub(super) fn details(FullOffer { extras, .. }: &FullOffer) -> String {
+    let paused = extras.paused.iter().map(|why| format!("paused: {why}"));
+    extras
+        .policy
+        .iter()
+        .map(offer_policy::describe)
+        .chain(paused)
+        .flat_map(|line| ["\n  ".to_owned(), line])
+        .collect()
 }
 
 impl Offer {
@@ -145,28 +177,21 @@ impl Offer {
                     crate::offline::doctor::before_offer(context)?;
                 }
                 let client = context.client()?;
-                let body = PostOffer { terms: post.terms()? };
-                let offer: OfferInfo = client.post_offer(&body).await?;
+                let offer = client.post_full_offer(&post.request()?).await?;
+                dollars::learn(&client).await;
                 super::trial_boot::wait(&client, &offer.series).await?;
                 context.output.print(&offer, |offer| {
                     format!(
-                        "offered {}: {} a month with all units leased; series {}",
+                        "offered {}: {} a month with all units leased; series {}{}",
                         summary(&offer.terms),
                         earns(offer),
-                        offer.series
+                        offer.series,
+                        details(offer)
                     )
                 })
             }
             Self::List(which) => which.run(context).await,
-            Self::Change { series, price, units } => {
-                let client = context.client()?;
-                let series = whole(&client, series, true).await?;
-                let body = ChangeOffer { price_per_second: price, units };
-                let offer: OfferInfo = client.change_offer(&series, &body).await?;
-                context
-                    .output
-                    .print(&offer, |offer| format!("series {series} is {} now", summary(&offer.terms)))
-            }
+            Self::Change(change) => change.run(context).await,
             Self::Try { series } => {
                 let client = context.client()?;
                 let series = whole(&client, series, false).await?;
@@ -199,7 +224,7 @@ fn proof(tried: &TrialInfo) -> String {
 }
 
 /// The series of an offer that begins so, one of ours where only those are meant.
-async fn whole(client: &ApiClient, series: String, only_mine: bool) -> anyhow::Result<String> {
+pub(super) async fn whole(client: &ApiClient, series: String, only_mine: bool) -> anyhow::Result<String> {
     let mut offers: Vec<OfferInfo> = client.offers(&OffersWanted::default()).await?;
     offers.retain(|offer| offer.mine || !only_mine);
     let choices: Vec<_> = offers.iter().map(|offer| (offer.series.clone(), None)).collect();

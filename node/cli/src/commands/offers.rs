@@ -3,18 +3,16 @@
 use std::cmp::Reverse;
 
 use clap::{Args, ValueEnum};
-use sublet_api::{
-    providers::ProviderProfile,
-    types::{OfferInfo, OffersWanted},
-};
+use sublet_api::{pricing::FullOffer, providers::ProviderProfile, types::OfferInfo};
 use sublet_market::{
     Traits,
-    amount::{format_about, format_hourly, format_monthly},
+    amount::{SECONDS_PER_MONTH, format_about, format_duration, format_hourly, format_monthly},
+    interruptible::notice_of,
     shard::regions_of,
     sla::{Percent, Uptime},
 };
 
-use super::{provider, provider_record::hours};
+use super::{dollars, offer::details, provider, provider_record::hours};
 use crate::{
     context::{Context, optional},
     output::{Column, Output, Room, fitted_sparse},
@@ -75,11 +73,11 @@ pub(crate) struct Which {
 impl Which {
     pub(crate) async fn run(self, context: &Context) -> anyhow::Result<()> {
         let client = context.client()?;
-        let all = if self.storage {
-            client.storage_offers().await?
-        } else {
-            client.offers(&OffersWanted::default()).await?
-        };
+        let all =
+            if self.storage { client.full_storage_offers().await? } else { client.full_offers().await? };
+        if context.output == Output::Text {
+            dollars::learn(&client).await;
+        }
         let had = all.len();
         let offers = self.of(all)?;
         let shows_records = context.output == Output::Text && offers.iter().any(|offer| !offer.mine);
@@ -89,11 +87,11 @@ impl Which {
                 "no offers yet: peers may not be connected (see `sublet node status`), or nobody sells".into()
             }
             (true, had) => format!("none of {had} offers matches: use fewer filters"),
-            _ => list(context.room(), offers, &records.unwrap_or_default()),
+            _ => list(context.room(), offers, &records.unwrap_or_default()) + &footnotes(offers),
         })
     }
 
-    fn of(&self, mut offers: Vec<OfferInfo>) -> anyhow::Result<Vec<OfferInfo>> {
+    fn of(&self, mut offers: Vec<FullOffer>) -> anyhow::Result<Vec<FullOffer>> {
         let image = self.image.as_ref().map(|image| format!("image={image}"));
         let wanted = Traits::new(self.traits.iter().cloned().chain(image))?;
         offers.retain(|offer| {
@@ -118,11 +116,13 @@ impl Which {
     }
 }
 
-const COLUMNS: [Column; 13] = [
+const COLUMNS: [Column; 15] = [
     ("series", 3),
     ("provider", 2),
     ("size", 0),
     ("price", 0),
+    ("dollars", 2),
+    ("notice", 1),
     ("a month", 10),
     ("images", 7),
     ("units", 8),
@@ -135,7 +135,7 @@ const COLUMNS: [Column; 13] = [
 ];
 
 /// Offers of providers without a record have no paid time and no failures.
-pub(crate) fn list(room: Room, offers: &[OfferInfo], records: &[ProviderProfile]) -> String {
+pub(crate) fn list(room: Room, offers: &[FullOffer], records: &[ProviderProfile]) -> String {
     let rows = offers.iter().map(|offer| {
         let state = match &offer.refused {
             Some(reason) => format!("{reason}: buyers do not see it"),
@@ -158,6 +158,8 @@ pub(crate) fn list(room: Room, offers: &[OfferInfo], records: &[ProviderProfile]
             } else {
                 format_hourly(price)
             },
+            in_dollars(offer).unwrap_or_default(),
+            notice_of(&offer.terms.traits).map(|notice| format_duration(notice.into())).unwrap_or_default(),
             monthly.split_once('/').map_or(monthly.clone(), |(amount, _)| amount.to_owned()),
             offer
                 .terms
@@ -185,8 +187,22 @@ pub(crate) fn list(room: Room, offers: &[OfferInfo], records: &[ProviderProfile]
     fitted_sparse(room, &columns, rows.collect())
 }
 
+fn in_dollars(offer: &OfferInfo) -> Option<String> {
+    let is_storage = offer.terms.unit == sublet_market::storage::UNIT;
+    let (seconds, per) = if is_storage { (SECONDS_PER_MONTH, "month") } else { (3_600, "h") };
+    Some(format!("{}/{per}", dollars::over(offer.terms.price_per_second, seconds)?))
+}
+
+/// What no column has room for: the rate, and the policies of this node's offers.
+fn footnotes(offers: &[FullOffer]) -> String {
+    let with_policy = offers.iter().filter(|offer| offer.extras.policy.is_some());
+    with_policy.fold(dollars::footnote("\n\n"), |text, offer| {
+        format!("{text}\n\n{}:{}", offer.series, details(offer))
+    })
+}
+
 /// What a provider earns at most by an offer, all units leased.
 pub(crate) fn earns(offer: &OfferInfo) -> String {
-    let a_month = u128::from(offer.terms.price_per_second) * sublet_market::amount::SECONDS_PER_MONTH;
+    let a_month = u128::from(offer.terms.price_per_second) * SECONDS_PER_MONTH;
     format_about(a_month.saturating_mul(u128::from(offer.terms.units)))
 }

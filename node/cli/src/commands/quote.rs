@@ -11,14 +11,17 @@ use sublet_identity::Reference;
 use sublet_infra::BidPolicy;
 use sublet_market::{
     DEFAULT_ACTIVATE_WITHIN, TradeTerms, TraitError, Traits,
-    amount::{format_about, format_hourly, format_monthly},
+    amount::{SECONDS_PER_MONTH, format_about, format_hourly, format_monthly},
+    interruptible::is_interruptible,
     manifest::image_trait,
     sla::{Percent, Uptime},
 };
 
 use super::{
+    dollars,
     fitting::{Estimate, Wish},
     follow::Signals,
+    money::{held_voucher, note_relay_fee},
 };
 use crate::{
     context::Context,
@@ -36,6 +39,11 @@ const POLL: Duration = Duration::from_millis(200);
 /// Drops the offers that a policy refuses, as far as they show it.
 pub(super) fn retain_acceptable(offers: &mut Vec<OfferInfo>, policy: &BidPolicy) {
     offers.retain(|offer| !(policy.no_sublet && is_sublet(&offer.terms.traits)));
+    let count = offers.len();
+    offers.retain(|offer| policy.interruptible || !is_interruptible(&offer.terms.traits));
+    if offers.len() < count && offers.iter().all(|offer| offer.mine || offer.terms.units == 0) {
+        note("note: only interruptible machines are free now: --interruptible takes them");
+    }
     if !policy.require.is_empty() {
         offers.retain(|offer| Reference::among(offer.terms.traits.iter()).next().is_some());
     }
@@ -92,13 +100,34 @@ pub(super) async fn check(
 
 /// What so many seconds cost, roughly.
 pub(super) fn cost(rate: u64, seconds: u32) -> String {
-    format_about(u128::from(rate) * u128::from(seconds))
+    let cost = u128::from(rate) * u128::from(seconds);
+    format_about(cost) + &dollars::beside(cost)
 }
 
 /// The indented lines of a quote that state the price.
 pub(super) fn prices(estimate: &Estimate) -> String {
-    let prices =
-        |rate: u64| format!("{} ({}/day, {})", format_hourly(rate), cost(rate, 86_400), format_monthly(rate));
+    in_tokens(estimate) + &in_dollars(estimate).unwrap_or_default() + &dollars::footnote("\n  ")
+}
+
+fn in_dollars(&Estimate { providers, cheapest, top, .. }: &Estimate) -> Option<String> {
+    let prices = |rate| {
+        let [hour, day, month] =
+            [3_600, 86_400, SECONDS_PER_MONTH].map(|seconds| dollars::over(rate, seconds));
+        Some(format!("{}/h ({}/day, {}/month)", hour?, day?, month?))
+    };
+    let from = if providers > 0 && top > cheapest {
+        format!("{}, at most ", prices(cheapest)?)
+    } else {
+        String::new()
+    };
+    Some(format!("\n  that is {from}{}", prices(top)?))
+}
+
+fn in_tokens(estimate: &Estimate) -> String {
+    let prices = |rate: u64| {
+        let daily = format_about(u128::from(rate) * 86_400);
+        format!("{} ({daily}/day, {})", format_hourly(rate), format_monthly(rate))
+    };
     let Estimate { providers, cheapest, top, is_ceiling, .. } = *estimate;
     let up_to = if top > cheapest { format!(", at most {}", prices(top)) } else { String::new() };
     let ceiling = if is_ceiling {
@@ -126,14 +155,19 @@ pub(super) fn print_extras(FullBidCheck { extras, .. }: &FullBidCheck) {
 }
 
 /// The offers in the book, those that are taken too, and how many peers are connected. Waits a moment for the first.
+/// The rate for the quote's dollars is learnt here too.
 pub(super) async fn heard(client: &ApiClient) -> anyhow::Result<(Vec<OfferInfo>, usize)> {
+    dollars::learn(client).await;
     let deadline = Instant::now() + HEAR_OFFERS;
     let mut has_waited = false;
     loop {
-        let offers: Vec<OfferInfo> =
+        let mut offers: Vec<OfferInfo> =
             client.offers(&OffersWanted { taken: true, ..OffersWanted::default() }).await?;
         if offers.iter().any(|offer| !offer.mine) || Instant::now() > deadline {
             let status: Status = client.status().await?;
+            if let Some(voucher) = held_voucher(client).await.filter(|it| !it.providers.is_empty()) {
+                offers.retain(|offer| voucher.providers.contains(&offer.provider));
+            }
             return Ok((offers, status.peers.len()));
         }
         if !has_waited {
@@ -150,7 +184,7 @@ pub(super) async fn deposit(client: &ApiClient, amount: Amount) -> anyhow::Resul
     let mut signals = Signals::new()?;
     let body = MoveTokens { amount };
     tokio::select! {
-        done = client.deposit(&body) => done.map(drop).map_err(Into::into),
+        done = client.deposit(&body) => done.map(|sent| note_relay_fee(&sent)).map_err(Into::into),
         _ = signals.next() => Err(Interrupted(format!(
             "{} may still go into the Market, and no bid was posted: see `sublet wallet balance`", amount.about()
         ))
@@ -171,13 +205,18 @@ pub(super) async fn can_deposit(context: &Context, wallet: &Wallet, missing: u12
             Amount(missing - wallet.wallet.0).at_least()
         )));
     }
-    // A deposit is a transaction of the wallet; what follows, the provider can send.
+    // A deposit is a transaction of the wallet or of a relayer; what follows, the provider can send.
     if wallet.gas_wei.0 == 0 && !context.is_gas_free().await {
-        return Err(Refused(format!(
-            "the wallet {} has no gas: send some of the chain's native currency to it (on a devnet, `sublet \
-             faucet`)",
-            wallet.address
-        )));
+        let relayed = async { anyhow::Ok(context.client()?.relay_fee().await?) };
+        let fee =
+            relayed.await.map_err(|error| Refused(format!("{error} (on a devnet, `sublet faucet`)")))?.fee;
+        if missing.saturating_add(fee.0) > wallet.wallet.0 {
+            return Err(Refused(format!(
+                "the wallet has no gas, and holds too little to deposit {} and pay a relayer {}: get more",
+                Amount(missing).at_least(),
+                fee.at_least()
+            )));
+        }
     }
     Ok(())
 }

@@ -111,7 +111,7 @@ impl Sight {
         };
         let offers = match self.offers.as_slice() {
             [] => "no offers are known".to_owned(),
-            offers => offers::list(room, offers, &[]),
+            offers => offers::list(room, &offers.iter().cloned().map(Into::into).collect::<Vec<_>>(), &[]),
         };
         let events: Vec<String> = self.events.iter().rev().map(events::line).collect();
         fit([&status::text(&self.status, Native::of(context)), &machines, &offers, &events.join("\n")], lines)

@@ -55,13 +55,36 @@ impl AwsCommand {
                  \"on-demand * 1.2\" and dollar = \"1 CTK\""
             ),
             Self::Plan => {
-                let estimates = account()?.estimates().await?;
+                let mut estimates = account()?.estimates().await?;
+                if settings.selling.iter().any(|selling| selling.follows_feed()) {
+                    Box::pin(convert(context, &mut estimates)).await?;
+                }
                 context.output.print(&estimates, |estimates| plan(estimates))
             }
             Self::Policy => policy(context, settings),
             Self::Audit { remove, yes } => audit(context, &account()?, remove, yes).await,
         }
     }
+}
+
+/// Gives listings that count a dollar as one token their prices at the feed's rate.
+async fn convert(context: &Context, estimates: &mut [Estimate]) -> anyhow::Result<()> {
+    let (config, chain) = context.reader().await?;
+    let feed = sublet_daemon::price_feed::read(&chain, &config.price_feed).await;
+    let rate = feed.usd_per_token.with_context(|| {
+        let problem = feed.problem.as_deref().unwrap_or("this market names no price feed");
+        format!("dollar is \"feed\", but {problem}: set price_feed.address in node.toml, or a fixed dollar")
+    })?;
+    for Estimate { listing, .. } in estimates {
+        let hourly = sublet_market::pricing::Usd(u128::from(listing.price_per_second) * 3_600);
+        listing.price_per_second = rate.per_second(hourly).with_context(|| {
+            format!(
+                "at {rate}, a {} costs more tokens than an offer can ask: check the feed",
+                listing.instance_type
+            )
+        })?;
+    }
+    Ok(())
 }
 
 fn policy(context: &Context, settings: &AwsConfig) -> anyhow::Result<()> {

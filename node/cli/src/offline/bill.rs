@@ -6,6 +6,7 @@ use clap::Args;
 use serde::Serialize;
 use sublet_api::{
     extras::{FullBill, ValidatorsBill},
+    pricing::PriceFeedInfo,
     types::{BillTotal, Change, LeaseInfo},
 };
 use sublet_base::wall;
@@ -15,6 +16,7 @@ use sublet_market::{amount::about, bill::Charge};
 
 use super::unlock;
 use crate::{
+    commands::dollars,
     context::Context,
     output::{Column, Room, facts, fitted, note, short},
     target::Leases,
@@ -68,6 +70,8 @@ struct Grouped {
     month: String,
     groups: BTreeMap<String, BillTotal>,
     total: BillTotal,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    price_feed: Option<PriceFeedInfo>,
 }
 
 impl Bill {
@@ -75,12 +79,14 @@ impl Bill {
         let currency =
             Currency::read(self.currency.as_deref(), self.rate.as_deref(), self.gas_rate.as_deref());
         let currency = currency.map_err(anyhow::Error::msg)?;
-        let (_, chain) = context.reader().await?;
+        let (config, chain) = context.reader().await?;
         let maker = context.maker().await?;
         let leases = current(&Leases::open(context).await?, &chain).await?;
         let month = self.month.unwrap_or_else(|| Month::of(wall::unix_seconds()));
         let payers = [maker, unlock::address(context).await?];
-        let bill = bill::make(&leases, month, &chain, &payers).await?;
+        let mut bill = bill::make(&leases, month, &chain, &payers).await?;
+        bill.extras.price_feed = sublet_daemon::price_feed::for_bill(&chain, &config.price_feed).await;
+        dollars::adopt(bill.extras.price_feed.clone());
         if currency.is_some() && self.gas_rate.is_none() && bill.total.gas_wei.0 > 0 {
             note(format!("{} of gas is left out: give its price with --gas-rate", gas(bill.total.gas_wei.0)));
         }
@@ -96,7 +102,12 @@ impl Bill {
             return context.output.print(&bill, |bill| list(context.room(), bill));
         };
         let groups = bill::grouped(&leases, &bill, month, &by);
-        let grouped = Grouped { month: bill.base.month, groups, total: bill.base.total };
+        let grouped = Grouped {
+            month: bill.base.month,
+            groups,
+            total: bill.base.total,
+            price_feed: bill.extras.price_feed,
+        };
         context.output.print(&grouped, |grouped| sums(context.room(), grouped))
     }
 }
@@ -109,10 +120,11 @@ pub(super) async fn current(leases: &Leases, chain: &Chain) -> anyhow::Result<Ve
     }
 }
 
-const COLUMNS: [Column; 7] = [
+const COLUMNS: [Column; 8] = [
     ("time", 0),
     ("what for", 0),
     ("amount", 0),
+    ("dollars", 1),
     ("machine", 1),
     ("labels", 3),
     ("gas", 2),
@@ -129,6 +141,7 @@ fn list(room: Room, bill: &FullBill) -> String {
             time(line.at),
             line.charge.as_str().to_owned(),
             line.amount.write(about),
+            dollars::of_change(line.amount.0).unwrap_or_default(),
             line.name.clone().unwrap_or_else(|| hex(line.lease.to_string())),
             labels(&line.labels),
             gas(line.gas_wei.0),
@@ -140,7 +153,26 @@ fn list(room: Room, bill: &FullBill) -> String {
     let received = received.map(|line| line.amount).reduce(Change::and);
     sums.extend(received.map(|sum| ("compensation in refunds", sum.write(about))));
     sums.extend(bill.extras.validators.iter().flat_map(of_validators));
-    format!("{}\n\n{}", fitted(room, &COLUMNS, rows.collect()), facts(&sums))
+    format!("{}\n\n{}{}", table(room, &COLUMNS, rows), facts(&sums), rate_note())
+}
+
+/// Has its column of dollars only where there is a rate.
+fn table(room: Room, columns: &[Column], rows: impl Iterator<Item = Vec<String>>) -> String {
+    let has_rate = dollars::rate().is_some();
+    let is_shown = |column: &Column| has_rate || column.0 != "dollars";
+    let shown =
+        |row: Vec<String>| row.into_iter().zip(columns).filter(|it| is_shown(it.1)).map(|it| it.0).collect();
+    fitted(room, &columns.iter().copied().filter(is_shown).collect::<Vec<_>>(), rows.map(shown).collect())
+}
+
+fn rate_note() -> String {
+    dollars::footnote("\n\n") + dollars::rate().map_or("", |_| ", not the rate of each payment")
+}
+
+/// `-7.2 (-$0.36)`
+fn in_both(amount: Change) -> String {
+    amount.write(about)
+        + &dollars::of_change(amount.0).map(|dollars| format!(" ({dollars})")).unwrap_or_default()
 }
 
 fn of_validators(bill: &ValidatorsBill) -> Vec<(&'static str, String)> {
@@ -165,9 +197,9 @@ fn gas(wei: u128) -> String {
 /// Nothing that is 0.
 fn summed_up(total: &BillTotal) -> Vec<(&'static str, String)> {
     let mut rows: Vec<(&'static str, String)> =
-        total.charges.iter().map(|(charge, amount)| (charge.as_str(), amount.write(about))).collect();
+        total.charges.iter().map(|(charge, amount)| (charge.as_str(), in_both(*amount))).collect();
     let others = [
-        ("balance changed by", total.balance.write(about)),
+        ("balance changed by", in_both(total.balance)),
         ("fees in pay", if total.fees.0 == 0 { String::new() } else { about(total.fees.0) }),
         ("forfeited", if total.forfeited.0 == 0 { String::new() } else { about(total.forfeited.0) }),
         ("gas", gas(total.gas_wei.0)),
@@ -176,8 +208,16 @@ fn summed_up(total: &BillTotal) -> Vec<(&'static str, String)> {
     rows
 }
 
-const GROUPS: [Column; 7] =
-    [("", 0), ("paid", 1), ("refunded", 2), ("earned", 3), ("forfeited", 5), ("gas", 4), ("balance", 0)];
+const GROUPS: [Column; 8] = [
+    ("", 0),
+    ("paid", 1),
+    ("refunded", 2),
+    ("earned", 3),
+    ("forfeited", 5),
+    ("gas", 4),
+    ("balance", 0),
+    ("dollars", 1),
+];
 
 fn sums(room: Room, grouped: &Grouped) -> String {
     let row = |(key, total): (&str, &BillTotal)| {
@@ -193,8 +233,9 @@ fn sums(room: Room, grouped: &Grouped) -> String {
             if total.forfeited.0 == 0 { String::new() } else { about(total.forfeited.0) },
             gas(total.gas_wei.0),
             total.balance.write(about),
+            dollars::of_change(total.balance.0).unwrap_or_default(),
         ]
     };
     let groups = grouped.groups.iter().map(|(key, total)| (key.as_str(), total));
-    fitted(room, &GROUPS, groups.chain([("all", &grouped.total)]).map(row).collect())
+    table(room, &GROUPS, groups.chain([("all", &grouped.total)]).map(row)) + &rate_note()
 }

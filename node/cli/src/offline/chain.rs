@@ -6,11 +6,13 @@ use std::{
 };
 
 use alloy_primitives::{Address, B256};
+use anyhow::Context as _;
 use clap::{Args, Subcommand};
 use serde_json::json;
+use sublet_base::wall;
 use sublet_chain::{
     ChainOptions, Check, CheckResult, DeployOptions, Deployment, PRESETS, Preset, TxReport, check_deployment,
-    deploy, extend,
+    deploy, extend, read_price_feed,
 };
 use sublet_daemon::config::Config;
 use sublet_keys::{WalletSigner, read_wallet_key};
@@ -61,6 +63,9 @@ pub(crate) struct Extend {
     key: Option<PathBuf>,
     #[command(flatten)]
     passphrase: PassphraseArgs,
+    /// Contract that gives the token's price in US dollars, with Chainlink's AggregatorV3Interface.
+    #[arg(long, value_name = "ADDRESS", help_heading = "Chain")]
+    price_feed: Option<Address>,
     /// Deployment file to extend.
     #[arg(long, default_value = "deployment.json", value_name = "FILE", help_heading = "Chain")]
     deployment: PathBuf,
@@ -80,6 +85,9 @@ pub(crate) struct Deploy {
     /// Payment token, an ERC-20 with at most 18 decimals; by default a new CloudToken (CTK).
     #[arg(long, value_name = "ADDRESS", help_heading = "Chain")]
     token: Option<Address>,
+    /// Contract that gives the token's price in US dollars, with Chainlink's AggregatorV3Interface.
+    #[arg(long, value_name = "ADDRESS", help_heading = "Chain")]
+    price_feed: Option<Address>,
     /// Where to write the deployment file.
     #[arg(long, default_value = "deployment.json", value_name = "FILE", help_heading = "Output")]
     out: PathBuf,
@@ -161,6 +169,11 @@ impl Verify {
 impl Extend {
     async fn run(self, context: &Context) -> anyhow::Result<()> {
         let mut deployment = Deployment::read(&self.deployment)?;
+        if let Some(feed) = self.price_feed {
+            check_feed(&self.rpc_url, feed).await?;
+            deployment.require_current()?;
+            deployment.set_price_feed(feed);
+        }
         let signer = signer(context, self.key.as_deref(), self.passphrase).await?;
         let extended = extend(&self.rpc_url, signer, ChainOptions::default(), &mut deployment).await;
         // What is deployed is named, also when the next one has failed.
@@ -169,12 +182,26 @@ impl Extend {
         let data = json!({ "deployment": deployment, "transactions": reports, "file": self.deployment });
         context.output.print(&data, |_| {
             let file = self.deployment.display();
+            if reports.is_empty() && self.price_feed.is_some() {
+                return format!("{file} names the price feed: give it to every node");
+            }
             if reports.is_empty() {
                 return format!("{file} names all contracts that this binary knows");
             }
             format!("{file} names {} more contracts: give it to every node", reports.len())
         })
     }
+}
+
+/// Fails unless a feed gives a price, and shows that: nobody but its user can tell whether it is of the right token.
+async fn check_feed(rpc_url: &str, feed: Address) -> anyhow::Result<()> {
+    let round = read_price_feed(rpc_url, feed, ChainOptions::default().request_timeout).await?;
+    // A development chain's time may be far ahead of this host's.
+    let rate = round.rate(wall::unix_seconds().max(round.updated_at), u64::MAX).ok();
+    let rate =
+        rate.with_context(|| format!("{feed} gives no valid price: name a feed that is in service"))?;
+    note(format_args!("the price feed says {rate}, as of {}", values::time(round.updated_at)));
+    Ok(())
 }
 
 /// The key of a file, or the home's wallet.
@@ -205,11 +232,18 @@ impl Deploy {
             reject_bps: args.reject_bps,
         };
         params.check()?;
+        if let Some(feed) = args.price_feed {
+            check_feed(&args.rpc_url, feed).await?;
+        }
         let signer = signer(context, args.key.as_deref(), args.passphrase).await?;
         note(format_args!("deploying to {}…", args.rpc_url));
         let options =
             DeployOptions { params, salt: args.salt, token: args.token, ..DeployOptions::default() };
-        let (deployment, reports) = deploy_into(&args.out, &args.rpc_url, signer, options).await?;
+        let (mut deployment, reports) = deploy_into(&args.out, &args.rpc_url, signer, options).await?;
+        if let Some(feed) = args.price_feed {
+            deployment.set_price_feed(feed);
+            deployment.write(&args.out)?;
+        }
         let data = json!({ "deployment": deployment, "transactions": reports, "file": args.out });
         context.output.print(&data, |_| text(&deployment, &args.out.display().to_string()))
     }

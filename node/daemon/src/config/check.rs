@@ -127,6 +127,8 @@ impl ProviderConfig {
         time("provider.max_offline", self.max_offline, 10 * SECOND, LONGEST, 1_800 * SECOND)?;
         time("provider.keep_disk_for", self.keep_disk_for, Duration::ZERO, LONGEST, HOUR)?;
         time("provider.maintenance", self.maintenance, Duration::ZERO, HOUR, 600 * SECOND)?;
+        self.idle.check()?;
+        self.generated_offers.check()?;
         self.ingress.as_ref().map_or(Ok(()), IngressConfig::check)?;
         self.overflow.as_ref().map_or(Ok(()), OverflowConfig::check)?;
         let refused =
@@ -165,8 +167,10 @@ impl Config {
             return wrong("metrics.listen", "must name a port, for example \"127.0.0.1:9464\"");
         }
         self.market.check()?;
+        self.price_feed.check()?;
         self.buyer.check()?;
         self.usage.check()?;
+        self.gasless.check(&self.chain)?;
         self.wallet.check()?;
         self.notify.as_ref().map_or(Ok(()), NotifySection::check)?;
         self.orchestrator.as_ref().map_or(Ok(()), |section| section.check(self.provider.is_some()))?;

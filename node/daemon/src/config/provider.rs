@@ -11,7 +11,10 @@ use sublet_adapter_incus::IncusConfig;
 use sublet_identity::Requirements;
 use sublet_market::amount::ctk;
 
-use super::{human, ingress::IngressConfig, overflow::OverflowConfig, storage::StorageConfig};
+use super::{
+    GeneratedOffersConfig, IdleConfig, human, ingress::IngressConfig, overflow::OverflowConfig,
+    storage::StorageConfig,
+};
 
 /// `[provider]`
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
@@ -89,6 +92,12 @@ pub struct ProviderConfig {
     /// How many memory snapshots of stock images a QEMU host keeps for warm starts; 0 turns them off.
     #[serde(default = "default_warm_starts")]
     pub warm_starts: usize,
+    /// When the host counts as idle, for offers posted with `--when-idle`. See `docs/providing/pricing.md`.
+    #[serde(default)]
+    pub idle: IdleConfig,
+    /// The prices of the offers that `[provider.aws.selling]` generates. See `docs/providing/pricing.md`.
+    #[serde(default)]
+    pub generated_offers: GeneratedOffersConfig,
     /// Public ports and names for machines whose buyers request them. See `docs/providing/linux-host.md`.
     #[serde(default)]
     pub ingress: Option<IngressConfig>,

@@ -30,6 +30,7 @@ impl Config {
             keep_disk_for: section.keep_disk_for,
             maintenance: section.maintenance,
             ingress: section.ingress.as_ref().and_then(IngressConfig::settings),
+            policies: self.policies(section),
         }
     }
 

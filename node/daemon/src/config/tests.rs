@@ -62,6 +62,7 @@ fn errors_name_the_file_the_key_and_an_example() {
         ("[p2p]\nannounce = [\"/dns4/example.org/udp/4001\"]\n", "p2p.announce"),
         ("[p2p]\nshards = [\"Main Street\"]\n", "p2p.shards must name regions"),
         ("[p2p]\nshard = \"main\"\n", "unknown field `shard`"),
+        ("[price_feed]\nmax_jump_percent = 0\n", "price_feed.max_jump_percent is 0"),
         ("[notify]\n", "notify needs a command or a webhook"),
         ("[notify]\nwebhook = \"example.org\"\n", "notify.webhook must be an HTTP URL"),
         ("[notify]\ncommand = [\"a\"]\nevery = \"1ms\"\n", "notify.every is \"1ms\""),

@@ -1,4 +1,4 @@
-//! Bills and the budget.
+//! Bills, the budget, and the rate at which they are shown in dollars.
 
 use axum::{
     Json,
@@ -8,6 +8,7 @@ use axum::{
 };
 use sublet_api::{
     extras::{FocusOptions, FullBill},
+    pricing::PriceFeedInfo,
     types::{Amount, BudgetInfo, SetBudget},
 };
 use sublet_market::budget::Budget;
@@ -22,7 +23,13 @@ pub(super) async fn show(
     State(state): State<ApiState>,
     Path(month): Path<String>,
 ) -> Result<Json<FullBill>, ApiError> {
-    make(&state, &month).await.map(Json)
+    let mut bill = make(&state, &month).await?;
+    bill.extras.price_feed = crate::price_feed::for_bill(&state.core.chain, &state.config.price_feed).await;
+    Ok(Json(bill))
+}
+
+pub(super) async fn price_feed(State(state): State<ApiState>) -> Json<PriceFeedInfo> {
+    Json(crate::price_feed::read(&state.core.chain, &state.config.price_feed).await)
 }
 
 /// For spreadsheets.

@@ -7,12 +7,13 @@ use axum::{
     Json,
     extract::{Path, Query, State},
     http::Uri,
-    response::Response,
+    response::{IntoResponse as _, Response},
 };
-use sublet_api::types::{
-    AttestedUptime, CancelledOffer, ChangeOffer, OfferInfo, OffersWanted, PostOffer, Selling, TrialInfo,
+use sublet_api::{
+    pricing::{FullOffer, OfferChange, OfferRequest},
+    types::{AttestedUptime, CancelledOffer, OfferInfo, OffersWanted, Selling, TrialInfo},
 };
-use sublet_market::{Offer, OfferTerms, Resources, sla::Uptime, storage};
+use sublet_market::{Offer, OfferTerms, Resources, offer_policy::OfferPolicy, sla::Uptime, storage};
 use sublet_store::OfferTemplate;
 
 use super::{error::ApiError, parts::part};
@@ -28,13 +29,48 @@ pub(super) async fn list(
     offers.retain(|offer| {
         is_wanted(&offer.terms, &wanted) && (offer.mine || offer.terms.unit != storage::UNIT)
     });
-    Ok(part(&uri, wanted.limit, wanted.after.as_deref(), offers, place))
+    let offers = with_policies(&state, offers)?;
+    Ok(part(&uri, wanted.limit, wanted.after.as_deref(), offers, |offer| place(offer)))
 }
 
-pub(super) async fn list_storage(State(state): State<ApiState>) -> Result<Json<Vec<OfferInfo>>, ApiError> {
+pub(super) async fn list_storage(State(state): State<ApiState>) -> Result<Response, ApiError> {
     let mut offers = all(&state, false)?;
     offers.retain(|offer| storage::is_storage(&offer.terms.unit, &offer.terms.traits));
-    Ok(Json(offers))
+    Ok(Json(with_policies(&state, offers)?).into_response())
+}
+
+/// Adds to this node's own offers their policies, and why those hold them back.
+fn with_policies(state: &ApiState, offers: Vec<OfferInfo>) -> Result<Vec<FullOffer>, ApiError> {
+    let pauses = state.provider.as_ref().map(|provider| provider.pauses()).transpose()?.unwrap_or_default();
+    let templates = state.core.store.all_where(|template: &OfferTemplate| !template.policy.is_empty())?;
+    let mut offers: Vec<FullOffer> = offers.into_iter().map(FullOffer::from).collect();
+    for offer in offers.iter_mut().filter(|offer| offer.mine) {
+        let Some(template) = templates.iter().find(|it| series_name(it.series) == offer.series) else {
+            continue;
+        };
+        offer.extras.policy = Some(template.policy.clone());
+        if let Some(pause) = pauses.get(&template.series) {
+            offer.base.refused.get_or_insert_with(|| pause.code().to_owned());
+            offer.extras.paused = Some(pause.to_string());
+        }
+    }
+    Ok(offers)
+}
+
+/// The answer to a request that has posted or changed a template.
+fn answer(state: &ApiState, template: &OfferTemplate) -> Result<Response, ApiError> {
+    let offer = with_policies(state, vec![unannounced(state, template, &HashMap::new())])?.pop();
+    Ok(Json(offer).into_response())
+}
+
+/// A price in tokens beside a rule would be ignored.
+fn check_one_price(has_price: bool, policy: Option<&OfferPolicy>) -> Result<(), ApiError> {
+    if has_price && policy.is_some_and(|policy| policy.price.is_some()) {
+        return Err(ApiError::invalid(
+            "policy.price replaces price_per_second: set that to \"0\" in a new offer, and leave it out of a change",
+        ));
+    }
+    Ok(())
 }
 
 /// The cheapest first.
@@ -87,21 +123,22 @@ fn is_wanted(terms: &OfferTerms, wanted: &OffersWanted) -> bool {
 
 pub(super) async fn create(
     State(state): State<ApiState>,
-    Json(body): Json<PostOffer>,
-) -> Result<Json<OfferInfo>, ApiError> {
+    Json(body): Json<OfferRequest>,
+) -> Result<Response, ApiError> {
     let provider = state.require_provider()?;
-    let template = provider.post_offer(body.terms).await?;
-    Ok(Json(unannounced(&state, &template, &HashMap::new())))
+    check_one_price(body.terms.price_per_second != 0, body.policy.as_ref())?;
+    answer(&state, &provider.post_offer(body.terms, body.policy.unwrap_or_default()).await?)
 }
 
 pub(super) async fn change(
     State(state): State<ApiState>,
     Path(series): Path<String>,
-    Json(body): Json<ChangeOffer>,
-) -> Result<Json<OfferInfo>, ApiError> {
+    Json(body): Json<OfferChange>,
+) -> Result<Response, ApiError> {
     let provider = state.require_provider()?;
-    let template = provider.change_offer(number(&series)?, body.price_per_second, body.units).await?;
-    Ok(Json(unannounced(&state, &template, &HashMap::new())))
+    check_one_price(body.price_per_second.is_some(), body.policy.as_ref())?;
+    let changed = provider.change_offer(number(&series)?, body.price_per_second, body.units, body.policy);
+    answer(&state, &changed.await?)
 }
 
 /// Has a provider boot a unit of an offer, which proves what it has.

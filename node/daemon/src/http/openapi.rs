@@ -55,11 +55,15 @@ fn with_extras(schemas: &mut SchemaGenerator) -> Map<String, Value> {
         ("DeploymentInfo", extras::DeploymentExtras::json_schema(schemas)),
         ("Drain", extras::DrainExtras::json_schema(schemas)),
         ("LeaseInfo", extras::LeaseExtras::json_schema(schemas)),
+        ("OfferInfo", sublet_api::pricing::OfferExtras::json_schema(schemas)),
+        ("PostOffer", sublet_api::pricing::OfferRequestExtras::json_schema(schemas)),
+        ("ChangeOffer", sublet_api::pricing::OfferRequestExtras::json_schema(schemas)),
         ("PlanInfo", extras::PlanExtras::json_schema(schemas)),
         ("Points", extras::PointsExtras::json_schema(schemas)),
         ("PostBid", extras::PostBidExtras::json_schema(schemas)),
         ("NewToken", extras::TokenExtras::json_schema(schemas)),
         ("TokenInfo", extras::TokenExtras::json_schema(schemas)),
+        ("Transaction", sublet_api::payments::TransactionExtras::json_schema(schemas)),
         ("Wallet", extras::WalletExtras::json_schema(schemas)),
     ];
     for (name, more) in extras {

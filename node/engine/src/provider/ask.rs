@@ -32,7 +32,9 @@ pub(crate) struct Request {
     pub(crate) manifest: Manifest,
     pub(crate) offer: LiveOffer,
     pub(super) offer_digest: B256,
-    signer: Address,
+    pub(super) signer: Address,
+    /// Whether the buyer cannot revoke the signer: it is its own key, or a voucher's holder.
+    pub(super) is_signer_fixed: bool,
 }
 
 impl Provider {
@@ -50,8 +52,9 @@ impl Provider {
             return Ok(given);
         }
         // What costs nothing to check comes first, the chain's word second, the turn for the capacity last.
-        let request = self.check_request(node, bid, spec, offer, manifest)?;
+        let mut request = self.check_request(node, bid, spec, offer, manifest)?;
         self.check_stranger(node, &request).await?;
+        request.is_signer_fixed |= self.check_sponsor(&request).await?;
         for hook in &self.hooks {
             hook.admit(request.bid.order.buyer).await?;
         }
@@ -95,6 +98,7 @@ impl Provider {
             self.check_settler(&request.bid.order, unknown, mandate.as_ref())?;
         }
         let accept = self.accept_for(&request, mandate.as_ref()).await?;
+        self.keep_consent(&request, &accept.order)?;
         let mandate = self.mandate_of(&request.bid.order, &accept, mandate);
         self.promise(request, accept, unknown, mandate)
     }
@@ -155,6 +159,7 @@ impl Provider {
         let live = self.offers.by_digest(&offer, self.core.now()).ok_or_else(|| {
             decline(DeclineCode::UnknownOffer, "this offer is no longer live: use its newest version")
         })?;
+        self.check_version(&live.signed.order)?;
         let malformed = |e: &dyn std::fmt::Display| decline(DeclineCode::Malformed, &e.to_string());
         bid.order.check().map_err(|e| malformed(&e))?;
         spec.check().map_err(|e| malformed(&e))?;
@@ -169,7 +174,8 @@ impl Provider {
         let domain = self.core.chain.domain();
         let signer = bid.signer(&domain).map_err(|e| malformed(&e))?;
         let id = bid.order.digest(&domain);
-        Ok(Request { id, bid, spec, manifest, offer: live, offer_digest: offer, signer })
+        let is_signer_fixed = signer == bid.order.buyer;
+        Ok(Request { id, bid, spec, manifest, offer: live, offer_digest: offer, signer, is_signer_fixed })
     }
 
     /// Whoever has no order here that counts may be a key that was made for this ask: one question tells whether it has
@@ -195,6 +201,19 @@ impl Provider {
             return Ok(());
         }
         Err(decline(DeclineCode::Malformed, "the bid is not signed by its buyer or an operator of it"))
+    }
+
+    /// Whether a voucher pays for the bid. Declines one whose terms would refuse the settlement.
+    async fn check_sponsor(&self, request: &Request) -> Result<bool, Decline> {
+        let (bid, offer, now) = (&request.bid.order, &request.offer.signed.order, self.core.now());
+        let Some(voucher) =
+            self.core.voucher_behind(bid.buyer, request.signer).await.map_err(|e| busy(&e))?
+        else {
+            return Ok(false);
+        };
+        let until = now + u64::from(offer.activate_within) + u64::from(bid.duration);
+        let checked = voucher.check(offer.provider, bid.budget(), until, now);
+        checked.map(|()| true).map_err(|refusal| decline(DeclineCode::BuyerFunds, &refusal.to_string()))
     }
 
     /// What the chain says of both sides, read anew. A buyer that was poor a moment ago is not worth a question.

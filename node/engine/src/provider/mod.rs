@@ -8,6 +8,7 @@ pub(crate) mod ask;
 mod buyers;
 mod close;
 pub(crate) mod commitments;
+mod consents;
 mod console;
 pub(crate) mod decide;
 pub(crate) mod declines;
@@ -25,9 +26,11 @@ mod maintenance;
 mod offers;
 mod offline_guard;
 mod orphans;
+mod policy;
 mod ports;
 mod power;
 mod quotes;
+mod reclaim;
 mod recovered;
 mod sales;
 mod snapshots;
@@ -52,7 +55,8 @@ use sublet_adapter::{
 };
 use sublet_base::home::Home;
 use sublet_market::{
-    MoveProgress, OfferTerms, Order as _, Resources, Shard, Traits, shard::regions_of, storage,
+    MoveProgress, OfferTerms, Order as _, Resources, Shard, Traits, offer_policy::OfferPolicy,
+    shard::regions_of, storage,
 };
 use sublet_runtime::{JobEnd, Jobs, Runner};
 use sublet_store::{ChainLease, OfferTemplate, Promise, is_sublet};
@@ -60,6 +64,7 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use self::{
+    consents::Consents,
     decide::{Facts, decide},
     disks::Disks,
     drain::Drain,
@@ -69,6 +74,7 @@ use self::{
     ingress::Ingress,
     offers::Offers,
     orphans::Orphans,
+    policy::Policies,
     quotes::Quotes,
     recovered::Look,
     step::Step,
@@ -86,6 +92,8 @@ pub use drain::Remaining;
 pub use ingress::IngressSettings;
 pub use offers::{LiveOffer, MARKET_V1};
 pub use offline_guard::OfflineGuard;
+pub use policy::{CatalogPricing, FeedSettings, Pause, PolicySettings};
+pub use reclaim::Interruptible;
 pub use trial::{PORT as TRIAL_PORT, trial_of};
 pub use trial_boot::{TRIAL_BOOT, TRIAL_BOOT_FAILED, TrialBootSettings};
 
@@ -108,8 +116,12 @@ pub struct Provider {
     claims: tokio::sync::Mutex<()>,
     /// What this node has signed.
     offers: Offers,
+    /// What decides the prices and hours of its offers.
+    policies: Policies,
     /// The bids that it has answered.
     quotes: Quotes,
+    /// What buyers have agreed to that are about to ask.
+    consents: Consents,
     /// What outlives machines.
     disks: Disks,
     /// What was settled a moment ago.
@@ -180,6 +192,8 @@ pub struct ProviderSettings {
     pub maintenance: Duration,
     /// The public ports and names that machines may have, if any.
     pub ingress: Option<IngressSettings>,
+    /// The price feed, what counts as idle, and how generated offers are priced.
+    pub policies: PolicySettings,
 }
 
 impl Provider {
@@ -209,7 +223,9 @@ impl Provider {
             machine_jobs: Jobs::new(stop.clone()),
             claims: tokio::sync::Mutex::new(()),
             offers: Offers::default(),
+            policies: Policies::default(),
             quotes: Quotes::default(),
+            consents: Consents::default(),
             disks,
             young: Young::default(),
             closing: UnderWay::default(),
@@ -259,9 +275,11 @@ impl Provider {
             self.keep_passing(first_sweep, &stop),
             self.keep_announcing(&stop),
             self.keep_wares(&stop),
+            Box::pin(self.keep_policies(&stop)),
             self.keep_trial_boots(&stop),
             self.keep_tunnels(&stop),
             self.keep_granted(&stop),
+            self.keep_reclaiming(&stop),
             self.keep_ingress(&stop),
             self.keep_looking_for_settlements(&stop)
         );
@@ -380,18 +398,25 @@ impl Provider {
     ///
     /// # Errors
     /// Terms that make no sense, or that this node cannot keep.
-    pub async fn post_offer(&self, mut terms: OfferTerms) -> Result<OfferTemplate, EngineError> {
+    pub async fn post_offer(
+        &self,
+        terms: OfferTerms,
+        policy: OfferPolicy,
+    ) -> Result<OfferTemplate, EngineError> {
         self.core.chain.deployment().require_current()?;
+        let mut template = OfferTemplate::new(u64::from_be_bytes(random()?), terms, policy);
+        self.adopt_policy(&mut template, None).await?;
+        let mut terms = template.terms;
         terms.check()?;
         if is_sublet(&terms.traits) {
             return Err(ProviderError::ReservedTrait.into());
         }
+        self.check_interruptible(&terms.traits)?;
         terms.traits = self.traits_of(&terms)?;
         for hook in &self.hooks {
             terms.traits = hook.offer_traits(terms.traits).await?;
         }
-        let series = u64::from_be_bytes(random()?);
-        let template = OfferTemplate { series, terms, seq: 0, cancelled: false, live_until: 0, ware: false };
+        template.terms = terms;
         self.check_template(&template).await?;
         self.core.store.put(&template)?;
         self.note_offers_changed();

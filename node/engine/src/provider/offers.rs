@@ -15,6 +15,7 @@ use sublet_base::{failpoint, wall};
 use sublet_market::{
     Ignored, Offer, OfferTerms, OfferVersion, Order as _, OrderMessage, Resources, Signed, Traits,
     limits::MAX_TRAITS,
+    offer_policy::OfferPolicy,
     traits::{LIVE, MAINTENANCE, TAKES_BUILDS},
 };
 use sublet_p2p::PublishError;
@@ -209,7 +210,7 @@ impl Provider {
         }
         let half = self.config.offer_lifetime.as_secs() / 2;
         let old = self.core.now().saturating_add(half) >= offer.valid_until;
-        let is_repriced = offer.terms() != self.terms_of(template, offer.units);
+        let is_repriced = offer.terms() != self.terms_of(template, offer.units, offer.valid_until);
         offer.units != units || old || is_repriced
     }
 
@@ -234,8 +235,8 @@ impl Provider {
         Ok(())
     }
 
-    /// Changes the price of an offer, or how many units there are. Who has been quoted the old price can have it until that
-    /// version of the offer expires.
+    /// Changes the price of an offer, how many units there are, or its policy. A price in tokens ends a rule for the price.
+    /// Without such a rule, who has been quoted the old price can have it until that version of the offer expires.
     ///
     /// # Errors
     /// There is no such offer, or this node cannot keep the new terms.
@@ -244,18 +245,24 @@ impl Provider {
         series: u64,
         price_per_second: Option<u64>,
         units: Option<u32>,
+        policy: Option<OfferPolicy>,
     ) -> Result<OfferTemplate, EngineError> {
         let key = series.to_be_bytes();
-        let change = |template: &mut OfferTemplate| {
-            template.terms.price_per_second = price_per_second.unwrap_or(template.terms.price_per_second);
-            template.terms.units = units.unwrap_or(template.terms.units);
-        };
         let known = self.core.store.get::<OfferTemplate>(&key)?.filter(|template| !template.cancelled);
         let mut wanted = known.ok_or_else(|| no_such_offer(series))?;
-        change(&mut wanted);
+        let rule = wanted.policy.price;
+        wanted.policy = policy.unwrap_or(wanted.policy);
+        wanted.terms.units = units.unwrap_or(wanted.terms.units);
+        if let Some(price) = price_per_second {
+            (wanted.terms.price_per_second, wanted.policy.price) = (price, None);
+        }
+        self.adopt_policy(&mut wanted, rule).await?;
         wanted.terms.check()?;
         self.check_template(&wanted).await?;
-        let changed = self.core.store.update::<OfferTemplate>(&key, change)?;
+        let changed = self.core.store.update::<OfferTemplate>(&key, |template| {
+            template.terms.price_per_second = wanted.terms.price_per_second;
+            (template.terms.units, template.policy) = (wanted.terms.units, wanted.policy);
+        })?;
         self.note_offers_changed();
         changed.ok_or_else(|| no_such_offer(series))
     }
@@ -279,8 +286,9 @@ impl Provider {
         }
     }
 
-    fn terms_of(&self, template: &OfferTemplate, units: u32) -> OfferTerms {
+    fn terms_of(&self, template: &OfferTemplate, units: u32, valid_until: u64) -> OfferTerms {
         let mut terms = OfferTerms { units, ..template.terms.clone() };
+        self.apply_policy(template, &mut terms, valid_until);
         if let Some(boots) = &self.trial_boots {
             terms.traits = boots.offered(template.series, &terms.traits);
         }
@@ -289,7 +297,7 @@ impl Provider {
 
     /// The offer that a template makes.
     pub(super) fn offer_of(&self, template: &OfferTemplate, units: u32, valid_until: u64) -> Offer {
-        self.terms_of(template, units).offer(OfferVersion {
+        self.terms_of(template, units, valid_until).offer(OfferVersion {
             provider: self.core.account.maker(),
             node: self.core.node,
             series: template.series,
@@ -364,14 +372,14 @@ impl Provider {
         Ok(left.min(free.units_of(&template.terms.unit)))
     }
 
-    /// Units of a series that no promise holds; none on a host that is to be empty, or before the trial boots.
+    /// Units of a series that no promise holds; none on a host that is to be empty, before the trial boots, or in a pause.
     pub(crate) fn units_left(&self, series: u64, commitments: &Commitments) -> Result<u32, EngineError> {
         if self.is_draining()? || self.trial_boots.as_ref().is_some_and(|boots| !boots.sells(series)) {
             return Ok(0);
         }
         let template = self.core.store.get::<OfferTemplate>(&series.to_be_bytes())?;
-        let units =
-            template.filter(|template| !template.cancelled).map_or(0, |template| template.terms.units);
+        let for_sale = template.filter(|template| !template.cancelled && self.pause_of(template).is_none());
+        let units = for_sale.map_or(0, |template| template.terms.units);
         Ok(units.saturating_sub(commitments.units_held(series)))
     }
 

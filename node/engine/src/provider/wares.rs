@@ -8,6 +8,7 @@ use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use alloy_primitives::keccak256;
 use sublet_adapter::Ware;
+use sublet_market::offer_policy::OfferPolicy;
 use sublet_runtime::Runner;
 use sublet_store::{OfferTemplate, is_sublet};
 use tokio_util::sync::CancellationToken;
@@ -68,20 +69,26 @@ impl Provider {
         let kept = self.disks.offered().filter(|_| !is_sublet(&terms.traits));
         terms.traits = within_limit(own.chain(kept).chain(self.ingress.offered()))?;
         let known = self.core.store.get::<OfferTemplate>(&series.to_be_bytes())?;
-        if known.as_ref().is_some_and(|template| template.terms == terms && !template.cancelled) {
+        let (units, price) = (terms.units, terms.price_per_second);
+        let is_resold = is_sublet(&terms.traits);
+        let policy =
+            if is_resold { OfferPolicy::default() } else { self.config.policies.catalog.policy(price) };
+        if policy.price.is_some() {
+            // The rule keeps the price within its bounds, so a new offer starts at its floor.
+            terms.price_per_second = known.as_ref().map_or(1, |template| template.terms.price_per_second);
+        }
+        if known.as_ref().is_some_and(|it| it.terms == terms && it.policy == policy && !it.cancelled) {
             return Ok(());
         }
-        let (units, price) = (terms.units, terms.price_per_second);
         if known.is_some() {
             // In one step: a renewal counts the versions of the same record up.
             let change = |template: &mut OfferTemplate| {
-                template.terms = terms;
+                (template.terms, template.policy) = (terms, policy);
                 template.cancelled = false;
             };
             self.core.store.update(&series.to_be_bytes(), change)?;
         } else if units > 0 {
-            let template =
-                OfferTemplate { series, terms, seq: 0, cancelled: false, live_until: 0, ware: true };
+            let template = OfferTemplate { ware: true, ..OfferTemplate::new(series, terms, policy) };
             self.check_template(&template).await?;
             self.core.store.put(&template)?;
         } else {

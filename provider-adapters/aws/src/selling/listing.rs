@@ -107,8 +107,8 @@ impl Region {
         let policy = selling.policy(&name);
         let surcharges = rates.tariff.surcharges(unit.disk_gib, policy.egress());
         let priced = policy.price(costs, surcharges).map(|price| price.max(selling.floor));
-        let rated =
-            priced.and_then(|price| Some((price, price.rate(selling.dollar).filter(|rate| *rate > 0)?)));
+        let rated = priced
+            .and_then(|price| Some((price, price.rate(selling.listed_dollar()).filter(|rate| *rate > 0)?)));
         let Some((price, price_per_second)) = rated else {
             tracing::warn!(instance_type = name, "AWS names no price for it here, so it is not offered");
             return None;

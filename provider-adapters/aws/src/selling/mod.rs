@@ -6,6 +6,7 @@
 //!   Service Quotas, max_instances, dollars_a_day ─▶ how many more (room.rs) ─▶ Listing (listing.rs) ─▶ Ware, plan
 //! ```
 
+mod dollar;
 pub(crate) mod dollars;
 pub(crate) mod listing;
 pub(crate) mod policy;
@@ -23,7 +24,7 @@ use std::time::Duration;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use sublet_adapter::{AdapterError, support::duration_text};
-use sublet_market::amount::ctk;
+use sublet_market::amount::BASE_UNITS_PER_CTK;
 
 use self::policy::Source;
 pub use self::{dollars::Dollars, policy::Policy};
@@ -37,10 +38,11 @@ pub struct Selling {
     /// disk.
     #[schemars(with = "String", extend("format" = "price rule"))]
     pub price: Policy,
-    /// The value of a dollar in the market's token, such as `"1 CTK"`.
+    /// The value of a dollar in the market's token, such as `"1 CTK"`, or `"feed"` to follow the market's price feed. See
+    /// `docs/providing/pricing.md`.
     ///
-    /// The field holds base units.
-    #[serde(with = "ctk")]
+    /// The field holds base units, or [`Selling::FEED`].
+    #[serde(with = "dollar")]
     #[schemars(with = "String", extend("format" = "amount"))]
     pub dollar: u128,
     /// Minimum price, in dollars an hour.
@@ -67,6 +69,20 @@ pub struct Selling {
 }
 
 impl Selling {
+    /// As `dollar`: the node converts by the price feed. Listings and wares then count a dollar as one token.
+    pub const FEED: u128 = u128::MAX;
+
+    /// Whether `dollar` is [`Self::FEED`].
+    #[must_use]
+    pub fn follows_feed(&self) -> bool {
+        self.dollar == Self::FEED
+    }
+
+    /// The base units that a dollar counts as in listings.
+    pub(crate) fn listed_dollar(&self) -> u128 {
+        if self.follows_feed() { BASE_UNITS_PER_CTK } else { self.dollar }
+    }
+
     /// Sells by this rule, where a dollar is worth `dollar` base units; defaults for the rest.
     #[must_use]
     pub fn new(price: Policy, dollar: u128) -> Self {

@@ -33,7 +33,7 @@ pub(super) struct AwsArgs {
     /// Maximum number of leases at once.
     #[arg(long, default_value_t = 4, requires = "aws", value_name = "N", help_heading = "AWS")]
     aws_max_instances: u32,
-    /// Value of one dollar in the market's token.
+    /// Value of one dollar in the market's token, or `feed` to follow the market's price feed.
     ///
     /// When set, the node prices and posts its offers automatically.
     #[arg(long, requires = "aws", value_name = "AMOUNT", help_heading = "AWS")]
@@ -55,7 +55,8 @@ impl AwsArgs {
         };
         let image = AwsImage { ami: ami.clone(), user: self.aws_user.clone(), ssh_port: SSH_PORT };
         let images = [(self.aws_image.clone(), image)].into();
-        let dollar = self.aws_dollar.as_deref().map(parse_amount).transpose().context("--aws-dollar")?;
+        let dollar = |text| if text == "feed" { Ok(Selling::FEED) } else { parse_amount(text) };
+        let dollar = self.aws_dollar.as_deref().map(dollar).transpose().context("--aws-dollar")?;
         let dollars_a_day = Some(self.aws_dollars_a_day);
         Ok(Some(AwsConfig {
             subnet_id: self.aws_subnet.clone(),

@@ -1,0 +1,148 @@
+//! `[price_feed]`, `[provider.idle]` and `[provider.generated_offers]`.
+
+use std::time::Duration;
+
+use alloy_primitives::Address;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use sublet_engine::provider::{CatalogPricing, FeedSettings, PolicySettings};
+use sublet_market::{availability::idle::IdleLimits, pricing::feed::JumpLimits};
+
+use super::{
+    Config, ProviderConfig, human,
+    problem::{Problem, number, time, wrong},
+};
+
+const SECOND: Duration = Duration::from_secs(1);
+const MINUTE: Duration = Duration::from_secs(60);
+const HOUR: Duration = Duration::from_secs(3_600);
+const DAY: Duration = Duration::from_secs(86_400);
+
+/// `[price_feed]`
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields, default)]
+pub struct PriceFeedConfig {
+    /// A contract with Chainlink's `AggregatorV3Interface` that gives the token's price in US dollars. It replaces the
+    /// feed that the deployment file names.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "Option<String>", extend("format" = "address"))]
+    pub address: Option<Address>,
+    /// Offers in dollars pause while the feed's last update is older; `1m` to `7d`. Set it above the feed's heartbeat.
+    #[serde(with = "human")]
+    #[schemars(with = "String", extend("format" = "duration"))]
+    pub max_age: Duration,
+    /// Offers in dollars pause when the rate changes by more than this within `jump_window`; 1 to 100.
+    pub max_jump_percent: u8,
+    /// The time over which changes add up to a jump, and for which a new rate must hold after one; `1m` to `1d`.
+    #[serde(with = "human")]
+    #[schemars(with = "String", extend("format" = "duration"))]
+    pub jump_window: Duration,
+    /// How often a node with offers in dollars reads the feed, by two requests; `1s` to `10m`.
+    #[serde(with = "human")]
+    #[schemars(with = "String", extend("format" = "duration"))]
+    pub poll: Duration,
+}
+
+impl Default for PriceFeedConfig {
+    /// Two heartbeats of an hourly feed, and a window that outlasts every quote.
+    fn default() -> Self {
+        Self {
+            address: None,
+            max_age: 2 * HOUR,
+            max_jump_percent: 10,
+            jump_window: 15 * MINUTE,
+            poll: 30 * SECOND,
+        }
+    }
+}
+
+impl PriceFeedConfig {
+    pub(super) fn check(&self) -> Result<(), Problem> {
+        if self.address == Some(Address::ZERO) {
+            return wrong("price_feed.address", "is zero: give the feed's contract, or leave the key out");
+        }
+        time("price_feed.max_age", self.max_age, MINUTE, 7 * DAY, 2 * HOUR)?;
+        number("price_feed.max_jump_percent", self.max_jump_percent, 1, 100, 10)?;
+        time("price_feed.jump_window", self.jump_window, MINUTE, DAY, 15 * MINUTE)?;
+        time("price_feed.poll", self.poll, SECOND, 10 * MINUTE, 30 * SECOND)
+    }
+}
+
+/// `[provider.idle]`
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields, default)]
+pub struct IdleConfig {
+    /// The highest processor load beside the tenants' machines, in percent of all processors; 1 to 99.
+    pub max_load_percent: u8,
+    /// How long the load must have stayed that low; `1m` to `1d`.
+    #[serde(with = "human")]
+    #[schemars(with = "String", extend("format" = "duration"))]
+    pub after: Duration,
+}
+
+impl Default for IdleConfig {
+    fn default() -> Self {
+        Self { max_load_percent: 10, after: 5 * MINUTE }
+    }
+}
+
+impl IdleConfig {
+    pub(super) fn check(&self) -> Result<(), Problem> {
+        number("provider.idle.max_load_percent", self.max_load_percent, 1, 99, 10)?;
+        time("provider.idle.after", self.after, MINUTE, DAY, 5 * MINUTE)
+    }
+}
+
+/// What becomes of a backend's price.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum GeneratedPrice {
+    /// It is the offer's price.
+    Backend,
+    /// It is the floor of an automatic price.
+    Auto,
+}
+
+/// `[provider.generated_offers]`
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields, default)]
+pub struct GeneratedOffersConfig {
+    /// With `"auto"`, the backend's price is only the floor, and the price follows utilisation and recent trades.
+    #[schemars(with = "String", extend("enum" = ["backend", "auto"]))]
+    pub price: GeneratedPrice,
+    /// The ceiling of an automatic price, in percent of the backend's price; 100 to 10,000.
+    pub ceiling_percent: u16,
+}
+
+impl Default for GeneratedOffersConfig {
+    fn default() -> Self {
+        Self { price: GeneratedPrice::Backend, ceiling_percent: 200 }
+    }
+}
+
+impl GeneratedOffersConfig {
+    pub(super) fn check(&self) -> Result<(), Problem> {
+        number("provider.generated_offers.ceiling_percent", self.ceiling_percent, 100, 10_000, 200)
+    }
+}
+
+impl Config {
+    pub(super) fn policies(&self, section: &ProviderConfig) -> PolicySettings {
+        let PriceFeedConfig { address, max_age, max_jump_percent: percent, jump_window, poll } =
+            self.price_feed;
+        let jumps = JumpLimits { percent, window: jump_window.as_secs() };
+        let idle =
+            IdleLimits { load_percent: section.idle.max_load_percent, after: section.idle.after.as_secs() };
+        #[cfg(feature = "aws")]
+        let is_in_dollars = section.aws.iter().flat_map(|aws| &aws.selling).any(|it| it.follows_feed());
+        #[cfg(not(feature = "aws"))]
+        let is_in_dollars = false;
+        let GeneratedOffersConfig { price, ceiling_percent } = section.generated_offers;
+        let ceiling_percent = (price == GeneratedPrice::Auto).then_some(ceiling_percent);
+        PolicySettings {
+            feed: FeedSettings { address, poll, max_age, jumps },
+            idle: section.hypervisor.is_some().then_some(idle),
+            catalog: CatalogPricing { is_in_dollars, ceiling_percent },
+        }
+    }
+}
