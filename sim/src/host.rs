@@ -9,7 +9,7 @@ use std::{
 };
 
 use parking_lot::{Mutex, MutexGuard};
-use sublet_base::simulation::SimulatedHost;
+use sublet_base::{cpu::CpuTimes, simulation::SimulatedHost};
 
 use crate::{clock, history};
 
@@ -44,6 +44,10 @@ pub struct State {
     pub clock_offset: i64,
     /// The node crashes at the nth next failpoint whose name starts with this.
     pub crash_at: Option<(String, u64)>,
+    /// The processor load of the host's owner, in percent. It counts from the last reading on.
+    pub load_percent: u64,
+    /// The last reading.
+    pub(crate) cpu: CpuTimes,
     /// How often the node has been started.
     pub(crate) starts: u64,
 }
@@ -95,6 +99,13 @@ impl SimulatedHost for Host {
         UNIX_EPOCH
             + Duration::from_secs(clock::START.saturating_add_signed(self.state().clock_offset))
             + clock::elapsed()
+    }
+
+    fn cpu_times(&self) -> CpuTimes {
+        let (mut state, total_ms) = (self.state(), 1_000 * clock::elapsed().as_secs());
+        let busy_ms = state.cpu.busy_ms + (total_ms - state.cpu.total_ms) * state.load_percent / 100;
+        state.cpu = CpuTimes { total_ms, busy_ms };
+        state.cpu
     }
 
     fn reach(&self, failpoint: &[&str]) {

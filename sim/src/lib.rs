@@ -27,6 +27,7 @@ mod ledger;
 mod market;
 mod model;
 mod node;
+mod price_feed;
 mod process;
 mod run;
 mod users;
@@ -46,6 +47,7 @@ pub use self::{
     ledger::Lease,
     market::{Settings, random_market},
     node::Node,
+    price_feed::PRICE_FEED,
     run::simulate,
     users::{buyer::Buyer, pool_machine, provider::Provider},
     world::{RATE, World},

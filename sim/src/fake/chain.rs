@@ -5,10 +5,14 @@ use std::{collections::BTreeMap, sync::Arc};
 use alloy::{
     consensus::{Header, Transaction as _, TxEnvelope},
     eips::Decodable2718 as _,
-    primitives::{Address, B256, Bloom, U256, keccak256},
+    primitives::{Address, B256, Bloom, Bytes, U256, keccak256},
     rpc::types::Log,
 };
-use revm::{DatabaseCommit as _, context::TxEnv, state::AccountInfo};
+use revm::{
+    DatabaseCommit as _,
+    context::TxEnv,
+    state::{AccountInfo, Bytecode},
+};
 use serde_json::{Value, json};
 use sublet_market::OrderSignature;
 
@@ -60,6 +64,12 @@ impl FakeChain {
     /// Gives a new account ample gas money.
     pub(crate) fn fund(&mut self, address: Address) {
         let account = AccountInfo { balance: U256::from(10_u128.pow(22)), ..AccountInfo::default() };
+        Arc::make_mut(&mut self.state).insert_account_info(address, account);
+    }
+
+    /// Replaces the code at an address from the next block on.
+    pub(crate) fn set_code(&mut self, address: Address, code: Bytes) {
+        let account = AccountInfo { code: Some(Bytecode::new_raw(code)), ..AccountInfo::default() };
         Arc::make_mut(&mut self.state).insert_account_info(address, account);
     }
 

@@ -91,6 +91,11 @@ impl Provider<'_> {
             .await
     }
 
+    /// Records that its node is about to take an interruptible machine back, although nobody orders that now.
+    pub fn expect_reclaim(&self, lease: alloy::primitives::B256) {
+        self.world.model().release(lease);
+    }
+
     /// Gives up a lease at the price of its bond.
     pub(crate) async fn evict(&self) -> anyhow::Result<Value> {
         let leases: Vec<LeaseInfo> = self.node.get("leases?role=provider&open=true").await?;
