@@ -46,7 +46,7 @@ export const records = [
     await page.reload();
     await go(page, 'Market');
     await until('a price', 10, async () => (await number(page.getByTestId('price'))) > 0);
-    await page.getByTestId('offer').getByText('h paid').first().waitFor();
+    await page.getByTestId('offer').getByText(/\d (s|min|h) paid/).first().waitFor();
     await picture(page, 'market');
     const chart = page.getByRole('slider', { name: 'Price history' });
     assert.equal(await chart.getByTestId('unit').textContent(), 'CTK/h');

@@ -13,6 +13,7 @@ import { jobs } from './jobs.mjs';
 import { launching, overBudget, renting } from './launch.mjs';
 import { ending, running, terminal } from './machine.mjs';
 import { offers, records } from './market.mjs';
+import { payments } from './payments.mjs';
 import { phone } from './phone.mjs';
 import { selling } from './provider.mjs';
 import { volumes } from './volumes.mjs';
@@ -90,6 +91,8 @@ export const steps = [
   }],
 
   ...offers,
+
+  ...payments,
 
   ['the examples of the API’s clients start beside the next steps', async (given) => {
     given.clients = beside(runClients(given));

@@ -24,7 +24,7 @@
 
   function lowestRate(size: Size, docker: boolean) {
     const criteria = { size, image: docker ? 'docker' : '', pulls: docker, region: '', uptime: '', provider: '', ingress: '', duration: 3600 };
-    return fitting(offers, criteria)[0]?.price_per_second;
+    return fitting(offers, { ...criteria, interruptible: false, payable: node.voucher?.providers ?? [] })[0]?.price_per_second;
   }
 </script>
 

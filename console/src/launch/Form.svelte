@@ -7,6 +7,7 @@
   import { t } from '../lib/texts';
   import type { BidCheck } from '../lib/types';
   import Amount from '../parts/Amount.svelte';
+  import Dollars from '../parts/Dollars.svelte';
   import type { Icon } from '../ui/icon';
   import Notice from '../ui/Notice.svelte';
   import PageHeader from '../ui/PageHeader.svelte';
@@ -101,6 +102,7 @@
           {#if value}<div><dt>{name}</dt><dd>{value}</dd></div>{/if}
         {/each}
         {#if order.uptime}<div><dt>{texts.uptime}</dt><dd>{t.launch.place.promise(order.uptime)}</dd></div>{/if}
+        {#if order.interruptible}<div><dt>{texts.interruptions}</dt><dd>{texts.allowed}</dd></div>{/if}
       </dl>
       {#if order.fit[0]}
         {@const cheapest = BigInt(order.fit[0].price_per_second)}
@@ -113,6 +115,7 @@
         <div class="total" aria-live="polite">
           <p class="soft">{order.renews ? texts.limit : texts.total}</p>
           <p class="big" data-test="total"><Amount base={total || undefined} /></p>
+          {#if total}<Dollars base={total} />{/if}
           <p class="soft"><small>{texts.refund}{order.isCeiling ? ` ${texts.ceiling}` : ''}</small></p>
         </div>
         {#if order.renews && order.limit === undefined}<Notice kind="info" text={texts.limitMissing} />{/if}

@@ -43,6 +43,13 @@
       <p class="soft"><small>{t.launch.place.uptimeHint}</small></p>
     </div>
   {/if}
+  <div class="stack tight">
+    <label class="check">
+      <input type="checkbox" disabled={!order.mayBeInterruptible} bind:checked={() => order.interruptible, (is) => (order.allowsInterruptible = is)} />
+      {t.launch.place.interruptible}
+    </label>
+    <p class="soft"><small>{order.mayBeInterruptible ? t.launch.place.interruptibleHint : t.launch.place.notForOperators}</small></p>
+  </div>
   <label>
     {t.launch.place.price(node.status?.symbol ?? '')}
     <input class="short" inputmode="decimal" pattern="\s*\d+([.,]\d+)?\s*" autocomplete="off" bind:value={order.typedPrice} />

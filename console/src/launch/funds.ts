@@ -21,13 +21,14 @@ export function missingFor(amount: bigint): bigint {
 
 /** What is deposited for a spending limit, so that renewals need nobody: as much of it as the node's own wallet has. */
 export function missingForLimit(limit: bigint): bigint {
-  if (!node.wallet || node.wallet.operator) return 0n;
+  if (!node.wallet || node.wallet.operator || node.voucher) return 0n;
   const [missing, available] = [missingFor(limit + BigInt(node.wallet.floor)), BigInt(node.wallet.wallet)];
   return missing < available ? missing : (available / CENT) * CENT;
 }
 
-/** Whether the node can make this deposit. The key of an operator moves no tokens. */
-export const canDeposit = (amount: bigint): boolean => !amount || (!node.wallet?.operator && amount <= BigInt(node.wallet?.wallet ?? 0));
+/** Whether the node can make this deposit. The key of an operator or a voucher moves no tokens. Gas is not needed. */
+export const canDeposit = (amount: bigint): boolean =>
+  !amount || (!node.wallet?.operator && !node.voucher && amount <= BigInt(node.wallet?.wallet ?? 0));
 
 export async function depositFirst(amount: bigint): Promise<void> {
   if (amount) await post('/v1/wallet/deposit', { amount: String(amount) });

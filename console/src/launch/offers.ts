@@ -1,6 +1,6 @@
 // Which offers fit what is to be started, and the sizes that they come in.
 
-import { trait } from '../lib/market';
+import { isAmong, isInterruptible, trait } from '../lib/market';
 import type { Offer, Resources } from '../lib/types';
 
 /** Resources that assure no throughput. */
@@ -21,6 +21,10 @@ export interface Criteria {
   pulls: boolean;
   /** The trait of an ingress. */
   ingress: string;
+  /** Whether the provider may take the machine back after a notice. */
+  interruptible: boolean;
+  /** The only providers that the node's voucher pays. */
+  payable: string[];
 }
 
 /** What pulling from a registry needs. The architecture is the one that all images are published for. */
@@ -53,6 +57,8 @@ const RULES = {
   time: (offer, { duration }) => duration >= offer.min_duration && duration <= offer.max_duration,
   pulls: (offer, { pulls }) => !pulls || PULL_TRAITS.every((one) => offer.traits.includes(one)),
   ingress: (offer, { ingress }) => !ingress || offer.traits.includes(ingress),
+  interruptible: (offer, { interruptible }) => interruptible || !isInterruptible(offer),
+  payable: (offer, { payable }) => isAmong(offer.provider, payable),
 } satisfies Record<string, (offer: Offer, criteria: Criteria) => boolean>;
 
 export type Rule = keyof typeof RULES;

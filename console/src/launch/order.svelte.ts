@@ -43,6 +43,7 @@ export class Order {
   region = $state(route.query.get('region') ?? '');
   uptime = $state((route.query.get('uptime') ?? '').replace(/^uptime=/, ''));
   provider = $state('');
+  allowsInterruptible = $state(false);
   /** Seconds, `other` for a time that is typed, or `renew`. */
   period = $state(String(HOUR));
   typedTime = $state('');
@@ -62,6 +63,10 @@ export class Order {
     this.needs.prepay ?? (this.renews ? HOUR : this.period === 'other' ? (parseDuration(this.typedTime) ?? 0) : Number(this.period)),
   );
 
+  /** An account could revoke its operator's key, and with it the consent to interruptions. A voucher's cannot. */
+  readonly mayBeInterruptible = $derived(!node.wallet?.operator || !!node.voucher);
+  readonly interruptible = $derived(this.allowsInterruptible && this.mayBeInterruptible);
+
   readonly minimum: Size = $derived({ ...this.needs.minimum, gpus: this.wantsGpus ? 1 : 0 });
   readonly #basis: Criteria = $derived({
     size: this.minimum,
@@ -72,6 +77,8 @@ export class Order {
     duration: this.duration || HOUR,
     pulls: this.needs.docker,
     ingress: '',
+    interruptible: this.interruptible,
+    payable: node.voucher?.providers ?? [],
   });
   /** The offers that have the images to choose from. */
   readonly anyImage = $derived(fitting(this.offers, { ...this.#basis, region: '', uptime: '', duration: HOUR }));
@@ -131,6 +138,7 @@ export class Order {
       image: this.image,
       ssh_authorized_keys: key ? [key] : [],
       ...(this.provider ? { provider: this.provider } : {}),
+      ...(this.interruptible ? { interruptible: true } : {}),
     };
   }
 }

@@ -47,6 +47,16 @@ export function parseAmount(text: string): bigint | undefined {
 /** A rate in base units a second, by the hour. */
 export const hourly = (rate: string | bigint): string => decimal(BigInt(rate) * 3600n);
 
+/** Base units of the token in US dollars, at `rate` in 10⁻¹⁸ dollars a token. */
+export function dollars(base: bigint, rate: bigint): string {
+  const value = (base * rate) / UNIT;
+  const hasCents = value === 0n || value >= UNIT / 10n;
+  return `$${hasCents ? tokens(value).toLocaleString('en', { minimumFractionDigits: 2, maximumFractionDigits: 2 }) : decimal(value)}`;
+}
+
+/** A total of machine time, which is counted in hours however long it is. */
+export const machineTime = (seconds: number): string => (seconds < 3600 ? duration(seconds) : `${rounded(seconds / 3600)} ${t.unit.hour}`);
+
 export function duration(seconds: number): string {
   const left = Math.max(0, Math.round(seconds));
   const units: [number, string][] = [

@@ -1,5 +1,6 @@
 // Which offers fit, and what they cost: the rules of `sublet rent`.
 
+import { parseDuration } from './format';
 import type { Lease, Offer, Price, Resources } from './types';
 
 export interface Wish {
@@ -130,6 +131,16 @@ export const totalRate = (leases: Lease[]): bigint =>
 export function promisedUptime(offer: Offer): number | undefined {
   return parseFloat(trait(offer, 'uptime')[0] ?? '') || undefined;
 }
+
+/** Whether the provider may take the machine back. Only a bid that allows this gets such an offer. */
+export const isInterruptible = (offer: Offer): boolean => trait(offer, 'interruptible').length > 0;
+
+/** The notice of an interruptible offer, in seconds. */
+export const noticeOf = (offer: Offer): number | undefined => parseDuration(trait(offer, 'interruptible')[0] ?? '');
+
+/** Whether a provider is among those that a voucher pays. An empty list has all. */
+export const isAmong = (provider: string, listed: string[] = []): boolean =>
+  !listed.length || listed.some((one) => one.toLowerCase() === provider.toLowerCase());
 
 /** The offers of machines that are in the book. */
 export const forSale = (offers: Offer[] | undefined): Offer[] => (offers ?? []).filter((offer) => offer.digest && !isStorageOffer(offer));

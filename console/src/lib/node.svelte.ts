@@ -2,7 +2,8 @@
 
 import { Refusal, get } from './api';
 import { follow } from './events';
-import type { Bid, Lease, NodeEvent, Offer, Status, Wallet } from './types';
+import { parseAmount } from './format';
+import type { Bid, HeldVoucher, Lease, NodeEvent, Offer, PriceFeedInfo, Status, VoucherInfo, Wallet } from './types';
 
 /** How the node and this page stand: `locked` without a session, `waiting` while the node waits for its chain. */
 type Link = 'starting' | 'up' | 'waiting' | 'down' | 'locked';
@@ -12,6 +13,8 @@ const RETRY_MS = 1_500;
 const OFFERS_MS = 2_000;
 /** A lease's events come in bursts. */
 const DETAILS_MS = 500;
+/** The node reads the price feed this often, and has no event for it. A voucher's daily limit refills without one too. */
+const UNANNOUNCED_MS = 30_000;
 
 class Node {
   link = $state<Link>('starting');
@@ -19,6 +22,10 @@ class Node {
   reason = $state('');
   status = $state.raw<Status | undefined>();
   wallet = $state.raw<Wallet | undefined>();
+  /** The voucher that this node spends in place of money of its own. */
+  voucher = $state.raw<VoucherInfo | undefined>();
+  /** The price of a token in 10⁻¹⁸ US dollars, while the feed has a usable one. */
+  dollarRate = $state<bigint | undefined>();
   offers = $state.raw<Offer[] | undefined>();
   bids = $state.raw<Bid[]>([]);
   leases = $state.raw<Lease[]>([]);
@@ -33,6 +40,11 @@ class Node {
 
   constructor() {
     setInterval(() => (this.now = Math.floor(Date.now() / 1000 + this.#ahead)), 1_000);
+    setInterval(() => {
+      if (this.link !== 'up' || document.hidden) return;
+      void this.#readDollarRate();
+      if (this.voucher) void this.#readVoucher();
+    }, UNANNOUNCED_MS);
   }
 
   /** Follows the node for as long as the page is open. */
@@ -65,16 +77,30 @@ class Node {
     const status = await get<Status>('/v1/status');
     this.#ahead = status.chain_time - Date.now() / 1000;
     this.status = status;
+    void this.#readDollarRate();
     [this.wallet, this.bids, this.leases, this.offers] = await Promise.all([
       get<Wallet>('/v1/wallet'),
       get<Bid[]>('/v1/bids'),
       get<Lease[]>('/v1/leases'),
       get<Offer[]>('/v1/offers'),
+      this.#readVoucher(),
     ]);
   }
 
   async readWallet(): Promise<void> {
+    if (this.voucher) void this.#readVoucher();
     this.wallet = await get<Wallet>('/v1/wallet');
+  }
+
+  /** After a failure, the last answer stays. */
+  async #readVoucher(): Promise<void> {
+    const held = await get<HeldVoucher>('/v1/wallet/voucher').catch(() => undefined);
+    if (held) this.voucher = held.voucher ?? undefined;
+  }
+
+  async #readDollarRate(): Promise<void> {
+    const feed = await get<PriceFeedInfo>('/v1/price-feed').catch(() => undefined);
+    this.dollarRate = feed?.problem ? undefined : parseAmount(feed?.usd_per_token ?? '');
   }
 
   async readOffers(): Promise<void> {

@@ -31,5 +31,3 @@ class Providers {
 export const providers = new Providers();
 
 export const failures = (record: ProviderProfile): number => record.never_started + record.rejected + record.given_up;
-
-export const paidHours = (record: ProviderProfile): number => record.paid_seconds / 3600;

@@ -8,7 +8,7 @@
   import { covers, forRent } from '../launch/offers';
   import { post } from '../lib/api';
   import { duration, short } from '../lib/format';
-  import { topRate, trait, values } from '../lib/market';
+  import { isAmong, isInterruptible, topRate, trait, values } from '../lib/market';
   import { node } from '../lib/node.svelte';
   import { providers } from '../lib/providers.svelte';
   import { t } from '../lib/texts';
@@ -18,7 +18,13 @@
   import { showBid } from './actions';
   import Purchase from './Purchase.svelte';
 
-  let { lease, close }: { lease: Lease; close: () => void } = $props();
+  interface Props {
+    lease: Lease;
+    /** Whether the lease's bid is known to allow interruptible offers. */
+    interruptible?: boolean;
+    close: () => void;
+  }
+  let { lease, interruptible = false, close }: Props = $props();
   const texts = t.machine.migration;
   const MAX_PROVIDERS = 100;
 
@@ -26,7 +32,8 @@
   const { bid, offers, left, image } = untrack(() => {
     const bid = node.bids.find(({ id }) => id === lease.id);
     const image = `image=${lease.image?.split('@')[0]}`;
-    const others = forRent(node.offers ?? []).filter((offer) => offer.provider !== lease.provider && (!bid || covers(offer.unit, bid.unit)));
+    const allowed = forRent(node.offers ?? []).filter((offer) => (interruptible || !isInterruptible(offer)) && isAmong(offer.provider, node.voucher?.providers));
+    const others = allowed.filter((offer) => offer.provider !== lease.provider && (!bid || covers(offer.unit, bid.unit)));
     const withImage = others.filter((offer) => offer.traits.includes(image));
     return { bid, offers: withImage.length ? withImage : others, left: Math.max(0, lease.funded_until - node.now), image };
   });

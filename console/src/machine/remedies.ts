@@ -13,6 +13,7 @@ const REMEDIES: Record<string, Remedy[]> = {
   offer_silent: ['deposit'],
   machine_stopped: ['start', 'close'],
   machine_down: ['reboot', 'reject'],
+  machine_interrupted: ['migrate'],
   maintenance: ['migrate'],
   evacuation_blocked: ['migrate'],
   migration_failed: ['migrate'],

@@ -4,7 +4,7 @@
   import { get } from '../lib/api';
   import { bought, costs, month as monthOf, monthName } from '../lib/bill';
   import { DAY, dayOf } from '../lib/days';
-  import { decimal, duration, hourly } from '../lib/format';
+  import { decimal, dollars, duration, hourly } from '../lib/format';
   import { sum, totalRate } from '../lib/market';
   import { node } from '../lib/node.svelte';
   import { route } from '../lib/route.svelte';
@@ -14,8 +14,10 @@
   import Amount from '../parts/Amount.svelte';
   import BillLines from '../parts/BillLines.svelte';
   import DailyBudget from '../parts/DailyBudget.svelte';
+  import HeldVoucher from '../parts/HeldVoucher.svelte';
   import LockedFunds from '../parts/LockedFunds.svelte';
   import Spending from '../parts/Spending.svelte';
+  import Vouchers from '../parts/Vouchers.svelte';
   import Empty from '../ui/Empty.svelte';
   import Notice from '../ui/Notice.svelte';
   import PageHeader from '../ui/PageHeader.svelte';
@@ -47,6 +49,7 @@
   const all = $derived(bill ? costs(bill, node.leases, node.now) : []);
   const validators = $derived(BigInt(bill?.validators?.paid ?? 0));
   const spent = $derived(sum(all.map(({ amount }) => amount)) + validators);
+  const inDollars = $derived(node.dollarRate ? `${t.bills.inDollars(dollars(spent, node.dollarRate))} · ` : '');
   const today = $derived(sum(all.filter(({ day }) => day === dayOf(node.now)).map(({ amount }) => amount)));
   const seconds = $derived(all.reduce((total, cost) => total + cost.seconds, 0));
   const rate = $derived(totalRate(bought(node.leases)));
@@ -60,12 +63,13 @@
     </select>
   </PageHeader>
 
+  {#if node.voucher}<HeldVoucher voucher={node.voucher} />{/if}
   {#if problem}<Notice kind="bad" text={problem} />{/if}
   {#if bill && (all.length || validators || bill.lines.length)}
     <Stats>
       <Stat
         label={node.now < bill.until ? t.bills.thisMonth : t.bills.spentIn(monthName(month))}
-        hint={validators ? t.bills.withValidators(`${decimal(validators)} ${symbol}`) : t.bills.machineTime(duration(seconds))}
+        hint={inDollars + (validators ? t.bills.withValidators(`${decimal(validators)} ${symbol}`) : t.bills.machineTime(duration(seconds)))}
         test="spent"
       >
         <Amount base={spent} />
@@ -91,6 +95,8 @@
     <LockedFunds />
     <DailyBudget />
   </div>
+
+  {#if node.wallet && !node.voucher}<Vouchers />{/if}
 
   {#if bill && (all.length || bill.lines.length)}<BillLines {bill} {path} />{/if}
 </div>

@@ -56,16 +56,25 @@
 
 <div class="page">
   <PageHeader title={t.pages.overview}>
-    <button onclick={() => (way = 'deposit')}><Wallet />{t.overview.deposit}</button>
-    <button onclick={() => (way = 'withdraw')}>{t.overview.withdraw}</button>
+    {#if node.voucher}
+      <a class="button" href="#/bills"><Wallet />{t.vouchers.held}</a>
+    {:else}
+      <button onclick={() => (way = 'deposit')}><Wallet />{t.overview.deposit}</button>
+      <button onclick={() => (way = 'withdraw')}>{t.overview.withdraw}</button>
+    {/if}
   </PageHeader>
 
   <Conditions />
 
-  {#if wallet && (wallet.gas_wei === '0' || free === 0n || wallet.operator?.approved === false)}
+  {#if node.voucher}
+    {#if node.now >= node.voucher.end}<Notice text={t.vouchers.isOver} />{/if}
+  {:else if wallet && (wallet.gas_wei === '0' || free === 0n || wallet.operator?.approved === false)}
     <section class="stack tight" aria-label={t.overview.attention}>
       {#if wallet.gas_wei === '0'}
-        <Notice text={t.overview.gas}><Command text={wallet.operator?.key ?? wallet.address} /></Notice>
+        {@const isRelayed = !wallet.operator && !node.status?.provider}
+        <Notice kind={isRelayed ? 'info' : 'warn'} text={isRelayed ? t.overview.gasless : t.overview.gas}>
+          <Command text={wallet.operator?.key ?? wallet.address} />
+        </Notice>
       {/if}
       {#if wallet.operator?.approved === false}
         <Notice text={t.overview.operator}>
@@ -82,7 +91,7 @@
   {/if}
 
   <Stats>
-    <Stat label={t.overview.available} hint={wallet && t.overview.inWallet(money(BigInt(wallet.wallet)))} test="free">
+    <Stat label={t.overview.available} hint={node.voucher ? t.overview.ofVoucher : wallet && t.overview.inWallet(money(BigInt(wallet.wallet)))} test="free">
       <Amount base={wallet?.free} />
     </Stat>
     <Stat label={t.overview.locked} hint={reserved ? t.overview.reserved(money(reserved)) : t.overview.refundable} test="locked">

@@ -2,10 +2,10 @@
   // The providers in the order book, or with an address the page of one.
   import Building from '@lucide/svelte/icons/building-2';
 
-  import { percent, rounded } from '../lib/format';
+  import { machineTime, percent } from '../lib/format';
   import { byPrice, forSale, values } from '../lib/market';
   import { node } from '../lib/node.svelte';
-  import { failures, paidHours, providers } from '../lib/providers.svelte';
+  import { failures, providers } from '../lib/providers.svelte';
   import { route } from '../lib/route.svelte';
   import { t } from '../lib/texts';
   import type { Offer } from '../lib/types';
@@ -42,7 +42,7 @@
             <tr>
               <th>{t.pages.provider}</th>
               <th class="wide">{t.providers.head.regions}</th>
-              <th class="number">{t.providers.paidHours}</th>
+              <th class="number">{t.providers.paidTime}</th>
               <th class="number wide">{t.providers.uptime}</th>
               <th class="number">{t.providers.failures}</th>
               <th class="number wide">{t.providers.head.offers}</th>
@@ -56,7 +56,7 @@
               <tr data-test="provider">
                 <td><ProviderName address={provider} /></td>
                 <td class="wide">{values(offers, 'region').slice(0, 3).join(', ') || t.none}</td>
-                <td class="number">{record ? rounded(paidHours(record)) : t.none}</td>
+                <td class="number">{record ? machineTime(record.paid_seconds) : t.none}</td>
                 <td class="number wide">{uptime?.slots ? percent(uptime.up, uptime.slots) : t.none}</td>
                 <td class="number">{record ? failures(record) : t.none}</td>
                 <td class="number wide">{offers.length}</td>

@@ -56,7 +56,7 @@
 {#if all.length || others.length}
   <section class="stack tight" aria-label={texts.title} data-test="conditions">
     {#each all as one, at (`${one.kind} ${one.subject} ${all.findIndex((other) => other.kind === one.kind && other.subject === one.subject) - at}`)}
-      {@const remedies = remediesOf(one).filter((remedy) => applies(remedy, one))}
+      {@const remedies = remediesOf(one).filter((remedy) => applies(remedy, one) && !(remedy === 'deposit' && node.voucher))}
       {@const link = pageOf(one)}
       {@const id = one.subject}
       <Notice kind={KINDS[one.severity]} text={textOf(one, remedies.length > 0 || !!link)}>
@@ -95,6 +95,6 @@
   {:else if remedy === 'revive'}
     <Revive {id} {close} />
   {:else if subject}
-    <Migrate lease={subject} {close} />
+    <Migrate lease={subject} interruptible={all.some((one) => one.subject === id && one.kind === 'machine_interrupted')} {close} />
   {/if}
 {/if}

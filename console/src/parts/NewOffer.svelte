@@ -1,7 +1,7 @@
 <script lang="ts">
   import { post } from '../lib/api';
   import { DAY } from '../lib/days';
-  import { parseAmount } from '../lib/format';
+  import { parseAmount, parseDuration } from '../lib/format';
   import { node } from '../lib/node.svelte';
   import { t } from '../lib/texts';
   import Act from './Act.svelte';
@@ -14,6 +14,11 @@
   let units = $state(1);
   let price = $state('');
   const rate = $derived((parseAmount(price) ?? 0n) / 3600n);
+  /** Seconds: the shortest and the longest notice that an offer may state. */
+  const [MIN_NOTICE, MAX_NOTICE] = [60, DAY];
+  let typedNotice = $state('');
+  const notice = $derived(parseDuration(typedNotice) ?? 0);
+  const isNoticeWrong = $derived(!!typedNotice.trim() && (notice < MIN_NOTICE || notice > MAX_NOTICE));
 
   async function offer(): Promise<void> {
     await post('/v1/offers', {
@@ -25,7 +30,7 @@
       max_duration: 30 * DAY,
       activate_within: 300,
       burn: false,
-      traits: [],
+      traits: notice ? [`interruptible=${notice}s`] : [],
     });
     await node.readOffers();
     close();
@@ -43,5 +48,10 @@
     <label>{t.provider.price} ({node.status?.symbol})<input inputmode="decimal" autocomplete="off" bind:value={price} /></label>
   </div>
   <SuggestedPrice {unit} use={(suggested) => (price = suggested)} />
-  <Act kind="primary" disabled={!rate || !units} run={offer}>{t.provider.post}</Act>
+  <label>
+    {t.provider.notice}
+    <input autocomplete="off" aria-invalid={isNoticeWrong} bind:value={typedNotice} />
+    <small>{isNoticeWrong ? t.provider.wrongNotice : t.provider.noticeHint}</small>
+  </label>
+  <Act kind="primary" disabled={!rate || !units || isNoticeWrong} run={offer}>{t.provider.post}</Act>
 </Ask>

@@ -1,12 +1,13 @@
 <script lang="ts">
   // Offers as a table. Only the rows in sight are drawn, so that ten thousand scroll like ten.
-  import { compute, percent, rounded } from '../lib/format';
-  import { promisedUptime, trait } from '../lib/market';
-  import { failures, paidHours, providers } from '../lib/providers.svelte';
+  import { compute, duration, machineTime, percent } from '../lib/format';
+  import { isInterruptible, noticeOf, promisedUptime, trait } from '../lib/market';
+  import { failures, providers } from '../lib/providers.svelte';
   import { t } from '../lib/texts';
   import type { Offer } from '../lib/types';
   import Badge from '../ui/Badge.svelte';
   import Amount from './Amount.svelte';
+  import Dollars from './Dollars.svelte';
   import ProviderName from './ProviderName.svelte';
 
   interface Props {
@@ -79,6 +80,10 @@
         <div role="cell" class="size" title={extrasOf(offer)}>
           <b>{compute({ ...offer.unit, gpus: 0 })}</b>
           <small>{extrasOf(offer)}</small>
+          {#if isInterruptible(offer)}
+            {@const notice = noticeOf(offer)}
+            <small class="interruptible" title={t.market.interruptibleHint}>{t.market.interruptible(notice ? duration(notice) : t.none)}</small>
+          {/if}
         </div>
         <div role="cell" class="image" title={images.join(', ')}>
           <span>{images[0] ?? t.none}</span>
@@ -96,11 +101,12 @@
         <div role="cell" class="provider">
           <span><ProviderName address={offer.provider} /></span>
           {#if record}
-            <small>{record.leases ? t.providers.summary(rounded(paidHours(record)), failures(record)) : t.providers.newcomer}</small>
+            <small>{record.leases ? t.providers.summary(machineTime(record.paid_seconds), failures(record)) : t.providers.newcomer}</small>
           {/if}
         </div>
         <div role="cell" class="price">
           <b><Amount base={BigInt(offer.price_per_second) * 3600n} per={t.perHour} /></b>
+          <Dollars base={BigInt(offer.price_per_second) * 3600n} per={t.perHour} />
           <small>{t.market.available(offer.units)}</small>
         </div>
         {#if rent}
@@ -156,6 +162,13 @@
   small {
     color: var(--soft);
     font-size: var(--text-xs);
+  }
+  .interruptible {
+    color: var(--warn);
+  }
+  .size,
+  .price {
+    line-height: 1.3;
   }
   .price,
   .go {

@@ -2,12 +2,12 @@
   // A provider as buyers see it: its record, its offers, and this account's machines there.
   import Building from '@lucide/svelte/icons/building-2';
 
-  import { percent, rounded, time } from '../lib/format';
+  import { machineTime, percent, time } from '../lib/format';
   import { rented } from '../lib/machines';
   import { byPrice, forSale } from '../lib/market';
   import { node } from '../lib/node.svelte';
   import { Polled } from '../lib/polled.svelte';
-  import { failures, paidHours, providers } from '../lib/providers.svelte';
+  import { failures, providers } from '../lib/providers.svelte';
   import { POINT } from '../lib/selling';
   import { t } from '../lib/texts';
   import type { ProviderProfile } from '../lib/types';
@@ -46,7 +46,7 @@
     {#if record}
       {@const { up, slots } = record.uptime}
       <Stats>
-        <Stat label={t.providers.paidHours} hint={t.providers.inLeases(record.leases)} test="paid-hours">{rounded(paidHours(record))}</Stat>
+        <Stat label={t.providers.paidTime} hint={t.providers.inLeases(record.leases)} test="paid-hours">{machineTime(record.paid_seconds)}</Stat>
         <Stat label={t.providers.uptime} hint={t.providers.slots(slots)}>{slots ? percent(up, slots) : t.none}</Stat>
         <Stat
           label={t.providers.failures}

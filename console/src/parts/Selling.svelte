@@ -22,6 +22,7 @@
   import MachineTable from './MachineTable.svelte';
   import NewOffer from './NewOffer.svelte';
   import OwnOffer from './OwnOffer.svelte';
+  import Reclaims from './Reclaims.svelte';
 
   let { address }: { address: string } = $props();
 
@@ -120,6 +121,8 @@
     </Empty>
   {/if}
 </Card>
+
+<Reclaims />
 
 <Card title={t.provider.leases}>
   {#if served.length}

@@ -28,6 +28,8 @@ export const overview = {
     },
     attention: 'Account',
     gas: 'The wallet has no gas, so it cannot send transactions. Send some of the chain’s native currency to this address:',
+    gasless: 'The wallet has no gas. Peers relay its deposits and withdrawals for a fee, and it can rent. For anything else, send gas to:',
+    ofVoucher: 'From your voucher',
     operator: 'This node trades for an account that has not approved its key yet, so it cannot buy or sell. The key can never withdraw.',
     approve: (wallet: string): string => `Approve with ${wallet}`,
     approveElsewhere: 'Or run this in that account’s home:',

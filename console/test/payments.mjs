@@ -1,0 +1,64 @@
+// Interruptible offers, dollars and vouchers.
+
+import assert from 'node:assert/strict';
+
+import { chooseMachine } from './launch.mjs';
+import { until } from './network.mjs';
+import { go, number } from './page.mjs';
+
+const CTK = 10n ** 18n;
+
+/** Needs a session, and 2 CTK in the wallet, which come back. */
+export const payments = [
+  ['payments: a fake interruptible offer is not counted until it is allowed', async ({ context, base, net }) => {
+    await until('an offer', 20, async () => JSON.parse(await net.sublet('-o', 'json', 'offer', 'list')).length);
+    const page = await context.newPage();
+    await page.route('**/v1/offers', async (route) => {
+      const one = (await (await route.fetch()).json()).find((offer) => offer.digest && offer.unit.vcpus);
+      const offer = (perHour, ...traits) => ({
+        ...one,
+        digest: `0x${perHour}`,
+        units: 1,
+        unit: { vcpus: 1, memory_mib: 256, disk_gib: 1 },
+        min_duration: 300,
+        max_duration: 86_400,
+        price_per_second: String((BigInt(perHour) * CTK) / 3600n),
+        traits: ['image=tiny', ...traits],
+      });
+      await route.fulfill({ json: [offer(6, 'interruptible=120s'), offer(12)] });
+    });
+    await page.route('**/v1/price-feed', (route) => route.fulfill({ json: { feed: null, usd_per_token: '0.5', updated_at: 1, problem: null } }));
+    await page.goto(`${base}/#/market`);
+    await page.getByTestId('offer').filter({ hasText: 'Interruptible: 2 min' }).getByText('$3.00/h').waitFor();
+
+    await chooseMachine(page, '10m');
+    const summary = page.getByTestId('summary');
+    await summary.getByText('Only offer').waitFor();
+    assert.equal(await number(page.getByTestId('total')), 2);
+    await Promise.all([
+      page.waitForRequest((request) => request.url().endsWith('/v1/bids/check') && request.postDataJSON().interruptible === true),
+      page.getByLabel('Allow interruptible machines').check(),
+    ]);
+    await until('the cheaper offer is priced', 5, async () => (await number(page.getByTestId('total'))) === 1);
+    await page.close();
+  }],
+
+  ['payments: a sponsor’s voucher is listed and revoked', async ({ page, check }) => {
+    const body = JSON.stringify({ holder: `0x${'7'.repeat(40)}`, amount: String(2n * CTK), valid_for: 86_400 });
+    const refusal = await page.evaluate(async (body) => {
+      const headers = { 'content-type': 'application/json', 'x-sublet-page': localStorage.getItem('sublet-page-key') };
+      const answer = await fetch('/v1/vouchers', { method: 'POST', headers, body });
+      return answer.ok ? '' : `${answer.status} ${await answer.text()}`;
+    }, body);
+    assert.equal(refusal, '');
+    await go(page, 'Bills');
+    const voucher = page.getByTestId('voucher');
+    await voucher.getByText('2 CTK left of 2 CTK').waitFor();
+    await check(page, 'vouchers');
+    await voucher.getByRole('button', { name: 'Revoke' }).click();
+    await page.getByRole('dialog').getByRole('button', { name: 'Revoke' }).click();
+    await voucher.getByText('2 CTK returned').waitFor();
+    assert.equal(await voucher.getByRole('button').count(), 0);
+    await go(page, 'Overview');
+  }],
+];
