@@ -55,6 +55,13 @@ jobs-test: tools guest build ## Batch jobs and functions in real machines, with 
 	  $(NEXTEST) --ignore-default-filter $(ONLY) -E 'test(/^jobs::/)'
 	@$(if $(ONLY),,scripts/python-test $(BIN)/sublet &&) scripts/report-rows jobs
 
+.PHONY: payments-test
+payments-test: tools guest build ## Wallets without gas, vouchers and interruptible machines on a market in USDC, with containers and viem: reports/payments.json
+	@guest/docker/build.sh $(SUBLET_IMAGES)/docker && scripts/container-fixtures $(FIXTURES) && rm -rf reports/payments
+	@scripts/npm-install tests/interop "viem, for a foreign wallet"
+	@export SUBLET_CONTAINER_FIXTURES=$(FIXTURES) && \
+	  $(NEXTEST) --ignore-default-filter $(ONLY) -E 'binary_id(sublet-tests::it) & test(/^payments::/)' && scripts/report-rows payments
+
 .PHONY: qemu-10-test
 qemu-10-test: tools guest build ## The tests of the QEMU adapter on QEMU 10, from Debian's backports; needs root
 	@runner=$$($(RUNNER)) && scripts/with-qemu-10 $$runner nextest run --locked --workspace --profile report \
@@ -214,7 +221,7 @@ test-all: ## The same, then every other suite; needs root
 .PHONY: stress-test
 stress-test: tools guest build ## Each end-to-end test 20 times beside two busy loops, to find races; many hours (TIMES=3; ONLY=moves:: chooses by name)
 	@runner=$$($(RUNNER)) && scripts/under-load $(or $(TIMES),20) $$runner nextest run --locked --workspace --profile report \
-	  --ignore-default-filter $(ONLY) -E 'binary_id(sublet-tests::it) - test(/^(machines::packages|containers|volumes::machines|jobs::containers)::|guides::incus_/)'
+	  --ignore-default-filter $(ONLY) -E 'binary_id(sublet-tests::it) - test(/^(machines::packages|containers|volumes::machines|jobs::containers|payments::(containers|foreign))::|guides::incus_/)'
 
 .PHONY: examples-test
 examples-test: tools guest build ## The examples of the README and the manual, as typed, on sublet devnet
@@ -223,7 +230,7 @@ examples-test: tools guest build ## The examples of the README and the manual, a
 .PHONY: long-test
 long-test: tools guest build ## The tests that make test leaves out, but for those of Debian, Docker, Incus and RPC profiles (ONLY=moves:: chooses by name)
 	@$(NEXTEST) --ignore-default-filter $(ONLY) \
-	  -E 'all() - default() - binary_id(sublet-adapter-incus::it) - test(/^(debian|warm|containers|volumes::machines|jobs|machines::packages|chains::profiles::each)::|guides::incus_/)'
+	  -E 'all() - default() - binary_id(sublet-adapter-incus::it) - test(/^(debian|warm|containers|volumes::machines|jobs|payments::(containers|foreign|jobs)|machines::packages|chains::profiles::each)::|guides::incus_/)'
 
 .PHONY: install-test
 install-test: tools ## cargo install --git of the last commit, then a machine on sublet devnet, outside the checkout

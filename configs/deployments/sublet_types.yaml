@@ -31,6 +31,7 @@ node_types:
       issuers: { type: list, required: false, entry_schema: { type: string }, description: the DIDs whose credentials count }
       min_uptime: { type: string, required: false, description: "a provider's attested uptime, as in 99.5%" }
       no_sublet: { type: boolean, required: false, default: false, description: whether resold machines are refused }
+      interruptible: { type: boolean, required: false, default: false, description: whether interruptible offers are taken }
       restart:
         type: string
         required: false

@@ -20,6 +20,9 @@ pub struct BidPolicy {
     pub min_uptime_bps: u16,
     /// Whether resold machines are refused.
     pub no_sublet: bool,
+    /// Whether offers are taken whose provider may take the machine back after a notice.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub interruptible: bool,
     /// What to do when the machine is unreachable or the provider gives up.
     pub on_failure: OnFailure,
     /// Whether the provider may ask for a migration when it drains its host.
@@ -39,8 +42,8 @@ impl BidPolicy {
     /// Only the options that select providers; the others have their defaults.
     #[must_use]
     pub fn provider_criteria(&self) -> Self {
-        let Self { min_uptime_bps, no_sublet, .. } = *self;
-        Self { require: self.require.clone(), min_uptime_bps, no_sublet, ..Self::default() }
+        let Self { min_uptime_bps, no_sublet, interruptible, .. } = *self;
+        Self { require: self.require.clone(), min_uptime_bps, no_sublet, interruptible, ..Self::default() }
     }
 
     /// Whether every provider that this policy accepts is accepted by `other` too.
@@ -49,6 +52,7 @@ impl BidPolicy {
         let (own, theirs) = (&self.require, &other.require);
         self.min_uptime_bps >= other.min_uptime_bps
             && (self.no_sublet || !other.no_sublet)
+            && (other.interruptible || !self.interruptible)
             && theirs.claims.iter().all(|claim| own.claims.contains(claim))
             && (theirs.is_empty() || own.issuers.iter().all(|issuer| theirs.issuers.contains(issuer)))
     }

@@ -53,7 +53,7 @@ impl Extras {
 
     /// Gives a group the provider criteria of `policy`.
     pub fn set_providers(&mut self, group: &str, policy: &BidPolicy) {
-        if policy.is_selective() {
+        if policy.is_selective() || policy.interruptible {
             self.providers.insert(group.to_owned(), policy.provider_criteria());
         } else {
             self.providers.remove(group);

@@ -271,6 +271,9 @@ fn provider_properties(policy: &BidPolicy) -> Vec<(&'static str, Out)> {
     if policy.no_sublet {
         properties.push(("no_sublet", number(true)));
     }
+    if policy.interruptible {
+        properties.push(("interruptible", number(true)));
+    }
     properties
 }
 

@@ -10,16 +10,21 @@
 //!                 ── Function ───▶                 the same for a function; Replicas and AwaitRequest follow
 //!   a destination ── ImageFiles ─▶ the source      that build, if the destination has another
 //!   a validator   ── StopNotice ─▶ both parties
+//!   the buyer     ── Consent ────▶ a provider      before an ask for an interruptible offer
+//!   a wallet      ── RelayQuote ─▶ any peer        the fee for sending its deposit or withdrawal; Relay follows
+//!   a holder      ── EndSponsored ▶ its sponsor   end a lease whose provider does not
 //! ```
 
-use alloy_primitives::B256;
+use alloy_primitives::{Address, B256};
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    MoveOrder, Voucher,
+    MoveOrder, SignedCall, Voucher,
     function::{Load, ReplicaSet},
+    interruptible::SignedConsent,
     maintenance::MaintenanceNotice,
     ports::PortChange,
+    relay::{Direction, RelayQuote, SignedRelay},
     route::{Route, RouteStatus},
     stop::StopNotice,
 };
@@ -83,6 +88,19 @@ pub enum Inquiry {
         /// Which ports.
         change: PortChange,
     },
+    /// To a provider, by a buyer that is about to ask for an interruptible offer.
+    Consent(SignedConsent),
+    /// To any peer: its fee for sending such an order. The answer is [`Reply::RelayQuote`].
+    RelayQuote(Direction),
+    /// To a relayer: send this order. It answers once the order is mined, or refused.
+    Relay(Box<SignedRelay>),
+    /// To a voucher's sponsor, by its holder: send this close or reject. The answer is [`Reply::Sent`].
+    EndSponsored {
+        /// The voucher.
+        account: Address,
+        /// The call, signed by the holder.
+        call: SignedCall,
+    },
 }
 
 /// The answer to an [`Inquiry`]. The variants that [`MoveAnswer`](crate::MoveAnswer) has too are written as there.
@@ -107,6 +125,10 @@ pub enum Reply {
     Route(RouteStatus),
     /// A function's requests.
     Load(Load),
+    /// A relayer's fee.
+    RelayQuote(RelayQuote),
+    /// The call is made, by this transaction.
+    Sent(B256),
     /// Not now, and why.
     NotNow(String),
     /// Never, and why.

@@ -81,22 +81,42 @@ impl World {
 
     /// Starts a new node with 1,000 tokens in its wallet, and deposits `deposit` of them in the Market.
     pub async fn node(&self, name: &str, settings: &str, deposit: u128) -> anyhow::Result<Rc<Node>> {
-        let host = Host::new(name, u8::try_from(self.nodes.borrow().len() + 1)?);
-        let install = || Node::install(host.clone(), self.folder.path(), settings, &self.outside);
-        let node = Rc::new(sublet_base::simulation::on(Rc::new(host.clone()), install)?);
-        self.nodes.borrow_mut().push(Rc::clone(&node));
-        self.model().account(node.address).observe(true);
+        let node = self.install(name, settings, None)?;
         self.outside.chain.lock().fund(node.address);
-        let (_, process, chain) = &self.founder;
-        let (chain, gift) = (
-            chain.get().context("no contracts")?.clone(),
-            Call::Transfer { to: node.address, amount: 1_000 * TOKEN },
-        );
-        process.handle().spawn(async move { chain.execute(gift).await }).await??;
-        node.start()?;
-        self.until("the node's API", 60, || node.api().is_some()).await?;
+        self.give(node.address, 1_000).await?;
+        self.start(&node).await?;
         node.post("wallet/deposit", json!({ "amount": (deposit * TOKEN).to_string() })).await?;
         Ok(node)
+    }
+
+    /// Makes the home of a node that has nothing. It trades for `account`, or for its key's own.
+    pub(crate) fn install(
+        &self,
+        name: &str,
+        settings: &str,
+        account: Option<Address>,
+    ) -> anyhow::Result<Rc<Node>> {
+        let host = Host::new(name, u8::try_from(self.nodes.borrow().len() + 1)?);
+        let install = || Node::install(host.clone(), self.folder.path(), settings, &self.outside);
+        let mut node = sublet_base::simulation::on(Rc::new(host.clone()), install)?;
+        node.address = account.unwrap_or(node.address);
+        let node = Rc::new(node);
+        self.nodes.borrow_mut().push(Rc::clone(&node));
+        self.model().account(node.address).observe(true);
+        Ok(node)
+    }
+
+    pub(crate) async fn give(&self, to: Address, tokens: u128) -> anyhow::Result<()> {
+        let (_, process, chain) = &self.founder;
+        let (chain, gift) =
+            (chain.get().context("no contracts")?.clone(), Call::Transfer { to, amount: tokens * TOKEN });
+        process.handle().spawn(async move { chain.execute(gift).await }).await??;
+        Ok(())
+    }
+
+    pub(crate) async fn start(&self, node: &Node) -> anyhow::Result<()> {
+        node.start()?;
+        self.until("the node's API", 60, || node.api().is_some()).await
     }
 
     /// Returns whether a new second has begun.

@@ -3,7 +3,7 @@
   import Server from '@lucide/svelte/icons/server';
   import Wallet from '@lucide/svelte/icons/wallet';
 
-  import { short, size, time } from '../lib/format';
+  import { duration, short, size, time } from '../lib/format';
   import { cost } from '../lib/market';
   import { node } from '../lib/node.svelte';
   import { t } from '../lib/texts';
@@ -28,6 +28,10 @@
       <dd title={lease.image}>{lease.image?.split('@')[0] ?? t.none}</dd>
       <dt>{texts.region}</dt>
       <dd>{lease.region ?? texts.noRegion}</dd>
+      {#if lease.notice}
+        <dt>{t.provider.notice}</dt>
+        <dd>{duration(lease.notice)}</dd>
+      {/if}
       {#if mine}
         <dt>{texts.provider}</dt>
         <dd><ProviderName address={lease.provider} name={lease.provider_name} /></dd>

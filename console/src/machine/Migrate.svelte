@@ -32,7 +32,7 @@
   const { bid, offers, left, image } = untrack(() => {
     const bid = node.bids.find(({ id }) => id === lease.id);
     const image = `image=${lease.image?.split('@')[0]}`;
-    const allowed = forRent(node.offers ?? []).filter((offer) => (interruptible || !isInterruptible(offer)) && isAmong(offer.provider, node.voucher?.providers));
+    const allowed = forRent(node.offers ?? []).filter((offer) => (lease.notice || interruptible || !isInterruptible(offer)) && isAmong(offer.provider, node.voucher?.providers));
     const others = allowed.filter((offer) => offer.provider !== lease.provider && (!bid || covers(offer.unit, bid.unit)));
     const withImage = others.filter((offer) => offer.traits.includes(image));
     return { bid, offers: withImage.length ? withImage : others, left: Math.max(0, lease.funded_until - node.now), image };

@@ -18,6 +18,7 @@
 mod convert;
 mod enums;
 mod infra_revert;
+mod payment_revert;
 mod revert;
 mod revert_reason;
 mod second_revert;
@@ -35,6 +36,11 @@ pub use sol::{
         factory::Infra,
         governance::Governance,
         treasury::{ITreasury, IValidators as TreasuryVotes, Treasury},
+    },
+    payments::{
+        deposits::{Deposits, IDeposits},
+        reclaims::{IReclaims, Reclaims},
+        vouchers::{IMarket::Call as VoucherCall, IVouchers, Vouchers},
     },
     second::{
         application2::Application2, infra2::Infra2, sla2::Sla2, treasury2::Treasury2,

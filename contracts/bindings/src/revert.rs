@@ -8,7 +8,8 @@ use sublet_market::text::clean;
 
 use crate::{
     Access::AccessErrors, CloudToken::CloudTokenErrors, Market::MarketErrors, Sla::SlaErrors,
-    Validators::ValidatorsErrors, infra_revert, lease_state, revert_reason::MarketRevert, second_revert,
+    Validators::ValidatorsErrors, infra_revert, lease_state, payment_revert, revert_reason::MarketRevert,
+    second_revert,
 };
 
 /// Longest reason of a contract that is shown, in characters: whoever answers for the chain chooses it.
@@ -43,7 +44,7 @@ pub fn decode_revert(data: &[u8]) -> Option<MarketRevert> {
             text: plain(&format!("refused by the contract Validators: {error:?}")),
         });
     }
-    if let Some(refused) = second_revert::decode(data) {
+    if let Some(refused) = second_revert::decode(data).or_else(|| payment_revert::decode(data)) {
         return Some(refused);
     }
     if let Ok(Revert { reason }) = Revert::abi_decode(data) {

@@ -153,3 +153,30 @@ pub(crate) mod second {
         );
     }
 }
+
+/// Each in a module of its own: their ABIs name structs of the Market.
+pub(crate) mod payments {
+    pub mod deposits {
+        alloy::sol!(
+            #[derive(Debug, PartialEq, Eq)]
+            Deposits,
+            "../abi/Deposits.json"
+        );
+    }
+
+    pub mod vouchers {
+        alloy::sol!(
+            #[derive(Debug, PartialEq, Eq)]
+            Vouchers,
+            "../abi/Vouchers.json"
+        );
+    }
+
+    pub mod reclaims {
+        alloy::sol!(
+            #[derive(Debug, PartialEq, Eq)]
+            Reclaims,
+            "../abi/Reclaims.json"
+        );
+    }
+}

@@ -11,11 +11,16 @@ use crate::{BidPolicy, yaml::Node};
 pub(super) fn read(values: &Values<'_>, properties: &mut Fields<'_>) -> BidPolicy {
     let uptime = |text: &str| text.trim_end_matches('%').trim_end().parse::<Percent>();
     let min_uptime = properties.read("min_uptime", |node| values.parse(node, uptime));
-    let flag = |text: &str| text.to_lowercase().parse().map_err(|_| "no_sublet is true or false");
+    let mut flag = |name: &'static str| {
+        let parse = |text: &str| text.to_lowercase().parse().map_err(|_| format!("{name} is true or false"));
+        properties.read(name, |node| values.parse(node, parse)).unwrap_or_default()
+    };
+    let (no_sublet, interruptible) = (flag("no_sublet"), flag("interruptible"));
     BidPolicy {
         require: read_requirements(values, properties),
         min_uptime_bps: min_uptime.map_or(0, |percent| percent.0),
-        no_sublet: properties.read("no_sublet", |node| values.parse(node, flag)).unwrap_or_default(),
+        no_sublet,
+        interruptible,
         ..BidPolicy::default()
     }
 }

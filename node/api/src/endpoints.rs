@@ -17,6 +17,7 @@ mod market;
 mod money;
 mod node;
 mod parameter;
+mod payments;
 mod programs;
 mod serial;
 mod volumes;
@@ -34,6 +35,7 @@ pub use self::{
     market::*,
     money::*,
     node::*,
+    payments::*,
     programs::*,
     serial::*,
     volumes::*,
@@ -55,6 +57,7 @@ pub fn by_area() -> impl Iterator<Item = (&'static str, Vec<Description>)> {
         ("Serial console", serial::all()),
         ("Public addresses", addresses::all()),
         ("Wallet, usage and bills", money::all()),
+        ("Relayers, vouchers and interruptible leases", payments::all()),
         ("Deployments and applications", deployments::all()),
         ("Containers", workloads::all()),
         ("Functions", functions::all()),

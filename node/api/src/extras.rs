@@ -104,6 +104,9 @@ pub struct LeaseExtras {
     /// The provider's short name.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub provider_name: String,
+    /// The seconds of notice after which its provider may take it back, if it is interruptible.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub notice: Option<u32>,
 }
 
 /// `GET /v1/leases/{id}/total`

@@ -94,6 +94,9 @@ pub struct MachineLaunch {
     #[serde(with = "text_number")]
     #[schemars(with = "String")]
     pub max_rate: u64,
+    /// Whether interruptible offers are taken too.
+    #[serde(default)]
+    pub interruptible: bool,
 }
 
 /// What a launch consists of.

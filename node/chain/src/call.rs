@@ -8,9 +8,10 @@ use sublet_market::{Accept, Bid, MarketEvent, Migration, OrderSignature, Signed,
 
 use super::{deployment::Deployment, error::ChainError, version::Version};
 use crate::{
-    calldata::{self, signature_bytes},
+    calldata::{self, call_for, multicall, signature_bytes, split},
     event,
     grant::Grant,
+    payment_call::{PaymentCall, VOUCHERS, sponsored},
     receipt::Receipt,
     trust_call::TrustCall,
 };
@@ -214,6 +215,17 @@ pub enum Call {
     },
     /// As [`Call::Trust`], in the second version.
     Trust2(TrustCall),
+    /// Something of relayers, vouchers and interruptible leases.
+    Payment(PaymentCall),
+    /// As [`Call::For`], for a voucher's account.
+    Sponsored {
+        /// The voucher.
+        account: Address,
+        /// The signed call.
+        call: SignedCall,
+        /// What it is.
+        inner: Box<Self>,
+    },
 }
 
 impl Call {
@@ -253,6 +265,22 @@ impl Call {
             Self::Infra { data, .. } => calldata::name_of(data),
             Self::Trust(call) | Self::Trust2(call) => call.name(),
             Self::For { .. } => "callFor",
+            Self::Payment(call) => call.name(),
+            Self::Sponsored { inner, .. } => inner.name(),
+        }
+    }
+
+    /// Whether it is a call that needs a buyer's authority.
+    #[must_use]
+    pub fn is_buyers(&self) -> bool {
+        match self {
+            Self::Settle { .. }
+            | Self::Cancel { .. }
+            | Self::TopUp { .. }
+            | Self::Close { .. }
+            | Self::Reject { .. } => true,
+            Self::Batch { calls } => calls.iter().all(Self::is_buyers),
+            _ => false,
         }
     }
 
@@ -274,6 +302,8 @@ impl Call {
         let to = match self {
             Self::Trust(call) => return call.encode(deployment, Version::First),
             Self::Trust2(call) => return call.encode(deployment, Version::Second),
+            Self::Payment(call) => return call.encode(deployment),
+            Self::Sponsored { .. } => deployment.companion(VOUCHERS)?,
             Self::Approve { .. } | Self::Transfer { .. } => deployment.token,
             Self::Anchor { .. } => deployment.ledger()?,
             Self::RecordMove { .. } | Self::ActivateAndRecord { .. } => deployment.migrations()?,
@@ -339,8 +369,7 @@ impl Call {
             }
             Self::CreateOrganisation => Access::createOrganisationCall {}.abi_encode(),
             Self::SetMember { organisation, member, is_member } => {
-                let (organisation, member) = (*organisation, *member);
-                Access::setMemberCall { organisation, member, isMember_: *is_member }.abi_encode()
+                Access::setMemberCall::new((*organisation, *member, *is_member)).abi_encode()
             }
             Self::CreateCouncil { signers, needed } => {
                 Access::createCouncilCall { signers: signers.clone(), needed: *needed }.abi_encode()
@@ -350,31 +379,16 @@ impl Call {
             }
             Self::Infra { data, .. } => data.to_vec(),
             // Goes to contracts of its own: see `encode`.
-            Self::Trust(_) | Self::Trust2(_) => Vec::new(),
+            Self::Trust(_) | Self::Trust2(_) | Self::Payment(_) => Vec::new(),
+            Self::Sponsored { account, call, .. } => sponsored(*account, call),
             Self::For { call } => call_for(call),
         }
     }
 }
 
-fn call_for(SignedCall { call, signature }: &SignedCall) -> Vec<u8> {
-    Market::callForCall { request: call.into(), signature: signature_bytes(signature) }.abi_encode()
-}
-
 fn with_permit(coins: U256, deadline: u64, signature: &OrderSignature) -> Vec<u8> {
-    let (r, rest) = signature.as_bytes().split_at(32);
-    let (s, v) = rest.split_at(32);
-    Market::depositWithPermitCall {
-        amount: coins,
-        deadline: U256::from(deadline),
-        v: v[0],
-        r: B256::from_slice(r),
-        s: B256::from_slice(s),
-    }
-    .abi_encode()
-}
-
-fn multicall(calls: impl Iterator<Item = Vec<u8>>) -> Vec<u8> {
-    Market::multicallCall { data: calls.map(Into::into).collect() }.abi_encode()
+    let (v, r, s) = split(signature);
+    Market::depositWithPermitCall { amount: coins, deadline: U256::from(deadline), v, r, s }.abi_encode()
 }
 
 fn settlement(bid: &Signed<Bid>, accept: &Signed<Accept>) -> Vec<u8> {

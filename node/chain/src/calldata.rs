@@ -1,16 +1,30 @@
 //! Encodes arguments of contract calls, and names their functions.
 
 use alloy::sol_types::SolCall as _;
-use alloy_primitives::Bytes;
+use alloy_primitives::{B256, Bytes};
 use sublet_contracts::{
     Application::ApplicationCalls, Application2::Application2Calls, CloudToken, Credentials,
-    Governance::GovernanceCalls, IMigrations, Infra::InfraCalls, Migrations, Treasury::TreasuryCalls,
+    Governance::GovernanceCalls, IMigrations, Infra::InfraCalls, Market, Migrations, Treasury::TreasuryCalls,
 };
-use sublet_market::{Migration, OrderSignature};
+use sublet_market::{Migration, OrderSignature, SignedCall};
 
 /// A signature as the contracts take it.
 pub(crate) fn signature_bytes(signature: &OrderSignature) -> Bytes {
     Bytes::copy_from_slice(signature.as_bytes())
+}
+
+/// A signature as tokens take it: v, r and s.
+pub(crate) fn split(signature: &OrderSignature) -> (u8, B256, B256) {
+    let bytes = signature.as_bytes();
+    (bytes[64], B256::from_slice(&bytes[..32]), B256::from_slice(&bytes[32..64]))
+}
+
+pub(crate) fn call_for(SignedCall { call, signature }: &SignedCall) -> Vec<u8> {
+    Market::callForCall { request: call.into(), signature: signature_bytes(signature) }.abi_encode()
+}
+
+pub(crate) fn multicall(calls: impl Iterator<Item = Vec<u8>>) -> Vec<u8> {
+    Market::multicallCall { data: calls.map(Into::into).collect() }.abi_encode()
 }
 
 /// The contract's name of a function.

@@ -251,11 +251,11 @@ impl Chain {
         Ok(self.deployment().unit().base_units(allowance.saturating_to()))
     }
 
-    /// Whether `key` may act for `maker`.
+    /// Whether `key` may act for `maker`: as its operator, or as the holder of the voucher that it is.
     pub async fn is_operator(&self, maker: Address, key: Address) -> Result<bool, ChainError> {
         self.0
             .rpc
-            .view("Market.isOperator", self.0.deployment.market, Market::isOperatorCall { maker, key })
+            .view("Market.isOperator", self.0.deployment.signers(), Market::isOperatorCall { maker, key })
             .await
     }
 

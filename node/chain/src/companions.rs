@@ -50,6 +50,9 @@ pub(crate) static COMPANIONS: &[Companion] = &[
     companion!("application2", Application2, "treasury2"),
     companion!("infra2", Infra2, "application2", "governance"),
     companion!("sla2", Sla2, "validators2"),
+    companion!("deposits", Deposits),
+    companion!("vouchers", Vouchers),
+    companion!("reclaims", Reclaims, "vouchers"),
 ];
 
 impl Companion {

@@ -110,7 +110,7 @@ pub use relay::DepositDigests;
 pub use rpc::Head;
 pub use sender::{Fees, Flight, Journal, SendOptions};
 pub use sight::{EndpointSight, look_at_endpoint};
-pub use signed::read_errand;
+pub use signed::{read_end, read_errand};
 pub use time::{ChainTime, ManualTime, SeenHead};
 pub use track_record::{TrackRecord, TrackRecords};
 pub use transport::RpcTransport;

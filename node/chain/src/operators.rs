@@ -37,7 +37,7 @@ impl Chain {
             return Ok(vec![self.is_operator(*maker, *key).await?]);
         }
         let mut code = [&[PUSH4], Market::isOperatorCall::SELECTOR.as_slice(), &PROGRAM].concat();
-        code.extend(self.deployment().market.abi_encode());
+        code.extend(self.deployment().signers().abi_encode());
         pairs.iter().for_each(|pair| code.extend(pair.abi_encode()));
         let rpc = self.rpc();
         let request = TransactionRequest::default().with_deploy_code(code);

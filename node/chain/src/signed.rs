@@ -50,6 +50,13 @@ pub fn read_errand(data: &[u8]) -> Option<Call> {
     Some(Call::TopUp { id: top_up.id, secs: top_up.secs })
 }
 
+/// What a holder may have its sponsor send: the call, as long as it ends a lease.
+#[must_use]
+pub fn read_end(data: &[u8]) -> Option<Call> {
+    let close = Market::closeCall::abi_decode(data).map(|close| Call::Close { id: close.id });
+    close.or_else(|_| Market::rejectCall::abi_decode(data).map(|reject| Call::Reject { id: reject.id })).ok()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -4,10 +4,10 @@
 use alloy_primitives::U256;
 use sublet_market::{Accept, Bid, Migration, Signed};
 
-use super::{call::Call, client::Chain, error::ChainError, lease::LeaseView};
+use super::{call::Call, client::Chain, error::ChainError, lease::LeaseView, payment_call::PaymentCall};
 
 /// Wei in one unit of the native currency.
-const WEI: u128 = 1_000_000_000_000_000_000;
+pub(crate) const WEI: u128 = 1_000_000_000_000_000_000;
 
 /// What both sides lock, base units.
 fn locked(bid: &Signed<Bid>, accept: &Signed<Accept>) -> u128 {
@@ -42,6 +42,10 @@ impl Chain {
             | Call::Reject { id }
             | Call::ProviderClose { id }
             | Call::Finish { id } => self.lease(*id).await?.holds(),
+            Call::Sponsored { inner, .. } => return Box::pin(self.at_stake(inner, price)).await,
+            Call::Payment(PaymentCall::Relay(signed)) => {
+                self.deployment().unit().base_units(signed.order.fee)
+            }
             // What costs more than it brings is not worth it.
             Call::Trust(call) | Call::Trust2(call) => call.worth(),
             _ => 0,

@@ -9,7 +9,7 @@ use crate::{
     commands::{
         about, address, audit, bid, budget, console, containers::Containers, credential, deploy, events,
         everyday, grant, lease, leases, mcp, net, offer, org, peer, power, provider, rent, ssh_config,
-        status, token, top, usage, volumes, wallet,
+        status, token, top, usage, volumes, voucher, wallet,
     },
     completion::{Completions, MachineNames},
     context::{Context, default_home},
@@ -77,6 +77,9 @@ enum Command {
     /// Show balances, deposit, withdraw, and manage the wallet's keys.
     #[command(subcommand)]
     Wallet(wallet::Wallet),
+    /// Pay for other people's leases with vouchers.
+    #[command(subcommand)]
+    Voucher(voucher::Voucher),
     /// Check or drain this host, or show a provider's record.
     #[command(subcommand)]
     Provider(provider::Provider),
@@ -217,7 +220,8 @@ impl Cli {
                 Command::Volume(command) => Box::pin(command.run(&context)).await,
                 Command::Mcp => Box::pin(mcp::run(&context)).await,
                 Command::Wallet(command) => Box::pin(command.run(&context)).await,
-                Command::Provider(command) => command.run(&context).await,
+                Command::Voucher(command) => Box::pin(command.run(&context)).await,
+                Command::Provider(command) => Box::pin(command.run(&context)).await,
                 Command::Offer(command) => command.run(&context).await,
                 Command::Bid(command) => command.run(&context).await,
                 Command::Lease(command) => command.run(&context).await,

@@ -74,35 +74,38 @@ impl Leases {
 
     /// The lease that somebody means by an id, its first digits, or the name of a machine.
     pub(crate) async fn find(&self, text: &str) -> anyhow::Result<LeaseInfo> {
+        Ok(self.find_detailed(text).await?.base)
+    }
+
+    /// As [`Leases::find`], with its machine's details.
+    pub(crate) async fn find_detailed(&self, text: &str) -> anyhow::Result<FullLease> {
         if let Some(id) = ids::whole(text) {
-            return self.one(id).await;
+            return self.detailed(id).await;
         }
-        let mut all = self.all().await?;
+        let (mut all, mut extras): (Vec<_>, Vec<_>) =
+            self.all_detailed().await?.into_iter().map(|lease| (lease.base, lease.extras)).unzip();
         if let Some(found) = ids::pick(text, &ids::of_leases(&all))? {
-            return Ok(all.swap_remove(found));
+            return Ok(FullLease { base: all.swap_remove(found), extras: extras.swap_remove(found) });
         }
         if let Self::Node(client) = self {
             // One that was settled a moment ago: the node says what it waits for.
             if let Some(bid) = bid_of(client, text).await? {
-                return self.one(bid).await;
+                return self.detailed(bid).await;
             }
             if let Some(granted) = granted(client, text).await? {
-                return self.one(granted).await;
+                return self.detailed(granted).await;
             }
         }
         // The newest of this account's ended leases that had the name.
-        if let Some(ended) = all.into_iter().find(|lease| ids::was_called(lease, text)) {
-            return Ok(ended);
+        if let Some((base, extras)) =
+            all.into_iter().zip(extras).find(|(lease, _)| ids::was_called(lease, text))
+        {
+            return Ok(FullLease { base, extras });
         }
         Err(Refused(format!(
             "no lease begins with '{text}', and no machine has this name: see `sublet lease list`"
         ))
         .into())
-    }
-
-    /// As [`Leases::find`], with its machine's details.
-    pub(crate) async fn find_detailed(&self, text: &str) -> anyhow::Result<FullLease> {
-        self.detailed(if let Some(id) = ids::whole(text) { id } else { self.find(text).await?.id }).await
     }
 
     /// One lease.

@@ -109,7 +109,7 @@ pub(crate) fn of_node(state: &ApiState) -> Result<Vec<Condition>, EngineError> {
 }
 
 fn of_offers(provider: &Provider) -> Vec<Condition> {
-    const RETRY: &str = "correct the image or node.toml; a restart of the node tries again at once";
+    const RETRY: &str = "unless the host was only busy, correct the image or node.toml; a restart of the node tries again at once";
     let (refusals, mut faults, mut all) = (provider.refusals(), provider.image_faults(), Vec::new());
     for (series, reason) in refusals {
         let (severity, kind, why, remedy) = match reason {

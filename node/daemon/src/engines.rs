@@ -16,6 +16,7 @@ use sublet_engine::{
         credentials::Credentials,
         deployments::Deployments,
         functions::Functions,
+        interruptions,
         routes::Domains,
         storage::StorageHost,
         uptime::{self, Validator},
@@ -83,6 +84,7 @@ pub async fn start<F: Future<Output = Result<(P2p, mpsc::Receiver<Inbound>), P2p
     let core =
         Core::new(Ports { chain, p2p, store, ssh, restic }, shared, (wallet, config.wallet.maker), counters);
     core.refresh_maker(core.account.maker()).await?;
+    core.account.voucher_terms().await?;
     if !core.chain.signs_for(core.account.maker(), core.account.key()).await? {
         tracing::warn!(
             key = %core.account.key(),
@@ -123,7 +125,9 @@ fn assemble(
         (backend, config.selling(section, home), section.overflow.as_ref().and_then(OverflowConfig::settings))
     });
     let routes = section.and_then(|section| section.ingress.as_ref()?.routes(domains));
-    let services = Services::new(&core, home, credentials, &config.buying(), selling, routes, stop);
+    let gasless = config.gasless.settings(&config.chain);
+    let services =
+        Services::new(&core, home, credentials, (&config.buying(), gasless), selling, routes, stop);
     let (buyer, provider) = (Arc::clone(&services.buyer), services.provider.clone());
     let deployments = Deployments::new(
         Arc::clone(&core),
@@ -152,19 +156,8 @@ fn assemble(
 }
 
 fn spawn(state: &ApiState, inbound: mpsc::Receiver<Inbound>) -> Result<JoinSet<()>, NodeError> {
-    let ApiState {
-        core,
-        buyer,
-        deployments,
-        workloads,
-        functions,
-        provider,
-        services,
-        home,
-        config,
-        stop,
-        ..
-    } = state;
+    let ApiState { core, buyer, deployments, workloads, functions, provider, .. } = state;
+    let ApiState { services, home, config, stop, .. } = state;
     let cursor = core.store.cursor()?;
     let events = chain::watch(core.chain.clone(), cursor, watch_config(home, config), stop.clone());
     let mut tasks = JoinSet::new();
@@ -177,6 +170,8 @@ fn spawn(state: &ApiState, inbound: mpsc::Receiver<Inbound>) -> Result<JoinSet<(
     tasks.spawn(Arc::clone(&services.addresses).run(stop.clone()));
     tasks.spawn(Arc::clone(&services.volumes).run(stop.clone()));
     tasks.spawn(Arc::clone(&services.jobs).run());
+    tasks.spawn(Arc::clone(&services.sponsors).run(stop.clone()));
+    tasks.spawn(interruptions::run(Arc::clone(services), stop.clone()));
     if let Some(routes) = &services.routes {
         tasks.spawn(Arc::clone(routes).run(stop.clone()));
     }

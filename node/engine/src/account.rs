@@ -9,8 +9,8 @@ use std::{sync::Arc, time::Duration};
 use alloy_primitives::{Address, B256};
 use sublet_chain::{Balances, Call, Chain, ChainError, TxReport};
 use sublet_keys::WalletSigner;
-use sublet_market::{Order, OrderSignature, Signed, Token};
-use tokio::sync::Mutex;
+use sublet_market::{Order, OrderSignature, Signed, SignedCall, Token, sponsor::VoucherTerms};
+use tokio::sync::{Mutex, OnceCell};
 
 use super::{EngineError, counters::Counters};
 use crate::error::WalletError;
@@ -24,6 +24,9 @@ const DEPOSIT_TRIES: u32 = 8;
 /// The pause before it is tried again.
 const DEPOSIT_PAUSE: Duration = Duration::from_millis(500);
 
+/// How long a call that goes through a voucher holds, seconds.
+const SPONSORED_CALL_LIFE: u64 = 600;
+
 /// A maker's account and the key that acts for it.
 #[derive(Clone)]
 pub struct Account {
@@ -33,6 +36,8 @@ pub struct Account {
     counters: Option<Arc<Counters>>,
     /// One deposit at a time signs its permit.
     deposits: Arc<Mutex<()>>,
+    /// The terms of the voucher that the account is, if it is one, as they were first read.
+    voucher: Arc<OnceCell<Option<VoucherTerms>>>,
 }
 
 /// What an account has, and who acts for it.
@@ -51,7 +56,7 @@ impl Account {
     /// counted where there are counters.
     #[must_use]
     pub fn new(chain: Chain, maker: Address, wallet: WalletSigner, counters: Option<Arc<Counters>>) -> Self {
-        Self { chain, maker, wallet, counters, deposits: Arc::default() }
+        Self { chain, maker, wallet, counters, deposits: Arc::default(), voucher: Arc::default() }
     }
 
     /// The address of the key that signs and sends: the maker's own, or that of its operator.
@@ -233,7 +238,7 @@ impl Account {
     }
 
     /// Something, in whole coins of the token: the books have more decimals than some tokens.
-    fn require_payable(&self, amount: u128, what: &str) -> Result<(), EngineError> {
+    pub(crate) fn require_payable(&self, amount: u128, what: &str) -> Result<(), EngineError> {
         let token = self.token();
         let whole = token.base_units(token.coins(amount));
         if amount > 0 && whole == amount {
@@ -252,14 +257,52 @@ impl Account {
         .into())
     }
 
-    fn require_own_key(&self, command: &str) -> Result<(), EngineError> {
+    pub(crate) fn require_own_key(&self, command: &str) -> Result<(), EngineError> {
         let Some(key) = self.operator() else { return Ok(()) };
+        if self.known_voucher().is_some() {
+            return Err(WalletError::VoucherPaysOnlyLeases.into());
+        }
         Err(WalletError::OperatorCannotPay { key, maker: self.maker, command: command.to_owned() }.into())
     }
 
-    /// Sends, and counts how that ended.
-    pub(super) async fn execute(&self, call: Call) -> Result<TxReport, ChainError> {
+    /// The terms of the voucher that this key holds, if the account is one. Its end may have come earlier since.
+    ///
+    /// # Errors
+    /// The chain does not answer.
+    pub async fn voucher_terms(&self) -> Result<Option<&VoucherTerms>, ChainError> {
+        if self.operator().is_none() {
+            return Ok(None);
+        }
+        let read = async || Ok::<_, ChainError>(self.chain.voucher(self.maker).await?.map(|it| it.terms));
+        Ok(self.voucher.get_or_try_init(read).await?.as_ref())
+    }
+
+    /// The same without asking the chain. A node has asked before its engines start.
+    pub(crate) fn known_voucher(&self) -> Option<&VoucherTerms> {
+        self.voucher.get()?.as_ref()
+    }
+
+    /// Whether nobody can revoke this key's right to act for the account.
+    pub(crate) fn is_key_fixed(&self) -> bool {
+        self.operator().is_none() || self.known_voucher().is_some()
+    }
+
+    /// Signs a call of the Market, to be made for a voucher's account.
+    pub(crate) async fn through_voucher(&self, account: Address, inner: Call) -> Result<Call, ChainError> {
+        let call = self.chain.to_sign(&inner, self.chain.now().saturating_add(SPONSORED_CALL_LIFE));
+        let signature = self.sign_digest(call.digest(&self.chain.domain())).await?;
+        Ok(Call::Sponsored { account, call: SignedCall { call, signature }, inner: Box::new(inner) })
+    }
+
+    /// Sends a call, through the voucher if it spends one, and counts how that ended.
+    ///
+    /// # Errors
+    /// As [`Chain::execute`].
+    pub async fn execute(&self, mut call: Call) -> Result<TxReport, ChainError> {
         let name = call.name();
+        if call.is_buyers() && self.voucher_terms().await?.is_some() {
+            call = Box::pin(self.through_voucher(self.maker, call)).await?;
+        }
         let sent = self.chain.execute(call).await;
         if let Some(counters) = &self.counters {
             counters.transaction(name, &sent);

@@ -108,11 +108,24 @@ async fn take_in(
 fn take_request(lanes: &Lanes, services: Arc<Services>, inbound: InboundTunnel, stop: &CancellationToken) {
     let InboundTunnel { node, mut stream } = inbound;
     let (moving, routing, going) = (lanes.moves.clone(), lanes.routes.clone(), stop.clone());
-    let polls = lanes.polls.clone();
+    let (polls, relays) = (lanes.polls.clone(), lanes.relays.clone());
     // Who opens a stream and says nothing takes no place from those whose machines move.
     lanes.begun.spawn(node, stop, async move {
         match moves::request_on(&mut stream).await {
             None => {}
+            // It costs nothing, and an ask waits for it.
+            Some(Request::Inquiry(Inquiry::Consent(signed))) => {
+                services.provider.iter().for_each(|provider| provider.take_consent(node, signed.clone()));
+                moves::answer_with(&mut stream, &Reply::Noted).await;
+            }
+            Some(Request::Inquiry(
+                inquiry @ (Inquiry::RelayQuote(_) | Inquiry::Relay(_) | Inquiry::EndSponsored { .. }),
+            )) => {
+                relays.spawn(node, &going, async move {
+                    let reply = Box::pin(services.gasless.answer(inquiry)).await;
+                    moves::answer_with(&mut stream, &reply).await;
+                });
+            }
             Some(Request::Inquiry(
                 inquiry @ (Inquiry::Route(_)
                 | Inquiry::RemoveRoute { .. }
@@ -165,6 +178,8 @@ struct Lanes {
     routes: Lane,
     /// Owners that wait for their idle functions' next requests.
     polls: Lane,
+    /// Wallets without gas: each order costs a simulation, and waits for a block.
+    relays: Lane,
 }
 
 impl Default for Lanes {
@@ -182,6 +197,7 @@ impl Default for Lanes {
             moves: Lane::new("machines that move", 64, 16),
             routes: Lane::new("requests for routes", 128, 16),
             polls: Lane::new("waits for requests", 4_096, 32),
+            relays: Lane::new("requests to relay", 32, 2),
         }
     }
 }

@@ -1,28 +1,53 @@
 //! Calls about a lease that its buyer signs and its provider's node sends, for buyers that have tokens and no gas money.
 //!
-//! The contract takes such a call for the buyer's own, once. What the provider may refuse: then the buyer needs gas money
-//! after all, and what is at stake is the time that is paid for. Both ends of it are here.
+//! The contract takes such a call for the buyer's own, once. A provider may refuse or be gone, and sends no reject. The end of a
+//! lease then goes to another [`Courier`], because the time that is paid for is at stake.
 
 use std::time::Duration;
 
 use alloy_primitives::B256;
+use async_trait::async_trait;
 use sublet_chain::{Call, ChainError, TxReport};
-use sublet_market::{LeaseState, SignedCall, TradeRequest, TradeResponse};
+use sublet_market::{LeaseState, SignedCall, TradeRequest, TradeResponse, relay::LeaseEnd};
 use sublet_store::ChainLease;
 
-use super::Core;
+use super::{Core, EngineError};
 
 /// How long the sending node waits for a block before it answers: its own question has 20 s.
 pub(super) const BLOCK_LIMIT: Duration = Duration::from_secs(15);
+
+/// The service that has somebody other than the provider send the end of a lease.
+#[async_trait]
+pub(crate) trait Courier: Send + Sync {
+    async fn end_lease(&self, end: LeaseEnd) -> Result<TxReport, EngineError>;
+}
 
 impl Core {
     /// Makes a call about a lease: by a transaction of this node, or where it has no gas money and is the buyer, by one of
     /// its provider's.
     pub(super) async fn execute_about(&self, call: Call, id: B256) -> Result<TxReport, ChainError> {
         let is_errand = matches!(call, Call::Close { .. } | Call::TopUp { .. });
-        match self.account.execute(call.clone()).await {
+        let sent = match self.account.execute(call.clone()).await {
             Err(ChainError::GasMoney { .. }) if is_errand => self.have_it_sent(&call, id).await,
             done => done,
+        };
+        let is_unsent = matches!(sent, Err(ChainError::GasMoney { .. } | ChainError::NotSentFor { .. }));
+        let is_end = matches!(call, Call::Close { .. } | Call::Reject { .. });
+        let Some(courier) =
+            self.courier.get().and_then(std::sync::Weak::upgrade).filter(|_| is_unsent && is_end)
+        else {
+            return sent;
+        };
+        let end = LeaseEnd { lease: id, reject: matches!(call, Call::Reject { .. }) };
+        match courier.end_lease(end).await {
+            Ok(report) if report.events.iter().any(|event| event.lease() == Some(id)) => {
+                Ok(TxReport { call: call.name().to_owned(), ..report })
+            }
+            Ok(_) => sent,
+            Err(error) => {
+                tracing::warn!(lease = %id, %error, "nobody else sends the end of the lease");
+                sent
+            }
         }
     }
 

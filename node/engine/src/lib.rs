@@ -60,6 +60,7 @@ mod reservations;
 #[cfg(test)]
 pub(crate) mod samples;
 pub mod services;
+mod sponsored;
 pub mod ssh_client;
 pub mod stall;
 pub mod strangers;
@@ -137,6 +138,8 @@ pub struct Core {
     pub strangers: Strangers,
     /// Who may reserve of the balance now.
     pub(crate) turns: Turns,
+    /// Set once the services are there.
+    pub(crate) courier: std::sync::OnceLock<std::sync::Weak<dyn errands::Courier>>,
 }
 
 /// One bell for each loop of the engines.
@@ -188,6 +191,7 @@ impl Core {
             prices,
             strangers: Strangers::default(),
             turns: Turns::default(),
+            courier: std::sync::OnceLock::new(),
         })
     }
 

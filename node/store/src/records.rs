@@ -371,7 +371,12 @@ impl Purchase {
 
     /// What messages call its machine: its name, or the first digits of the lease's id.
     pub fn called(&self) -> String {
-        self.manifest.hostname.clone().unwrap_or_else(|| self.id.to_string().chars().take(10).collect())
+        // The name of a resold machine leads to the lease that was sold.
+        self.manifest
+            .hostname
+            .clone()
+            .filter(|_| self.serves.is_none())
+            .unwrap_or_else(|| self.id.to_string().chars().take(10).collect())
     }
 
     /// Whether it is for storage, and has no machine.

@@ -21,11 +21,23 @@ impl Buyer<'_> {
         budget: u64,
         options: Value,
     ) -> anyhow::Result<()> {
+        self.start_job_on(pool_machine(), name, tasks, budget, options).await
+    }
+
+    /// The same with this bid for each machine.
+    pub async fn start_job_on(
+        &self,
+        machine: Value,
+        name: &str,
+        tasks: &[(u64, u8)],
+        budget: u64,
+        options: Value,
+    ) -> anyhow::Result<()> {
         let input = self.world.folder().join(format!("{name}.input"));
         std::fs::write(&input, name)?;
         let task = |(number, (seconds, code)): (u32, &(u64, u8))| json!({ "name": number.to_string(), "input": input, "parameters": [seconds.to_string(), code.to_string()] });
         let mut request = json!({
-            "name": name, "command": ["work", "{1}", "{2}"], "machine": pool_machine(), "options": options,
+            "name": name, "command": ["work", "{1}", "{2}"], "machine": machine, "options": options,
             "out": self.world.folder().join(name), "budget": self.allow(name, budget),
         });
         request["tasks"] = (0..).zip(tasks).map(task).collect();

@@ -4,6 +4,7 @@ pub(crate) mod buyer;
 pub(crate) mod deployments;
 mod functions;
 mod jobs;
+mod payers;
 pub(crate) mod provider;
 pub(crate) mod shopping;
 mod workloads;

@@ -62,6 +62,16 @@ mod pages {
     }
 
     #[test]
+    fn paying_runs_as_typed() {
+        run_page("docs/workloads/paying.md").finish();
+    }
+
+    #[test]
+    fn interruptible_runs_as_typed() {
+        run_page("docs/workloads/interruptible.md").finish();
+    }
+
+    #[test]
     fn federation_runs_as_typed() {
         run_page("docs/workloads/migration.md").finish();
     }

@@ -9,6 +9,7 @@ use sublet_market::{
 use super::declare::endpoints;
 use crate::{
     extras::{FocusOptions, FullBill, FullWallet},
+    payments::FullTransaction,
     schema,
     types::{
         AnchorInfo, Bill, BudgetInfo, FaucetGift, MoveTokens, Operator, SendTokens, SetBudget, Transaction,
@@ -25,9 +26,9 @@ endpoints! {
     /// Move tokens into the Market
     /// - request: `{"amount":"…"}`
     /// - response: list of Transaction: one `depositWithPermit`, which lets the Market take exactly that amount once, or
-    ///   `approve` and `deposit` if the token has no permits
+    ///   `approve` and `deposit` if the token has no permits, or one `relayDeposit` with `relayed` if the wallet has no gas
     /// - command: `sublet wallet deposit`
-    deposit(): POST "/v1/wallet/deposit", needs Wallet, body MoveTokens => Json Vec<Transaction>;
+    deposit(): POST "/v1/wallet/deposit", needs Wallet, body MoveTokens => Json Vec<FullTransaction> as Vec<Transaction>;
 
     /// Get free tokens and gas on a development chain
     /// - request: `{"amount":"…"}`
@@ -39,7 +40,7 @@ endpoints! {
     /// - request: `{"amount":"…"}`
     /// - response: list of Transaction
     /// - command: `sublet wallet withdraw`
-    withdraw(): POST "/v1/wallet/withdraw", needs Wallet, body MoveTokens => Json Vec<Transaction>;
+    withdraw(): POST "/v1/wallet/withdraw", needs Wallet, body MoveTokens => Json Vec<FullTransaction> as Vec<Transaction>;
 
     /// Send tokens of the wallet to another account
     /// - request: `{"to":"0x…","amount":"…"}`

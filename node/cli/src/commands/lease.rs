@@ -192,6 +192,9 @@ async fn published_ports(context: &Context, leases: &Leases, lease: &FullLease) 
 
 fn show(lease: &FullLease, published: &[PublishedPort]) -> String {
     let extras = &lease.extras;
+    let notice = |seconds: u32| {
+        format!("after a notice of {}", sublet_market::amount::format_duration(seconds.into()))
+    };
     let addresses = extras.addresses.iter().cloned();
     let addresses = addresses.chain(published.iter().map(|one| format!("{} (port {})", one.at, one.port)));
     let mut rows = vec![
@@ -202,6 +205,7 @@ fn show(lease: &FullLease, published: &[PublishedPort]) -> String {
         ("size", extras.size.as_ref().map(values::describe).unwrap_or_default()),
         ("image", extras.image.clone().unwrap_or_default()),
         ("region", lease.region.clone().unwrap_or_default()),
+        ("interruptible", extras.notice.map(notice).unwrap_or_default()),
         ("addresses", addresses.collect::<Vec<_>>().join(", ")),
         ("private address", extras.private_address.map(|address| address.to_string()).unwrap_or_default()),
         ("open ports", values::port_list(&lease.ports, &lease.udp_ports)),

@@ -3,7 +3,9 @@
 
 use alloy_primitives::Address;
 use sublet_api::{
+    client::ApiClient,
     extras::FullWallet,
+    payments::{FullTransaction, VoucherInfo},
     types::{self, Amount, MoveTokens, OfferInfo, OffersWanted, SendTokens, Transaction, Wallet},
 };
 use sublet_market::Token;
@@ -26,10 +28,14 @@ pub(crate) enum Move {
 }
 
 impl Target {
-    async fn carry_out(&self, change: Move) -> anyhow::Result<Vec<Transaction>> {
-        Ok(match (self, change) {
-            (Self::Node(client), Move::Deposit(amount)) => client.deposit(&tokens(amount)).await?,
-            (Self::Node(client), Move::Withdraw(amount)) => client.withdraw(&tokens(amount)).await?,
+    async fn carry_out(&self, change: Move) -> anyhow::Result<Vec<FullTransaction>> {
+        let sent: Vec<Transaction> = match (self, change) {
+            (Self::Node(client), Move::Deposit(amount)) => {
+                return Ok(client.deposit(&tokens(amount)).await?);
+            }
+            (Self::Node(client), Move::Withdraw(amount)) => {
+                return Ok(client.withdraw(&tokens(amount)).await?);
+            }
             (Self::Node(client), Move::Send { to, amount }) => {
                 client.send_tokens(&SendTokens { to, amount: Amount(amount) }).await?
             }
@@ -38,8 +44,21 @@ impl Target {
             (Self::Chain(sender), Move::Withdraw(amount)) => sender.withdraw(amount).await?,
             (Self::Chain(sender), Move::Send { to, amount }) => sender.send(to, amount).await?,
             (Self::Chain(sender), Move::Operator(operator)) => sender.set_operator(&operator).await?,
-        })
+        };
+        Ok(sent.into_iter().map(Into::into).collect())
     }
+}
+
+/// Says what a relayer took, if one has sent a transaction.
+pub(crate) fn note_relay_fee(sent: &[FullTransaction]) {
+    for relayed in sent.iter().filter_map(|tx| tx.extras.relayed) {
+        note(format_args!("a peer has sent it for {}, because the wallet has no gas", relayed.fee.about()));
+    }
+}
+
+/// The voucher that a node spends. An older node, which cannot say, spends none.
+pub(crate) async fn held_voucher(client: &ApiClient) -> Option<VoucherInfo> {
+    client.held_voucher().await.ok()?.voucher
 }
 
 fn tokens(amount: u128) -> MoveTokens {
@@ -136,8 +155,10 @@ async fn carry_out(context: &Context, target: &Target, change: Move) -> anyhow::
         if done.is_empty() {
             return "nothing to do: already in place".to_owned();
         }
-        let line = |tx: &Transaction| {
-            format!("{:<11} {}  fee {}  block {}", tx.call, short(&tx.tx), native.format(tx.fee.0), tx.block)
+        let line = |tx: &FullTransaction| {
+            let fee =
+                tx.extras.relayed.map_or_else(|| native.format(tx.fee.0), |relayed| relayed.fee.about());
+            format!("{:<11} {}  fee {fee}  block {}", tx.call, short(&tx.tx), tx.block)
         };
         done.iter().map(line).collect::<Vec<_>>().join("\n")
     })

@@ -36,6 +36,10 @@ pub(crate) enum Provider {
         #[arg(long)]
         wait: bool,
     },
+    /// Take an interruptible machine back, after its notice and at no cost.
+    ///
+    /// The notice goes on chain at once. When it has run out, the node closes the lease and removes the machine.
+    Reclaim(super::reclaim::Reclaim),
     /// Sell again after `drain`.
     Resume,
     /// Plan and audit an AWS account whose instances are sold.
@@ -53,13 +57,14 @@ impl Provider {
             Self::Show { provider } => provider_record::show(context, &provider).await,
             Self::Check => host::check(context).await,
             Self::Drain { wait } => drain(context, wait).await,
+            Self::Reclaim(reclaim) => reclaim.run(context).await,
             Self::Resume => {
                 let drain: FullDrain = context.client()?.stop_drain().await?;
                 context.output.print(&drain, |_| "this host sells again".to_owned())
             }
             #[cfg(feature = "aws")]
             Self::Aws(command) => Box::pin(command.run(context)).await,
-            Self::Incus(command) => command.run(context).await,
+            Self::Incus(command) => Box::pin(command.run(context)).await,
         }
     }
 }

@@ -83,6 +83,9 @@ pub(crate) struct StartArgs {
     /// Refuse resold machines, whose offers have the trait sublet=yes.
     #[arg(long, help_heading = "Machine")]
     no_sublet: bool,
+    /// Also take interruptible offers: they are cheaper, and their provider may take the machine back after a notice.
+    #[arg(long, help_heading = "Machine")]
+    interruptible: bool,
     /// What to do if the machine is unreachable, or its provider gives the lease up.
     #[arg(long, default_value = "end", value_parser = values::on_failure(), value_name = "ACTION", help_heading = "Behaviour")]
     on_failure: OnFailure,
@@ -114,6 +117,7 @@ impl StartArgs {
         policy.require = self.require.requirements();
         policy.min_uptime_bps = self.min_uptime;
         policy.no_sublet = self.no_sublet;
+        policy.interruptible = self.interruptible;
         policy.on_failure = self.on_failure;
         policy.allow_evacuation = self.allow_evacuation;
         policy.top_up_budget = self.auto_top_up;

@@ -125,6 +125,14 @@ async fn node_status(client: &ApiClient, needs: &mut Vec<Condition>) -> anyhow::
     }
 }
 
+fn node_stopped(context: &Context, running: usize) -> Condition {
+    let (what, severity) = match running {
+        0 => ("the node does not run".to_owned(), Severity::Warning),
+        running => (format!("the node does not run, so {running} leases are unattended"), Severity::Problem),
+    };
+    condition(severity, ("node_stopped", ""), what, context.command("node start"))
+}
+
 /// Looks at the node, the chain and what this home remembers.
 pub(crate) async fn look(context: &Context) -> anyhow::Result<Standing> {
     let mut needs = Vec::new();
@@ -143,13 +151,7 @@ pub(crate) async fn look(context: &Context) -> anyhow::Result<Standing> {
     };
     let running = leases.iter().filter(|lease| lease.ended.is_none()).count();
     if client.is_none() {
-        let (what, severity) = match running {
-            0 => ("the node does not run".to_owned(), Severity::Warning),
-            running => {
-                (format!("the node does not run, so {running} leases are unattended"), Severity::Problem)
-            }
-        };
-        needs.push(condition(severity, ("node_stopped", ""), what, context.command("node start")));
+        needs.push(node_stopped(context, running));
     }
     // Without the chain nobody knows what there is.
     let wallet = if node.is_some() || client.is_none() {
@@ -171,6 +173,7 @@ pub(crate) async fn look(context: &Context) -> anyhow::Result<Standing> {
     let wallet = wallet.ok();
     needs.extend(wallet.iter().flat_map(|wallet| of_wallet(wallet, running)));
     excuse_free_gas(context, &mut needs).await;
+    of_voucher(client.as_ref().filter(|_| wallet.is_some()), &mut needs).await;
     let (mut offers, mut volumes) = (0, Vec::new());
     if let (Some(client), Some(node)) = (&client, &node) {
         needs.extend(of_node(node));
@@ -220,6 +223,19 @@ fn of_node(node: &Status) -> Vec<Condition> {
         ));
     }
     needs
+}
+
+/// A voucher's holder has no gas and cannot deposit, and needs neither.
+async fn of_voucher(client: Option<&ApiClient>, needs: &mut Vec<Condition>) {
+    let Some(client) = client else { return };
+    let Some(voucher) = money::held_voucher(client).await else { return };
+    let count = needs.len();
+    needs.retain(|need| need.kind != "below_floor");
+    if voucher.ended || needs.len() < count {
+        let what = if voucher.ended { "the voucher has ended" } else { "the voucher is used up" };
+        needs.push(warning("voucher_over", what, "ask its sponsor for another one"));
+    }
+    needs.retain(|need| need.kind != "gas_low");
 }
 
 fn of_wallet(wallet: &Wallet, running: usize) -> Vec<Condition> {

@@ -2,10 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use sublet_api::{
-    client::{ApiClient, ClientError},
-    types::Condition,
-};
+use sublet_api::client::{ApiClient, if_supported};
 
 use crate::{errors::Refused, output::note};
 
@@ -19,11 +16,7 @@ const PATIENCE: Duration = Duration::from_secs(900);
 pub(crate) async fn wait(client: &ApiClient, series: &str) -> anyhow::Result<()> {
     let (started, mut is_told) = (Instant::now(), false);
     while started.elapsed() < PATIENCE {
-        let conditions: Vec<Condition> = match client.conditions().await {
-            // A running node of an earlier release has neither the route nor trial boots.
-            Err(ClientError::Refused(no)) if no.code == "not_found" => return Ok(()),
-            all => all?,
-        };
+        let Some(conditions) = if_supported(client.conditions().await)? else { return Ok(()) };
         let find = |kind: &str| conditions.iter().find(|one| one.kind == kind && one.subject == series);
         if let Some(failed) = find("trial_boot_failed") {
             client.cancel_offer(series).await?;

@@ -106,6 +106,12 @@ pub fn with_slow_boots(config: &str) -> String {
     config.replace(table, &format!("{table}boot_timeout = \"9m\"\nstop_timeout = \"2m\"\n"))
 }
 
+/// A `node.toml` whose node sends the deposits and withdrawals of wallets without gas.
+pub fn relaying(config: &str) -> String {
+    let price = format!("[chain]\nnative_price = \"10 {}\"\n", sublet_market::Token::adopted());
+    config.replacen("[chain]\n", &price, 1) + "\n[gasless]\nrelay = true\n"
+}
+
 /// Posts an offer through a provider's node.
 pub(super) async fn post_offer(node: &NodeProcess, offer: &PostOffer) -> Result<(), ProcessError> {
     node.client()?.post_offer(offer).await?;
@@ -140,7 +146,7 @@ pub fn offer_of(unit: Resources, price_per_second: u64, burn: bool) -> PostOffer
 pub async fn deposit(node: &NodeProcess, amount: u128) -> Result<Vec<Transaction>, DevnetError> {
     let body = MoveTokens { amount: Amount(amount) };
     let client = node.client().map_err(ProcessError::Api)?;
-    Ok(client.deposit(&body).await.map_err(ProcessError::Api)?)
+    Ok(client.deposit(&body).await.map_err(ProcessError::Api)?.into_iter().map(|sent| sent.base).collect())
 }
 
 /// An images folder in which the demo's image has another name.

@@ -1,8 +1,8 @@
 //! The network of `sublet devnet`, on which the manual's examples run.
 //!
 //! It has the demo's three small [sellers](SELLERS), which are also validators, a buyer, and two equal hosts. The
-//! hosts fit the default size of `sublet rent`, offer every image of the images folder, have ingress on loopback and
-//! promise uptime. Machines can migrate between them.
+//! hosts fit the default size of `sublet rent`, offer every image of the images folder, have ingress on loopback, relay
+//! for wallets without gas and promise uptime. Machines can migrate between them.
 
 use std::{fs, path::Path, time::Duration};
 
@@ -26,7 +26,7 @@ use super::{
     CONFIRMATIONS, Devnet, DevnetError, DevnetOptions, NodeProcess,
     market::{
         BUYER_FUNDS, SELLER_FUNDS, SELLERS, SLOW_START, deposit, emulated_host, ingress_sections, offer_of,
-        post_offer, storage_offer, with_slow_boots,
+        post_offer, relaying, storage_offer, with_slow_boots,
     },
 };
 use crate::offline::{
@@ -64,6 +64,7 @@ struct Member {
     /// What it deposits in the Market, in base units.
     funds: u128,
     is_validator: bool,
+    relays: bool,
     provider: Option<ProviderSetup>,
     /// Further sections of its `node.toml`.
     sections: String,
@@ -76,6 +77,7 @@ impl Member {
             key: PrivateKeySigner::random(),
             funds,
             is_validator: false,
+            relays: false,
             provider,
             sections: String::new(),
         }
@@ -157,7 +159,7 @@ fn members(net: &Devnet, images: &Path) -> anyhow::Result<Vec<Member>> {
     };
     for host in HOSTS {
         let member = Member::new(host, SELLER_FUNDS, Some(emulated_host(images.to_path_buf(), capacity)));
-        members.push(Member { sections: ingress_sections(host, free_port()?), ..member });
+        members.push(Member { sections: ingress_sections(host, free_port()?), relays: true, ..member });
     }
     Ok(members)
 }
@@ -202,11 +204,8 @@ fn spawn(net: &mut Devnet, member: &Member, bootstrap: Vec<String>) -> anyhow::R
         ..Setup::default()
     };
     init(&home, &setup)?;
-    write_atomic(
-        &home.config(),
-        &(with_slow_boots(&fs::read_to_string(home.config())?) + &member.sections),
-        0o600,
-    )?;
+    let config = with_slow_boots(&fs::read_to_string(home.config())?) + &member.sections;
+    write_atomic(&home.config(), &if member.relays { relaying(&config) } else { config }, 0o600)?;
     let node = NodeProcess::spawn(member.name, &net.binary, home, None)?;
     net.remains.nodes.push(node.clone());
     Ok(node)

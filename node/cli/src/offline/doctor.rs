@@ -72,7 +72,10 @@ async fn network_and_money(context: &Context, config: &Config) -> anyhow::Result
         found.push(doctor::clock(best.head.timestamp, wall::unix_seconds()));
         match crate::commands::money::holdings(context).await {
             Ok(wallet) => {
-                found.push(doctor::gas(&wallet, best.gas_price_wei));
+                // A voucher's holder needs no gas.
+                if wallet.operator.is_none() || !context.spends_voucher().await {
+                    found.push(doctor::gas(&wallet, best.gas_price_wei));
+                }
                 found.push(doctor::funds(&wallet, sells));
             }
             Err(error) => found.push(Finding::of(

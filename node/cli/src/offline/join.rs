@@ -17,6 +17,7 @@ use sublet_keys::{
 };
 
 use super::{
+    network_file::NetworkFile,
     network_source,
     setup::{Setup, init},
     unlock::{self, PassphraseArgs},
@@ -65,12 +66,11 @@ impl MarketArgs {
     /// Chain, contracts and first peers: those of the network file, unless others are given.
     pub(crate) async fn setup(&self) -> anyhow::Result<Setup> {
         let defaults = Setup::default();
-        let listen = if self.listen.is_empty() { free_listen() } else { self.listen.clone() };
         let Some(source) = &self.network else {
             return Ok(Setup {
                 rpc_url: self.rpc_url.clone().unwrap_or(defaults.rpc_url),
                 bootstrap: self.bootstrap.clone(),
-                listen,
+                listen: self.listen(),
                 ..Setup::of_market(self.deployment.as_deref().map(Deployment::read).transpose()?)
             });
         };
@@ -81,18 +81,27 @@ impl MarketArgs {
                 file.publisher
             ));
         }
+        Ok(self.setup_of(file))
+    }
+
+    fn listen(&self) -> Vec<String> {
+        if self.listen.is_empty() { free_listen() } else { self.listen.clone() }
+    }
+
+    /// The same for a network file that is read already.
+    pub(crate) fn setup_of(&self, file: NetworkFile) -> Setup {
         let network = file.network.clone();
         // From now on amounts are in its token.
         network.deployment.unit().adopt();
         let mut rpc_urls = self.rpc_url.iter().cloned().chain(network.rpc_urls);
-        Ok(Setup {
-            rpc_url: rpc_urls.next().unwrap_or(defaults.rpc_url),
+        Setup {
+            rpc_url: rpc_urls.next().unwrap_or(Setup::default().rpc_url),
             fallback_rpc_urls: rpc_urls.collect(),
             bootstrap: self.bootstrap.iter().cloned().chain(network.bootstrap).collect(),
             network: Some(file),
-            listen,
+            listen: self.listen(),
             ..Setup::of_market(Some(network.deployment))
-        })
+        }
     }
 }
 

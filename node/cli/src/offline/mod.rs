@@ -40,6 +40,7 @@ pub(crate) mod stored_leases;
 pub(crate) mod unlock;
 pub(crate) mod up;
 mod usage_verifier;
+pub(crate) mod voucher_code;
 
 pub use sublet_adapter_hypervisor::starts_machine;
 pub(crate) use sublet_adapter_hypervisor::{KEEPER_COMMAND, keep_machine};

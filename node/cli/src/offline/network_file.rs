@@ -186,7 +186,7 @@ impl NetworkFile {
 }
 
 #[cfg(test)]
-mod tests {
+pub(super) mod tests {
     use std::collections::BTreeMap;
 
     use alloy_primitives::{Address, B256};
@@ -195,7 +195,7 @@ mod tests {
 
     use super::*;
 
-    fn network() -> Network {
+    pub(in crate::offline) fn network() -> Network {
         let params = Params { fee_bps: 100, hold: 600, notice: 60, half_life_days: 90, reject_bps: 2_500 };
         let code_hashes = CodeHashes { token: B256::repeat_byte(4), market: B256::repeat_byte(5) };
         Network {

@@ -92,6 +92,12 @@ impl Context {
         Ok(wallet.into())
     }
 
+    /// Whether the chain says that this home's account is a voucher.
+    pub(crate) async fn spends_voucher(&self) -> bool {
+        let voucher = async { anyhow::Ok(self.reader().await?.1.voucher(self.maker().await?).await?) };
+        matches!(Box::pin(voucher).await, Ok(Some(_)))
+    }
+
     pub(crate) async fn is_operator_on_chain(&self, key: Address) -> anyhow::Result<bool> {
         Ok(self.reader().await?.1.is_operator(self.maker().await?, key).await?)
     }

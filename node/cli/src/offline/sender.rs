@@ -16,7 +16,7 @@ use sublet_daemon::{
     },
     node::connect_chain,
 };
-use sublet_engine::{account::Account, buyer::fund::check_top_up};
+use sublet_engine::{EngineError, account::Account, buyer::fund::check_top_up, error::Kind};
 use sublet_store::{ClosedStore, Ending};
 
 use super::{reader::chain_options, unlock::PassphraseArgs};
@@ -44,15 +44,16 @@ impl Sender {
         .await?;
         let maker = config.wallet.maker.unwrap_or(chain.address());
         let account = Account::new(chain.clone(), maker, wallet, None);
+        account.voucher_terms().await?;
         Ok(Self { chain, account })
     }
 
     pub(crate) async fn deposit(&self, amount: u128) -> anyhow::Result<Vec<Transaction>> {
-        Ok(transactions(&self.account.deposit(amount).await?))
+        Ok(transactions(&self.account.deposit(amount).await.map_err(with_relay_hint)?))
     }
 
     pub(crate) async fn withdraw(&self, amount: u128) -> anyhow::Result<Vec<Transaction>> {
-        Ok(transactions(&self.account.withdraw(amount).await?))
+        Ok(transactions(&self.account.withdraw(amount).await.map_err(with_relay_hint)?))
     }
 
     pub(crate) async fn send(&self, to: Address, amount: u128) -> anyhow::Result<Vec<Transaction>> {
@@ -77,7 +78,7 @@ impl Sender {
         );
         let free = chain.maker(maker).await?.free;
         check_top_up(id, &lease, secs, chain.now(), free, "")?;
-        let report = chain.execute(Call::TopUp { id, secs }).await?;
+        let report = self.account.execute(Call::TopUp { id, secs }).await?;
         note(NOT_STORED);
         Ok((transaction(&report.call, &report), u64::from(lease.funded_until) + u64::from(secs)))
     }
@@ -105,8 +106,16 @@ impl Sender {
             "providerClose" => Call::ProviderClose { id },
             _ => Call::Close { id },
         };
-        let report = self.chain.execute(call).await?;
+        let report = self.account.execute(call).await?;
         note(NOT_STORED);
         Ok(EndedLease::Sent(transaction(&report.call, &report)))
     }
+}
+
+/// Relayers are peers, which only a running node reaches.
+fn with_relay_hint(error: EngineError) -> EngineError {
+    if error.kind() == Kind::Gas {
+        note("note: a running node can have a peer send this for a fee in the token: `sublet up`");
+    }
+    error
 }

@@ -9,8 +9,10 @@ use sublet_api::{
     client::ApiClient,
     types::{Amount, MoveTokens, Status, Wallet},
 };
+use sublet_base::home::write_atomic;
 use sublet_chain::{ChainError, Deployment};
 use sublet_daemon::config::Config;
+use sublet_keys::NewWallet;
 
 use super::{
     background::{self, NodeArgs},
@@ -18,8 +20,15 @@ use super::{
     join::{MarketArgs, WalletArgs, make_home, passphrase_of},
     network_file::NetworkFile,
     setup::Setup,
+    voucher_code::VoucherCode,
 };
-use crate::{context::Context, errors::Refused, output::note, values};
+use crate::{
+    commands::money::{held_voucher, note_relay_fee},
+    context::Context,
+    errors::Refused,
+    output::note,
+    values,
+};
 
 /// Where others sell, the first comparison of books takes a second or two; where nobody does, nobody waits for long.
 const HEAR_OFFERS: Duration = Duration::from_secs(10);
@@ -38,30 +47,33 @@ pub(crate) struct Up {
     #[arg(long, default_value = "10", value_parser = values::amount)]
     #[arg(value_name = "AMOUNT", help_heading = "Price and funds")]
     deposit: u128,
+    /// Join with a sponsor's voucher: its code or link names the market, and pays for leases.
+    #[arg(long, env = "SUBLET_VOUCHER", hide_env_values = true, value_name = "CODE")]
+    #[arg(conflicts_with_all = ["network", "deployment", "wallet_key", "keystore", "maker"], help_heading = "Price and funds")]
+    voucher: Option<String>,
     #[command(flatten)]
     node: NodeArgs,
 }
 
 impl Up {
     pub(crate) async fn run(self, context: &Context) -> anyhow::Result<()> {
+        let code = self.voucher.as_deref().map(VoucherCode::decode).transpose()?;
         let typed = if context.home.config().exists() {
-            self.require_same_market(context).await?;
+            self.require_same_market(context, code.as_ref()).await?;
             None
         } else {
-            if !self.market.names_one() {
-                return Err(Refused(format!(
-                    "{} is not a home yet, and a new one needs a market: `sublet up --network FILE|URL`, with the network \
-                     file of its publisher; `sublet devnet` runs a market on this machine",
-                    context.home.path().display()
-                ))
-                .into());
-            }
-            let market = self.market.setup().await?;
-            let wallet = self.wallet.wallet().await?;
-            let typed = passphrase_of(&wallet);
-            let passphrase_file = self.wallet.passphrase.passphrase_file.clone();
-            let setup = Setup { wallet, passphrase_file, maker: self.wallet.maker, ..market };
+            let sponsor = code.as_ref().map(|code| code.sponsor_node);
+            let setup = self.setup(context, code).await?;
+            let typed = passphrase_of(&setup.wallet);
             make_home(context, setup).await?;
+            if let Some(node) = sponsor {
+                let config = std::fs::read_to_string(context.home.config())?;
+                write_atomic(
+                    &context.home.config(),
+                    &format!("{config}\n[gasless]\nsponsor = \"{node}\"\n"),
+                    0o600,
+                )?;
+            }
             typed
         };
         note("starting the node…");
@@ -90,9 +102,38 @@ impl Up {
         })
     }
 
-    /// A home stays on its market.
-    async fn require_same_market(&self, context: &Context) -> anyhow::Result<()> {
+    /// What a new home is made of.
+    async fn setup(&self, context: &Context, code: Option<VoucherCode>) -> anyhow::Result<Setup> {
+        let passphrase_file = self.wallet.passphrase.passphrase_file.clone();
+        if let Some(code) = code {
+            let market = self.market.setup_of(code.market.load().await?);
+            // The code is the key, so a passphrase is used only if one is given.
+            let wallet =
+                NewWallet::Key { key: Some(code.key), passphrase: self.wallet.passphrase.given(None)? };
+            return Ok(Setup { wallet, passphrase_file, maker: Some(code.account), ..market });
+        }
+        if !self.market.names_one() {
+            return Err(Refused(format!(
+                "{} is not a home yet, and a new one needs a market: `sublet up --network FILE|URL`, with the network \
+                 file of its publisher; `sublet devnet` runs a market on this machine",
+                context.home.path().display()
+            ))
+            .into());
+        }
+        let market = self.market.setup().await?;
+        Ok(Setup { wallet: self.wallet.wallet().await?, passphrase_file, maker: self.wallet.maker, ..market })
+    }
+
+    /// A home stays on its market, and with its account.
+    async fn require_same_market(&self, context: &Context, code: Option<&VoucherCode>) -> anyhow::Result<()> {
         let config = Config::load(&context.home)?;
+        if code.is_some_and(|code| config.wallet.maker != Some(code.account)) {
+            let home = context.home.path().display();
+            let problem = format!(
+                "{home} spends another account: a voucher needs a home of its own, chosen with --home"
+            );
+            return Err(Refused(problem).into());
+        }
         if !self.market.names_one() {
             return Ok(());
         }
@@ -110,6 +151,14 @@ impl Up {
         let missing = |wallet: &Wallet| self.deposit.saturating_sub(wallet.free.0);
         // Only the maker's own home moves its tokens.
         if wallet.operator.is_some() {
+            if let Some(voucher) = held_voucher(client).await {
+                let end = if voucher.ended { "has ended, on" } else { "pays for leases until" };
+                note(format_args!(
+                    "the voucher of {} {end} {}",
+                    voucher.cap.about(),
+                    values::time(voucher.end)
+                ));
+            }
             return Ok(wallet);
         }
         if wallet.gas_wei.0 == 0 || wallet.wallet.0 < missing(&wallet) {
@@ -119,15 +168,14 @@ impl Up {
                 Err(error) => return Err(error),
             }
         }
-        let lacks_gas = wallet.gas_wei.0 == 0 && !context.is_gas_free().await;
-        if lacks_gas || wallet.wallet.0.saturating_add(wallet.free.0) == 0 {
+        if wallet.wallet.0.saturating_add(wallet.free.0) == 0 {
             return Err(Refused(how_to_pay_in(context, &wallet)).into());
         }
         let amount = missing(&wallet).min(wallet.wallet.0);
         if amount > 0 {
             note(format!("depositing {} into the Market…", Amount(amount).about()));
             let body = MoveTokens { amount: Amount(amount) };
-            client.deposit(&body).await?;
+            note_relay_fee(&client.deposit(&body).await?);
             wallet = client.wallet().await?.base;
         }
         Ok(wallet)
@@ -140,8 +188,8 @@ fn how_to_pay_in(context: &Context, wallet: &Wallet) -> String {
     let page = NetworkFile::joined(&context.home).and_then(|network| network.faucet);
     let page = page.map(|page| format!(" ({page} gives some)")).unwrap_or_default();
     format!(
-        "the node runs, and its wallet is empty: send {symbol} and some of the chain's native currency, for gas, to {}{page}, \
-         then run `{}`",
+        "the node runs, and its wallet is empty: send {symbol} to {}{page}, then run `{}`. Unless a peer relays, it also needs \
+         some of the chain's native currency, for gas",
         wallet.address,
         context.command("up")
     )

@@ -14,7 +14,7 @@ use sublet_api::{
 use sublet_base::{home::Home, ssh::shell_words};
 use sublet_engine::services::workloads::upload::Upload;
 use sublet_infra::{
-    Budget, Extras, Restart,
+    BidPolicy, Budget, Extras, Restart,
     container::{self, Container, Contents, DOCKER, DOCKER_GPU, INGRESS, Project},
     model::Machine,
 };
@@ -138,6 +138,9 @@ fn document(body: &WorkloadLaunch, contents: &Contents) -> String {
     }
     let mut extras = Extras::default();
     extras.set_volumes(DOCKER, contents.volumes.clone());
+    let mut criteria = BidPolicy::default();
+    criteria.interruptible = wanted.interruptible;
+    extras.set_providers(DOCKER, &criteria);
     template.to_yaml_with(&extras)
 }
 

@@ -6,6 +6,7 @@ use sublet_api::{
     providers::short_name,
     types::{LeaseInfo, Role},
 };
+use sublet_market::interruptible::notice_of;
 use sublet_store::{Promise, PublicAddress, Purchase, StoreError};
 
 use super::leases::Records;
@@ -39,6 +40,7 @@ pub(super) fn with_details(lease: LeaseInfo, trade: &Trade, addresses: &[PublicA
     extras.provider_name = short_name(lease.provider);
     if let Some(promise) = trade.promise.as_ref().filter(|it| !it.is_storage()) {
         (extras.size, extras.image) = (Some(promise.machine()), Some(promise.manifest.image.clone()));
+        extras.notice = notice_of(&promise.offer.order.traits);
     }
     let Some(purchase) = trade.purchase.as_ref().filter(|it| !it.adopted) else { return full };
     if !purchase.is_storage() {
@@ -46,6 +48,7 @@ pub(super) fn with_details(lease: LeaseInfo, trade: &Trade, addresses: &[PublicA
         let unit = purchase.offer.as_ref().map_or(purchase.spec.unit, |offer| offer.order.unit);
         extras.size = unit.checked_mul(purchase.spec.units);
         extras.image = Some(purchase.manifest.image.clone());
+        extras.notice = purchase.notice();
     }
     if lease.ended.is_none() {
         extras.private_address = purchase.net.as_ref().map(|place| place.address);

@@ -412,8 +412,7 @@ fn warning(records: &Records<'_>, lease: &ChainLease, purchase: &Purchase) -> Op
         return None;
     }
     let left = ending_in(&lease.view, purchase.bid.order.duration, records.now);
-    // The name of a resold machine leads to the lease that was sold.
-    let name = if purchase.serves.is_some() { lease.id.to_string() } else { purchase.called() };
+    let name = purchase.called();
     let funds =
         left.map(|left| format!("the funds end in {left} s: run `sublet lease top-up {name} --for 10m`"));
     let machine = records.services.and_then(|services| services.buyer.machine_warning(lease.id));

@@ -38,6 +38,7 @@ mod once;
 mod openapi;
 mod operations;
 mod parts;
+mod payments;
 mod peers;
 mod ports;
 mod programs;

@@ -7,10 +7,12 @@ use axum::{
 };
 use sublet_api::{
     extras::{FullPoints, FullWallet},
+    payments::{FullTransaction, RelayFee},
     types::{Amount, InfraTransaction, MoveTokens, Operator, Points, SendTokens, Transaction, Wallet},
 };
 use sublet_chain::{Chain, ChainError, InfraOrder, InfraPart, TxReport};
 use sublet_engine::{EngineError, account::Account};
+use sublet_market::relay::Direction;
 
 use super::error::ApiError;
 use crate::state::ApiState;
@@ -46,20 +48,32 @@ pub(crate) async fn wallet(account: &Account, floor: u128) -> Result<Wallet, Eng
 pub(super) async fn deposit(
     State(state): State<ApiState>,
     Json(body): Json<MoveTokens>,
-) -> Result<Json<Vec<Transaction>>, ApiError> {
-    let done = state.core.account.deposit(body.amount.0).await?;
-    after_move(&state).await;
-    Ok(Json(transactions(&done)))
+) -> Result<Json<Vec<FullTransaction>>, ApiError> {
+    transfer(&state, Direction::Deposit, body.amount).await
 }
 
 pub(super) async fn withdraw(
     State(state): State<ApiState>,
     Json(body): Json<MoveTokens>,
-) -> Result<Json<Vec<Transaction>>, ApiError> {
+) -> Result<Json<Vec<FullTransaction>>, ApiError> {
     state.core.check_withdrawal(body.amount.0).await?;
-    let done = state.core.account.withdraw(body.amount.0).await?;
-    after_move(&state).await;
-    Ok(Json(transactions(&done)))
+    transfer(&state, Direction::Withdrawal, body.amount).await
+}
+
+async fn transfer(
+    state: &ApiState,
+    direction: Direction,
+    amount: Amount,
+) -> Result<Json<Vec<FullTransaction>>, ApiError> {
+    let moved = Box::pin(state.services.gasless.transfer(direction, amount.0)).await?;
+    after_move(state).await;
+    let relayed = moved.relayed.map(|(relayer, fee)| RelayFee { relayer, fee: Amount(fee) });
+    let shown = transactions(&moved.reports).into_iter().map(|mut sent| {
+        // The gas was the relayer's.
+        sent.fee = if relayed.is_some() { Amount(0) } else { sent.fee };
+        FullTransaction::new(sent, |extras| extras.relayed = relayed)
+    });
+    Ok(Json(shown.collect()))
 }
 
 pub(super) async fn send(

@@ -95,7 +95,12 @@ async fn money(state: &ApiState, rpc_url: &str) -> Option<Vec<Alert>> {
     let core = &state.core;
     let wallet = wallet::wallet(&core.account, state.buyer.floor()).await.ok()?;
     let sight = look_at_endpoint(rpc_url, core.chain.deployment(), ANSWER_WITHIN).await.ok()?;
-    Some(judge_money(&wallet, &sight, state.provider.is_some()))
+    let mut alerts = judge_money(&wallet, &sight, state.provider.is_some());
+    // A voucher's holder needs no gas.
+    if core.account.voucher_terms().await.ok()?.is_some() {
+        alerts.retain(|alert| alert.subject == "funds");
+    }
+    Some(alerts)
 }
 
 fn judge_money(wallet: &Wallet, sight: &EndpointSight, sells: bool) -> Vec<Alert> {

@@ -12,7 +12,7 @@ use super::Buyer;
 use crate::{EngineError, pace::SETTLE_MARGIN};
 
 /// A provider that accepts answers within milliseconds where its endpoint of the chain is near.
-const ASK_LIMIT: Duration = Duration::from_secs(8);
+pub(crate) const ASK_LIMIT: Duration = Duration::from_secs(8);
 /// Offers whose credentials are verified before there is a bid.
 const MAX_VERIFIED: usize = 32;
 /// How long that may take.
@@ -59,6 +59,11 @@ impl Buyer {
     pub(super) async fn ask(&self, purchase: &Purchase, quote: &Quote) -> Result<Answer, EngineError> {
         if let Some(no) = self.vet(&purchase.policy, quote).await? {
             return Ok(no);
+        }
+        for hook in &self.hooks {
+            if let Some(no) = hook.before_ask(purchase, quote).await? {
+                return Ok(no);
+            }
         }
         let declined = |code, detail| Ok(Answer::Declined { code, detail });
         let manifest = purchase.manifest.canonical_bytes();

@@ -195,6 +195,13 @@ impl Buyer {
                 self.note_ending(id, by_itself.then_some(Ending::Close))?;
                 Err(error.into())
             }
+            // Nobody sends the reject of this buyer without gas. Its provider may still send a close.
+            Err(error @ ChainError::GasMoney { .. })
+                if ending == Ending::Reject && purchase.failure.is_some() =>
+            {
+                self.note_ending(id, Some(Ending::Close))?;
+                Err(error.into())
+            }
             Err(error) => Err(error.into()),
         }
     }

@@ -139,6 +139,12 @@ impl Buyer {
         Ok(self.topping_up.enter(id))
     }
 
+    async fn check_voucher(&self, lease: &LeaseView, secs: u32) -> Result<(), EngineError> {
+        let (cost, until) =
+            (u128::from(lease.rate) * u128::from(secs), u64::from(lease.funded_until) + u64::from(secs));
+        self.core.check_held_voucher(lease.provider, cost, until).await
+    }
+
     fn uncount_top_up(&self, id: B256, secs: u32) -> Result<(), EngineError> {
         self.core.store.update::<Purchase>(id.as_slice(), |p| {
             p.topped_up_to = p.topped_up_to.saturating_sub(secs.into())
@@ -171,6 +177,7 @@ impl Buyer {
             }
             .into());
         }
+        self.check_voucher(&lease, secs).await?;
         let _sending = self.count_top_up(id, &lease, secs).await?;
         let cost = u128::from(lease.rate) * u128::from(secs);
         // A deployment may have revoked it since it was read.
@@ -203,6 +210,7 @@ impl Buyer {
         let lease = self.core.chain.lease(id).await?;
         self.deduct_forgotten_top_ups(id, &lease)?;
         let means = self.core.means().await?;
+        self.check_voucher(&lease, secs).await?;
         check_top_up(id, &lease, secs, self.core.now(), means.left(), &means.beside())?;
         let _sending = self.count_top_up(id, &lease, secs).await?;
         let sent = self.core.execute_about(Call::TopUp { id, secs }, id).await;

@@ -77,6 +77,11 @@ pub(crate) trait BuyerHook: Send + Sync {
         Ok(None)
     }
 
+    /// Sends a provider what it needs before it is asked, or declines its offer.
+    async fn before_ask(&self, _purchase: &Purchase, _quote: &Quote) -> Result<Option<Answer>, EngineError> {
+        Ok(None)
+    }
+
     /// What to present to a provider's node that wants proof about this buyer.
     async fn proof_for(&self, _node: B256) -> Result<Option<String>, EngineError> {
         Ok(None)
@@ -106,6 +111,9 @@ pub(crate) trait Manager: Send + Sync {
 
     /// The provider wants the machine to leave. Returns whether the service will migrate it.
     fn evacuate(&self, lease: B256) -> Result<bool, StoreError>;
+
+    /// The machine will be taken away. Returns whether the service will migrate or replace it.
+    fn replace(&self, lease: B256) -> Result<bool, StoreError>;
 }
 
 /// Makes a new bid the manager's.

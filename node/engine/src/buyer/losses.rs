@@ -25,6 +25,9 @@ fn loss(purchase: &Purchase, reason: EndReason, is_deployed: bool) -> Option<(&'
         (None, EndReason::Aborted | EndReason::ProviderClosed) => {
             (MACHINE_DOWN, format!("the provider gave up its lease ({reason})"))
         }
+        (None, EndReason::Closed) if purchase.notice().is_some() && !purchase.pooled => {
+            (MACHINE_DOWN, "the provider took it back after its notice".to_owned())
+        }
         (None, EndReason::Finished) if was_to_be_renewed => (MACHINE_LOST, RAN_OUT.to_owned()),
         _ => return None,
     };

@@ -160,6 +160,8 @@ impl Buyer {
         let is_renewed = new.policy.top_up_budget > 0 || new.claim.is_some();
         let deposit = self.deposit(&spec.traits, bid.max_rate, (!is_renewed).then_some(bid.duration));
         self.check_budget_of_bid(&bid, deposit)?;
+        let until = self.core.now() + u64::from(bid.max_activate_within) + u64::from(bid.duration);
+        self.core.check_held_voucher(bid.provider, bid.budget(), until).await?;
         Ok(Drafted { bid, spec, manifest, only, net, means, deposit, warnings })
     }
 
@@ -179,7 +181,8 @@ impl Buyer {
             only,
             avoid: new.avoid,
             without_gas,
-            trouble: without_gas.then(|| WITHOUT_GAS.to_owned()),
+            trouble: (without_gas && self.core.account.known_voucher().is_none())
+                .then(|| WITHOUT_GAS.to_owned()),
             net,
             live_move: new.live_move,
             serves: new.serves,

@@ -70,6 +70,7 @@ impl Buyer {
 fn has_failed(purchase: &Purchase, lease: &ChainLease) -> bool {
     let given_up = match lease.end.as_ref().map(|end| end.reason) {
         Some(EndReason::Aborted | EndReason::ProviderClosed) => true,
+        Some(EndReason::Closed) if purchase.notice().is_some() => true,
         None | Some(EndReason::Cancelled | EndReason::Closed | EndReason::Rejected | EndReason::Finished) => {
             false
         }

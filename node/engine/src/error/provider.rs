@@ -24,6 +24,12 @@ pub enum ProviderError {
     ReservedTrait,
     #[error("the trait {key} is for machines: leave it out of an offer of storage")]
     NotForStorage { key: &'static str },
+    #[error("an interruptible offer states a notice of a minute to a day: write --interruptible 2m")]
+    NoticeInvalid,
+    #[error(
+        "the lease {id} is no interruptible lease of this node: `sublet lease close` gives another one up, at a cost"
+    )]
+    NotInterruptible { id: B256 },
     #[error(
         "the disk has room for {max} GiB of storage: offer less, or set provider.storage.dir in node.toml"
     )]
@@ -74,6 +80,8 @@ impl ProviderError {
             }
             Self::StillRemoving { .. } | Self::PaymentUnknown | Self::NoticeRefused(_) => Kind::Unavailable,
             Self::ReservedTrait
+            | Self::NoticeInvalid
+            | Self::NotInterruptible { .. }
             | Self::NotForStorage { .. }
             | Self::TooMuchStorage { .. }
             | Self::RegionNotFollowed { .. }

@@ -5,6 +5,7 @@ use sublet_market::{
     Token,
     amount::{format_amount, format_at_least, parse_amount, plain},
     budget::OverBudget,
+    sponsor::VoucherRefusal,
 };
 
 use super::kind::Kind;
@@ -58,6 +59,12 @@ pub enum WalletError {
     TooPrecise { what: String, amount: u128, decimals: u8, nearest: u128 },
     #[error("{0}")]
     OverBudget(OverBudget),
+    #[error("{0}")]
+    Voucher(VoucherRefusal),
+    #[error(
+        "this home spends a voucher, which pays only for leases: to use tokens of your own, make another home with --home"
+    )]
+    VoucherPaysOnlyLeases,
 }
 
 impl WalletError {
@@ -68,10 +75,12 @@ impl WalletError {
             | Self::WithdrawalUnfunded { .. }
             | Self::TransferUnfunded { .. }
             | Self::Reserved { .. }
+            | Self::Voucher(_)
             | Self::OverBudget(_) => Kind::Funds,
             Self::NotAWallet { .. }
             | Self::InvalidOperator { .. }
             | Self::OperatorCannotPay { .. }
+            | Self::VoucherPaysOnlyLeases
             | Self::ZeroAmount { .. }
             | Self::TooPrecise { .. } => Kind::Invalid,
         }

@@ -31,19 +31,17 @@ impl Provider {
             return Err(not_yours());
         }
         let view = self.core.chain.lease(lease).await.map_err(|e| busy(&e))?;
-        let is_sent = view.state == LeaseState::Active
-            && match read_errand(&signed.call.data) {
-                Some(Call::Close { id }) => id == lease,
-                Some(Call::TopUp { id, secs }) => {
-                    id == lease && is_worth_sending(&view, secs, self.core.now())
-                }
-                _ => false,
-            };
-        if !is_sent {
+        let errand = read_errand(&signed.call.data).filter(|call| match *call {
+            Call::Close { id } => id == lease,
+            Call::TopUp { id, secs } => id == lease && is_worth_sending(&view, secs, self.core.now()),
+            _ => false,
+        });
+        let Some(errand) = errand.filter(|_| view.state == LeaseState::Active) else {
             let text = "this node sends the close of an active lease, a top-up by an hour, or by 5 minutes in its last hour";
             return Err(decline(DeclineCode::Unable, text));
-        }
-        let sending = self.core.account.execute(Call::For { call: signed });
+        };
+        let call = self.core.for_buyer(view.buyer, signed, errand).await.map_err(|e| busy(&e))?;
+        let sending = self.core.account.execute(call);
         let report = match tokio::time::timeout(BLOCK_LIMIT, sending).await {
             Ok(sent) => sent.map_err(|error| decline(DeclineCode::Unable, &error.to_string()))?,
             Err(_) => return Err(decline(DeclineCode::Busy, "the call is sent, and in no block yet")),

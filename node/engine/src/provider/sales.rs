@@ -19,7 +19,7 @@ use super::{
 use crate::{EngineError, pace::SETTLE_MARGIN};
 
 /// What the contract says where it is the buyer who has not kept its word.
-const OF_BUYERS: [&str; 2] = ["BuyerFunds", "EpochMismatch"];
+const OF_BUYERS: [&str; 4] = ["BuyerFunds", "EpochMismatch", "DailyLimitReached", "BeyondVoucherEnd"];
 
 impl Provider {
     /// Whether a bid lets this node settle with its own word.
@@ -93,13 +93,14 @@ impl Provider {
             LeaseState::Opened | LeaseState::Active | LeaseState::Ended => return self.note_settled(id),
         }
         let is_sublet = promise.is_sublet();
+        let (buyer, signer) = (promise.bid.order.buyer, promise.bid.named_signer());
         let call = if is_sublet {
             self.reseller.settlement_of(promise, mandate)?
         } else {
             Some(Call::Settle { bid: promise.bid, accept: mandate })
         };
         let Some(call) = call else { return self.note_partner_failed(id) };
-        match self.core.account.execute(call).await {
+        match self.core.settle_bid(buyer, signer, call).await {
             Ok(report) => {
                 let (tx, gas) = (report.hash, report.gas_used);
                 tracing::info!(lease = %id, %tx, gas, "settled what its buyer has ordered");

@@ -233,7 +233,8 @@ impl Snapshots for Timed {
 
     async fn snapshots(&self, lease: B256, action: SnapshotAction) -> Result<Vec<Snapshot>, AdapterError> {
         within(
-            LOOK_LIMIT,
+            // A restore that is cut off leaves its disk half changed.
+            if action == SnapshotAction::List { LOOK_LIMIT } else { CHANGE_LIMIT },
             "tend a machine's snapshots",
             self.0.capabilities().snapshots()?.snapshots(lease, action),
         )

@@ -7,10 +7,13 @@ pub mod applications;
 pub mod credentials;
 pub mod deployments;
 pub mod functions;
+pub mod gasless;
+pub mod interruptions;
 pub mod jobs;
 pub mod migration;
 pub mod resale;
 pub mod routes;
+pub mod sponsors;
 pub mod storage;
 pub mod uptime;
 pub mod usage;
@@ -30,10 +33,13 @@ use self::{
     credentials::Credentials,
     deployments::manager::DeployedMachines,
     functions::hooks::FunctionHook,
+    gasless::{Gasless, GaslessSettings},
+    interruptions::hooks::InterruptionHook,
     jobs::{BatchJobs, hooks::JobHook},
     migration::{Migrations, host::Host, tenant::Tenant},
     resale::{Resale, ResaleSettings},
     routes::{RouteSettings, Routes},
+    sponsors::Sponsors,
     uptime::UptimeService,
     usage::{anchors::Anchors, receipts::Receipts, recorder::Recorder},
     volumes::{Volumes, hooks::VolumeHook},
@@ -63,6 +69,10 @@ pub struct Services {
     pub credentials: Arc<Credentials>,
     /// The budgets of API tokens.
     pub allowances: Allowances,
+    /// Deposits and withdrawals through relayers.
+    pub gasless: Arc<Gasless>,
+    /// Vouchers.
+    pub sponsors: Arc<Sponsors>,
     /// Batch jobs.
     pub jobs: Arc<BatchJobs>,
     /// Migrations.
@@ -83,7 +93,7 @@ impl Services {
         core: &Arc<Core>,
         home: &Home,
         credentials: Credentials,
-        buying: &BuyerSettings,
+        (buying, gasless): (&BuyerSettings, GaslessSettings),
         selling: Option<(Arc<dyn Backend>, ProviderSettings, Option<ResaleSettings>)>,
         ingress: Option<RouteSettings>,
         stop: &CancellationToken,
@@ -94,23 +104,21 @@ impl Services {
             Arc::new(UptimeService::new(Arc::clone(core), move |attestation| listener.hear(attestation)));
         let applications = Arc::new(Applications { uptime: Arc::clone(&uptime), workers });
         let recorder = Arc::new(Recorder::new(Arc::clone(core)));
+        let gasless = Gasless::new(core, gasless);
+        let sponsors = Arc::new(Sponsors::new(Arc::clone(core), buying.floor));
         let hooks: Vec<Arc<dyn BuyerHook>> = vec![
             uptime.clone(),
             credentials.clone(),
             Arc::new(VolumeHook(Arc::clone(core))),
             Arc::new(JobHook(core.store.clone())),
             Arc::new(FunctionHook(core.store.clone())),
+            Arc::new(InterruptionHook(Arc::clone(core))),
+            gasless.clone(),
+            sponsors.clone(),
         ];
         let manager = Box::new(DeployedMachines(core.store.clone()));
-        let buyer = Buyer::new(
-            Arc::clone(core),
-            home.clone(),
-            buying,
-            hooks,
-            manager,
-            Box::new(Tenant),
-            stop.clone(),
-        );
+        let (handovers, shared) = (Box::new(Tenant), Arc::clone(core));
+        let buyer = Buyer::new(shared, home.clone(), buying, hooks, manager, handovers, stop.clone());
         let host = Host::default();
         let migrations = Migrations::new(Arc::clone(core), Arc::clone(&buyer), host.clone());
         let provider = selling.map(|(backend, settings, resale)| {
@@ -135,6 +143,8 @@ impl Services {
             provider,
             applications,
             credentials,
+            gasless,
+            sponsors,
             migrations,
             uptime,
             anchors,

@@ -36,7 +36,8 @@ pub(super) const REGISTRY: &str = "registry.example:5000";
 pub(super) const PASSWORD: &str = "pw-of-the-registry";
 /// Of the user `u` with that password, in bcrypt.
 const HTPASSWD: &str = "u:$2b$04$Xpo5PWAGyIqaYcAOte7gaO7FT0AGgyvHE9uwC2vI9YV0iOm1Tkdxa";
-const INGRESS_CERTIFICATE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/fixtures/ingress/certificate.pem");
+pub(crate) const INGRESS_CERTIFICATE: &str =
+    concat!(env!("CARGO_MANIFEST_DIR"), "/fixtures/ingress/certificate.pem");
 const INGRESS_KEY: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/fixtures/ingress/key.pem");
 /// Kernel arguments; see docs/providing/images.md, "Speed under emulation". The demo runs the unchanged image.
 const FAST_UNDER_EMULATION: &str = "quiet norandmaps tsc=nowatchdog";
@@ -60,9 +61,17 @@ fn fixtures() -> PathBuf {
 impl Market {
     /// Only the first provider has an ingress. It is a gateway, and serves domains.
     pub(crate) async fn start(providers: &[&str]) -> Self {
+        Self::start_on(devnet_with_blocks(Duration::from_secs(1)), providers).await
+    }
+
+    /// The same on a devnet of the caller's, which starts once the internet is there.
+    pub(crate) async fn start_on(
+        devnet: impl Future<Output = (TempDir, Devnet)>,
+        providers: &[&str],
+    ) -> Self {
         assert!(images().unwrap().join("docker/image.toml").exists(), "run `make containers-test`");
         let (mut internet, user) = (Internet::connect().unwrap(), tempfile::tempdir().unwrap());
-        let (root, mut net) = devnet_with_blocks(Duration::from_secs(1)).await;
+        let (root, mut net) = devnet.await;
         let authority = Authority::start(86_400).await;
         for (position, name) in providers.iter().enumerate() {
             add_provider(&mut net, name, &if position == 0 { ingress(&authority) } else { String::new() })
@@ -133,7 +142,7 @@ impl Market {
     }
 
     /// Waits until the workload's public HTTPS address answers with this text.
-    pub(super) fn until_page(&self, name: &str, path: &str, text: &str) {
+    pub(crate) fn until_page(&self, name: &str, path: &str, text: &str) {
         self.until(&format!(
             "url=$(sublet -o json container show {name} | jq -er '.addresses[0]') && [[ $url == https://{name}-* ]] && \
              curl -fsS -m 20 --cacert {INGRESS_CERTIFICATE} --connect-to ::127.0.0.1: $url{path} | grep -Fx '{text}'"

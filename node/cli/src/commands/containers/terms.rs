@@ -74,6 +74,12 @@ pub(super) struct OfferArgs {
     /// Refuse machines that their provider resells.
     #[arg(long, help_heading = "Machine")]
     no_sublet: bool,
+    /// Also take interruptible offers: they are cheaper, and their provider may take a machine back after a notice.
+    ///
+    /// Jobs take them unless you write --interruptible=false.
+    #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    #[arg(value_name = "BOOL", help_heading = "Machine")]
+    interruptible: Option<bool>,
 }
 
 impl OfferArgs {
@@ -100,6 +106,7 @@ impl OfferArgs {
         }
         policy.min_uptime_bps = self.min_uptime.unwrap_or(policy.min_uptime_bps);
         policy.no_sublet |= self.no_sublet;
+        policy.interruptible = self.interruptible.unwrap_or(policy.interruptible);
         policy
     }
 }

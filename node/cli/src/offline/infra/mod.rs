@@ -144,7 +144,7 @@ impl InfraCommand {
     pub(crate) async fn run(self, context: &Context) -> anyhow::Result<()> {
         match self {
             Self::Create(command) => command.run(context).await,
-            Self::Import(command) => command.import(context).await,
+            Self::Import(command) => Box::pin(command.import(context)).await,
             Self::Export { application, number } => show::export(context, &application, number).await,
             Self::Plan { application, file } => change::plan(context, &application, &file).await,
             Self::Propose(command) => command.propose(context).await,

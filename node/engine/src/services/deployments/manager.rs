@@ -28,6 +28,13 @@ impl Manager for DeployedMachines {
         }
         Ok(migrates)
     }
+
+    fn replace(&self, lease: B256) -> Result<bool, StoreError> {
+        Ok(self
+            .0
+            .update::<DeployedMachine>(lease.as_slice(), |machine| machine.asked_to_leave = true)?
+            .is_some())
+    }
 }
 
 impl Claim for DeployedMachine {

@@ -338,7 +338,8 @@ impl Deployments {
         let ahead = deployment.extras.paid_ahead_of(&machine.group);
         let funded_until =
             view.map(|view| u64::from(view.funded_until)).filter(|_| can_have_more && !is_coming);
-        let must_leave = machine.asked_to_leave && (deployment.is_pool || template.migrates(&machine.group));
+        let must_leave = machine.asked_to_leave
+            && (deployment.is_pool || template.migrates(&machine.group) || purchase.notice().is_some());
         Seen {
             lease: machine.lease,
             group: machine.group.clone(),

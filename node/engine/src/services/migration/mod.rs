@@ -15,7 +15,7 @@
 
 mod destination;
 mod error;
-mod evacuate;
+pub(crate) mod evacuate;
 mod going;
 pub(super) mod host;
 mod image;

@@ -104,7 +104,13 @@ impl Deploy {
         };
         let (bid, estimate) = self
             .machine
-            .bid(context, client, self.machine.wish(self.image.is_some(), &needs, 0)?, &needs, rented)
+            .bid(
+                context,
+                client,
+                self.machine.wish(self.image.is_some(), &needs, 0)?,
+                &needs,
+                (sublet_infra::BidPolicy::default(), rented),
+            )
             .await?;
         let mut request = FunctionRequest::new(name, self.port, via, bid, options);
         client.deploy_function(&request).await?;

@@ -169,9 +169,18 @@ impl Spec {
         let (packed, needs) = files::pack(context, base, &self.share, images, self.image.as_ref()).await?;
         let input_sizes = input_sizes(&tasks);
         let largest = input_sizes.iter().copied().max().unwrap_or(0);
+        // A lost machine costs a job only its running tasks.
+        let mut usual = sublet_infra::BidPolicy::default();
+        usual.interruptible = true;
         let (bid, estimate) = self
             .machine
-            .bid(context, client, self.machine.wish(self.image.is_some(), &needs, largest)?, &needs, None)
+            .bid(
+                context,
+                client,
+                self.machine.wish(self.image.is_some(), &needs, largest)?,
+                &needs,
+                (usual, None),
+            )
             .await?;
         let out = text_of(&base.join(self.out.as_deref().unwrap_or(name.as_ref())))?.to_owned();
         let mut request = JobRequest::new(name, self.command.clone(), tasks, out, Amount(budget), bid);

@@ -84,9 +84,9 @@ impl MachineArgs {
         client: &ApiClient,
         wish: Wish,
         needs: &Needs,
-        rented: Option<Group>,
+        (usual, rented): (BidPolicy, Option<Group>),
     ) -> anyhow::Result<(BidRequest, Estimate)> {
-        let policy = self.offers.policy(BidPolicy::default());
+        let policy = self.offers.policy(usual);
         let same = rented.filter(|it| {
             (it.machine.unit, &it.machine.image, &it.machine.traits) == (wish.unit, &wish.image, &wish.traits)
         });

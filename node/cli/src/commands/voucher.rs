@@ -1,0 +1,186 @@
+//! `sublet voucher`
+
+use alloy_primitives::Address;
+use clap::{Args, Subcommand};
+use serde::Serialize;
+use sublet_api::{
+    client::ApiClient,
+    payments::{NewVoucher, VoucherInfo},
+    types::Amount,
+};
+use sublet_market::amount::format_duration;
+
+use crate::{
+    ask::confirm,
+    context::Context,
+    errors::Refused,
+    offline::voucher_code::{Market, VoucherCode},
+    output::{Column, Room, facts, fitted, note},
+    values::{self, time},
+};
+
+/// Make, list and take back vouchers.
+#[derive(Debug, Subcommand)]
+pub(crate) enum Voucher {
+    /// Make a voucher of tokens in the wallet, and print its code.
+    ///
+    /// Whoever has the code joins with `sublet up --voucher CODE`, and needs neither tokens nor gas. The money can be spent only
+    /// on leases, and what is left returns to the wallet. The code is shown once.
+    Create(Create),
+    /// List the vouchers that this account has paid for.
+    #[command(alias = "ls")]
+    List,
+    /// Show the voucher that this home spends, or one that it has paid for.
+    Show {
+        /// The voucher's account, or its first digits.
+        #[arg(value_name = "VOUCHER")]
+        voucher: Option<String>,
+    },
+    /// End a voucher now, and take back what is left.
+    ///
+    /// Its running leases last as long as they are paid for.
+    Revoke {
+        /// The voucher's account, or its first digits.
+        #[arg(value_name = "VOUCHER")]
+        voucher: String,
+        /// Skip the confirmation.
+        #[arg(long, short)]
+        yes: bool,
+    },
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct Create {
+    /// Its cap, for example `20`.
+    #[arg(value_parser = values::some_amount, value_name = "AMOUNT")]
+    amount: u128,
+    /// How long it lasts.
+    #[arg(long = "for", default_value = "30d", value_parser = values::duration, value_name = "DURATION")]
+    valid_for: u32,
+    /// The most that its holder can spend in a day.
+    #[arg(long, value_parser = values::some_amount, value_name = "AMOUNT")]
+    daily_limit: Option<u128>,
+    /// Pay only this provider (repeatable). Without it, the holder can rent from itself and so cash the voucher.
+    #[arg(long = "provider", value_parser = values::provider, value_name = "ADDRESS")]
+    providers: Vec<Address>,
+    /// The market's network file [default: the one that this home has joined by]. With a URL, the code is a short link.
+    #[arg(long, value_name = "FILE|URL")]
+    network: Option<String>,
+    /// Skip the confirmation.
+    #[arg(long, short)]
+    yes: bool,
+}
+
+#[derive(Serialize)]
+struct Created {
+    code: String,
+    #[serde(flatten)]
+    voucher: VoucherInfo,
+}
+
+impl Voucher {
+    pub(crate) async fn run(self, context: &Context) -> anyhow::Result<()> {
+        let client = context.client()?;
+        match self {
+            Self::Create(create) => create.run(context, &client).await,
+            Self::List => context.output.print(&client.vouchers().await?, |all| list(context.room(), all)),
+            Self::Show { voucher: Some(text) } => {
+                context.output.print(&find(&client, &text).await?, describe)
+            }
+            Self::Show { voucher: None } => {
+                let none =
+                    "this home spends no voucher: name one that it has paid for, from `sublet voucher list`";
+                let held = client.held_voucher().await?.voucher.ok_or_else(|| Refused(none.into()))?;
+                context.output.print(&held, describe)
+            }
+            Self::Revoke { voucher, yes } => {
+                let before = find(&client, &voucher).await?;
+                note(format_args!(
+                    "ending the voucher {}; its holder cannot renew a machine after that",
+                    before.account
+                ));
+                confirm(yes)?;
+                context.output.print(&client.revoke_voucher(before.account).await?, |after| {
+                    let back = Amount(after.refunded.0.saturating_sub(before.refunded.0));
+                    format!("the voucher has ended, and {} is back in the wallet", back.about())
+                })
+            }
+        }
+    }
+}
+
+impl Create {
+    async fn run(self, context: &Context, client: &ApiClient) -> anyhow::Result<()> {
+        let market = Market::of_sponsor(context, self.network.as_deref()).await?;
+        let mut code = VoucherCode::generate(market, client.status().await?.node);
+        let (amount, daily_limit) = (Amount(self.amount), self.daily_limit.map(Amount));
+        note(format_args!(
+            "a voucher of {amount} from the wallet, for {}",
+            format_duration(self.valid_for.into())
+        ));
+        if self.providers.is_empty() {
+            let pace = daily_limit.map_or_else(|| "at once".to_owned(), |limit| format!("at {limit} a day"));
+            note(format_args!(
+                "  its holder can cash it {pace} by renting from itself: --provider prevents that"
+            ));
+        }
+        confirm(self.yes)?;
+        let Self { valid_for, providers, .. } = self;
+        let new = NewVoucher { holder: code.holder(), amount, valid_for, daily_limit, providers };
+        let voucher = client.create_voucher(&new).await?;
+        code.account = voucher.account;
+        note(format_args!(
+            "made the voucher {}. Its code is not shown again; whoever has it runs `sublet up --voucher CODE`",
+            voucher.account
+        ));
+        context.output.print(&Created { code: code.encode()?, voucher }, |created| created.code.clone())
+    }
+}
+
+async fn find(client: &ApiClient, text: &str) -> anyhow::Result<VoucherInfo> {
+    let digits = text.trim_start_matches("0x").to_lowercase();
+    let mut all = client.vouchers().await?;
+    all.retain(|voucher| !digits.is_empty() && format!("{:x}", voucher.account).starts_with(&digits));
+    let problem = if all.is_empty() { "is no voucher of this account" } else { "fits several vouchers" };
+    let found = all.pop().filter(|_| all.is_empty());
+    Ok(found.ok_or_else(|| Refused(format!("{text:?} {problem}: see `sublet voucher list`")))?)
+}
+
+/// What leases have taken or still hold.
+fn used(voucher: &VoucherInfo) -> Amount {
+    Amount(voucher.cap.0.saturating_sub(voucher.free.0).saturating_sub(voucher.refunded.0))
+}
+
+fn end(voucher: &VoucherInfo) -> String {
+    format!("{}{}", time(voucher.end), if voucher.ended { " (ended)" } else { "" })
+}
+
+const COLUMNS: [Column; 6] =
+    [("voucher", 0), ("cap", 0), ("used", 0), ("left", 0), ("refunded", 2), ("ends", 1)];
+
+fn list(room: Room, all: &[VoucherInfo]) -> String {
+    if all.is_empty() {
+        return "this account has paid for no voucher: make one with `sublet voucher create 20`".to_owned();
+    }
+    let rows = all.iter().map(|one| {
+        let account =
+            one.account.to_string().chars().take(if room.is_wide() { usize::MAX } else { 10 }).collect();
+        vec![account, one.cap.about(), used(one).about(), one.free.about(), one.refunded.about(), end(one)]
+    });
+    fitted(room, &COLUMNS, rows.collect())
+}
+
+fn describe(voucher: &VoucherInfo) -> String {
+    let providers: Vec<String> = voucher.providers.iter().map(ToString::to_string).collect();
+    let daily = |limit: Amount| format!("{} ({} can be spent now)", limit.about(), voucher.available.about());
+    facts(&[
+        ("voucher", voucher.account.to_string()),
+        ("sponsor", voucher.sponsor.to_string()),
+        ("cap", voucher.cap.about()),
+        ("used", used(voucher).about()),
+        ("left", voucher.free.about()),
+        ("daily limit", voucher.daily_limit.map_or_else(|| "none".to_owned(), daily)),
+        ("ends", end(voucher)),
+        ("providers", if providers.is_empty() { "any".to_owned() } else { providers.join(", ") }),
+    ])
+}

@@ -1,0 +1,66 @@
+//! Ends a lease for a buyer without gas whose provider does not: through a relayer, or a voucher's sponsor.
+//!
+//! A voucher pays no fee, and it is its sponsor's money that the end saves.
+
+use alloy_primitives::{Address, B256};
+use async_trait::async_trait;
+use sublet_chain::{Call, TxReport, read_end};
+use sublet_market::{
+    SignedCall,
+    inquiry::{Inquiry, Reply},
+    relay::LeaseEnd,
+};
+
+use super::{Errand, Gasless, RelayError};
+use crate::{EngineError, errands::Courier, moves::inquire};
+
+#[async_trait]
+impl Courier for Gasless {
+    async fn end_lease(&self, end: LeaseEnd) -> Result<TxReport, EngineError> {
+        let (core, id) = (&self.core, end.lease);
+        let lease = core.chain.lease(id).await?;
+        if core.account.known_voucher().is_some() {
+            let call = if end.reject { Call::Reject { id } } else { Call::Close { id } };
+            return self.ask_sponsor(&call, id, lease.funded_until.into()).await;
+        }
+        core.account.require_own_key("withdraw")?;
+        let left =
+            u64::from(lease.funded_until).saturating_sub(core.now() + u64::from(core.chain.params().notice));
+        let refund = u128::from(lease.rate) * u128::from(left);
+        Ok(Box::pin(self.relay(Errand::End { end, refund })).await?.0)
+    }
+}
+
+impl Gasless {
+    async fn ask_sponsor(&self, call: &Call, lease: B256, until: u64) -> Result<TxReport, EngineError> {
+        let (core, name) = (&self.core, call.name());
+        let node = self.sponsor.ok_or(RelayError::SponsorUnknown)?;
+        let call = core.chain.to_sign(call, until);
+        let signature = core.account.sign_digest(call.digest(&core.chain.domain())).await?;
+        let inquiry =
+            Inquiry::EndSponsored { account: core.account.maker(), call: SignedCall { call, signature } };
+        match inquire(core, node, lease, &inquiry).await?.0 {
+            Reply::Sent(hash) => Ok(core.chain.report_of(name, hash).await?),
+            refusal => Err(RelayError::SponsorRefused { why: refusal.to_string() }.into()),
+        }
+    }
+
+    /// Sends the end of a lease that a voucher of this account pays for. The contract checks who has signed it.
+    pub(super) async fn end_sponsored(&self, account: Address, call: SignedCall) -> Result<Reply, Reply> {
+        let not_now = |error: sublet_chain::ChainError| {
+            tracing::warn!(voucher = %account, %error, "cannot end a lease for a voucher's holder");
+            Reply::NotNow("the sponsor's node cannot send it now".to_owned())
+        };
+        let refused = || Reply::Refused("this node ends only leases of its own vouchers".to_owned());
+        let inner = read_end(&call.call.data).ok_or_else(refused)?;
+        let (Call::Close { id } | Call::Reject { id }) = inner else { return Err(refused()) };
+        let voucher = self.core.chain.voucher(account).await.map_err(not_now)?;
+        if voucher.is_none_or(|voucher| voucher.sponsor != self.core.account.maker())
+            || self.core.chain.lease(id).await.map_err(not_now)?.buyer != account
+        {
+            return Err(refused());
+        }
+        let sent = self.core.account.execute(Call::Sponsored { account, call, inner: Box::new(inner) }).await;
+        Ok(Reply::Sent(sent.map_err(not_now)?.hash))
+    }
+}

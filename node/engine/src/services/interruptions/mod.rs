@@ -1,0 +1,114 @@
+//! The buyer's side of interruptible leases: it watches the chain for their notices, and moves what it can in time.
+
+pub(crate) mod hooks;
+
+use std::{collections::HashSet, sync::Arc, time::Duration};
+
+use alloy_primitives::B256;
+use sublet_market::{LeaseState, amount::format_duration, interruptible::Stage};
+use sublet_runtime::{JobEnd, Jobs, Runner};
+use sublet_store::{ChainLease, Purchase};
+use tokio_util::sync::CancellationToken;
+
+use super::{Services, migration::evacuate::Evacuation};
+use crate::{EngineError, incidents::MACHINE_INTERRUPTED};
+
+/// How often the notices are read while there is an interruptible lease: a small part of the shortest notice.
+const READ_EVERY: Duration = Duration::from_secs(4);
+
+/// A lease whose provider has given notice.
+struct Noticed {
+    purchase: Purchase,
+    provider_node: Option<B256>,
+    /// When the provider may close it, chain time.
+    end: u64,
+}
+
+/// Acts on notices until `stop`. Acting again after a restart does no harm.
+pub async fn run(services: Arc<Services>, stop: CancellationToken) {
+    let (jobs, mut handled) = (Jobs::new(stop.clone()), HashSet::new());
+    let mut runner = Runner::every(READ_EVERY, &stop).draining(&jobs);
+    while runner.next().await {
+        if let Err(error) = pass(&services, &jobs, &mut handled).await {
+            tracing::warn!(%error, "cannot read the notices of interruptible leases; trying again");
+        }
+    }
+}
+
+/// `handled` has the leases and ends of the notices that the services were told of.
+async fn pass(
+    services: &Arc<Services>,
+    jobs: &Arc<Jobs>,
+    handled: &mut HashSet<(B256, u64)>,
+) -> Result<(), EngineError> {
+    let all = noticed(services).await?;
+    handled.retain(|known| all.iter().any(|one| (one.purchase.id, one.end) == *known));
+    for one in all {
+        let (id, end) = (one.purchase.id, one.end);
+        if !handled.contains(&(id, end)) {
+            Box::pin(prepare(services, &one)).await?;
+            handled.insert((id, end));
+        }
+        let buyer = Arc::clone(&services.buyer);
+        jobs.start(id, async move {
+            match buyer.run_script(id, &signal(end)).await {
+                Ok(_) => JobEnd::Later(Duration::from_secs(60)),
+                Err(error) => {
+                    tracing::debug!(lease = %id, %error, "cannot tell the machine of its interruption");
+                    JobEnd::Failed
+                }
+            }
+        });
+    }
+    Ok(())
+}
+
+async fn noticed(services: &Services) -> Result<Vec<Noticed>, EngineError> {
+    let (core, mut watched) = (services.buyer.core(), Vec::new());
+    for purchase in core.store.all_where(|one: &Purchase| one.policy.interruptible && one.ending.is_none())? {
+        let lease = core.store.get::<ChainLease>(purchase.id.as_slice())?;
+        let lease = lease.filter(|lease| lease.view.state == LeaseState::Active);
+        if let Some((lease, notice)) = lease.zip(purchase.notice()) {
+            watched.push((purchase, lease.provider_node(), notice));
+        }
+    }
+    if watched.is_empty() {
+        return Ok(Vec::new());
+    }
+    let times = core.chain.notices_of(watched.iter().map(|(purchase, ..)| purchase.id).collect()).await?;
+    let all = watched.into_iter().zip(times).filter_map(|((purchase, provider_node, notice), given_at)| {
+        Some(Noticed { purchase, provider_node, end: Stage::of(given_at, notice, core.now()).end()? })
+    });
+    Ok(all.collect())
+}
+
+/// Has volumes backed up, and the machine migrated or replaced where its owner allows that.
+async fn prepare(
+    services: &Services,
+    Noticed { purchase, provider_node, end }: &Noticed,
+) -> Result<(), EngineError> {
+    let (buyer, id) = (&services.buyer, purchase.id);
+    let left = format_duration(end.saturating_sub(buyer.core().now()));
+    tracing::warn!(lease = %id, "its provider takes the machine back in {left}");
+    buyer.pass_on_notice(id);
+    if buyer.manager().replace(id)? || purchase.pooled {
+        return Ok(());
+    }
+    let what =
+        format!("{}: its provider has given notice, and takes it back {left} later", purchase.called());
+    buyer.core().raise(MACHINE_INTERRUPTED, id, what, format!("sublet migrate {}", purchase.called()))?;
+    if let Some(node) = provider_node.filter(|_| purchase.policy.allow_evacuation) {
+        services.migrations.evacuate(node, id, Evacuation::Move).await;
+    }
+    Ok(())
+}
+
+/// The script that tells a guest when its lease may end, once for each notice.
+fn signal(end: u64) -> String {
+    format!(
+        "file=/run/sublet/interruption hook=/etc/sublet/on-interruption\n\
+         [ \"$(cat $file 2>/dev/null)\" != {end} ] || exit 0\n\
+         mkdir -p /run/sublet && echo {end} >$file || exit 1\n\
+         if [ -x $hook ]; then (trap '' HUP; $hook {end}) </dev/null >/dev/null 2>&1 & fi\n"
+    )
+}

@@ -1,0 +1,111 @@
+//! Interruptible leases together with sleeping buyers, jobs, deployments, migration and vouchers.
+
+use serde_json::json;
+use sublet_api::jobs::JobState;
+use sublet_market::EndReason;
+use sublet_sim::{Provider, RATE, World, now, pool_machine, sleep};
+
+use crate::{answering, rented, scenario, status};
+
+const NOTICE: u64 = 120;
+
+/// A provider at the usual price, and one whose only offer is interruptible at half of it.
+async fn providers(world: &World) -> anyhow::Result<(Provider<'_>, Provider<'_>)> {
+    let (firm, mut spare) = (world.provider("ada", "").await?, world.provider("ben", "").await?);
+    spare.node.delete(&format!("offers/{}", spare.series)).await?;
+    let traits = [format!("interruptible={NOTICE}s")];
+    spare.series =
+        spare.offer(json!({ "price_per_second": (RATE / 2).to_string(), "traits": traits })).await?;
+    Ok((firm, spare))
+}
+
+/// Takes the host back, and returns when that began.
+async fn reclaim(provider: &Provider<'_>) -> anyhow::Result<u64> {
+    provider.node.delete(&format!("offers/{}", provider.series)).await?;
+    for lease in provider.node.post("provider/reclaims", json!({})).await?.as_array().unwrap() {
+        provider.expect_reclaim(lease["lease"].as_str().unwrap().parse()?);
+    }
+    Ok(now())
+}
+
+#[test]
+fn only_who_agrees_gets_the_machine_and_it_is_taken_back_while_its_buyer_is_off_at_no_forfeit() {
+    scenario(async |world| {
+        let (firm, spare) = providers(world).await?;
+        let (buyer, usual) = rented(world, json!({ "duration": 3_000 })).await?;
+        let lease = buyer.rent("spot", json!({ "interruptible": true, "duration": 3_000 })).await?;
+        world.until_running(lease).await?;
+        assert_eq!(
+            (world.lease(usual).provider, world.lease(lease).provider),
+            (firm.node.address, spare.node.address)
+        );
+        let refusal = firm.node.post("provider/reclaims", json!({ "lease": usual })).await.unwrap_err();
+        assert!(refusal.to_string().contains("no interruptible lease"), "{refusal}");
+
+        buyer.node.kill();
+        let began = reclaim(&spare).await?;
+        sleep(30).await;
+        spare.node.start()?;
+        sleep(NOTICE - 30).await;
+        assert!(world.machine(lease).unwrap().answers());
+        world.until("its end", 60, || world.lease(lease).end.is_some()).await?;
+        let ended = world.lease(lease);
+        let (at, reason) = ended.end.unwrap();
+        assert!(reason == EndReason::Closed && at >= began + NOTICE, "{ended:?}");
+        assert_eq!(ended.income, ended.cost / 100 * 99, "it has lost the fee, and nothing else");
+        buyer.node.start()?;
+        sleep(60).await;
+        assert!(status(&buyer.node).await.contains(&"machine_down".to_owned()));
+        assert_eq!(status(&spare.node).await, Vec::<String>::new());
+        Ok(())
+    });
+}
+
+#[test]
+fn a_vouchers_machine_migrates_within_the_notice_and_one_that_stays_is_taken_back() {
+    scenario(async |world| {
+        let (firm, spare) = providers(world).await?;
+        let holder = world.buyer("sue", "").await?.sponsor("kim", json!({})).await?;
+        let moves = holder
+            .rent("moves", json!({ "interruptible": true, "allow_evacuation": true, "duration": 1_200 }))
+            .await?;
+        let stays = holder.rent("stays", json!({ "interruptible": true, "duration": 1_200 })).await?;
+        for lease in [moves, stays] {
+            world.until_running(lease).await?;
+        }
+        sleep(30).await;
+        let disk = world.machine(moves).unwrap().data();
+        reclaim(&spare).await?;
+        let has_arrived =
+            || answering(world).iter().any(|it| it.host.name == firm.node.host.name && it.data() == disk);
+        world.until("the migration", NOTICE, has_arrived).await?;
+        assert!(status(&holder.node).await.contains(&"machine_interrupted".to_owned()));
+        world.until("the other's end", NOTICE + 60, || world.lease(stays).end.is_some()).await?;
+        assert_eq!(world.lease(stays).end.unwrap().1, EndReason::Closed);
+        Ok(())
+    });
+}
+
+#[test]
+fn a_job_and_a_deployment_leave_before_the_notice_ends() {
+    scenario(async |world| {
+        let (_, spare) = providers(world).await?;
+        let buyer = world.buyer("kim", "").await?;
+        sleep(5).await;
+        let mut machine = pool_machine();
+        machine["interruptible"] = true.into();
+        buyer.start_job_on(machine, "work", &[(20, 0); 12], 3_000, json!({ "machines": 1 })).await?;
+        let properties = json!({ "max_price": "4 CTK/h", "lease": "10m", "interruptible": true });
+        let web = json!({ "type": "sublet.nodes.Machine", "properties": properties });
+        buyer.apply("shop", json!({ "node_templates": { "web": web }, "policies": [] }), None).await?;
+        let at_spare = || answering(world).iter().filter(|it| it.host.name == spare.node.host.name).count();
+        world.until("both machines", 120, || at_spare() == 2 && world.machines().jobs.runs > 0).await?;
+        sleep(30).await;
+        reclaim(&spare).await?;
+        world.until("an empty host", NOTICE - 10, || at_spare() == 0).await?;
+        assert!(answering(world).iter().any(|it| it.name() == "shop-web-1"));
+        let job = buyer.wait_for_job("work", 600).await?;
+        assert_eq!((job.state, world.machines().jobs.runs), (JobState::Done, 12));
+        Ok(())
+    });
+}
