@@ -9,7 +9,7 @@ use crate::{
     clock::sleep,
     node::Node,
     users::{buyer::Buyer, provider::Provider},
-    world::{RATE, World},
+    world::{RATE, TOKEN, World},
 };
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
@@ -20,6 +20,8 @@ pub(crate) enum Feature {
     Resale,
     Ingress,
     Storage,
+    /// Only where `--features` names it.
+    Payments,
 }
 
 /// A new validator can be drawn from the third following epoch on, and a lease is checked from the second.
@@ -99,4 +101,23 @@ pub(crate) async fn storage<'a>(world: &'a World, buyers: &[Buyer<'_>]) -> anyho
 
 pub(crate) fn resale(reseller: &Provider<'_>) -> Value {
     json!({ "provider": reseller.node.address, "max_activate_within": 600, "max_rate": (RATE * 3 / 2).to_string() })
+}
+
+/// Adds a relayer, a buyer without gas and a voucher's holder, and has the first provider offer interruptible machines too.
+pub(crate) async fn payments<'a>(
+    world: &'a World,
+    provider: &Provider<'a>,
+    buyers: &mut Vec<Buyer<'a>>,
+) -> anyhow::Result<Value> {
+    world.node("rel", "native_price = '10 CTK'\n[gasless]\nrelay = true", 1).await?;
+    let terms = json!({ "amount": (200 * TOKEN).to_string(), "daily_limit": (100 * TOKEN).to_string() });
+    let holder = buyers[0].sponsor("hal", terms).await?;
+    let owner = world.buyer_without_gas("gil", "", 300).await?;
+    sleep(10).await;
+    owner.node.post("wallet/deposit", json!({ "amount": (200 * TOKEN).to_string() })).await?;
+    buyers.extend([holder, owner]);
+    provider
+        .offer(json!({ "price_per_second": (RATE / 2).to_string(), "traits": ["interruptible=120s"] }))
+        .await?;
+    Ok(json!({ "interruptible": true }))
 }

@@ -88,6 +88,7 @@ async fn populate<'a>(
                 providers.extend(features::storage(world, &buyers).await?);
                 serde_json::Value::Null
             }
+            Feature::Payments => features::payments(world, &providers[0], &mut buyers).await?,
             Feature::Resale => {
                 providers.push(world.reseller("rex").await?);
                 features::resale(&providers[providers.len() - 1])
@@ -101,7 +102,10 @@ async fn populate<'a>(
 pub async fn random_market(world: &World, settings: Settings) -> anyhow::Result<()> {
     let (actions, faults) =
         (settings.actions.unwrap_or_else(|| subset(50)), settings.faults.unwrap_or_else(|| subset(22)));
-    let features = settings.features.unwrap_or_else(|| subset(12));
+    let features = settings.features.unwrap_or_else(|| {
+        let usual = Feature::value_variants().iter().filter(|feature| **feature != Feature::Payments);
+        usual.filter(|_| dice::chance(12)).copied().collect()
+    });
     history::note(
         "seed",
         format!("--actions {} --faults {} --features {}", names(&actions), names(&faults), names(&features)),

@@ -10,10 +10,10 @@ contract VoucherAccount {
     /// @notice Only the contract that has made the account acts for it.
     error NotVouchers();
 
-    /// @notice Calls `market` in the account's name.
-    function act(address market, bytes calldata data) external {
+    /// @notice Calls `target` in the account's name.
+    function act(address target, bytes calldata data) external {
         if (msg.sender != VOUCHERS) revert NotVouchers();
         // slither-disable-next-line unused-return
-        Address.functionCall(market, data);
+        Address.functionCall(target, data);
     }
 }

@@ -90,6 +90,11 @@ contract Vouchers is IVouchers, ReentrancyGuardTransient {
         uint256 amount = free - free % UNIT;
         v.refunded += amount.toUint96();
         emit VoucherRefunded(account, v.sponsor, amount);
+        // Tokens that were sent to the account as if it were a wallet would be lost otherwise.
+        uint256 stray = TOKEN.balanceOf(account);
+        if (stray != 0) {
+            VoucherAccount(account).act(address(TOKEN), abi.encodeCall(IERC20.transfer, (v.sponsor, stray)));
+        }
         if (amount == 0) return;
         VoucherAccount(account).act(address(MARKET), abi.encodeCall(IMarket.withdrawTo, (v.sponsor, amount)));
     }

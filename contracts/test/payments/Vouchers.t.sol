@@ -369,6 +369,14 @@ contract VouchersTest is PaymentsFixture {
         assertEq(vouchers.voucher(account).terms.end, START + 100, "the end stays");
     }
 
+    function test_tokens_sent_to_the_account_go_to_the_sponsor() public {
+        give(openTerms());
+        VM.prank(SPONSOR);
+        token.transfer(account, 7);
+        refund();
+        assertEq(token.balanceOf(SPONSOR), 100 * DEPOSIT, "all of it");
+    }
+
     function test_anybody_refunds_from_the_end_on() public {
         give(openTerms());
         VM.warp(END - 1);

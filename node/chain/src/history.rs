@@ -85,6 +85,32 @@ impl Chain {
         Ok(transfers)
     }
 
+    /// The deposits into an account and its withdrawals, whoever has sent them, as transfers to and from the Market. `None` on
+    /// a version 1 Market, where only a wallet itself makes them.
+    ///
+    /// # Errors
+    /// As [`Chain::transfers`].
+    pub async fn account_transfers(&self, maker: Address) -> Result<Option<Vec<Transfer>>, ChainError> {
+        if self.deployment().is_market_v1() {
+            return Ok(None);
+        }
+        let market = self.deployment().market;
+        let kinds = vec![Market::Deposited::SIGNATURE_HASH, Market::Withdrawn::SIGNATURE_HASH];
+        let own = Filter::new().address(market).event_signature(kinds).topic1(maker.into_word());
+        let mut transfers = Vec::new();
+        for log in self.past(&[own]).await? {
+            let (block, tx, timestamp) = self.place(&log).await?;
+            let (from, to, amount) = match Market::Deposited::decode_log(&log.inner) {
+                Ok(event) => (event.from, market, event.amount),
+                Err(_) => Market::Withdrawn::decode_log(&log.inner)
+                    .map(|event| (market, event.to, event.amount))
+                    .map_err(|error| unreadable_log(error.to_string()))?,
+            };
+            transfers.push(Transfer { block, timestamp, tx, from, to, amount: amount.saturating_to() });
+        }
+        Ok(Some(transfers))
+    }
+
     /// Who has paid for a transaction, and how much, in wei; `None` for one that the endpoint does not know.
     ///
     /// # Errors

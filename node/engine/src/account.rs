@@ -204,8 +204,13 @@ impl Account {
         self.require_own_key("send")?;
         self.require_payable(amount, "send")?;
         let deployment = self.chain.deployment();
-        if [Address::ZERO, deployment.token, deployment.market, self.maker].contains(&to) {
+        if [Address::ZERO, deployment.token, deployment.market, self.maker].contains(&to)
+            || deployment.companions.values().any(|it| *it == to)
+        {
             return Err(WalletError::NotAWallet { to }.into());
+        }
+        if self.chain.voucher(to).await?.is_some() {
+            return Err(WalletError::ToVoucher { to }.into());
         }
         let there = self.chain.balances(self.maker).await?.wallet;
         if there < amount {

@@ -76,7 +76,8 @@ interface IVouchers {
     function callFor(address account, IMarket.Call calldata request, bytes calldata signature) external;
 
     /// @notice Ends a voucher and pays its free balance to the sponsor's wallet. Running leases keep their funds, and a later
-    /// call collects what they refund. Caller: the sponsor, or anyone after the end.
+    /// call collects what they refund, and tokens that were transferred to the account.
+    /// Caller: the sponsor, or anyone after the end.
     function refund(address account) external;
 
     /// @notice As the Market's isOperator, but also true for a voucher's holder, whose signatures count for its account.

@@ -192,9 +192,7 @@ async fn published_ports(context: &Context, leases: &Leases, lease: &FullLease) 
 
 fn show(lease: &FullLease, published: &[PublishedPort]) -> String {
     let extras = &lease.extras;
-    let notice = |seconds: u32| {
-        format!("after a notice of {}", sublet_market::amount::format_duration(seconds.into()))
-    };
+    let notice = |seconds: u32| format!("after a notice of {}", format_duration(seconds.into()));
     let addresses = extras.addresses.iter().cloned();
     let addresses = addresses.chain(published.iter().map(|one| format!("{} (port {})", one.at, one.port)));
     let mut rows = vec![

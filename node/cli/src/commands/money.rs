@@ -56,6 +56,14 @@ pub(crate) fn note_relay_fee(sent: &[FullTransaction]) {
     }
 }
 
+/// Whether a wallet has no gas and needs none, because it only buys and a peer relays for it.
+pub(crate) async fn is_relayed_for(client: &ApiClient, wallet: &Wallet) -> bool {
+    wallet.gas_wei.0 == 0
+        && wallet.operator.is_none()
+        && client.status().await.is_ok_and(|status| !status.provider)
+        && client.relay_fee().await.is_ok()
+}
+
 /// The voucher that a node spends. An older node, which cannot say, spends none.
 pub(crate) async fn held_voucher(client: &ApiClient) -> Option<VoucherInfo> {
     client.held_voucher().await.ok()?.voucher

@@ -207,9 +207,10 @@ pub(super) async fn can_deposit(context: &Context, wallet: &Wallet, missing: u12
     }
     // A deposit is a transaction of the wallet or of a relayer; what follows, the provider can send.
     if wallet.gas_wei.0 == 0 && !context.is_gas_free().await {
-        let relayed = async { anyhow::Ok(context.client()?.relay_fee().await?) };
-        let fee =
-            relayed.await.map_err(|error| Refused(format!("{error} (on a devnet, `sublet faucet`)")))?.fee;
+        let client =
+            context.client().map_err(|error| Refused(format!("the wallet has no gas, and {error}")))?;
+        let quoted = client.relay_fee().await;
+        let fee = quoted.map_err(|error| Refused(format!("{error} (on a devnet, `sublet faucet`)")))?.fee;
         if missing.saturating_add(fee.0) > wallet.wallet.0 {
             return Err(Refused(format!(
                 "the wallet has no gas, and holds too little to deposit {} and pay a relayer {}: get more",

@@ -35,6 +35,8 @@ impl Reclaim {
         let lease = match &self.lease {
             Some(text) => Some(find(text, &client.interruptible_leases().await?)?),
             None => {
+                // First, or the drain would announce maintenance for these machines.
+                client.reclaim(&payments::Reclaim::default()).await?;
                 client.start_drain().await?;
                 note("this host sells nothing more until `sublet provider resume`");
                 None

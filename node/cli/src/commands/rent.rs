@@ -144,9 +144,15 @@ impl Rent {
     ) -> anyhow::Result<(Vec<OfferInfo>, usize)> {
         let (mut offers, peers) = quote::heard(client).await?;
         if let Some(provider) = self.provider.filter(|it| offers.iter().all(|offer| offer.provider != *it)) {
-            return Err(
-                Refused(format!("{provider} has no offer in the book: see `sublet offer list`")).into()
-            );
+            let voucher = super::money::held_voucher(client).await;
+            let is_unlisted =
+                voucher.is_some_and(|it| !it.providers.is_empty() && !it.providers.contains(&provider));
+            return Err(Refused(if is_unlisted {
+                sublet_market::sponsor::VoucherRefusal::Provider(provider).to_string()
+            } else {
+                format!("{provider} has no offer in the book: see `sublet offer list`")
+            })
+            .into());
         }
         Criteria { provider: self.provider, ..Criteria::default() }.retain(&mut offers, policy);
         Ok((offers, peers))

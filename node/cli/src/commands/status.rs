@@ -173,7 +173,9 @@ pub(crate) async fn look(context: &Context) -> anyhow::Result<Standing> {
     let wallet = wallet.ok();
     needs.extend(wallet.iter().flat_map(|wallet| of_wallet(wallet, running)));
     excuse_free_gas(context, &mut needs).await;
-    of_voucher(client.as_ref().filter(|_| wallet.is_some()), &mut needs).await;
+    if let Some((client, wallet)) = client.as_ref().zip(wallet.as_ref()) {
+        excuse_other_payers(client, wallet, &mut needs).await;
+    }
     let (mut offers, mut volumes) = (0, Vec::new());
     if let (Some(client), Some(node)) = (&client, &node) {
         needs.extend(of_node(node));
@@ -225,9 +227,14 @@ fn of_node(node: &Status) -> Vec<Condition> {
     needs
 }
 
-/// A voucher's holder has no gas and cannot deposit, and needs neither.
-async fn of_voucher(client: Option<&ApiClient>, needs: &mut Vec<Condition>) {
-    let Some(client) = client else { return };
+/// A wallet that peers relay for needs no gas. A voucher's holder needs no deposit either.
+async fn excuse_other_payers(client: &ApiClient, wallet: &Wallet, needs: &mut Vec<Condition>) {
+    if let Some(need) = needs.iter_mut().find(|need| need.kind == "gas_low")
+        && money::is_relayed_for(client, wallet).await
+    {
+        need.severity = Severity::Note;
+        need.what.push_str(", so peers send its transactions");
+    }
     let Some(voucher) = money::held_voucher(client).await else { return };
     let count = needs.len();
     needs.retain(|need| need.kind != "below_floor");

@@ -71,12 +71,18 @@ async fn network_and_money(context: &Context, config: &Config) -> anyhow::Result
     if let Some(best) = &best {
         found.push(doctor::clock(best.head.timestamp, wall::unix_seconds()));
         match crate::commands::money::holdings(context).await {
+            // It needs no gas, and tokens that are sent to its account are of no use to it.
+            Ok(wallet) if wallet.operator.is_some() && context.spends_voucher().await => {
+                found.push(Finding::ok("funds", format!("a voucher with {} left", wallet.free.about())));
+            }
             Ok(wallet) => {
-                // A voucher's holder needs no gas.
-                if wallet.operator.is_none() || !context.spends_voucher().await {
-                    found.push(doctor::gas(&wallet, best.gas_price_wei));
+                let mut gas = doctor::gas(&wallet, best.gas_price_wei);
+                if let Ok(client) = context.client()
+                    && crate::commands::money::is_relayed_for(&client, &wallet).await
+                {
+                    gas = Finding::ok("gas money", "none, and peers send the wallet's transactions");
                 }
-                found.push(doctor::funds(&wallet, sells));
+                found.extend([gas, doctor::funds(&wallet, sells)]);
             }
             Err(error) => found.push(Finding::of(
                 "funds",

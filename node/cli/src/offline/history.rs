@@ -98,7 +98,10 @@ impl History {
             Err(error) => return Err(error),
         };
         let transfers = chain.transfers(maker).await?;
-        let mut all: Vec<Movement> = transfers.iter().map(|moved| of_wallet(moved, maker, market)).collect();
+        let mut all = match chain.account_transfers(maker).await? {
+            Some(account) => merged(transfers, &account, maker, market),
+            None => transfers.iter().map(|moved| of_wallet(moved, maker, Some(market))).collect(),
+        };
         all.extend(leases.iter().flat_map(of_lease));
         all.sort_by_key(|movement| movement.at);
         all.reverse();
@@ -112,11 +115,42 @@ impl History {
     }
 }
 
-fn of_wallet(moved: &Transfer, maker: Address, market: Address) -> Movement {
+/// Joins the wallet's transfers with those of its account in the Market. They differ where others take part: a relayer's fee, a
+/// deposit by somebody else, a voucher's refund.
+fn merged(mut wallet: Vec<Transfer>, account: &[Transfer], maker: Address, market: Address) -> Vec<Movement> {
+    let mut all = Vec::new();
+    for moved in account {
+        let is_deposit = moved.to == market;
+        let (from, to) = if is_deposit { (maker, moved.from) } else { (market, maker) };
+        let is_own = |it: &&mut Transfer| {
+            let is_direct = is_deposit && (it.from, it.to) == (maker, market);
+            it.tx == moved.tx && it.amount > 0 && (is_direct || (it.from, it.to) == (from, to))
+        };
+        let mut row = of_wallet(
+            &Transfer { from: if is_deposit { maker } else { market }, ..*moved },
+            maker,
+            Some(market),
+        );
+        match wallet.iter_mut().find(is_own).filter(|_| is_deposit || moved.to == maker) {
+            Some(own) => own.amount = own.amount.saturating_sub(moved.amount),
+            None if is_deposit => {
+                (row.what, row.wallet, row.with) = (What::Received, Change::default(), Some(moved.from))
+            }
+            None => (row.what, row.wallet, row.with) = (What::Sent, Change::default(), Some(moved.to)),
+        }
+        all.push(row);
+    }
+    // What is left has not touched the account.
+    all.extend(wallet.iter().filter(|it| it.amount > 0).map(|it| of_wallet(it, maker, None)));
+    all
+}
+
+/// Transfers with `market` are taken for the account's own deposits and withdrawals.
+fn of_wallet(moved: &Transfer, maker: Address, market: Option<Address>) -> Movement {
     let (more, less) = (Change::more(moved.amount), Change::less(moved.amount));
     let (what, wallet, in_market, with) = match (moved.from, moved.to) {
-        (from, to) if from == maker && to == market => (What::Deposit, less, more, None),
-        (from, _) if from == market => (What::Withdrawal, more, less, None),
+        (from, to) if from == maker && Some(to) == market => (What::Deposit, less, more, None),
+        (from, _) if Some(from) == market => (What::Withdrawal, more, less, None),
         (from, to) if from == maker => (What::Sent, less, Change::default(), Some(to)),
         (from, _) => (What::Received, more, Change::default(), Some(from)),
     };

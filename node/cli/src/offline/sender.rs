@@ -16,7 +16,12 @@ use sublet_daemon::{
     },
     node::connect_chain,
 };
-use sublet_engine::{EngineError, account::Account, buyer::fund::check_top_up, error::Kind};
+use sublet_engine::{
+    EngineError,
+    account::Account,
+    buyer::fund::check_top_up,
+    error::{Kind, LeaseError},
+};
 use sublet_store::{ClosedStore, Ending};
 
 use super::{reader::chain_options, unlock::PassphraseArgs};
@@ -78,9 +83,21 @@ impl Sender {
         );
         let free = chain.maker(maker).await?.free;
         check_top_up(id, &lease, secs, chain.now(), free, "")?;
-        let report = self.account.execute(Call::TopUp { id, secs }).await?;
+        let report = self
+            .account
+            .execute(Call::TopUp { id, secs })
+            .await
+            .map_err(|error| with_relay_hint(error.into()))?;
         note(NOT_STORED);
         Ok((transaction(&report.call, &report), u64::from(lease.funded_until) + u64::from(secs)))
+    }
+
+    /// The base units that a refused top-up lacks in the Market, if that is why.
+    pub(crate) fn missing_for_top_up(refusal: &anyhow::Error) -> Option<u128> {
+        match refusal.downcast_ref() {
+            Some(EngineError::Lease(LeaseError::TopUpUnfunded { missing, .. })) => Some(*missing),
+            _ => None,
+        }
     }
 
     pub(crate) async fn cost(&self, id: B256, ending: Ending) -> anyhow::Result<EndCost> {
@@ -106,7 +123,7 @@ impl Sender {
             "providerClose" => Call::ProviderClose { id },
             _ => Call::Close { id },
         };
-        let report = self.account.execute(call).await?;
+        let report = self.account.execute(call).await.map_err(|error| with_relay_hint(error.into()))?;
         note(NOT_STORED);
         Ok(EndedLease::Sent(transaction(&report.call, &report)))
     }
@@ -115,7 +132,7 @@ impl Sender {
 /// Relayers are peers, which only a running node reaches.
 fn with_relay_hint(error: EngineError) -> EngineError {
     if error.kind() == Kind::Gas {
-        note("note: a running node can have a peer send this for a fee in the token: `sublet up`");
+        note("note: a running node can have a peer send this for a wallet without gas: `sublet node start`");
     }
     error
 }

@@ -152,9 +152,11 @@ impl Up {
         // Only the maker's own home moves its tokens.
         if wallet.operator.is_some() {
             if let Some(voucher) = held_voucher(client).await {
-                let end = if voucher.ended { "has ended, on" } else { "pays for leases until" };
+                if voucher.ended {
+                    return Err(Refused(sublet_market::sponsor::VoucherRefusal::Ended.to_string()).into());
+                }
                 note(format_args!(
-                    "the voucher of {} {end} {}",
+                    "the voucher of {} pays for leases until {}",
                     voucher.cap.about(),
                     values::time(voucher.end)
                 ));

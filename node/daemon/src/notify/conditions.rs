@@ -95,12 +95,11 @@ async fn money(state: &ApiState, rpc_url: &str) -> Option<Vec<Alert>> {
     let core = &state.core;
     let wallet = wallet::wallet(&core.account, state.buyer.floor()).await.ok()?;
     let sight = look_at_endpoint(rpc_url, core.chain.deployment(), ANSWER_WITHIN).await.ok()?;
-    let mut alerts = judge_money(&wallet, &sight, state.provider.is_some());
-    // A voucher's holder needs no gas.
+    // A voucher's holder needs no gas, and cannot deposit.
     if core.account.voucher_terms().await.ok()?.is_some() {
-        alerts.retain(|alert| alert.subject == "funds");
+        return Some(Vec::new());
     }
-    Some(alerts)
+    Some(judge_money(&wallet, &sight, state.provider.is_some()))
 }
 
 fn judge_money(wallet: &Wallet, sight: &EndpointSight, sells: bool) -> Vec<Alert> {

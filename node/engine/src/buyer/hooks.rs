@@ -16,6 +16,7 @@ pub(crate) type Screen<'a> = (Rule, Box<dyn Fn(&Quote, &[Decline]) -> Option<Str
 
 /// A bid before it is posted. Amounts are base units.
 pub(crate) struct Draft<'a> {
+    pub(crate) policy: &'a BidPolicy,
     pub(crate) traits: &'a Traits,
     pub(crate) max_rate: u64,
     pub(crate) deposit: u128,

@@ -121,8 +121,14 @@ impl Buyer {
         let Drafted { bid, means, spec, deposit, mut warnings, .. } = self.drafted(new).await?;
         let needed = bid.budget().max(self.floor).saturating_add(means.reserved);
         let needed = needed.saturating_add(self.renewal_reserve()?);
-        let draft =
-            Draft { traits: &spec.traits, max_rate: bid.max_rate, deposit, free: means.account.free, needed };
+        let draft = Draft {
+            policy: &new.policy,
+            traits: &spec.traits,
+            max_rate: bid.max_rate,
+            deposit,
+            free: means.account.free,
+            needed,
+        };
         for hook in &self.hooks {
             warnings.extend(hook.warnings(&draft).await?);
         }

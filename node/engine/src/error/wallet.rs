@@ -59,6 +59,10 @@ pub enum WalletError {
     TooPrecise { what: String, amount: u128, decimals: u8, nearest: u128 },
     #[error("{0}")]
     OverBudget(OverBudget),
+    #[error(
+        "{to} is a voucher, whose holder cannot use tokens that are sent there: make another one with `sublet voucher create`"
+    )]
+    ToVoucher { to: Address },
     #[error("{0}")]
     Voucher(VoucherRefusal),
     #[error(
@@ -80,6 +84,7 @@ impl WalletError {
             Self::NotAWallet { .. }
             | Self::InvalidOperator { .. }
             | Self::OperatorCannotPay { .. }
+            | Self::ToVoucher { .. }
             | Self::VoucherPaysOnlyLeases
             | Self::ZeroAmount { .. }
             | Self::TooPrecise { .. } => Kind::Invalid,

@@ -5,7 +5,7 @@ use sublet_market::{
     maintenance::MaintenanceNotice,
     traits::MAINTENANCE,
 };
-use sublet_store::Promise;
+use sublet_store::{Promise, Reclaimable};
 
 use super::Provider;
 use crate::{EngineError, error::ProviderError, moves::inquire, node_key};
@@ -30,7 +30,10 @@ impl Provider {
 
     /// Sends a notice for the time that the lease's offer stated. Returns until when its buyer waits, if it does.
     pub(super) async fn send_notice(&self, promise: &Promise) -> Result<Option<u64>, EngineError> {
-        let is_announced = self.core.store.meta(ANNOUNCED)?.unwrap_or_default();
+        // A machine that is being taken back will not return.
+        let is_reclaimed =
+            self.core.store.get::<Reclaimable>(promise.id.as_slice())?.is_some_and(|one| one.is_wanted);
+        let is_announced = self.core.store.meta::<bool>(ANNOUNCED)?.unwrap_or_default() && !is_reclaimed;
         let Some(seconds) = promise.offer.order.traits.seconds(MAINTENANCE).filter(|_| is_announced) else {
             return Ok(None);
         };

@@ -38,7 +38,13 @@ async fn a_newcomer_with_a_voucher_has_a_container_on_the_web_in_two_commands() 
     {
         return;
     }
-    let market = Market::start_on(usdc_devnet(Duration::from_secs(1)), &["ada"]).await;
+    let devnet = async {
+        let (dir, mut net) = usdc_devnet(Duration::from_secs(1)).await;
+        // The network file names the first node, whose port must not change with a restart.
+        net.add_node("hub", 0, None).await.unwrap();
+        (dir, net)
+    };
+    let market = Market::start_on(devnet, &["ada"]).await;
     let code =
         market.shell(&format!("sublet voucher create 20 -y --network {:?}", market.net.network_file()));
     let home = market.net.dir().join("newcomer");

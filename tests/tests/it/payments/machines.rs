@@ -29,6 +29,19 @@ async fn balances(node: &NodeProcess) -> (u128, u128) {
     (amount(&wallet["wallet"]), amount(&wallet["free"]))
 }
 
+async fn assert_history_adds_up(node: &NodeProcess) {
+    let history = told(node, &["wallet", "history"]).await;
+    let sum = |column: &str| {
+        let changes = history
+            .as_array()
+            .unwrap()
+            .iter()
+            .map(|row| row[column].as_str().unwrap().parse::<i128>().unwrap());
+        u128::try_from(changes.sum::<i128>()).unwrap()
+    };
+    assert_eq!((sum("wallet"), sum("market")), balances(node).await, "{history:#}");
+}
+
 #[tokio::test]
 async fn a_wallet_without_gas_deposits_usdc_and_withdraws_it() {
     let (_dir, mut net) = usdc_devnet(Duration::from_millis(250)).await;
@@ -47,6 +60,8 @@ async fn a_wallet_without_gas_deposits_usdc_and_withdraws_it() {
     assert_eq!((&sent[0]["call"], balances(&buyer).await), (&"relayDeposit".into(), (0, 10 * TOKEN - fee)));
     let fees = fee + amount(&told(&buyer, &["wallet", "withdraw", "--all"]).await[0]["relayed"]["fee"]);
     assert_eq!((balances(&buyer).await, balances(&relayer).await), ((10 * TOKEN - fees, 0), (fees, 0)));
+    assert_history_adds_up(&buyer).await;
+    assert_history_adds_up(&relayer).await;
     assert_never_paid_gas(&net, buyer.address().unwrap()).await;
     passed(
         "a wallet without gas deposits all of its USDC by ERC-3009, and withdraws it; the relayer gets the fees",
@@ -102,12 +117,18 @@ async fn a_newcomer_with_a_voucher_rents_an_interruptible_machine_and_is_told_be
     );
     passed("an interruptible machine gets a signal, and is taken back after its notice without a forfeit");
 
-    let left = told(&sponsor, &["voucher", "revoke", "-y", voucher["account"].as_str().unwrap()]).await;
+    let account = voucher["account"].as_str().unwrap();
+    let stranded = ask(&sponsor, &["wallet", "send", account, "1", "-y"]).await;
+    assert!(stranded.stderr.contains("is a voucher"), "{}", stranded.stderr);
+    let left = told(&sponsor, &["voucher", "revoke", "-y", account]).await;
+    let late = sublet(binary, &home, &up).await.unwrap();
+    assert!(late.code == Some(4) && late.stderr.contains("the voucher has ended"), "{}", late.stderr);
     let refunded = amount(&left["refunded"]);
     assert!(
         refunded > 4 * TOKEN && balances(&sponsor).await.0 == BUYER_FUNDS - 5 * TOKEN + refunded,
         "{left}"
     );
+    assert_history_adds_up(&sponsor).await;
     assert_never_paid_gas(&net, voucher["holder"].as_str().unwrap().parse().unwrap()).await;
     passed("what a voucher has left returns to its sponsor");
     net.down().await.unwrap();

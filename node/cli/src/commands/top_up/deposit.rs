@@ -2,13 +2,13 @@
 
 use alloy_primitives::B256;
 use sublet_api::types::{Amount, Wallet};
-use sublet_engine::{EngineError, error::LeaseError};
 use sublet_market::Token;
 
 use crate::{
     ask::confirm,
     commands::quote,
     context::Context,
+    offline::Sender,
     output::{code, note},
     target::Target,
 };
@@ -24,16 +24,14 @@ pub(super) async fn offer(
     refusal: anyhow::Error,
     yes: bool,
 ) -> anyhow::Result<()> {
-    let (wallet, missing) = match (target, refusal.downcast_ref()) {
+    let (wallet, missing) = match (target, Sender::missing_for_top_up(&refusal)) {
         (Target::Node(client), _) if code(&refusal) == "funds" => {
             let (lease, wallet) = (client.lease(id).await?, client.wallet().await?.base);
             let missing = missing(&wallet, u128::from(lease.rate) * u128::from(seconds));
             // Another account's lease is paid from that account.
             (wallet, if lease.granted.is_none() { missing } else { 0 })
         }
-        (Target::Chain(_), Some(EngineError::Lease(LeaseError::TopUpUnfunded { missing, .. }))) => {
-            (context.wallet_on_chain().await?.base, *missing)
-        }
+        (Target::Chain(_), Some(missing)) => (context.wallet_on_chain().await?.base, missing),
         _ => return Err(refusal),
     };
     // The daily budget refuses with the same code.

@@ -6,6 +6,7 @@ use async_trait::async_trait;
 use sublet_infra::BidPolicy;
 use sublet_market::{
     Quote, Rule,
+    amount::{format_duration, format_hourly},
     inquiry::{Inquiry, Reply},
     interruptible::{Consent, SignedConsent, is_interruptible, notice_of},
 };
@@ -15,7 +16,7 @@ use crate::{
     Core, EngineError,
     buyer::{
         ask::{ASK_LIMIT, Answer},
-        hooks::{BuyerHook, Screen},
+        hooks::{BuyerHook, Draft, Screen},
     },
     moves::inquire,
 };
@@ -41,6 +42,28 @@ impl BuyerHook for InterruptionHook {
             is_interruptible(traits).then(|| refusal.or_else(unreadable))?.map(str::to_owned)
         };
         Some((Rule::Traits, Box::new(why_not)))
+    }
+
+    async fn warnings(&self, draft: &Draft<'_>) -> Result<Vec<String>, EngineError> {
+        if !draft.policy.interruptible {
+            return Ok(Vec::new());
+        }
+        let book = self.0.market.book();
+        let within = book.offers().filter(|(_, offer)| offer.order.price_per_second <= draft.max_rate);
+        let Some(notice) = within.filter_map(|(_, offer)| notice_of(&offer.order.traits)).min() else {
+            return Ok(Vec::new());
+        };
+        let mut warnings = vec![format!(
+            "its provider may take it back after a notice of as little as {}",
+            format_duration(notice.into())
+        )];
+        if draft.policy.allow_evacuation {
+            let limit = format_hourly(draft.max_rate);
+            warnings.push(format!(
+                "it then migrates only to an offer of at most {limit}: --max-rate raises that"
+            ));
+        }
+        Ok(warnings)
     }
 
     async fn before_ask(&self, purchase: &Purchase, quote: &Quote) -> Result<Option<Answer>, EngineError> {

@@ -5,7 +5,11 @@ pub(crate) mod hooks;
 use std::{collections::HashSet, sync::Arc, time::Duration};
 
 use alloy_primitives::B256;
-use sublet_market::{LeaseState, amount::format_duration, interruptible::Stage};
+use sublet_market::{
+    LeaseState,
+    amount::{format_duration, format_hourly},
+    interruptible::Stage,
+};
 use sublet_runtime::{JobEnd, Jobs, Runner};
 use sublet_store::{ChainLease, Purchase};
 use tokio_util::sync::CancellationToken;
@@ -94,9 +98,20 @@ async fn prepare(
     if buyer.manager().replace(id)? || purchase.pooled {
         return Ok(());
     }
-    let what =
+    let mut what =
         format!("{}: its provider has given notice, and takes it back {left} later", purchase.called());
-    buyer.core().raise(MACHINE_INTERRUPTED, id, what, format!("sublet migrate {}", purchase.called()))?;
+    if purchase.policy.allow_evacuation {
+        what += &format!(
+            "; it migrates if an offer of at most {} fits",
+            format_hourly(purchase.bid.order.max_rate)
+        );
+    }
+    buyer.core().raise(
+        MACHINE_INTERRUPTED,
+        id,
+        what,
+        format!("until then: sublet migrate {} --max-rate PRICE", purchase.called()),
+    )?;
     if let Some(node) = provider_node.filter(|_| purchase.policy.allow_evacuation) {
         services.migrations.evacuate(node, id, Evacuation::Move).await;
     }
