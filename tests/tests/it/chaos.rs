@@ -107,10 +107,10 @@ fn the_table_knows_every_named_place_in_the_sources() {
         collect(&root().join(folder), &mut places);
     }
     assert!(places.len() >= 15, "only {places:?}");
-    // An older store, a deployment, a worker, a volume and anchored records are no matters of a trade: their own tests end the
-    // node there.
+    // An older store, a deployment, a worker, a volume, anchored records and a relayed transfer are no matters of a trade: their
+    // own tests end the node there.
     places.retain(|place| {
-        !["store.migrate.", "deploy.", "anchor.", "infra.", "volume."]
+        !["store.migrate.", "deploy.", "anchor.", "infra.", "volume.", "relay."]
             .iter()
             .any(|own| place.starts_with(own))
     });
