@@ -12,7 +12,7 @@ use serde_json::{Map, Value};
 use sublet_market::DEFAULT_ACTIVATE_WITHIN;
 
 pub use self::credentials::Requirements;
-pub use self::pricing::{OfferPolicy, Price, PriceRule};
+pub use self::pricing::{OfferPolicy, Price, PriceRange, PriceRule};
 pub use self::usage::{Domain, UsageChain, UsageEntry, UsageProof, UsageReceipt, UsageRecord};
 use super::amount::Amount;
 

@@ -24,12 +24,19 @@ pub enum PriceRule {
     /// It stays the same in its currency.
     Fixed(Price),
     /// It follows utilisation and recent trades.
-    Auto {
-        /// The lowest price.
-        floor: Price,
-        /// The highest price, in the same currency.
-        ceiling: Price,
-    },
+    Auto(PriceRange),
+}
+
+/// The bounds of an automatic price.
+// A type of its own, as the generator of the Python client fails on an unnamed object inside a variant.
+#[derive(JsonSchema)]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct PriceRange {
+    /// The lowest price.
+    pub floor: Price,
+    /// The highest price, in the same currency.
+    pub ceiling: Price,
 }
 
 /// What a provider's node decides about an offer by itself.
