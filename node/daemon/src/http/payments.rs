@@ -32,13 +32,22 @@ async fn relay_fee(State(state): State<ApiState>) -> Result<Json<RelayFee>, ApiE
 }
 
 async fn held(State(state): State<ApiState>) -> Result<Json<HeldVoucher>, ApiError> {
-    let voucher = state.core.held_voucher().await?.map(|it| VoucherInfo::new(it, state.core.now()));
+    let voucher = match state.core.held_voucher().await? {
+        Some(voucher) => Some(VoucherInfo::new(voucher, time_after_reading(&state).await?)),
+        None => None,
+    };
     Ok(Json(HeldVoucher { voucher }))
 }
 
 async fn list(State(state): State<ApiState>) -> Result<Json<Vec<VoucherInfo>>, ApiError> {
     let all = state.services.sponsors.all().await?;
-    Ok(Json(all.into_iter().map(|voucher| VoucherInfo::new(voucher, state.core.now())).collect()))
+    let now = time_after_reading(&state).await?;
+    Ok(Json(all.into_iter().map(|voucher| VoucherInfo::new(voucher, now)).collect()))
+}
+
+/// A revoked voucher ends at the time of its block, which the node's clock may not have reached yet.
+async fn time_after_reading(state: &ApiState) -> Result<u64, ApiError> {
+    Ok(state.core.chain.head().await?.timestamp.max(state.core.now()))
 }
 
 async fn create(

@@ -51,7 +51,7 @@ async fn a_newcomer_with_a_voucher_has_a_container_on_the_web_in_two_commands() 
     let node = Started(market.buyer.binary(), &home);
     let typed = |line: &str| market.shell(&format!("export SUBLET_HOME={home:?}; {line}"));
     market.write("site/index.html", "hello\n");
-    typed(&format!("sublet up --voucher {code}"));
+    typed(&format!("SUBLET_ALLOW_ROOT=1 sublet up --voucher {code}"));
     let url = typed("sublet run -dy --name shop -p 80 -v ./site:/srv:ro $R/nginx:1");
     market.until(&format!(
         "curl -fsS -m 20 --cacert {INGRESS_CERTIFICATE} --connect-to ::127.0.0.1: {url} | grep -Fx hello"
