@@ -58,6 +58,8 @@ async fn a_newcomer_with_a_voucher_has_a_container_on_the_web_in_two_commands() 
     ));
     passed("a newcomer with only a voucher has a container on the web in two commands");
     typed("sublet container rm -y shop; until sublet -o json ps | jq -e 'length == 0'; do sleep 1; done");
+    typed("until sublet -o json deploy show | jq -e 'length == 0'; do sleep 1; done");
+    assert_eq!(typed(r#"ls -A "$SUBLET_HOME/workloads""#), "");
     drop(node);
-    market.finish().await;
+    market.net.down().await.unwrap();
 }
