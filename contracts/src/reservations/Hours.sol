@@ -14,6 +14,9 @@ abstract contract Hours is IReservations, ERC1155 {
     /// @dev The ids of which an account has any. With them a node needs no logs, and a restored one misses nothing.
     mapping(address account => EnumerableSet.UintSet) internal _held;
 
+    /// @inheritdoc IReservations
+    mapping(address account => uint256) public firstBlockOf;
+
     constructor() ERC1155("") { }
 
     /// @dev Burns the hours `from..until` of `units` tokens, and leaves the owner the others that are not over. No receiver is
@@ -41,12 +44,17 @@ abstract contract Hours is IReservations, ERC1155 {
 
     function _update(address from, address to, uint256[] memory ids, uint256[] memory values) internal override {
         super._update(from, to, ids, values);
+        if (to != address(0)) _note(to);
         for (uint256 i = 0; i < ids.length; i++) {
             // slither-disable-start unused-return
             if (from != address(0) && balanceOf(from, ids[i]) == 0) _held[from].remove(ids[i]);
             if (to != address(0) && values[i] != 0) _held[to].add(ids[i]);
             // slither-disable-end unused-return
         }
+    }
+
+    function _note(address account) internal {
+        if (firstBlockOf[account] == 0) firstBlockOf[account] = block.number;
     }
 
     function _range(uint256 id, uint256 from, uint256 until) internal pure returns (uint256) {

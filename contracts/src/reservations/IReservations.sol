@@ -122,8 +122,10 @@ interface IReservations is IERC1155 {
         address indexed holder, bytes32 indexed bid, uint256 id, uint32 units, uint256 coins, uint256 burned
     );
 
-    /// @notice `holder` gave tokens back for `coins`; the rest of their price, `burned`, is gone.
-    event Returned(address indexed holder, uint256 id, uint32 units, uint256 coins, uint256 burned);
+    /// @notice `holder` gave tokens back for `coins`; the rest of their price is burned. `provider` got `bond` coins back.
+    event Returned(
+        address indexed holder, address indexed provider, uint256 id, uint32 units, uint256 coins, uint256 bond
+    );
 
     /// @notice `provider` got `pay` coins for past hours and `bond` coins back; `fee` coins were burned.
     event Claimed(address indexed provider, uint32 indexed series, uint256 pay, uint256 fee, uint256 bond);
@@ -219,6 +221,9 @@ interface IReservations is IERC1155 {
     /// @notice Pays the provider for up to 744 hours that ended CLAIM_AFTER ago, less the Market's fee, and returns their bond.
     /// Caller: anyone.
     function claim(uint32 series) external;
+
+    /// @notice The block in which an account first issued or held tokens, or zero. No earlier event has paid or charged it.
+    function firstBlockOf(address account) external view returns (uint256);
 
     /// @notice One series; zeros if there is none.
     function seriesOf(uint32 number) external view returns (SeriesView memory);

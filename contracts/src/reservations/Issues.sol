@@ -67,6 +67,7 @@ abstract contract Issues is Hours, ReentrancyGuardTransient {
         Series storage s = _series[number];
         (s.provider, s.terms) = (msg.sender, terms);
         _issued[msg.sender].push(number);
+        _note(msg.sender);
         _shift(s, 0, terms.length, 0, uint256(terms.units).toInt256());
         _give(address(this), (uint256(number) << 32) | terms.length, terms.units);
         uint256 bond = uint256(terms.bond) * terms.units * terms.length;

@@ -86,9 +86,10 @@ contract Reservations is Sales {
         uint256 unitHours = _void(s, id, current + 1, units, true);
         uint256 price = unitHours * s.terms.price;
         uint256 coins = price * s.terms.returnBps / BPS;
-        emit Returned(msg.sender, piece, units, coins, price - coins);
+        uint256 bond = unitHours * s.terms.bond;
+        emit Returned(msg.sender, s.provider, piece, units, coins, bond);
         _pay(DEAD, price - coins);
-        _pay(s.provider, unitHours * s.terms.bond);
+        _pay(s.provider, bond);
         _pay(msg.sender, coins);
     }
 
