@@ -54,6 +54,7 @@ abstract contract Hours is IReservations, ERC1155 {
     }
 
     function _note(address account) internal {
+        // slither-disable-next-line incorrect-equality
         if (firstBlockOf[account] == 0) firstBlockOf[account] = block.number;
     }
 

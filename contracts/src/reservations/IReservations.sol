@@ -27,7 +27,7 @@ interface IReservations is IERC1155 {
     struct Terms {
         /// ed25519 key of the provider's node.
         bytes32 node;
-        /// When hour 0 begins: at most an hour ago, and at most 366 days ahead.
+        /// When hour 0 begins: less than an hour ago, and at most 366 days ahead.
         uint64 start;
         /// How many hours there are: 1 to 8,784.
         uint16 length;

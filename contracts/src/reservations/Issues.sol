@@ -45,7 +45,7 @@ abstract contract Issues is Hours, ReentrancyGuardTransient {
     uint256 private constant MAX_HOURS = 366 * 24;
     /// @dev 32 traits of 64 bytes, as in an offer.
     uint256 private constant MAX_TRAIT_BYTES = 2080;
-    /// @dev A month: under two million gas.
+    /// @dev A month: about 2.3 million gas.
     uint256 private constant MAX_CLAIMED_HOURS = 744;
 
     IMarket internal immutable MARKET;

@@ -22,6 +22,7 @@ abstract contract Sales is Issues {
 
     /// @inheritdoc IReservations
     function split(uint256 id, uint16 hour, uint32 units) external nonReentrant {
+        // slither-disable-next-line incorrect-equality
         if (hour == _from(id)) revert PieceInvalid(id, hour, _until(id), units);
         _give(msg.sender, _cut(msg.sender, id, hour, _until(id), units, 0), units);
     }
