@@ -56,7 +56,7 @@ jobs-test: tools guest build ## Batch jobs and functions in real machines, with 
 	@$(if $(ONLY),,scripts/python-test $(BIN)/sublet &&) scripts/report-rows jobs
 
 .PHONY: payments-test
-payments-test: tools guest build ## Wallets without gas, vouchers and interruptible machines on a market in USDC, with containers and viem: reports/payments.json
+payments-test: tools guest build ## Wallets without gas, vouchers, interruptible machines and reservations on a market in USDC, with containers and viem: reports/payments.json
 	@guest/docker/build.sh $(SUBLET_IMAGES)/docker && scripts/container-fixtures $(FIXTURES) && rm -rf reports/payments
 	@scripts/npm-install tests/interop "viem, for a foreign wallet"
 	@export SUBLET_CONTAINER_FIXTURES=$(FIXTURES) && \
@@ -230,7 +230,7 @@ examples-test: tools guest build ## The examples of the README and the manual, a
 .PHONY: long-test
 long-test: tools guest build ## The tests that make test leaves out, but for those of Debian, Docker, Incus and RPC profiles (ONLY=moves:: chooses by name)
 	@$(NEXTEST) --ignore-default-filter $(ONLY) \
-	  -E 'all() - default() - binary_id(sublet-adapter-incus::it) - test(/^(debian|warm|containers|volumes::machines|jobs|payments::(containers|foreign|jobs)|machines::packages|chains::profiles::each)::|guides::incus_/)'
+	  -E 'all() - default() - binary_id(sublet-adapter-incus::it) - test(/^(debian|warm|containers|volumes::machines|jobs|payments::(containers|foreign|jobs|reservations)|machines::packages|chains::profiles::each)::|guides::incus_/)'
 
 .PHONY: install-test
 install-test: tools ## cargo install --git of the last commit, then a machine on sublet devnet, outside the checkout

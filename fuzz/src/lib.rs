@@ -154,6 +154,7 @@ pub const TARGETS: &[Target] = &[
         targets::p2p::attestation_frame,
         seeds::p2p::attestation_frames,
     ),
+    target("sale", "peers", KIB, 64 * KIB, targets::p2p::sale, seeds::p2p::sales),
     target(
         "credential",
         "whoever sends it",

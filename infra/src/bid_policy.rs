@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 use sublet_identity::Requirements;
-use sublet_market::{labels::Labels, on_failure::OnFailure, text_number};
+use sublet_market::{labels::Labels, on_failure::OnFailure, reserved::ReservationId, text_number};
 
 use crate::volume::Mounts;
 
@@ -36,6 +36,9 @@ pub struct BidPolicy {
     /// The volumes that the node mounts in the machine and backs up.
     #[serde(skip_serializing_if = "Mounts::is_empty")]
     pub volumes: Mounts,
+    /// The reservation that pays for the machine. The node then sets the bid's provider and rate.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub reservation: Option<ReservationId>,
 }
 
 impl BidPolicy {

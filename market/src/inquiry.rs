@@ -13,13 +13,14 @@
 //!   the buyer     ── Consent ────▶ a provider      before an ask for an interruptible offer
 //!   a wallet      ── RelayQuote ─▶ any peer        the fee for sending its deposit or withdrawal; Relay follows
 //!   a holder      ── EndSponsored ▶ its sponsor   end a lease whose provider does not
+//!                 ── ReservedOffer ▶ a provider   the offer for a bid behind which a reservation stands
 //! ```
 
 use alloy_primitives::{Address, B256};
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    MoveOrder, SignedCall, Voucher,
+    MoveOrder, Offer, Signed, SignedCall, Voucher,
     function::{Load, ReplicaSet},
     interruptible::SignedConsent,
     maintenance::MaintenanceNotice,
@@ -101,6 +102,11 @@ pub enum Inquiry {
         /// The call, signed by the holder.
         call: SignedCall,
     },
+    /// To a provider, by a holder that has redeemed a reservation. The answer is [`Reply::Offer`].
+    ReservedOffer {
+        /// The bid that the tokens stand behind.
+        bid: B256,
+    },
 }
 
 /// The answer to an [`Inquiry`]. The variants that [`MoveAnswer`](crate::MoveAnswer) has too are written as there.
@@ -129,6 +135,8 @@ pub enum Reply {
     RelayQuote(RelayQuote),
     /// The call is made, by this transaction.
     Sent(B256),
+    /// An offer that only one bid can ask for.
+    Offer(Box<Signed<Offer>>),
     /// Not now, and why.
     NotNow(String),
     /// Never, and why.

@@ -57,6 +57,7 @@ pub mod orders;
 pub mod ports;
 pub mod pricing;
 pub mod relay;
+pub mod reserved;
 pub mod resources;
 pub mod route;
 pub mod rule;

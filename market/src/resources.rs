@@ -50,6 +50,12 @@ impl Resources {
         self.combine(other, u32::checked_sub)
     }
 
+    /// The larger of the two, field by field.
+    #[must_use]
+    pub fn at_least(&self, other: &Resources) -> Resources {
+        self.combine(other, |own, other| Some(own.max(other))).unwrap_or(*self)
+    }
+
     /// How many whole units of `unit` fit in here; `u32::MAX` for an empty unit.
     pub fn units_of(&self, unit: &Resources) -> u32 {
         let fits = self.fields().into_iter().zip(unit.fields());

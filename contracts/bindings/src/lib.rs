@@ -40,6 +40,7 @@ pub use sol::{
     payments::{
         deposits::{Deposits, IDeposits},
         reclaims::{IReclaims, Reclaims},
+        reservations::{IReservations, Reservations},
         vouchers::{IMarket::Call as VoucherCall, IVouchers, Vouchers},
     },
     second::{

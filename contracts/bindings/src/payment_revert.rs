@@ -1,21 +1,24 @@
-//! Why `Deposits`, `Vouchers` or `Reclaims` refused a call.
+//! Why `Deposits`, `Vouchers`, `Reclaims` or `Reservations` refused a call.
 
 use alloy::{primitives::utils::format_ether, sol_types::SolInterface};
 
 use crate::{
-    Deposits::DepositsErrors, Reclaims::ReclaimsErrors, Vouchers::VouchersErrors, revert_reason::MarketRevert,
+    Deposits::DepositsErrors,
+    Reclaims::ReclaimsErrors,
+    Reservations::ReservationsErrors,
+    Vouchers::VouchersErrors,
+    revert_reason::{MarketRevert, plain},
 };
 
 /// `None` for data that none of them can have produced.
 pub(crate) fn decode(data: &[u8]) -> Option<MarketRevert> {
-    if let Ok(error) = DepositsErrors::abi_decode(data) {
-        let name = DepositsErrors::name_by_selector(error.selector())?;
-        return Some(MarketRevert { name, text: format!("refused by the contract Deposits: {error:?}") });
-    }
-    if let Ok(error) = ReclaimsErrors::abi_decode(data) {
-        let name = ReclaimsErrors::name_by_selector(error.selector())?;
-        return Some(MarketRevert { name, text: format!("refused by the contract Reclaims: {error:?}") });
-    }
+    let other = plain::<DepositsErrors>("Deposits", data, DepositsErrors::name_by_selector)
+        .or_else(|| plain::<ReclaimsErrors>("Reclaims", data, ReclaimsErrors::name_by_selector))
+        .or_else(|| plain::<ReservationsErrors>("Reservations", data, ReservationsErrors::name_by_selector));
+    other.or_else(|| of_vouchers(data))
+}
+
+fn of_vouchers(data: &[u8]) -> Option<MarketRevert> {
     let error = VouchersErrors::abi_decode(data).ok()?;
     let name = VouchersErrors::name_by_selector(error.selector())?;
     let text = match error {

@@ -9,3 +9,16 @@ pub struct MarketRevert {
     /// One line with the values.
     pub text: String,
 }
+
+/// An error of `contract` that needs no words of its own. `name` is its enum's `name_by_selector`.
+pub(crate) fn plain<E: alloy::sol_types::SolInterface + std::fmt::Debug>(
+    contract: &str,
+    data: &[u8],
+    name: fn([u8; 4]) -> Option<&'static str>,
+) -> Option<MarketRevert> {
+    let error = E::abi_decode(data).ok()?;
+    Some(MarketRevert {
+        name: name(error.selector())?,
+        text: format!("refused by the contract {contract}: {error:?}"),
+    })
+}

@@ -3,20 +3,20 @@
 use alloy::sol_types::SolInterface;
 
 use crate::{
-    Application2::Application2Errors, Treasury2::Treasury2Errors, Validators2::Validators2Errors,
-    revert_reason::MarketRevert,
+    Application2::Application2Errors,
+    Treasury2::Treasury2Errors,
+    Validators2::Validators2Errors,
+    revert_reason::{MarketRevert, plain},
 };
 
 /// `None` for data that none of the contracts can have produced.
 pub(crate) fn decode(data: &[u8]) -> Option<MarketRevert> {
-    if let Ok(error) = Validators2Errors::abi_decode(data) {
-        let name = Validators2Errors::name_by_selector(error.selector())?;
-        return Some(MarketRevert { name, text: format!("refused by the contract Validators2: {error:?}") });
-    }
-    if let Ok(error) = Treasury2Errors::abi_decode(data) {
-        let name = Treasury2Errors::name_by_selector(error.selector())?;
-        return Some(MarketRevert { name, text: format!("refused by the contract Treasury2: {error:?}") });
-    }
+    plain::<Validators2Errors>("Validators2", data, Validators2Errors::name_by_selector)
+        .or_else(|| plain::<Treasury2Errors>("Treasury2", data, Treasury2Errors::name_by_selector))
+        .or_else(|| of_application(data))
+}
+
+fn of_application(data: &[u8]) -> Option<MarketRevert> {
     let error = Application2Errors::abi_decode(data).ok()?;
     let name = Application2Errors::name_by_selector(error.selector())?;
     let text = match error {

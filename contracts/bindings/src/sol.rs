@@ -172,6 +172,14 @@ pub(crate) mod payments {
         );
     }
 
+    pub mod reservations {
+        alloy::sol!(
+            #[derive(Debug, PartialEq, Eq)]
+            Reservations,
+            "../abi/Reservations.json"
+        );
+    }
+
     pub mod reclaims {
         alloy::sol!(
             #[derive(Debug, PartialEq, Eq)]

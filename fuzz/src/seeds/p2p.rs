@@ -1,7 +1,10 @@
 //! Frames, comparisons of books, addresses.
 
 use libp2p::{Multiaddr, PeerId, identity::Keypair};
-use sublet_market::sla::{Attestation, SignedAttestation};
+use sublet_market::{
+    reserved::{ReservationId, Sale, SignedSale},
+    sla::{Attestation, SignedAttestation},
+};
 use sublet_p2p::fuzzing;
 
 use super::{after, market};
@@ -65,6 +68,17 @@ pub(crate) fn credential_frames() -> Vec<Vec<u8>> {
         after(1, &frame(&[])),
         long,
     ]
+}
+
+/// A sale of all hours of a token, one of some, and one of hours that it does not have.
+pub(crate) fn sales() -> Vec<Vec<u8>> {
+    let signed = |(from, until)| {
+        let (seller, id) = (market::key().address(), ReservationId { series: 3, from: 0, until: 24 });
+        let sale =
+            Sale { seller, id, from, until, units: 2, price: 1_000_000, valid_until: 1_900_000_020, salt: 7 };
+        SignedSale { sale, signature: market::key().sign_digest(sale.digest(&market::domain())) }.to_bytes()
+    };
+    [(0, 24), (10, 12), (20, 30)].map(signed).to_vec()
 }
 
 /// A lease and a slot, one vote, two, none, one that answered in no time, and a length above the limit.

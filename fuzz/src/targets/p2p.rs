@@ -1,7 +1,7 @@
 //! What peers send: frames, sync requests, addresses.
 
 use libp2p::{Multiaddr, PeerId, multiaddr::Protocol};
-use sublet_market::codec;
+use sublet_market::{codec, reserved::SignedSale};
 use sublet_p2p::{fuzzing, node_key, peer_id};
 
 use crate::seeds::{market::domain, p2p::met};
@@ -16,6 +16,13 @@ pub(crate) fn gossip(bytes: &[u8]) -> bool {
     let named = message.operator().unwrap_or(message.maker());
     assert_eq!((named, message.digest(&domain())), (signer, digest));
     true
+}
+
+/// A holder's sale of a reservation: what is read is written the same.
+pub(crate) fn sale(bytes: &[u8]) -> bool {
+    let Some(order) = SignedSale::from_bytes(bytes) else { return false };
+    assert_eq!(order.to_bytes(), bytes);
+    order.is_genuine(&domain())
 }
 
 /// The first byte says which way and how many bytes come at a time; the rest is the wire.

@@ -19,6 +19,7 @@ mod node;
 mod parameter;
 mod payments;
 mod programs;
+mod reservations;
 mod serial;
 mod volumes;
 mod workloads;
@@ -37,6 +38,7 @@ pub use self::{
     node::*,
     payments::*,
     programs::*,
+    reservations::*,
     serial::*,
     volumes::*,
     workloads::*,
@@ -58,6 +60,7 @@ pub fn by_area() -> impl Iterator<Item = (&'static str, Vec<Description>)> {
         ("Public addresses", addresses::all()),
         ("Wallet, usage and bills", money::all()),
         ("Relayers, vouchers and interruptible leases", payments::all()),
+        ("Reserved capacity", reservations::all()),
         ("Deployments and applications", deployments::all()),
         ("Containers", workloads::all()),
         ("Functions", functions::all()),

@@ -154,6 +154,9 @@ pub struct BillExtras {
     /// provider's are negative and part of `forfeited`; they have no line, as a bond is not part of the free balance.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub compensations: Vec<BillLine>,
+    /// What reservations have moved in the wallet, the oldest first. They are not part of `lines` or `total`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub reservations: Vec<crate::reservations::ReservationLine>,
     /// The feed's rate when the bill was made, not that of each payment. Missing where there is no feed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub price_feed: Option<crate::pricing::PriceFeedInfo>,
@@ -278,6 +281,9 @@ pub struct PostBidExtras {
     pub cold_boot: bool,
     /// Whether offers are taken whose provider may take the machine back after a notice.
     pub interruptible: bool,
+    /// The reservation that pays for the machine. The node then sets `provider`, `max_rate` and `min_bond`.
+    #[schemars(with = "Option<schema::ReservationId>")]
+    pub reservation: Option<sublet_market::reserved::ReservationId>,
     /// The mount point of each volume, by its name. A volume that does not exist is created.
     pub volumes: BTreeMap<String, String>,
 }

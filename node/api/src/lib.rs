@@ -34,6 +34,7 @@ pub mod pricing;
 pub mod programs;
 pub mod providers;
 pub mod reach;
+pub mod reservations;
 pub mod schema;
 pub mod tasks;
 pub mod types;

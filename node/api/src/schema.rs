@@ -41,6 +41,8 @@ text! {
     B256: "^0x[0-9a-fA-F]{64}$";
     /// US dollars as a decimal number: `0.05`.
     Usd: "^[0-9]+([.][0-9]{1,18})?$";
+    /// Hours of a series of reservations, `SERIES:FROM-UNTIL`: `3:0-24`.
+    ReservationId: "^[0-9]+:[0-9]+-[0-9]+$";
     /// A file's place on the node's host.
     PathBuf: "^/";
 }

@@ -13,6 +13,7 @@ use crate::{
     grant::Grant,
     payment_call::{PaymentCall, VOUCHERS, sponsored},
     receipt::Receipt,
+    reserved::ReservationCall,
     trust_call::TrustCall,
 };
 
@@ -217,6 +218,8 @@ pub enum Call {
     Trust2(TrustCall),
     /// Something of relayers, vouchers and interruptible leases.
     Payment(PaymentCall),
+    /// Something of reserved capacity.
+    Reservation(ReservationCall),
     /// As [`Call::For`], for a voucher's account.
     Sponsored {
         /// The voucher.
@@ -266,6 +269,7 @@ impl Call {
             Self::Trust(call) | Self::Trust2(call) => call.name(),
             Self::For { .. } => "callFor",
             Self::Payment(call) => call.name(),
+            Self::Reservation(call) => call.name(),
             Self::Sponsored { inner, .. } => inner.name(),
         }
     }
@@ -303,6 +307,7 @@ impl Call {
             Self::Trust(call) => return call.encode(deployment, Version::First),
             Self::Trust2(call) => return call.encode(deployment, Version::Second),
             Self::Payment(call) => return call.encode(deployment),
+            Self::Reservation(call) => return call.encode(deployment),
             Self::Sponsored { .. } => deployment.companion(VOUCHERS)?,
             Self::Approve { .. } | Self::Transfer { .. } => deployment.token,
             Self::Anchor { .. } => deployment.ledger()?,
@@ -379,7 +384,7 @@ impl Call {
             }
             Self::Infra { data, .. } => data.to_vec(),
             // Goes to contracts of its own: see `encode`.
-            Self::Trust(_) | Self::Trust2(_) | Self::Payment(_) => Vec::new(),
+            Self::Trust(_) | Self::Trust2(_) | Self::Payment(_) | Self::Reservation(_) => Vec::new(),
             Self::Sponsored { account, call, .. } => sponsored(*account, call),
             Self::For { call } => call_for(call),
         }

@@ -53,6 +53,7 @@ pub(crate) static COMPANIONS: &[Companion] = &[
     companion!("deposits", Deposits),
     companion!("vouchers", Vouchers),
     companion!("reclaims", Reclaims, "vouchers"),
+    companion!("reservations", Reservations),
 ];
 
 impl Companion {

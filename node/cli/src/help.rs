@@ -78,6 +78,7 @@ pub(crate) const GROUPS: [Group; 5] = [
         ],
         others: &[
             ("budget", "Set a daily spending limit"),
+            ("reserve", "Buy, sell and issue prepaid hours"),
             ("voucher", "Pay for other people's leases"),
             ("usage", "Show, export and verify signed usage records"),
             ("faucet", "Get test tokens and gas on a test market"),

@@ -17,6 +17,7 @@ use serde_json::Value;
 use sublet_api::client::ClientError;
 use sublet_market::{
     amount::{format_hourly, format_monthly},
+    reserved::NOMINAL_RATE,
     text::is_deceptive,
 };
 
@@ -264,8 +265,16 @@ pub(crate) fn fitted(room: Room, columns: &[Column], mut rows: Vec<Vec<String>>)
     }
 }
 
+/// A lease's rate in short: `9 CTK/h`, or `reserved`.
+pub(crate) fn hourly(rate: u64) -> String {
+    if rate == NOMINAL_RATE { "reserved".to_owned() } else { format_hourly(rate) }
+}
+
 /// A rate as people compare it: `9 CTK/h, 6480 CTK/month`.
 pub(crate) fn price(rate: u64) -> String {
+    if rate == NOMINAL_RATE {
+        return "no charge (reserved)".to_owned();
+    }
     format!("{}, {}", format_hourly(rate), format_monthly(rate))
 }
 

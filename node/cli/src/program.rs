@@ -8,8 +8,8 @@ use sublet_base::home::Home;
 use crate::{
     commands::{
         about, address, audit, bid, budget, console, containers::Containers, credential, deploy, events,
-        everyday, grant, lease, leases, mcp, net, offer, org, peer, power, provider, rent, ssh_config,
-        status, token, top, usage, volumes, voucher, wallet,
+        everyday, grant, lease, leases, mcp, net, offer, org, peer, power, provider, rent, reserve,
+        ssh_config, status, token, top, usage, volumes, voucher, wallet,
     },
     completion::{Completions, MachineNames},
     context::{Context, default_home},
@@ -80,6 +80,7 @@ enum Command {
     /// Pay for other people's leases with vouchers.
     #[command(subcommand)]
     Voucher(voucher::Voucher),
+    Reserve(Box<reserve::Reserve>),
     /// Check or drain this host, or show a provider's record.
     #[command(subcommand)]
     Provider(provider::Provider),
@@ -221,6 +222,7 @@ impl Cli {
                 Command::Mcp => Box::pin(mcp::run(&context)).await,
                 Command::Wallet(command) => Box::pin(command.run(&context)).await,
                 Command::Voucher(command) => Box::pin(command.run(&context)).await,
+                Command::Reserve(command) => Box::pin(command.run(&context)).await,
                 Command::Provider(command) => Box::pin(command.run(&context)).await,
                 Command::Offer(command) => command.run(&context).await,
                 Command::Bid(command) => command.run(&context).await,

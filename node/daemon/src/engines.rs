@@ -171,6 +171,7 @@ fn spawn(state: &ApiState, inbound: mpsc::Receiver<Inbound>) -> Result<JoinSet<(
     tasks.spawn(Arc::clone(&services.volumes).run(stop.clone()));
     tasks.spawn(Arc::clone(&services.jobs).run());
     tasks.spawn(Arc::clone(&services.sponsors).run(stop.clone()));
+    tasks.spawn(Arc::clone(&services.reserved).run(Arc::clone(buyer), stop.clone()));
     tasks.spawn(interruptions::run(Arc::clone(services), stop.clone()));
     if let Some(routes) = &services.routes {
         tasks.spawn(Arc::clone(routes).run(stop.clone()));

@@ -78,6 +78,13 @@ async fn take_in(
                 let (uptime, peer) = (Arc::clone(&services.uptime), key_of(&attestation.from));
                 lanes.attestations.spawn(peer, &stop, async move { judge(&uptime, *attestation).await });
             }
+            Some(Inbound::Sale(sale)) => {
+                let (board, peer) = (Arc::clone(&services.reserved.board), key_of(&sale.from));
+                // The network may have given up on the verdict.
+                lanes.sales.spawn(peer, &stop, async move {
+                    _ = sale.verdict.send(board.judge(peer, &sale.data).await)
+                });
+            }
             Some(Inbound::Trade(trade)) => {
                 let (core, services) = (Arc::clone(&core), Arc::clone(&services));
                 let lane = lanes.of(&trade.request);
@@ -99,7 +106,10 @@ async fn take_in(
                 lanes.synced.spawn(peer, &stop, async move { take_batch(&core, peer, *batch).await });
             }
             // What was signed while nobody listened can go out now.
-            Some(Inbound::PeerJoined(_)) => core.wake.all(),
+            Some(Inbound::PeerJoined(_)) => {
+                core.wake.all();
+                services.reserved.holder.announce_soon();
+            }
         }
     }
 }
@@ -108,7 +118,7 @@ async fn take_in(
 fn take_request(lanes: &Lanes, services: Arc<Services>, inbound: InboundTunnel, stop: &CancellationToken) {
     let InboundTunnel { node, mut stream } = inbound;
     let (moving, routing, going) = (lanes.moves.clone(), lanes.routes.clone(), stop.clone());
-    let (polls, relays) = (lanes.polls.clone(), lanes.relays.clone());
+    let (polls, relays, holders) = (lanes.polls.clone(), lanes.relays.clone(), lanes.holders.clone());
     // Who opens a stream and says nothing takes no place from those whose machines move.
     lanes.begun.spawn(node, stop, async move {
         match moves::request_on(&mut stream).await {
@@ -125,6 +135,15 @@ fn take_request(lanes: &Lanes, services: Arc<Services>, inbound: InboundTunnel, 
                     let reply = Box::pin(services.gasless.answer(inquiry)).await;
                     moves::answer_with(&mut stream, &reply).await;
                 });
+            }
+            Some(Request::Inquiry(Inquiry::ReservedOffer { bid })) => {
+                holders.spawn(node, &going, async move {
+                    let reply = match &services.reserved.issuer {
+                        Some(issuer) => Box::pin(issuer.offer_for(bid)).await,
+                        None => Reply::Refused("this node sells no machines".to_owned()),
+                    };
+                    moves::answer_with(&mut stream, &reply).await;
+                })
             }
             Some(Request::Inquiry(
                 inquiry @ (Inquiry::Route(_)
@@ -180,6 +199,10 @@ struct Lanes {
     polls: Lane,
     /// Wallets without gas: each order costs a simulation, and waits for a block.
     relays: Lane,
+    /// Reservations that their holders sell.
+    sales: Lane,
+    /// Holders that ask for the offer of a redemption: each may cost a question to the chain.
+    holders: Lane,
 }
 
 impl Default for Lanes {
@@ -198,6 +221,8 @@ impl Default for Lanes {
             routes: Lane::new("requests for routes", 128, 16),
             polls: Lane::new("waits for requests", 4_096, 32),
             relays: Lane::new("requests to relay", 32, 2),
+            sales: Lane::new("sales of reservations", 256, 64),
+            holders: Lane::new("requests for reserved offers", 32, 4),
         }
     }
 }

@@ -87,6 +87,10 @@ impl Prices {
             return;
         }
         let price_per_second = rate / u64::from(units.max(1));
+        if price_per_second <= sublet_market::reserved::NOMINAL_RATE {
+            // A reservation has paid for it.
+            return;
+        }
         known.push_back(Price {
             lease: *id,
             block: logged.block,

@@ -6,7 +6,7 @@
 //! what is not there was signed by the other one.
 
 use alloy_primitives::{Address, B256};
-use sublet_market::{LoggedEvent, MarketEvent, OrderMessage};
+use sublet_market::{LoggedEvent, MarketEvent, OrderMessage, reserved::PRIVATE_SERIES};
 use sublet_store::{ChainLease, OfferTemplate, Promise, Purchase, StoreError};
 
 use super::Core;
@@ -36,7 +36,10 @@ pub(crate) fn look_at(core: &Core, message: &OrderMessage, digest: &B256, signer
     let offer = &signed.order;
     let us = (core.account.maker(), core.account.key(), core.node);
     // Its number is the time of its signature, in milliseconds.
-    if (offer.provider, signer, offer.node) != us || !core.seen.has_followed(offer.seq / 1_000) {
+    if (offer.provider, signer, offer.node) != us
+        || offer.series == PRIVATE_SERIES
+        || !core.seen.has_followed(offer.seq / 1_000)
+    {
         return;
     }
     // A store that cannot be read stops the node elsewhere.

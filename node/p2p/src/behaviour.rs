@@ -233,7 +233,7 @@ fn gossip(topics: &Topics, p2p: &P2pConfig, registry: &mut Registry) -> Result<G
         .build()
         .map_err(|error| refused(error.to_string()))?;
     // Those that we do not follow too: an order of ours may belong there.
-    let known = topics.iter().map(|(_, topic)| topic).chain([&topics.attestations]).cloned().collect();
+    let known = topics.iter().map(|(_, topic)| topic).chain(topics.common()).cloned().collect();
     let filter = WhitelistSubscriptionFilter(known);
     let mut gossip = Gossip::new_with_subscription_filter(MessageAuthenticity::Anonymous, config, filter)
         .map_err(|error| refused(error.to_owned()))?
@@ -243,7 +243,7 @@ fn gossip(topics: &Topics, p2p: &P2pConfig, registry: &mut Registry) -> Result<G
         );
     gossip.with_peer_score(score(topics), thresholds()).map_err(refused)?;
     let followed = p2p.followed().into_iter().map(|shard| topics.of(shard));
-    for topic in followed.chain([topics.attestations.clone()]) {
+    for topic in followed.chain(topics.common().map(TopicHash::clone)) {
         let topic = IdentTopic::new(topic.into_string());
         gossip.subscribe(&topic).map_err(|error| refused(error.to_string()))?;
     }
@@ -280,7 +280,7 @@ fn score(topics: &Topics) -> gossipsub::PeerScoreParams {
         topics: topics
             .iter()
             .map(|(_, topic)| topic)
-            .chain([&topics.attestations])
+            .chain(topics.common())
             .map(|topic| (topic.clone(), per_topic.clone()))
             .collect(),
         topic_score_cap: 16.0,

@@ -6,7 +6,9 @@ use alloy_primitives::B256;
 use async_trait::async_trait;
 use libp2p::{Multiaddr, PeerId, metrics::Registry};
 use prometheus_client::encoding::text;
-use sublet_market::{OrderMessage, Shard, TradeRequest, TradeResponse, codec, sla::SignedAttestation};
+use sublet_market::{
+    OrderMessage, Shard, TradeRequest, TradeResponse, codec, reserved::SignedSale, sla::SignedAttestation,
+};
 use tokio::sync::{mpsc, oneshot};
 
 use super::{
@@ -23,6 +25,11 @@ const COMMAND_LIMIT: Duration = Duration::from_secs(10);
 pub(super) enum Command {
     Publish {
         shard: Shard,
+        data: Vec<u8>,
+        reply: oneshot::Sender<Result<(), PublishError>>,
+    },
+    /// A sale of ours.
+    Sale {
         data: Vec<u8>,
         reply: oneshot::Sender<Result<(), PublishError>>,
     },
@@ -78,6 +85,11 @@ impl Network for SwarmClient {
         let (shard, data) = (Shard::of(&message), codec::encode_order(&message));
         self.validator.remember(&message);
         self.call(COMMAND_LIMIT, |reply| Command::Publish { shard, data, reply }).await?
+    }
+
+    async fn announce_sale(&self, sale: &SignedSale) -> Result<(), PublishError> {
+        let data = sale.to_bytes();
+        self.call(COMMAND_LIMIT, |reply| Command::Sale { data, reply }).await?
     }
 
     async fn attest(&self, attestation: &SignedAttestation) -> Result<(), PublishError> {

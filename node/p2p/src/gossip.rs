@@ -2,7 +2,7 @@
 //! verdict. This part owns the counters and the verdicts that are still out; gossipsub is told each result
 //! exactly once. A peer whose gossip cannot come from an honest node is named to the caller, which bans it.
 
-mod attested;
+mod judged;
 
 use std::time::{Duration, Instant};
 
@@ -15,7 +15,7 @@ use libp2p::{
 use sublet_market::{Shard, codec::MAX_ORDER_BYTES};
 use tokio::sync::{mpsc, oneshot};
 
-use self::attested::Attested;
+use self::judged::EngineJudged;
 use super::{
     GossipCounters, Inbound, InboundOrder, VERDICT_LIMIT, Verdict,
     behaviour::Behaviour,
@@ -46,7 +46,7 @@ pub(super) struct GossipFlow {
     validator: OrderChecker,
     inbound: mpsc::Sender<Inbound>,
     verdicts: FuturesUnordered<BoxFuture<'static, Judged>>,
-    attested: FuturesUnordered<BoxFuture<'static, Attested>>,
+    by_engine: FuturesUnordered<BoxFuture<'static, EngineJudged>>,
     peer_limits: PeerLimits,
     pub(super) counters: GossipCounters,
     /// The longest time from the wire to the verdict lately.
@@ -59,7 +59,7 @@ pub(super) struct GossipFlow {
 pub(super) enum Step {
     Checked(Checked),
     Judged(Judged),
-    Attested(Attested),
+    EngineJudged(EngineJudged),
 }
 
 impl GossipFlow {
@@ -75,7 +75,7 @@ impl GossipFlow {
             validator,
             inbound,
             verdicts,
-            attested: FuturesUnordered::new(),
+            by_engine: FuturesUnordered::new(),
             peer_limits: PeerLimits::new(orders_per_second, Instant::now()),
             counters: GossipCounters::default(),
             longest: Longest::new(Instant::now()),
@@ -88,7 +88,7 @@ impl GossipFlow {
         tokio::select! {
             biased;
             Some(judged) = self.verdicts.next(), if !self.verdicts.is_empty() => Step::Judged(judged),
-            Some(attested) = self.attested.next(), if !self.attested.is_empty() => Step::Attested(attested),
+            Some(judged) = self.by_engine.next(), if !self.by_engine.is_empty() => Step::EngineJudged(judged),
             Some(checked) = self.pool.next() => Step::Checked(checked),
             // Both are empty for good: only when the node stops.
             else => std::future::pending().await,
@@ -99,7 +99,7 @@ impl GossipFlow {
     pub(super) fn apply(&mut self, swarm: &mut Swarm<Behaviour>, step: Step) -> Blame {
         match step {
             Step::Checked(checked) => self.checked(swarm, checked),
-            Step::Attested(attested) => self.attested(swarm, attested),
+            Step::EngineJudged(judged) => self.on_engine_verdict(swarm, judged),
             Step::Judged(judged) => {
                 self.judged(swarm, judged);
                 None

@@ -7,7 +7,9 @@ use std::{
 
 use alloy_primitives::B256;
 use libp2p::{Multiaddr, PeerId};
-use sublet_market::{OrderMessage, Shard, TradeRequest, TradeResponse, sla::SignedAttestation};
+use sublet_market::{
+    OrderMessage, Shard, TradeRequest, TradeResponse, reserved::SignedSale, sla::SignedAttestation,
+};
 
 use super::{
     HandleError, HostSeal, P2pConfig, PublishError, RequestError, attestations::Said, credentials::Shown,
@@ -79,6 +81,14 @@ impl P2p {
     /// As [`publish`](Self::publish).
     pub async fn attest(&self, attestation: &SignedAttestation) -> Result<(), PublishError> {
         self.network.attest(attestation).await
+    }
+
+    /// Tells everybody that this account sells a reservation. It does not come back.
+    ///
+    /// # Errors
+    /// As [`publish`](Self::publish).
+    pub async fn announce_sale(&self, sale: &SignedSale) -> Result<(), PublishError> {
+        self.network.announce_sale(sale).await
     }
 
     /// Asks a peer and waits for its answer, at most [`P2pConfig::request_limit`].

@@ -13,7 +13,9 @@ pub enum Inbound {
     /// An order from gossip, for the book.
     Order(Box<InboundOrder>),
     /// What a validator has found, from gossip.
-    Attestation(Box<InboundAttestation>),
+    Attestation(Box<InboundGossip>),
+    /// A reservation that its holder sells, from gossip.
+    Sale(Box<InboundGossip>),
     /// Orders that a peer had and we lacked.
     Synced(Box<SyncedOrders>),
     /// A request on the trade protocol.
@@ -43,22 +45,22 @@ pub struct InboundOrder {
     pub verdict: oneshot::Sender<Verdict>,
 }
 
-/// An attestation, of which nothing but its size is checked.
+/// An attestation or a sale, of which nothing but its size is checked.
 #[derive(Debug)]
-pub struct InboundAttestation {
+pub struct InboundGossip {
     /// The neighbour that sent it to us.
     pub from: PeerId,
     /// The message.
     pub data: Vec<u8>,
     /// Whether it goes on to other peers, or no honest one can have sent it. Dropped, or not given within
     /// [`VERDICT_LIMIT`](super::VERDICT_LIMIT), it does not go on.
-    pub verdict: oneshot::Sender<AttestationVerdict>,
+    pub verdict: oneshot::Sender<GossipVerdict>,
 }
 
-/// What becomes of an attestation.
+/// What becomes of an attestation or a sale.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum AttestationVerdict {
-    /// It is news of this validator: it goes on, as far as every node forwards of one.
+pub enum GossipVerdict {
+    /// It is news of this signer: it goes on, as far as every node forwards of one.
     Forward(Address),
     /// It does not count here and now, or is known. Nobody is blamed.
     Ignore,

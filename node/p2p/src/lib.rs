@@ -123,10 +123,10 @@ pub use error::{HandleError, P2pError, PublishError, RequestError};
 pub use handle::P2p;
 pub use identity::{NodeKeyError, node_key, peer_id};
 pub use inbound::{
-    AttestationVerdict, Inbound, InboundAttestation, InboundOrder, InboundTrade, InboundTunnel, SyncedOrder,
+    GossipVerdict, Inbound, InboundGossip, InboundOrder, InboundTrade, InboundTunnel, SyncedOrder,
     SyncedOrders, Verdict,
 };
-pub use names::{attestation_topic_name, topic_name};
+pub use names::{attestation_topic_name, sale_topic_name, topic_name};
 pub use network::Network;
 pub use reach::{Choice, Mapping, ReachStatus, Reachable, RelayCounters, RelayLimits, RouterSettings};
 pub use sealed::{HostSeal, Sealed, seal};

@@ -3,9 +3,9 @@
 
 use alloy_primitives::hex;
 use libp2p::{StreamProtocol, gossipsub::TopicHash};
-use sublet_market::{Domain, Shard};
+use sublet_market::{Domain, Shard, reserved::SALE_BYTES, sla::ATTESTATION_BYTES};
 
-use super::P2pError;
+use super::{Inbound, InboundGossip, P2pError};
 
 /// The trade protocol: ask, accept, access.
 pub(super) const TRADE: StreamProtocol = StreamProtocol::new("/sublet/trade/1");
@@ -35,11 +35,20 @@ pub fn attestation_topic_name(domain: &Domain) -> String {
     format!("/sublet/{}/attestations/0/1", hex::encode(domain.separator()))
 }
 
-/// The gossip topics of a market: those of its shards, a list that nobody can make longer, and that of attestations.
+/// The gossip topic of reservations that their holders sell: `/sublet/{domain separator}/reservations/0/1`.
+pub fn sale_topic_name(domain: &Domain) -> String {
+    format!("/sublet/{}/reservations/0/1", hex::encode(domain.separator()))
+}
+
+/// The size of a topic's messages, and what they reach the engine as.
+pub(crate) type EngineTopic = (usize, fn(Box<InboundGossip>) -> Inbound);
+
+/// The gossip topics of a market: those of its shards, a list that nobody can make longer, and those that every node follows.
 #[derive(Debug, Clone)]
 pub(super) struct Topics {
     shards: Vec<TopicHash>,
     pub(super) attestations: TopicHash,
+    pub(super) sales: TopicHash,
 }
 
 impl Topics {
@@ -47,6 +56,21 @@ impl Topics {
         Self {
             shards: Shard::all().map(|shard| TopicHash::from_raw(topic_name(domain, shard))).collect(),
             attestations: TopicHash::from_raw(attestation_topic_name(domain)),
+            sales: TopicHash::from_raw(sale_topic_name(domain)),
+        }
+    }
+
+    /// Those that every node follows.
+    pub(super) fn common(&self) -> [&TopicHash; 2] {
+        [&self.attestations, &self.sales]
+    }
+
+    /// What one of those carries.
+    pub(super) fn for_engine(&self, topic: &TopicHash) -> Option<EngineTopic> {
+        match topic {
+            _ if *topic == self.attestations => Some((ATTESTATION_BYTES, Inbound::Attestation)),
+            _ if *topic == self.sales => Some((SALE_BYTES, Inbound::Sale)),
+            _ => None,
         }
     }
 

@@ -5,7 +5,9 @@ use std::fmt::Debug;
 use alloy_primitives::B256;
 use async_trait::async_trait;
 use libp2p::Multiaddr;
-use sublet_market::{OrderMessage, TradeRequest, TradeResponse, sla::SignedAttestation};
+use sublet_market::{
+    OrderMessage, TradeRequest, TradeResponse, reserved::SignedSale, sla::SignedAttestation,
+};
 
 use super::{HandleError, PublishError, RequestError};
 use crate::{status::P2pStatus, tunnel::Purpose, tunnel_stream::TunnelStream};
@@ -19,6 +21,9 @@ pub trait Network: Debug + Send + Sync {
 
     /// Gossips an attestation.
     async fn attest(&self, attestation: &SignedAttestation) -> Result<(), PublishError>;
+
+    /// Gossips the sale of a reservation.
+    async fn announce_sale(&self, sale: &SignedSale) -> Result<(), PublishError>;
 
     /// Sends a trade request.
     async fn request(

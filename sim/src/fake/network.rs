@@ -11,11 +11,13 @@ use alloy::primitives::B256;
 use async_trait::async_trait;
 use libp2p::{Multiaddr, PeerId, multiaddr::Protocol};
 use parking_lot::Mutex;
-use sublet_market::{OrderMessage, TradeRequest, TradeResponse, codec, sla::SignedAttestation};
+use sublet_market::{
+    OrderMessage, TradeRequest, TradeResponse, codec, reserved::SignedSale, sla::SignedAttestation,
+};
 use sublet_p2p::{
-    HandleError, Inbound, InboundAttestation, InboundOrder, InboundTrade, InboundTunnel, Mapping, Network,
-    P2p, P2pConfig, P2pError, P2pStatus, PeerInfo, PublishError, Purpose, ReachStatus, Reachable,
-    RequestError, Said, Shown, SyncedOrder, SyncedOrders, TunnelStream, node_key,
+    HandleError, Inbound, InboundGossip, InboundOrder, InboundTrade, InboundTunnel, Mapping, Network, P2p,
+    P2pConfig, P2pError, P2pStatus, PeerInfo, PublishError, Purpose, ReachStatus, Reachable, RequestError,
+    Said, Shown, SyncedOrder, SyncedOrders, TunnelStream, node_key,
 };
 use tokio::{
     io::{copy_bidirectional, duplex},
@@ -155,9 +157,16 @@ impl Network for Peer {
         })
     }
 
+    async fn announce_sale(&self, sale: &SignedSale) -> Result<(), PublishError> {
+        let (from, data) = (self.id, sale.to_bytes());
+        self.gossip(|| {
+            Inbound::Sale(Box::new(InboundGossip { from, data: data.clone(), verdict: oneshot::channel().0 }))
+        })
+    }
+
     async fn attest(&self, attestation: &SignedAttestation) -> Result<(), PublishError> {
         self.gossip(|| {
-            Inbound::Attestation(Box::new(InboundAttestation {
+            Inbound::Attestation(Box::new(InboundGossip {
                 from: self.id,
                 data: attestation.to_bytes(),
                 verdict: oneshot::channel().0,

@@ -13,6 +13,7 @@ mod payments;
 mod ports;
 mod power;
 mod pricing;
+mod reservations;
 mod sales;
 mod storage;
 mod timetables;

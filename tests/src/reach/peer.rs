@@ -118,6 +118,7 @@ async fn answer(_alive: P2p, mut inbound: mpsc::Receiver<Inbound>) {
             // Whoever wants to reach a machine hears nothing.
             Inbound::Synced(_)
             | Inbound::Attestation(_)
+            | Inbound::Sale(_)
             | Inbound::PeerJoined(_)
             | Inbound::Tunnel(_)
             | Inbound::Migration(_) => {}

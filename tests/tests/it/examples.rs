@@ -72,6 +72,11 @@ mod pages {
     }
 
     #[test]
+    fn reservations_runs_as_typed() {
+        run_page("docs/workloads/reservations.md").finish();
+    }
+
+    #[test]
     fn federation_runs_as_typed() {
         run_page("docs/workloads/migration.md").finish();
     }

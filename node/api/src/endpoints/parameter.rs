@@ -33,6 +33,14 @@ impl Parameter for u16 {
     const SHAPE: Shape = SchemaGenerator::subschema_for::<Self>;
 }
 
+impl Parameter for sublet_market::reserved::ReservationId {
+    const SHAPE: Shape = SchemaGenerator::subschema_for::<schema::ReservationId>;
+}
+
+impl Parameter for u32 {
+    const SHAPE: Shape = SchemaGenerator::subschema_for::<Self>;
+}
+
 impl Parameter for u64 {
     const SHAPE: Shape = SchemaGenerator::subschema_for::<Self>;
 }

@@ -2,7 +2,7 @@
 
 use alloy_primitives::B256;
 use sublet_api::types::{BidInfo, CancelledBid, DeclineInfo};
-use sublet_market::amount::{format_duration, format_hourly};
+use sublet_market::amount::format_duration;
 
 use super::provider;
 use crate::{
@@ -77,7 +77,7 @@ pub(super) fn list(room: Room, bids: &[BidInfo]) -> String {
             id,
             bid.phase.as_str().into(),
             describe(&bid.unit),
-            format_hourly(bid.rate.unwrap_or(bid.max_rate)),
+            crate::output::hourly(bid.rate.unwrap_or(bid.max_rate)),
             format_duration(u64::from(bid.duration)),
             bid.provider.map(|address| provider::label(address, room)).unwrap_or_default(),
         ]

@@ -43,14 +43,17 @@ pub(super) fn with_debian(
     peers: usize,
     max_rate: Option<u64>,
 ) -> Option<Wish> {
-    let unit = Resources { disk_gib: wish.unit.disk_gib.max(MIN_DISK_GIB), ..wish.unit };
-    let wishes =
-        PREFERRED.map(|image| Wish { image: image.into(), unit, traits: wish.traits.clone(), ..*wish });
-    wishes.into_iter().find_map(|mut wish| {
+    debian_wishes(wish).find_map(|mut wish| {
         wish.take_offered_uptime(offers).ok()?;
-        (unit.memory_mib >= MIN_MEMORY_MIB && quote::estimate(&wish, offers, peers, max_rate).is_ok())
-            .then_some(wish)
+        quote::estimate(&wish, offers, peers, max_rate).is_ok().then_some(wish)
     })
+}
+
+/// The same wish with each Debian that its memory allows, the newest first, and with enough disk for that.
+pub(super) fn debian_wishes(wish: &Wish) -> impl Iterator<Item = Wish> {
+    let unit = Resources { disk_gib: wish.unit.disk_gib.max(MIN_DISK_GIB), ..wish.unit };
+    let images = PREFERRED.into_iter().filter(move |_| unit.memory_mib >= MIN_MEMORY_MIB);
+    images.map(move |image| Wish { image: image.into(), unit, traits: wish.traits.clone(), ..*wish })
 }
 
 #[cfg(test)]

@@ -156,6 +156,13 @@ pub(super) fn end(bid: &FullBid) -> Option<anyhow::Result<()>> {
     let no = |text: String| Some(Err(Refused(text).into()));
     match bid.phase {
         BuyerPhase::Leased if bid.access.is_some() && bid.extras.waits_for.is_none() => Some(Ok(())),
+        // The book has nothing to say of a bid that a reservation pays for.
+        BuyerPhase::Expired | BuyerPhase::Cancelled
+            if bid.max_rate == sublet_market::reserved::NOMINAL_RATE =>
+        {
+            let why = bid.trouble.iter().cloned().chain(bid.declines.iter().map(super::bid_text::decline));
+            no(format!("no machine: {}; see `sublet reserve list`", why.collect::<Vec<_>>().join("; ")))
+        }
         BuyerPhase::Expired | BuyerPhase::Cancelled => {
             no(format!("no machine: the bid is over. {}", explain(bid, "; ")))
         }
@@ -304,7 +311,10 @@ impl Progress {
 /// Who provides the machine at which price, once that is known.
 pub(super) fn accepted(bid: &BidInfo) -> Option<String> {
     let provider = provider::label(bid.provider?, Room::of_terminal());
-    Some(format!("the provider is {provider}, at {}", format_hourly(bid.rate?)))
+    Some(match bid.rate? {
+        sublet_market::reserved::NOMINAL_RATE => format!("the provider is {provider}"),
+        rate => format!("the provider is {provider}, at {}", format_hourly(rate)),
+    })
 }
 
 fn waiting_for(bid: &FullBid) -> String {

@@ -10,7 +10,7 @@ use sublet_api::{
 use sublet_base::wall;
 use sublet_market::{
     LeaseState,
-    amount::{format_about, format_duration, format_hourly},
+    amount::{format_about, format_duration},
     manifest::{is_own, split_image},
 };
 
@@ -178,7 +178,7 @@ pub(crate) fn list(room: Room, leases: &[FullLease]) -> String {
             extras.size.map(|size| values::size(&size, room)).unwrap_or_default(),
             image.unwrap_or_default().to_owned(),
             lease.region.clone().unwrap_or_default(),
-            format_hourly(lease.rate),
+            crate::output::hourly(lease.rate),
             if lease.ended.is_some() || left == 0 { String::new() } else { roughly(left) },
             format_about(lease.metered.0),
             extras.private_address.map(|address| address.to_string()).unwrap_or_default(),

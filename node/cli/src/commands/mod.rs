@@ -45,6 +45,7 @@ mod quote;
 pub(crate) mod reach;
 mod reclaim;
 pub(crate) mod rent;
+pub(crate) mod reserve;
 pub(crate) mod ssh_config;
 pub(crate) mod start;
 pub(crate) mod status;

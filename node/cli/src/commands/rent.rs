@@ -4,12 +4,13 @@
 //! follows it to the ssh command. Everything that it does can be done in single steps with `wallet` and `bid`.
 
 mod funds;
+mod reserved;
 
 use alloy_primitives::Address;
 use clap::{ArgGroup, Args};
 use sublet_api::{
     client::ApiClient,
-    types::{Amount, OfferInfo},
+    types::{Amount, BidRequest, OfferInfo},
 };
 use sublet_infra::BidPolicy;
 use sublet_market::{
@@ -18,13 +19,13 @@ use sublet_market::{
     sla::{Percent, SlaTerms},
 };
 
-use self::funds::Funds;
+use self::{funds::Funds, reserved::Paid};
 use super::{
     bid_text,
     default_image::{self, ImageIsDefault},
     fitting::{CHOOSE_IMAGE, Criteria, Estimate, Wish},
     follow::{self, Wait},
-    from_snapshot::FromSnapshot,
+    from_snapshot::{FirstDisk, FromSnapshot},
     quote::{self, cost},
     start::StartArgs,
     volumes,
@@ -52,6 +53,9 @@ pub(crate) struct Rent {
     /// provider that fits, and never more than three times the median.
     #[arg(long, value_parser = values::rate, value_name = "PRICE", help_heading = "Price and funds")]
     max_rate: Option<u64>,
+    /// Rent on demand even if a reservation fits.
+    #[arg(long, help_heading = "Price and funds")]
+    no_reservation: bool,
     /// A trait that the offer must have; may be given several times.
     #[arg(long = "trait", value_parser = values::one_trait)]
     #[arg(value_name = "KEY=VALUE", help_heading = "Machine")]
@@ -78,8 +82,7 @@ impl Rent {
     pub(crate) async fn run(self, context: &Context) -> anyhow::Result<()> {
         let client = context.client()?;
         // Before the offers are looked at: a version 1 Market has none, and waiting would not help.
-        let deployment = context.deployment()?;
-        deployment.require_current()?;
+        context.deployment()?.require_current()?;
         let mut wish = Wish {
             image_hint: CHOOSE_IMAGE,
             unit: self.unit.resources(),
@@ -89,11 +92,72 @@ impl Rent {
         };
         let snapshot = self.from_snapshot.open(context, &mut wish, 1).await?;
         let policy = self.start.policy()?;
-        let (offers, peers) = self.acceptable_offers(&client, &policy).await?;
-        // Scripts pass --yes, and keep the default that they were written for. That one cannot mount volumes.
-        if self.image_is_default.0
-            && snapshot.is_none()
-            && (!self.yes || !policy.volumes.is_empty())
+        let (bid, funds) = match self.reservation(&client, &wish, snapshot.as_ref(), &policy).await? {
+            Some(paid) => self.plan_reserved(context, &client, &paid).await?,
+            None => self.plan_on_demand(context, &client, wish, snapshot.as_ref(), &policy).await?,
+        };
+        confirm(self.yes)?;
+        if funds.deposit > 0 {
+            quote::deposit(&client, Amount(funds.deposit)).await?;
+        }
+        let name = bid.machine.name.as_deref();
+        let posted = follow::post(&client, client.post_bid(&bid), name, Wait::WhileThereIsHope).await?;
+        if let Some(snapshot) = snapshot {
+            snapshot.upload(&client, posted.id).await?;
+        }
+        volumes::wait::until_mounted(&client, posted.id, name, &policy.volumes).await?;
+        context.output.print(&posted, |posted| bid_text::running(context, posted, name))
+    }
+
+    /// Scripts pass --yes, and keep the default that they were written for. That one cannot mount volumes.
+    fn prefers_debian(&self, snapshot: Option<&FirstDisk>, policy: &BidPolicy) -> bool {
+        self.image_is_default.0 && snapshot.is_none() && (!self.yes || !policy.volumes.is_empty())
+    }
+
+    /// A snapshot needs a certain build of its image, and an uptime an offer with validators' records: a reservation names neither.
+    async fn reservation(
+        &self,
+        client: &ApiClient,
+        wish: &Wish,
+        snapshot: Option<&FirstDisk>,
+        policy: &BidPolicy,
+    ) -> anyhow::Result<Option<Paid>> {
+        if self.no_reservation || snapshot.is_some() || policy.min_uptime_bps > 0 {
+            return Ok(None);
+        }
+        let debian = default_image::debian_wishes(wish).filter(|_| self.prefers_debian(snapshot, policy));
+        let as_given = Some(wish.clone()).filter(|_| !self.image_is_default.0 || policy.volumes.is_empty());
+        Ok(Paid::find(client, debian.chain(as_given).collect(), self.provider).await?)
+    }
+
+    /// Prints the quote for a machine that a reservation pays for.
+    async fn plan_reserved(
+        &self,
+        context: &Context,
+        client: &ApiClient,
+        paid: &Paid,
+    ) -> anyhow::Result<(BidRequest, Funds)> {
+        let mut bid = self.start.bid(context, paid.terms()?, paid.wish.image.clone())?;
+        bid.policy.reservation = Some(paid.reservation.id);
+        bid.policy.top_up_budget = bid.policy.top_up_budget.min(paid.top_up_budget());
+        let check = quote::check(context, client, &bid).await?;
+        let funds = Funds::only(check.missing.0);
+        note(paid.describe() + &funds.describe());
+        quote::print_extras(&check);
+        Ok((bid, funds))
+    }
+
+    /// Prints the quote for a machine of the book's offers.
+    async fn plan_on_demand(
+        &self,
+        context: &Context,
+        client: &ApiClient,
+        mut wish: Wish,
+        snapshot: Option<&FirstDisk>,
+        policy: &BidPolicy,
+    ) -> anyhow::Result<(BidRequest, Funds)> {
+        let (offers, peers) = self.acceptable_offers(client, policy).await?;
+        if self.prefers_debian(snapshot, policy)
             && let Some(debian) = default_image::with_debian(&wish, &offers, peers, self.max_rate)
         {
             if policy.volumes.is_empty() {
@@ -109,12 +173,12 @@ impl Rent {
         // Before any money is moved: a key file that cannot be read, a name that is taken and a budget are found out here.
         let terms = TradeTerms { provider: self.provider, ..quote::terms(&wish, &estimate)? };
         let mut bid = self.start.bid(context, terms, wish.image.clone())?;
-        if let Some(snapshot) = &snapshot {
+        if let Some(snapshot) = snapshot {
             snapshot.allow_any_build(&mut bid, &offers)?;
         }
-        let check = quote::check(context, &client, &bid).await?;
-        let funds = Funds::plan(context, &client, &bid, check.missing.0).await?;
-        note(self.describe(&wish, &estimate, deployment.params.notice, &funds));
+        let check = quote::check(context, client, &bid).await?;
+        let funds = Funds::plan(context, client, &bid, check.missing.0).await?;
+        note(self.describe(&wish, &estimate, context.deployment()?.params.notice, &funds));
         if let Some(price) = wish.too_cheap_for_bond(&offers, &estimate) {
             note(format_args!(
                 "  an offer at {} cannot lock the bond of {}; a --max-rate near its price accepts it",
@@ -123,17 +187,7 @@ impl Rent {
             ));
         }
         quote::print_extras(&check);
-        confirm(self.yes)?;
-        if funds.deposit > 0 {
-            quote::deposit(&client, Amount(funds.deposit)).await?;
-        }
-        let name = bid.machine.name.as_deref();
-        let posted = follow::post(&client, client.post_bid(&bid), name, Wait::WhileThereIsHope).await?;
-        if let Some(snapshot) = snapshot {
-            snapshot.upload(&client, posted.id).await?;
-        }
-        volumes::wait::until_mounted(&client, posted.id, name, &policy.volumes).await?;
-        context.output.print(&posted, |posted| bid_text::running(context, posted, name))
+        Ok((bid, funds))
     }
 
     /// The offers that the flags allow, and the number of peers.

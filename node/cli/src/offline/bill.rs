@@ -132,7 +132,7 @@ const COLUMNS: [Column; 8] = [
 ];
 
 fn list(room: Room, bill: &FullBill) -> String {
-    if bill.lines.is_empty() && bill.extras.validators.is_none() {
+    if bill.lines.is_empty() && bill.extras.validators.is_none() && bill.extras.reservations.is_empty() {
         return format!("no charges or payments in {}", bill.month);
     }
     let hex = |value: String| if room.is_wide() { value } else { short(&value) };
@@ -148,12 +148,30 @@ fn list(room: Room, bill: &FullBill) -> String {
             hex(line.tx.to_string()),
         ]
     });
+    let reservations = bill.extras.reservations.iter().map(|line| {
+        let (what, amount) = (line.charge.as_str().to_owned(), line.amount.write(about));
+        let dollars = dollars::of_change(line.amount.0).unwrap_or_default();
+        vec![
+            time(line.at),
+            what,
+            amount,
+            dollars,
+            line.reservation.clone(),
+            String::new(),
+            String::new(),
+            hex(line.tx.to_string()),
+        ]
+    });
+    let mut rows: Vec<_> = rows.chain(reservations).collect();
+    rows.sort_by(|one, other| one[0].cmp(&other[0]));
     let mut sums = summed_up(&bill.total);
+    let reserved = bill.extras.reservations.iter().map(|line| line.amount).reduce(Change::and);
+    sums.extend(reserved.map(|sum| ("reservations, in the wallet", in_both(sum))));
     let received = bill.extras.compensations.iter().filter(|line| line.amount.0 > 0);
     let received = received.map(|line| line.amount).reduce(Change::and);
     sums.extend(received.map(|sum| ("compensation in refunds", sum.write(about))));
     sums.extend(bill.extras.validators.iter().flat_map(of_validators));
-    format!("{}\n\n{}{}", table(room, &COLUMNS, rows), facts(&sums), rate_note())
+    format!("{}\n\n{}{}", table(room, &COLUMNS, rows.into_iter()), facts(&sums), rate_note())
 }
 
 /// Has its column of dollars only where there is a rate.

@@ -1,9 +1,10 @@
 //! What a month has cost, as accountants count it: machine time on the day of its use, whenever it was paid. Advances, refunds and
 //! bonds that come back only move money, so they are not here.
 
-use alloy_primitives::B256;
+use alloy_primitives::{Address, B256};
 use sublet_api::{
     extras::FullBill,
+    reservations::ReservationCharge,
     types::{BillLine, Change, LeaseInfo, Role},
 };
 use sublet_market::{MarketEvent, bill::Charge};
@@ -22,6 +23,8 @@ pub(super) enum Kind {
     BondLost,
     Earned,
     Validators,
+    /// What a reservation has moved, with who has issued it.
+    Reservation(ReservationCharge, Address),
     Gas,
 }
 
@@ -35,6 +38,7 @@ impl Kind {
             Self::BondLost => "bond lost",
             Self::Earned => Charge::Earned.as_str(),
             Self::Validators => "uptime checks",
+            Self::Reservation(charge, _) => charge.as_str(),
             Self::Gas => "Transaction fees",
         }
     }
@@ -43,7 +47,8 @@ impl Kind {
     pub(super) const fn category(self) -> &'static str {
         match self {
             Self::Usage | Self::Storage | Self::Validators | Self::Gas => "Usage",
-            Self::Compensation | Self::Earned => "Credit",
+            Self::Reservation(ReservationCharge::Bought, _) => "Purchase",
+            Self::Compensation | Self::Earned | Self::Reservation(..) => "Credit",
             Self::Penalty | Self::BondLost => "Adjustment",
         }
     }
@@ -57,6 +62,7 @@ impl Kind {
             Self::Storage => ("Storage", "Sublet storage", "Backup Storage"),
             Self::BondLost | Self::Earned => ("Other", "Sublet sales", "Other (Other)"),
             Self::Validators => ("Other", "Sublet validators", "Other (Other)"),
+            Self::Reservation(..) => ("Compute", "Sublet reservations", "Virtual Machines"),
             Self::Gas => ("Other", "Blockchain transactions", "Other (Other)"),
         }
     }
@@ -103,6 +109,13 @@ pub(super) fn costs<'a>(bill: &FullBill, leases: &'a [LeaseInfo]) -> Vec<Cost<'a
         lease: None,
         tx: None,
     }));
+    for line in &bill.extras.reservations {
+        if !matches!(line.charge, ReservationCharge::Bond | ReservationCharge::BondReturned) {
+            let (kind, from, until) =
+                (Kind::Reservation(line.charge, line.provider), line.at, line.at.saturating_add(1));
+            all.push(Cost { kind, amount: -line.amount.0, from, until, lease: None, tx: Some(line.tx) });
+        }
+    }
     all.retain(|cost| cost.amount != 0 && (bill.from..bill.until).contains(&cost.from));
     all.sort_by_key(|cost| cost.from);
     all

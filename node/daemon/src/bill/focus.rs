@@ -7,6 +7,7 @@ use std::collections::HashMap;
 use alloy_primitives::Address;
 use sublet_api::{
     extras::FullBill,
+    reservations::ReservationCharge,
     types::{LeaseInfo, Role},
 };
 use sublet_market::amount::plain;
@@ -116,7 +117,9 @@ impl Sheet<'_> {
                 let hours = decimal(i128::from(cost.until - cost.from) * ONE / HOUR);
                 (hours, "Hours", worth(i128::from(lease.rate) * HOUR)?)
             }
-            (Kind::Gas | Kind::Validators, _) => (decimal(ONE), "Transactions", billed),
+            (Kind::Gas | Kind::Validators | Kind::Reservation(ReservationCharge::Bought, _), _) => {
+                (decimal(ONE), "Transactions", billed)
+            }
             _ => return Some(cells),
         };
         let sku = cost.kind.as_str().to_lowercase().replace(' ', "-");
@@ -137,11 +140,13 @@ impl Sheet<'_> {
     fn charge(&self, cost: &Cost<'_>) -> Cells {
         let provider = match (cost.kind, cost.lease) {
             (Kind::Gas, _) => "the chain's validators".to_owned(),
+            (Kind::Reservation(_, provider), _) => provider.to_string(),
             (_, None) => "the market's validators".to_owned(),
             (_, Some(lease)) => lease.provider.to_string(),
         };
         let (what, (category, service, subcategory)) = (cost.kind.as_str(), cost.kind.service());
-        let sells = cost.lease.is_some_and(|lease| lease.role == Role::Provider);
+        let sells = cost.lease.is_some_and(|lease| lease.role == Role::Provider)
+            || matches!(cost.kind, Kind::Reservation(charge, _) if charge.is_providers());
         vec![
             ("BillingAccountId", self.account.clone()),
             ("BillingAccountName", self.account.clone()),

@@ -8,6 +8,7 @@ mod costs;
 mod currency;
 mod focus;
 mod month;
+mod reservations;
 mod table;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
@@ -77,7 +78,14 @@ pub async fn make(
         _ => None,
     };
     let bill = Bill { month: month.to_string(), from, until, symbol, lines, total };
-    Ok(FullBill::new(bill, |extras| (extras.validators, extras.compensations) = (validators, compensations)))
+    let reservations = match payers.first() {
+        Some(wallet) => reservations::lines(chain, *wallet, month).await?,
+        None => Vec::new(),
+    };
+    Ok(FullBill::new(bill, |extras| {
+        (extras.validators, extras.compensations, extras.reservations) =
+            (validators, compensations, reservations);
+    }))
 }
 
 /// Only these leases have payments outside their own events, which must be found in the chain's logs.

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use sublet_api::types::Bill;
+use sublet_api::extras::FullBill;
 use sublet_market::amount::plain;
 
 use crate::text::time;
@@ -27,8 +27,8 @@ pub fn labels(labels: &BTreeMap<String, String>) -> String {
     labels.iter().map(|(key, value)| format!("{key}={value}")).collect::<Vec<_>>().join(" ")
 }
 
-/// The rows of a bill, its columns first.
-pub fn rows(bill: &Bill) -> Vec<Vec<String>> {
+/// The rows of a bill, its columns first. Reservations come last, and have their id in place of a machine.
+pub fn rows(bill: &FullBill) -> Vec<Vec<String>> {
     let lines = bill.lines.iter().map(|line| {
         vec![
             time(line.at),
@@ -45,7 +45,23 @@ pub fn rows(bill: &Bill) -> Vec<Vec<String>> {
             line.tx.to_string(),
         ]
     });
-    std::iter::once(COLUMNS.map(str::to_owned).to_vec()).chain(lines).collect()
+    let reservations = bill.extras.reservations.iter().map(|line| {
+        vec![
+            time(line.at),
+            line.charge.as_str().to_owned(),
+            line.amount.write(plain),
+            bill.symbol.clone(),
+            String::new(),
+            format!("reservation {}", line.reservation),
+            if line.charge.is_providers() { "provider" } else { "buyer" }.to_owned(),
+            line.provider.to_string(),
+            String::new(),
+            String::new(),
+            "0".to_owned(),
+            line.tx.to_string(),
+        ]
+    });
+    std::iter::once(COLUMNS.map(str::to_owned).to_vec()).chain(lines).chain(reservations).collect()
 }
 
 /// Comma-separated values (RFC 4180). Spreadsheets take what begins like a formula for one, and others have written some of

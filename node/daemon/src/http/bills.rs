@@ -37,7 +37,7 @@ pub(super) async fn csv(
     State(state): State<ApiState>,
     Path(month): Path<String>,
 ) -> Result<Response, ApiError> {
-    Ok(table(&bill::rows(&make(&state, &month).await?.base)))
+    Ok(table(&bill::rows(&make(&state, &month).await?)))
 }
 
 /// As FOCUS 1.2.

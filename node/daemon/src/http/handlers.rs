@@ -16,6 +16,7 @@ pub(super) fn all() -> Routes<ApiState> {
         .merge(of_node())
         .merge(of_money())
         .merge(super::payments::routes())
+        .merge(super::reservations::routes())
         .merge(of_market())
         .merge(of_machines())
         .merge(of_leases())

@@ -47,6 +47,7 @@ mod reach;
 #[cfg(test)]
 mod reference;
 mod refusal;
+mod reservations;
 mod routes;
 mod serial;
 mod store;

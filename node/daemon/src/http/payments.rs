@@ -74,8 +74,7 @@ async fn revoke(
     Path(account): Path<Address>,
 ) -> Result<Json<VoucherInfo>, ApiError> {
     let ended = state.services.sponsors.revoke(account).await?;
-    let now = state.core.now().max(ended.terms.end);
-    Ok(Json(VoucherInfo::new(ended, now)))
+    Ok(Json(VoucherInfo::new(ended, time_after_reading(&state).await?)))
 }
 
 async fn interruptible(State(state): State<ApiState>) -> Result<Json<Vec<InterruptibleInfo>>, ApiError> {

@@ -5,7 +5,7 @@ use std::{fmt::Debug, sync::Arc};
 use alloy_primitives::B256;
 use async_trait::async_trait;
 use sublet_infra::BidPolicy;
-use sublet_market::{Quote, Rule, Traits};
+use sublet_market::{Quote, Rule, TradeTerms, Traits};
 use sublet_store::{ChainLease, Decline, Ending, Purchase, Store, StoreError};
 
 use super::{Buyer, NewBid, ask::Answer};
@@ -51,6 +51,11 @@ pub(crate) trait BuyerHook: Send + Sync {
     /// The provider of a lease has announced that its machine will stop.
     fn on_notice(&self, _lease: B256) -> Result<(), EngineError> {
         Ok(())
+    }
+
+    /// Replaces the terms of a bid that a service pays for.
+    async fn bid_terms(&self, _new: &NewBid, terms: TradeTerms) -> Result<TradeTerms, EngineError> {
+        Ok(terms)
     }
 
     /// Completes the traits that a bid requires.

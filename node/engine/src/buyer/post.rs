@@ -142,8 +142,11 @@ impl Buyer {
     /// Makes a bid of what somebody asks for, and refuses what no provider would take and no budget allows.
     async fn drafted(&self, new: &NewBid) -> Result<Drafted, EngineError> {
         self.core.chain.deployment().require_current()?;
-        let terms = &new.terms;
-        terms.check()?;
+        new.terms.check()?;
+        let mut terms = new.terms.clone();
+        for hook in &self.hooks {
+            terms = hook.bid_terms(new, terms).await?;
+        }
         new.policy.require.check().map_err(EngineError::input)?;
         let only = new.disk_of.map(|old| self.keeper_of(old)).transpose()?;
         self.check_name(new)?;
@@ -161,7 +164,7 @@ impl Buyer {
         let net = self.net_of(new.migrate_from, new.net.as_deref(), new.machine.name.is_some())?;
         let means = self.core.means().await?;
         let keeper = only.map(|(provider, _)| provider);
-        let bid = self.draft(terms, terms.least_bond(), keeper, &spec, means.account.epoch)?;
+        let bid = self.draft(&terms, terms.least_bond(), keeper, &spec, means.account.epoch)?;
         spec.check().map_err(EngineError::input)?;
         let is_renewed = new.policy.top_up_budget > 0 || new.claim.is_some();
         let deposit = self.deposit(&spec.traits, bid.max_rate, (!is_renewed).then_some(bid.duration));

@@ -38,9 +38,17 @@ impl Buyer {
         if self.is_replaced(id)? {
             return Ok(());
         }
-        match self.post_bid(again(&purchase, &lease, left)).await {
+        let new = match purchase.policy.reservation {
+            None => again(&purchase, &lease, left),
+            // Only its own provider can serve a reservation, and gets one more try.
+            Some(_) if purchase.continues.is_none() => {
+                NewBid { continues: Some(id), policy: purchase.policy.clone(), ..like(&purchase, left) }
+            }
+            Some(_) => return Ok(()),
+        };
+        match self.post_bid(new).await {
             Ok((new, _)) => {
-                tracing::info!(bid = %id, new = %new.id, left, "the lease failed: bidding again without its provider");
+                tracing::info!(bid = %id, new = %new.id, left, "the lease failed: bidding again");
                 Ok(())
             }
             // The chain, the key or the disk may be back in a moment: until then the file stays open.
@@ -96,20 +104,22 @@ pub(crate) fn again(purchase: &Purchase, lease: &ChainLease, duration: u32) -> N
     NewBid { continues: Some(purchase.id), avoid, ..like(purchase, duration) }
 }
 
-/// A bid on the terms of an earlier one, with a new disk.
+/// A bid on the terms of an earlier one, with a new disk. It uses no reservation, so after one it needs a rate of its own.
 pub(crate) fn like(purchase: &Purchase, duration: u32) -> NewBid {
-    let bid = &purchase.bid.order;
+    let (bid, mut policy) = (&purchase.bid.order, purchase.policy.clone());
+    let is_on_demand = policy.reservation.take().is_none();
     let terms = TradeTerms {
         unit: purchase.spec.unit,
         units: purchase.spec.units,
         traits: purchase.spec.traits.clone(),
         max_rate: bid.max_rate,
-        min_bond: Some(bid.min_bond),
+        min_bond: is_on_demand.then_some(bid.min_bond),
         min_points: bid.min_points,
         duration,
         max_activate_within: bid.max_activate_within,
         // Its owner wants this one or none. A kept disk is another matter: the next machine has a new one.
-        provider: (purchase.only.is_none() && !bid.provider.is_zero()).then_some(bid.provider),
+        provider: (is_on_demand && purchase.only.is_none() && !bid.provider.is_zero())
+            .then_some(bid.provider),
         valid_for: VALID_FOR,
     };
     let mut machine = MachineSpec::from(purchase.manifest.clone());
@@ -118,7 +128,7 @@ pub(crate) fn like(purchase: &Purchase, duration: u32) -> NewBid {
         machine.image.clone_from(&source.image);
     }
     let net = purchase.net.as_ref().map(|place| place.net.clone());
-    NewBid { net, ..NewBid::new(terms, machine, purchase.policy.clone()) }
+    NewBid { net, ..NewBid::new(terms, machine, policy) }
 }
 
 #[cfg(test)]

@@ -6,6 +6,7 @@ use sublet_base::{failpoint, phase::ProviderPhase};
 use sublet_market::{
     Accept, AccessState, Bid, Decline, DeclineCode, LeaseState, Maker, Manifest, MatchContext, Order as _,
     Power, REMADE, Resources, Rule, Signed, Spec, check_accept, clean_text, first_miss,
+    reserved::PRIVATE_SERIES,
 };
 use sublet_store::{ChainLease, Departure, OpenPorts, Promise, is_sublet};
 
@@ -37,6 +38,13 @@ pub(crate) struct Request {
     pub(super) is_signer_fixed: bool,
 }
 
+impl Request {
+    /// Whether a reservation has paid for it. Its holder is then served, whoever it is.
+    fn is_reserved(&self) -> bool {
+        self.offer.signed.order.series == PRIVATE_SERIES
+    }
+}
+
 impl Provider {
     /// Answers an ask of the peer whose key is `node`. With a `mandate` this node settles by itself.
     pub async fn ask(
@@ -55,7 +63,7 @@ impl Provider {
         let mut request = self.check_request(node, bid, spec, offer, manifest)?;
         self.check_stranger(node, &request).await?;
         request.is_signer_fixed |= self.check_sponsor(&request).await?;
-        for hook in &self.hooks {
+        for hook in self.hooks.iter().filter(|_| !request.is_reserved()) {
             hook.admit(request.bid.order.buyer).await?;
         }
         // A lease that is seen too late does not start, and costs the bond.
@@ -84,7 +92,7 @@ impl Provider {
         }
         let commitments = self.commitments()?;
         self.check_money(&request, &commitments, &locked, &buyer, &ours)?;
-        let unknown = self.is_unknown(&request.bid.order, &buyer, &commitments);
+        let unknown = !request.is_reserved() && self.is_unknown(&request.bid.order, &buyer, &commitments);
         if self.core.turns.archived_count() != archived {
             return Err(decline(
                 DeclineCode::Busy,
@@ -156,7 +164,10 @@ impl Provider {
         if bid.order.node != node {
             return Err(decline(DeclineCode::NotYours, "the bid names another node than the one that asks"));
         }
-        let live = self.offers.by_digest(&offer, self.core.now()).ok_or_else(|| {
+        let (domain, now) = (self.core.chain.domain(), self.core.now());
+        let id = bid.order.digest(&domain);
+        let live = self.offers.by_digest(&offer, now).or_else(|| self.private_offers.find(id, offer, now));
+        let live = live.ok_or_else(|| {
             decline(DeclineCode::UnknownOffer, "this offer is no longer live: use its newest version")
         })?;
         self.check_version(&live.signed.order)?;
@@ -171,9 +182,7 @@ impl Provider {
         if manifest.hash().ok() != Some(spec.manifest) {
             return Err(decline(DeclineCode::Manifest, "the manifest is not the one that the spec names"));
         }
-        let domain = self.core.chain.domain();
         let signer = bid.signer(&domain).map_err(|e| malformed(&e))?;
-        let id = bid.order.digest(&domain);
         let is_signer_fixed = signer == bid.order.buyer;
         Ok(Request { id, bid, spec, manifest, offer: live, offer_digest: offer, signer, is_signer_fixed })
     }
@@ -267,7 +276,9 @@ impl Provider {
         if let Some(rule) = first_miss(&request.offer.signed.order, bid, &request.spec, &context) {
             return Err(decline(DeclineCode::Rule(rule), &format!("the offer does not fit the bid: {rule}")));
         }
-        self.check_buyer(bid, buyer)?;
+        if !request.is_reserved() {
+            self.check_buyer(bid, buyer)?;
+        }
         let offer = &request.offer.signed.order;
         let rate = offer.rate(request.spec.units).unwrap_or(u64::MAX);
         let bond = u128::from(rate) * u128::from(bid.bond_seconds(rate, offer.bond_seconds));
@@ -291,14 +302,27 @@ impl Provider {
         let capacity = self.adapter.capacity().await.map_err(|e| busy(&e))?;
         let free = commitments::free(capacity, commitments, &self.unexplained());
         let series = request.offer.signed.order.series;
-        let left = self.units_left(series, commitments).map_err(|e| busy(&e))?;
+        let (free, left) = if request.is_reserved() {
+            (free, offer.units)
+        } else {
+            let (owed, longest) = (
+                self.owed().await.map_err(|e| busy(&e))?,
+                offer.max_duration.saturating_add(offer.activate_within),
+            );
+            (
+                self.unreserved(free, commitments, &owed, longest),
+                self.units_left(series, commitments).map_err(|e| busy(&e))?,
+            )
+        };
         if !free.covers(&need) || left < request.spec.units {
             return Err(decline(
                 DeclineCode::Capacity,
                 &describe_shortage(&free, &need, left, request.spec.units),
             ));
         }
-        if self.trial_boots.as_ref().is_some_and(|boots| boots.withholds(series, &request.manifest.image)) {
+        if !request.is_reserved()
+            && self.trial_boots.as_ref().is_some_and(|boots| boots.withholds(series, &request.manifest.image))
+        {
             return Err(decline(DeclineCode::Manifest, "this image has not passed its trial boot here"));
         }
         let wanted = Part { units: request.spec.units, resources: need };

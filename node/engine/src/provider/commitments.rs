@@ -10,7 +10,10 @@ use std::collections::BTreeMap;
 
 use alloy_primitives::{Address, B256};
 use sublet_base::phase::ProviderPhase;
-use sublet_market::{Decline, DeclineCode, LeaseState, Resources};
+use sublet_market::{
+    Decline, DeclineCode, LeaseState, Resources,
+    reserved::{Owed, PRIVATE_SERIES},
+};
 use sublet_store::{ChainLease, Promise, Store, StoreError};
 
 use crate::reservations::LockedTrades;
@@ -51,6 +54,21 @@ impl Commitments {
     /// What promises hold of the capacity. `None` if that fits no integer.
     pub(super) fn held(&self) -> Option<Resources> {
         self.holding().try_fold(Resources::default(), |sum, promise| sum.checked_add(&promise.resources()))
+    }
+
+    /// What of that the holders of reservations have.
+    pub(super) fn reserved(&self) -> Option<Resources> {
+        let mut reserved = self.holding().filter(|promise| promise.series == PRIVATE_SERIES);
+        reserved.try_fold(Resources::default(), |sum, promise| sum.checked_add(&promise.resources()))
+    }
+
+    /// What each of the other promises holds, for as long as its buyer can keep it.
+    pub(super) fn on_demand(&self) -> impl Iterator<Item = Owed> {
+        self.holding().filter(|promise| promise.series != PRIVATE_SERIES).map(|promise| {
+            let accept = &promise.accept.order;
+            let longest = u64::from(accept.activate_within) + u64::from(accept.max_duration);
+            Owed { resources: promise.resources(), start: 0, end: accept.settle_by.saturating_add(longest) }
+        })
     }
 
     /// What machines have together that are let here and run at partners'. `None` if that fits no integer.

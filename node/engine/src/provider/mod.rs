@@ -29,10 +29,12 @@ mod orphans;
 mod policy;
 mod ports;
 mod power;
+mod private_offers;
 mod quotes;
 mod reclaim;
 mod recovered;
 mod sales;
+mod set_aside;
 mod snapshots;
 pub(crate) mod step;
 pub(crate) mod steps;
@@ -75,8 +77,10 @@ use self::{
     offers::Offers,
     orphans::Orphans,
     policy::Policies,
+    private_offers::PrivateOffers,
     quotes::Quotes,
     recovered::Look,
+    set_aside::SetAside,
     step::Step,
     stop_times::StopTimes,
     timed::Timed,
@@ -94,6 +98,7 @@ pub use offers::{LiveOffer, MARKET_V1};
 pub use offline_guard::OfflineGuard;
 pub use policy::{CatalogPricing, FeedSettings, Pause, PolicySettings};
 pub use reclaim::Interruptible;
+pub use set_aside::Issued;
 pub use trial::{PORT as TRIAL_PORT, trial_of};
 pub use trial_boot::{TRIAL_BOOT, TRIAL_BOOT_FAILED, TrialBootSettings};
 
@@ -122,6 +127,10 @@ pub struct Provider {
     quotes: Quotes,
     /// What buyers have agreed to that are about to ask.
     consents: Consents,
+    /// What it has issued as reservations.
+    set_aside: SetAside,
+    /// What it has signed for their holders.
+    private_offers: PrivateOffers,
     /// What outlives machines.
     disks: Disks,
     /// What was settled a moment ago.
@@ -226,6 +235,8 @@ impl Provider {
             policies: Policies::default(),
             quotes: Quotes::default(),
             consents: Consents::default(),
+            set_aside: SetAside::default(),
+            private_offers: PrivateOffers::default(),
             disks,
             young: Young::default(),
             closing: UnderWay::default(),

@@ -54,6 +54,12 @@ pub struct LiveOffer {
     published: bool,
 }
 
+impl LiveOffer {
+    pub(super) fn unpublished(digest: B256, signed: Signed<Offer>) -> Self {
+        Self { digest, signed, counted: false, published: false }
+    }
+}
+
 /// What this node has signed and what its own book made of it.
 #[derive(Default)]
 pub(super) struct Offers {
@@ -173,7 +179,7 @@ impl Provider {
     /// One pass over the templates. A template that is cancelled gets one last version with no units.
     pub(super) async fn announce(&self) -> Result<(), EngineError> {
         self.hooks.iter().try_for_each(|hook| hook.announcing())?;
-        let capacity = self.adapter.capacity().await?;
+        let (capacity, owed) = (self.adapter.capacity().await?, self.owed().await?);
         let commitments = Commitments::read(&self.core.store)?;
         let free = commitments::free(capacity, &commitments, &self.unexplained());
         let now = self.core.now();
@@ -189,6 +195,8 @@ impl Provider {
                 self.offers.note_refused(series, Some(MARKET_V1));
                 continue;
             }
+            let longest = template.terms.max_duration.saturating_add(template.terms.activate_within);
+            let free = self.unreserved(free, &commitments, &owed, longest);
             let units = if template.cancelled { 0 } else { self.sellable(&template, &commitments, &free)? };
             if self.is_due(&template, units) {
                 self.renew(series, units).await?;
@@ -231,7 +239,7 @@ impl Provider {
         failpoint::reach(&["provider.offer.numbered"]);
         let signed = self.core.account.sign(self.offer_of(&template, units, valid_until)).await?;
         let digest = signed.order.digest(&self.core.chain.domain());
-        self.offers.add(template.series, LiveOffer { digest, signed, counted: false, published: false });
+        self.offers.add(template.series, LiveOffer::unpublished(digest, signed));
         Ok(())
     }
 

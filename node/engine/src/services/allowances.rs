@@ -38,7 +38,7 @@ enum AllowanceError {
     #[error("this can cost {}, and the token has {} of its budget left: rent for less time, or close a machine", format_about(*cost), format_about(*left))]
     Exceeded { cost: u128, left: u128 },
     #[error(
-        "a token with a budget cannot use private networks, volumes, uptime promises, rebids, evacuation or a name that ends in a hyphen and a number: leave those out"
+        "a token with a budget cannot use private networks, volumes, reservations, uptime promises, rebids, evacuation or a name that ends in a hyphen and a number: leave those out"
     )]
     Option,
     #[error(
@@ -102,7 +102,10 @@ impl Allowances {
         let (_turn, policy) = (self.turn.lock().await, &new.policy);
         // It could keep a deployment from replacing the machine of that name.
         let number = new.machine.name.as_ref().and_then(|name| name.rsplit_once('-')?.1.parse::<u32>().ok());
-        let reaches_more = new.net.is_some() || !policy.volumes.is_empty() || number.is_some();
+        let reaches_more = new.net.is_some()
+            || !policy.volumes.is_empty()
+            || policy.reservation.is_some()
+            || number.is_some();
         let pays_more = policy.allow_evacuation || policy.on_failure == OnFailure::Rebid;
         if reaches_more || pays_more || self.buyer.check_bid(&new).await?.validators_deposit > 0 {
             return Err(AllowanceError::Option.into());

@@ -12,6 +12,7 @@ pub mod interruptions;
 pub mod jobs;
 pub mod migration;
 pub mod resale;
+pub mod reserved;
 pub mod routes;
 pub mod sponsors;
 pub mod storage;
@@ -38,6 +39,7 @@ use self::{
     jobs::{BatchJobs, hooks::JobHook},
     migration::{Migrations, host::Host, tenant::Tenant},
     resale::{Resale, ResaleSettings},
+    reserved::Reserved,
     routes::{RouteSettings, Routes},
     sponsors::Sponsors,
     uptime::UptimeService,
@@ -73,6 +75,8 @@ pub struct Services {
     pub gasless: Arc<Gasless>,
     /// Vouchers.
     pub sponsors: Arc<Sponsors>,
+    /// Reserved capacity.
+    pub reserved: Arc<Reserved>,
     /// Batch jobs.
     pub jobs: Arc<BatchJobs>,
     /// Migrations.
@@ -106,6 +110,7 @@ impl Services {
         let recorder = Arc::new(Recorder::new(Arc::clone(core)));
         let gasless = Gasless::new(core, gasless);
         let sponsors = Arc::new(Sponsors::new(Arc::clone(core), buying.floor));
+        let reserved = Reserved::new(core, buying.floor);
         let hooks: Vec<Arc<dyn BuyerHook>> = vec![
             uptime.clone(),
             credentials.clone(),
@@ -115,6 +120,7 @@ impl Services {
             Arc::new(InterruptionHook(Arc::clone(core))),
             gasless.clone(),
             sponsors.clone(),
+            reserved.hook(),
         ];
         let manager = Box::new(DeployedMachines(core.store.clone()));
         let (handovers, shared) = (Box::new(Tenant), Arc::clone(core));
@@ -139,6 +145,7 @@ impl Services {
             volumes: Volumes::new(Arc::clone(core), Arc::clone(&buyer), stop.clone()),
             routes: routes
                 .map(|(provider, settings)| Arc::new(Routes::new(Arc::clone(core), provider, settings))),
+            reserved: Arc::new(reserved.selling(core, provider.clone())),
             buyer,
             provider,
             applications,

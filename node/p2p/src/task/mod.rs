@@ -247,6 +247,10 @@ impl Task {
                 let topic = self.names.topics.attestations.clone();
                 let _ = reply.send(self.gossip.publish(&mut self.swarm, topic, data));
             }
+            Command::Sale { data, reply } => {
+                let topic = self.names.topics.sales.clone();
+                let _ = reply.send(self.gossip.publish(&mut self.swarm, topic, data));
+            }
             Command::Request(request) => self.requests.start(&mut self.swarm, *request, Instant::now()),
             Command::Sync(call) => self.sync.call(&mut self.swarm, *call),
             Command::Stream { purpose, node, peer, reply } => {
@@ -307,9 +311,10 @@ impl Task {
     fn on_behaviour(&mut self, event: BehaviourEvent) {
         match event {
             BehaviourEvent::Gossip(gossipsub::Event::Message { propagation_source, message_id, message }) => {
-                if message.topic == self.names.topics.attestations {
+                if let Some(kind) = self.names.topics.for_engine(&message.topic) {
                     let (from, data) = (propagation_source, message.data);
-                    let blame = self.gossip.received_attestation(&mut self.swarm, from, message_id, data);
+                    let blame =
+                        self.gossip.received_for_engine(&mut self.swarm, from, message_id, data, kind);
                     return self.blame(blame);
                 }
                 // Only what we follow comes here.

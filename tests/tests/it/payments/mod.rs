@@ -4,6 +4,7 @@ mod containers;
 mod foreign;
 mod jobs;
 mod machines;
+mod reservations;
 
 use std::time::Duration;
 

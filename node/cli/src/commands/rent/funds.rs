@@ -20,6 +20,11 @@ pub(super) struct Funds {
 }
 
 impl Funds {
+    /// A deposit of what is missing, and nothing for top-ups.
+    pub(super) fn only(missing: u128) -> Self {
+        Self { deposit: missing, ..Self::default() }
+    }
+
     /// `missing` is what the node needs to post the bid.
     pub(super) async fn plan(
         context: &Context,
@@ -29,7 +34,7 @@ impl Funds {
     ) -> anyhow::Result<Self> {
         let top_ups = bid.policy.top_up_budget;
         if top_ups == 0 {
-            return Ok(Self { deposit: missing, ..Self::default() });
+            return Ok(Self::only(missing));
         }
         let mut wallet = client.wallet().await?.base;
         // An operator key, or a buyer without gas, can rent but not deposit.

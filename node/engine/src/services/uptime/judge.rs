@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use alloy_primitives::{Address, B256};
 use parking_lot::Mutex;
 use sublet_market::sla::SignedAttestation;
-use sublet_p2p::{AttestationVerdict, InboundAttestation};
+use sublet_p2p::{GossipVerdict, InboundGossip};
 use sublet_store::{Attested, ChainLease};
 
 use super::{CLOCKS, UptimeService, epoch_of};
@@ -34,16 +34,16 @@ impl Counts {
 }
 
 /// Judges an attestation of a peer, and keeps it.
-pub(crate) async fn judge(uptime: &UptimeService, inbound: InboundAttestation) {
-    let InboundAttestation { data, verdict, .. } = inbound;
+pub(crate) async fn judge(uptime: &UptimeService, inbound: InboundGossip) {
+    let InboundGossip { data, verdict, .. } = inbound;
     let judged = match SignedAttestation::from_bytes(&data) {
-        None => AttestationVerdict::Reject,
+        None => GossipVerdict::Reject,
         Some(signed) => match uptime.take_attestation(&signed, NEWS).await {
-            Ok(Some(validator)) => AttestationVerdict::Forward(validator),
-            Ok(None) => AttestationVerdict::Ignore,
+            Ok(Some(validator)) => GossipVerdict::Forward(validator),
+            Ok(None) => GossipVerdict::Ignore,
             Err(error) => {
                 tracing::debug!(%error, "cannot judge an attestation");
-                AttestationVerdict::Ignore
+                GossipVerdict::Ignore
             }
         },
     };

@@ -1,0 +1,102 @@
+//! Which reservation pays for a machine, if any does.
+
+use alloy_primitives::Address;
+use sublet_api::{
+    client::{ApiClient, ClientError},
+    reservations::ReservationInfo,
+};
+use sublet_market::{
+    TradeTerms, TraitError, amount::format_duration, limits::MIN_DURATION_SECONDS, manifest::image_trait,
+    reserved::NOMINAL_RATE,
+};
+
+use crate::{
+    commands::{
+        fitting::{Estimate, Wish},
+        quote,
+    },
+    output::note,
+    values::{describe, time},
+};
+
+/// A reservation, and the machine that it is to pay for.
+pub(super) struct Paid {
+    pub(super) reservation: ReservationInfo,
+    pub(super) wish: Wish,
+}
+
+impl Paid {
+    /// The reservation for the first of `wishes` that has one: the smallest, and of those the one that ends first. Says why one of
+    /// the right size is not used.
+    pub(super) async fn find(
+        client: &ApiClient,
+        wishes: Vec<Wish>,
+        provider: Option<Address>,
+    ) -> Result<Option<Self>, ClientError> {
+        let mut held = match client.reservations().await {
+            // A node of an earlier release.
+            Err(ClientError::Refused(error)) if error.code == "not_found" => return Ok(None),
+            held => held?,
+        };
+        held.retain(|one| provider.is_none_or(|only| only == one.series.provider));
+        held.sort_by_key(|one| (one.series.unit, one.end));
+        let mut missed = None;
+        for wish in wishes {
+            for one in held.iter().filter(|one| has_machine(one, &wish)) {
+                match why_not(one, wish.duration) {
+                    None => return Ok(Some(Self { reservation: one.clone(), wish })),
+                    Some(why) => {
+                        _ = missed
+                            .get_or_insert_with(|| format!("the reservation {} is not used: {why}", one.id))
+                    }
+                }
+            }
+        }
+        if let Some(missed) = missed {
+            note(format_args!("note: {missed}"));
+        }
+        Ok(None)
+    }
+
+    pub(super) fn terms(&self) -> Result<TradeTerms, TraitError> {
+        let (cheapest, top) = (NOMINAL_RATE, NOMINAL_RATE);
+        quote::terms(&self.wish, &Estimate { providers: 1, cheapest, top, is_ceiling: false, bond: 0 })
+    }
+
+    /// The budget for top-ups that lasts to the reservation's end.
+    pub(super) fn top_up_budget(&self) -> u128 {
+        u128::from(NOMINAL_RATE) * u128::from(self.reservation.longest_lease)
+    }
+
+    pub(super) fn describe(&self) -> String {
+        let Self { reservation, wish } = self;
+        format!(
+            "{} for {}\n  boots the image {}\n  is paid for by the reservation {}, so it costs only gas; --no-reservation rents another machine\n  \
+             can be topped up until {} and no longer: before then, move it with `sublet migrate --max-rate PRICE`",
+            describe(&reservation.series.unit),
+            format_duration(wish.duration.into()),
+            wish.image,
+            reservation.id,
+            time(reservation.end),
+        )
+    }
+}
+
+fn has_machine(held: &ReservationInfo, wish: &Wish) -> bool {
+    let series = &held.series;
+    series.unit.covers(&wish.unit)
+        && series.traits.contains_all(&wish.traits)
+        && series.traits.contains(&image_trait(&wish.image))
+}
+
+fn why_not(held: &ReservationInfo, duration: u32) -> Option<String> {
+    if held.longest_lease < MIN_DURATION_SECONDS {
+        Some(format!("it is for {} until {}", time(held.start), time(held.end)))
+    } else if held.free == 0 {
+        Some("none of its units is free (see `sublet reserve list`)".to_owned())
+    } else {
+        (held.longest_lease < duration).then(|| {
+            format!("it has time only for --for {}m", (held.longest_lease / 60).saturating_sub(1).max(5))
+        })
+    }
+}

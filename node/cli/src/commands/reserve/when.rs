@@ -1,0 +1,49 @@
+//! The start of a reservation, as people type it.
+
+use std::time::UNIX_EPOCH;
+
+use sublet_base::wall;
+
+use crate::values;
+
+/// Unix seconds of `2027-03-01`, `2027-03-01 18:00` or `2027-03-01T18:00:00Z`, in UTC; or of a duration from now, `2d`.
+pub(super) fn start(text: &str) -> Result<u64, String> {
+    start_after(text, wall::unix_seconds())
+}
+
+fn start_after(text: &str, now: u64) -> Result<u64, String> {
+    let text = text.trim();
+    let date = ["", ":00", " 00:00:00"].into_iter().find_map(|rest| {
+        let time = humantime::parse_rfc3339_weak(&format!("{}{rest}", text.trim_end_matches('Z'))).ok()?;
+        Some(time.duration_since(UNIX_EPOCH).ok()?.as_secs())
+    });
+    match (date, values::duration(text.trim_start_matches('+'))) {
+        (Some(time), _) if time < now => Err("that time has passed: leave --from out to start now".into()),
+        (Some(time), _) => Ok(time),
+        (None, Ok(seconds)) => Ok(now + u64::from(seconds)),
+        (None, Err(_)) => {
+            Err("write a time in UTC, like 2027-03-01T18:00, or a duration from now, like 2d".into())
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_start_is_a_time_in_utc_or_a_duration_from_now() {
+        for (text, time) in [
+            ("1970-01-02", 86_400),
+            ("1970-01-02 01:00", 90_000),
+            ("1970-01-02T01:00:05Z", 90_005),
+            ("2h", 7_300),
+            ("+2h", 7_300),
+        ] {
+            assert_eq!(start_after(text, 100), Ok(time), "{text}");
+        }
+        for text in ["1970-01-01", "1970-01-02T01:00:00+02:00", "1970-02-30", "tomorrow", ""] {
+            assert!(start_after(text, 100).is_err(), "{text}");
+        }
+    }
+}

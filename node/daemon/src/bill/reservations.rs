@@ -1,0 +1,40 @@
+//! What reservations have moved in a month. They are paid from the wallet, so they are no lines of the free balance.
+
+use std::collections::{HashMap, hash_map::Entry};
+
+use alloy_primitives::Address;
+use sublet_api::{
+    reservations::{ReservationCharge, ReservationLine},
+    types::Change,
+};
+use sublet_chain::{Chain, ChainError, ReservationCharge as Moved};
+
+use super::Month;
+
+pub(super) async fn lines(
+    chain: &Chain,
+    wallet: Address,
+    month: Month,
+) -> Result<Vec<ReservationLine>, ChainError> {
+    let ((from, until), mut providers, mut lines) = (month.bounds(), HashMap::new(), Vec::new());
+    for payment in chain.reservation_payments(wallet, from..until).await? {
+        let provider = match providers.entry(payment.series) {
+            Entry::Occupied(known) => *known.get(),
+            Entry::Vacant(new) => {
+                *new.insert(chain.series(payment.series).await?.map(|it| it.provider).unwrap_or_default())
+            }
+        };
+        let (charge, sign) = match payment.charge {
+            Moved::Bought => (ReservationCharge::Bought, -1),
+            Moved::Sold => (ReservationCharge::Sold, 1),
+            Moved::Refund => (ReservationCharge::Refund, 1),
+            Moved::Bond => (ReservationCharge::Bond, -1),
+            Moved::BondReturned => (ReservationCharge::BondReturned, 1),
+            Moved::Earned => (ReservationCharge::Earned, 1),
+        };
+        let reservation = payment.id.map_or_else(|| payment.series.to_string(), |id| id.to_string());
+        let amount = Change(sign * Change::more(payment.amount).0);
+        lines.push(ReservationLine { at: payment.at, charge, amount, reservation, provider, tx: payment.tx });
+    }
+    Ok(lines)
+}

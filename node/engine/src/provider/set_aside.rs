@@ -1,0 +1,167 @@
+//! Capacity that this node has issued as reservations. No other lease gets it, if that lease could last into their time.
+//!
+//! The chain lists a provider's series, so nothing is sold before they are read, and a lost store forgets none. Only a series
+//! that is being issued is on disk.
+
+use std::collections::HashMap;
+
+use parking_lot::Mutex;
+use serde::{Deserialize, Serialize};
+use sublet_market::{
+    Resources,
+    limits::MAX_SETTLE_AHEAD_SECONDS,
+    reserved::{HOUR, Owed, Series, SeriesTerms, peak},
+};
+
+use super::{
+    Provider,
+    commitments::{self, Commitments},
+};
+use crate::EngineError;
+
+/// The store's key of the series that were sent to the chain lately.
+const SENT: &str = "series_sent";
+
+/// A series of this node.
+#[derive(Debug, Clone)]
+pub struct Issued {
+    /// As the chain has it.
+    pub series: Series,
+    /// The most units that any hour from now on has.
+    pub units_owed: u32,
+    /// When those were read, chain time.
+    read_at: u64,
+}
+
+/// A series that the chain may not show yet.
+#[derive(Clone, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Sent {
+    terms: SeriesTerms,
+    /// The highest number of this node's series before it.
+    after: u32,
+    /// When it is forgotten, chain time.
+    until: u64,
+}
+
+/// What was read last.
+#[derive(Default)]
+pub(super) struct SetAside {
+    issued: Mutex<Option<Vec<Issued>>>,
+    /// So that an older answer never replaces a newer one.
+    reading: tokio::sync::Mutex<()>,
+}
+
+fn owed_by(terms: &SeriesTerms, units: u32) -> Owed {
+    // Any account can be made to issue anything by its own key; too much leaves nothing to sell.
+    let resources = terms.unit.checked_mul(units).unwrap_or(Resources { vcpus: u32::MAX, ..terms.unit });
+    Owed { resources, start: terms.start, end: terms.end() }
+}
+
+impl Provider {
+    /// This node's series as they were read last, the oldest first.
+    pub(crate) async fn issued(&self) -> Result<Vec<Issued>, EngineError> {
+        let known = self.set_aside.issued.lock().clone();
+        match known {
+            Some(known) => Ok(known),
+            None => self.read_issued().await,
+        }
+    }
+
+    /// This node's series as the chain has them now.
+    pub(crate) async fn read_issued(&self) -> Result<Vec<Issued>, EngineError> {
+        let (_reading, chain) = (self.set_aside.reading.lock().await, &self.core.chain);
+        let known = self.set_aside.issued.lock().clone().unwrap_or_default();
+        let known: HashMap<u32, Issued> = known.into_iter().map(|one| (one.series.number, one)).collect();
+        let all = match chain.deployment().reservations() {
+            Ok(_) => chain.series_issued_by(self.core.account.maker()).await?,
+            Err(_) => Vec::new(),
+        };
+        let (now, mut issued) = (self.core.now(), Vec::new());
+        for series in all.into_iter().filter(|series| series.terms.node == self.core.node) {
+            let is_fresh = |old: &&Issued| old.series.voided == series.voided && now < old.read_at + HOUR;
+            let (units_owed, read_at) = match known.get(&series.number).filter(is_fresh) {
+                _ if now >= series.terms.end() => (0, now),
+                _ if series.voided == 0 => (series.terms.units, now),
+                Some(old) => (old.units_owed, old.read_at),
+                None => (chain.units_owed(series.number).await?, now),
+            };
+            issued.push(Issued { series, units_owed, read_at });
+        }
+        *self.set_aside.issued.lock() = Some(issued.clone());
+        Ok(issued)
+    }
+
+    /// The series that were sent and are not among `issued`.
+    pub(crate) fn unconfirmed(&self, issued: &[Issued]) -> Result<Vec<Sent>, EngineError> {
+        let mut sent: Vec<Sent> = self.core.store.meta(SENT)?.unwrap_or_default();
+        let is_shown = |sent: &Sent| {
+            issued.iter().any(|one| one.series.number > sent.after && one.series.terms == sent.terms)
+        };
+        sent.retain(|sent| self.core.now() <= sent.until && !is_shown(sent));
+        Ok(sent)
+    }
+
+    /// All that this node's series take, and when.
+    pub(super) async fn owed(&self) -> Result<Vec<Owed>, EngineError> {
+        let issued = self.issued().await?;
+        let sent = self.unconfirmed(&issued)?.into_iter().map(|sent| owed_by(&sent.terms, sent.terms.units));
+        let open = issued.iter().filter(|one| one.units_owed > 0);
+        Ok(open.map(|one| owed_by(&one.series.terms, one.units_owed)).chain(sent).collect())
+    }
+
+    /// What is left of `free` beside reservations, for a lease that is accepted now and may run for `longest` seconds.
+    pub(super) fn unreserved(
+        &self,
+        free: Resources,
+        commitments: &Commitments,
+        owed: &[Owed],
+        longest: u32,
+    ) -> Resources {
+        let now = self.core.now();
+        let unused = || {
+            let (most, used) = (
+                peak(owed, now, now + MAX_SETTLE_AHEAD_SECONDS + u64::from(longest))?,
+                commitments.reserved()?,
+            );
+            most.at_least(&used).checked_sub(&used)
+        };
+        unused().and_then(|unused| free.checked_sub(&unused)).unwrap_or_default()
+    }
+
+    /// Sets the capacity of a new series aside before it is sent. `Err` inside is how many units would fit.
+    pub(crate) async fn set_series_aside(
+        &self,
+        terms: &SeriesTerms,
+    ) -> Result<Result<Sent, u32>, EngineError> {
+        let (issued, capacity) = (self.read_issued().await?, self.adapter.capacity().await?);
+        let _turn = self.core.turns.next().await;
+        let mut taken = self.owed().await?;
+        taken.extend(Commitments::read(&self.core.store)?.on_demand());
+        let left = peak(&taken, terms.start, terms.end())
+            .and_then(|taken| capacity.checked_sub(&taken.checked_add(&self.unexplained())?));
+        let fitting = left.map_or(0, |left| left.units_of(&terms.unit));
+        if fitting < terms.units {
+            return Ok(Err(fitting));
+        }
+        let after = issued.last().map_or(0, |one| one.series.number);
+        let new = Sent { terms: terms.clone(), after, until: self.core.now() + HOUR };
+        let mut sent = self.unconfirmed(&issued)?;
+        sent.push(new.clone());
+        self.core.store.put_meta(SENT, &sent)?;
+        Ok(Ok(new))
+    }
+
+    /// Frees what was set aside for a series that the chain has refused.
+    pub(crate) fn forget_series(&self, refused: &Sent) -> Result<(), EngineError> {
+        let mut sent: Vec<Sent> = self.core.store.meta(SENT)?.unwrap_or_default();
+        sent.retain(|sent| sent != refused);
+        Ok(self.core.store.put_meta(SENT, &sent)?)
+    }
+
+    /// Whether a holder could have a machine of this size now.
+    pub(crate) async fn can_serve(&self, size: &Resources) -> Result<bool, EngineError> {
+        let (capacity, commitments) = (self.adapter.capacity().await?, Commitments::read(&self.core.store)?);
+        let has_room = commitments::free(capacity, &commitments, &self.unexplained()).covers(size);
+        Ok(has_room && self.core.refresh_maker(self.core.account.maker()).await?.free >= self.config.floor)
+    }
+}

@@ -1,0 +1,230 @@
+//! Reserved capacity, with providers and holders that fail or help themselves.
+
+use alloy::primitives::B256;
+use serde_json::{Value, json};
+use sublet_api::{
+    reservations::{IssuedInfo, ReservationInfo, ReservationOffer},
+    types::{OfferInfo, Wallet},
+};
+use sublet_market::EndReason;
+use sublet_sim::{Buyer, Node, World, sleep};
+
+use crate::scenario;
+
+const TOKEN: u128 = 10_u128.pow(18);
+
+async fn wallet(node: &Node) -> u128 {
+    node.get::<Wallet>("wallet").await.unwrap().wallet.0
+}
+
+/// Issues ten hours from `start` on, at 2 tokens a unit-hour with a bond of a quarter.
+async fn issue(node: &Node, units: u32, start: Option<u64>) -> anyhow::Result<Value> {
+    let unit = node.get::<Vec<Value>>("offers?mine=true").await?[0]["unit"].take();
+    let body = json!({ "unit": unit, "units": units, "start": start, "hours": 10, "price": (2 * TOKEN).to_string() });
+    node.post("provider/reservations", body).await
+}
+
+async fn buy(
+    buyer: &Buyer<'_>,
+    id: &str,
+    units: u32,
+    seller: Option<&Node>,
+    tokens: u128,
+) -> anyhow::Result<Value> {
+    let (seller, max_cost) = (seller.map(|node| node.address), (tokens * TOKEN).to_string());
+    buyer
+        .node
+        .post("reservations", json!({ "id": id, "units": units, "seller": seller, "max_cost": max_cost }))
+        .await
+}
+
+/// Each reservation's id, units and free units.
+async fn held(buyer: &Buyer<'_>) -> Vec<(String, u32, u32)> {
+    let all = buyer.node.get::<Vec<ReservationInfo>>("reservations").await.unwrap();
+    all.into_iter().map(|one| (one.id.to_string(), one.units, one.free)).collect()
+}
+
+fn holding(id: &str, units: u32, free: u32) -> (String, u32, u32) {
+    (id.to_owned(), units, free)
+}
+
+async fn redeem(world: &World, buyer: &Buyer<'_>, name: &str, id: &str) -> anyhow::Result<B256> {
+    let lease = buyer.rent(name, json!({ "reservation": id })).await?;
+    world.until_running(lease).await?;
+    Ok(lease)
+}
+
+async fn units_on_offer(node: &Node) -> u32 {
+    node.get::<Vec<OfferInfo>>("offers").await.unwrap().iter().map(|offer| offer.terms.units).sum()
+}
+
+#[test]
+fn issued_capacity_is_sold_to_nobody_else_even_after_the_store_is_lost() {
+    scenario(async |world| {
+        let provider = world.provider("ada", "").await?;
+        let (holder, other) = (world.buyer("kim", "").await?, world.buyer("lou", "").await?);
+        let (backup, early) = (provider.node.backup(), other.rent("early", json!({})).await?);
+        world.until_running(early).await?;
+        let refusal = issue(&provider.node, 6, None).await.unwrap_err();
+        assert!(refusal.to_string().contains("room for 5 such unit(s)"), "{refusal}");
+        // The lease and the offer's leases last a day at most.
+        let later = sublet_sim::now() + 2 * 86_400;
+        issue(&provider.node, 6, Some(later)).await?;
+        sleep(10).await;
+        assert_eq!(units_on_offer(&other.node).await, 5);
+        other.order(early, "close", Value::Null).await?;
+        sleep(60).await;
+
+        issue(&provider.node, 5, None).await?;
+        provider.node.kill();
+        provider.node.restore(backup)?;
+        provider.node.start()?;
+        sleep(30).await;
+        assert_eq!(units_on_offer(&other.node).await, 1);
+        world.until_running(other.rent("last", json!({})).await?).await?;
+        let beyond = other.rent("beyond", json!({ "valid_for": 30 })).await?;
+
+        buy(&holder, "2:0-2", 5, None, 20).await?;
+        for name in ["a", "b", "c", "d", "e"] {
+            redeem(world, &holder, name, "2:0-2").await?;
+        }
+        let sixth = holder.rent("f", json!({ "reservation": "2:0-2" })).await.unwrap_err();
+        assert!(sixth.to_string().contains("has 0 free unit(s)"), "{sixth}");
+        assert!(world.machine(beyond).is_none());
+        Ok(())
+    });
+}
+
+#[test]
+fn hours_are_resold_once_and_their_new_holder_gets_the_machine() {
+    scenario(async |world| {
+        let provider = world.provider("ada", "min_buyer_points = 1000").await?;
+        let (first, second) = (world.buyer("kim", "").await?, world.buyer("lou", "").await?);
+        issue(&provider.node, 1, None).await?;
+        let too_little = buy(&first, "1:0-10", 1, None, 19).await.unwrap_err();
+        assert!(too_little.to_string().contains("not for sale at that price"), "{too_little}");
+        buy(&first, "1:0-10", 1, None, 20).await?;
+        first.node.post("reservations/1:0-4/sale", json!({ "price": TOKEN.to_string() })).await?;
+        assert_eq!(held(&first).await, [holding("1:0-4", 1, 0), holding("1:4-10", 1, 1)]);
+        let listed = first.rent("web", json!({ "reservation": "1:0-4" })).await.unwrap_err();
+        assert!(listed.to_string().contains("take it off sale"), "{listed}");
+
+        let late = world.buyer("max", "").await?;
+        sleep(70).await;
+        assert_eq!(
+            late.node.get::<Vec<ReservationOffer>>("reservations/offers").await?[0].seller,
+            Some(first.node.address)
+        );
+        buy(&second, "1:0-4", 1, Some(&first.node), 4).await?;
+        assert!(buy(&late, "1:0-4", 1, Some(&first.node), 4).await.is_err());
+        let wallets = [wallet(&first.node).await, wallet(&second.node).await, wallet(&late.node).await];
+        assert_eq!(wallets, [484 * TOKEN, 496 * TOKEN, 500 * TOKEN]);
+
+        let lease = redeem(world, &second, "web", "1:0-4").await?;
+        let beyond = second.order(lease, "top-up", json!({ "seconds": 4 * 3_600 })).await;
+        assert!(beyond.is_err(), "the lease ends with the reservation");
+        assert_eq!(held(&second).await, [holding("1:0-4", 1, 0)]);
+        second.order(lease, "close", Value::Null).await?;
+        redeem(world, &second, "again", "1:0-4").await?;
+        assert!(world.lease(lease).cost < 1_000, "base units");
+
+        first.node.post("reservations/1:4-10/sale", json!({ "price": TOKEN.to_string() })).await?;
+        sleep(10).await;
+        first.node.delete("reservations/1:4-10/sale").await?;
+        assert!(
+            buy(&late, "1:4-10", 1, Some(&first.node), 6).await.is_err(),
+            "the order that it has heard is void"
+        );
+        Ok(())
+    });
+}
+
+#[test]
+fn a_provider_that_is_gone_refunds_a_holder_that_slept_and_loses_its_bond() {
+    scenario(async |world| {
+        let (provider, holder) = (world.provider("ada", "").await?, world.buyer("kim", "").await?);
+        issue(&provider.node, 2, None).await?;
+        buy(&holder, "1:0-10", 1, None, 20).await?;
+        world.cut_power(&provider.node);
+        let bid = holder.rent("web", json!({ "reservation": "1:0-10" })).await?;
+        sleep(60).await;
+        let trouble = holder.node.get::<Value>(&format!("bids/{bid}")).await?["trouble"].take();
+        assert!(trouble.to_string().contains("the reservation is refunded"), "{trouble}");
+        holder.node.kill();
+        sleep(3_600).await;
+        provider.node.start()?;
+        sleep(60).await;
+        holder.node.start()?;
+        sleep(60).await;
+        assert_eq!((wallet(&holder.node).await, held(&holder).await), (500 * TOKEN, vec![]));
+        let left: IssuedInfo =
+            serde_json::from_value(provider.node.delete("provider/reservations/1").await?)?;
+        // Of its bond of 10, that of the unit which was not honoured is burned.
+        assert_eq!((wallet(&provider.node).await, left.units_set_aside), (495 * TOKEN, 0));
+        Ok(())
+    });
+}
+
+#[test]
+fn a_holder_that_keeps_its_provider_from_serving_gets_no_refund() {
+    scenario(async |world| {
+        let (provider, holder) = (world.provider("ada", "").await?, world.buyer("kim", "").await?);
+        issue(&provider.node, 3, None).await?;
+        buy(&holder, "1:0-10", 3, None, 60).await?;
+        let rejected = redeem(world, &holder, "web", "1:0-10").await?;
+        holder.order(rejected, "reject", Value::Null).await?;
+        holder.rent("unbootable", json!({ "reservation": "1:0-10", "image": "none" })).await?;
+        // It redeems, and is gone before it asks.
+        holder.rent("silent", json!({ "reservation": "1:0-10" })).await?;
+        provider.node.kill();
+        sleep(20).await;
+        holder.node.kill();
+        provider.node.start()?;
+        sleep(120).await;
+        provider.node.kill();
+        sleep(3_600).await;
+        holder.node.start()?;
+        sleep(90).await;
+        assert_eq!(world.lease(rejected).end.unwrap().1, EndReason::Rejected);
+        assert_eq!(
+            (wallet(&holder.node).await, held(&holder).await),
+            (440 * TOKEN, vec![holding("1:0-10", 3, 3)])
+        );
+        Ok(())
+    });
+}
+
+#[test]
+fn a_provider_whose_machines_do_not_work_earns_only_the_hour_that_has_begun() {
+    scenario(async |world| {
+        let (provider, holder) = (world.provider("ada", "").await?, world.buyer("kim", "").await?);
+        let unit = provider.node.get::<Vec<Value>>("offers?mine=true").await?[0]["unit"].take();
+        let terms =
+            json!({ "unit": unit, "hours": 10, "price": (2 * TOKEN).to_string(), "return_bps": 10_000 });
+        provider.node.post("provider/reservations", terms).await?;
+        buy(&holder, "1:0-10", 1, None, 20).await?;
+        let first = holder
+            .rent("web", json!({ "reservation": "1:0-10", "on_failure": "rebid", "duration": 3_600 }))
+            .await?;
+        world.until_running(first).await?;
+        world.sabotage(first);
+        let second = || crate::answering(world).first().map(|machine| machine.order.lease);
+        world.until("a second machine", 900, || second().is_some_and(|lease| lease != first)).await?;
+        let second = second().unwrap();
+        sleep(30).await;
+        world.sabotage(second);
+        world.until("its end", 900, || world.lease(second).end.is_some()).await?;
+        sleep(30).await;
+        holder.node.post("reservations/1:0-10/return", json!({})).await?;
+        assert_eq!(
+            (wallet(&holder.node).await, held(&holder).await),
+            (498 * TOKEN, vec![holding("1:0-1", 1, 1)])
+        );
+        assert_eq!(
+            wallet(&provider.node).await,
+            500 * TOKEN - TOKEN / 2,
+            "only the first hour's bond is still locked"
+        );
+        Ok(())
+    });
+}
