@@ -22,6 +22,7 @@ pub(crate) enum Feature {
     Storage,
     /// Only where `--features` names it.
     Payments,
+    Reservations,
 }
 
 /// A new validator can be drawn from the third following epoch on, and a lease is checked from the second.
@@ -120,4 +121,18 @@ pub(crate) async fn payments<'a>(
         .offer(json!({ "price_per_second": (RATE / 2).to_string(), "traits": ["interruptible=120s"] }))
         .await?;
     Ok(json!({ "interruptible": true }))
+}
+
+/// Has a provider issue a unit for each buyer, and each of them buy it.
+pub(crate) async fn reservations(provider: &Provider<'_>, buyers: &[Buyer<'_>]) -> anyhow::Result<Value> {
+    let holders = &buyers[..buyers.len().min(3)];
+    let terms = json!({ "unit": crate::users::unit(), "units": holders.len(), "hours": 24, "price": TOKEN.to_string() });
+    provider.node.post("provider/reservations", terms).await?;
+    for holder in holders {
+        holder
+            .node
+            .post("reservations", json!({ "id": "1:0-24", "max_cost": (24 * TOKEN).to_string() }))
+            .await?;
+    }
+    Ok(json!({ "reservation": "1:0-24" }))
 }

@@ -89,6 +89,7 @@ async fn populate<'a>(
                 serde_json::Value::Null
             }
             Feature::Payments => features::payments(world, &providers[0], &mut buyers).await?,
+            Feature::Reservations => features::reservations(&providers[0], &buyers).await?,
             Feature::Resale => {
                 providers.push(world.reseller("rex").await?);
                 features::resale(&providers[providers.len() - 1])
@@ -103,7 +104,9 @@ pub async fn random_market(world: &World, settings: Settings) -> anyhow::Result<
     let (actions, faults) =
         (settings.actions.unwrap_or_else(|| subset(50)), settings.faults.unwrap_or_else(|| subset(22)));
     let features = settings.features.unwrap_or_else(|| {
-        let usual = Feature::value_variants().iter().filter(|feature| **feature != Feature::Payments);
+        let usual = Feature::value_variants()
+            .iter()
+            .filter(|feature| !matches!(feature, Feature::Payments | Feature::Reservations));
         usual.filter(|_| dice::chance(12)).copied().collect()
     });
     history::note(

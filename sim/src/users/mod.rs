@@ -47,6 +47,6 @@ pub fn pool_machine() -> Value {
     })
 }
 
-fn unit() -> Value {
+pub(crate) fn unit() -> Value {
     serde_json::json!({ "vcpus": 1, "memory_mib": 512, "disk_gib": 2 })
 }

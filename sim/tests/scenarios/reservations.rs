@@ -19,7 +19,7 @@ async fn wallet(node: &Node) -> u128 {
 
 /// Issues ten hours from `start` on, at 2 tokens a unit-hour with a bond of a quarter.
 async fn issue(node: &Node, units: u32, start: Option<u64>) -> anyhow::Result<Value> {
-    let unit = node.get::<Vec<Value>>("offers?mine=true").await?[0]["unit"].take();
+    let unit = node.get::<Vec<Value>>("offers").await?[0]["unit"].take();
     let body = json!({ "unit": unit, "units": units, "start": start, "hours": 10, "price": (2 * TOKEN).to_string() });
     node.post("provider/reservations", body).await
 }
@@ -198,7 +198,7 @@ fn a_holder_that_keeps_its_provider_from_serving_gets_no_refund() {
 fn a_provider_whose_machines_do_not_work_earns_only_the_hour_that_has_begun() {
     scenario(async |world| {
         let (provider, holder) = (world.provider("ada", "").await?, world.buyer("kim", "").await?);
-        let unit = provider.node.get::<Vec<Value>>("offers?mine=true").await?[0]["unit"].take();
+        let unit = provider.node.get::<Vec<Value>>("offers").await?[0]["unit"].take();
         let terms =
             json!({ "unit": unit, "hours": 10, "price": (2 * TOKEN).to_string(), "return_bps": 10_000 });
         provider.node.post("provider/reservations", terms).await?;

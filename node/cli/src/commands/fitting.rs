@@ -94,6 +94,13 @@ impl Wish {
         Some(Estimate { providers, cheapest, top, is_ceiling: max_rate.is_none() && covered > ceiling, bond })
     }
 
+    /// Whether an offer within `max_rate` would fit if it had a unit left.
+    pub(crate) fn has_unavailable_offer(&self, offers: &[OfferInfo], max_rate: u64) -> bool {
+        offers
+            .iter()
+            .any(|it| it.terms.units == 0 && it.terms.price_per_second <= max_rate && self.is_met(it, None))
+    }
+
     /// The price of the cheapest offer that was left out of an estimate because it cannot lock the bond.
     pub(crate) fn too_cheap_for_bond(&self, offers: &[OfferInfo], estimate: &Estimate) -> Option<u64> {
         self.prices(offers, 0).first().copied().filter(|price| *price < estimate.cheapest)

@@ -93,6 +93,9 @@ pub(crate) enum Lease {
         /// Wait until the machine accepts logins.
         #[arg(long)]
         wait: bool,
+        /// Accepted as by `rent`; nothing is asked.
+        #[arg(long, short, hide = true)]
+        yes: bool,
     },
     /// End a lease whose machine does not work.
     ///
@@ -133,7 +136,7 @@ impl Lease {
                     format!("the machine has {network}")
                 })
             }
-            Self::Revive { lease, duration, max_rate, wait } => {
+            Self::Revive { lease, duration, max_rate, wait, yes: _ } => {
                 let id = context.lease_id(&lease).await?;
                 let body = Revive { duration, max_rate };
                 let (client, waits) = (context.client()?, follow::Wait::WhileThereIsHope.when(wait));

@@ -59,8 +59,13 @@ pub(super) fn estimate(
 ) -> Result<Estimate, Refused> {
     let estimate = wish.estimate(offers, max_rate).ok_or_else(|| Refused(wish.why_none(offers, peers)))?;
     if estimate.top < estimate.cheapest {
+        let later = if wish.has_unavailable_offer(offers, estimate.top) {
+            ", or wait for a cheaper offer that is taken or outside its hours now"
+        } else {
+            ""
+        };
         return Err(Refused(format!(
-            "the cheapest offer that fits asks {}, you pay at most {}: raise --max-rate",
+            "the cheapest offer that fits asks {}, you pay at most {}: raise --max-rate{later}",
             format_hourly(estimate.cheapest),
             format_hourly(estimate.top)
         )));

@@ -220,7 +220,7 @@ impl Rent {
         let length = format_duration(u64::from(self.duration));
         format!(
             "{} for {length}\n  boots the image {}{}\n{}\n  {length} cost {}, at most {}, paid in advance; what is not used comes back\n  ending it sooner \
-             costs the time until then and {} of notice, {}\n  transactions cost gas besides, in the chain's native currency{}",
+             costs the time until then and {} of notice, {}\n  transactions cost gas besides, in the chain's native currency, where this wallet sends them{}",
             describe(&wish.unit),
             wish.image,
             promise.unwrap_or_default(),

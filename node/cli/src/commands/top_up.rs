@@ -36,6 +36,7 @@ impl TopUp {
     pub(crate) async fn run(self, context: &Context) -> anyhow::Result<()> {
         let id = context.lease_id(&self.lease).await?;
         let target = Target::open(context, &self.passphrase).await?;
+        warn_of_notice(&target, id).await;
         note("waiting for the chain…");
         let (done, funded_until) = match self.send(&target, id).await {
             // A script gets the refusal, as it did before there was a question.
@@ -67,5 +68,16 @@ impl TopUp {
             }
             Target::Chain(sender) => sender.top_up(id, self.duration).await,
         }
+    }
+}
+
+/// More time does not stop a provider that has given notice. A node that cannot say so does not keep the lease from its top-up.
+async fn warn_of_notice(target: &Target, id: B256) {
+    let Target::Node(client) = target else { return };
+    let all = client.conditions().await.unwrap_or_default();
+    if let Some(notice) =
+        all.iter().find(|one| one.kind == "machine_interrupted" && one.subject == id.to_string())
+    {
+        note(format_args!("warning: {}; a top-up does not prevent that", notice.what));
     }
 }
