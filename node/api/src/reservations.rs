@@ -72,6 +72,8 @@ pub struct ReservationInfo {
     pub free: u32,
     /// The longest lease that it can pay for now, in seconds; 0 before its start.
     pub longest_lease: u32,
+    /// Whether this node has bought from its series, or has used it. Anybody can send tokens, so only these should be used unasked.
+    pub chosen: bool,
     /// The bids and leases that have units.
     pub uses: Vec<ReservationUse>,
     /// The units that are on sale.

@@ -27,6 +27,10 @@ pub const COPY_LOST: &str = "copy_lost";
 pub const LEASE_ADOPTED: &str = "lease_adopted";
 /// A lease that this node served cost some of its bond.
 pub const BOND_LOST: &str = "bond_lost";
+/// The provider of a reservation has not honoured it, and its price is back.
+pub const RESERVATION_REFUNDED: &str = "reservation_refunded";
+/// This node cannot honour a reservation, or has not.
+pub const RESERVATION_UNSERVED: &str = "reservation_unserved";
 /// The endpoint had pruned the logs of blocks that this node had not read.
 pub const EVENTS_MISSED: &str = "events_missed";
 

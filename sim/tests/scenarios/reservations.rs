@@ -9,7 +9,7 @@ use sublet_api::{
 use sublet_market::EndReason;
 use sublet_sim::{Buyer, Node, World, sleep};
 
-use crate::scenario;
+use crate::{scenario, status};
 
 const TOKEN: u128 = 10_u128.pow(18);
 
@@ -152,15 +152,43 @@ fn a_provider_that_is_gone_refunds_a_holder_that_slept_and_loses_its_bond() {
         assert!(trouble.to_string().contains("the reservation is refunded"), "{trouble}");
         holder.node.kill();
         sleep(3_600).await;
-        provider.node.start()?;
-        sleep(60).await;
         holder.node.start()?;
+        sleep(60).await;
+        assert_eq!(status(&holder.node).await, ["reservation_refunded"]);
+        provider.node.start()?;
         sleep(60).await;
         assert_eq!((wallet(&holder.node).await, held(&holder).await), (500 * TOKEN, vec![]));
         let left: IssuedInfo =
             serde_json::from_value(provider.node.delete("provider/reservations/1").await?)?;
         // Of its bond of 10, that of the unit which was not honoured is burned.
         assert_eq!((wallet(&provider.node).await, left.units_set_aside), (495 * TOKEN, 0));
+        Ok(())
+    });
+}
+
+#[test]
+fn a_provider_that_is_back_too_late_refunds_a_holder_whose_node_is_off() {
+    scenario(async |world| {
+        let (provider, holder) = (world.provider("ada", "").await?, world.buyer("kim", "").await?);
+        let friend = world.buyer("lou", "").await?;
+        issue(&provider.node, 1, None).await?;
+        buy(&friend, "1:0-10", 1, None, 20).await?;
+        friend.node.post("reservations/1:0-10/transfer", json!({ "to": holder.node.address })).await?;
+        let is_chosen =
+            async || holder.node.get::<Vec<ReservationInfo>>("reservations").await.unwrap()[0].chosen;
+        assert!(!is_chosen().await, "a gift is not used unasked");
+        world.cut_power(&provider.node);
+        holder.rent("web", json!({ "reservation": "1:0-10" })).await?;
+        sleep(30).await;
+        assert!(is_chosen().await);
+        [&holder.node, &friend.node].into_iter().for_each(|node| node.kill());
+        sleep(3_600).await;
+        provider.node.start()?;
+        sleep(60).await;
+        assert_eq!(status(&provider.node).await, ["reservation_unserved"]);
+        holder.node.start()?;
+        sleep(10).await;
+        assert_eq!(wallet(&holder.node).await, 520 * TOKEN);
         Ok(())
     });
 }
@@ -203,18 +231,9 @@ fn a_provider_whose_machines_do_not_work_earns_only_the_hour_that_has_begun() {
             json!({ "unit": unit, "hours": 10, "price": (2 * TOKEN).to_string(), "return_bps": 10_000 });
         provider.node.post("provider/reservations", terms).await?;
         buy(&holder, "1:0-10", 1, None, 20).await?;
-        let first = holder
-            .rent("web", json!({ "reservation": "1:0-10", "on_failure": "rebid", "duration": 3_600 }))
-            .await?;
-        world.until_running(first).await?;
-        world.sabotage(first);
-        let second = || crate::answering(world).first().map(|machine| machine.order.lease);
-        world.until("a second machine", 900, || second().is_some_and(|lease| lease != first)).await?;
-        let second = second().unwrap();
-        sleep(30).await;
-        world.sabotage(second);
-        world.until("its end", 900, || world.lease(second).end.is_some()).await?;
-        sleep(30).await;
+        let lease = redeem(world, &holder, "web", "1:0-10").await?;
+        world.sabotage(lease);
+        holder.order(lease, "reject", Value::Null).await?;
         holder.node.post("reservations/1:0-10/return", json!({})).await?;
         assert_eq!(
             (wallet(&holder.node).await, held(&holder).await),
@@ -225,6 +244,28 @@ fn a_provider_whose_machines_do_not_work_earns_only_the_hour_that_has_begun() {
             500 * TOKEN - TOKEN / 2,
             "only the first hour's bond is still locked"
         );
+        Ok(())
+    });
+}
+
+#[test]
+fn a_host_that_dies_under_a_reserved_machine_is_asked_again_and_then_refunds() {
+    scenario(async |world| {
+        let (provider, holder) = (world.provider("ada", "").await?, world.buyer("kim", "").await?);
+        let other = world.provider("ben", "").await?;
+        issue(&provider.node, 1, None).await?;
+        buy(&holder, "1:0-10", 1, None, 20).await?;
+        let options = json!({ "reservation": "1:0-10", "on_failure": "rebid", "duration": 3_600 });
+        world.until_running(holder.rent("web", options).await?).await?;
+        sleep(30).await;
+        world.cut_power(&provider.node);
+        sleep(900).await;
+        assert!(crate::answering(world).is_empty(), "nobody has agreed to pay the other provider");
+        [&holder.node, &other.node].into_iter().for_each(|node| node.kill());
+        sleep(3_000).await;
+        holder.node.start()?;
+        sleep(60).await;
+        assert_eq!((wallet(&holder.node).await, held(&holder).await), (500 * TOKEN, vec![]));
         Ok(())
     });
 }

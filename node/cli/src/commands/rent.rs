@@ -16,6 +16,7 @@ use sublet_infra::BidPolicy;
 use sublet_market::{
     TradeTerms,
     amount::{format_duration, format_hourly},
+    reserved::ReservationId,
     sla::{Percent, SlaTerms},
 };
 
@@ -53,6 +54,10 @@ pub(crate) struct Rent {
     /// provider that fits, and never more than three times the median.
     #[arg(long, value_parser = values::rate, value_name = "PRICE", help_heading = "Price and funds")]
     max_rate: Option<u64>,
+    /// The reservation to use [default: one that fits, of those that this node has bought].
+    #[arg(long, value_name = "ID", help_heading = "Price and funds")]
+    #[arg(conflicts_with_all = ["no_reservation", "from_snapshot", "uptime", "min_uptime"])]
+    reservation: Option<ReservationId>,
     /// Rent on demand even if a reservation fits.
     #[arg(long, help_heading = "Price and funds")]
     no_reservation: bool,
@@ -127,7 +132,7 @@ impl Rent {
         }
         let debian = default_image::debian_wishes(wish).filter(|_| self.prefers_debian(snapshot, policy));
         let as_given = Some(wish.clone()).filter(|_| !self.image_is_default.0 || policy.volumes.is_empty());
-        Ok(Paid::find(client, debian.chain(as_given).collect(), self.provider).await?)
+        Paid::find(client, debian.chain(as_given).collect(), self.provider, self.reservation).await
     }
 
     /// Prints the quote for a machine that a reservation pays for.

@@ -53,7 +53,7 @@ async fn list(State(state): State<ApiState>) -> All {
     Ok(Json(held.into_iter().map(|held| info(&state, held)).collect()))
 }
 
-fn info(state: &ApiState, Held { id, series, units, free, uses, sales }: Held) -> ReservationInfo {
+fn info(state: &ApiState, Held { id, series, units, free, is_chosen, uses, sales }: Held) -> ReservationInfo {
     let token = state.core.chain.deployment().unit();
     let uses = uses.iter().map(|one| ReservationUse {
         lease: one.redemption.bid,
@@ -69,6 +69,7 @@ fn info(state: &ApiState, Held { id, series, units, free, uses, sales }: Held) -
         end: series.terms.time_of(id.until),
         units,
         free,
+        chosen: is_chosen,
         longest_lease: series.longest_lease(id, state.core.now()),
         uses: uses.collect(),
         sales: sales.collect(),

@@ -75,6 +75,8 @@ async fn a_reservation_is_bought_split_resold_redeemed_and_paid_out() {
     until_ended(&seller, lease["id"].as_str().unwrap()).await;
     let to = first.address().unwrap().to_string();
     assert_eq!(ids(&told(&second, &["reserve", "transfer", "1:1-3", &to, "-y"]).await), ["1:0-1"]);
+    let other = ask(&second, &[&RENT[..], &["--reservation", "1:1-3"]].concat()).await;
+    assert!(other.stderr.contains("holds no reservation 1:1-3"), "{}", other.stderr);
     passed("`rent` redeems a reservation for a machine, and its hours are free again after the close");
 
     let days = 2 * 86_400;

@@ -6,8 +6,11 @@ use sublet_api::{
     reservations::ReservationInfo,
 };
 use sublet_market::{
-    TradeTerms, TraitError, amount::format_duration, limits::MIN_DURATION_SECONDS, manifest::image_trait,
-    reserved::NOMINAL_RATE,
+    TradeTerms, TraitError,
+    amount::format_duration,
+    limits::MIN_DURATION_SECONDS,
+    manifest::image_trait,
+    reserved::{NOMINAL_RATE, ReservationId},
 };
 
 use crate::{
@@ -15,6 +18,7 @@ use crate::{
         fitting::{Estimate, Wish},
         quote,
     },
+    errors::Refused,
     output::note,
     values::{describe, time},
 };
@@ -27,18 +31,23 @@ pub(super) struct Paid {
 
 impl Paid {
     /// The reservation for the first of `wishes` that has one: the smallest, and of those the one that ends first. Says why one of
-    /// the right size is not used.
+    /// the right size is not used, which is an error if it is `named`.
     pub(super) async fn find(
         client: &ApiClient,
         wishes: Vec<Wish>,
         provider: Option<Address>,
-    ) -> Result<Option<Self>, ClientError> {
+        named: Option<ReservationId>,
+    ) -> anyhow::Result<Option<Self>> {
         let mut held = match client.reservations().await {
             // A node of an earlier release.
-            Err(ClientError::Refused(error)) if error.code == "not_found" => return Ok(None),
+            Err(ClientError::Refused(error)) if error.code == "not_found" && named.is_none() => {
+                return Ok(None);
+            }
             held => held?,
         };
         held.retain(|one| provider.is_none_or(|only| only == one.series.provider));
+        held.retain(|one| named.is_none_or(|id| id == one.id));
+        held.iter_mut().for_each(|one| one.chosen |= named.is_some());
         held.sort_by_key(|one| (one.series.unit, one.end));
         let mut missed = None;
         for wish in wishes {
@@ -52,8 +61,16 @@ impl Paid {
                 }
             }
         }
-        if let Some(missed) = missed {
-            note(format_args!("note: {missed}"));
+        match (missed, named) {
+            (Some(missed), Some(_)) => return Err(Refused(missed).into()),
+            (None, Some(id)) => {
+                let text = format!(
+                    "this account holds no reservation {id} with this size, image and traits: see `sublet reserve list`"
+                );
+                return Err(Refused(text).into());
+            }
+            (Some(missed), None) => note(format_args!("note: {missed}")),
+            (None, None) => {}
         }
         Ok(None)
     }
@@ -92,6 +109,11 @@ fn has_machine(held: &ReservationInfo, wish: &Wish) -> bool {
 fn why_not(held: &ReservationInfo, duration: u32) -> Option<String> {
     if held.longest_lease < MIN_DURATION_SECONDS {
         Some(format!("it is for {} until {}", time(held.start), time(held.end)))
+    } else if !held.chosen {
+        Some(format!(
+            "this node has not bought it; --reservation {} uses it, at the provider {}",
+            held.id, held.series.provider
+        ))
     } else if held.free == 0 {
         Some("none of its units is free (see `sublet reserve list`)".to_owned())
     } else {

@@ -12,7 +12,7 @@ use tokio_util::sync::CancellationToken;
 use super::{
     ReservationError,
     board::{Board, MAX_OF_SELLER},
-    holdings::{Held, SALES, stored_sales, units_left},
+    holdings::{Held, SALES, choose, stored_sales, units_left},
     redeemer::Redeemer,
     wallet::Wallet,
 };
@@ -92,6 +92,7 @@ impl Holder {
         let call = order.map_or(ReservationCall::Buy { source, hours, units }, |order| {
             ReservationCall::Fill { order, units }
         });
+        choose(&self.core, hours.series)?;
         self.wallet.pay(cost, call).await?;
         Ok(())
     }

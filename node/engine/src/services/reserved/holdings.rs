@@ -1,6 +1,6 @@
 //! What this account holds, and how much of it is free.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use sublet_chain::LeaseView;
 use sublet_market::{
@@ -13,6 +13,8 @@ use crate::{Core, EngineError};
 
 /// The store's key of this account's sales.
 pub(super) const SALES: &str = "reservation_sales";
+/// The store's key of the series that this node has bought from, or has been told to use.
+const CHOSEN: &str = "chosen_series";
 /// Seconds by which the next block's time may be behind this node's.
 const CLOCK_MARGIN: u64 = 5;
 
@@ -27,6 +29,8 @@ pub struct Held {
     pub units: u32,
     /// How many no bid, lease or sale has.
     pub free: u32,
+    /// Whether the owner has chosen its series. Anybody can send tokens, and so lead a machine to a provider of their own.
+    pub is_chosen: bool,
     /// The bids and leases that have some.
     pub uses: Vec<Use>,
     /// What is on sale, with the units that are left.
@@ -90,6 +94,19 @@ pub(super) async fn uses(core: &Core, purchases: &[Purchase]) -> Result<Vec<Use>
         .collect())
 }
 
+fn chosen(core: &Core) -> Result<BTreeSet<u32>, EngineError> {
+    Ok(core.store.meta(CHOSEN)?.unwrap_or_default())
+}
+
+/// Notes that the owner has chosen a series. The caller has the wallet's turn.
+pub(super) fn choose(core: &Core, series: u32) -> Result<(), EngineError> {
+    let mut all = chosen(core)?;
+    if all.insert(series) {
+        core.store.put_meta(CHOSEN, &all)?;
+    }
+    Ok(())
+}
+
 pub(super) fn stored_sales(core: &Core) -> Result<Vec<Sale>, EngineError> {
     Ok(core.store.meta(SALES)?.unwrap_or_default())
 }
@@ -105,7 +122,11 @@ pub(super) async fn read(core: &Core) -> Result<Vec<Held>, EngineError> {
     // First: tokens that are redeemed between the two readings then count as taken twice, and never as free.
     let uses = uses(core, &purchases).await?;
     let mut all = BTreeMap::new();
-    let empty = |id, series| Held { id, series, units: 0, free: 0, uses: Vec::new(), sales: Vec::new() };
+    let chosen = chosen(core)?;
+    let empty = |id: ReservationId, series| {
+        let is_chosen = chosen.contains(&id.series);
+        Held { id, series, units: 0, free: 0, is_chosen, uses: Vec::new(), sales: Vec::new() }
+    };
     for one in core.chain.reservations_of(core.account.maker()).await? {
         all.insert(one.id, Held { units: one.units, free: one.units, ..empty(one.id, one.series) });
     }

@@ -19,6 +19,7 @@ use tokio_util::sync::CancellationToken;
 use super::{ReservationError, wallet::Wallet};
 use crate::{
     Core, EngineError,
+    incidents::RESERVATION_UNSERVED,
     provider::{Issued, Provider},
 };
 
@@ -204,27 +205,39 @@ impl Issuer {
         Ok(())
     }
 
-    /// Says on chain that the capacity is ready, if it is.
+    /// Says on chain that the capacity is ready, if it is. Where that is too late, refunds the holder, whose node may be off.
     async fn answer(&self, redemption: &Redemption, series: &Series) -> Result<(), EngineError> {
-        let (core, bid, now) = (&self.core, redemption.bid, self.core.now());
+        let (core, Redemption { bid, id, .. }, now) = (&self.core, *redemption, self.core.now());
         let is_starting = core.store.get::<Promise>(bid.as_slice())?.is_some_and(|it| it.holds_capacity());
         let due = redemption.made_at + if is_starting { ANSWER_STARTING_AFTER } else { ANSWER_AFTER };
-        if redemption.answered
-            || !(due..=redemption.deadline()).contains(&now)
-            || core.chain.lease(bid).await?.max_end != 0
-        {
+        if redemption.answered || now < due || core.chain.lease(bid).await?.max_end != 0 {
             return Ok(());
         }
         let size = series.terms.unit.checked_mul(redemption.units).unwrap_or(series.terms.unit);
-        if is_starting || self.provider.can_serve(&size).await? {
+        let (what, remedy) = if now > redemption.deadline() {
+            self.wallet.send(ReservationCall::Refund { bid }).await?;
+            (
+                "was not honoured: its holder is refunded, and its bond is burned",
+                "keep the node running while a series lasts",
+            )
+        } else if is_starting || self.provider.can_serve(&size).await? {
             self.wallet.send(ReservationCall::Answer { bid }).await?;
+            return Ok(());
+        } else if now > redemption.made_at + ANSWER_STARTING_AFTER {
+            (
+                "cannot be honoured, and its bond is burned within the hour",
+                "free its capacity, and keep a deposit in the Market",
+            )
         } else {
-            tracing::error!(
-                %bid, reservation = %redemption.id, seconds_left = redemption.deadline() - now,
-                "a reservation cannot be honoured, and its bond will be burned: free its capacity, and keep a deposit in the Market"
-            );
-        }
-        Ok(())
+            // The machine of the lease before may still be there.
+            return Ok(());
+        };
+        Ok(core.raise(
+            RESERVATION_UNSERVED,
+            bid,
+            format!("the reservation {id} {what}"),
+            remedy.to_owned(),
+        )?)
     }
 
     async fn claim(&self, series: &Series) -> Result<(), EngineError> {

@@ -1,6 +1,6 @@
 //! Reserved capacity: issued by providers, held, traded and redeemed by buyers.
 //!
-//! The chain lists an account's series, tokens and redemptions. Only a holder's sales are in the store.
+//! The chain lists an account's series, tokens and redemptions. The store has only a holder's sales, and the series that it has chosen.
 
 mod board;
 mod error;

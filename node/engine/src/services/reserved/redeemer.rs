@@ -28,6 +28,7 @@ use super::{
 use crate::{
     Core, EngineError,
     buyer::{Buyer, NewBid, ask::ASK_LIMIT, hooks::BuyerHook},
+    incidents::RESERVATION_REFUNDED,
     moves::inquire,
 };
 
@@ -130,9 +131,17 @@ impl Redeemer {
         match one.step {
             Step::Wait => return Ok(()),
             Step::Refund => {
-                let tx = self.wallet.send(ReservationCall::Refund { bid }).await?.hash;
-                tracing::warn!(reservation = %one.redemption.id, %tx, "a reservation was not honoured: its price is back in the wallet");
-                return Ok(());
+                self.wallet.send(ReservationCall::Refund { bid }).await?;
+                let what = format!(
+                    "the reservation {} was not honoured, and its price is back in the wallet",
+                    one.redemption.id
+                );
+                return Ok(self.core.raise(
+                    RESERVATION_REFUNDED,
+                    bid,
+                    what,
+                    "rent another machine".to_owned(),
+                )?);
             }
             Step::Cancel => {
                 // Another node of this account may have made it.
@@ -150,6 +159,7 @@ impl Redeemer {
             return Ok(());
         };
         let (units, bid) = (purchase.spec.units, Box::new(purchase.bid.order.clone()));
+        holdings::choose(&self.core, id.series)?;
         self.wallet.send(ReservationCall::Redeem { id, units, bid }).await?;
         Ok(())
     }
