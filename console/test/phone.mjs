@@ -5,7 +5,7 @@ import assert from 'node:assert/strict';
 const PHONE = { width: 390, height: 780 };
 const MENU = [
   ...['Overview', 'Machines', 'Containers', 'Jobs', 'Functions', 'Volumes', 'Deployments', 'Applications'],
-  ...['Market', 'Bills', 'Provider', 'Identity', 'Network'],
+  ...['Market', 'Reservations', 'Bills', 'Provider', 'Identity', 'Network'],
 ];
 
 /** Presses a link that is on the screen without scrolling, which a click would do by itself. */

@@ -1,7 +1,7 @@
 // `make console-test`: people's way through the console, in a real browser over a real devnet. Writes
 // reports/console.json; with SCREENSHOTS=1 also the pictures of docs/start/console.md. ONLY=REGEX: the
-// steps whose names match; many need those before them. ALL=1: goes on after a step that fails. BUILT=FOLDER: the page as it
-// is built there (1: in console/dist), in place of the one in the binary.
+// steps whose names match; many need those before them. ALL=1: adds slow steps, and goes on after a step that fails.
+// BUILT=FOLDER: the page as it is built there (1: in console/dist), in place of the one in the binary.
 
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';

@@ -16,6 +16,7 @@ import { offers, records } from './market.mjs';
 import { payments } from './payments.mjs';
 import { phone } from './phone.mjs';
 import { selling } from './provider.mjs';
+import { reservations } from './reservations.mjs';
 import { volumes } from './volumes.mjs';
 import { bills, deployments } from './money.mjs';
 import { until } from './network.mjs';
@@ -152,6 +153,8 @@ export const steps = [
   ...launching,
 
   ...selling,
+
+  ...reservations,
 
   ...phone,
 

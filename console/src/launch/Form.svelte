@@ -3,7 +3,7 @@
   import { type Snippet, untrack } from 'svelte';
 
   import { post } from '../lib/api';
-  import { duration, size } from '../lib/format';
+  import { duration, size, time } from '../lib/format';
   import { t } from '../lib/texts';
   import type { BidCheck } from '../lib/types';
   import Amount from '../parts/Amount.svelte';
@@ -16,6 +16,7 @@
   import { canDeposit, depositFirst, larger, missingFor, missingForLimit, money } from './funds';
   import { misfits } from './offers';
   import type { Order } from './order.svelte';
+  import { whyNot } from './reserved';
 
   interface Props {
     title: string;
@@ -46,7 +47,7 @@
   const extra = $derived(reserve ?? BigInt(check.value?.validators_deposit ?? 0));
   const total = $derived(order.renews ? (order.limit ?? 0n) : order.prepaid + extra);
   const required = $derived(check.isGood ? BigInt(check.value?.missing ?? 0) : missingFor(order.prepaid));
-  const deposit = $derived(order.limit ? larger(required, missingForLimit(order.limit)) : required);
+  const deposit = $derived(order.limit && !order.reserved ? larger(required, missingForLimit(order.limit)) : required);
   const isLimitLow = $derived(order.limit !== undefined && order.limit < order.prepaid + extra);
   const isReady = $derived(order.isPriced && total > 0n && !isLimitLow && canDeposit(deposit) && !check.isPending && !isPending);
 
@@ -98,13 +99,28 @@
     <aside class="card stack" aria-label={texts.title} data-test="summary">
       <h2>{texts.title}</h2>
       <dl>
-        {#each [...facts, [texts.size, size(order.size)], [texts.image, order.image], [texts.region, order.region || t.launch.place.anywhere]] as [name, value] (name)}
+        {#each [...facts, [texts.size, size(order.reserved?.series.unit ?? order.size)], [texts.image, order.image], [texts.region, order.region || t.launch.place.anywhere]] as [name, value] (name)}
           {#if value}<div><dt>{name}</dt><dd>{value}</dd></div>{/if}
         {/each}
         {#if order.uptime}<div><dt>{texts.uptime}</dt><dd>{t.launch.place.promise(order.uptime)}</dd></div>{/if}
-        {#if order.interruptible}<div><dt>{texts.interruptions}</dt><dd>{texts.allowed}</dd></div>{/if}
+        {#if order.interruptible && !order.reserved}<div><dt>{texts.interruptions}</dt><dd>{texts.allowed}</dd></div>{/if}
       </dl>
-      {#if order.fit[0]}
+      {#if order.reservation}
+        <label class="check">
+          <input type="checkbox" disabled={!!stage} bind:checked={order.usesReservation} />{t.reservations.launch.use(order.reservation.id)}
+        </label>
+      {:else if order.candidates[0]}
+        <Notice kind="info" text={t.reservations.launch.notUsed(order.candidates[0].id, whyNot(order.candidates[0], order.duration))} />
+      {/if}
+      {#if order.reserved}
+        <div class="total" aria-live="polite">
+          <p class="soft">{texts.total}</p>
+          <p class="big">{t.reservations.launch.total}</p>
+          <p class="soft"><small>{t.reservations.launch.terms(time(order.reserved.end, 'short'))}</small></p>
+        </div>
+        <Deposit amount={deposit} />
+        {#each check.isGood ? (check.value?.warnings ?? []) : [] as text (text)}<Notice {text} />{/each}
+      {:else if order.fit[0]}
         {@const cheapest = BigInt(order.fit[0].price_per_second)}
         <dl>
           <div><dt>{texts.cheapest(order.fit.length)}</dt><dd><Amount base={cheapest * 3600n} per={t.perHour} /></dd></div>
@@ -143,7 +159,7 @@
       <button class="primary large" form={id} disabled={!isReady || !!stage}>{stage ? texts.stages[stage] : action}</button>
     </aside>
 
-    {#if order.fit[0]}
+    {#if order.fit[0] && !order.reserved}
       <p class="bar" aria-hidden="true">
         <span><Amount base={BigInt(order.fit[0].price_per_second) * 3600n} per={t.perHour} /></span>
         <span><span class="soft">{order.renews ? texts.limit : texts.total}</span> <b><Amount base={total || undefined} /></b></span>

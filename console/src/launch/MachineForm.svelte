@@ -4,11 +4,11 @@
   import Server from '@lucide/svelte/icons/server';
   import Settings from '@lucide/svelte/icons/settings';
 
-  import { post } from '../lib/api';
+  import { get, post } from '../lib/api';
   import { node } from '../lib/node.svelte';
   import { route } from '../lib/route.svelte';
   import { t } from '../lib/texts';
-  import type { Bid } from '../lib/types';
+  import type { Bid, ReservationInfo } from '../lib/types';
   import { showBid } from '../machine/actions';
   import Card from '../ui/Card.svelte';
   import { type Pair, listed, named } from './fields';
@@ -31,6 +31,12 @@
     if (count(vcpus)) order.chosenSize = sizeOf({ vcpus: count(vcpus), memory_mib: count(mib), disk_gib: count(gib), gpus: count(gpus) });
     [order.chosenImage, order.provider, order.wantsGpus] = [image.join(','), route.detail, count(gpus) > 0];
   }
+
+  // The button waits for the answer, or a quick click would pay for what is already reserved.
+  let isPending = $state(true);
+  void get<ReservationInfo[]>('/v1/reservations')
+    .then((held) => (order.held = held), () => undefined)
+    .finally(() => (isPending = false));
 
   let name = $state('');
   let ports = $state('');
@@ -68,6 +74,7 @@
   facts={[[t.launch.name, name]]}
   verify={(total, extra) => post('/v1/bids/check', bid(total, extra))}
   {start}
+  {isPending}
 >
   <Card title={texts.image} icon={HardDrive}><Images {order} hideLabel /></Card>
   <Sizes {order} />

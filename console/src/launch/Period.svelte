@@ -17,7 +17,9 @@
 
 <Card title={order.needs.prepay ? texts.budget : texts.title} icon={Clock} hint={order.needs.prepay ? texts.budgetHint : texts.hint}>
   {#if !order.needs.prepay}<Choices label={texts.title} hideLabel {options} bind:value={order.period} />{/if}
-  {#if order.renews}
+  {#if order.renews && order.reserved}
+    <p class="soft">{t.reservations.launch.renews}</p>
+  {:else if order.renews}
     <label>
       {texts.limit(node.status?.symbol ?? '')}
       <input inputmode="decimal" required autocomplete="off" bind:value={order.typedLimit} />

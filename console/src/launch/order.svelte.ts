@@ -1,9 +1,11 @@
 import { parseAmount, parseDuration } from '../lib/format';
 import { common, topRate } from '../lib/market';
 import { node } from '../lib/node.svelte';
+import { NOMINAL_RATE } from '../lib/reservations';
 import { route } from '../lib/route.svelte';
-import type { Offer } from '../lib/types';
+import type { Offer, ReservationInfo } from '../lib/types';
 import { type Criteria, type Size, covers, fitting, forRent, sizeOf, sizes, traitsOf } from './offers';
+import { whyNot, withMachine } from './reserved';
 
 /** What a form needs of its machine. */
 export interface Needs {
@@ -49,6 +51,9 @@ export class Order {
   typedTime = $state('');
   typedLimit = $state('');
   typedPrice = $state('');
+  /** The reservations that may pay. Only the form of a plain machine has any. */
+  held = $state.raw<ReservationInfo[]>([]);
+  usesReservation = $state(true);
 
   readonly #needs: () => Needs;
   readonly needs: Needs = $derived.by(() => this.#needs());
@@ -58,7 +63,10 @@ export class Order {
 
   /** Whether the node keeps paying, up to a spending limit. */
   readonly renews = $derived(this.period === 'renew' || !!this.needs.prepay);
-  readonly limit = $derived(this.renews ? parseAmount(this.typedLimit) : undefined);
+  readonly limit: bigint | undefined = $derived.by(() => {
+    if (!this.renews) return undefined;
+    return this.reserved ? NOMINAL_RATE * BigInt(this.reserved.longest_lease) : parseAmount(this.typedLimit);
+  });
   readonly duration = $derived(
     this.needs.prepay ?? (this.renews ? HOUR : this.period === 'other' ? (parseDuration(this.typedTime) ?? 0) : Number(this.period)),
   );
@@ -98,18 +106,29 @@ export class Order {
   readonly criteria: Criteria = $derived({ ...this.#anySize, size: this.size });
   readonly traits = $derived(traitsOf(this.criteria));
 
+  /** The reservations that have this machine, whether or not they can pay for it now. */
+  readonly candidates = $derived(withMachine(this.held, this.criteria));
+  readonly #linked = route.query.get('reservation');
+  /** The one that can pay. That of the form's link comes first. */
+  readonly reservation: ReservationInfo | undefined = $derived.by(() => {
+    const usable = this.candidates.filter((one) => !whyNot(one, this.duration));
+    return usable.find(({ id }) => id === this.#linked) ?? usable[0];
+  });
+  /** The one that does pay. */
+  readonly reserved: ReservationInfo | undefined = $derived(this.usesReservation ? this.reservation : undefined);
+
   /** Those that fit at any price. */
   readonly matching = $derived(fitting(this.offers, this.criteria));
   readonly #usual = $derived(topRate(this.matching));
   readonly #ownRate = $derived((parseAmount(this.typedPrice) ?? 0n) / BigInt(HOUR));
   /** The most that is bid. */
-  readonly top = $derived(this.#ownRate || this.#usual.top);
+  readonly top = $derived(this.reserved ? NOMINAL_RATE : this.#ownRate || this.#usual.top);
   readonly isCeiling = $derived(!this.#ownRate && this.#usual.isCeiling);
   readonly fit: Offer[] = $derived(this.matching.filter((offer) => BigInt(offer.price_per_second) <= this.top));
   /** What is locked at first, at most. */
   readonly prepaid = $derived(this.top * BigInt(this.duration));
   readonly isTooSmall = $derived(!covers(this.size, this.minimum));
-  readonly isPriced = $derived(this.fit.length > 0 && this.duration > 0 && !this.isTooSmall);
+  readonly isPriced = $derived((!!this.reserved || this.fit.length > 0) && this.duration > 0 && !this.isTooSmall);
 
   constructor(needs: () => Needs) {
     this.#needs = needs;
@@ -138,7 +157,7 @@ export class Order {
       image: this.image,
       ssh_authorized_keys: key ? [key] : [],
       ...(this.provider ? { provider: this.provider } : {}),
-      ...(this.interruptible ? { interruptible: true } : {}),
+      ...(this.reserved ? { reservation: this.reserved.id } : this.interruptible ? { interruptible: true } : {}),
     };
   }
 }

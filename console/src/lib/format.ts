@@ -96,5 +96,5 @@ export function bytes(value: number): string {
 
 export const short = (id: string): string => (id.length > 18 ? `${id.slice(0, 6)}…${id.slice(-4)}` : id);
 
-export const time = (seconds: number): string =>
-  new Date(seconds * 1000).toLocaleString('en-GB', { dateStyle: 'medium', timeStyle: 'medium' });
+export const time = (seconds: number, timeStyle: 'medium' | 'short' = 'medium'): string =>
+  new Date(seconds * 1000).toLocaleString('en-GB', { dateStyle: 'medium', timeStyle });

@@ -1,6 +1,7 @@
 // Which offers fit, and what they cost: the rules of `sublet rent`.
 
 import { parseDuration } from './format';
+import { isReserved } from './reservations';
 import type { Lease, Offer, Price, Resources } from './types';
 
 export interface Wish {
@@ -123,9 +124,9 @@ export function held(lease: Lease, now: number): bigint {
 
 export const sum = (amounts: bigint[]): bigint => amounts.reduce((all, one) => all + one, 0n);
 
-/** What the active ones of some leases cost together, in base units a second. */
+/** What the active ones of some leases cost together, in base units a second. Reserved ones are paid already. */
 export const totalRate = (leases: Lease[]): bigint =>
-  sum(leases.filter(({ state }) => state === 'active').map(({ rate }) => BigInt(rate)));
+  sum(leases.filter(({ state, rate }) => state === 'active' && !isReserved(rate)).map(({ rate }) => BigInt(rate)));
 
 /** The uptime that an offer promises, in percent. Its trait may go on with further terms: `99.5/1d/10m`. */
 export function promisedUptime(offer: Offer): number | undefined {

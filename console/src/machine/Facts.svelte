@@ -6,6 +6,7 @@
   import { duration, short, size, time } from '../lib/format';
   import { cost } from '../lib/market';
   import { node } from '../lib/node.svelte';
+  import { isReserved } from '../lib/reservations';
   import { t } from '../lib/texts';
   import type { Lease } from '../lib/types';
   import Amount from '../parts/Amount.svelte';
@@ -16,6 +17,7 @@
 
   let { lease }: { lease: Lease } = $props();
   const texts = t.machine;
+  const isPrepaid = $derived(isReserved(lease.rate));
   const mine = $derived(lease.role !== 'provider');
 </script>
 
@@ -63,16 +65,22 @@
   </Card>
 
   <Card title={texts.cost} icon={Wallet}>
-    <p><span class="big" data-test="cost"><Amount base={cost(lease, node.now)} /></span> <span class="soft">{lease.ended ? texts.paid : t.lease.soFar}</span></p>
+    {#if isPrepaid}
+      <p class="big" data-test="cost">{t.reservations.reserved}</p>
+    {:else}
+      <p><span class="big" data-test="cost"><Amount base={cost(lease, node.now)} /></span> <span class="soft">{lease.ended ? texts.paid : t.lease.soFar}</span></p>
+    {/if}
     <TimeLeft {lease} />
     <dl class="facts">
       <dt>{texts.rate}</dt>
-      <dd><Amount base={BigInt(lease.rate) * 3600n} per={t.perHour} /></dd>
+      <dd>{#if isPrepaid}{t.reservations.paid}{:else}<Amount base={BigInt(lease.rate) * 3600n} per={t.perHour} />{/if}</dd>
       {#if lease.ended}
         <dt>{texts.ended}</dt>
         <dd data-test="reason">{time(lease.ended.at)}: {texts.reasons[lease.ended.reason] ?? lease.ended.reason}</dd>
-        <dt>{texts.refunded}</dt>
-        <dd data-test="refunded"><Amount base={lease.ended.refunded} /></dd>
+        {#if !isPrepaid}
+          <dt>{texts.refunded}</dt>
+          <dd data-test="refunded"><Amount base={lease.ended.refunded} /></dd>
+        {/if}
       {:else if lease.state === 'active'}
         <dt>{texts.paidUntil}</dt>
         <dd data-test="paid-until">{time(lease.funded_until)}</dd>

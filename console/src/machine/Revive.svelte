@@ -1,8 +1,11 @@
 <script lang="ts">
   // Rents the kept disk of an ended lease again, as `sublet lease revive` does.
   import { money } from '../launch/funds';
+  import { covers, forRent } from '../launch/offers';
   import { post } from '../lib/api';
+  import { topRate } from '../lib/market';
   import { node } from '../lib/node.svelte';
+  import { isReserved } from '../lib/reservations';
   import { t } from '../lib/texts';
   import type { Bid } from '../lib/types';
   import Ask from '../parts/Ask.svelte';
@@ -11,7 +14,12 @@
   import Time from './Time.svelte';
 
   let { id, close }: { id: string; close: () => void } = $props();
-  const rate = $derived(BigInt(node.bids.find((bid) => bid.id === id)?.max_rate ?? node.leases.find((lease) => lease.id === id)?.rate ?? 0));
+  const bid = $derived(node.bids.find((one) => one.id === id));
+  const lease = $derived(node.leases.find((one) => one.id === id));
+  const before = $derived(BigInt(bid?.max_rate ?? lease?.rate ?? 0));
+  // No reservation pays for a kept disk, so after one the provider's own offers set the price.
+  const offers = $derived(forRent(node.offers ?? []).filter(({ provider, unit }) => provider === lease?.provider && (!bid || covers(unit, bid.unit))));
+  const rate = $derived(isReserved(before) ? topRate(offers).top : before);
   let seconds = $state(3600);
 
   const revive = (duration: number) => async () => {

@@ -18,6 +18,7 @@
   import LockedFunds from '../parts/LockedFunds.svelte';
   import Spending from '../parts/Spending.svelte';
   import Vouchers from '../parts/Vouchers.svelte';
+  import Payments from '../reserve/Payments.svelte';
   import Empty from '../ui/Empty.svelte';
   import Notice from '../ui/Notice.svelte';
   import PageHeader from '../ui/PageHeader.svelte';
@@ -53,6 +54,7 @@
   const today = $derived(sum(all.filter(({ day }) => day === dayOf(node.now)).map(({ amount }) => amount)));
   const seconds = $derived(all.reduce((total, cost) => total + cost.seconds, 0));
   const rate = $derived(totalRate(bought(node.leases)));
+  const reservations = $derived(bill?.reservations ?? []);
   const earned = $derived(BigInt(bill?.total.charges.earned ?? 0));
 </script>
 
@@ -83,11 +85,11 @@
       {#if earned}<Stat label={t.bills.earned} hint={t.bills.earnedHint}><Amount base={earned} /></Stat>{/if}
     </Stats>
     <Spending {bill} costs={all} />
-  {:else if bill}
+  {:else if bill && !reservations.length}
     <Empty icon={Receipt} title={t.bills.none(monthName(month))} hint={t.bills.noneHint}>
       <a class="button primary" href="#/launch">{t.bills.create}</a>
     </Empty>
-  {:else if !problem}
+  {:else if !bill && !problem}
     <p class="soft">{t.loading}</p>
   {/if}
 
@@ -98,5 +100,6 @@
 
   {#if node.wallet && !node.voucher}<Vouchers />{/if}
 
-  {#if bill && (all.length || bill.lines.length)}<BillLines {bill} {path} />{/if}
+  {#if bill && (all.length || bill.lines.length || reservations.length)}<BillLines {bill} {path} />{/if}
+  {#if reservations.length}<Payments lines={reservations} />{/if}
 </div>

@@ -11,6 +11,7 @@
   import { pending, rented } from '../lib/machines';
   import { forSale, held, isOpen, sum, totalRate } from '../lib/market';
   import { node } from '../lib/node.svelte';
+  import { isReserved } from '../lib/reservations';
   import { t } from '../lib/texts';
   import { type BrowserWallet, approve } from '../lib/wallet';
   import Amount from '../parts/Amount.svelte';
@@ -35,6 +36,7 @@
   const coming = $derived(pending(node.bids, node.leases));
   const paying = $derived(bought(node.leases).filter(isOpen));
   const perSecond = $derived(totalRate(paying));
+  const idleHint = $derived(paying.some(({ rate }) => isReserved(rate)) ? t.reservations.onlyReserved : t.overview.nothingRuns);
   const locked = $derived(sum(paying.map((lease) => held(lease, node.now))));
   const free = $derived(BigInt(wallet?.free ?? 0));
   const reserved = $derived(BigInt(wallet?.reserved ?? 0));
@@ -97,7 +99,7 @@
     <Stat label={t.overview.locked} hint={reserved ? t.overview.reserved(money(reserved)) : t.overview.refundable} test="locked">
       <Amount base={locked} />
     </Stat>
-    <Stat label={t.overview.rate} hint={perSecond ? t.overview.forecast(money(perSecond * BigInt(30 * DAY))) : t.overview.nothingRuns}>
+    <Stat label={t.overview.rate} hint={perSecond ? t.overview.forecast(money(perSecond * BigInt(30 * DAY))) : idleHint}>
       <Amount base={perSecond * 3600n} per={t.perHour} />
     </Stat>
     <Stat label={t.overview.lasts} hint={t.overview.lastsHint}>{perSecond ? duration(Number(free / perSecond)) : t.none}</Stat>

@@ -3,6 +3,7 @@
 
 import Blocks from '@lucide/svelte/icons/blocks';
 import Box from '@lucide/svelte/icons/box';
+import CalendarClock from '@lucide/svelte/icons/calendar-clock';
 import HandCoins from '@lucide/svelte/icons/hand-coins';
 import HardDrive from '@lucide/svelte/icons/hard-drive';
 import IdCard from '@lucide/svelte/icons/id-card';
@@ -37,6 +38,7 @@ import Overview from './Overview.svelte';
 import Provider from './Provider.svelte';
 import Providers from './Providers.svelte';
 import Rent from './Rent.svelte';
+import Reservations from './Reservations.svelte';
 import Usage from './Usage.svelte';
 import Volumes from './Volumes.svelte';
 
@@ -66,6 +68,7 @@ export const pages: Record<PageName, Page> = {
   application: { show: Application, under: 'applications' },
   market: { show: Market },
   providers: { show: Providers, under: 'market' },
+  reservations: { show: Reservations },
   bills: { show: Bills },
   provider: { show: Provider },
   identity: { show: Identity },
@@ -90,6 +93,7 @@ export const menu: { group?: keyof typeof t.nav.groups; links: [PageName, Icon][
     group: 'trade',
     links: [
       ['market', Store],
+      ['reservations', CalendarClock],
       ['bills', Receipt],
       ['provider', HandCoins],
     ],

@@ -5,6 +5,7 @@
   import { post } from '../lib/api';
   import { time } from '../lib/format';
   import { node } from '../lib/node.svelte';
+  import { isReserved } from '../lib/reservations';
   import { t } from '../lib/texts';
   import Purchase from '../machine/Purchase.svelte';
   import Time from '../machine/Time.svelte';
@@ -31,6 +32,7 @@
       label={t.machine.topUpUntil(time(lease.funded_until + seconds))}
       cost={BigInt(lease.rate) * BigInt(seconds)}
       missing={lease.granted ? 0n : undefined}
+      isReserved={isReserved(lease.rate)}
       action={t.machine.pay}
       run={topUp(seconds)}
     />

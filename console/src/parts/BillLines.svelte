@@ -37,7 +37,7 @@
     {#if total.forfeited !== '0'}<div><dt>{t.bills.forfeited}</dt><dd><Amount base={total.forfeited} /></dd></div>{/if}
     {#if total.gas_wei !== '0'}<div><dt>{t.bills.gas}</dt><dd>{decimal(BigInt(total.gas_wei))} ETH</dd></div>{/if}
   </dl>
-  <table>
+  <table hidden={!lines.length}>
     <thead>
       <tr>
         <th class="wide">{t.bills.line.time}</th>

@@ -5,6 +5,7 @@
   import { duration, hourly, short, size } from '../lib/format';
   import { cost, isOpen } from '../lib/market';
   import { node } from '../lib/node.svelte';
+  import { isReserved } from '../lib/reservations';
   import { t } from '../lib/texts';
   import type { Bid, Lease } from '../lib/types';
   import { watching } from '../lib/watching';
@@ -32,7 +33,7 @@
   const MAX_ADDRESSES = 2;
 
   let limit = $state(PAGE);
-  const rate = (base: string) => `${hourly(base)} ${node.status?.symbol}${t.perHour}`;
+  const rate = (base: string) => (isReserved(base) ? t.reservations.reserved : `${hourly(base)} ${node.status?.symbol}${t.perHour}`);
 
   $effect(() => watching(EVERY_MS, () => void node.readDetails().catch(() => undefined)));
 </script>
@@ -104,7 +105,7 @@
             {#if lease.ended}<span class="soft nowrap">{t.machines.ran(duration(lease.metered_seconds))}</span>{/if}
           </td>
           <td class="number">
-            <b><Amount base={cost(lease, node.now)} /></b>
+            {#if !isReserved(lease.rate)}<b><Amount base={cost(lease, node.now)} /></b>{/if}
             <small class="soft">{rate(lease.rate)}</small>
           </td>
         </tr>

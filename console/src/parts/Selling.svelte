@@ -11,6 +11,7 @@
   import { POINT, payments, utilisation } from '../lib/selling';
   import { t } from '../lib/texts';
   import type { Selling } from '../lib/types';
+  import Series from '../reserve/Series.svelte';
   import Card from '../ui/Card.svelte';
   import Chart from '../ui/Chart.svelte';
   import Empty from '../ui/Empty.svelte';
@@ -123,6 +124,8 @@
 </Card>
 
 <Reclaims />
+
+<Series />
 
 <Card title={t.provider.leases}>
   {#if served.length}

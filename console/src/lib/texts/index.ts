@@ -8,7 +8,8 @@ import { money } from './money';
 import { node } from './node';
 import { overview } from './overview';
 import { provider } from './provider';
+import { reservations } from './reservations';
 import { shell } from './shell';
 import { workloads } from './workloads';
 
-export const t = { ...shell, ...launch, ...machine, ...overview, ...market, ...workloads, ...deployments, ...money, ...provider, ...node };
+export const t = { ...shell, ...launch, ...machine, ...overview, ...market, ...workloads, ...deployments, ...money, ...provider, ...reservations, ...node };

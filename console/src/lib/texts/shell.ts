@@ -26,6 +26,7 @@ export const shell = {
     application: 'Application',
     market: 'Market',
     providers: 'Providers',
+    reservations: 'Reservations',
     bills: 'Bills',
     usage: 'Usage records',
     provider: 'Provider',
