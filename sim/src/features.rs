@@ -22,6 +22,7 @@ pub(crate) enum Feature {
     Storage,
     /// Only where `--features` names it.
     Payments,
+    /// Only where `--features` names it.
     Reservations,
 }
 
@@ -123,9 +124,9 @@ pub(crate) async fn payments<'a>(
     Ok(json!({ "interruptible": true }))
 }
 
-/// Has a provider issue a unit for each buyer, and each of them buy it.
+/// Has a provider issue a unit for each of the first two buyers, who have gas, and each of them buy it.
 pub(crate) async fn reservations(provider: &Provider<'_>, buyers: &[Buyer<'_>]) -> anyhow::Result<Value> {
-    let holders = &buyers[..buyers.len().min(3)];
+    let holders = &buyers[..2];
     let terms = json!({ "unit": crate::users::unit(), "units": holders.len(), "hours": 24, "price": TOKEN.to_string() });
     provider.node.post("provider/reservations", terms).await?;
     for holder in holders {

@@ -22,6 +22,7 @@ export function withMachine(held: ReservationInfo[], criteria: Criteria): Reserv
 export function whyNot(held: ReservationInfo, seconds: number): string {
   const texts = t.reservations.launch;
   if (held.longest_lease < MIN_LEASE) return texts.notNow(span(held));
+  if (!held.chosen) return texts.notChosen;
   if (!held.free) return texts.taken;
   return held.longest_lease < seconds ? texts.tooShort(duration(held.longest_lease - (held.longest_lease % 60))) : '';
 }

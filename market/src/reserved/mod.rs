@@ -32,6 +32,11 @@ pub const PRIVATE_SERIES: u64 = u64::MAX;
 /// Seconds that a lease leaves of its reservation when it is asked for: the redemption and the settlement take them.
 const START_MARGIN: u64 = 120;
 
+/// Whether a lease's rate is that of a reservation, of up to 65,536 units. What such a lease holds says nothing of its worth.
+pub fn is_nominal(rate: u64) -> bool {
+    (NOMINAL_RATE..=NOMINAL_RATE << 16).contains(&rate)
+}
+
 /// What a provider issues.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SeriesTerms {

@@ -2,7 +2,7 @@
 //! the chain's native currency, in which gas is paid.
 
 use alloy_primitives::U256;
-use sublet_market::{Accept, Bid, Migration, Signed};
+use sublet_market::{Accept, Bid, Migration, Signed, reserved::is_nominal};
 
 use super::{call::Call, client::Chain, error::ChainError, lease::LeaseView, payment_call::PaymentCall};
 
@@ -12,12 +12,16 @@ pub(crate) const WEI: u128 = 1_000_000_000_000_000_000;
 /// What both sides lock, base units.
 fn locked(bid: &Signed<Bid>, accept: &Signed<Accept>) -> u128 {
     let seconds = u128::from(bid.order.duration) + u128::from(accept.order.bond_seconds);
-    u128::from(accept.order.rate).saturating_mul(seconds)
+    unless_reserved(accept.order.rate, u128::from(accept.order.rate).saturating_mul(seconds))
+}
+
+fn unless_reserved(rate: u64, tokens: u128) -> u128 {
+    if is_nominal(rate) { 0 } else { tokens }
 }
 
 impl Chain {
     /// In wei, by `price` (base units of the token for one unit of the native currency). `None` for calls that are about
-    /// no open lease, and while no price is known.
+    /// no open lease or one that a reservation pays for, and while no price is known.
     pub(crate) async fn at_stake(&self, call: &Call, price: u128) -> Result<Option<u128>, ChainError> {
         if price == 0 {
             return Ok(None);
@@ -33,7 +37,10 @@ impl Chain {
                 return Ok(sum);
             }
             Call::SettleAll { trades } => trades.iter().map(|(bid, accept)| locked(bid, accept)).sum(),
-            Call::TopUp { id, secs } => u128::from(self.lease(*id).await?.rate) * u128::from(*secs),
+            Call::TopUp { id, secs } => {
+                let rate = self.lease(*id).await?.rate;
+                unless_reserved(rate, u128::from(rate) * u128::from(*secs))
+            }
             Call::Claim { ids } => self.leases(ids.clone()).await?.iter().map(LeaseView::holds).sum(),
             Call::Activate { id }
             | Call::ActivateAndRecord { migration: Migration { to_lease: id, .. }, .. }
@@ -41,7 +48,10 @@ impl Chain {
             | Call::Close { id }
             | Call::Reject { id }
             | Call::ProviderClose { id }
-            | Call::Finish { id } => self.lease(*id).await?.holds(),
+            | Call::Finish { id } => {
+                let lease = self.lease(*id).await?;
+                unless_reserved(lease.rate, lease.holds())
+            }
             Call::Sponsored { inner, .. } => return Box::pin(self.at_stake(inner, price)).await,
             Call::Payment(PaymentCall::Relay(signed)) => {
                 self.deployment().unit().base_units(signed.order.fee)

@@ -273,7 +273,7 @@ pub(crate) fn hourly(rate: u64) -> String {
 /// A rate as people compare it: `9 CTK/h, 6480 CTK/month`.
 pub(crate) fn price(rate: u64) -> String {
     if rate == NOMINAL_RATE {
-        return "no charge (reserved)".to_owned();
+        return format!("{} (reserved)", format_hourly(0));
     }
     format!("{}, {}", format_hourly(rate), format_monthly(rate))
 }

@@ -99,7 +99,8 @@ fn issued_capacity_is_sold_to_nobody_else_even_after_the_store_is_lost() {
 fn hours_are_resold_once_and_their_new_holder_gets_the_machine() {
     scenario(async |world| {
         let provider = world.provider("ada", "min_buyer_points = 1000").await?;
-        let (first, second) = (world.buyer("kim", "").await?, world.buyer("lou", "").await?);
+        let first = world.buyer("kim", "").await?;
+        let second = world.buyer("lou", "native_price = '3000 CTK'").await?;
         issue(&provider.node, 1, None).await?;
         let too_little = buy(&first, "1:0-10", 1, None, 19).await.unwrap_err();
         assert!(too_little.to_string().contains("not for sale at that price"), "{too_little}");
@@ -122,10 +123,17 @@ fn hours_are_resold_once_and_their_new_holder_gets_the_machine() {
 
         let lease = redeem(world, &second, "web", "1:0-4").await?;
         let beyond = second.order(lease, "top-up", json!({ "seconds": 4 * 3_600 })).await;
-        assert!(beyond.is_err(), "the lease ends with the reservation");
+        assert!(beyond.unwrap_err().to_string().contains("its reservation has left"));
+        second.order(lease, "top-up", json!({ "seconds": 60 })).await?;
+        let priceless = second.order(lease, "migrate", json!({})).await.unwrap_err();
+        assert!(priceless.to_string().contains("--max-rate"), "{priceless}");
         assert_eq!(held(&second).await, [holding("1:0-4", 1, 0)]);
         second.order(lease, "close", Value::Null).await?;
-        redeem(world, &second, "again", "1:0-4").await?;
+        sleep(20).await;
+        world
+            .until_running(crate::id_of(&second.order(lease, "revive", json!({ "duration": 600 })).await?))
+            .await?;
+        assert_eq!(held(&second).await, [holding("1:0-4", 1, 0)]);
         assert!(world.lease(lease).cost < 1_000, "base units");
 
         first.node.post("reservations/1:4-10/sale", json!({ "price": TOKEN.to_string() })).await?;

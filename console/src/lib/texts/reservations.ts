@@ -107,6 +107,7 @@ export const reservations = {
       notUsed: (id: string, why: string): string => `Reservation ${id} is not used: ${why}.`,
       notNow: (span: string): string => `it is for ${span}`,
       taken: 'none of its units is free',
+      notChosen: 'this node has not bought it, and anybody can send one. Use it once from the command line',
       tooShort: (left: string): string => `it has time only for ${left}`,
     },
     series: {

@@ -322,6 +322,9 @@ fn waiting_for(bid: &FullBid) -> String {
         return what.clone();
     }
     let stage = match bid.phase {
+        BuyerPhase::Seeking if bid.max_rate == sublet_market::reserved::NOMINAL_RATE => {
+            "redeeming the reservation"
+        }
         BuyerPhase::Seeking => {
             return match &bid.explanation {
                 Some(e) if e.fit == 0 => {

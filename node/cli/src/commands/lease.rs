@@ -87,7 +87,7 @@ pub(crate) enum Lease {
         #[arg(long = "for", default_value = "1h", value_parser = values::lease_duration)]
         #[arg(value_name = "DURATION")]
         duration: u32,
-        /// Maximum price, for example 9/h; by default that of the ended lease's bid.
+        /// Maximum price, for example 9/h; by default that of the ended lease's bid, or its reservation.
         #[arg(long, value_parser = values::rate, value_name = "PRICE")]
         max_rate: Option<u64>,
         /// Wait until the machine accepts logins.

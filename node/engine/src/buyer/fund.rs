@@ -80,7 +80,9 @@ pub fn check_top_up(
         return Err(LeaseError::TopUpNotRunning { id }.into());
     }
     let most = lease.max_end.saturating_sub(lease.funded_until);
-    if secs > most {
+    if secs > most && sublet_market::reserved::is_nominal(lease.rate) {
+        return Err(LeaseError::BeyondReservation { secs, max: most }.into());
+    } else if secs > most {
         return Err(LeaseError::TopUpTooLong { secs, max: most }.into());
     }
     let cost = u128::from(lease.rate) * u128::from(secs);

@@ -43,8 +43,9 @@ impl Buyer {
         }
         // It has been done on that disk.
         new.machine.user_data = None;
-        if let Some(max_rate) = max_rate {
-            new.terms.max_rate = max_rate;
+        match max_rate {
+            Some(max_rate) => new.terms.max_rate = max_rate,
+            None => new.policy.reservation = old.policy.reservation,
         }
         Box::pin(self.post_bid(new)).await
     }

@@ -42,6 +42,13 @@ pub enum LeaseError {
     )]
     TopUpTooLong { secs: u32, max: u32 },
     #[error(
+        "{secs} s are more than the {max} s that its reservation has left: top up by less, or move the machine with `sublet migrate \
+         --max-rate PRICE`"
+    )]
+    BeyondReservation { secs: u32, max: u32 },
+    #[error("a reservation has paid for this machine, so it has no price to go by: give one with --max-rate")]
+    NoRate,
+    #[error(
         "{secs} s cost {}, and {} is free in the Market{beside}: run `sublet wallet deposit {}` first",
         format_at_least(*.cost), format_about(*.free), to_deposit(*.missing)
     )]
@@ -87,6 +94,8 @@ impl LeaseError {
             | Self::AlreadyOver { .. }
             | Self::TopUpNotRunning { .. }
             | Self::TopUpTooLong { .. }
+            | Self::BeyondReservation { .. }
+            | Self::NoRate
             | Self::NoMachine { .. }
             | Self::FundsEnded { .. }
             | Self::NotOver { .. } => Kind::Invalid,

@@ -186,7 +186,12 @@ fn while_active(facts: &Facts<'_>, lease: &LeaseView) -> Step {
     if facts.offline {
         return if facts.instance.is_some_and(InstanceState::is_up) { Step::Pause } else { Step::Wait };
     }
-    let claims = if facts.worth.is_met(lease, facts.now, facts.params) { Step::Claim } else { Step::Wait };
+    let is_reserved = sublet_market::reserved::is_nominal(lease.rate);
+    let claims = if !is_reserved && facts.worth.is_met(lease, facts.now, facts.params) {
+        Step::Claim
+    } else {
+        Step::Wait
+    };
     if let Some(step) = facts.leaving.filter(|_| !facts.promise.closing) {
         return if step == Step::Wait { claims } else { step };
     }

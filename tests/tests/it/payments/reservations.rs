@@ -9,7 +9,7 @@ use sublet::devnet::{
 };
 use sublet_tests::command::until;
 
-use super::{amount, passed, usdc_devnet};
+use super::{amount, make_relayer, passed, usdc_devnet};
 use crate::support::{SOON, ask, host, told, until_ended};
 
 const TOKEN: u128 = 10_u128.pow(18);
@@ -42,7 +42,9 @@ async fn billed(node: &NodeProcess, charge: &str, times: [u64; 2]) -> i128 {
 #[tokio::test]
 async fn a_reservation_is_bought_split_resold_redeemed_and_paid_out() {
     let (_dir, mut net) = usdc_devnet(Duration::from_millis(250)).await;
-    let seller = net.add_node("seller", SELLER_FUNDS + TOKEN, Some(host(1, 512, 4))).await.unwrap();
+    net.add_node("seller", SELLER_FUNDS + TOKEN, Some(host(1, 512, 4))).await.unwrap();
+    // It then knows what gas is worth, and spends no more on a lease than that holds.
+    let seller = make_relayer(&mut net, "seller").await;
     deposit(&seller, SELLER_FUNDS).await.unwrap();
     let (first, second) = (
         net.add_node("first", BUYER_FUNDS, None).await.unwrap(),

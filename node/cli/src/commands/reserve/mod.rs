@@ -81,7 +81,7 @@ enum Action {
     },
     /// Give the hours after the current one back, for a part of their price.
     ///
-    /// This is for a provider that answers and does not deliver. The rest of the price is burned, so try to sell first.
+    /// Its hours must have begun. This is for a provider that answers and does not deliver. The rest of the price is burned, so try to sell first.
     Return {
         #[command(flatten)]
         which: Which,

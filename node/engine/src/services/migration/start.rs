@@ -89,6 +89,9 @@ impl Migrations {
         if to.provider == Some(lease.provider) {
             return Err(MigrationError::SameProvider.into());
         }
+        if purchase.policy.reservation.is_some() && to.max_rate.is_none() {
+            return Err(crate::error::LeaseError::NoRate.into());
+        }
         let mut avoid = self.tracker().have_not_taken(id)?;
         avoid.push(lease.provider);
         let mut new = NewBid { migrate_from: Some(id), avoid, ..like(&purchase, left) };

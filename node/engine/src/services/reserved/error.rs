@@ -28,7 +28,9 @@ pub enum ReservationError {
         "the reservation {id} does not have the size, image, traits or provider of this bid: rent without it"
     )]
     Unfit { id: ReservationId },
-    #[error("a reservation pays only for a single new machine: rent this one without it")]
+    #[error(
+        "a reservation pays only for a machine of its own, not for a migration or a deployment: rent this one without it"
+    )]
     NotSingle,
     #[error("hour {hour} does not divide the reservation {id}: give one between its two numbers")]
     NoSplit { id: ReservationId, hour: u16 },

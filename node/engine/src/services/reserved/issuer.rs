@@ -93,7 +93,8 @@ impl Issuer {
         let traits = self.provider.series_traits(unit, units, traits).await?;
         refuse(&traits)?;
         let bond = token.base_units((token.coins(price) * u128::from(bond_bps)).div_ceil(10_000));
-        let (node, start) = (self.core.node, new.start.max(now));
+        // On the minute, so that people can type the times that they are shown.
+        let (node, start) = (self.core.node, new.start.max(now) / 60 * 60);
         Ok(SeriesTerms { node, start, length, units, return_bps, price, bond, unit, traits })
     }
 

@@ -28,6 +28,7 @@ use super::{
 use crate::{
     Core, EngineError,
     buyer::{Buyer, NewBid, ask::ASK_LIMIT, hooks::BuyerHook},
+    error::LeaseError,
     incidents::RESERVATION_REFUNDED,
     moves::inquire,
 };
@@ -195,12 +196,16 @@ impl Redeemer {
 impl BuyerHook for Redeemer {
     async fn bid_terms(&self, new: &NewBid, terms: TradeTerms) -> Result<TradeTerms, EngineError> {
         let Some(id) = new.policy.reservation else { return Ok(terms) };
-        if new.claim.is_some() || new.serves.is_some() || new.migrate_from.or(new.disk_of).is_some() {
+        if new.claim.is_some() || new.serves.is_some() || new.migrate_from.is_some() {
             return Err(ReservationError::NotSingle.into());
         }
         self.wallet.require_able().await?;
         let held = self.held().await?.into_iter().find(|held| held.id == id);
-        let Held { series, free, .. } = held.ok_or(ReservationError::NotHeld { id })?;
+        let Some(Held { series, free, .. }) = held else {
+            return Err(new
+                .disk_of
+                .map_or(ReservationError::NotHeld { id }.into(), |_| LeaseError::NoRate.into()));
+        };
         let now = self.core.now();
         let left = series.longest_lease(id, now);
         if !series.terms.serves(&terms.unit, &terms.traits)
