@@ -13,7 +13,8 @@ use sublet::Cli;
 const GENERATED: [&str; 4] = ["commands", "configuration", "metrics", "routes"];
 
 /// What stands for a value in examples, and a value.
-const PLACES: [(&str, &str); 6] = [
+const PLACES: [(&str, &str); 7] = [
+    ("RESERVATION", "3:0-24"),
     ("ID", "0x9eadc9c4d523dee2c9222ed7c1e579b50067541757da8b46f5c02f1bec55ba0c"),
     ("PEERID", "12D3KooWGtkEdZpKjL22X7whouCCzKJAZEWauST4cvhbGAjWJFv2"),
     ("ADDRESS", "0x72195ff0550661D38DA550c0e87Fe15C22f480ef"),
