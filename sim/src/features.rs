@@ -124,9 +124,8 @@ pub(crate) async fn payments<'a>(
     Ok(json!({ "interruptible": true }))
 }
 
-/// Has a provider issue a unit for each of the first two buyers, who have gas, and each of them buy it.
-pub(crate) async fn reservations(provider: &Provider<'_>, buyers: &[Buyer<'_>]) -> anyhow::Result<Value> {
-    let holders = &buyers[..2];
+/// Has a provider issue a unit for each holder, and each of them buy it.
+pub(crate) async fn reservations(provider: &Provider<'_>, holders: &[Buyer<'_>]) -> anyhow::Result<Value> {
     let terms = json!({ "unit": crate::users::unit(), "units": holders.len(), "hours": 24, "price": TOKEN.to_string() });
     provider.node.post("provider/reservations", terms).await?;
     for holder in holders {

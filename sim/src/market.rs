@@ -73,6 +73,8 @@ async fn populate<'a>(
         }
         buyers.push(buyer);
     }
+    // Those that are added later may have no gas.
+    let holders = buyers.len();
     for number in 0..more {
         providers.push(world.provider(&format!("p{number:02}"), &selling).await?);
         buyers.push(world.buyer(&format!("b{number:02}"), "").await?);
@@ -89,7 +91,7 @@ async fn populate<'a>(
                 serde_json::Value::Null
             }
             Feature::Payments => features::payments(world, &providers[0], &mut buyers).await?,
-            Feature::Reservations => features::reservations(&providers[0], &buyers).await?,
+            Feature::Reservations => features::reservations(&providers[0], &buyers[..holders]).await?,
             Feature::Resale => {
                 providers.push(world.reseller("rex").await?);
                 features::resale(&providers[providers.len() - 1])
