@@ -18,6 +18,7 @@ struct Case {
     power: Power,
     ended: bool,
     offline: bool,
+    rate: u64,
 }
 
 impl Default for Case {
@@ -33,6 +34,7 @@ impl Default for Case {
             power: Power::Start,
             ended: false,
             offline: false,
+            rate: 1_000_000,
         }
     }
 }
@@ -62,7 +64,7 @@ fn step(case: Case) -> Step {
     promise.power = case.power;
     promise.give_up = case.give_up;
     promise.closing = case.closing;
-    let lease = case.state.map(view);
+    let lease = case.state.map(|state| LeaseView { rate: case.rate, ..view(state) });
     decide(&Facts {
         instance: case.instance.as_ref(),
         young: case.young,
@@ -269,6 +271,13 @@ fn pay_is_claimed_when_enough_of_it_is_older_than_the_hold() {
     let at = |now| step(Case { state: Some(LeaseState::Active), instance: RUNNING, now, ..Case::default() });
     assert_eq!(at(paid_until + 60 + 99), Step::Wait);
     assert_eq!(at(paid_until + 60 + 100), Step::Claim);
+}
+
+#[test]
+fn the_dust_of_a_reserved_lease_is_not_claimed() {
+    let (state, now) = (Some(LeaseState::Active), u64::from(FUNDED_UNTIL) - 1);
+    let at = |rate| step(Case { state, instance: RUNNING, now, rate, ..Case::default() });
+    assert_eq!([at(1), at(8), at(1_000_000)], [Step::Wait, Step::Wait, Step::Claim]);
 }
 
 #[test]
