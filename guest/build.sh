@@ -53,49 +53,15 @@ list_packages() {
 }
 
 unpack_packages() {
-  local deb dir sandbox=()
+  local sandbox=()
   # Downloading as root otherwise warns that the user _apt may not write to our folder.
   [ "$(id -u)" != 0 ] || sandbox=(-o APT::Sandbox::User=root)
   mkdir -p "$work/debs"
   list_packages | sort -u >"$work/packages"
   (cd "$work/debs" && xargs apt-get download -qq "${sandbox[@]}" <"$work/packages") ||
     fail "apt-get could not download; as root: apt-get update   (then see that the mirror is reachable)"
-  for deb in "$work"/debs/*.deb; do dpkg-deb -x "$deb" "$tree"; done
-  # Some releases ship /lib, some /usr/lib: make every one look like the latter.
-  for dir in bin sbin lib lib64; do
-    [ -L "$tree/$dir" ] && continue
-    mkdir -p "$tree/usr/$dir"
-    [ ! -d "$tree/$dir" ] || { cp -al "$tree/$dir/." "$tree/usr/$dir/"; rm -rf "${tree:?}/$dir"; }
-    ln -s "usr/$dir" "$tree/$dir"
-  done
+  unpack_debs "$work"/debs/*.deb
   (cd "$work/debs" && ls -- *.deb) >"$work/out/packages.txt"
-}
-
-# A program with the libraries that it loads, as the guest's own loader finds them.
-add_program() {
-  local program=$1 library name
-  cp "$tree/$program" "$root/$program"
-  local dirs=$tree/usr/lib/x86_64-linux-gnu:$tree/usr/lib
-  "$tree/lib64/ld-linux-x86-64.so.2" --library-path "$dirs" --list "$tree/$program" >"$work/libraries"
-  awk '$2 == "=>" { print $3 }' "$work/libraries" | while read -r library; do
-    name=$(basename "$library")
-    [ "$library" != not ] || fail "a library of $program is in none of the packages: $(grep 'not found' "$work/libraries" | xargs)"
-    cp -L "$library" "$root/usr/lib/x86_64-linux-gnu/$name"
-  done
-}
-
-# Copies modules, with those on which they depend, into a folder, and prints their files' names in the order of loading.
-copy_modules() {
-  local to=$1 name file
-  shift
-  for name in "$@"; do
-    modprobe -d "$tree" -S "$KERNEL_VERSION" --show-depends "$name" || fail "kernel $KERNEL_VERSION has no module $name"
-  done | awk '$1 == "insmod" && !seen[$2]++ { print $2 }' | while read -r file; do
-    cp "$file" "$to/"
-    name=$(basename "$file")
-    case $name in *.xz) xz -d "$to/$name"; name=${name%.xz} ;; esac
-    echo "$name"
-  done
 }
 
 add_modules() {

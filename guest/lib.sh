@@ -1,6 +1,8 @@
 # What the builds of all images have in common; sourced by them. They set `install`, `out` and `TOOLS`.
 # shellcheck shell=bash
 export PATH=$PATH:/usr/sbin:/sbin LC_ALL=C
+# The files that an image's digest covers, sorted by name. A recipe may name more.
+IMAGE_FILES=(base.qcow2 initrd kernel)
 
 fail() { echo "${0##*/}: $*" >&2; exit 1; }
 
@@ -58,7 +60,7 @@ begin() {
   exec 9>"$out/.lock"
   flock 9
   inputs=$(cat "$here/lib.sh" "$@" | sha256sum | cut -d' ' -f1)
-  for file in kernel initrd base.qcow2 image.toml; do [ -s "$out/$file" ] || complete=no; done
+  for file in "${IMAGE_FILES[@]}" image.toml; do [ -s "$out/$file" ] || complete=no; done
   if [ "$complete" = yes ] && [ "$(cat "$out/.inputs" 2>/dev/null)" = "$inputs" ]; then
     echo "$out is up to date" >&2
     exit 0
@@ -66,6 +68,51 @@ begin() {
   # Inside OUTDIR, so that the renames at the end stay on one file system.
   work=$(mktemp -d "$out/.build.XXXXXX")
   mkdir "$work/out"
+}
+
+# Unpacks packages into `tree`.
+unpack_debs() {
+  local deb dir
+  for deb in "$@"; do dpkg-deb -x "$deb" "$tree"; done
+  # Some releases ship /lib, some /usr/lib: make every one look like the latter.
+  for dir in bin sbin lib lib64; do
+    [ -L "$tree/$dir" ] && continue
+    mkdir -p "$tree/usr/$dir"
+    [ ! -d "$tree/$dir" ] || { cp -al "$tree/$dir/." "$tree/usr/$dir/"; rm -rf "${tree:?}/$dir"; }
+    ln -s "usr/$dir" "$tree/$dir"
+  done
+}
+
+# Copies a program from `tree` to `root`, with its libraries.
+add_program() {
+  cp "$tree/$1" "$root/$1"
+  add_libraries "$tree/$1"
+}
+
+# Copies the libraries that a program loads from `tree` to `root`, as the guest's own loader finds them.
+add_libraries() {
+  local program=$1 library name
+  local dirs=$tree/usr/lib/x86_64-linux-gnu:$tree/usr/lib
+  "$tree/lib64/ld-linux-x86-64.so.2" --library-path "$dirs" --list "$program" >"$work/libraries"
+  awk '$2 == "=>" { print $3 }' "$work/libraries" | while read -r library; do
+    name=$(basename "$library")
+    [ "$library" != not ] || fail "a library of $program is in none of the packages: $(grep 'not found' "$work/libraries" | xargs)"
+    cp -L "$library" "$root/usr/lib/x86_64-linux-gnu/$name"
+  done
+}
+
+# Copies modules, with those on which they depend, into a folder, and prints their files' names in the order of loading.
+copy_modules() {
+  local to=$1 name file
+  shift
+  for name in "$@"; do
+    modprobe -d "$tree" -S "$KERNEL_VERSION" --show-depends "$name" || fail "kernel $KERNEL_VERSION has no module $name"
+  done | awk '$1 == "insmod" && !seen[$2]++ { print $2 }' | while read -r file; do
+    cp "$file" "$to/"
+    name=$(basename "$file")
+    case $name in *.xz) xz -d "$to/$name"; name=${name%.xz} ;; esac
+    echo "$name"
+  done
 }
 
 # The uncompressed kernel boots faster under software emulation (PVH entry); where it cannot be taken out, the packed one does.
@@ -88,7 +135,7 @@ unpack_kernel() {
 finish() {
   # As `sublet image verify` computes it.
   local sums digest
-  sums=$(cd "$work/out" && sha256sum base.qcow2 initrd kernel)
+  sums=$(cd "$work/out" && sha256sum "${IMAGE_FILES[@]}")
   digest=$(sha256sum <<<"$sums" | cut -d' ' -f1)
   {
     echo "# Written by the image's build script: how the hypervisor adapter boots it (docs/providing/images.md)."
