@@ -210,6 +210,38 @@ pub const TARGETS: &[Target] = &[
         seeds::market::usage_files,
     ),
     target("console", "guests", 8 * KIB, 256 * KIB, targets::files::console, seeds::files::consoles),
+    target(
+        "evidence",
+        "providers",
+        17 * KIB,
+        KIB * KIB,
+        targets::confidential::evidence,
+        seeds::confidential::evidence,
+    ),
+    target(
+        "launch_document",
+        "peers",
+        9 * KIB,
+        256 * KIB,
+        targets::confidential::launch_document,
+        seeds::confidential::launches,
+    ),
+    target(
+        "agent_message",
+        "guests and their hosts",
+        48 * KIB,
+        2 * KIB * KIB,
+        targets::confidential::agent_message,
+        seeds::confidential::agent_messages,
+    ),
+    target(
+        "confidential_message",
+        "peers",
+        48 * KIB,
+        2 * KIB * KIB,
+        targets::confidential::confidential_message,
+        seeds::confidential::peer_messages,
+    ),
 ];
 
 const fn target(

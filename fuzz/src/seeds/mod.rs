@@ -1,6 +1,7 @@
 //! Real messages, as honest parties send them: small ones, ordinary ones, and the largest that are allowed.
 
 pub(crate) mod chain;
+pub(crate) mod confidential;
 pub(crate) mod files;
 pub(crate) mod identity;
 pub(crate) mod market;

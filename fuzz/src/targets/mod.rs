@@ -1,6 +1,7 @@
 //! The properties. A function panics when one does not hold.
 
 pub(crate) mod chain;
+pub(crate) mod confidential;
 pub(crate) mod files;
 pub(crate) mod identity;
 pub(crate) mod market;
