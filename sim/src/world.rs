@@ -194,6 +194,11 @@ impl World {
         }
     }
 
+    /// Replaces the newest blocks, more than nodes wait for. Their transactions are mined again.
+    pub fn reorganise(&self) {
+        self.outside.chain.lock().reorganise(crate::fake::chain::FINALITY);
+    }
+
     /// Ends a node and the machines on its host.
     pub fn cut_power(&self, node: &Node) {
         node.kill();

@@ -3,7 +3,11 @@
 //!
 //! Batches may come twice (the cursor moves after a batch is applied), so applying one is idempotent.
 
-use std::{collections::BTreeSet, sync::Arc, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::Duration,
+};
 
 use alloy_primitives::{Address, B256};
 use sublet_base::{
@@ -31,6 +35,11 @@ const LEASES_AT_ONCE: usize = 100;
 /// The store's key of the time of a new block, noted every few seconds: a node that starts while no RPC
 /// answers counts its being offline from it.
 pub const LAST_SEEN_KEY: &str = "chain_seen_at";
+
+/// The store's key of the leases that have lost events in a reorganisation, each with the chain time of that.
+const REVERTED_KEY: &str = "reverted_leases";
+/// Seconds for which they are listed: their transactions are mined again within minutes.
+const REVERTED_FOR: u64 = 3_600;
 
 /// Applies the watcher's events until `stop`. A failing disk or chain stops nothing: the same batch is
 /// tried again, because the cursor has not moved.
@@ -76,6 +85,23 @@ pub async fn run(core: Arc<Core>, mut events: mpsc::Receiver<ChainEvent>, stop: 
 /// The newest confirmed block whose events are in the store.
 pub(crate) fn applied_block(core: &Core) -> Result<u64, EngineError> {
     Ok(core.store.cursor()?.map_or(0, |cursor| cursor.next().saturating_sub(1)))
+}
+
+/// The leases that have lately lost confirmed events. Whoever has added up what ended leases cost must look at these again: one can
+/// be reopened and end anew between two passes.
+pub(crate) fn reverted_leases(core: &Core) -> Result<BTreeMap<B256, u64>, EngineError> {
+    let mut all: BTreeMap<B256, u64> = core.store.meta(REVERTED_KEY)?.unwrap_or_default();
+    all.retain(|_, at| core.now() < at.saturating_add(REVERTED_FOR));
+    Ok(all)
+}
+
+fn note_reverted(core: &Core, leases: &[ChainLease]) -> Result<(), EngineError> {
+    if leases.is_empty() {
+        return Ok(());
+    }
+    let mut all = reverted_leases(core)?;
+    all.extend(leases.iter().map(|lease| (lease.id, core.now())));
+    Ok(core.store.put_meta(REVERTED_KEY, &all)?)
 }
 
 /// Only a node that starts offline reads it: a disk that is full holds up nothing else.
@@ -130,7 +156,9 @@ async fn apply(core: &Core, event: &ChainEvent) -> Result<(), EngineError> {
             core.seen.set_watched_until(0);
             core.seen.set_caught_up_at(0);
             core.prices.take_back(*to_block);
-            for lease in core.store.leases_after_block(*to_block)? {
+            let reverted = core.store.leases_after_block(*to_block)?;
+            note_reverted(core, &reverted)?;
+            for lease in reverted {
                 take_back(core, lease.id, *to_block)?;
             }
             // Of an open one more may be known than its events tell: what a transaction of ours has changed.

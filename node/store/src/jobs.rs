@@ -207,7 +207,7 @@ pub enum TaskState {
     Failed,
 }
 
-/// A bid or lease whose cost is not yet in its job's record.
+/// A bid or lease of a job. It is archived while its cost is in the job's record.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub struct JobMachine {
     /// Its id.
@@ -222,7 +222,14 @@ pub struct JobMachine {
     pub bid_at: u64,
     /// Its provider has announced that it will stop.
     pub has_notice: bool,
+    /// What the job's record includes of it, once it is over.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cost: Option<MachineCost>,
 }
+
+/// What a lease has cost, base units.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct MachineCost(#[serde(with = "text_number")] pub u128);
 
 impl Row for Job {
     const TABLE: &'static str = "jobs";
@@ -256,8 +263,8 @@ impl Row for JobMachine {
 }
 
 impl Store {
-    /// In one transaction, writes a job as open with some of its tasks, and removes the machines whose cost it now includes.
-    pub fn put_job(&self, job: &Job, tasks: &[&JobTask], ended: &[B256]) -> Result<(), StoreError> {
+    /// In one transaction, writes a job as open with some of its tasks and machines. A machine with a cost is archived.
+    pub fn put_job(&self, job: &Job, tasks: &[&JobTask], machines: &[JobMachine]) -> Result<(), StoreError> {
         self.0.write(|database| {
             let tx = database.begin_write()?;
             tx.open_table(definition(Job::PAST_TABLE))?.remove(job.name.as_bytes())?;
@@ -267,8 +274,11 @@ impl Store {
                 table.insert(&*task.key(), &*encode(JobTask::TABLE, task)?)?;
             }
             drop(table);
-            for lease in ended {
-                tx.open_table(definition(JobMachine::TABLE))?.remove(lease.as_slice())?;
+            for machine in machines {
+                let (open, past, key) = (JobMachine::TABLE, JobMachine::PAST_TABLE, machine.lease.as_slice());
+                let (from, to) = if machine.cost.is_some() { (open, past) } else { (past, open) };
+                tx.open_table(definition(from))?.remove(key)?;
+                tx.open_table(definition(to))?.insert(key, &*encode(to, machine)?)?;
             }
             Ok(tx.commit()?)
         })

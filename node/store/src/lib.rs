@@ -64,8 +64,8 @@ pub use self::functions::{Function, FunctionReplica, FunctionSettings, ReplicaPh
 pub use self::incidents::Incident;
 pub use self::index::IndexKey;
 pub use self::jobs::{
-    Job, JobCommand, JobHalt, JobLimits, JobMachine, JobProgress, JobTask, ProviderFault, TaskInput, TaskRun,
-    TaskState,
+    Job, JobCommand, JobHalt, JobLimits, JobMachine, JobProgress, JobTask, MachineCost, ProviderFault,
+    TaskInput, TaskRun, TaskState,
 };
 pub use self::journal::ClosedStore;
 pub use self::lookups::TOKEN_LABEL;

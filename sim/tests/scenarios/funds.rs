@@ -2,6 +2,7 @@
 
 use futures::future::join;
 use serde_json::json;
+use sublet_api::{deployments::DeploymentInfo, types::BidInfo};
 use sublet_market::EndReason;
 use sublet_sim::{RATE, now, sleep};
 
@@ -154,6 +155,35 @@ fn a_plan_tells_missing_funds_from_a_missing_offer() {
             assert!(plan["warnings"].to_string().contains(warning), "{plan}");
             assert_eq!(plan["groups"][0]["cheapest"].is_string(), has_price, "{plan}");
         }
+        Ok(())
+    });
+}
+
+#[test]
+fn a_deployment_counts_a_close_that_was_mined_again_while_its_node_was_off() {
+    scenario(async |world| {
+        world.provider("ada", "").await?;
+        let buyer = world.buyer("kim", "").await?;
+        let group = json!({
+            "type": "sublet.nodes.Machine",
+            "properties": { "max_price": "3.6 CTK/h", "lease": "1h" },
+            "capabilities": { "host": { "properties": { "num_cpus": 1, "mem_size": "512 MiB", "disk_size": "2 GiB" } } },
+        });
+        buyer.apply("shop", json!({ "node_templates": { "web": group, "db": group } }), None).await?;
+        sleep(60).await;
+        let spent = async || buyer.node.get::<DeploymentInfo>("deployments/shop").await.unwrap().spent.0;
+        buyer.apply("shop", json!({ "node_templates": { "web": group } }), None).await?;
+        while buyer.node.get::<Vec<BidInfo>>("bids?phase=done").await?.is_empty() {
+            sleep(1).await;
+        }
+        sleep(1).await;
+        let before = spent().await;
+        buyer.node.kill();
+        world.reorganise();
+        sleep(30).await;
+        buyer.node.start()?;
+        sleep(20).await;
+        assert!((before + 1..=before + 20 * u128::from(RATE)).contains(&spent().await));
         Ok(())
     });
 }

@@ -268,3 +268,29 @@ fn no_renewal_takes_the_money_that_another_machine_needs() {
         Ok(())
     });
 }
+
+#[test]
+fn a_close_that_is_reverted_after_the_job_has_ended_counts_with_its_later_cost() {
+    scenario(async |world| {
+        let (_, buyer) = market(world, 1, None).await?;
+        for (name, is_node_off) in [("watched", false), ("missed", true)] {
+            let read = async || buyer.node.get::<JobInfo>(&format!("jobs/{name}")).await.unwrap();
+            buyer.start_job(name, &[(10, 0)], 1_000, json!({ "machines": 1 })).await?;
+            while read().await.state != JobState::Done {
+                sleep(1).await;
+            }
+            let before = read().await.spent.0;
+            if is_node_off {
+                buyer.node.kill();
+            }
+            world.reorganise();
+            sleep(30).await;
+            if is_node_off {
+                buyer.node.start()?;
+            }
+            sleep(20).await;
+            assert!(buyer.wait_for_job(name, 60).await?.spent.0 > before, "{name}");
+        }
+        Ok(())
+    });
+}

@@ -21,6 +21,7 @@ use super::{
 use crate::{
     EngineError,
     buyer::{fund::ending_in, leave::price_of_reject},
+    follower::reverted_leases,
 };
 
 /// For so long a provider whose machine has failed is asked last, chain time in seconds.
@@ -257,11 +258,19 @@ impl Deployments {
         Ok(())
     }
 
-    /// A reorganisation may have taken back the end of a lease that was put away.
+    /// A reorganisation may have taken back the end of a lease that was put away. It may have another end by now.
     pub(super) fn bring_back(&self) -> Result<(), EngineError> {
         let store = &self.core.store;
-        for purchase in store.all::<Purchase>()?.into_iter().filter(Purchase::is_open) {
-            let key = purchase.id.as_slice();
+        let mut leases: Vec<B256> =
+            store.all::<Purchase>()?.into_iter().filter(Purchase::is_open).map(|it| it.id).collect();
+        for id in reverted_leases(&self.core)?.into_keys() {
+            let counted = store.find::<DeployedMachine>(id.as_slice())?.and_then(|machine| machine.cost);
+            if counted.is_some() && counted != store.find(id.as_slice())?.as_ref().and_then(cost_of) {
+                leases.push(id);
+            }
+        }
+        for id in leases {
+            let key = id.as_slice();
             let is_put_away =
                 store.get::<DeployedMachine>(key)?.is_none() && store.find::<DeployedMachine>(key)?.is_some();
             if is_put_away && store.restore::<DeployedMachine>(key, |one| one.cost = None)? {

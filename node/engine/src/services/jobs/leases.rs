@@ -2,9 +2,10 @@
 
 use sublet_base::phase::BuyerPhase;
 use sublet_market::LeaseState;
-use sublet_store::{ChainLease, JobMachine, Purchase, StoreError};
+use sublet_store::{ChainLease, Job, JobMachine, MachineCost, Purchase, StoreError};
 
-use crate::{Core, buyer::cost::Cost};
+use super::order::LABEL;
+use crate::{Core, EngineError, buyer::cost::Cost, follower::reverted_leases};
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) enum Stage {
@@ -73,6 +74,27 @@ impl Lease {
             paid,
         })
     }
+}
+
+/// The machines that were counted as over, and that a reorganisation has reopened or given another cost; each with its job's name.
+pub(super) fn miscounted(core: &Core) -> Result<Vec<(String, JobMachine)>, EngineError> {
+    let (store, mut all) = (&core.store, Vec::new());
+    for id in reverted_leases(core)?.into_keys() {
+        let Some(machine) = store.find::<JobMachine>(id.as_slice())? else { continue };
+        let Some(counted) = machine.cost else { continue };
+        let lease = Lease::read(core, machine)?;
+        if lease.stage == Stage::Over && counted == MachineCost(lease.spent) {
+            continue;
+        }
+        let name = store.find::<Purchase>(id.as_slice())?.and_then(|it| it.policy.labels.get(LABEL).cloned());
+        // The job may have been removed, and its name given to another.
+        if let Some(name) = name
+            && store.find::<Job>(name.as_bytes())?.is_some_and(|job| job.id == lease.machine.job)
+        {
+            all.push((name, lease.machine));
+        }
+    }
+    Ok(all)
 }
 
 fn stage(purchase: &Purchase, lease: Option<&ChainLease>) -> Stage {

@@ -5,7 +5,7 @@ use std::{fs, io, path::PathBuf};
 use alloy_primitives::B256;
 use parking_lot::Mutex;
 use sublet_base::home::Home;
-use sublet_store::{Job, JobProgress, Store};
+use sublet_store::{Job, JobMachine, JobProgress, Store};
 use tokio::{sync::OnceCell, time::Instant};
 use tokio_util::sync::CancellationToken;
 
@@ -118,13 +118,13 @@ impl Loaded {
 
     /// Stores what `work` changes, and delivers the results. If the store fails, the job is read again.
     pub(super) fn change<T>(&self, work: impl FnOnce(&mut Scheduler) -> T) -> Result<T, EngineError> {
-        self.change_and_forget(&[], work)
+        self.change_with(&[], work)
     }
 
-    /// The same, and removes the records of ended leases in that transaction.
-    pub(super) fn change_and_forget<T>(
+    /// The same, and stores in that transaction the machines whose cost `work` counts or takes back.
+    pub(super) fn change_with<T>(
         &self,
-        ended: &[B256],
+        machines: &[JobMachine],
         work: impl FnOnce(&mut Scheduler) -> T,
     ) -> Result<T, EngineError> {
         self.with(|scheduler| {
@@ -133,8 +133,8 @@ impl Loaded {
             }
             let (limits, progress) = (scheduler.tally.limits, scheduler.tally.progress.clone());
             let value = work(scheduler);
-            let stored = (ended.is_empty() && limits == scheduler.tally.limits).then_some(progress);
-            self.commit(scheduler, stored, ended).inspect_err(|_| self.stop.cancel()).map(|()| value)
+            let stored = (machines.is_empty() && limits == scheduler.tally.limits).then_some(progress);
+            self.commit(scheduler, stored, machines).inspect_err(|_| self.stop.cancel()).map(|()| value)
         })
     }
 
@@ -148,7 +148,7 @@ impl Loaded {
         &self,
         scheduler: &mut Scheduler,
         mut stored: Option<JobProgress>,
-        ended: &[B256],
+        machines: &[JobMachine],
     ) -> Result<(), EngineError> {
         loop {
             let (changed, tally) = (scheduler.take_changed(), &mut scheduler.tally);
@@ -157,7 +157,7 @@ impl Loaded {
             }
             let job = Job { limits: tally.limits, progress: tally.progress.clone(), ..self.job.clone() };
             let tasks: Vec<_> = changed.iter().map(|task| &tally.tasks()[*task as usize]).collect();
-            self.store.put_job(&job, &tasks, ended)?;
+            self.store.put_job(&job, &tasks, machines)?;
             stored = Some(job.progress);
             for task in changed {
                 match self.results.apply(&tally.tasks()[task as usize]) {

@@ -28,7 +28,7 @@ use crate::{
 /// Of a task's arguments and variables together.
 const MAX_COMMAND_BYTES: u64 = 100_000;
 /// The label by which bills show a lease's job.
-const LABEL: &str = "job";
+pub(super) const LABEL: &str = "job";
 /// Longer than the pool waits for an answer, seconds.
 const BID_LIFE: u32 = 120;
 

@@ -4,12 +4,12 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use alloy_primitives::B256;
 use sublet_market::amount::format_about;
-use sublet_store::JobMachine;
+use sublet_store::{JobMachine, MachineCost};
 use tokio_util::sync::DropGuard;
 
 use super::{
     exits::{Setbacks, exit_of},
-    leases::{Lease, Stage},
+    leases::{Lease, Stage, miscounted},
     loaded::Loaded,
     renter::Renter,
     scheduler::Scheduler,
@@ -49,6 +49,7 @@ impl Pool {
     /// Returns whether the job still runs or has a lease.
     pub(super) async fn pass(&mut self) -> Result<bool, EngineError> {
         let (buyer, loaded) = (Arc::clone(&self.buyer), Arc::clone(&self.loaded));
+        self.bring_back()?;
         let mut leases = self.observe()?;
         let (is_running, unspent) = loaded.with(|Scheduler { tally, .. }| {
             (tally.progress.is_running(), tally.limits.budget.saturating_sub(tally.progress.spent))
@@ -72,6 +73,16 @@ impl Pool {
         let problem = Box::pin(self.grow(&mut renter, &mut offers, leases.is_empty())).await;
         *loaded.problem.lock() = problem.unwrap_or_else(|error| Some(error.to_string()));
         Ok(true)
+    }
+
+    /// Takes the cost of leases out of the job's record again, if a reorganisation has reverted their end.
+    fn bring_back(&self) -> Result<(), EngineError> {
+        let all = miscounted(self.buyer.core())?.into_iter().map(|(_, machine)| machine);
+        let mut own: Vec<_> = all.filter(|it| it.job == self.loaded.job.id).collect();
+        let costs: Vec<_> = own.iter_mut().filter_map(|it| it.cost.take()).map(|cost| cost.0).collect();
+        self.loaded.change_with(&own, |Scheduler { tally, .. }| {
+            tally.progress.spent = costs.into_iter().fold(tally.progress.spent, u128::saturating_sub);
+        })
     }
 
     /// Brings the scheduler's machines and the leases into line, and returns the leases that are not over.
@@ -106,9 +117,9 @@ impl Pool {
         }
         let (ended, costs): (Vec<_>, Vec<_>) = leases
             .extract_if(.., |it| it.stage == Stage::Over)
-            .map(|it| (it.machine.lease, it.spent))
+            .map(|it| (JobMachine { cost: Some(MachineCost(it.spent)), ..it.machine }, it.spent))
             .unzip();
-        loaded.change_and_forget(&ended, |Scheduler { tally, .. }| {
+        loaded.change_with(&ended, |Scheduler { tally, .. }| {
             tally.progress.spent = costs.into_iter().fold(tally.progress.spent, u128::saturating_add);
         })?;
         Ok(leases)

@@ -13,7 +13,7 @@ use sublet_runtime::{JobEnd, Jobs, Runner};
 use sublet_store::{Job, JobMachine};
 use tokio_util::sync::CancellationToken;
 
-use super::{error::JobError, loaded::Loaded, pool::Pool, results};
+use super::{error::JobError, leases::miscounted, loaded::Loaded, pool::Pool, results};
 use crate::{EngineError, buyer::Buyer};
 
 const PASS_INTERVAL: Duration = Duration::from_secs(1);
@@ -61,6 +61,7 @@ impl Reconciler {
                 names.insert(job.name);
             }
         }
+        names.extend(miscounted(self.buyer.core())?.into_iter().map(|(name, _)| name));
         Ok(names)
     }
 
