@@ -54,6 +54,7 @@ use crate::{
     limits::{MAX_BID_LIFE_SECONDS, MAX_OFFER_LIFE_SECONDS},
     message::OrderMessage,
     orders::Offer,
+    reserved::PRIVATE_SERIES,
     rule::{Maker, MatchContext},
     signature::{OrderSignature, Signed},
 };
@@ -258,8 +259,8 @@ impl Book {
         self.operators.contains(&(maker, key))
     }
 
-    /// Fails for an order that does not count whoever its maker is: one that is known, or has expired. Worth a look
-    /// before anybody is asked about the maker.
+    /// Fails for an order that does not count whoever its maker is: one that is known, private, or has expired. Worth a
+    /// look before anybody is asked about the maker.
     ///
     /// # Errors
     /// Why it does not count.
@@ -269,7 +270,9 @@ impl Book {
         digest: &B256,
         now: u64,
     ) -> Result<(), Ignored> {
-        if self.contains(digest) {
+        // An offer for one redemption is of use to nobody else, though its holder could pass it on.
+        let is_private = matches!(message, OrderMessage::Offer(it) if it.order.series == PRIVATE_SERIES);
+        if is_private || self.contains(digest) {
             return Err(Ignored::Known);
         }
         self.check_time(message, now)

@@ -32,9 +32,16 @@ pub const PRIVATE_SERIES: u64 = u64::MAX;
 /// Seconds that a lease leaves of its reservation when it is asked for: the redemption and the settlement take them.
 const START_MARGIN: u64 = 120;
 
-/// Whether a lease's rate is that of a reservation, of up to 65,536 units. What such a lease holds says nothing of its worth.
+/// The rate of a reserved lease, base units a second.
+pub fn nominal_rate(units: u32) -> u64 {
+    NOMINAL_RATE.saturating_mul(units.into())
+}
+
+/// Whether a rate could be the [`nominal_rate`] of up to 65,536 units, so that what the lease holds says nothing of its worth.
+///
+/// This is for who sees only the chain. An ordinary offer may be as cheap, so a party to the lease goes by its own record.
 pub fn is_nominal(rate: u64) -> bool {
-    (NOMINAL_RATE..=NOMINAL_RATE << 16).contains(&rate)
+    (nominal_rate(1)..=nominal_rate(1 << 16)).contains(&rate)
 }
 
 /// What a provider issues.

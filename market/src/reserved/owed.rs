@@ -1,11 +1,9 @@
 //! How much of a host its series take at a time.
 
-use serde::{Deserialize, Serialize};
-
 use crate::Resources;
 
 /// Capacity that is promised for a time.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Owed {
     /// How much.
     pub resources: Resources,

@@ -4,7 +4,7 @@
 use std::ops::ControlFlow;
 
 use alloy_primitives::{Address, B256};
-use sublet_market::{Ignored, Maker, OrderMessage, reserved::PRIVATE_SERIES};
+use sublet_market::{Ignored, Maker, OrderMessage};
 
 use super::{Core, strangers::Unanswered};
 
@@ -30,11 +30,6 @@ impl NotAdmitted {
     }
 }
 
-/// Whether it is an offer that was signed for one redemption: its holder could pass it on, and nobody else can have it.
-fn is_private(message: &OrderMessage) -> bool {
-    matches!(message, OrderMessage::Offer(signed) if signed.order.series == PRIVATE_SERIES)
-}
-
 /// [`admit_checked`] where the chain need not be asked: its maker is known here, and so is who signs for it.
 /// Otherwise the order comes back.
 pub fn admit_at_once(
@@ -46,7 +41,7 @@ pub fn admit_at_once(
     let (maker, now) = (message.maker(), core.now());
     let mut book = core.market.book();
     let sure = |account: &Maker| signer == maker || account.free == 0 || book.is_operator(maker, signer);
-    if is_private(&message) || !book.maker(&maker).is_some_and(sure) {
+    if !book.maker(&maker).is_some_and(sure) {
         return ControlFlow::Continue(message);
     }
     ControlFlow::Break(book.insert_checked(message, digest, signer, now).map(drop).map_err(NotAdmitted::from))
@@ -68,9 +63,6 @@ pub async fn admit_checked(
     digest: B256,
     signer: Address,
 ) -> Result<(), NotAdmitted> {
-    if is_private(&message) {
-        return Err(Ignored::Known.into());
-    }
     let maker = message.maker();
     core.market.book().check_without_maker(&message, &digest, core.now())?;
     let known = core.market.book().maker(&maker).copied();

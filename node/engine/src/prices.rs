@@ -86,11 +86,11 @@ impl Prices {
         if unit == sublet_market::storage::UNIT || known.iter().rev().any(|price| price.lease == *id) {
             return;
         }
-        let price_per_second = rate / u64::from(units.max(1));
-        if price_per_second <= sublet_market::reserved::NOMINAL_RATE {
+        if *rate <= sublet_market::reserved::nominal_rate(units) {
             // A reservation has paid for it.
             return;
         }
+        let price_per_second = rate / u64::from(units.max(1));
         known.push_back(Price {
             lease: *id,
             block: logged.block,

@@ -466,6 +466,12 @@ impl Promise {
         is_sublet(&self.offer.order.traits)
     }
 
+    /// Whether a reservation pays for it.
+    #[must_use]
+    pub fn is_reserved(&self) -> bool {
+        self.series == sublet_market::reserved::PRIVATE_SERIES
+    }
+
     /// Whether it is for storage, and has no machine.
     #[must_use]
     pub fn is_storage(&self) -> bool {

@@ -91,6 +91,18 @@ impl Chain {
         Ok(payments)
     }
 
+    /// Whether the tokens behind a holder's bid were refunded, at `since` (Unix seconds) or later.
+    ///
+    /// # Errors
+    /// The market has no `Reservations`, or as [`Chain::reservation_payments`].
+    pub async fn was_refunded(&self, holder: Address, bid: B256, since: u64) -> Result<bool, ChainError> {
+        let Some(first) = self.first_reservation_block(holder).await? else { return Ok(false) };
+        let refunds = Filter::new()
+            .address(self.deployment().reservations()?)
+            .event_signature(Reservations::Refunded::SIGNATURE_HASH);
+        Ok(!self.complete(&[refunds.topic1(holder.into_word()).topic2(bid)], first, since).await?.is_empty())
+    }
+
     async fn first_reservation_block(&self, account: Address) -> Result<Option<u64>, ChainError> {
         let block = self.reservations_view(Reservations::firstBlockOfCall { account }).await?;
         Ok((!block.is_zero()).then(|| block.saturating_to()))

@@ -10,6 +10,7 @@ use super::machine::starting::explained;
 use crate::{
     ask::can_ask,
     context::Context,
+    formats::MACHINE_INTERRUPTED,
     offline::{native::Native, unlock::PassphraseArgs},
     output::{note, short},
     target::Target,
@@ -76,7 +77,7 @@ async fn warn_of_notice(target: &Target, id: B256) {
     let Target::Node(client) = target else { return };
     let all = client.conditions().await.unwrap_or_default();
     if let Some(notice) =
-        all.iter().find(|one| one.kind == "machine_interrupted" && one.subject == id.to_string())
+        all.iter().find(|one| one.kind == MACHINE_INTERRUPTED && one.subject == id.to_string())
     {
         note(format_args!("warning: {}; a top-up does not prevent that", notice.what));
     }

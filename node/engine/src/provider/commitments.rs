@@ -10,10 +10,7 @@ use std::collections::BTreeMap;
 
 use alloy_primitives::{Address, B256};
 use sublet_base::phase::ProviderPhase;
-use sublet_market::{
-    Decline, DeclineCode, LeaseState, Resources,
-    reserved::{Owed, PRIVATE_SERIES},
-};
+use sublet_market::{Decline, DeclineCode, LeaseState, Resources, reserved::Owed};
 use sublet_store::{ChainLease, Promise, Store, StoreError};
 
 use crate::reservations::LockedTrades;
@@ -58,13 +55,13 @@ impl Commitments {
 
     /// What of that the holders of reservations have.
     pub(super) fn reserved(&self) -> Option<Resources> {
-        let mut reserved = self.holding().filter(|promise| promise.series == PRIVATE_SERIES);
+        let mut reserved = self.holding().filter(|promise| promise.is_reserved());
         reserved.try_fold(Resources::default(), |sum, promise| sum.checked_add(&promise.resources()))
     }
 
     /// What each of the other promises holds, for as long as its buyer can keep it.
     pub(super) fn on_demand(&self) -> impl Iterator<Item = Owed> {
-        self.holding().filter(|promise| promise.series != PRIVATE_SERIES).map(|promise| {
+        self.holding().filter(|promise| !promise.is_reserved()).map(|promise| {
             let accept = &promise.accept.order;
             let longest = u64::from(accept.activate_within) + u64::from(accept.max_duration);
             Owed { resources: promise.resources(), start: 0, end: accept.settle_by.saturating_add(longest) }

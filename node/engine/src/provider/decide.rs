@@ -186,8 +186,7 @@ fn while_active(facts: &Facts<'_>, lease: &LeaseView) -> Step {
     if facts.offline {
         return if facts.instance.is_some_and(InstanceState::is_up) { Step::Pause } else { Step::Wait };
     }
-    let is_reserved = sublet_market::reserved::is_nominal(lease.rate);
-    let claims = if !is_reserved && facts.worth.is_met(lease, facts.now, facts.params) {
+    let claims = if !facts.promise.is_reserved() && facts.worth.is_met(lease, facts.now, facts.params) {
         Step::Claim
     } else {
         Step::Wait

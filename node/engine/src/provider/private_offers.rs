@@ -14,7 +14,8 @@ use sublet_market::{
 use super::{Provider, offers::LiveOffer};
 use crate::{EngineError, error::ProviderError};
 
-/// How long one can be asked for, seconds. A lease may outlast its reservation by this, and by its machine's boot.
+/// How long one can be asked for, seconds. The Market counts a lease's longest duration from its activation, so a lease may
+/// outlast its reservation by this, its settlement and its machine's boot.
 const LIFE: u64 = 60;
 /// One with less time left is signed anew.
 const MIN_LIFE: u64 = 20;
@@ -57,7 +58,7 @@ impl Provider {
         (newest.order.valid_until >= self.core.now() + MIN_LIFE).then_some(newest)
     }
 
-    /// Signs an offer for one bid, of a lease that ends by `end`, chain time.
+    /// Signs an offer for one bid, of a lease that may run for as long as it is until `end`, chain time.
     pub(crate) async fn sign_private_offer(
         &self,
         bid: B256,

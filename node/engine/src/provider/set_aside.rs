@@ -47,6 +47,8 @@ pub(crate) struct Sent {
 #[derive(Default)]
 pub(super) struct SetAside {
     issued: Mutex<Option<Vec<Issued>>>,
+    /// What the store has under [`SENT`], once it is read. Every pass needs it.
+    sent: Mutex<Option<Vec<Sent>>>,
     /// So that an older answer never replaces a newer one.
     reading: tokio::sync::Mutex<()>,
 }
@@ -91,9 +93,24 @@ impl Provider {
         Ok(issued)
     }
 
+    fn sent(&self) -> Result<Vec<Sent>, EngineError> {
+        let mut cached = self.set_aside.sent.lock();
+        if cached.is_none() {
+            *cached = Some(self.core.store.meta(SENT)?.unwrap_or_default());
+        }
+        Ok(cached.clone().unwrap_or_default())
+    }
+
+    fn put_sent(&self, sent: &[Sent]) -> Result<(), EngineError> {
+        let mut cached = self.set_aside.sent.lock();
+        // A write that fails may have reached the disk all the same.
+        *cached = None;
+        Ok(self.core.store.put_meta(SENT, &sent)?)
+    }
+
     /// The series that were sent and are not among `issued`.
     pub(crate) fn unconfirmed(&self, issued: &[Issued]) -> Result<Vec<Sent>, EngineError> {
-        let mut sent: Vec<Sent> = self.core.store.meta(SENT)?.unwrap_or_default();
+        let mut sent = self.sent()?;
         let is_shown = |sent: &Sent| {
             issued.iter().any(|one| one.series.number > sent.after && one.series.terms == sent.terms)
         };
@@ -147,15 +164,15 @@ impl Provider {
         let new = Sent { terms: terms.clone(), after, until: self.core.now() + HOUR };
         let mut sent = self.unconfirmed(&issued)?;
         sent.push(new.clone());
-        self.core.store.put_meta(SENT, &sent)?;
+        self.put_sent(&sent)?;
         Ok(Ok(new))
     }
 
     /// Frees what was set aside for a series that the chain has refused.
     pub(crate) fn forget_series(&self, refused: &Sent) -> Result<(), EngineError> {
-        let mut sent: Vec<Sent> = self.core.store.meta(SENT)?.unwrap_or_default();
+        let mut sent = self.sent()?;
         sent.retain(|sent| sent != refused);
-        Ok(self.core.store.put_meta(SENT, &sent)?)
+        self.put_sent(&sent)
     }
 
     /// Whether a holder could have a machine of this size now.

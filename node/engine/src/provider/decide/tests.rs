@@ -1,4 +1,5 @@
 use alloy_primitives::B256;
+use sublet_market::reserved::PRIVATE_SERIES;
 use sublet_store::Arrival;
 
 use super::*;
@@ -18,7 +19,7 @@ struct Case {
     power: Power,
     ended: bool,
     offline: bool,
-    rate: u64,
+    series: u64,
 }
 
 impl Default for Case {
@@ -34,7 +35,7 @@ impl Default for Case {
             power: Power::Start,
             ended: false,
             offline: false,
-            rate: 1_000_000,
+            series: 7,
         }
     }
 }
@@ -64,7 +65,8 @@ fn step(case: Case) -> Step {
     promise.power = case.power;
     promise.give_up = case.give_up;
     promise.closing = case.closing;
-    let lease = case.state.map(|state| LeaseView { rate: case.rate, ..view(state) });
+    promise.series = case.series;
+    let lease = case.state.map(view);
     decide(&Facts {
         instance: case.instance.as_ref(),
         young: case.young,
@@ -276,8 +278,8 @@ fn pay_is_claimed_when_enough_of_it_is_older_than_the_hold() {
 #[test]
 fn the_dust_of_a_reserved_lease_is_not_claimed() {
     let (state, now) = (Some(LeaseState::Active), u64::from(FUNDED_UNTIL) - 1);
-    let at = |rate| step(Case { state, instance: RUNNING, now, rate, ..Case::default() });
-    assert_eq!([at(1), at(8), at(1_000_000)], [Step::Wait, Step::Wait, Step::Claim]);
+    let at = |series| step(Case { state, instance: RUNNING, now, series, ..Case::default() });
+    assert_eq!([at(PRIVATE_SERIES), at(7)], [Step::Wait, Step::Claim]);
 }
 
 #[test]

@@ -29,6 +29,10 @@ pub enum CredentialError {
     IssuerKeys { why: String },
     #[error("{} ({})", .0, .0.code())]
     Refused(Refusal),
+    #[error(
+        "the reservation's provider does not meet the requirement ({detail}): use another reservation, or none"
+    )]
+    Unmet { detail: String },
 }
 
 impl ServiceError for CredentialError {
@@ -42,6 +46,7 @@ impl ServiceError for CredentialError {
             | Self::IssuerKeys { .. }
             | Self::Refused(_) => Kind::Invalid,
             Self::Unknown { .. } => Kind::NotFound,
+            Self::Unmet { .. } => Kind::Refused,
         }
     }
 }

@@ -5,17 +5,18 @@
 
 use std::time::Duration;
 
-use alloy_primitives::B256;
+use alloy_primitives::{Address, B256};
 use async_trait::async_trait;
 use sublet_identity::{Credential, Expected, Reference, Refusal, credential_id};
 use sublet_infra::BidPolicy;
-use sublet_market::{DeclineCode, Offer, Quote, Rule};
+use sublet_market::{DeclineCode, Offer, Quote, Rule, TradeTerms, Traits};
 use sublet_store::{Decline, DeclineReason};
 
-use super::{Credentials, check_status};
+use super::{Credentials, check_status, error::CredentialError};
 use crate::{
     EngineError,
     buyer::{
+        NewBid,
         ask::Answer,
         hooks::{BuyerHook, Screen},
     },
@@ -34,20 +35,25 @@ fn may_meet(policy: &BidPolicy, offer: &Offer) -> bool {
 }
 
 impl Credentials {
-    /// The no that this node gives to itself where an offer's credentials do not say what the bid requires.
-    async fn lacks(&self, policy: &BidPolicy, quote: &Quote) -> Result<Option<Answer>, EngineError> {
+    /// The no that this node gives to itself where the credentials that `traits` name do not say what the bid requires.
+    async fn lacks(
+        &self,
+        policy: &BidPolicy,
+        (provider, node): (Address, B256),
+        traits: &Traits,
+    ) -> Result<Option<Answer>, EngineError> {
         if policy.require.is_empty() {
             return Ok(None);
         }
         let (mut valid, mut refused) = (Vec::new(), Vec::new());
-        for named in Reference::among(quote.offer.order.traits.iter()).take(MOST_LOOKED_AT) {
-            let asked = self.core.p2p.credential(quote.offer.order.node, named.hash);
+        for named in Reference::among(traits.iter()).take(MOST_LOOKED_AT) {
+            let asked = self.core.p2p.credential(node, named.hash);
             let bytes = match tokio::time::timeout(FETCH_LIMIT, asked).await {
                 Ok(Ok(bytes)) => bytes,
                 Ok(Err(error)) => return Ok(Some(silent(&error))),
                 Err(_) => return Ok(Some(silent(&"no answer in time"))),
             };
-            match self.judge(policy, quote, &named, bytes).await? {
+            match self.judge(policy, provider, &named, bytes).await? {
                 Ok(credential) => valid.push(credential),
                 Err(why) => refused.push(format!("; {named}: {why}")),
             }
@@ -64,7 +70,7 @@ impl Credentials {
     async fn judge(
         &self,
         policy: &BidPolicy,
-        quote: &Quote,
+        provider: Address,
         named: &Reference,
         bytes: Vec<u8>,
     ) -> Result<Result<Credential, String>, EngineError> {
@@ -73,7 +79,7 @@ impl Credentials {
         let Some(jwt) = jwt else { return Ok(Err("its provider does not show it".to_owned())) };
         let expected = Expected {
             issuers: &policy.require.issuers,
-            subject: Some(self.did_of(quote.offer.order.provider)),
+            subject: Some(self.did_of(provider)),
             now: self.core.now(),
         };
         let keys = match self.issuers.keys_for(&jwt, expected.issuers).await {
@@ -114,7 +120,20 @@ impl BuyerHook for Credentials {
     }
 
     async fn vet(&self, policy: &BidPolicy, quote: &Quote) -> Result<Option<Answer>, EngineError> {
-        self.lacks(policy, quote).await
+        let offer = &quote.offer.order;
+        self.lacks(policy, (offer.provider, offer.node), &offer.traits).await
+    }
+
+    /// Only one provider can serve a reservation, so it is judged before any tokens are redeemed. One that does not answer is
+    /// judged at the ask: only a redemption starts the hour after which it has defaulted.
+    async fn bid_terms(&self, new: &NewBid, terms: TradeTerms) -> Result<TradeTerms, EngineError> {
+        let is_judged = !new.policy.require.is_empty() && new.continues.is_none();
+        let Some(id) = new.policy.reservation.filter(|_| is_judged) else { return Ok(terms) };
+        let Some(series) = self.core.chain.series(id.series).await? else { return Ok(terms) };
+        match self.lacks(&new.policy, (series.provider, series.terms.node), &series.terms.traits).await? {
+            Some(Answer::Declined { code: LACKS, detail }) => Err(CredentialError::Unmet { detail }.into()),
+            _ => Ok(terms),
+        }
     }
 
     async fn proof_for(&self, node: B256) -> Result<Option<String>, EngineError> {

@@ -76,13 +76,15 @@ impl Holder {
     /// Buys hours out of the wallet.
     pub async fn buy(&self, Order { hours, units, seller, max_cost }: Order) -> Result<(), EngineError> {
         let _turn = self.wallet.turn().await;
-        let found = self.board.offered().await?.into_iter().find_map(|(lot, order)| {
+        let lots =
+            self.board.offered(|lot| lot.seller == seller && lot.source.series == hours.series).await?;
+        let found = lots.into_iter().find_map(|(lot, order)| {
             // An hour that has ended since the quote is neither bought nor paid.
             let wanted = lot.series.rest_of(hours, self.core.now())?;
             let has_them =
                 if seller.is_some() { Some(lot.hours) } else { lot.hours.part(wanted.from, wanted.until) };
             let cost = wanted.cost(units, lot.price);
-            let fits = lot.seller == seller && has_them == Some(wanted) && (1..=lot.units).contains(&units);
+            let fits = has_them == Some(wanted) && (1..=lot.units).contains(&units);
             // The next block may still be of the hour before.
             let allowed = hours.cost(units, lot.price).min(max_cost);
             (fits && cost <= max_cost).then_some((lot.source, wanted, order, allowed))

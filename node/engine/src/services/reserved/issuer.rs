@@ -8,7 +8,7 @@ use sublet_market::{
     Resources, Traits,
     inquiry::Reply,
     interruptible::is_interruptible,
-    limits::MAX_DURATION_SECONDS,
+    limits::{MAX_DURATION_SECONDS, MIN_DURATION_SECONDS},
     reserved::{ANSWER_WITHIN, Holding, MAX_HOURS, Redemption, Series, SeriesTerms},
     traits::SPOT,
 };
@@ -30,6 +30,8 @@ const ANSWER_AFTER: u64 = 30;
 const ANSWER_STARTING_AFTER: u64 = 600;
 /// Hours that make a claim worth its gas, before the series has ended.
 const CLAIM_HOURS: u16 = 24;
+/// Leases read in one call.
+const LEASES_AT_ONCE: usize = 100;
 
 /// What an operator wants to issue. Amounts are base units.
 #[derive(Debug, Clone)]
@@ -171,8 +173,12 @@ impl Issuer {
         if !redemption.answered && self.core.now() > redemption.made_at + ANSWER_WITHIN / 2 {
             return Ok(Reply::NotNow("the provider has not answered this redemption on chain".to_owned()));
         }
+        let end = terms.time_of(redemption.id.until);
+        if end < self.core.now() + u64::from(MIN_DURATION_SECONDS) {
+            return Ok(Reply::NotNow("the reservation has no time left for the shortest lease".to_owned()));
+        }
         let what = (terms.unit, redemption.units, terms.traits.clone());
-        let offer = self.provider.sign_private_offer(bid, what, terms.time_of(redemption.id.until)).await?;
+        let offer = self.provider.sign_private_offer(bid, what, end).await?;
         Ok(Reply::Offer(Box::new(offer)))
     }
 
@@ -192,7 +198,7 @@ impl Issuer {
             return Ok(());
         }
         let issued = self.provider.read_issued().await?;
-        for redemption in self.core.chain.redemptions_of(self.core.account.maker()).await? {
+        for redemption in self.unserved(&issued).await? {
             let Some(series) = series_of(&issued, &redemption) else { continue };
             if let Err(error) = self.answer(&redemption, series).await {
                 tracing::warn!(bid = %redemption.bid, %error, "cannot answer a redemption; trying again");
@@ -206,12 +212,25 @@ impl Issuer {
         Ok(())
     }
 
+    /// The redemptions of this node's series that have neither an answer nor a lease that became active.
+    async fn unserved(&self, issued: &[Issued]) -> Result<Vec<Redemption>, EngineError> {
+        let (chain, now) = (&self.core.chain, self.core.now());
+        let mut open = chain.redemptions_of(self.core.account.maker()).await?;
+        open.retain(|it| !it.answered && now >= it.made_at + ANSWER_AFTER && series_of(issued, it).is_some());
+        let mut unserved = Vec::new();
+        for some in open.chunks(LEASES_AT_ONCE) {
+            let leases = chain.leases(some.iter().map(|it| it.bid).collect()).await?;
+            unserved
+                .extend(some.iter().zip(leases).filter(|(_, lease)| lease.max_end == 0).map(|(it, _)| *it));
+        }
+        Ok(unserved)
+    }
+
     /// Says on chain that the capacity is ready, if it is. Where that is too late, refunds the holder, whose node may be off.
     async fn answer(&self, redemption: &Redemption, series: &Series) -> Result<(), EngineError> {
         let (core, Redemption { bid, id, .. }, now) = (&self.core, *redemption, self.core.now());
         let is_starting = core.store.get::<Promise>(bid.as_slice())?.is_some_and(|it| it.holds_capacity());
-        let due = redemption.made_at + if is_starting { ANSWER_STARTING_AFTER } else { ANSWER_AFTER };
-        if redemption.answered || now < due || core.chain.lease(bid).await?.max_end != 0 {
+        if is_starting && now < redemption.made_at + ANSWER_STARTING_AFTER {
             return Ok(());
         }
         let size = series.terms.unit.checked_mul(redemption.units).unwrap_or(series.terms.unit);

@@ -1,6 +1,7 @@
 //! Reserved capacity: issued by providers, held, traded and redeemed by buyers.
 //!
-//! The chain lists an account's series, tokens and redemptions. The store has only a holder's sales, and the series that it has chosen.
+//! The chain lists an account's series, tokens and redemptions. The store has only a holder's sales, the series that it has
+//! chosen, and the redemptions whose refund it would report.
 
 mod board;
 mod error;
@@ -8,6 +9,7 @@ mod holder;
 mod holdings;
 mod issuer;
 mod redeemer;
+mod refunds;
 mod wallet;
 
 use std::sync::Arc;

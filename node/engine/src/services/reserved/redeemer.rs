@@ -13,7 +13,7 @@ use sublet_chain::{Call, ReservationCall};
 use sublet_market::{
     DEFAULT_ACTIVATE_WITHIN, TradeTerms,
     inquiry::{Inquiry, Reply},
-    reserved::NOMINAL_RATE,
+    reserved::nominal_rate,
 };
 use sublet_runtime::Runner;
 use sublet_store::Purchase;
@@ -23,13 +23,13 @@ use tokio_util::sync::CancellationToken;
 use super::{
     ReservationError,
     holdings::{self, Held, Step, Use},
+    refunds,
     wallet::Wallet,
 };
 use crate::{
     Core, EngineError,
     buyer::{Buyer, NewBid, ask::ASK_LIMIT, hooks::BuyerHook},
     error::LeaseError,
-    incidents::RESERVATION_REFUNDED,
     moves::inquire,
 };
 
@@ -88,7 +88,8 @@ impl Redeemer {
         drop(core.turns.next().await);
         let turn = self.wallet.turn().await;
         let (purchases, uses) = self.conclude_uses().await?;
-        if !purchases.is_empty() || !uses.is_empty() {
+        let may_be_refunded = refunds::find_missed(core, &uses).await?;
+        if may_be_refunded || !purchases.is_empty() || !uses.is_empty() {
             self.is_idle.store(false, Ordering::SeqCst);
         }
         let mut redeemed = Vec::new();
@@ -119,6 +120,7 @@ impl Redeemer {
     pub(super) async fn conclude_uses(&self) -> Result<(Vec<Purchase>, Vec<Use>), EngineError> {
         let purchases = holdings::purchases(&self.core)?;
         let uses = holdings::uses(&self.core, &purchases).await?;
+        refunds::observe(&self.core, &uses)?;
         for one in &uses {
             if let Err(error) = self.conclude(one).await {
                 tracing::warn!(bid = %one.redemption.bid, step = ?one.step, %error, "cannot end a redemption; trying again");
@@ -133,16 +135,7 @@ impl Redeemer {
             Step::Wait => return Ok(()),
             Step::Refund => {
                 self.wallet.send(ReservationCall::Refund { bid }).await?;
-                let what = format!(
-                    "the reservation {} was not honoured, and its price is back in the wallet",
-                    one.redemption.id
-                );
-                return Ok(self.core.raise(
-                    RESERVATION_REFUNDED,
-                    bid,
-                    what,
-                    "rent another machine".to_owned(),
-                )?);
+                return refunds::report(&self.core, bid, one.redemption.id);
             }
             Step::Cancel => {
                 // Another node of this account may have made it.
@@ -161,6 +154,7 @@ impl Redeemer {
         };
         let (units, bid) = (purchase.spec.units, Box::new(purchase.bid.order.clone()));
         holdings::choose(&self.core, id.series)?;
+        refunds::expect(&self.core, purchase.id, id)?;
         self.wallet.send(ReservationCall::Redeem { id, units, bid }).await?;
         Ok(())
     }
@@ -173,7 +167,7 @@ impl Redeemer {
         let inquiry = Inquiry::ReservedOffer { bid };
         Ok(match tokio::time::timeout(ASK_LIMIT, inquire(core, node, bid, &inquiry)).await {
             Ok(Ok((Reply::Offer(offer), _))) => {
-                let rate = NOMINAL_RATE * u64::from(purchase.spec.units);
+                let rate = nominal_rate(purchase.spec.units);
                 buyer.take_quote(node, bid, *offer, rate).await.err().map(|no| no.detail)
             }
             Ok(Ok((refusal, _))) => Some(refusal.to_string()),
@@ -222,7 +216,7 @@ impl BuyerHook for Redeemer {
         }
         self.wake.notify_one();
         Ok(TradeTerms {
-            max_rate: NOMINAL_RATE * u64::from(terms.units),
+            max_rate: nominal_rate(terms.units),
             min_bond: None,
             min_points: 0,
             duration: terms.duration.min(left),
