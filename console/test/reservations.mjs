@@ -99,6 +99,24 @@ const trading = [
     await held.getByRole('heading', { name: /:0-1$/ }).waitFor();
   }],
 
+  ['reservations: a gift is used only by its own “Start a machine”', async ({ context, base }) => {
+    const page = await context.newPage();
+    await page.route('**/v1/reservations', async (route) => {
+      const held = await (await route.fetch()).json();
+      await route.fulfill({ json: held.map((one) => ({ ...one, chosen: false })) });
+    });
+    await page.goto(`${base}/#/reservations`);
+    const start = page.getByRole('link', { name: 'Start a machine' });
+    const link = await start.getAttribute('href');
+    await start.click();
+    await page.getByLabel('10 minutes').check();
+    await page.getByTestId('summary').getByText('Only gas').waitFor();
+    await page.goto(`${base}/${link.replace(/&reservation=.*/, '')}`);
+    await page.reload();
+    await page.getByTestId('summary').getByText('this node has not bought it').waitFor();
+    await page.close();
+  }],
+
   ['reservations: the form uses one by default, and the machine’s price is “reserved”', async ({ page, check }) => {
     await go(page, 'Reservations');
     await page.getByRole('link', { name: 'Start a machine' }).click();
@@ -121,6 +139,21 @@ const trading = [
     await page.getByTestId('reservation').getByRole('link', { name: 'prepaid' }).click();
     await press(page, 'End the lease');
     await page.getByText('can be used or sold again').waitFor();
+    await confirm(page, 'End the lease');
+    await page.getByTestId('reason').waitFor();
+  }],
+
+  ['reservations: a kept disk is rented again with the same one', async ({ page }) => {
+    await press(page, 'Rent it again');
+    const dialog = page.getByRole('dialog');
+    await dialog.getByText('is not used: it has time only for').waitFor();
+    await dialog.getByLabel('10 minutes').check();
+    await dialog.getByTestId('price').getByText('reserved').waitFor();
+    const [request] = await Promise.all([page.waitForRequest('**/revive'), dialog.getByRole('button', { name: /^Pay/ }).click()]);
+    assert.deepEqual(request.postDataJSON(), { duration: 600 });
+    await page.getByTestId('paid-until').waitFor({ timeout: 60_000 });
+    await page.getByTestId('cost').getByText('reserved').waitFor();
+    await press(page, 'End the lease');
     await confirm(page, 'End the lease');
     await page.getByTestId('reason').waitFor();
   }],

@@ -106,9 +106,10 @@ export class Order {
   readonly criteria: Criteria = $derived({ ...this.#anySize, size: this.size });
   readonly traits = $derived(traitsOf(this.criteria));
 
-  /** The reservations that have this machine, whether or not they can pay for it now. */
-  readonly candidates = $derived(withMachine(this.held, this.criteria));
+  /** The reservation that the form's link names. That chooses it, even if it was a gift. */
   readonly #linked = route.query.get('reservation');
+  /** The reservations that have this machine, whether or not they can pay for it now. */
+  readonly candidates = $derived(withMachine(this.held.map((one) => (one.id === this.#linked ? { ...one, chosen: true } : one)), this.criteria));
   /** The one that can pay. That of the form's link comes first. */
   readonly reservation: ReservationInfo | undefined = $derived.by(() => {
     const usable = this.candidates.filter((one) => !whyNot(one, this.duration));

@@ -126,7 +126,7 @@ export const sum = (amounts: bigint[]): bigint => amounts.reduce((all, one) => a
 
 /** What the active ones of some leases cost together, in base units a second. Reserved ones are paid already. */
 export const totalRate = (leases: Lease[]): bigint =>
-  sum(leases.filter(({ state, rate }) => state === 'active' && !isReserved(rate)).map(({ rate }) => BigInt(rate)));
+  sum(leases.filter((lease) => lease.state === 'active' && !isReserved(lease)).map(({ rate }) => BigInt(rate)));
 
 /** The uptime that an offer promises, in percent. Its trait may go on with further terms: `99.5/1d/10m`. */
 export function promisedUptime(offer: Offer): number | undefined {

@@ -2,7 +2,7 @@
 
 import { time } from './format';
 import { t } from './texts';
-import type { SeriesInfo } from './types';
+import type { Lease, SeriesInfo } from './types';
 
 export const HOUR = 3600;
 /** The shortest lease, seconds. */
@@ -17,7 +17,10 @@ interface Hours {
   end: number;
 }
 
-export const isReserved = (rate: string | bigint): boolean => BigInt(rate) === NOMINAL_RATE;
+/** Whether a rate could be that of a reservation, of up to 65,536 units. Events say no more of a bid or lease. */
+export const isNominal = (rate: string): boolean => BigInt(rate) >= NOMINAL_RATE && BigInt(rate) <= NOMINAL_RATE << 16n;
+
+export const isReserved = (lease: Lease): boolean => lease.reserved ?? isNominal(lease.rate);
 
 /** Whether a message of the node says that the market lacks the contract. Its code is that of any chain error. */
 export const lacksContract = (problem: string): boolean => /has no \S+ contract/.test(problem);

@@ -17,7 +17,7 @@
 
   let { lease }: { lease: Lease } = $props();
   const texts = t.machine;
-  const isPrepaid = $derived(isReserved(lease.rate));
+  const isPrepaid = $derived(isReserved(lease));
   const mine = $derived(lease.role !== 'provider');
 </script>
 

@@ -2,13 +2,15 @@
   // Rents the kept disk of an ended lease again, as `sublet lease revive` does.
   import { money } from '../launch/funds';
   import { covers, forRent } from '../launch/offers';
-  import { post } from '../lib/api';
+  import { whyNot } from '../launch/reserved';
+  import { get, post } from '../lib/api';
   import { topRate } from '../lib/market';
   import { node } from '../lib/node.svelte';
-  import { isReserved } from '../lib/reservations';
+  import { NOMINAL_RATE, isReserved } from '../lib/reservations';
   import { t } from '../lib/texts';
-  import type { Bid } from '../lib/types';
+  import type { Bid, ReservationInfo } from '../lib/types';
   import Ask from '../parts/Ask.svelte';
+  import Notice from '../ui/Notice.svelte';
   import { showBid } from './actions';
   import Purchase from './Purchase.svelte';
   import Time from './Time.svelte';
@@ -17,19 +19,40 @@
   const bid = $derived(node.bids.find((one) => one.id === id));
   const lease = $derived(node.leases.find((one) => one.id === id));
   const before = $derived(BigInt(bid?.max_rate ?? lease?.rate ?? 0));
-  // No reservation pays for a kept disk, so after one the provider's own offers set the price.
+  // Where its reservation cannot pay again, the provider's own offers set the price.
   const offers = $derived(forRent(node.offers ?? []).filter(({ provider, unit }) => provider === lease?.provider && (!bid || covers(unit, bid.unit))));
-  const rate = $derived(isReserved(before) ? topRate(offers).top : before);
+  const wasReserved = $derived(!!lease && isReserved(lease));
   let seconds = $state(3600);
 
-  const revive = (duration: number) => async () => {
-    showBid(await post<Bid>(`/v1/leases/${id}/revive`, { duration, max_rate: String(rate) }));
+  let held = $state.raw<ReservationInfo | undefined>();
+  let isRead = $state(false);
+  $effect(() => {
+    if (!wasReserved) return;
+    void Promise.all([get<Bid>(`/v1/bids/${id}`), get<ReservationInfo[]>('/v1/reservations')])
+      .then(([{ reservation }, all]) => (held = all.find((one) => one.id === reservation)), () => undefined)
+      .finally(() => (isRead = true));
+  });
+  const why = $derived(held ? whyNot(held, seconds) : '');
+  const paying = $derived(why ? undefined : held);
+  const rate = $derived(paying ? NOMINAL_RATE * BigInt(bid?.units ?? 1) : wasReserved ? topRate(offers).top : before);
+
+  /** Without a rate, the node uses the reservation again. */
+  const revive = (duration: number, maxRate?: bigint) => async () => {
+    showBid(await post<Bid>(`/v1/leases/${id}/revive`, { duration, max_rate: maxRate?.toString() }));
     close();
   };
 </script>
 
 <Ask title={t.machine.revive} {close}>
-  <p>{t.machine.reviveText(money(rate * 3600n))}</p>
+  <p>{paying ? t.machine.reviveReserved(paying.id) : t.machine.reviveText(money(rate * 3600n))}</p>
   <Time bind:seconds />
-  <Purchase label={t.launch.summary.total} cost={rate * BigInt(seconds)} action={t.machine.pay} run={revive(seconds)} />
+  {#if held && why}<Notice kind="info" text={t.reservations.launch.notUsed(held.id, why)} />{/if}
+  <Purchase
+    label={t.launch.summary.total}
+    cost={rate * BigInt(seconds)}
+    isReserved={!!paying}
+    action={t.machine.pay}
+    disabled={wasReserved && !isRead}
+    run={revive(seconds, paying ? undefined : rate)}
+  />
 </Ask>

@@ -36,7 +36,7 @@
   const coming = $derived(pending(node.bids, node.leases));
   const paying = $derived(bought(node.leases).filter(isOpen));
   const perSecond = $derived(totalRate(paying));
-  const idleHint = $derived(paying.some(({ rate }) => isReserved(rate)) ? t.reservations.onlyReserved : t.overview.nothingRuns);
+  const idleHint = $derived(paying.some(isReserved) ? t.reservations.onlyReserved : t.overview.nothingRuns);
   const locked = $derived(sum(paying.map((lease) => held(lease, node.now))));
   const free = $derived(BigInt(wallet?.free ?? 0));
   const reserved = $derived(BigInt(wallet?.reserved ?? 0));

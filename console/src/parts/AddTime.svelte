@@ -32,7 +32,7 @@
       label={t.machine.topUpUntil(time(lease.funded_until + seconds))}
       cost={BigInt(lease.rate) * BigInt(seconds)}
       missing={lease.granted ? 0n : undefined}
-      isReserved={isReserved(lease.rate)}
+      isReserved={isReserved(lease)}
       action={t.machine.pay}
       run={topUp(seconds)}
     />

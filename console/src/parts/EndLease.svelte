@@ -15,7 +15,7 @@
   const text = (cost: EndCost) => {
     if (way === 'reject') return t.machine.rejectText(money(cost.burned), money(cost.penalty), money(cost.to_buyer));
     if (lease?.role === 'provider') return t.machine.giveUpText(money(cost.bond_lost), money(cost.unpaid));
-    if (lease && isReserved(lease.rate)) return t.reservations.closeText;
+    if (lease && isReserved(lease)) return t.reservations.closeText;
     if (lease?.started_at && cost.to_buyer === '0') return t.machine.closeLate;
     return cost.to_buyer === '0' ? t.machine.closeEarly : t.machine.closeText(money(cost.to_buyer));
   };

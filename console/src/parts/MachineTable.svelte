@@ -5,7 +5,7 @@
   import { duration, hourly, short, size } from '../lib/format';
   import { cost, isOpen } from '../lib/market';
   import { node } from '../lib/node.svelte';
-  import { isReserved } from '../lib/reservations';
+  import { isNominal, isReserved } from '../lib/reservations';
   import { t } from '../lib/texts';
   import type { Bid, Lease } from '../lib/types';
   import { watching } from '../lib/watching';
@@ -33,7 +33,7 @@
   const MAX_ADDRESSES = 2;
 
   let limit = $state(PAGE);
-  const rate = (base: string) => (isReserved(base) ? t.reservations.reserved : `${hourly(base)} ${node.status?.symbol}${t.perHour}`);
+  const rate = (base: string, reserved = isNominal(base)) => (reserved ? t.reservations.reserved : `${hourly(base)} ${node.status?.symbol}${t.perHour}`);
 
   $effect(() => watching(EVERY_MS, () => void node.readDetails().catch(() => undefined)));
 </script>
@@ -105,8 +105,8 @@
             {#if lease.ended}<span class="soft nowrap">{t.machines.ran(duration(lease.metered_seconds))}</span>{/if}
           </td>
           <td class="number">
-            {#if !isReserved(lease.rate)}<b><Amount base={cost(lease, node.now)} /></b>{/if}
-            <small class="soft">{rate(lease.rate)}</small>
+            {#if !isReserved(lease)}<b><Amount base={cost(lease, node.now)} /></b>{/if}
+            <small class="soft">{rate(lease.rate, isReserved(lease))}</small>
           </td>
         </tr>
         {#if !quiet && isOpen(lease) && (lease.warning || lease.trouble)}

@@ -83,6 +83,7 @@ export const machine = {
       `This is for a machine that does not work. ${burned} is burned, ${penalty} is taken from your balance, and ${back} comes back. The provider loses reputation.`,
     revive: 'Rent it again',
     reviveText: (price: string): string => `The same provider starts a machine with the disk that it has kept, for at most ${price} an hour.`,
+    reviveReserved: (id: string): string => `The same provider starts a machine with the disk that it has kept. Reservation ${id} pays for it.`,
     manage: {
       power: 'Power',
       powerHint: 'A machine that is off keeps its disk, and is still billed.',

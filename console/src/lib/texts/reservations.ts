@@ -102,12 +102,12 @@ export const reservations = {
     launch: {
       use: (id: string): string => `Use reservation ${id}`,
       total: 'Only gas',
-      terms: (end: string): string => `The reservation pays for the machine. Its lease ends by ${end}; migrate the machine before then to keep it.`,
+      terms: (end: string): string => `The reservation pays for the machine. Its lease can be extended until about ${end}; migrate the machine before then to keep it.`,
       renews: 'The node extends the lease until the reservation ends.',
       notUsed: (id: string, why: string): string => `Reservation ${id} is not used: ${why}.`,
       notNow: (span: string): string => `it is for ${span}`,
       taken: 'none of its units is free',
-      notChosen: 'this node has not bought it, and anybody can send one. Use it once from the command line',
+      notChosen: 'this node has not bought it, and anybody can send one. To use it, start the machine from the Reservations page',
       tooShort: (left: string): string => `it has time only for ${left}`,
     },
     series: {
