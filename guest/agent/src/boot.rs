@@ -2,7 +2,7 @@
 
 use std::{fmt::Display, fs::File, io::Read as _, path::Path};
 
-use sublet_attestation::{Digest, Launch, Trust, emulated};
+use sublet_attestation::{Digest, Launch, MinimumTcb, Trust, emulated};
 
 use crate::{attester::Attester, error::Error};
 
@@ -60,7 +60,7 @@ impl Boot {
 
     /// What the guest demands of a key record's report, beside the launch document's own minimum TCB.
     pub(crate) fn trust(&self) -> Trust {
-        Trust { emulated: self.attester.is_emulated(), ..Trust::default() }
+        Trust { emulated: self.attester.is_emulated(), min_tcb: MinimumTcb::NONE }
     }
 }
 

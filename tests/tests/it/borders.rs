@@ -10,8 +10,8 @@ use std::{
 /// Each floor may use the ones above it in this list, and of its own only what [`BESIDE`] names. What is alone on its
 /// floor is named alone.
 const FLOORS: [&[&str]; 11] = [
-    &["sublet-market", "sublet-identity"],
-    &["sublet-base", "sublet-contracts", "sublet-cloud-aws", "sublet-infra"],
+    &["sublet-market", "sublet-identity", "sublet-attestation"],
+    &["sublet-base", "sublet-contracts", "sublet-cloud-aws", "sublet-infra", "sublet-guest"],
     &["sublet-adapter", "sublet-signer-kms"],
     &["sublet-adapter-hypervisor", "sublet-adapter-aws", "sublet-adapter-incus"],
     &["sublet-keys", "sublet-chain", "sublet-p2p", "sublet-store", "sublet-backup"],
@@ -29,8 +29,10 @@ const BESIDE: [(&str, &str); 3] =
 
 /// What may use no more than this: the API's shapes stay free of the store and the engines, and nobody but
 /// the binary and the tests knows a backend or the clouds' SDKs.
-const NARROW: [(&str, &[&str]); 6] = [
+const NARROW: [(&str, &[&str]); 8] = [
     ("sublet-identity", &[]),
+    ("sublet-attestation", &[]),
+    ("sublet-guest", &["sublet-attestation"]),
     ("sublet-infra", &["sublet-identity", "sublet-market"]),
     ("sublet-api", &["sublet-base", "sublet-identity", "sublet-infra", "sublet-market"]),
     ("sublet-p2p", &["sublet-base", "sublet-market"]),
@@ -39,9 +41,10 @@ const NARROW: [(&str, &[&str]); 6] = [
 ];
 
 /// What starts programs by itself: the function that keeps secrets from them; the machine and its keeper, which get
-/// less still; and whoever starts nodes: they get what users give to theirs.
-const SPAWNERS: [&str; 6] = [
+/// less still; whoever starts nodes: they get what users give to theirs; and the agent inside a guest.
+const SPAWNERS: [&str; 7] = [
     "node/base/src/child.rs",
+    "guest/agent/",
     "provider-adapters/hypervisor/src/qemu.rs",
     "provider-adapters/hypervisor/src/launch.rs",
     "provider-adapters/hypervisor/src/keeper.rs",
