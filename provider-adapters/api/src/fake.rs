@@ -19,6 +19,7 @@ use crate::{
     adapter::connect_ssh,
     backend::{Backend, Capabilities, KeptDisks},
     conformance::OWNER,
+    support::check_not_confidential,
 };
 
 /// The image that a fake host has unless told otherwise.
@@ -39,6 +40,7 @@ struct Host {
     started: u64,
     fail_provision: VecDeque<AdapterError>,
     fail_check: Option<AdapterError>,
+    allows_confidential: bool,
 }
 
 #[derive(Debug)]
@@ -63,6 +65,7 @@ impl FakeHost {
             started: 0,
             fail_provision: VecDeque::new(),
             fail_check: None,
+            allows_confidential: false,
         };
         Self { inner: Arc::new(Mutex::new(host)) }
     }
@@ -83,6 +86,11 @@ impl FakeHost {
     /// Makes `check` fail until called with `None`.
     pub fn fail_check(&self, error: Option<AdapterError>) {
         self.lock().fail_check = error;
+    }
+
+    /// Accepts manifests with a launch document from now on. Their machines are like any other, and have no agent.
+    pub fn allow_confidential(&self) {
+        self.lock().allows_confidential = true;
     }
 
     /// How many times a machine was started (again).
@@ -132,6 +140,9 @@ impl FakeAdapter {
 
 impl Host {
     fn validate(&self, unit: Resources, units: u32, manifest: &Manifest) -> Result<Resources, AdapterError> {
+        if !self.allows_confidential {
+            check_not_confidential(manifest)?;
+        }
         if unit.gpus != 0 {
             return Err(AdapterError::permanent("the fake adapter has no gpus", "ask for gpus = 0"));
         }

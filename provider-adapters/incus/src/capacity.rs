@@ -2,7 +2,7 @@
 
 use sublet_adapter::{
     AdapterError,
-    support::{check_manifest, resources_text as text},
+    support::{check_manifest, check_not_confidential, resources_text as text},
 };
 use sublet_market::{Manifest, Resources, Spec};
 
@@ -30,6 +30,7 @@ pub(crate) fn fit<'a>(
     manifest.check().map_err(|error| {
         AdapterError::permanent(format!("the manifest is not well-formed: {error}"), "correct the manifest")
     })?;
+    check_not_confidential(manifest)?;
     let image = config.images.get(&manifest.image).ok_or_else(|| {
         let names: Vec<_> = config.images.keys().map(String::as_str).collect();
         let problem = format!("there is no image {:?} here", manifest.image);

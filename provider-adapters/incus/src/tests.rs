@@ -123,6 +123,18 @@ async fn a_virtual_machine_gets_what_its_image_requires() {
 }
 
 #[tokio::test]
+async fn a_launch_document_is_refused() {
+    let (adapter, _dir) = with_images("lxc | qemu", json!({}));
+    let key = sublet_adapter::support::HostKey::generate().unwrap().public_line().unwrap();
+    let document = sublet_market::manifest::MachineFile { content: "{}".into(), mode: 0o644 };
+    let files = [("/etc/sublet/launch.json".to_owned(), document)].into();
+    let manifest =
+        Manifest { image: VM.into(), ssh_authorized_keys: vec![key], files, ..Manifest::default() };
+    let refused = capacity::fit(&adapter.config, adapter.images().await.unwrap(), &size(4), 1, &manifest);
+    assert!(refused.unwrap_err().remedy().contains("tee=sev-snp"));
+}
+
+#[tokio::test]
 async fn a_machine_that_is_renamed_while_it_is_listed_is_not_missed() {
     for (renames, is_found) in [(0, true), (2, true), (usize::MAX, false)] {
         let mut names = std::iter::repeat_n("stale", renames);

@@ -12,7 +12,7 @@ mod text;
 pub use connect::connect;
 pub use hostkey::{HostKey, random_bytes};
 pub use locks::{LeaseGuard, LeaseLocks};
-pub use manifest::check_manifest;
+pub use manifest::{check_manifest, check_not_confidential};
 pub use policy::{BLOCKED_PORTS, NOT_PUBLIC};
 pub use ready::ssh_greeting;
 pub use room::check_room;
