@@ -7,6 +7,7 @@ What is added to moto:
   - ClientToken: a repetition answers with the first call's instances, other arguments are an
     IdempotentParameterMismatch, and the token of a terminated instance is spent;
   - images, types and key pairs must exist; tokens, tags, user data and volume sizes keep EC2's limits;
+  - CpuOptions.AmdSevSnp is refused for types without it, in a dry run too;
   - instances are pending, stopping and shutting-down for a moment (STRICT_EC2_TRANSITION_MS), a new one is not seen at
     once (STRICT_EC2_HIDDEN_MS), and only a stopped one can be started;
   - a start sets a later launch time; DescribeInstances answers in small pages (STRICT_EC2_PAGE);
@@ -154,6 +155,24 @@ def run_instances(self, image_id, count, user_data, security_group_names, **argu
 
 
 models.InstanceBackend.run_instances = run_instances
+
+# None of moto's types in the tests' region has SEV-SNP.
+models.INSTANCE_TYPE_OFFERINGS["region"]["eu-north-1"].append({"InstanceType": "m6a.large", "Location": "eu-north-1"})
+
+moto_answer_run_instances = responses.InstanceResponse.run_instances
+
+
+def answer_run_instances(self):
+    """moto does not read CpuOptions."""
+    if self._get_param("CpuOptions.AmdSevSnp") == "enabled":
+        name = self._get_param("InstanceType")
+        (info,) = self.ec2_backend.describe_instance_types([name])
+        if "amd-sev-snp" not in info["ProcessorInfo"].get("SupportedFeatures", []):
+            raise error("UnsupportedOperation", f"The instance type {name} does not support AMD SEV-SNP.")
+    return moto_answer_run_instances(self)
+
+
+responses.InstanceResponse.run_instances = answer_run_instances
 
 
 # --- states take time

@@ -43,6 +43,15 @@ impl Aws {
         Ok(Self { regions: places.map(|place| Region::new(place, owner, Arc::clone(&spending))).collect() })
     }
 
+    /// Launches new instances with AMD SEV-SNP, or without. [`Backend::check`] then refuses types that lack it.
+    ///
+    /// EC2 sets no host data and measures no kernel, so buyers cannot attest these machines, and offers get no `tee` trait.
+    #[must_use]
+    pub fn with_sev_snp(mut self, enabled: bool) -> Self {
+        self.regions.iter_mut().for_each(|region| region.ec2.sev_snp = enabled);
+        self
+    }
+
     /// What `[provider.aws.selling]` would offer now, in all regions.
     ///
     /// # Errors

@@ -33,6 +33,7 @@ pub(crate) fn fit<'a>(
     manifest.check().map_err(|error| {
         AdapterError::permanent(format!("the manifest is not well-formed: {error}"), "correct the manifest")
     })?;
+    support::check_not_confidential(manifest)?;
     userdata::check(manifest)?;
     if !manifest.env.is_empty() || !manifest.files.is_empty() {
         return Err(AdapterError::permanent(

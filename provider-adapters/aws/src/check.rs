@@ -1,6 +1,6 @@
 //! Checks whether the account can run machines, in the order in which things are set up.
 
-use aws_sdk_ec2::types::{ArchitectureValues, Image, InstanceTypeInfo};
+use aws_sdk_ec2::types::{ArchitectureValues, Image, InstanceTypeInfo, SupportedAdditionalProcessorFeature};
 use sublet_adapter::AdapterError;
 use sublet_market::Resources;
 
@@ -26,6 +26,9 @@ impl Ec2 {
             let info = infos.iter().find(|info| info.instance_type().is_some_and(|its| its.as_str() == name));
             let Some(info) = info else { return Err(not_offered(name, &self.config.region)) };
             check_type(name, claimed, info, &architecture)?;
+            if self.sev_snp {
+                check_sev_snp(name, info)?;
+            }
             check_egress(name, info, self.config.max_egress_gib_per_hour)?;
         }
         if let Some(group) = self.groups_that_admit_ours().await?.first() {
@@ -79,6 +82,17 @@ fn check_type(
         return Ok(());
     }
     Err(mixed(&format!("instance type {name:?} does not run images for {architecture}")))
+}
+
+fn check_sev_snp(name: &str, info: &InstanceTypeInfo) -> Result<(), AdapterError> {
+    let features = info.processor_info().map_or(&[][..], |info| info.supported_features());
+    if features.contains(&SupportedAdditionalProcessorFeature::AmdSevSnp) {
+        return Ok(());
+    }
+    Err(AdapterError::configuration(
+        format!("aws_sev_snp is set, but instance type {name:?} has no AMD SEV-SNP"),
+        "list only types that have it in instance_types, such as \"m6a.large\", or set aws_sev_snp = false",
+    ))
 }
 
 /// GiB in an hour of a Gbit/s.

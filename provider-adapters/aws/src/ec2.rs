@@ -34,6 +34,8 @@ pub(crate) struct Ec2 {
     pub(crate) config: AwsConfig,
     /// Whose machines these are.
     pub(crate) owner: Owner,
+    /// Whether instances are launched with AMD SEV-SNP.
+    pub(crate) sev_snp: bool,
     clients: OnceCell<Clients>,
     /// Images do not change under their id, so each is asked for once.
     images: Mutex<BTreeMap<String, Image>>,
@@ -47,7 +49,8 @@ pub(crate) struct Ec2 {
 impl Ec2 {
     pub(crate) fn new(config: AwsConfig, owner: Owner) -> Self {
         let (clients, subnet, baselines) = (OnceCell::new(), OnceCell::new(), OnceLock::new());
-        Self { config, owner, clients, images: Mutex::default(), rates: Memory::default(), subnet, baselines }
+        let (images, rates) = (Mutex::default(), Memory::default());
+        Self { config, owner, sev_snp: false, clients, images, rates, subnet, baselines }
     }
 
     pub(crate) async fn client(&self) -> &Client {

@@ -4,10 +4,10 @@ use alloy_primitives::{B256, keccak256};
 use aws_sdk_ec2::{
     operation::run_instances::builders::RunInstancesFluentBuilder,
     types::{
-        BlockDeviceMapping, CreditSpecificationRequest, EbsBlockDevice, HttpTokensState, Image,
-        InstanceInterruptionBehavior, InstanceMarketOptionsRequest, InstanceMetadataOptionsRequest,
-        InstanceMetadataTagsState, InstanceType, MarketType, ResourceType, ShutdownBehavior,
-        SpotInstanceType, SpotMarketOptions, Tag, TagSpecification, VolumeType,
+        AmdSevSnpSpecification, BlockDeviceMapping, CpuOptionsRequest, CreditSpecificationRequest,
+        EbsBlockDevice, HttpTokensState, Image, InstanceInterruptionBehavior, InstanceMarketOptionsRequest,
+        InstanceMetadataOptionsRequest, InstanceMetadataTagsState, InstanceType, MarketType, ResourceType,
+        ShutdownBehavior, SpotInstanceType, SpotMarketOptions, Tag, TagSpecification, VolumeType,
     },
 };
 use sublet_adapter::{AdapterError, LeaseOrder};
@@ -128,10 +128,15 @@ impl Ec2 {
             .set_block_device_mappings(Some(disks(image, disk_gib, config.root_disk_gib)))
             .metadata_options(metadata)
             .set_credit_specification(credits)
+            .set_cpu_options(self.sev_snp.then(sev_snp))
             .set_instance_market_options(config.is_spot(instance_type).then(spot))
             .set_key_name(config.key_name.clone());
         self.with_network(request, groups).await
     }
+}
+
+fn sev_snp() -> CpuOptionsRequest {
+    CpuOptionsRequest::builder().amd_sev_snp(AmdSevSnpSpecification::Enabled).build()
 }
 
 /// A spot instance that is not started again by itself: its end is the end of the lease.

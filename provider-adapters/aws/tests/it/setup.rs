@@ -59,6 +59,32 @@ async fn check_names_the_remedy_of_whatever_is_wrong() {
     }
 }
 
+#[tokio::test]
+async fn sev_snp_is_enabled_on_types_that_have_it_and_promises_no_attestation() {
+    use sublet_adapter::Adapter as _;
+    let mut bench = AwsBench::new().await;
+    let open = |config: &AwsConfig| Aws::new(config.clone(), OWNER).unwrap().with_sev_snp(true);
+    let (mut order, adapter) = (bench.order("encrypted"), open(&bench.config));
+    assert!(adapter.check().await.unwrap_err().problem().contains("\"t3.micro\" has no AMD SEV-SNP"));
+    adapter.provision(&order).await.expect_err("EC2 refuses it too");
+
+    types(&mut bench.config, "m6a.large", 2);
+    bench.config.max_egress_gib_per_hour = 400;
+    let adapter = open(&bench.config);
+    adapter.check().await.unwrap();
+    assert!(!adapter.traits().iter().any(|one| one.starts_with("tee=")));
+    bench.moto.take_requests().await.unwrap();
+    adapter.provision(&order).await.unwrap();
+    let requests = bench.moto.take_requests().await.unwrap();
+    let launch = requests.iter().find(|request| request["action"] == "RunInstances").unwrap();
+    assert_eq!(launch["params"]["CpuOptions.AmdSevSnp"], "enabled");
+
+    order = bench.order("attested");
+    let document = sublet_market::manifest::MachineFile { content: "{}".into(), mode: 0o644 };
+    order.manifest.files.insert("/etc/sublet/launch.json".to_owned(), document);
+    assert!(adapter.provision(&order).await.unwrap_err().problem().contains("no confidential machines"));
+}
+
 fn ami(config: &mut AwsConfig, id: &str) {
     config.images.values_mut().for_each(|image| image.ami = id.to_owned());
 }
