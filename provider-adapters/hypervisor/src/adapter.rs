@@ -22,10 +22,11 @@ use sublet_market::{
 use crate::{
     accel,
     arch::Arch,
-    capacity,
+    capacity, confidential,
     config::{Accel, HypervisorConfig},
     gpu, host, image, keeper, limits, own,
     reach::Way,
+    section::HypervisorSection,
     shared::{Shared, joined},
     state::{Record, StateDir, Wanted},
     transfer,
@@ -57,7 +58,21 @@ impl Hypervisor {
         owner: Owner,
         snapshots: usize,
     ) -> Result<Self, AdapterError> {
+        Self::from_section(config.into(), owner, snapshots)
+    }
+
+    /// The same with all keys of `[provider.hypervisor]`. Confidential machines never start from a snapshot.
+    ///
+    /// # Errors
+    /// As [`Hypervisor::new`].
+    pub fn from_section(
+        section: HypervisorSection,
+        owner: Owner,
+        snapshots: usize,
+    ) -> Result<Self, AdapterError> {
+        let HypervisorSection { config, confidential } = section;
         config.validate()?;
+        confidential.validate(&config)?;
         let absolute = std::path::absolute(&config.state_dir).map_err(|error| {
             let problem = format!("state_dir {:?} is not a path: {error}", config.state_dir);
             AdapterError::configuration(problem, "for example state_dir = \"/var/lib/sublet/machines\"")
@@ -65,6 +80,7 @@ impl Hypervisor {
         let state = StateDir::new(absolute);
         let shared = Shared {
             templates: Templates::new(&state, snapshots, config.concurrent_boots),
+            confidential,
             ..Shared::new(config, owner, state)
         };
         Ok(Self { shared: Arc::new(shared) })
@@ -99,17 +115,11 @@ impl Backend for Hypervisor {
         traits.push(format!("net={}", self.shared.config.network.offered()));
         traits.push(format!("overcommit={}", self.shared.config.overcommit));
         traits.extend(self.shared.accel.get().map(|accel| format!("accel={accel}")));
-        traits
-            .extend(image::names(&self.shared.config.images_dir).iter().map(|name| format!("image={name}")));
-        traits.extend(self.shared.config.buyers_images.is_some().then(|| ANY_IMAGE.to_owned()));
-        let Some(largest) = largest else { return traits };
-        let is_too_large = |name: &str| {
-            let image = image::load(&self.shared.config.images_dir, name);
-            image.is_ok_and(|image| {
-                image.min_memory_mib > largest.memory_mib || image.min_disk_gib > largest.disk_gib
-            })
+        let fits = |memory_mib, disk_gib| {
+            largest.is_none_or(|largest| memory_mib <= largest.memory_mib && disk_gib <= largest.disk_gib)
         };
-        traits.retain(|one| !one.strip_prefix("image=").is_some_and(is_too_large));
+        traits.extend(self.shared.confidential.image_traits(&self.shared.config.images_dir, fits));
+        traits.extend(self.shared.config.buyers_images.is_some().then(|| ANY_IMAGE.to_owned()));
         traits
     }
 
@@ -142,6 +152,7 @@ impl Backend for Hypervisor {
     }
 
     async fn validate(&self, spec: &Spec, manifest: &Manifest) -> Result<(), AdapterError> {
+        confidential::check_order(self.shared.confidential, &spec.unit, manifest)?;
         let total = capacity::fit_spec(&self.shared.config, spec, manifest)?;
         let Some(space) = self.shared.space().await? else { return Ok(()) };
         capacity::check_disk(Some(space.free))?;
@@ -219,6 +230,7 @@ impl Shared {
         host::check_programs(&self.config).await?;
         image::check(&self.config.images_dir)?;
         own::check(&self.config)?;
+        self.check_confidential().await?;
         self.live_kind.get_or_try_init(|| self.find_live_kind()).await?;
         limits::step_aside();
         let confined = self.confines().await?;

@@ -3,14 +3,19 @@
 use std::{ffi::OsString, net::SocketAddrV4};
 
 use alloy_primitives::B256;
+use sublet_attestation::CPU_MODEL;
 use sublet_market::Resources;
 
 use crate::{
     arch::Arch,
+    confidential::Start,
     config::Accel,
     egress::Network,
-    folder::{AUTHORIZED_KEYS, CONSOLE, CONSOLE_SOCKET, DISK, HOST_KEY, HOST_NAME, SETUP, VARS},
-    image::{Boot, INITRD, Image, KERNEL},
+    folder::{
+        AUTHORIZED_KEYS, CONSOLE, CONSOLE_SOCKET, DISK, HOST_KEY, HOST_NAME, LAUNCH, LEASE, MANIFEST,
+        PLATFORM, SETUP, VARS,
+    },
+    image::{Boot, FIRMWARE, INITRD, Image, KERNEL, ROOT},
     process::marker,
     qmp,
     sandbox::VFIO,
@@ -46,7 +51,8 @@ pub(crate) fn arguments(machine: &Machine<'_>) -> Vec<OsString> {
     let Resources { memory_mib, vcpus, .. } = machine.total;
     let odd = if machine.accel == Accel::Tcg && !machine.hugepages { ODD_KIB } else { 0 };
     let memory_kib = (u64::from(memory_mib) << 10) + odd;
-    let mut arguments = base_arguments(machine.arch, machine.accel, machine.image, memory_kib, vcpus);
+    let mut arguments =
+        base_arguments(machine.arch, machine.accel, machine.image, memory_kib, vcpus, machine.confidential);
     let mut drive = format!("if=none,id={DRIVE},file={DISK},format=qcow2,discard=unmap");
     if machine.total.disk_iops > 0 {
         let most = machine.total.disk_iops;
@@ -72,6 +78,9 @@ pub(crate) fn arguments(machine: &Machine<'_>) -> Vec<OsString> {
     let text = text.into_iter().chain(own(machine)).chain(memory(machine)).chain(gpus(machine.gpus));
     let text = text.chain(machine.video.map(|device| ("-device", device.to_owned())));
     arguments.extend(text.flat_map(|(option, value)| [option.into(), value.into()]));
+    if matches!(machine.confidential, Some(Start::SevSnp { .. })) {
+        use_platform_dma(&mut arguments);
+    }
     if machine.sandbox {
         arguments.extend(["-sandbox".into(), SANDBOX.into()]);
     }
@@ -80,6 +89,18 @@ pub(crate) fn arguments(machine: &Machine<'_>) -> Vec<OsString> {
         arguments.extend(["-S", "-incoming", "defer"].map(OsString::from));
     }
     arguments
+}
+
+/// Devices cannot read encrypted memory, so the guest must use bounce buffers for each virtio device. `-global` would not do:
+/// QEMU 10 fails on the device types that have no `disable-legacy`.
+fn use_platform_dma(arguments: &mut [OsString]) {
+    let mut is_device = false;
+    for argument in arguments {
+        if is_device && argument.as_encoded_bytes().starts_with(b"virtio-") {
+            argument.push(",disable-legacy=on,iommu_platform=on");
+        }
+        is_device = argument == "-device";
+    }
 }
 
 /// The guest's network, which QEMU makes of sockets of its own.
@@ -106,10 +127,18 @@ pub(crate) fn forward_rule(protocol: &str, (inner, port): (u16, u16)) -> String 
 /// What the machine's memory is made of, where it is not of common pages. They are taken at the start: a host without any
 /// left must not find out later.
 fn memory(machine: &Machine<'_>) -> Vec<(&'static str, String)> {
+    let size = machine.total.memory_mib;
+    if let Some(object) = machine.confidential.and_then(|start| start.object("sev")) {
+        return vec![
+            ("-object", object),
+            // Only for the pages that the guest shares. KVM allocates the encrypted ones.
+            ("-object", format!("memory-backend-memfd,id=memory,size={size}M,share=on")),
+            ("-machine", "confidential-guest-support=sev,memory-backend=memory".to_owned()),
+        ];
+    }
     if !machine.hugepages {
         return Vec::new();
     }
-    let size = machine.total.memory_mib;
     vec![
         ("-object", format!("memory-backend-memfd,id=memory,size={size}M,hugetlb=on,prealloc=on")),
         ("-machine", "memory-backend=memory".to_owned()),
@@ -125,8 +154,19 @@ fn gpus(addresses: &[String]) -> Vec<(&'static str, String)> {
     each.collect()
 }
 
-/// How the machine learns what is its own: keys, host key, name, what its manifest gives it.
+/// How the machine learns what is its own: keys, host key, name, what its manifest gives it. A confidential one also
+/// gets its root file system, as its second disk.
 fn own(machine: &Machine<'_>) -> Vec<(&'static str, String)> {
+    let fw_cfg = |name: &str, file: &str| ("-fw_cfg", format!("name=opt/sublet/{name},file={file}"));
+    if let Some(start) = machine.confidential {
+        let root = [
+            ("-drive", format!("if=none,id=root,file={ROOT},format=raw,readonly=on")),
+            ("-device", "virtio-blk-pci,drive=root".to_owned()),
+        ];
+        let files = [LAUNCH, AUTHORIZED_KEYS, HOST_NAME, LEASE, MANIFEST];
+        let files = files.into_iter().chain((start == Start::Emulated).then_some(PLATFORM));
+        return root.into_iter().chain(files.map(|file| fw_cfg(file, file))).collect();
+    }
     if machine.image.cloud_init {
         return vec![
             ("-drive", format!("if=none,id=seed,file={SEED},format=raw,readonly=on")),
@@ -135,16 +175,16 @@ fn own(machine: &Machine<'_>) -> Vec<(&'static str, String)> {
     }
     let files = [("authorized_keys", AUTHORIZED_KEYS), ("hostkey", HOST_KEY), ("hostname", HOST_NAME)];
     let files = files.into_iter().chain(machine.has_setup.then_some(("setup", SETUP)));
-    files.map(|(name, file)| ("-fw_cfg", format!("name=opt/sublet/{name},file={file}"))).collect()
+    files.map(|(name, file)| fw_cfg(name, file)).collect()
 }
 
 /// What the machine boots from beside its disk. The names are those of its folder, which is the working directory.
-fn boot(arch: Arch, image: &Image) -> Vec<(&'static str, String)> {
+fn boot(arch: Arch, image: &Image, confidential: Option<Start>) -> Vec<(&'static str, String)> {
     match image.boot {
         Boot::Kernel => vec![
             ("-kernel", KERNEL.to_owned()),
             ("-initrd", INITRD.to_owned()),
-            ("-append", image.cmdline.clone()),
+            ("-append", confidential.map_or_else(|| image.cmdline.clone(), |start| start.cmdline(image))),
         ],
         Boot::Bios => Vec::new(),
         Boot::Uefi => vec![
@@ -161,9 +201,13 @@ pub(crate) fn base_arguments(
     image: &Image,
     memory_kib: u64,
     vcpus: u32,
+    confidential: Option<Start>,
 ) -> Vec<OsString> {
+    let is_encrypted = matches!(confidential, Some(Start::SevSnp { .. }));
     // Under KVM the real processor is the fastest.
     let (accel, cpu) = match accel {
+        // The model is measured, so it must not depend on the host.
+        Accel::Kvm if is_encrypted => ("kvm".to_owned(), CPU_MODEL),
         Accel::Kvm => ("kvm".to_owned(), "host"),
         Accel::Tcg => (
             format!("tcg,tb-size={}", TRANSLATED_MIB + extra_translated_mib(memory_kib >> 10)),
@@ -180,7 +224,8 @@ pub(crate) fn base_arguments(
         ("-smp", vcpus.to_string()),
         ("-m", format!("{memory_kib}K")),
     ];
-    let pairs = pairs.into_iter().chain(boot(arch, image));
+    let pairs = pairs.into_iter().chain(is_encrypted.then(|| ("-bios", FIRMWARE.to_owned())));
+    let pairs = pairs.chain(boot(arch, image, confidential));
     arguments.extend(pairs.flat_map(|(option, value)| [option.into(), value.into()]));
     arguments.extend(["-device", "virtio-rng-pci"].map(OsString::from));
     arguments
@@ -210,6 +255,8 @@ pub(crate) struct Machine<'a> {
     pub(crate) has_setup: bool,
     /// Whether it waits for the memory of a machine from another host, or of a template.
     pub(crate) arrives: bool,
+    /// How it is launched, if it is confidential.
+    pub(crate) confidential: Option<Start>,
 }
 
 /// How a machine is connected.
@@ -260,6 +307,7 @@ mod tests {
             sandbox: true,
             has_setup: false,
             arrives: false,
+            confidential: None,
         };
         change(&mut machine);
         let arguments = arguments(&machine);

@@ -5,12 +5,13 @@ use sublet_adapter::{
     AdapterError, LeaseOrder,
     support::{HostKey, check_room, random_bytes},
 };
+use sublet_attestation::agent;
 use sublet_base::failpoint;
 use sublet_market::manifest::{image_id, is_own};
 
 use crate::{
     allot::{self, Parts},
-    capacity, disk, folder,
+    capacity, confidential, disk, folder,
     image::Image,
     own::Base,
     owner,
@@ -38,6 +39,7 @@ impl Shared {
 
     /// Takes the room that an order needs, and puts on disk all that its machine is made of.
     async fn begin(&self, order: &LeaseOrder) -> Result<(Record, bool), AdapterError> {
+        confidential::check_order(self.confidential, &order.unit, &order.manifest)?;
         let fit = capacity::fit(&self.config, &order.unit, order.units, &order.manifest)?;
         let disk_of = self.check_kept(order, fit.total.disk_gib).await?;
         self.blocking("prepare state_dir", |state| state.prepare()).await?;
@@ -50,6 +52,7 @@ impl Shared {
         let Parts { cpus, gpus, address } =
             allot::parts(&self.config, &held, fit.total.vcpus, fit.total.gpus)?;
         let key = HostKey::generate()?;
+        let confidential = fit.image.is_confidential();
         let record = Record {
             version: RECORD_VERSION,
             lease: order.lease,
@@ -64,7 +67,7 @@ impl Shared {
             ssh_port: None,
             wanted: Wanted::Run,
             ready: false,
-            ports: order.manifest.ports.clone(),
+            ports: confidential.then_some(agent::PORT).iter().chain(&order.manifest.ports).copied().collect(),
             udp_ports: order.manifest.udp_ports.clone(),
             confined: false,
             ready_by: ready_by(order, &fit.image, &base),
@@ -75,6 +78,7 @@ impl Shared {
             machine: None,
             fenced: false,
             arriving: false,
+            confidential,
         };
         let is_blank = matches!(base, Base::Image { .. }) && !is_own(&order.manifest.image);
         self.create_folder(&record, order, &key, fit, base).await?;
@@ -129,13 +133,15 @@ pub(crate) fn guest_files(
         return Ok(vec![(SEED, seed(order, machine, &name, key)?), (folder::HOST_KEY, key.to_dropbear())]);
     }
     let keys = order.manifest.ssh_authorized_keys.join("\n") + "\n";
-    let setup = setup::for_init(order).map(|script| (folder::SETUP, script.into_bytes()));
-    let files = [
-        (folder::HOST_KEY, key.to_dropbear()),
-        (folder::AUTHORIZED_KEYS, keys.into_bytes()),
-        (folder::HOST_NAME, name.into_bytes()),
-    ];
-    Ok(files.into_iter().chain(setup).collect())
+    let mut files =
+        vec![(folder::AUTHORIZED_KEYS, keys.into_bytes()), (folder::HOST_NAME, name.into_bytes())];
+    if image.is_confidential() {
+        files.extend(confidential::guest_files(order)?);
+    } else {
+        files.push((folder::HOST_KEY, key.to_dropbear()));
+        files.extend(setup::for_init(order).map(|script| (folder::SETUP, script.into_bytes())));
+    }
+    Ok(files)
 }
 
 /// A tenant's hand is in the start by user data, by a disk that is its own or that it has written, and by files and variables: one
@@ -143,7 +149,7 @@ pub(crate) fn guest_files(
 fn ready_by(order: &LeaseOrder, image: &Image, base: &Base) -> ReadyBy {
     let is_its_disk = is_own(&order.manifest.image) || matches!(base, Base::Kept(_));
     let is_tenants = is_its_disk
-        || setup::is_needed(&order.manifest)
+        || setup::is_needed(&order.manifest) && !image.is_confidential()
         || image.cloud_init && order.manifest.user_data.is_some();
     if matches!(base, Base::Nothing(_)) {
         return ReadyBy::Running;

@@ -10,6 +10,7 @@ use sublet_market::{
 };
 
 use crate::{
+    confidential,
     config::HypervisorConfig,
     image::{self, Image},
     own, setup,
@@ -47,11 +48,12 @@ pub(crate) fn fit(
     } else {
         image::load(&config.images_dir, &manifest.image)?
     };
+    confidential::check_image(confidential::is_asked_for(manifest), &image)?;
     if manifest.user_data.is_some() && !image.cloud_init {
         let problem = format!("the image {} has no cloud-init, so it runs no user data", image.name);
         return Err(AdapterError::permanent(problem, "choose another image, or leave the user data out"));
     }
-    if setup::is_needed(manifest) && !image.cloud_init && !image.takes_files {
+    if setup::is_needed(manifest) && !image.cloud_init && !image.takes_files && !image.is_confidential() {
         let problem = format!("the image {} takes no files and no variables from a manifest", image.name);
         return Err(AdapterError::permanent(problem, "choose another image, or leave them out"));
     }

@@ -5,6 +5,7 @@ use sublet_adapter::{AdapterError, Finding};
 
 use crate::{
     accel::{self, CachedFailure},
+    confidential::{self, Confidential},
     config::HypervisorConfig,
     egress::Network,
     gpu, host, image, limits, namespaces, programs,
@@ -53,6 +54,18 @@ pub async fn examine_host(config: &HypervisorConfig) -> HostReport {
 }
 
 impl HostReport {
+    /// Adds what confidential machines need of the host and its images, unless they are off.
+    pub async fn with_confidential(mut self, config: &HypervisorConfig, mode: Confidential) -> Self {
+        self.findings.extend(confidential::findings(config, mode).await);
+        if mode.is_emulated() {
+            self.warnings.push(AdapterError::configuration(
+                "confidential machines are emulated, which protects nothing",
+                "outside tests, set confidential = \"sev-snp\" or \"off\"",
+            ));
+        }
+        self
+    }
+
     async fn add_accelerator(&mut self, config: &HypervisorConfig) {
         match accel::decide(config, CachedFailure::Retest).await {
             Ok((accel, None)) => self.findings.push(Finding::good(format!("machines run under {accel}"))),

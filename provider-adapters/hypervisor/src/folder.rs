@@ -18,6 +18,12 @@ pub(crate) const AUTHORIZED_KEYS: &str = "authorized_keys";
 pub(crate) const HOST_NAME: &str = "hostname";
 /// The script of setup.rs, where there is one.
 pub(crate) const SETUP: &str = "setup";
+/// Of a confidential machine: its launch document, and its lease and its manifest's hash in hexadecimal.
+pub(crate) const LAUNCH: &str = "launch";
+pub(crate) const LEASE: &str = "lease";
+pub(crate) const MANIFEST: &str = "manifest";
+/// What the emulated attester reports of this start.
+pub(crate) const PLATFORM: &str = "platform";
 pub(crate) const CONSOLE: &str = "console.log";
 /// Where QEMU listens for one client.
 pub(crate) const CONSOLE_SOCKET: &str = "console.sock";

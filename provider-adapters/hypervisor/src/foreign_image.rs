@@ -69,7 +69,7 @@ fn failed(error: &dyn std::fmt::Display) -> AdapterError {
 impl Shared {
     /// The files of the image that a machine stands on.
     pub(crate) async fn export_image(&self, lease: B256) -> Result<Parcel, AdapterError> {
-        self.known(lease).await?;
+        self.movable(lease).await?;
         self.blocking("read the machine's image", move |state| open(&state.lease_dir(lease))).await
     }
 
@@ -80,7 +80,7 @@ impl Shared {
         image: &str,
         files: Parcel,
     ) -> Result<(), AdapterError> {
-        let record = self.known(lease).await?;
+        let record = self.movable(lease).await?;
         let dir = self.state.lease_dir(lease);
         let _turn = transfer_lock::turn(&dir)?;
         let _space = self.make_room_for(&record, files.bytes).await?;

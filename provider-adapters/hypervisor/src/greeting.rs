@@ -1,4 +1,4 @@
-//! When a machine can be logged in to: its ssh server greets.
+//! When a machine can be logged in to: its ssh server greets. For a confidential machine, its agent's answer stands in.
 //!
 //! The host's end of a port takes connections before the guest does, and one that comes too early may never be answered. So
 //! what the console prints is taken for a hint: once the image's ready line is there, the machine is asked anew at once.
@@ -11,7 +11,6 @@ use std::{
     time::Duration,
 };
 
-use alloy_primitives::B256;
 use sublet_adapter::support::ssh_greeting;
 use sublet_market::limits::SSH_PORT;
 use tokio::{sync::OwnedSemaphorePermit, time::sleep};
@@ -29,14 +28,21 @@ impl Shared {
     /// Waits in the background until a machine greets behind its door, and notes it. Until then `turn` is its own.
     pub(crate) async fn hear_unseen(
         self: &Arc<Self>,
-        lease: B256,
+        record: &Record,
         process: Process,
         turn: OwnedSemaphorePermit,
     ) {
+        let (lease, is_confidential) = (record.lease, record.confidential);
         let (shared, heard) = (Arc::clone(self), self.greetings.lock(lease).await);
         tokio::spawn(async move {
             let dir = shared.state.lease_dir(lease);
-            let ask = || shared.enter(process.pid(), Way::Greeted, uplink::SSH_PORT, SSH_PORT);
+            let ask = || async {
+                if is_confidential {
+                    shared.agent_answers(lease).await;
+                    return Ok(());
+                }
+                shared.enter(process.pid(), Way::Greeted, uplink::SSH_PORT, SSH_PORT).await.map(drop)
+            };
             tokio::select! {
                 biased;
                 _ = process.ended() => {}
@@ -55,7 +61,12 @@ impl Shared {
     pub(crate) async fn greeted(&self, record: &Record, address: SocketAddr) {
         let _turn = self.greetings.lock(record.lease).await;
         let dir = self.state.lease_dir(record.lease);
-        if !dir.join(GREETED).exists() {
+        if dir.join(GREETED).exists() {
+            return;
+        }
+        if record.confidential {
+            asked(&dir, || self.agent_answers(record.lease)).await;
+        } else {
             asked(&dir, || ssh_greeting(address)).await;
         }
     }

@@ -2,6 +2,7 @@
 //!
 //! ```text
 //!   IMAGES_DIR/NAME/  image.toml  base.qcow2 (or base.raw)   kernel initrd (where it boots by kernel)
+//!                     firmware root.img (where it is confidential)
 //! ```
 //!
 //! A machine gets all of them into its own folder, as further names of the same files. So it boots the kernel that its
@@ -20,6 +21,7 @@ use serde::{Deserialize, Serialize};
 use sublet_adapter::{AdapterError, ErrorKind};
 use sublet_base::text_file;
 use sublet_market::manifest::{check_image, split_image};
+use toml::de::{DeTable, ValueDeserializer};
 
 use crate::{arch::Arch, folder::VARS, state::link_or_copy};
 
@@ -27,8 +29,13 @@ use crate::{arch::Arch, folder::VARS, state::link_or_copy};
 pub(crate) const DESCRIPTION: &str = "image.toml";
 pub(crate) const KERNEL: &str = "kernel";
 pub(crate) const INITRD: &str = "initrd";
+/// Of a confidential image: OVMF, and the read-only root file system with its dm-verity tree.
+pub(crate) const FIRMWARE: &str = "firmware";
+pub(crate) const ROOT: &str = "root.img";
 /// All files that an image can have beside its description.
-pub(crate) const FILES: [&str; 4] = ["base.qcow2", "base.raw", INITRD, KERNEL];
+pub(crate) const FILES: [&str; 6] = ["base.qcow2", "base.raw", FIRMWARE, INITRD, KERNEL, ROOT];
+/// The key of a description that is no field of [`Image`], as a released type gets no new ones.
+const CONFIDENTIAL: &str = "confidential";
 
 /// What `image.toml` says.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -155,12 +162,24 @@ impl Image {
     /// Writes what describes it into its folder.
     pub(crate) fn write(&self, dir: &Path) -> io::Result<()> {
         let text = toml::to_string(self).map_err(io::Error::other)?;
-        fs::write(dir.join(DESCRIPTION), text)
+        let mark = if self.is_confidential() { format!("{CONFIDENTIAL} = true\n") } else { String::new() };
+        fs::write(dir.join(DESCRIPTION), mark + &text)
+    }
+
+    /// Whether it is an image for confidential machines: its description has `confidential = true`. Of the images that are
+    /// read from a folder, only those have a sum of `firmware`.
+    #[must_use]
+    pub fn is_confidential(&self) -> bool {
+        self.sums.contains_key(FIRMWARE)
     }
 
     /// The files that it must have, sorted.
     pub(crate) fn files(&self) -> Vec<&'static str> {
-        let boot: &[&str] = if self.boot == Boot::Kernel { &[INITRD, KERNEL] } else { &[] };
+        let boot: &[&str] = match self.boot {
+            Boot::Kernel if self.is_confidential() => &[FIRMWARE, INITRD, KERNEL, ROOT],
+            Boot::Kernel => &[INITRD, KERNEL],
+            Boot::Bios | Boot::Uefi => &[],
+        };
         [&[self.format.file()][..], boot].concat()
     }
 
@@ -177,9 +196,25 @@ impl Image {
         if let Some(description) = legacy::Description::parse(&text) {
             return description.map_err(unreadable)?.into_image(dir);
         }
-        let image: Self = toml::from_str(&text).map_err(unreadable)?;
+        let (mut image, is_confidential) = Self::parse(&text).map_err(unreadable)?;
+        if !is_confidential {
+            image.sums.remove(FIRMWARE);
+        } else if !image.is_confidential() || image.boot != Boot::Kernel || image.cloud_init {
+            let needs = format!("boot = \"kernel\", no cloud_init, and the sum of {FIRMWARE}");
+            return Err(format!("{DESCRIPTION}: a confidential image needs {needs}"));
+        }
         let lacking = image.files().into_iter().find(|file| !dir.join(file).is_file());
         lacking.map_or(Ok(image), |file| Err(format!("{file} is missing")))
+    }
+
+    /// A description, and whether it says that the image is confidential.
+    fn parse(text: &str) -> Result<(Self, bool), toml::de::Error> {
+        // Unlike a table of values, this keeps the positions for errors.
+        let mut table = DeTable::parse(text)?;
+        let mark = table.get_mut().remove(CONFIDENTIAL);
+        let is_confidential =
+            mark.map_or(Ok(false), |mark| bool::deserialize(ValueDeserializer::from(mark)))?;
+        Ok((Self::deserialize(toml::de::Deserializer::from(table))?, is_confidential))
     }
 }
 

@@ -62,7 +62,7 @@ impl LiveMover for Hypervisor {
     }
 
     async fn traveller(&self, lease: B256) -> Result<Traveller, AdapterError> {
-        let record = self.shared().known(lease).await?;
+        let record = self.shared().movable(lease).await?;
         let memory = u64::from(record.total().memory_mib) << 20;
         let read = move |state: &StateDir| {
             let dir = state.lease_dir(lease);
@@ -74,6 +74,7 @@ impl LiveMover for Hypervisor {
     }
 
     async fn send_disk(&self, lease: B256, mut to: Connection) -> Result<(), AdapterError> {
+        self.shared().movable(lease).await?;
         self.stay(lease).await?;
         let dir = self.shared().state.lease_dir(lease);
         let speed = self.shared().config.bytes_per_second();
@@ -111,6 +112,7 @@ impl LiveMover for Hypervisor {
     }
 
     async fn send_memory(&self, lease: B256, mut to: Connection) -> Result<Sent, AdapterError> {
+        self.shared().movable(lease).await?;
         let dir = self.shared().state.lease_dir(lease);
         let (mut ours, theirs) = pair().map_err(|error| cut(lease, &error))?;
         let speed = self.shared().config.bytes_per_second();
@@ -162,7 +164,7 @@ impl LiveMover for Hypervisor {
 
 impl Shared {
     async fn form(&self, lease: B256) -> Result<Form, AdapterError> {
-        let record = self.known(lease).await?;
+        let record = self.movable(lease).await?;
         if !record.gpus.is_empty() {
             return Err(AdapterError::permanent("a GPU cannot move", "let the machine stand still for it"));
         }

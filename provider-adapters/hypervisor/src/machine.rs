@@ -3,7 +3,7 @@
 use std::{
     io,
     net::{Ipv4Addr, SocketAddrV4, TcpListener},
-    path::PathBuf,
+    path::{Path, PathBuf},
     sync::Arc,
     time::Duration,
 };
@@ -123,7 +123,7 @@ impl Shared {
         self.link_out(&record, &process)
             .await
             .map_err(|error| self.explain(&record, &NotReady::Unlinked(error), &[]))?;
-        self.hear_unseen(lease, process, turn).await;
+        self.hear_unseen(&record, process, turn).await;
         Ok(())
     }
 
@@ -149,6 +149,7 @@ impl Shared {
         record.confined = self.confines().await?;
         let image = self.image_of(record).await?;
         let video = video::device(&self.config, &image).await?;
+        let confidential = self.confidential_start(record, &image).await?;
         let ssh = ssh_address(self.config.ssh_bind, record.ssh_port).map_err(|error| {
             AdapterError::retryable(format!("no free port for ssh: {error}"), "try again")
         })?;
@@ -160,13 +161,7 @@ impl Shared {
         let lease = record.lease;
         // After a crash, what served the earlier start may still hold the places that the new one needs.
         keeper::gone(&self.state.lease_dir(lease)).await;
-        let forget = move |state: &StateDir| {
-            let dir = state.lease_dir(lease);
-            uplink::forget(&dir)?;
-            remove_file(&dir.join(GREETED))?;
-            moves::forget(&dir)?;
-            keeper::forget_past(&dir)
-        };
+        let forget = move |state: &StateDir| forget_earlier_start(&state.lease_dir(lease));
         self.blocking("forget what was said of the machine", forget).await?;
         let (network, ports, udp_ports) = (self.config.network, &record.ports, &record.udp_ports);
         let link = if record.confined { Link::Namespace { network, ports, udp_ports } } else { Link::Host };
@@ -186,6 +181,7 @@ impl Shared {
             sandbox: self.config.sandbox,
             has_setup,
             arrives,
+            confidential,
         };
         let spawned = qemu::spawn(&self.config, &machine, &self.plan(record), &dir);
         let child = spawned.map_err(|error| {
@@ -321,7 +317,8 @@ impl Shared {
             NotReady::Ended => format!("qemu ended before the guest was up ({})", log.join(" | ")),
             NotReady::TimedOut => {
                 let seconds = self.config.boot_timeout.as_secs();
-                format!("ssh did not answer within {seconds} s; the console's last lines: {console}")
+                let who = if record.confidential { "the guest's agent" } else { "ssh" };
+                format!("{who} did not answer within {seconds} s; the console's last lines: {console}")
             }
             NotReady::Unlinked(error) => format!("the machine's network could not be made: {error}"),
             NotReady::Mute(error) => format!("the guest is up, but {error}"),
@@ -350,6 +347,13 @@ impl Shared {
     pub(crate) fn tail(&self, lease: B256, file: &str, lines: usize) -> Vec<String> {
         console::tail(&self.state.lease_dir(lease).join(file), lines).unwrap_or_default()
     }
+}
+
+fn forget_earlier_start(dir: &Path) -> io::Result<()> {
+    uplink::forget(dir)?;
+    remove_file(&dir.join(GREETED))?;
+    moves::forget(dir)?;
+    keeper::forget_past(dir)
 }
 
 /// The port that the machine had, so that tenants find it again, or else a free one.

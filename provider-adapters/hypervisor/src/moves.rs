@@ -25,7 +25,7 @@ use tokio::io::AsyncReadExt;
 use crate::{
     adapter::Hypervisor,
     begin::guest_files,
-    control,
+    confidential, control,
     folder::{self, DISK, HOST_KEY},
     image::Image,
     image_digest,
@@ -89,7 +89,7 @@ fn sha256(from: impl io::Read) -> io::Result<B256> {
 #[async_trait]
 impl Mover for Hypervisor {
     async fn stands_on(&self, lease: B256) -> Result<SnapshotHead, AdapterError> {
-        let record = self.shared().known(lease).await?;
+        let record = self.shared().movable(lease).await?;
         let dir = self.shared().state.lease_dir(lease);
         let image = Image::read(&dir).map_err(|why| failed("read the machine's image", &why))?;
         Ok(head_of(&record, &image))
@@ -100,7 +100,7 @@ impl Mover for Hypervisor {
     }
 
     async fn packed(&self, lease: B256, skip: u64) -> Result<Parcel, AdapterError> {
-        let record = self.shared().known(lease).await?;
+        let record = self.shared().movable(lease).await?;
         let open = move |state: &StateDir| {
             let dir = state.lease_dir(lease);
             let (mut lines, mut disk) = (first_lines(&dir, &record)?, File::open(dir.join(LEAVING))?);
@@ -121,7 +121,7 @@ impl Mover for Hypervisor {
     }
 
     async fn keep_room(&self, lease: B256, bytes: u64) -> Result<Box<dyn Send>, AdapterError> {
-        let record = self.shared().known(lease).await?;
+        let record = self.shared().movable(lease).await?;
         Ok(Box::new(self.shared().make_room_for(&record, bytes).await?))
     }
 
@@ -179,7 +179,7 @@ impl Shared {
 
     async fn pack(&self, lease: B256) -> Result<Packed, AdapterError> {
         let _guard = self.locks.lock(lease).await;
-        let record = self.known(lease).await?;
+        let record = self.movable(lease).await?;
         self.require_stopped(lease).await?;
         let dir = self.state.lease_dir(lease);
         let _turn = transfer_lock::turn(&dir)?;
@@ -201,6 +201,9 @@ impl Shared {
     async fn expect(&self, order: &LeaseOrder) -> Result<Expected, AdapterError> {
         let lease = order.lease;
         let _guard = self.locks.lock(lease).await;
+        if confidential::is_asked_for(&order.manifest) {
+            return Err(confidential::immovable());
+        }
         let record = self.record_of(order).await?;
         // Nobody starts it before it is here.
         let record = Record { wanted: Wanted::Stop, ..record };
@@ -217,7 +220,7 @@ impl Shared {
 
     async fn unpack(&self, order: &LeaseOrder, packed: Packed) -> Result<(), AdapterError> {
         let lease = order.lease;
-        let record = self.known(lease).await?;
+        let record = self.movable(lease).await?;
         let dir = self.state.lease_dir(lease);
         let _turn = transfer_lock::turn(&dir)?;
         let _space = self.make_room_for(&record, packed.bytes).await?;

@@ -10,7 +10,7 @@ use sublet_market::ports::PortSet;
 use crate::{
     Network,
     arguments::forward_rule,
-    qmp,
+    confidential, qmp,
     shared::Shared,
     uplink::{inner_ports, inner_udp_ports},
 };
@@ -22,6 +22,9 @@ impl Shared {
     pub(crate) async fn open_ports(&self, lease: B256, ports: &PortSet) -> Result<(), AdapterError> {
         let _guard = self.locks.lock(lease).await;
         let mut record = self.known(lease).await?;
+        if record.confidential {
+            confidential::check_ports(&ports.tcp)?;
+        }
         let new = ports.without(&PortSet::new(&record.ports, &record.udp_ports));
         if new.is_empty() {
             return Ok(());

@@ -27,13 +27,16 @@ const PROBE_MEMORY_MIB: u32 = 256;
 /// kernel would not do: a guest can get that far under a KVM that then hangs.
 const USER_SPACE_MARKERS: [&str; 3] = [" login:", "Cloud-init v.", "systemd[1]: "];
 
-/// The image to boot: one with a `ready_line` if there is any, and the one that needs the least memory.
+/// The image to boot: one with a `ready_line` if there is any, and the one that needs the least memory. A confidential
+/// one does not come up without a launch document.
 pub(crate) fn smallest(config: &HypervisorConfig) -> Result<Image, AdapterError> {
     let images = image::names(&config.images_dir).into_iter();
     let images = images.filter_map(|name| image::load(&config.images_dir, &name).ok());
+    let images = images.filter(|image| !image.is_confidential());
     let smallest = images.min_by_key(|image| (image.ready_line.is_none(), image.min_memory_mib));
     smallest.ok_or_else(|| {
-        let problem = format!("images_dir {} has no complete image", config.images_dir.display());
+        let problem =
+            format!("images_dir {} has no complete image for ordinary machines", config.images_dir.display());
         AdapterError::configuration(problem, "build one with `sublet image build tiny`")
     })
 }
@@ -80,7 +83,7 @@ fn command_line(accel: Accel, image: &Image, dir: &Path) -> Vec<OsString> {
     let base = image::path_of(dir, image.format.file()).to_string_lossy().replace(',', ",,");
     let disk = format!("if=virtio,snapshot=on,file={base},format={}", image.format.as_str());
     let memory_kib = u64::from(image.min_memory_mib.max(PROBE_MEMORY_MIB)) << 10;
-    let mut machine = arguments::base_arguments(Arch::here(), accel, image, memory_kib, 1);
+    let mut machine = arguments::base_arguments(Arch::here(), accel, image, memory_kib, 1, None);
     for argument in &mut machine {
         if let Some(file) = [image::KERNEL, image::INITRD].into_iter().find(|file| *argument == **file) {
             *argument = image::path_of(dir, file).into();

@@ -13,6 +13,8 @@ use std::sync::OnceLock;
 
 use sublet_base::child;
 
+use crate::confidential::SEV_SNP_GUEST;
+
 pub(crate) const BWRAP: &str = "bwrap";
 /// For what is to end with the node that started it. Machines are not.
 pub(crate) const WITH_US: &str = "--die-with-parent";
@@ -23,6 +25,8 @@ pub(crate) const VFIO: &str = "vfio-pci";
 /// What QEMU reads and opens to take one.
 const VFIO_FILES: &str = "--dev-bind /dev/vfio /dev/vfio --ro-bind /sys/bus/pci /sys/bus/pci \
                           --ro-bind /sys/devices /sys/devices --ro-bind-try /sys/kernel/iommu_groups /sys/kernel/iommu_groups";
+/// The AMD secure processor, through which QEMU launches a confidential machine.
+pub(crate) const SEV_DEVICE: &str = "/dev/sev";
 const ISOLATED: &str = "--unshare-user --uid 1000 --gid 1000 --unshare-pid --unshare-ipc --unshare-uts \
                         --unshare-cgroup-try --cap-drop ALL --as-pid-1 --proc /proc --dev /dev \
                         --ro-bind /usr /usr --ro-bind-try /etc/ld.so.cache /etc/ld.so.cache \
@@ -74,8 +78,13 @@ pub(crate) fn command(
         at.checked_sub(1).and_then(|at| program.get(at)).is_some_and(|before| before == "-append")
     };
     let ours = || program.iter().enumerate().filter(|(at, _)| !is_cmdline(*at)).map(|(_, argument)| argument);
-    if ours().any(|argument| argument.to_str().is_some_and(|text| text.starts_with(VFIO))) {
+    let has =
+        |kind: &str| ours().any(|argument| argument.to_str().is_some_and(|text| text.starts_with(kind)));
+    if has(VFIO) {
         command.args(VFIO_FILES.split_whitespace());
+    }
+    if has(SEV_SNP_GUEST) {
+        command.args(["--dev-bind", SEV_DEVICE, SEV_DEVICE]);
     }
     for file in ours().flat_map(|argument| named_files(argument)) {
         command.arg("--ro-bind").arg(file).arg(file);
@@ -122,6 +131,18 @@ mod tests {
             command.get_args().any(|argument| argument == secret.path())
         };
         assert!(is_shown("-drive") && !is_shown("-append"));
+    }
+
+    #[test]
+    fn only_a_confidential_machine_sees_the_secure_processor() {
+        let dir = tempfile::tempdir().unwrap();
+        let is_shown = |option: &str, value: &str| {
+            let program = ["qemu", option, value].map(OsString::from);
+            let command = command(dir.path(), Writes::Only(&[]), &[], &program).unwrap();
+            command.get_args().any(|argument| argument == SEV_DEVICE)
+        };
+        assert!(is_shown("-object", "sev-snp-guest,id=sev"));
+        assert!(!is_shown("-append", "sev-snp-guest,id=sev") && !is_shown("-object", "memory-backend-memfd"));
     }
 
     fn run(dir: &Path, writes: Writes<'_>, script: &str) -> String {

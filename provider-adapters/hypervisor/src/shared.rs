@@ -10,6 +10,7 @@ use sublet_adapter::{AdapterError, Owner, support::LeaseLocks};
 use tokio::sync::{Mutex, OnceCell, Semaphore};
 
 use crate::{
+    confidential::Confidential,
     config::{Accel, HypervisorConfig},
     space::{OnTheWay, Space},
     state::StateDir,
@@ -20,6 +21,7 @@ use crate::{
 #[derive(Debug)]
 pub(crate) struct Shared {
     pub(crate) config: HypervisorConfig,
+    pub(crate) confidential: Confidential,
     /// Whose machines these are.
     pub(crate) owner: Owner,
     /// Held by the node that runs here.
@@ -48,7 +50,7 @@ pub(crate) struct Shared {
 }
 
 impl Shared {
-    /// Without warm starts.
+    /// Without warm starts and confidential machines.
     pub(crate) fn new(config: HypervisorConfig, owner: Owner, state: StateDir) -> Self {
         Self {
             templates: Templates::new(&state, 0, 0),
@@ -62,6 +64,7 @@ impl Shared {
             live_kind: OnceCell::new(),
             host_identity: OnceCell::new(),
             confines: OnceCell::new(),
+            confidential: Confidential::Off,
             owner,
             claim: OnceCell::new(),
             others_told: Once::new(),

@@ -38,6 +38,7 @@ impl Shared {
     pub(crate) async fn stand_by(&self, order: &LeaseOrder, who: Traveller) -> Result<Doors, AdapterError> {
         let lease = order.lease;
         let _guard = self.locks.lock(lease).await;
+        self.movable(lease).await?;
         // Of an earlier attempt.
         self.end(lease, None).await?;
         let mut record = self.place(order, who).await?;

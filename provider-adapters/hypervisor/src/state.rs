@@ -6,6 +6,7 @@
 //!                         disk.qcow2     the tenant's disk, over base.qcow2
 //!                         image.toml base.qcow2 kernel initrd    the image's (hard links: a rebuilt image changes nothing)
 //!                         seed.img, or hostkey authorized_keys hostname setup   what the guest is given, 0600
+//!                         launch lease manifest platform         given to a confidential guest, which gets no hostkey
 //!                         console.log console.sock console.lock  what the machine prints, the way in, and who has it
 //!                         qemu.log qmp.sock pid                  of the running machine
 //!                         incoming.qcow2 outgoing.qcow2 new-disk.qcow2 transfer.lock   while a snapshot moves
@@ -66,7 +67,8 @@ pub(crate) struct Record {
     pub(crate) wanted: Wanted,
     /// Whether it has come up since the last start.
     pub(crate) ready: bool,
-    /// The TCP ports that are or were open, beside ssh's: those of the manifest, then those that were opened later.
+    /// The TCP ports that are or were open, beside ssh's: those of the manifest, then those that were opened later. A
+    /// confidential machine has its agent's first.
     #[serde(default)]
     pub(crate) ports: Vec<u16>,
     /// The same for UDP.
@@ -99,6 +101,9 @@ pub(crate) struct Record {
     /// It comes while it runs, and its other host has not let it go: it must not run here yet.
     #[serde(default, skip_serializing_if = "is_no")]
     pub(crate) arriving: bool,
+    /// Its manifest has a launch document. Its `host_key` is then a placeholder: the guest makes its own.
+    #[serde(default, skip_serializing_if = "is_no")]
+    pub(crate) confidential: bool,
 }
 
 #[allow(clippy::trivially_copy_pass_by_ref, reason = "serde's form")]

@@ -44,7 +44,7 @@ pub(crate) const NEW_DISK: &str = "new-disk.qcow2";
 impl Shared {
     /// A snapshot without what its image has.
     pub(crate) async fn export(&self, lease: B256, name: &str) -> Result<Parcel, AdapterError> {
-        let record = self.known(lease).await?;
+        let record = self.movable(lease).await?;
         let dir = self.state.lease_dir(lease);
         let turn = turn(&dir)?;
         if !self.taken(lease).await?.iter().any(|snapshot| snapshot.name == name) {
@@ -98,7 +98,7 @@ impl Shared {
 
     /// Whether a parcel of so many bytes may come.
     pub(crate) async fn has_room_for(&self, lease: B256, bytes: u64) -> Result<(), AdapterError> {
-        let record = self.known(lease).await?;
+        let record = self.movable(lease).await?;
         self.make_room_for(&record, bytes).await.map(drop)
     }
 
@@ -118,7 +118,7 @@ impl Shared {
 
     /// Gives a machine the disk that comes, and ends it: it starts anew from that.
     pub(crate) async fn import(&self, lease: B256, parcel: Parcel) -> Result<(), AdapterError> {
-        let record = self.known(lease).await?;
+        let record = self.movable(lease).await?;
         let dir = self.state.lease_dir(lease);
         let _turn = turn(&dir)?;
         let _space = self.make_room_for(&record, parcel.bytes).await?;

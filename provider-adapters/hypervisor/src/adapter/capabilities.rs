@@ -30,7 +30,8 @@ impl ImageRevisions for Hypervisor {
 #[async_trait]
 impl Diagnostics for Hypervisor {
     async fn examine(&self) -> Vec<Finding> {
-        examine_host(&self.shared.config).await.findings
+        let Shared { config, confidential, .. } = &*self.shared;
+        examine_host(config).await.with_confidential(config, *confidential).await.findings
     }
 }
 

@@ -11,12 +11,12 @@ use super::{ImageError, check_name};
 use crate::image::DESCRIPTION;
 
 /// The images that have a recipe.
-pub const BUILDABLE: &[&str] = &["debian-12", "debian-13", "docker", "tiny"];
+pub const BUILDABLE: &[&str] = &["confidential", "debian-12", "debian-13", "docker", "tiny"];
 /// Two of [`BUILDABLE`]. The length is part of this constant's type, so it cannot grow.
 pub const BUILT: [&str; 2] = ["debian-12", "tiny"];
 
 /// All files of the recipes, by their place under `guest/`.
-const RECIPES: [(&str, &str); 12] = [
+const RECIPES: [(&str, &str); 16] = [
     ("lib.sh", include_str!("../../../../guest/lib.sh")),
     ("build.sh", include_str!("../../../../guest/build.sh")),
     ("container.sh", include_str!("../../../../guest/container.sh")),
@@ -25,6 +25,10 @@ const RECIPES: [(&str, &str); 12] = [
     ("powerdown", include_str!("../../../../guest/powerdown")),
     ("ssh-door", include_str!("../../../../guest/ssh-door")),
     ("prove", include_str!("../../../../guest/prove")),
+    ("confidential/build.sh", include_str!("../../../../guest/confidential/build.sh")),
+    ("confidential/disk", include_str!("../../../../guest/confidential/disk")),
+    ("confidential/init", include_str!("../../../../guest/confidential/init")),
+    ("confidential/initrd-init", include_str!("../../../../guest/confidential/initrd-init")),
     ("debian-12/build.sh", include_str!("../../../../guest/debian-12/build.sh")),
     ("debian-12/customize.sh", include_str!("../../../../guest/debian-12/customize.sh")),
     ("debian-13/build.sh", include_str!("../../../../guest/debian-13/build.sh")),
@@ -45,13 +49,14 @@ const DOWNLOAD_SETTINGS: [&str; 7] = [
 const GUEST: &str = ".guest";
 
 /// Builds an image from Debian packages. Nothing is done when it is there and its recipe has not changed. What the recipe
-/// says goes to standard error.
+/// says goes to standard error. The agent of the image `confidential` is the running program, which must be `sublet`.
 ///
 /// # Errors
 /// [`ImageError::NoRecipe`]; [`ImageError::Program`] when the recipe has said what is missing.
 pub fn build(images_dir: &Path, name: &str) -> Result<(), ImageError> {
     check_name(name)?;
     let script = match name {
+        "confidential" => "confidential/build.sh",
         "debian-12" => "debian-12/build.sh",
         "debian-13" => "debian-13/build.sh",
         "docker" => "docker/build.sh",
@@ -95,6 +100,7 @@ fn run(script: &str, arguments: &[&OsStr], out: &Path) -> Result<(), ImageError>
     let mut program = child::command("bash");
     program.arg(recipes.join(script)).args(arguments).arg(out).stdin(Stdio::null()).stdout(Stdio::null());
     program.envs(DOWNLOAD_SETTINGS.iter().filter_map(|name| Some((name, std::env::var_os(name)?))));
+    program.envs(std::env::current_exe().map(|agent| ("SUBLET_AGENT", agent)));
     let status = program.status();
     let removed = fs::remove_dir_all(&recipes).map_err(ImageError::io(&recipes));
     match status {

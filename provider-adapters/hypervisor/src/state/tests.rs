@@ -28,6 +28,7 @@ pub(crate) fn record(byte: u8) -> Record {
         machine: None,
         fenced: false,
         arriving: false,
+        confidential: false,
     }
 }
 

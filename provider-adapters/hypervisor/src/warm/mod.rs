@@ -78,6 +78,7 @@ impl Shared {
         Ok(self.templates.keep > 0
             && !self.config.hugepages
             && record.gpus.is_empty()
+            && !record.confidential
             && Image::read(&self.state.lease_dir(record.lease)).is_ok_and(is_stock)
             && self.confines().await?)
     }

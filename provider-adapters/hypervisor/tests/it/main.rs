@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used, clippy::expect_used, reason = "these are tests")]
 
 mod bench;
+mod confidential;
 mod conformance;
 mod debian;
 mod full_disk;

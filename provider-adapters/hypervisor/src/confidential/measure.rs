@@ -1,0 +1,73 @@
+//! The launch measurement of an image: AMD's SEV-SNP firmware ABI (56860), `SNP_LAUNCH_UPDATE`, in the order of QEMU.
+
+use std::path::Path;
+
+use sev::measurement::{
+    snp::{SnpMeasurementArgs, snp_calc_launch_digest},
+    vcpu_types::CpuType,
+    vmsa::{GuestFeatures, VMMType},
+};
+use sublet_adapter::AdapterError;
+use sublet_attestation::{ImageMeasurement, Images, emulated};
+
+use super::firmware;
+use crate::image::{FIRMWARE, INITRD, Image, KERNEL};
+
+/// Measures the confidential image in a folder, from its files and not from their recorded sums. `emulated` is always set.
+/// It blocks while it reads the firmware, the kernel and the initrd.
+///
+/// # Errors
+/// [`AdapterError::Configuration`] if the folder has no confidential image, or its firmware cannot launch one.
+pub fn measure(image_dir: &Path) -> Result<Images, AdapterError> {
+    let both = || {
+        let image = Image::read(image_dir)?;
+        if !image.is_confidential() {
+            return Err("it is not confidential".to_owned());
+        }
+        // QEMU hashes the command line as it is, and other tools trim it.
+        if image.cmdline.trim() != image.cmdline || image.cmdline.is_empty() {
+            return Err("its cmdline is empty, or begins or ends with a space".to_owned());
+        }
+        // Such a guest would believe its host under a hardware root.
+        if image.cmdline.contains(emulated::CMDLINE) {
+            return Err(format!("its cmdline has {}", emulated::CMDLINE));
+        }
+        Ok(Images {
+            hardware: of_files(image_dir, &image.cmdline)?,
+            emulated: Some(of_files(image_dir, &emulated_cmdline(&image))?),
+        })
+    };
+    both().map_err(|why| {
+        AdapterError::configuration(
+            format!("the image in {} cannot be measured: {why}", image_dir.display()),
+            "build one with `sublet image build confidential`",
+        )
+    })
+}
+
+/// The command line of an image's guest under the emulated attester.
+pub(super) fn emulated_cmdline(image: &Image) -> String {
+    format!("{} {}", image.cmdline, emulated::CMDLINE)
+}
+
+/// The measurement of the files in a folder with a command line. The text says what is wrong.
+pub(super) fn of_files(dir: &Path, cmdline: &str) -> Result<ImageMeasurement, String> {
+    let reset_address = firmware::reset_address(&dir.join(FIRMWARE))?;
+    let digest = snp_calc_launch_digest(SnpMeasurementArgs {
+        // Without processors no VMSA page is measured, so their type and features do not count.
+        vcpus: 0,
+        vcpu_type: CpuType::EpycV4,
+        guest_features: GuestFeatures(1),
+        ovmf_file: dir.join(FIRMWARE),
+        kernel_file: Some(dir.join(KERNEL)),
+        initrd_file: Some(dir.join(INITRD)),
+        append: Some(cmdline),
+        ovmf_hash_str: None,
+        vmm_type: Some(VMMType::QEMU),
+    });
+    let memory = digest.map_err(|error| error.to_string())?.get_hex_ld().parse();
+    Ok(ImageMeasurement {
+        memory: memory.map_err(|error: hex::FromHexError| error.to_string())?,
+        reset_address,
+    })
+}
