@@ -14,6 +14,7 @@ use serde_json::json;
 use sublet_adapter_hypervisor::{
     Boot, Image,
     images::{self, Import, MOST_DISK_GIB},
+    measure,
 };
 use sublet_daemon::config::Config;
 
@@ -48,9 +49,10 @@ enum Action {
     ///
     /// Takes a minute or two. Does nothing if the image already exists.
     Build {
-        /// The image to build: `debian-12`, `debian-13`, `docker` or `tiny`.
+        /// The image to build: `debian-12`, `debian-13`, `docker`, `tiny` or `confidential`.
         ///
         /// `docker` is for `sublet run` and `sublet compose`. `tiny` is small and boots in two seconds.
+        /// `confidential` contains this program as its agent.
         #[arg(value_name = "NAME")]
         name: String,
     },
@@ -63,6 +65,18 @@ enum Action {
     Verify {
         /// The image's name.
         name: String,
+    },
+    /// Compute the SEV-SNP launch measurement of a confidential image.
+    ///
+    /// It covers the firmware, the kernel, the initrd, the command line, which pins the root file system, and the
+    /// initial state of each vCPU, of the model EPYC-v4.
+    Measure {
+        /// The image's name, or the path of its folder, with a `/`.
+        #[arg(value_name = "NAME_OR_DIR")]
+        image: PathBuf,
+        /// The machine's number of vCPUs.
+        #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=255), value_name = "N")]
+        vcpus: u32,
     },
     /// Remove an image.
     ///
@@ -112,6 +126,7 @@ impl ImageCommand {
                 context.output.print(&image, show)
             }
             Action::Verify { name } => context.output.print(&images::verify(&dir, &name)?, show),
+            Action::Measure { image, vcpus } => print_measurement(context, &dir, &image, vcpus),
             Action::Remove { name } => {
                 images::remove(&dir, &name)?;
                 let done = json!({ "name": name, "removed": true });
@@ -121,12 +136,29 @@ impl ImageCommand {
     }
 }
 
+fn print_measurement(context: &Context, dir: &Path, image: &Path, vcpus: u32) -> anyhow::Result<()> {
+    let name = image.to_string_lossy();
+    let folder = if name.contains('/') || name.starts_with('.') { image.to_owned() } else { dir.join(image) };
+    let images = measure(&folder)?;
+    let measurement = images.hardware.with_vcpus(vcpus).context("too many vCPUs: lower --vcpus")?;
+    let emulated = images.emulated.and_then(|emulated| emulated.with_vcpus(vcpus));
+    let all = json!({ "vcpus": vcpus, "measurement": measurement, "emulated": emulated, "images": images });
+    context.output.print(&all, |_| {
+        facts(&[
+            ("vcpus", vcpus.to_string()),
+            ("measurement", measurement.to_string()),
+            ("if emulated", emulated.map(|emulated| emulated.to_string()).unwrap_or_default()),
+        ])
+    })
+}
+
 /// The folder of the images, and `qemu-img`. A home is not needed, but one that is there has to be right.
 fn places(dir: Option<PathBuf>, context: &Context) -> anyhow::Result<(PathBuf, PathBuf)> {
     let config = if context.home.config().exists() { Some(Config::load(&context.home)?) } else { None };
     let hypervisor = config.and_then(|config| config.provider).and_then(|provider| provider.hypervisor);
-    let (configured, qemu_img) =
-        hypervisor.map_or((None, "qemu-img".into()), |host| (Some(host.images_dir), host.qemu_img_binary));
+    let (configured, qemu_img) = hypervisor.map_or((None, "qemu-img".into()), |host| {
+        (Some(host.images_dir.clone()), host.qemu_img_binary.clone())
+    });
     Ok((dir.or(configured).unwrap_or_else(default_images), qemu_img))
 }
 
@@ -228,12 +260,13 @@ fn list(images: &[Image], dir: &Path) -> String {
 }
 
 fn show(image: &Image) -> String {
+    let also = if image.is_confidential() { format!(", confidential={}", image.name) } else { String::new() };
     facts(&[
         ("name", image.name.clone()),
         ("version", image.version.clone()),
         ("digest", image.digest.clone()),
         ("source", image.source.clone()),
-        ("offered as", format!("image={}", image.name)),
+        ("offered as", format!("image={}{also}", image.name)),
     ])
 }
 
