@@ -11,6 +11,8 @@ here=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
 # shellcheck source=../lib.sh
 source "$here/lib.sh"
 
+NAME=confidential MIN_MEMORY_MIB=256 MIN_DISK_GIB=1
+INPUTS=("$here"/confidential/{build.sh,initrd-init,init,disk} "$here/ssh-door")
 IMAGE_FILES=(base.qcow2 firmware initrd kernel root.img)
 MIRROR=${SUBLET_DEBIAN_MIRROR:-http://deb.debian.org}
 KEYRING=/usr/share/keyrings/debian-archive-keyring.gpg
@@ -188,6 +190,9 @@ add_settings() {
   chmod 755 "$root/etc/acpi/PWRF/00000080"
 }
 
+# A recipe that sources this one adds its files to `root` here.
+extend_root() { :; }
+
 make_root() {
   local program
   begin_root "$work/root"
@@ -206,6 +211,7 @@ make_root() {
   add_agent
   add_root_modules
   add_settings
+  extend_root
   # Not compressed: under emulation, reading more is faster than unpacking.
   env -u SOURCE_DATE_EPOCH mkfs.erofs --quiet -b "$BLOCK_BYTES" -T "$FIXED_TIME" -U "$FIXED_UUID" --all-root -x -1 \
     "$work/out/root.img" "$root"
@@ -225,7 +231,7 @@ main() {
   read_arguments "$@"
   check_tools
   find_agent
-  begin "$here"/confidential/{build.sh,initrd-init,init,disk} "$here/ssh-door" "$agent" <(echo "${agent##*/}")
+  begin "${INPUTS[@]}" "$agent" <(echo "${agent##*/}")
   trap 'rm -rf "$work"' EXIT
   # Folders would inherit it from OUTDIR.
   chmod g-s "$work"
@@ -241,14 +247,14 @@ main() {
   add_verity
   qemu-img create -q -f qcow2 "$work/out/base.qcow2" 1G
   finish <<TOML
-name = "confidential"
+name = "$NAME"
 version = "linux $KERNEL_VERSION"
 format = "qcow2"
 boot = "kernel"
 cmdline = "${KERNEL_OPTIONS[*]} $verity"
 user = "root"
-min_memory_mib = 256
-min_disk_gib = 1
+min_memory_mib = $MIN_MEMORY_MIB
+min_disk_gib = $MIN_DISK_GIB
 confidential = true
 takes_files = true
 ready_line = "sublet-guest: ready"
@@ -257,4 +263,4 @@ license = "GPL-2.0 and others, /usr/share/doc/*/copyright of the packages"
 TOML
   echo "$out is built: linux $KERNEL_VERSION, root $(du -h "$out/root.img" | cut -f1)" >&2
 }
-main "$@"
+[ "${BASH_SOURCE[0]}" != "$0" ] || main "$@"
