@@ -62,8 +62,20 @@ payments-test: tools guest build ## Wallets without gas, vouchers, interruptible
 	@export SUBLET_CONTAINER_FIXTURES=$(FIXTURES) && \
 	  $(NEXTEST) --ignore-default-filter $(ONLY) -E 'binary_id(sublet-tests::it) & test(/^payments::/)' && scripts/report-rows payments
 
+.PHONY: confidential-image
+confidential-image: tools build ## Build the image of confidential machines, with this build's agent; it is kept
+	@SUBLET_AGENT=$(BIN)/sublet-guest guest/confidential/build.sh $(SUBLET_IMAGES)/confidential
+
+.PHONY: confidential-test
+confidential-test: guest confidential-image ## Confidential machines with an emulated attester, key holders and a selfish host: reports/confidential.json (ONLY=holders chooses by name)
+	@SUBLET_AGENT=$(BIN)/sublet-guest guest/confidential-docker/build.sh $(SUBLET_IMAGES)/confidential-docker
+	@guest/docker/build.sh $(SUBLET_IMAGES)/docker && scripts/container-fixtures $(FIXTURES) && rm -rf reports/confidential
+	@export SUBLET_CONTAINER_FIXTURES=$(FIXTURES) && \
+	  $(NEXTEST) --ignore-default-filter $(ONLY) -E 'package(sublet-attestation) | test(/^confidential::/)' && scripts/report-rows confidential
+	@$(if $(ONLY),,SUBLET_AGENT=$(BIN)/sublet-guest guest/confidential/check.sh)
+
 .PHONY: qemu-10-test
-qemu-10-test: tools guest build ## The tests of the QEMU adapter on QEMU 10, from Debian's backports; needs root
+qemu-10-test: tools guest confidential-image ## The tests of the QEMU adapter on QEMU 10, from Debian's backports; needs root
 	@runner=$$($(RUNNER)) && scripts/with-qemu-10 $$runner nextest run --locked --workspace --profile report \
 	  --ignore-default-filter -E 'package(sublet-adapter-hypervisor) - test(/^(debian|warm)::/)'
 
@@ -219,9 +231,9 @@ test-all: ## The same, then every other suite; needs root
 	@scripts/run-all --all
 
 .PHONY: stress-test
-stress-test: tools guest build ## Each end-to-end test 20 times beside two busy loops, to find races; many hours (TIMES=3; ONLY=moves:: chooses by name)
+stress-test: tools guest confidential-image ## Each end-to-end test 20 times beside two busy loops, to find races; many hours (TIMES=3; ONLY=moves:: chooses by name)
 	@runner=$$($(RUNNER)) && scripts/under-load $(or $(TIMES),20) $$runner nextest run --locked --workspace --profile report \
-	  --ignore-default-filter $(ONLY) -E 'binary_id(sublet-tests::it) - test(/^(machines::packages|containers|volumes::machines|jobs::containers|payments::(containers|foreign))::|guides::incus_/)'
+	  --ignore-default-filter $(ONLY) -E 'binary_id(sublet-tests::it) - test(/^(machines::packages|containers|volumes::machines|jobs::containers|payments::(containers|foreign)|confidential::containers)::|guides::incus_/)'
 
 .PHONY: examples-test
 examples-test: tools guest build ## The examples of the README and the manual, as typed, on sublet devnet
@@ -230,7 +242,7 @@ examples-test: tools guest build ## The examples of the README and the manual, a
 .PHONY: long-test
 long-test: tools guest build ## The tests that make test leaves out, but for those of Debian, Docker, Incus and RPC profiles (ONLY=moves:: chooses by name)
 	@$(NEXTEST) --ignore-default-filter $(ONLY) \
-	  -E 'all() - default() - binary_id(sublet-adapter-incus::it) - test(/^(debian|warm|containers|volumes::machines|jobs|payments::(containers|foreign|jobs|reservations)|machines::packages|chains::profiles::each)::|guides::incus_/)'
+	  -E 'all() - default() - binary_id(sublet-adapter-incus::it) - test(/^(debian|warm|confidential|containers|volumes::machines|jobs|payments::(containers|foreign|jobs|reservations)|machines::packages|chains::profiles::each)::|guides::incus_/)'
 
 .PHONY: install-test
 install-test: tools ## cargo install --git of the last commit, then a machine on sublet devnet, outside the checkout

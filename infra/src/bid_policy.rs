@@ -4,7 +4,10 @@ use serde::{Deserialize, Serialize};
 use sublet_identity::Requirements;
 use sublet_market::{labels::Labels, on_failure::OnFailure, reserved::ReservationId, text_number};
 
-use crate::volume::Mounts;
+use crate::{
+    confidential::{KeyHolders, Withheld},
+    volume::Mounts,
+};
 
 /// Which providers a bid accepts, and how its lease is managed. No order carries it.
 ///
@@ -39,6 +42,12 @@ pub struct BidPolicy {
     /// The reservation that pays for the machine. The node then sets the bid's provider and rate.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub reservation: Option<ReservationId>,
+    /// Who holds the key of the disk. It makes the machine confidential, as does a `tee` trait.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub key_holders: Option<KeyHolders>,
+    /// What a confidential machine gets once it is attested. The node moves it here from the machine's spec.
+    #[serde(skip_serializing_if = "Withheld::is_empty")]
+    pub withheld: Withheld,
 }
 
 impl BidPolicy {

@@ -27,6 +27,7 @@ pub mod allot;
 mod bid_policy;
 pub mod budget;
 mod changes;
+pub mod confidential;
 pub mod container;
 mod error;
 mod expression;

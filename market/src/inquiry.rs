@@ -14,6 +14,7 @@
 //!   a wallet      ── RelayQuote ─▶ any peer        the fee for sending its deposit or withdrawal; Relay follows
 //!   a holder      ── EndSponsored ▶ its sponsor   end a lease whose provider does not
 //!                 ── ReservedOffer ▶ a provider   the offer for a bid behind which a reservation stands
+//!   any node      ── Confidential ▶ any node      reports, certificates and shares of disk keys follow
 //! ```
 
 use alloy_primitives::{Address, B256};
@@ -107,6 +108,9 @@ pub enum Inquiry {
         /// The bid that the tokens stand behind.
         bid: B256,
     },
+    /// To a provider or a key holder. After [`Reply::Noted`], one request about a confidential machine and its answer follow, which
+    /// may be longer than an inquiry.
+    Confidential,
 }
 
 /// The answer to an [`Inquiry`]. The variants that [`MoveAnswer`](crate::MoveAnswer) has too are written as there.

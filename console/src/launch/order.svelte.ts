@@ -1,5 +1,5 @@
 import { parseAmount, parseDuration } from '../lib/format';
-import { common, topRate } from '../lib/market';
+import { common, isConfidential, topRate } from '../lib/market';
 import { node } from '../lib/node.svelte';
 import { NOMINAL_RATE } from '../lib/reservations';
 import { route } from '../lib/route.svelte';
@@ -90,8 +90,9 @@ export class Order {
   });
   /** The offers that have the images to choose from. */
   readonly anyImage = $derived(fitting(this.offers, { ...this.#basis, region: '', uptime: '', duration: HOUR }));
+  readonly #usualImage = $derived(common(this.anyImage, 'image').find((image) => !isConfidential(this.offers, image)) ?? 'tiny');
   readonly image = $derived(
-    this.chosenImage || (this.needs.docker ? (this.wantsGpus ? 'docker-gpu' : 'docker') : (common(this.anyImage, 'image')[0] ?? 'tiny')),
+    this.chosenImage || (this.needs.docker ? (this.wantsGpus ? 'docker-gpu' : 'docker') : this.#usualImage),
   );
   readonly ingress = $derived.by(() => {
     const ingress = this.needs.ingress ?? '';
@@ -104,7 +105,7 @@ export class Order {
     return this.chosenSize ?? (suggested ? sizeOf(suggested.unit) : { ...this.minimum, memory_mib: this.needs.memoryMib });
   });
   readonly criteria: Criteria = $derived({ ...this.#anySize, size: this.size });
-  readonly traits = $derived(traitsOf(this.criteria));
+  readonly traits = $derived([...traitsOf(this.criteria), ...(isConfidential(this.offers, this.image) ? ['tee=sev-snp'] : [])].sort());
 
   /** The reservation that the form's link names. That chooses it, even if it was a gift. */
   readonly #linked = route.query.get('reservation');

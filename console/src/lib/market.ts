@@ -33,6 +33,12 @@ export function common(offers: Offer[], key: string): string[] {
 /** The same as a list to choose from. */
 export const values = (offers: Offer[], key: string): string[] => common(offers, key).slice(0, MOST_VALUES).sort();
 
+/** Whether every offer that has this image boots it only as a confidential machine. */
+export function isConfidential(offers: Offer[], image: string): boolean {
+  const having = offers.filter((offer) => trait(offer, 'image').includes(image));
+  return having.length > 0 && having.every((offer) => trait(offer, 'confidential').includes(image));
+}
+
 /** One offer of each node that serves the addresses of other providers' machines, the best reputation first. */
 export function gateways(offers: Offer[]): Offer[] {
   const serving = offers.filter((offer) => offer.digest && trait(offer, 'ingress').includes('gateway'));

@@ -13,3 +13,6 @@
 </script>
 
 <Pill {text} {kind} />
+{#if lease.confidential}
+  <Pill text={t.machine.confidential[lease.confidential]} kind={lease.confidential === 'verified' ? 'good' : 'warn'} />
+{/if}

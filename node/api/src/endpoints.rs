@@ -6,6 +6,7 @@
 
 mod access;
 mod addresses;
+mod confidential;
 mod declare;
 mod deployments;
 mod description;
@@ -27,6 +28,7 @@ mod workloads;
 pub use self::{
     access::*,
     addresses::*,
+    confidential::*,
     deployments::*,
     description::{Description, Endpoint, Format, Needs, Shape},
     functions::*,
@@ -56,6 +58,7 @@ pub fn by_area() -> impl Iterator<Item = (&'static str, Vec<Description>)> {
         ("Offers and bids", market::all()),
         ("Leases", leases::all()),
         ("Machines", machines::all()),
+        ("Confidential machines", confidential::all()),
         ("Serial console", serial::all()),
         ("Public addresses", addresses::all()),
         ("Wallet, usage and bills", money::all()),

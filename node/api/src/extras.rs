@@ -8,7 +8,7 @@ use std::{collections::BTreeMap, net::Ipv4Addr, ops::Deref};
 use alloy_primitives::B256;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use sublet_market::Resources;
+use sublet_market::{Resources, reserved::ReservationId};
 
 use crate::{
     amount::Amount,
@@ -82,6 +82,10 @@ pub struct BidExtras {
     /// What its machine is waiting for although `access` is known: the end of its boot, or of its migration.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub waits_for: Option<String>,
+    /// The reservation that pays for it. Its rates are then nominal.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "Option<schema::ReservationId>")]
+    pub reservation: Option<ReservationId>,
 }
 
 /// Of a [`LeaseInfo`].
@@ -107,6 +111,28 @@ pub struct LeaseExtras {
     /// The seconds of notice after which its provider may take it back, if it is interruptible.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub notice: Option<u32>,
+    /// Only for a confidential machine.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub confidential: Option<crate::confidential::Confidentiality>,
+    /// Whether a reservation pays for it, so that its rate is nominal. Absent if this node has no record of the trade.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reserved: Option<bool>,
+}
+
+impl FullBid {
+    /// Whether a reservation pays for it.
+    #[must_use]
+    pub const fn is_reserved(&self) -> bool {
+        self.extras.reservation.is_some()
+    }
+}
+
+impl FullLease {
+    /// Whether a reservation is known to pay for it.
+    #[must_use]
+    pub fn is_reserved(&self) -> bool {
+        self.extras.reserved == Some(true)
+    }
 }
 
 /// `GET /v1/leases/{id}/total`
@@ -277,6 +303,10 @@ pub struct MigrateOptions {
 #[serde(default)]
 #[non_exhaustive]
 pub struct PostBidExtras {
+    /// Makes the machine confidential, as does the trait `tee=sev-snp`, and names who holds the key of its disk. Its user data,
+    /// variables and files then stay on this node until its report is verified.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub key_holders: Option<crate::confidential::NewKeyHolders>,
     /// Whether the machine must boot, and not start from a memory snapshot.
     pub cold_boot: bool,
     /// Whether offers are taken whose provider may take the machine back after a notice.

@@ -19,6 +19,7 @@
 pub mod addresses;
 mod amount;
 pub mod client;
+pub mod confidential;
 pub mod deployments;
 pub mod endpoints;
 pub mod events;

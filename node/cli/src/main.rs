@@ -11,6 +11,12 @@ use sublet_base::process;
 
 fn main() -> ExitCode {
     let arguments: Vec<OsString> = std::env::args_os().collect();
+    // In a guest there is no home to read.
+    if let [_, command, rest @ ..] = arguments.as_slice()
+        && command == "guest-agent"
+    {
+        return sublet_guest::main(rest.to_vec());
+    }
     if !starts_machine(arguments.get(1..).unwrap_or_default())
         && let Err(error) = process::hide_memory()
     {

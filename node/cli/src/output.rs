@@ -17,7 +17,6 @@ use serde_json::Value;
 use sublet_api::client::ClientError;
 use sublet_market::{
     amount::{format_hourly, format_monthly},
-    reserved::NOMINAL_RATE,
     text::is_deceptive,
 };
 
@@ -266,16 +265,18 @@ pub(crate) fn fitted(room: Room, columns: &[Column], mut rows: Vec<Vec<String>>)
 }
 
 /// A lease's rate in short: `9 CTK/h`, or `reserved`.
-pub(crate) fn hourly(rate: u64) -> String {
-    if rate == NOMINAL_RATE { "reserved".to_owned() } else { format_hourly(rate) }
+pub(crate) fn hourly(rate: u64, is_reserved: bool) -> String {
+    if is_reserved { "reserved".to_owned() } else { format_hourly(rate) }
 }
 
 /// A rate as people compare it: `9 CTK/h, 6480 CTK/month`.
 pub(crate) fn price(rate: u64) -> String {
-    if rate == NOMINAL_RATE {
-        return format!("{} (reserved)", format_hourly(0));
-    }
     format!("{}, {}", format_hourly(rate), format_monthly(rate))
+}
+
+/// The [`price`] of a bid or lease. A reserved one has a nominal rate, which says nothing.
+pub(crate) fn price_paid(rate: u64, is_reserved: bool) -> String {
+    if is_reserved { format!("{} (reserved)", format_hourly(0)) } else { price(rate) }
 }
 
 /// Two columns: names and values.

@@ -135,6 +135,7 @@ async fn granted(client: &ApiClient, text: &str) -> anyhow::Result<Option<B256>>
 async fn bid_of(client: &ApiClient, text: &str) -> anyhow::Result<Option<B256>> {
     // A node that waits for its chain lists no bids.
     let Ok(bids) = client.bids(&BidsWanted::default()).await else { return Ok(None) };
+    let bids: Vec<_> = bids.into_iter().map(|bid| bid.base).collect();
     let found = ids::pick(text, &ids::of_bids(&bids))?;
     Ok(found.and_then(|found| bids.get(found)).map(|bid| bid.id))
 }

@@ -1,6 +1,6 @@
 //! Which adapter runs a provider's machines: the one whose section is in the configuration.
 
-use std::sync::Arc;
+use std::{path::PathBuf, sync::Arc};
 
 use alloy_primitives::keccak256;
 use sublet_adapter::{AdapterError, Owner, backend::Backend};
@@ -14,7 +14,17 @@ use crate::config::{Config, ProviderConfig};
 use sublet_adapter_aws::Aws;
 
 /// The chain of anvil and Hardhat, and so of `sublet devnet`, where nobody pays real money for a slow machine.
-const DEVELOPMENT_CHAIN_ID: u64 = 31_337;
+pub(crate) const DEVELOPMENT_CHAIN_ID: u64 = 31_337;
+
+/// Where the guest images are: `SUBLET_IMAGES`, or the cache folder that `make` builds them in.
+pub fn default_images() -> PathBuf {
+    if let Some(named) = std::env::var_os("SUBLET_IMAGES") {
+        return named.into();
+    }
+    let cache = std::env::var_os("XDG_CACHE_HOME").map(PathBuf::from);
+    let cache = cache.or_else(|| std::env::var_os("HOME").map(|home| PathBuf::from(home).join(".cache")));
+    cache.unwrap_or_else(|| ".cache".into()).join("sublet/images")
+}
 
 /// The `accel` that a new home gets for `--accel`. Outside a development chain `auto` becomes `kvm`, so that a new host sells
 /// emulated machines only by choice. In a configuration, `auto` keeps its released meaning and falls back to them.
@@ -30,14 +40,14 @@ pub fn accel_of_new_host(flag: &str, chain_id: Option<u64>) -> &str {
 pub fn open(config: &ProviderConfig, owner: Owner) -> Result<Arc<dyn Backend>, AdapterError> {
     #[cfg(feature = "aws")]
     if let Some(aws) = &config.aws {
-        return Ok(Arc::new(Aws::new(aws.clone(), owner)?));
+        return Ok(Arc::new(Aws::new(aws.clone(), owner)?.with_sev_snp(config.aws_sev_snp)));
     }
     if let Some(incus) = &config.incus {
         return Ok(Arc::new(Incus::new(incus.clone(), owner)?));
     }
     match &config.hypervisor {
         Some(hypervisor) => {
-            Ok(Arc::new(Hypervisor::with_warm_starts(hypervisor.clone(), owner, config.warm_starts)?))
+            Ok(Arc::new(Hypervisor::from_section(hypervisor.clone(), owner, config.warm_starts)?))
         }
         None if config.storage.is_some() => Ok(Arc::new(NoMachines)),
         None => Err(AdapterError::configuration(

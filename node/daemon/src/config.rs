@@ -11,6 +11,7 @@ mod api;
 mod check;
 #[cfg(feature = "aws")]
 mod cloudwatch;
+mod confidential;
 mod gasless;
 mod human;
 mod identity;
@@ -51,6 +52,7 @@ use sublet_market::{BookLimits, Shard, amount::ctk};
 pub use self::cloudwatch::CloudWatchConfig;
 pub use self::{
     api::{ApiConfig, ApiTlsConfig},
+    confidential::{ConfidentialConfig, MinTcbConfig, TcbConfig},
     gasless::GaslessConfig,
     identity::IdentityConfig,
     ingress::{AcmeConfig, HttpIngressConfig, IngressConfig},
@@ -143,6 +145,9 @@ pub struct Config {
     /// Deposits and withdrawals of wallets without gas. See `docs/workloads/paying.md`.
     #[serde(default)]
     pub gasless: GaslessConfig,
+    /// Which confidential machines this node trusts, and whose keys it holds. See `docs/trust/confidential.md`.
+    #[serde(default)]
+    pub confidential: ConfidentialConfig,
     /// Where the keys of credential issuers may be fetched.
     #[serde(default)]
     pub identity: IdentityConfig,
@@ -468,6 +473,7 @@ impl Config {
         config.chain.deployment = home.path().join(&config.chain.deployment);
         config.wallet.resolve(home.path());
         config.api.resolve(home.path());
+        config.confidential.resolve(home.path());
         if let Some(provider) = &mut config.provider {
             provider.resolve(home.path());
         }

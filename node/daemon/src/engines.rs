@@ -13,6 +13,7 @@ use sublet_engine::{
     services::{
         Services,
         applications::WorkerWatch,
+        confidential::ConfidentialSettings,
         credentials::Credentials,
         deployments::Deployments,
         functions::Functions,
@@ -34,7 +35,7 @@ use tokio::{sync::mpsc, task::JoinSet};
 use tokio_util::sync::CancellationToken;
 
 use crate::{
-    alarms,
+    alarms, confidential,
     config::{Config, OverflowConfig},
     error::NodeError,
     state::ApiState,
@@ -68,6 +69,7 @@ pub async fn start<F: Future<Output = Result<(P2p, mpsc::Receiver<Inbound>), P2p
     join: impl FnOnce(P2pConfig) -> F,
     stop: &CancellationToken,
 ) -> Result<(ApiState, JoinSet<()>), NodeError> {
+    let confidential = confidential::settings(config, chain.domain().chain_id)?;
     store.bind_market(chain.domain().separator())?;
     if let Err(notice) = chain.deployment().require_current() {
         tracing::warn!("{notice}");
@@ -96,7 +98,7 @@ pub async fn start<F: Future<Output = Result<(P2p, mpsc::Receiver<Inbound>), P2p
     let settings = config.provider.as_ref().map(|it| it.storage.clone().unwrap_or_default().settings(home));
     let storage = settings.transpose()?.map(|it| StorageHost::open(&core, home, it)).transpose()?;
     let backend = storage.as_ref().zip(backend).map(|(storage, machines)| storage.beside(machines));
-    let state = assemble(core, home, config, backend, domains, stop);
+    let state = assemble(core, home, config, backend, (domains, confidential), stop);
     state.buyer.note_restore()?;
     let mut tasks = spawn(&state, inbound)?;
     if let Some(storage) = storage {
@@ -110,7 +112,7 @@ fn assemble(
     home: &Home,
     config: &Config,
     backend: Option<Arc<dyn Backend>>,
-    domains: Option<Arc<dyn Domains>>,
+    (domains, confidential): (Option<Arc<dyn Domains>>, ConfidentialSettings),
     stop: &CancellationToken,
 ) -> ApiState {
     let section = config.provider.as_ref();
@@ -126,8 +128,15 @@ fn assemble(
     });
     let routes = section.and_then(|section| section.ingress.as_ref()?.routes(domains));
     let gasless = config.gasless.settings(&config.chain);
-    let services =
-        Services::new(&core, home, credentials, (&config.buying(), gasless), selling, routes, stop);
+    let services = Services::new(
+        &core,
+        home,
+        credentials,
+        (&config.buying(), gasless, confidential),
+        selling,
+        routes,
+        stop,
+    );
     let (buyer, provider) = (Arc::clone(&services.buyer), services.provider.clone());
     let deployments = Deployments::new(
         Arc::clone(&core),
@@ -175,6 +184,9 @@ fn spawn(state: &ApiState, inbound: mpsc::Receiver<Inbound>) -> Result<JoinSet<(
     tasks.spawn(interruptions::run(Arc::clone(services), stop.clone()));
     if let Some(routes) = &services.routes {
         tasks.spawn(Arc::clone(routes).run(stop.clone()));
+    }
+    if let Some(host) = &services.confidential.host {
+        tasks.spawn(Arc::clone(host).run(stop.clone()));
     }
     tasks.spawn(stall::watch(Arc::clone(core), stop.clone()));
     if !config.usage.anchor_every.is_zero() {

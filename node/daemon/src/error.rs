@@ -45,6 +45,10 @@ pub enum NodeError {
     MetricsListener(#[from] metrics::http::BindError),
     #[error(transparent)]
     Metrics(#[from] prometheus::Error),
+    #[error(
+        "{key} allows emulated reports, which prove nothing, and chain {chain_id} is no development chain: remove it"
+    )]
+    Emulated { key: &'static str, chain_id: u64 },
     /// A copied home.
     #[error(
         "another node with the same identity (node key {node}) runs on this host, so one of the two homes is a copy: stop \

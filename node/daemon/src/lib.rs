@@ -19,6 +19,7 @@ pub mod applications;
 pub mod backend;
 pub mod bill;
 pub mod conditions;
+mod confidential;
 pub mod config;
 mod connect;
 pub mod doctor;

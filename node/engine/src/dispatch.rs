@@ -119,6 +119,7 @@ fn take_request(lanes: &Lanes, services: Arc<Services>, inbound: InboundTunnel, 
     let InboundTunnel { node, mut stream } = inbound;
     let (moving, routing, going) = (lanes.moves.clone(), lanes.routes.clone(), stop.clone());
     let (polls, relays, holders) = (lanes.polls.clone(), lanes.relays.clone(), lanes.holders.clone());
+    let attesting = lanes.attesting.clone();
     // Who opens a stream and says nothing takes no place from those whose machines move.
     lanes.begun.spawn(node, stop, async move {
         match moves::request_on(&mut stream).await {
@@ -136,6 +137,9 @@ fn take_request(lanes: &Lanes, services: Arc<Services>, inbound: InboundTunnel, 
                     moves::answer_with(&mut stream, &reply).await;
                 });
             }
+            Some(Request::Inquiry(Inquiry::Confidential)) => attesting.spawn(node, &going, async move {
+                Box::pin(services.confidential.serve(node, stream)).await;
+            }),
             Some(Request::Inquiry(Inquiry::ReservedOffer { bid })) => {
                 holders.spawn(node, &going, async move {
                     let reply = match &services.reserved.issuer {
@@ -203,6 +207,8 @@ struct Lanes {
     sales: Lane,
     /// Holders that ask for the offer of a redemption: each may cost a question to the chain.
     holders: Lane,
+    /// Requests about confidential machines: a buyer that unlocks a disk has one for each key holder.
+    attesting: Lane,
 }
 
 impl Default for Lanes {
@@ -223,6 +229,7 @@ impl Default for Lanes {
             relays: Lane::new("requests to relay", 32, 2),
             sales: Lane::new("sales of reservations", 256, 64),
             holders: Lane::new("requests for reserved offers", 32, 4),
+            attesting: Lane::new("requests about confidential machines", 128, 32),
         }
     }
 }

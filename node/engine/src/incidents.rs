@@ -15,6 +15,8 @@ pub const MACHINE_INTERRUPTED: &str = "machine_interrupted";
 pub const MIGRATION_FAILED: &str = "migration_failed";
 /// A kept disk was to be rented again, and could not be.
 pub const DISK_NOT_RESTORED: &str = "disk_not_restored";
+/// The provider of a confidential machine has replaced its disk with an empty one.
+pub const DISK_REPLACED: &str = "disk_replaced";
 /// A migration changed or ended the public addresses of a machine.
 pub const PORTS_CHANGED: &str = "ports_changed";
 /// A container in the background exited with an error, and its machine was given up.

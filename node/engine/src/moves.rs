@@ -45,8 +45,15 @@ pub(crate) async fn write_message(
 pub(crate) async fn read_message<T: DeserializeOwned>(
     stream: &mut (impl AsyncRead + Unpin),
 ) -> io::Result<T> {
+    read_up_to(stream, MAX_MOVE_MESSAGE_BYTES).await
+}
+
+pub(crate) async fn read_up_to<T: DeserializeOwned>(
+    stream: &mut (impl AsyncRead + Unpin),
+    max_bytes: u32,
+) -> io::Result<T> {
     let length = stream.read_u32().await?;
-    if length > MAX_MOVE_MESSAGE_BYTES {
+    if length > max_bytes {
         return Err(io::Error::other(format!("a message of {length} bytes is too long")));
     }
     let mut bytes = vec![0; usize::try_from(length).map_err(io::Error::other)?];

@@ -7,7 +7,7 @@ use sublet_api::{
     types::{OfferInfo, Wallet},
 };
 use sublet_market::EndReason;
-use sublet_sim::{Buyer, Node, World, sleep};
+use sublet_sim::{Buyer, Node, World, credentials, sleep};
 
 use crate::{scenario, status};
 
@@ -197,6 +197,10 @@ fn a_provider_that_is_back_too_late_refunds_a_holder_whose_node_is_off() {
         holder.node.start()?;
         sleep(10).await;
         assert_eq!(wallet(&holder.node).await, 520 * TOKEN);
+        assert_eq!(status(&holder.node).await, ["reservation_refunded"]);
+        holder.node.post("conditions/acknowledge", json!({})).await?;
+        sleep(70).await;
+        assert!(status(&holder.node).await.is_empty(), "it is reported once");
         Ok(())
     });
 }
@@ -274,6 +278,92 @@ fn a_host_that_dies_under_a_reserved_machine_is_asked_again_and_then_refunds() {
         holder.node.start()?;
         sleep(60).await;
         assert_eq!((wallet(&holder.node).await, held(&holder).await), (500 * TOKEN, vec![]));
+        Ok(())
+    });
+}
+
+/// Buys the first hour of a new series, and lets time pass without nodes until so many seconds are left. Returns its end.
+async fn hour_with(left: u64, provider: &Node, holder: &Buyer<'_>) -> anyhow::Result<u64> {
+    issue(provider, 1, None).await?;
+    let end = buy(holder, "1:0-1", 1, None, 2).await?[0]["end"].as_u64().unwrap();
+    [provider, &holder.node].into_iter().for_each(Node::kill);
+    sleep(end - left - 30 - sublet_sim::now()).await;
+    [provider, &holder.node].into_iter().try_for_each(Node::start)?;
+    sleep(30).await;
+    Ok(end)
+}
+
+#[test]
+fn a_lease_that_renews_itself_outlasts_its_reservation_only_by_the_time_of_its_start() {
+    scenario(async |world| {
+        let (provider, holder) = (world.provider("ada", "").await?, world.buyer("kim", "").await?);
+        let end = hour_with(700, &provider.node, &holder).await?;
+        let asked_at = sublet_sim::now();
+        let options = json!({ "reservation": "1:0-1", "duration": 300, "top_up_budget": "100000" });
+        let lease = holder.rent("web", options).await?;
+        world.until_running(lease).await?;
+        let start_took = world.lease(lease).started_at.unwrap() - asked_at;
+        sleep(end - 5 - sublet_sim::now()).await;
+        assert_eq!(crate::answering(world).len(), 1, "it has all of its time");
+        assert!((end..=end + start_took).contains(&world.lease(lease).funded_until));
+        sleep(start_took + 15).await;
+        assert!(crate::answering(world).is_empty());
+        let renewed = holder.order(lease, "revive", json!({ "duration": 300 })).await;
+        assert!(renewed.is_err(), "{renewed:?}");
+        sleep(60).await;
+        assert_eq!(held(&holder).await, []);
+        Ok(())
+    });
+}
+
+#[test]
+fn a_redemption_gets_no_machine_once_its_hours_are_over() {
+    scenario(async |world| {
+        let (provider, holder) = (world.provider("ada", "").await?, world.buyer("kim", "").await?);
+        let end = hour_with(440, &provider.node, &holder).await?;
+        provider.node.kill();
+        let bid =
+            holder.rent("web", json!({ "reservation": "1:0-1", "duration": 300, "valid_for": 590 })).await?;
+        sleep(20).await;
+        holder.node.kill();
+        provider.node.start()?;
+        sleep(end - sublet_sim::now()).await;
+        holder.node.start()?;
+        sleep(60).await;
+        assert_eq!(world.lease(bid).opened_at, 0);
+        let trouble = holder.node.get::<Value>(&format!("bids/{bid}")).await?["trouble"].take();
+        assert!(trouble.to_string().contains("no time left"), "{trouble}");
+        Ok(())
+    });
+}
+
+#[test]
+fn a_reservation_whose_provider_lacks_a_required_credential_is_refused_before_it_is_redeemed() {
+    scenario(async |world| {
+        let (providers, holder) = ([world.provider("ada", "").await?], world.buyer("kim", "").await?);
+        let provider = &providers[0].node;
+        issue(provider, 1, None).await?;
+        let mut required = credentials(&holder, &providers).await?;
+        let offers = provider.get::<Vec<OfferInfo>>("offers").await?;
+        let traits = offers.iter().flat_map(|offer| offer.terms.traits.iter());
+        let named: Vec<_> = traits.filter(|one| one.starts_with("vc=")).take(1).collect();
+        let terms =
+            json!({ "unit": offers[0].terms.unit, "hours": 10, "price": TOKEN.to_string(), "traits": named });
+        provider.post("provider/reservations", terms).await?;
+        buy(&holder, "1:0-1", 1, None, 2).await?;
+        buy(&holder, "2:0-1", 1, None, 1).await?;
+
+        required["reservation"] = "1:0-1".into();
+        let refusal = holder.rent("web", required.clone()).await.unwrap_err();
+        assert!(refusal.to_string().contains("does not meet the requirement"), "{refusal}");
+        required["reservation"] = "2:0-1".into();
+        let lease = holder.rent("web", required).await?;
+        world.until_running(lease).await?;
+        assert_eq!(held(&holder).await, [holding("1:0-1", 1, 1), holding("2:0-1", 1, 0)]);
+        assert_eq!(holder.node.get::<Value>(&format!("bids/{lease}")).await?["reservation"], "2:0-1");
+        for node in [provider, &holder.node] {
+            assert_eq!(node.get::<Value>(&format!("leases/{lease}")).await?["reserved"], true);
+        }
         Ok(())
     });
 }

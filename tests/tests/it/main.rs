@@ -17,6 +17,7 @@ mod chaos;
 mod claims;
 #[cfg(feature = "cloud")]
 mod cloud;
+mod confidential;
 mod containers;
 mod dark_start;
 #[cfg(feature = "cloud")]

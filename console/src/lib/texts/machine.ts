@@ -30,6 +30,7 @@ export const machine = {
     image: 'Image',
     region: 'Region',
     noRegion: 'Not stated',
+    confidential: { verified: 'Confidential', unverified: 'Confidential, not verified here', emulated: 'Emulated, not confidential' },
     provider: 'Provider',
     buyer: 'Buyer',
     addresses: 'Addresses',

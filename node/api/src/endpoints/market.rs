@@ -97,7 +97,7 @@ endpoints! {
     /// The node's bids
     /// - response: list of Bid, `explanation` null
     /// - command: `sublet bid list`
-    bids(): GET "/v1/bids", needs Read, query BidsWanted => Json Vec<BidInfo>;
+    bids(): GET "/v1/bids", needs Read, query BidsWanted => Json Vec<FullBid> as Vec<BidInfo>;
 
     /// Ask the market for a machine
     /// - request: PostBid

@@ -110,15 +110,14 @@ impl Bid {
         match self {
             Self::Post(args) => post(context, *args).await,
             Self::List { standing, limit } => {
-                let mut bids: Vec<BidInfo> = context.client()?.bids(&BidsWanted::default()).await?;
+                let mut bids = context.client()?.bids(&BidsWanted::default()).await?;
                 bids.retain(|bid| !standing || bid.phase == BuyerPhase::Seeking);
                 bids.truncate(limit.unwrap_or(usize::MAX));
                 context.output.print(&bids, |bids| list(context.room(), bids))
             }
             Self::Show { bid } => {
                 let id = context.bid_id(&bid).await?;
-                let bid: BidInfo = context.client()?.bid(id).await?.base;
-                context.output.print(&bid, show)
+                context.output.print(&context.client()?.bid(id).await?, show)
             }
             Self::Explain { bid } => {
                 let id = context.bid_id(&bid).await?;

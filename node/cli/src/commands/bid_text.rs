@@ -1,14 +1,17 @@
 //! Formats bids for people.
 
 use alloy_primitives::B256;
-use sublet_api::types::{BidInfo, CancelledBid, DeclineInfo};
+use sublet_api::{
+    extras::FullBid,
+    types::{BidInfo, CancelledBid, DeclineInfo},
+};
 use sublet_market::amount::format_duration;
 
 use super::provider;
 use crate::{
     context::Context,
     ids,
-    output::{Column, Room, facts, fitted, price, short},
+    output::{Column, Room, facts, fitted, price_paid, short},
     values::{describe, time},
 };
 
@@ -30,12 +33,12 @@ pub(crate) fn cancelled(id: B256, done: &CancelledBid) -> String {
 }
 
 /// What to do with a machine that runs. A name is easier to type than an id.
-pub(crate) fn running(context: &Context, bid: &BidInfo, name: Option<&str>) -> String {
+pub(crate) fn running(context: &Context, bid: &FullBid, name: Option<&str>) -> String {
     let id = bid.id.to_string();
     let called = name.unwrap_or_else(|| id.get(..SHORT_ID).unwrap_or(&id));
     format!(
         "the machine of lease {id} runs at {}\nlog in:  {}\nend it:  {}",
-        bid.rate.map(price).unwrap_or_default(),
+        bid.rate.map(|rate| price_paid(rate, bid.is_reserved())).unwrap_or_default(),
         context.command(&format!("ssh {called}")),
         context.command(&format!("close {called}")),
     )
@@ -67,7 +70,7 @@ pub(crate) fn decline(no: &DeclineInfo) -> String {
     format!("{} declined: {} ({})", short(&no.provider), no.detail, no.code)
 }
 
-pub(super) fn list(room: Room, bids: &[BidInfo]) -> String {
+pub(super) fn list(room: Room, bids: &[FullBid]) -> String {
     if bids.is_empty() {
         return "no bids: post one with `sublet bid post`, or rent in one step with `sublet rent`".into();
     }
@@ -77,7 +80,7 @@ pub(super) fn list(room: Room, bids: &[BidInfo]) -> String {
             id,
             bid.phase.as_str().into(),
             describe(&bid.unit),
-            crate::output::hourly(bid.rate.unwrap_or(bid.max_rate)),
+            crate::output::hourly(bid.rate.unwrap_or(bid.max_rate), bid.is_reserved()),
             format_duration(u64::from(bid.duration)),
             bid.provider.map(|address| provider::label(address, room)).unwrap_or_default(),
         ]
@@ -85,7 +88,8 @@ pub(super) fn list(room: Room, bids: &[BidInfo]) -> String {
     fitted(room, &COLUMNS, rows.collect())
 }
 
-pub(super) fn show(bid: &BidInfo) -> String {
+pub(super) fn show(bid: &FullBid) -> String {
+    let price = |rate| price_paid(rate, bid.is_reserved());
     let mut rows = vec![
         ("id", bid.id.to_string()),
         ("phase", bid.phase.as_str().to_owned()),

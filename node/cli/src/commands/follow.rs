@@ -15,7 +15,7 @@ use sublet_api::{
     types::BidInfo,
 };
 use sublet_base::phase::BuyerPhase;
-use sublet_market::amount::format_hourly;
+use sublet_market::{amount::format_hourly, reserved::is_nominal};
 use tokio::{
     signal::unix::{Signal, SignalKind, signal},
     sync::oneshot,
@@ -96,7 +96,7 @@ pub(crate) async fn post(
     request: impl Future<Output = Result<BidInfo, ClientError>>,
     name: Option<&str>,
     waits: Wait,
-) -> anyhow::Result<BidInfo> {
+) -> anyhow::Result<FullBid> {
     // Before the bid is out: from then on an end without a word would be a lie.
     let mut signals = Signals::new()?;
     let bid: BidInfo = tokio::select! {
@@ -107,10 +107,12 @@ pub(crate) async fn post(
         }
     };
     if waits == Wait::No {
-        return Ok(bid);
+        return Ok(bid.into());
     }
     note(format_args!("bid {}, valid until {}", bid.id, time(bid.valid_until)));
-    wait(client, bid.into(), name, waits, &mut signals).await
+    // The answer to a post does not say whether a reservation pays.
+    let read = if is_nominal(bid.max_rate) { client.bid(bid.id).await.ok() } else { None };
+    wait(client, read.unwrap_or_else(|| bid.into()), name, waits, &mut signals).await
 }
 
 /// Follows a bid until its machine answers, with a spinner and every decline on stderr.
@@ -120,7 +122,7 @@ async fn wait(
     name: Option<&str>,
     waits: Wait,
     signals: &mut Signals,
-) -> anyhow::Result<BidInfo> {
+) -> anyhow::Result<FullBid> {
     let mut progress = Progress::new();
     let mut had_hope = Instant::now();
     loop {
@@ -135,7 +137,7 @@ async fn wait(
         }
         if let Some(end) = end(&bid) {
             progress.spinner.finish_and_clear();
-            return end.map(|()| bid.base);
+            return end.map(|()| bid);
         }
         let next = async {
             tokio::time::sleep(POLL).await;
@@ -157,9 +159,7 @@ pub(super) fn end(bid: &FullBid) -> Option<anyhow::Result<()>> {
     match bid.phase {
         BuyerPhase::Leased if bid.access.is_some() && bid.extras.waits_for.is_none() => Some(Ok(())),
         // The book has nothing to say of a bid that a reservation pays for.
-        BuyerPhase::Expired | BuyerPhase::Cancelled
-            if bid.max_rate == sublet_market::reserved::NOMINAL_RATE =>
-        {
+        BuyerPhase::Expired | BuyerPhase::Cancelled if bid.is_reserved() => {
             let why = bid.trouble.iter().cloned().chain(bid.declines.iter().map(super::bid_text::decline));
             no(format!("no machine: {}; see `sublet reserve list`", why.collect::<Vec<_>>().join("; ")))
         }
@@ -309,10 +309,10 @@ impl Progress {
 }
 
 /// Who provides the machine at which price, once that is known.
-pub(super) fn accepted(bid: &BidInfo) -> Option<String> {
+pub(super) fn accepted(bid: &FullBid) -> Option<String> {
     let provider = provider::label(bid.provider?, Room::of_terminal());
     Some(match bid.rate? {
-        sublet_market::reserved::NOMINAL_RATE => format!("the provider is {provider}"),
+        _ if bid.is_reserved() => format!("the provider is {provider}"),
         rate => format!("the provider is {provider}, at {}", format_hourly(rate)),
     })
 }
@@ -322,9 +322,7 @@ fn waiting_for(bid: &FullBid) -> String {
         return what.clone();
     }
     let stage = match bid.phase {
-        BuyerPhase::Seeking if bid.max_rate == sublet_market::reserved::NOMINAL_RATE => {
-            "redeeming the reservation"
-        }
+        BuyerPhase::Seeking if bid.is_reserved() => "redeeming the reservation",
         BuyerPhase::Seeking => {
             return match &bid.explanation {
                 Some(e) if e.fit == 0 => {
@@ -372,7 +370,19 @@ mod tests {
 
     #[test]
     fn an_accepted_bid_names_its_provider_and_price() {
-        assert!(accepted(&bid("accepted")).unwrap().ends_with(" 0x0202, at 9 CTK/h"));
-        assert_eq!(accepted(&BidInfo { provider: None, ..bid("seeking") }), None);
+        assert!(accepted(&bid("accepted").into()).unwrap().ends_with(" 0x0202, at 9 CTK/h"));
+        assert_eq!(accepted(&BidInfo { provider: None, ..bid("seeking") }.into()), None);
+    }
+
+    #[test]
+    fn a_bid_is_called_reserved_by_its_reservation_and_not_by_its_rate() {
+        let dust = FullBid::from(BidInfo { rate: Some(1), max_rate: 1, ..bid("accepted") });
+        let of_three = BidInfo { rate: Some(3), max_rate: 3, units: 3, ..bid("accepted") };
+        let reserved = FullBid::new(of_three, |extras| extras.reservation = "1:0-9".parse().ok());
+        assert!(
+            accepted(&dust).unwrap().contains(", at ") && accepted(&reserved).unwrap().ends_with(" 0x0202")
+        );
+        let shown = [&dust, &reserved].map(|bid| super::super::bid_text::show(bid).contains("reserved"));
+        assert_eq!(shown, [false, true]);
     }
 }

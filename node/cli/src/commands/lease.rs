@@ -11,6 +11,7 @@ use sublet_market::{
 };
 
 use super::{
+    confidential::{self, Confidential},
     ending::End,
     everyday::Everyday,
     follow,
@@ -23,7 +24,7 @@ use super::{
 use crate::{
     context::{Context, optional},
     formats::{Ending, bond_to_buyer},
-    output::{Output, facts, price, table},
+    output::{Output, facts, price_paid, table},
     target::Leases,
     values::{self, time},
 };
@@ -54,6 +55,8 @@ pub(crate) enum Lease {
     Everyday(Everyday),
     #[command(flatten)]
     Machine(Machine),
+    #[command(flatten)]
+    Confidential(Confidential),
     #[command(flatten)]
     OpenPorts(OpenPorts),
     #[command(flatten)]
@@ -125,6 +128,7 @@ impl Lease {
             }
             Self::Everyday(everyday) => everyday.run(context).await,
             Self::Machine(machine) => machine.run(context).await,
+            Self::Confidential(confidential) => confidential.run(context).await,
             Self::OpenPorts(ports) => ports.run(context).await,
             Self::Ports(ports) => ports.run(context).await,
             Self::Connect { lease, port } => machine::connect(context, &lease, port).await,
@@ -206,13 +210,14 @@ fn show(lease: &FullLease, published: &[PublishedPort]) -> String {
         ("size", extras.size.as_ref().map(values::describe).unwrap_or_default()),
         ("image", extras.image.clone().unwrap_or_default()),
         ("region", lease.region.clone().unwrap_or_default()),
+        ("confidential", extras.confidential.map(confidential::describe).unwrap_or_default().to_owned()),
         ("interruptible", extras.notice.map(notice).unwrap_or_default()),
         ("addresses", addresses.collect::<Vec<_>>().join(", ")),
         ("private address", extras.private_address.map(|address| address.to_string()).unwrap_or_default()),
         ("open ports", values::port_list(&lease.ports, &lease.udp_ports)),
         ("buyer", lease.buyer.to_string()),
         ("provider", format!("{} {}", short_name(lease.provider), lease.provider)),
-        ("price", price(lease.rate)),
+        ("price", price_paid(lease.rate, lease.is_reserved())),
         ("bond", lease.bond.about()),
     ];
     rows.retain(|(_, value)| !value.is_empty());

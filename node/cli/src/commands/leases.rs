@@ -4,6 +4,7 @@ use std::cmp::Reverse;
 
 use clap::{Args, ValueEnum};
 use sublet_api::{
+    confidential::Confidentiality,
     extras::FullLease,
     types::{LeaseInfo, Role},
 };
@@ -178,7 +179,7 @@ pub(crate) fn list(room: Room, leases: &[FullLease]) -> String {
             extras.size.map(|size| values::size(&size, room)).unwrap_or_default(),
             image.unwrap_or_default().to_owned(),
             lease.region.clone().unwrap_or_default(),
-            crate::output::hourly(lease.rate),
+            crate::output::hourly(lease.rate, lease.is_reserved()),
             if lease.ended.is_some() || left == 0 { String::new() } else { roughly(left) },
             format_about(lease.metered.0),
             extras.private_address.map(|address| address.to_string()).unwrap_or_default(),
@@ -191,6 +192,8 @@ pub(crate) fn list(room: Room, leases: &[FullLease]) -> String {
     for (lease, id) in leases.iter().zip(&ids) {
         let name = lease.name.as_ref().unwrap_or(id);
         lines.extend(lease.extras.addresses.iter().map(|url| format!("{name} is served at {url}")));
+        let is_emulated = lease.extras.confidential == Some(Confidentiality::Emulated);
+        lines.extend(is_emulated.then(|| format!("{name} is not confidential: its report is emulated")));
         lines.extend(lease.ending.as_ref().map(|ending| format!("{name} is closing: {ending}")));
         lines.extend(lease.warning.as_ref().map(|warning| format!("warning, lease {id}: {warning}")));
     }

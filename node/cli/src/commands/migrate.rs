@@ -90,7 +90,7 @@ impl Migrate {
             if context.output == Output::Text {
                 note_destination(&client, bid.id).await;
             }
-            return context.output.print(&bid, posted);
+            return context.output.print(&bid.base, posted);
         }
         // The name follows the machine, and the id does not.
         let name = Some(self.lease.as_str()).filter(|text| !ids::is_prefix(text, id));
@@ -136,7 +136,7 @@ impl Migrate {
 async fn note_destination(client: &ApiClient, bid: B256) {
     let accepted = async {
         loop {
-            if let Some(line) = follow::accepted(&client.bid(bid).await?.base) {
+            if let Some(line) = follow::accepted(&client.bid(bid).await?) {
                 return Ok::<_, ClientError>(line);
             }
             tokio::time::sleep(POLL).await;

@@ -6,6 +6,7 @@ pub(crate) mod audit;
 pub(crate) mod bid;
 mod bid_text;
 pub(crate) mod budget;
+pub(crate) mod confidential;
 pub(crate) mod console;
 pub(crate) mod containers;
 pub(crate) mod copy;

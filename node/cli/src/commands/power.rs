@@ -17,7 +17,7 @@ use crate::{
     ask::confirm,
     context::Context,
     offline::host,
-    output::{note, price, table},
+    output::{note, price_paid, table},
     target::Leases,
     terminal,
     values::{self, time},
@@ -216,11 +216,12 @@ pub(crate) async fn switch(context: &Context, name: &str, power: Power) -> anyho
         Power::Reboot => "rebooting the machine…",
     });
     let lease: LeaseInfo = explained(&client, id, name, client.power(id, &PowerOrder { power })).await?;
+    let is_reserved = power == Power::Stop && client.lease(id).await.is_ok_and(|lease| lease.is_reserved());
     context.output.print(&lease, |lease| match power {
         Power::Stop => format!(
             "the machine is stopped and its disk is kept. The lease goes on and costs {}: `sublet start {name}` starts the \
              machine, `sublet close {name}` ends the lease",
-            price(lease.rate)
+            price_paid(lease.rate, is_reserved)
         ),
         Power::Start | Power::Reboot => format!("the machine runs: log in with `sublet ssh {name}`"),
     })

@@ -12,7 +12,7 @@ use sublet_api::{
     client::ApiClient,
     types::{Amount, BidRequest, OfferInfo},
 };
-use sublet_infra::BidPolicy;
+use sublet_infra::{BidPolicy, confidential::SEV_SNP};
 use sublet_market::{
     TradeTerms,
     amount::{format_duration, format_hourly},
@@ -22,7 +22,7 @@ use sublet_market::{
 
 use self::{funds::Funds, reserved::Paid};
 use super::{
-    bid_text,
+    bid_text, confidential,
     default_image::{self, ImageIsDefault},
     fitting::{CHOOSE_IMAGE, Criteria, Estimate, Wish},
     follow::{self, Wait},
@@ -43,6 +43,7 @@ use crate::{
 #[derive(Debug, Args)]
 // A new disk would replace what was restored into the volumes.
 #[command(group(ArgGroup::new("first_disk").args(["from_snapshot", "volumes"])))]
+#[command(group(ArgGroup::new("own_disk").args(["from_snapshot", "confidential"])))]
 pub(crate) struct Rent {
     #[command(flatten)]
     unit: UnitArgs,
@@ -56,7 +57,7 @@ pub(crate) struct Rent {
     max_rate: Option<u64>,
     /// The reservation to use [default: one that fits, of those that this node has bought].
     #[arg(long, value_name = "ID", help_heading = "Price and funds")]
-    #[arg(conflicts_with_all = ["no_reservation", "from_snapshot", "uptime", "min_uptime"])]
+    #[arg(conflicts_with_all = ["no_reservation", "from_snapshot", "uptime", "min_uptime", "confidential"])]
     reservation: Option<ReservationId>,
     /// Rent on demand even if a reservation fits.
     #[arg(long, help_heading = "Price and funds")]
@@ -88,15 +89,16 @@ impl Rent {
         let client = context.client()?;
         // Before the offers are looked at: a version 1 Market has none, and waiting would not help.
         context.deployment()?.require_current()?;
+        let (policy, mut traits) = (self.start.policy()?, self.traits.clone());
+        traits.extend(policy.key_holders.is_some().then(|| SEV_SNP.to_owned()));
         let mut wish = Wish {
             image_hint: CHOOSE_IMAGE,
             unit: self.unit.resources(),
-            traits: values::with_uptime(self.traits.clone(), self.uptime)?,
+            traits: values::with_uptime(traits, self.uptime)?,
             image: self.start.image()?,
             duration: self.duration,
         };
         let snapshot = self.from_snapshot.open(context, &mut wish, 1).await?;
-        let policy = self.start.policy()?;
         let (bid, funds) = match self.reservation(&client, &wish, snapshot.as_ref(), &policy).await? {
             Some(paid) => self.plan_reserved(context, &client, &paid).await?,
             None => self.plan_on_demand(context, &client, wish, snapshot.as_ref(), &policy).await?,
@@ -111,12 +113,20 @@ impl Rent {
             snapshot.upload(&client, posted.id).await?;
         }
         volumes::wait::until_mounted(&client, posted.id, name, &policy.volumes).await?;
+        if policy.key_holders.is_some()
+            && let Some(state) = client.lease(posted.id).await?.extras.confidential
+        {
+            note(format_args!("its report is {}", confidential::describe(state)));
+        }
         context.output.print(&posted, |posted| bid_text::running(context, posted, name))
     }
 
     /// Scripts pass --yes, and keep the default that they were written for. That one cannot mount volumes.
     fn prefers_debian(&self, snapshot: Option<&FirstDisk>, policy: &BidPolicy) -> bool {
-        self.image_is_default.0 && snapshot.is_none() && (!self.yes || !policy.volumes.is_empty())
+        self.image_is_default.0
+            && policy.key_holders.is_none()
+            && snapshot.is_none()
+            && (!self.yes || !policy.volumes.is_empty())
     }
 
     /// A snapshot needs a certain build of its image, and an uptime an offer with validators' records: a reservation names neither.
@@ -127,12 +137,16 @@ impl Rent {
         snapshot: Option<&FirstDisk>,
         policy: &BidPolicy,
     ) -> anyhow::Result<Option<Paid>> {
-        if self.no_reservation || snapshot.is_some() || policy.min_uptime_bps > 0 {
+        if self.no_reservation
+            || snapshot.is_some()
+            || policy.min_uptime_bps > 0
+            || policy.key_holders.is_some()
+        {
             return Ok(None);
         }
         let debian = default_image::debian_wishes(wish).filter(|_| self.prefers_debian(snapshot, policy));
         let as_given = Some(wish.clone()).filter(|_| !self.image_is_default.0 || policy.volumes.is_empty());
-        Paid::find(client, debian.chain(as_given).collect(), self.provider, self.reservation).await
+        Paid::find(client, debian.chain(as_given).collect(), self.provider, self.reservation, policy).await
     }
 
     /// Prints the quote for a machine that a reservation pays for.

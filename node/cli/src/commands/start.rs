@@ -10,7 +10,7 @@ use std::{
 use anyhow::{Context as _, ensure};
 use sublet_api::types::BidRequest;
 use sublet_base::{phase::OnFailure, text_file};
-use sublet_infra::{BidPolicy, user_data};
+use sublet_infra::{BidPolicy, confidential, user_data};
 use sublet_market::{
     MachineSpec, TradeTerms,
     labels::{Labels, check_labels},
@@ -20,7 +20,7 @@ use sublet_market::{
     },
 };
 
-use super::credential::RequireArgs;
+use super::{confidential::ConfidentialArgs, credential::RequireArgs};
 use crate::{context::Context, output::note, values};
 
 /// The private parts of a bid.
@@ -40,6 +40,7 @@ pub(crate) struct StartArgs {
     /// Image to boot: one that offers name (`image=…`), or a disk of your own by its address, `https://…`, with
     /// --image-sha256.
     #[arg(long, default_value = "tiny", value_name = "NAME|URL", help_heading = "Machine")]
+    #[arg(default_value_if("confidential", "true", confidential::IMAGE))]
     image: String,
     /// SHA-256 of the disk that --image names by its address, as `sha256sum` prints it.
     #[arg(long, value_parser = values::sha256, value_name = "HEX", help_heading = "Machine")]
@@ -89,6 +90,8 @@ pub(crate) struct StartArgs {
     /// What to do if the machine is unreachable, or its provider gives the lease up.
     #[arg(long, default_value = "end", value_parser = values::on_failure(), value_name = "ACTION", help_heading = "Behaviour")]
     on_failure: OnFailure,
+    #[command(flatten)]
+    confidential: ConfidentialArgs,
 }
 
 impl StartArgs {
@@ -122,6 +125,7 @@ impl StartArgs {
         policy.allow_evacuation = self.allow_evacuation;
         policy.top_up_budget = self.auto_top_up;
         policy.labels = self.labels()?;
+        policy.key_holders = self.confidential.holders();
         for given in &self.volumes {
             let (name, path) =
                 given.split_once(':').with_context(|| format!("--volume {given}: write it as NAME:/PATH"))?;

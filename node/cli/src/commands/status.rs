@@ -4,10 +4,9 @@ use clap::Args;
 use serde::Serialize;
 use sublet_api::{
     client::{ApiClient, ClientError},
+    extras::FullLease,
     reach::{ReachReport, Reached},
-    types::{
-        Acknowledge, Amount, Condition, LeaseInfo, OfferInfo, OffersWanted, Role, Severity, Status, Wallet,
-    },
+    types::{Acknowledge, Amount, Condition, OfferInfo, OffersWanted, Role, Severity, Status, Wallet},
     volumes::VolumeInfo,
 };
 use sublet_base::wall;
@@ -144,7 +143,7 @@ pub(crate) async fn look(context: &Context) -> anyhow::Result<Standing> {
     let leases = match Leases::open(context).await {
         Ok(leases) => {
             needs.extend(conditions_of(&leases).await?);
-            leases.all().await?
+            leases.all_detailed().await?
         }
         Err(_) if !context.home.store().exists() => Vec::new(),
         Err(error) => return Err(error),
@@ -298,13 +297,13 @@ async fn of_selling(client: &ApiClient, mine: &[OfferInfo]) -> anyhow::Result<Ve
 }
 
 /// What was paid, or earned, by all leases of one side.
-fn side(leases: &[LeaseInfo], role: Role) -> Side {
+fn side(leases: &[FullLease], role: Role) -> Side {
     let mut side = Side::default();
     for lease in leases.iter().filter(|lease| lease.role == role) {
         let amount = match (&lease.ended, role) {
             (None, _) => {
                 side.machines += 1;
-                side.rate = side.rate.saturating_add(lease.rate);
+                side.rate = side.rate.saturating_add(if lease.is_reserved() { 0 } else { lease.rate });
                 lease.metered.0
             }
             (Some(end), Role::Buyer) => {
@@ -372,7 +371,7 @@ mod tests {
 
     const TOKEN: u128 = 10_u128.pow(18);
 
-    fn lease(role: &str, more: serde_json::Value) -> LeaseInfo {
+    fn lease(role: &str, more: serde_json::Value) -> FullLease {
         let mut lease = json!({
             "id": B256::repeat_byte(7), "name": "web1", "role": role, "state": "active", "buyer": Address::ZERO,
             "provider": Address::ZERO, "rate": "10", "started_at": 1, "paid_until": 1, "funded_until": 9, "metered_seconds": 1,

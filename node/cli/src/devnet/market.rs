@@ -12,6 +12,8 @@ use sublet_market::{OfferTerms, Resources, Traits, amount::BASE_UNITS_PER_CTK};
 use super::{Devnet, DevnetError, NodeProcess, process::ProcessError};
 use crate::offline::setup::{Backend, ProviderSetup};
 
+pub use sublet_daemon::backend::default_images;
+
 /// The nodes of a devnet share one host, and none knows of the others' machines.
 pub const OVERCOMMIT: u32 = 64;
 /// The image that the demo boots; a folder of the images directory.
@@ -156,14 +158,4 @@ fn images_with_one(net: &Devnet, node: &str, image: &str, images: &Path) -> Resu
         .and_then(|()| std::os::unix::fs::symlink(images.join(IMAGE), dir.join(image)));
     made.map_err(|source| DevnetError::Io { path: dir.clone(), source })?;
     Ok(dir)
-}
-
-/// Where the guest images are: `SUBLET_IMAGES`, or the cache folder that `make` builds them in.
-pub fn default_images() -> PathBuf {
-    if let Some(named) = std::env::var_os("SUBLET_IMAGES") {
-        return named.into();
-    }
-    let cache = std::env::var_os("XDG_CACHE_HOME").map(PathBuf::from);
-    let cache = cache.or_else(|| std::env::var_os("HOME").map(|home| PathBuf::from(home).join(".cache")));
-    cache.unwrap_or_else(|| ".cache".into()).join("sublet/images")
 }

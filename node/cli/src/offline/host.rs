@@ -16,7 +16,8 @@ pub(crate) async fn check(context: &Context) -> anyhow::Result<()> {
     let adapter = backend::open(provider, owner)?;
     let (findings, warnings) = match &provider.hypervisor {
         Some(hypervisor) => {
-            let report = examine_host(hypervisor).await;
+            let report =
+                examine_host(hypervisor).await.with_confidential(hypervisor, hypervisor.confidential).await;
             (report.findings, report.warnings.iter().map(ToString::to_string).collect())
         }
         None if adapter.kind() == "storage" => (

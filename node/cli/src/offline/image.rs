@@ -49,10 +49,10 @@ enum Action {
     ///
     /// Takes a minute or two. Does nothing if the image already exists.
     Build {
-        /// The image to build: `debian-12`, `debian-13`, `docker`, `tiny` or `confidential`.
+        /// The image to build: `debian-12`, `debian-13`, `docker`, `tiny`, `confidential` or `confidential-docker`.
         ///
         /// `docker` is for `sublet run` and `sublet compose`. `tiny` is small and boots in two seconds.
-        /// `confidential` contains this program as its agent.
+        /// The confidential images contain this program as their agent.
         #[arg(value_name = "NAME")]
         name: String,
     },

@@ -171,6 +171,7 @@ impl Config {
         self.buyer.check()?;
         self.usage.check()?;
         self.gasless.check(&self.chain)?;
+        self.confidential.check(self.provider.as_ref())?;
         self.wallet.check()?;
         self.notify.as_ref().map_or(Ok(()), NotifySection::check)?;
         self.orchestrator.as_ref().map_or(Ok(()), |section| section.check(self.provider.is_some()))?;

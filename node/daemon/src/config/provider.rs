@@ -6,7 +6,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 #[cfg(feature = "aws")]
 use sublet_adapter_aws::AwsConfig;
-use sublet_adapter_hypervisor::HypervisorConfig;
+use sublet_adapter_hypervisor::HypervisorSection;
 use sublet_adapter_incus::IncusConfig;
 use sublet_identity::Requirements;
 use sublet_market::amount::ctk;
@@ -92,6 +92,10 @@ pub struct ProviderConfig {
     /// How many memory snapshots of stock images a QEMU host keeps for warm starts; 0 turns them off.
     #[serde(default = "default_warm_starts")]
     pub warm_starts: usize,
+    /// Whether `[provider.aws]` launches instances with AMD SEV-SNP. Buyers cannot attest them. See
+    /// `docs/providing/aws.md`.
+    #[serde(default)]
+    pub aws_sev_snp: bool,
     /// When the host counts as idle, for offers posted with `--when-idle`. See `docs/providing/pricing.md`.
     #[serde(default)]
     pub idle: IdleConfig,
@@ -115,7 +119,7 @@ pub struct ProviderConfig {
     pub spot_host: Option<crate::spot_host::SpotHostConfig>,
     /// Sells QEMU machines on this host. See `docs/providing/linux-host.md`.
     #[serde(default)]
-    pub hypervisor: Option<HypervisorConfig>,
+    pub hypervisor: Option<HypervisorSection>,
     /// Sells machines on an Incus or LXD server or cluster. See `docs/providing/incus.md`.
     #[serde(default)]
     pub incus: Option<IncusConfig>,

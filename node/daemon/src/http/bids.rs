@@ -34,11 +34,11 @@ pub(super) async fn list(
     Query(wanted): Query<BidsWanted>,
 ) -> Result<Response, ApiError> {
     // The newest first, by when they end.
-    let place = |bid: &BidInfo| format!("{:016x}{}", u64::MAX - bid.valid_until, bid.id);
+    let place = |bid: &FullBid| format!("{:016x}{}", u64::MAX - bid.valid_until, bid.id);
     let purchases = state.core.store.all_and_past::<Purchase>()?.into_iter();
     let purchases = purchases.filter(|purchase| wanted.phase.is_none_or(|phase| phase == purchase.phase));
     let purchases = purchases.filter(|it| capped.as_ref().is_none_or(|own| own.covers(&it.policy.labels)));
-    let mut bids: Vec<BidInfo> = purchases.map(|purchase| info(purchase, None)).collect();
+    let mut bids: Vec<FullBid> = purchases.map(|purchase| full(purchase, None)).collect();
     bids.sort_by_cached_key(place);
     Ok(part(&uri, wanted.limit, wanted.after.as_deref(), bids, place))
 }
@@ -59,12 +59,18 @@ pub(super) async fn show(
     let hopeless = purchase.phase == BuyerPhase::Seeking && state.buyer.is_hopeless(&purchase);
     let has_access = purchase.access.is_some();
     let waits_for = if has_access { state.buyer.waits_for(&purchase)?.map(str::to_owned) } else { None };
-    let mut bid = info(purchase, explanation.as_ref());
+    let mut bid = full(purchase, explanation.as_ref());
     let waits = matches!(bid.phase, BuyerPhase::Accepted | BuyerPhase::Settled | BuyerPhase::Leased);
     if waits && bid.access.is_none() {
-        bid.trouble = state.core.stall().or(bid.trouble);
+        bid.base.trouble = state.core.stall().or(bid.base.trouble);
     }
-    Ok(Json(FullBid::new(bid, |extras| (extras.hopeless, extras.waits_for) = (hopeless, waits_for))))
+    (bid.extras.hopeless, bid.extras.waits_for) = (hopeless, waits_for);
+    Ok(Json(bid))
+}
+
+fn full(purchase: Purchase, explanation: Option<&Explanation>) -> FullBid {
+    let reservation = purchase.policy.reservation;
+    FullBid::new(info(purchase, explanation), |extras| extras.reservation = reservation)
 }
 
 pub(super) async fn create(

@@ -2,11 +2,13 @@
 
 use alloy_primitives::B256;
 use sublet_api::{
+    confidential::Confidentiality,
     extras::FullLease,
     providers::short_name,
     types::{LeaseInfo, Role},
 };
-use sublet_market::interruptible::notice_of;
+use sublet_engine::services::confidential::{Attestation, launch_of};
+use sublet_market::{Traits, interruptible::notice_of};
 use sublet_store::{Promise, PublicAddress, Purchase, StoreError};
 
 use super::leases::Records;
@@ -15,6 +17,8 @@ use super::leases::Records;
 pub(super) struct Trade {
     pub(super) purchase: Option<Purchase>,
     pub(super) promise: Option<Promise>,
+    /// Of a confidential machine that this node has rented and verified.
+    attestation: Option<Attestation>,
 }
 
 impl Records<'_> {
@@ -27,9 +31,25 @@ impl Records<'_> {
 
     pub(super) fn trade(&self, id: B256, role: Role) -> Result<Trade, StoreError> {
         Ok(match role {
-            Role::Buyer => Trade { purchase: self.store.find(id.as_slice())?, promise: None },
-            Role::Provider => Trade { purchase: None, promise: self.store.find(id.as_slice())? },
+            Role::Buyer => {
+                let purchase = self.store.find::<Purchase>(id.as_slice())?;
+                let attestation = purchase.as_ref().map(|it| Attestation::of(self.store, it)).transpose()?;
+                Trade { purchase, promise: None, attestation: attestation.flatten() }
+            }
+            Role::Provider => {
+                Trade { purchase: None, promise: self.store.find(id.as_slice())?, attestation: None }
+            }
         })
+    }
+}
+
+/// Until a report is verified, the offer says whether it will be emulated.
+fn confidentiality(attestation: Option<&Attestation>, offer: Option<&Traits>) -> Confidentiality {
+    match attestation.map(|it| it.report.emulated) {
+        Some(false) => Confidentiality::Verified,
+        Some(true) => Confidentiality::Emulated,
+        None if offer.is_some_and(|traits| traits.contains("attester=emulated")) => Confidentiality::Emulated,
+        None => Confidentiality::Unverified,
     }
 }
 
@@ -41,6 +61,9 @@ pub(super) fn with_details(lease: LeaseInfo, trade: &Trade, addresses: &[PublicA
     if let Some(promise) = trade.promise.as_ref().filter(|it| !it.is_storage()) {
         (extras.size, extras.image) = (Some(promise.machine()), Some(promise.manifest.image.clone()));
         extras.notice = notice_of(&promise.offer.order.traits);
+        extras.confidential =
+            launch_of(&promise.manifest).map(|_| confidentiality(None, Some(&promise.offer.order.traits)));
+        extras.reserved = Some(promise.is_reserved());
     }
     let Some(purchase) = trade.purchase.as_ref().filter(|it| !it.adopted) else { return full };
     if !purchase.is_storage() {
@@ -49,6 +72,10 @@ pub(super) fn with_details(lease: LeaseInfo, trade: &Trade, addresses: &[PublicA
         extras.size = unit.checked_mul(purchase.spec.units);
         extras.image = Some(purchase.manifest.image.clone());
         extras.notice = purchase.notice();
+        let offer = purchase.offer.as_ref().map(|offer| &offer.order.traits);
+        extras.confidential =
+            launch_of(&purchase.manifest).map(|_| confidentiality(trade.attestation.as_ref(), offer));
+        extras.reserved = Some(purchase.policy.reservation.is_some());
     }
     if lease.ended.is_none() {
         extras.private_address = purchase.net.as_ref().map(|place| place.address);

@@ -337,7 +337,7 @@ pub fn info(records: &Records<'_>, lease: ChainLease) -> Result<LeaseInfo, Store
     Ok(info_of(records, lease, &trade))
 }
 
-fn info_of(records: &Records<'_>, lease: ChainLease, Trade { purchase, promise }: &Trade) -> LeaseInfo {
+fn info_of(records: &Records<'_>, lease: ChainLease, Trade { purchase, promise, .. }: &Trade) -> LeaseInfo {
     let (role, meter) = (role_in(records.maker, &lease), Meter::read(&lease, records.now));
     let view = &lease.view;
     let ending = purchase.as_ref().and_then(|purchase| end_wanted(&lease, purchase));

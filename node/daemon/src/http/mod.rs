@@ -12,6 +12,7 @@ mod bids;
 mod bills;
 mod book;
 mod conditions;
+mod confidential;
 mod credentials;
 mod deployments;
 mod doors;

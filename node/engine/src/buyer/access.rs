@@ -15,6 +15,7 @@ use tokio::io::AsyncReadExt as _;
 
 use super::{
     Buyer,
+    hooks::Unusable,
     inspect::{Finding, inspect},
     machine_report::Word,
     machines::{FIRST_PAUSE, Known, Trouble},
@@ -168,12 +169,28 @@ impl Buyer {
         }
     }
 
+    /// Where a machine is, as far as the services accept its provider's word.
+    async fn admitted(&self, purchase: &Purchase, node: B256, mut access: Access) -> Result<Access, Trouble> {
+        for hook in &self.hooks {
+            access = hook.admit_machine(self, purchase, node, access).await.map_err(|why| match why {
+                Unusable::NotYet(why) => Trouble::Unseen(why),
+                Unusable::Locked(why) => Trouble::Locked(why),
+                Unusable::Rejected(why) => Trouble::Disproved(why),
+            })?;
+        }
+        Ok(access)
+    }
+
     /// Where the machine is, if that is known, and what is wrong with it.
     async fn look(&self, purchase: &Purchase, node: B256, word: Word) -> (Option<Access>, Option<Trouble>) {
         let looks = purchase.policy.on_failure != OnFailure::Keep;
         match word {
             Word::DoesNotRun(why) => (None, Some(Trouble::Gone(why))),
             Word::Runs(access) => {
+                let access = match self.admitted(purchase, node, access).await {
+                    Ok(access) => access,
+                    Err(trouble) => return (None, Some(trouble)),
+                };
                 let place = self.place_of(&access, self.reach_of(node).await).await;
                 let (place, access, _door) = match (self.tunnels.door(purchase.id, SSH_PORT).await, place) {
                     (Ok(door), Ok(_)) => (door.place, access, Some(door)),

@@ -5,7 +5,7 @@ use std::{fmt::Debug, sync::Arc};
 use alloy_primitives::B256;
 use async_trait::async_trait;
 use sublet_infra::BidPolicy;
-use sublet_market::{Quote, Rule, TradeTerms, Traits};
+use sublet_market::{Access, Quote, Rule, TradeTerms, Traits};
 use sublet_store::{ChainLease, Decline, Ending, Purchase, Store, StoreError};
 
 use super::{Buyer, NewBid, ask::Answer};
@@ -25,9 +25,24 @@ pub(crate) struct Draft<'a> {
     pub(crate) needed: u128,
 }
 
+/// Why a machine that its provider says runs must not be used.
+pub(crate) enum Unusable {
+    /// It may still become usable by itself.
+    NotYet(String),
+    /// It keeps its owner out, and may have data on it.
+    Locked(String),
+    /// It has proved that it is not what was ordered.
+    Rejected(String),
+}
+
 /// Every hook is asked. By default it has nothing to add.
 #[async_trait]
 pub(crate) trait BuyerHook: Send + Sync {
+    /// Changes a bid before it is checked.
+    async fn complete_bid(&self, new: NewBid) -> Result<NewBid, EngineError> {
+        Ok(new)
+    }
+
     /// Refuses a bid before anything is signed, or returns what its owner should know.
     fn admit_bid(&self, _new: &NewBid) -> Result<Vec<String>, EngineError> {
         Ok(Vec::new())
@@ -86,6 +101,17 @@ pub(crate) trait BuyerHook: Send + Sync {
     /// Sends a provider what it needs before it is asked, or declines its offer.
     async fn before_ask(&self, _purchase: &Purchase, _quote: &Quote) -> Result<Option<Answer>, EngineError> {
         Ok(None)
+    }
+
+    /// Checks or corrects where a machine is said to be, before anybody logs in. `node` is its provider's.
+    async fn admit_machine(
+        &self,
+        _buyer: &Buyer,
+        _purchase: &Purchase,
+        _node: B256,
+        access: Access,
+    ) -> Result<Access, Unusable> {
+        Ok(access)
     }
 
     /// What to present to a provider's node that wants proof about this buyer.

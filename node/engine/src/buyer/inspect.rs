@@ -135,11 +135,11 @@ fn parse(said: &str) -> Option<(u64, u64, u64)> {
     Some((vcpus, memory, whole.fold(0, |sum, (_, size)| sum.saturating_add(*size))))
 }
 
-/// A line of /proc/partitions: numbers of the device, KiB, name. Those in memory and on loops do not count.
+/// A line of /proc/partitions: numbers of the device, KiB, name. Those in memory, on loops and mapped from others do not count.
 fn disk(line: &str) -> Option<(&str, u64)> {
     let mut fields = line.split_ascii_whitespace().skip(2);
     let (size, name) = (fields.next()?.parse().ok()?, fields.next()?);
-    let real = !["ram", "zram", "loop", "sr", "fd"].iter().any(|other| name.starts_with(other));
+    let real = !["ram", "zram", "loop", "sr", "fd", "dm-"].iter().any(|other| name.starts_with(other));
     real.then_some((name, size))
 }
 
@@ -152,6 +152,12 @@ mod tests {
 
     fn said(vcpus: u64, memory_kib: u64, disks: &str) -> String {
         format!("{vcpus}\nMemTotal:  {memory_kib} kB\nmajor minor  #blocks  name\n\n{disks}")
+    }
+
+    #[test]
+    fn an_encrypted_disk_counts_once() {
+        let disks = "254 0 1000 vda\n253 0 999 dm-0\n253 1 900 dm-1\n";
+        assert_eq!(parse(&said(1, 1, disks)), Some((1, 1, 1000)));
     }
 
     const DISK: &str =

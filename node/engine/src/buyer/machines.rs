@@ -12,6 +12,7 @@
 //! | nobody answers | close | close |
 //! | it is smaller than what is paid for | close | close |
 //! | it has proven that it is another | close | reject |
+//! | it fails its attestation | a warning | reject, at once |
 //!
 //! What its owner wrote for its start, or has on its disk, may keep this node out from the beginning: a warning then too. But such
 //! a machine has proven nothing, so it does not count as reached.
@@ -56,6 +57,8 @@ pub(super) enum Trouble {
     Short(String),
     /// It has let this node in, and is not the one that the provider named.
     Another(String),
+    /// Its own report shows that it is not what was ordered. Waiting would change nothing.
+    Disproved(String),
 }
 
 impl Trouble {
@@ -66,7 +69,8 @@ impl Trouble {
             | Self::Absent(text)
             | Self::Gone(text)
             | Self::Short(text)
-            | Self::Another(text) => text,
+            | Self::Another(text)
+            | Self::Disproved(text) => text,
         }
     }
 
@@ -75,7 +79,7 @@ impl Trouble {
         match self {
             Self::Unseen(_) | Self::Locked(_) => known.reached || known.starts,
             Self::Absent(_) | Self::Gone(_) => known.starts,
-            Self::Short(_) | Self::Another(_) => false,
+            Self::Short(_) | Self::Another(_) | Self::Disproved(_) => false,
         }
     }
 
@@ -85,6 +89,7 @@ impl Trouble {
             Self::Gone(_) => !known.starts,
             // Its tenant may have changed its host key.
             Self::Another(_) => !known.reached,
+            Self::Disproved(_) => true,
             Self::Unseen(_) | Self::Locked(_) | Self::Absent(_) | Self::Short(_) => false,
         }
     }
@@ -212,6 +217,9 @@ impl Machines {
     pub(super) fn verdict(&self, purchase: &Purchase, chain_age: Duration) -> Option<Verdict> {
         let (machines, now) = (self.seen.lock(), Instant::now());
         let ill = machines.get(&purchase.id)?.ill.as_ref()?;
+        if let Trouble::Disproved(why) = &ill.trouble {
+            return Some(Verdict { ending: Ending::Reject, why: why.clone() });
+        }
         let lost = ill.against.is_some_and(|since| now - since >= self.give_up_after);
         if !lost || chain_age >= self.give_up_after {
             return None;

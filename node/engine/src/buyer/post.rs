@@ -118,6 +118,7 @@ impl Buyer {
     /// # Errors
     /// It would be refused for another reason.
     pub async fn check_bid(&self, new: &NewBid) -> Result<BidCosts, EngineError> {
+        let new = &self.completed(new.clone()).await?;
         let Drafted { bid, means, spec, deposit, mut warnings, .. } = self.drafted(new).await?;
         let needed = bid.budget().max(self.floor).saturating_add(means.reserved);
         let needed = needed.saturating_add(self.renewal_reserve()?);
@@ -137,6 +138,13 @@ impl Buyer {
             validators_deposit: deposit,
             warnings,
         })
+    }
+
+    async fn completed(&self, mut new: NewBid) -> Result<NewBid, EngineError> {
+        for hook in &self.hooks {
+            new = hook.complete_bid(new).await?;
+        }
+        Ok(new)
     }
 
     /// Makes a bid of what somebody asks for, and refuses what no provider would take and no budget allows.
@@ -175,8 +183,9 @@ impl Buyer {
     }
 
     /// Signs a bid, keeps it, gossips it and starts asking. Refuses at once what cannot be paid for.
-    pub async fn post_bid(&self, mut new: NewBid) -> Result<(Purchase, Explanation), EngineError> {
+    pub async fn post_bid(&self, new: NewBid) -> Result<(Purchase, Explanation), EngineError> {
         self.core.chain.wake().await;
+        let mut new = self.completed(new).await?;
         self.limit_inherited_budget(&mut new).await?;
         let _turn = self.core.turns.next().await;
         let Drafted { bid, spec, manifest, only, net, means, deposit, .. } = self.drafted(&new).await?;

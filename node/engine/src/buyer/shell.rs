@@ -25,10 +25,19 @@ static SCRIPTS: Semaphore = Semaphore::const_new(MAX_SCRIPTS);
 impl Buyer {
     /// What a short script for `sh` prints.
     pub(crate) async fn run_script(&self, lease: B256, script: &str) -> Result<String, EngineError> {
-        let access = self.own_access(lease)?;
+        self.run_script_at(lease, &self.own_access(lease)?, script).await
+    }
+
+    /// The same in a machine whose address is not recorded yet.
+    pub(crate) async fn run_script_at(
+        &self,
+        lease: B256,
+        access: &Access,
+        script: &str,
+    ) -> Result<String, EngineError> {
         let _permit = SCRIPTS.acquire().await;
         let listener = self.ssh_listener(lease).await?;
-        let output = inspect::run(&*self.core.ssh, lease, &access, listener.place, script).await;
+        let output = inspect::run(&*self.core.ssh, lease, access, listener.place, script).await;
         Ok(output.map_err(|output| AccessError::Command { output })?)
     }
 

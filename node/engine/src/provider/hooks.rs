@@ -4,10 +4,11 @@ use std::sync::Arc;
 
 use alloy_primitives::{Address, B256};
 use async_trait::async_trait;
-use sublet_adapter::{Connection, InstanceState};
+use sublet_adapter::{Connection, InstanceState, LeaseOrder};
 use sublet_chain::Call;
 use sublet_market::{
-    Accept, Decline, MoveProgress, Pass, Signed, Traits, TunnelRefusal, TunnelRequest, Usage, Voucher,
+    Accept, Decline, Manifest, MoveProgress, Pass, Signed, Traits, TunnelRefusal, TunnelRequest, Usage,
+    Voucher,
 };
 use sublet_p2p::TunnelStream;
 use sublet_store::Promise;
@@ -38,6 +39,21 @@ pub(crate) trait ProviderHook: Send + Sync {
     /// Checks and completes the traits of a new offer.
     async fn offer_traits(&self, traits: Traits) -> Result<Traits, EngineError> {
         Ok(traits)
+    }
+
+    /// Whether an image's earlier trial boot still counts.
+    fn trial_stands(&self, _image: &str) -> bool {
+        true
+    }
+
+    /// Completes the manifest of a trial machine.
+    async fn prepare_trial(&self, _manifest: &mut Manifest) -> Result<(), EngineError> {
+        Ok(())
+    }
+
+    /// Examines a trial machine that has booted, in the place of a login. `None` leaves it to others.
+    async fn examine_trial(&self, _order: &LeaseOrder) -> Option<Result<(), EngineError>> {
+        None
     }
 
     /// Called before offers are announced.

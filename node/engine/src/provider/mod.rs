@@ -221,7 +221,7 @@ impl Provider {
         // Nothing is sold on a version 1 Market.
         let trial_boot = config.trial_boot.clone().filter(|_| !core.chain.deployment().is_market_v1());
         Arc::new(Self {
-            trial_boots: trial_boot.map(|settings| TrialBoots::new(&core, &adapter, settings)),
+            trial_boots: trial_boot.map(|settings| TrialBoots::new(&core, &adapter, &hooks, settings)),
             core,
             home,
             adapter,

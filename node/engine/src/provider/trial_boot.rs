@@ -34,7 +34,7 @@ use self::{
     machine::{TrialMachine, is_trial},
     verdicts::{Cause, Failure, Verdict, Verdicts},
 };
-use super::Provider;
+use super::{Provider, hooks::ProviderHook};
 use crate::{Core, EngineError};
 
 pub use self::verdicts::{TRIAL_BOOT, TRIAL_BOOT_FAILED};
@@ -56,6 +56,7 @@ pub struct TrialBootSettings {
 pub(super) struct TrialBoots {
     core: Arc<Core>,
     adapter: Arc<dyn Backend>,
+    hooks: Vec<Arc<dyn ProviderHook>>,
     settings: TrialBootSettings,
     state: Mutex<State>,
     /// An offer is new or has changed.
@@ -90,9 +91,14 @@ struct Trial {
 }
 
 impl TrialBoots {
-    pub(super) fn new(core: &Arc<Core>, adapter: &Arc<dyn Backend>, settings: TrialBootSettings) -> Self {
+    pub(super) fn new(
+        core: &Arc<Core>,
+        adapter: &Arc<dyn Backend>,
+        hooks: &[Arc<dyn ProviderHook>],
+        settings: TrialBootSettings,
+    ) -> Self {
         let (core, adapter) = (Arc::clone(core), Arc::clone(adapter));
-        Self { core, adapter, settings, state: Mutex::default(), wake: Notify::new() }
+        Self { core, adapter, hooks: hooks.to_vec(), settings, state: Mutex::default(), wake: Notify::new() }
     }
 
     pub(super) fn sells(&self, series: u64) -> bool {
@@ -195,7 +201,8 @@ impl TrialBoots {
     ) -> Result<(Verdict, Option<Trial>), EngineError> {
         let regions = regions_of(&terms.traits).collect::<Vec<_>>().join(",");
         let key = keccak256(format!("{}\n{regions}\n{image}\n{revision}", self.settings.configuration));
-        if self.core.store.meta::<u64>(&stored_as(key))?.is_some() {
+        let stands = self.hooks.iter().all(|hook| hook.trial_stands(image));
+        if stands && self.core.store.meta::<u64>(&stored_as(key))?.is_some() {
             return Ok((Verdict::Passed, None));
         }
         let failure = self.failure(series, image, key);
@@ -232,8 +239,12 @@ impl TrialBoots {
         let (image, started, machine) = (&order.manifest.image, Instant::now(), self.machine());
         tracing::info!(image, machine = %order.lease, "starting a trial boot");
         let outcome = match machine.boot(&order).await {
-            Ok(access) if self.settings.logs_in => machine.log_in(order.lease, &access, &size).await,
-            booted => booted.map(drop),
+            Ok(access) => match machine.examine(&order).await {
+                Some(examined) => examined,
+                None if self.settings.logs_in => machine.log_in(order.lease, &access, &size).await,
+                None => Ok(()),
+            },
+            Err(why) => Err(why),
         };
         let stored = outcome
             .and_then(|()| self.core.store.put_meta(&stored_as(key), &self.core.now()).map_err(Cause::fault));
@@ -280,7 +291,7 @@ impl TrialBoots {
     }
 
     fn machine(&self) -> TrialMachine<'_> {
-        TrialMachine { adapter: &*self.adapter, home: &self.settings.home }
+        TrialMachine { adapter: &*self.adapter, hooks: &self.hooks, home: &self.settings.home }
     }
 
     fn state(&self) -> MutexGuard<'_, State> {

@@ -4,6 +4,7 @@
 pub mod addresses;
 pub mod allowances;
 pub mod applications;
+pub mod confidential;
 pub mod credentials;
 pub mod deployments;
 pub mod functions;
@@ -31,6 +32,7 @@ use self::{
     addresses::Addresses,
     allowances::Allowances,
     applications::{Applications, Workers},
+    confidential::{Confidential, ConfidentialSettings},
     credentials::Credentials,
     deployments::manager::DeployedMachines,
     functions::hooks::FunctionHook,
@@ -67,6 +69,8 @@ pub struct Services {
     pub routes: Option<Arc<Routes>>,
     /// Applications on chain.
     pub applications: Arc<Applications>,
+    /// Confidential machines.
+    pub confidential: Confidential,
     /// Verifiable credentials.
     pub credentials: Arc<Credentials>,
     /// The budgets of API tokens.
@@ -97,7 +101,7 @@ impl Services {
         core: &Arc<Core>,
         home: &Home,
         credentials: Credentials,
-        (buying, gasless): (&BuyerSettings, GaslessSettings),
+        (buying, gasless, confidential): (&BuyerSettings, GaslessSettings, ConfidentialSettings),
         selling: Option<(Arc<dyn Backend>, ProviderSettings, Option<ResaleSettings>)>,
         ingress: Option<RouteSettings>,
         stop: &CancellationToken,
@@ -111,7 +115,10 @@ impl Services {
         let gasless = Gasless::new(core, gasless);
         let sponsors = Arc::new(Sponsors::new(Arc::clone(core), buying.floor));
         let reserved = Reserved::new(core, buying.floor);
+        let backend = selling.as_ref().map(|(backend, ..)| Arc::clone(backend));
+        let confidential = Confidential::new(core, home, confidential, backend);
         let hooks: Vec<Arc<dyn BuyerHook>> = vec![
+            confidential.tenant.clone(),
             uptime.clone(),
             credentials.clone(),
             Arc::new(VolumeHook(Arc::clone(core))),
@@ -129,8 +136,9 @@ impl Services {
         let migrations = Migrations::new(Arc::clone(core), Arc::clone(&buyer), host.clone());
         let provider = selling.map(|(backend, settings, resale)| {
             // Credentials come first: they may refuse an offer for which the uptime service would send a transaction.
-            let hooks: Vec<Arc<dyn ProviderHook>> =
+            let mut hooks: Vec<Arc<dyn ProviderHook>> =
                 vec![credentials.clone(), uptime.clone(), applications.clone(), recorder.clone()];
+            hooks.extend(confidential.host.clone().map(|host| host as Arc<dyn ProviderHook>));
             let resale = Resale::new(core, Arc::clone(&buyer), &backend, resale);
             let hooks = Hooks { hooks, transfers: Box::new(host), reseller: resale.clone() };
             Provider::new(Arc::clone(core), home.clone(), resale.backend(), settings, hooks, stop.clone())
@@ -149,6 +157,7 @@ impl Services {
             buyer,
             provider,
             applications,
+            confidential,
             credentials,
             gasless,
             sponsors,

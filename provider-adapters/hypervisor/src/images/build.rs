@@ -11,12 +11,13 @@ use super::{ImageError, check_name};
 use crate::image::DESCRIPTION;
 
 /// The images that have a recipe.
-pub const BUILDABLE: &[&str] = &["confidential", "debian-12", "debian-13", "docker", "tiny"];
+pub const BUILDABLE: &[&str] =
+    &["confidential", "confidential-docker", "debian-12", "debian-13", "docker", "tiny"];
 /// Two of [`BUILDABLE`]. The length is part of this constant's type, so it cannot grow.
 pub const BUILT: [&str; 2] = ["debian-12", "tiny"];
 
 /// All files of the recipes, by their place under `guest/`.
-const RECIPES: [(&str, &str); 16] = [
+const RECIPES: [(&str, &str); 20] = [
     ("lib.sh", include_str!("../../../../guest/lib.sh")),
     ("build.sh", include_str!("../../../../guest/build.sh")),
     ("container.sh", include_str!("../../../../guest/container.sh")),
@@ -29,6 +30,10 @@ const RECIPES: [(&str, &str); 16] = [
     ("confidential/disk", include_str!("../../../../guest/confidential/disk")),
     ("confidential/init", include_str!("../../../../guest/confidential/init")),
     ("confidential/initrd-init", include_str!("../../../../guest/confidential/initrd-init")),
+    ("confidential-docker/build.sh", include_str!("../../../../guest/confidential-docker/build.sh")),
+    ("confidential-docker/debian.sh", include_str!("../../../../guest/confidential-docker/debian.sh")),
+    ("confidential-docker/settings.sh", include_str!("../../../../guest/confidential-docker/settings.sh")),
+    ("confidential-docker/tenant", include_str!("../../../../guest/confidential-docker/tenant")),
     ("debian-12/build.sh", include_str!("../../../../guest/debian-12/build.sh")),
     ("debian-12/customize.sh", include_str!("../../../../guest/debian-12/customize.sh")),
     ("debian-13/build.sh", include_str!("../../../../guest/debian-13/build.sh")),
@@ -57,6 +62,7 @@ pub fn build(images_dir: &Path, name: &str) -> Result<(), ImageError> {
     check_name(name)?;
     let script = match name {
         "confidential" => "confidential/build.sh",
+        "confidential-docker" => "confidential-docker/build.sh",
         "debian-12" => "debian-12/build.sh",
         "debian-13" => "debian-13/build.sh",
         "docker" => "docker/build.sh",

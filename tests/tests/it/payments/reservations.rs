@@ -67,6 +67,15 @@ async fn a_reservation_is_bought_split_resold_redeemed_and_paid_out() {
     assert_eq!((ids(&resold), wallet(&second).await), (vec!["1:0-3"], BUYER_FUNDS - TOKEN / 10 * 3));
     passed("a reservation is bought, split, and resold by an order in gossip");
 
+    let issuer = format!("did:pkh:eip155:1:{}", first.address().unwrap());
+    let audited = ["--require", "audit=passed", "--issuer", &issuer];
+    let unmet = ask(&second, &[&RENT[..], &audited].concat()).await.stderr;
+    assert!(
+        unmet.contains("note: the reservation 1:0-3 is not used") && unmet.contains("nobody sells"),
+        "{unmet}"
+    );
+    passed("`rent` turns to the book if a reservation's provider lacks a required credential");
+
     let lease = told(&second, &RENT).await;
     assert_eq!(
         (&lease["rate"], ask(&second, &["ssh", "web", "echo", "up"]).await.stdout.trim()),

@@ -216,6 +216,13 @@ impl Launch {
             ))
             .into());
         }
+        if machine.traits.contains(sublet_infra::confidential::SEV_SNP) && !self.market.confidential {
+            let name = &self.name;
+            return Err(Refused(format!(
+                "the machine of {name} is confidential: pass --confidential to replace it"
+            ))
+            .into());
+        }
         *machine = self.market.new_machine(&self.needs)?;
         Ok((reading, false))
     }
@@ -351,7 +358,12 @@ impl Launch {
         if !packed.disclosed.is_empty() {
             let size = format_mib(packed.bytes.div_ceil(1 << 20).try_into().unwrap_or(u32::MAX));
             let all: Vec<&str> = packed.disclosed.iter().map(String::as_str).collect();
-            note(format_args!("  sends {size}, which the provider could read: {}", all.join(", ")));
+            let who = if self.market.confidential {
+                " once the machine is attested"
+            } else {
+                ", which the provider could read"
+            };
+            note(format_args!("  sends {size}{who}: {}", all.join(", ")));
         }
     }
 }

@@ -5,12 +5,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use clap::Args;
 use sublet_api::types::OfferInfo;
 pub(super) use sublet_infra::container::{DOCKER, DOCKER_GPU, template};
-use sublet_infra::{BidPolicy, Budget, Reading, container::Ports, model::Machine, volume::Mounts};
+use sublet_infra::{
+    BidPolicy, Budget, Reading, confidential::SEV_SNP, container::Ports, model::Machine, volume::Mounts,
+};
 use sublet_market::{Resources, TraitError, Traits, limits::MIN_DURATION_SECONDS, sla::SlaTerms};
 
 use super::{addresses::AddressArgs, images::Pulls};
 use crate::{commands::credential::RequireArgs, errors::Refused, values};
 
+/// The stock image of confidential machines with Docker.
+const CONFIDENTIAL_DOCKER: &str = "confidential-docker";
 pub(super) const INTERNET: &str = "net=internet";
 /// What the system and Docker take of a machine's memory.
 pub(super) const SYSTEM_MEMORY_MIB: u32 = sublet_infra::job::reserved_memory_mib(true);
@@ -35,6 +39,10 @@ pub(super) struct MarketArgs {
     /// Minimum uptime that the provider must promise, in percent of each day.
     #[arg(long, value_name = "PERCENT", help_heading = "Machine")]
     uptime: Option<SlaTerms>,
+    /// Run in a machine whose memory and disk its provider cannot read. Nothing is sent to it before its report is verified, and
+    /// only this node holds the key of its disk.
+    #[arg(long, help_heading = "Machine")]
+    pub(super) confidential: bool,
     /// The most to pay, for example 9/h; by default as for `sublet rent`.
     #[arg(long, value_parser = values::rate, value_name = "PRICE", help_heading = "Price and funds")]
     pub(super) max_rate: Option<u64>,
@@ -128,7 +136,8 @@ pub(super) struct Needs {
 impl MarketArgs {
     /// The traits that the machine cannot do without.
     pub(super) fn required_traits(&self, needs: &Needs) -> Result<Traits, TraitError> {
-        values::with_uptime(self.offers.traits(needs), self.uptime)
+        let tee = self.confidential.then(|| SEV_SNP.to_owned());
+        values::with_uptime(self.offers.traits(needs).into_iter().chain(tee).collect(), self.uptime)
     }
 
     /// The smallest machine that will do.
@@ -156,13 +165,23 @@ impl MarketArgs {
         let minimum = self.minimum_unit(needs)?;
         let memory_mib = needs.memory_mib.map_or(DEFAULT_MEMORY_MIB, |_| minimum.memory_mib);
         let (ports, udp_ports) = needs.ports.open.lists();
+        let image = match (self.confidential, needs.gpus) {
+            (true, 0) if needs.volumes.is_empty() => CONFIDENTIAL_DOCKER,
+            (true, _) => {
+                let why =
+                    "a confidential machine has neither GPUs nor backed-up volumes: run it without them";
+                return Err(Refused(why.to_owned()).into());
+            }
+            (false, 0) => DOCKER,
+            (false, _) => DOCKER_GPU,
+        };
         Ok(Machine {
             unit: Resources {
                 memory_mib,
                 disk_gib: self.disk.unwrap_or_else(|| needs.usual_disk_gib()),
                 ..minimum
             },
-            image: if needs.gpus > 0 { DOCKER_GPU } else { DOCKER }.into(),
+            image: image.into(),
             traits: self.required_traits(needs)?,
             user_data: None,
             environment: BTreeMap::new(),

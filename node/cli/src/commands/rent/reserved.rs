@@ -4,9 +4,11 @@ use alloy_primitives::Address;
 use sublet_api::{
     client::{ApiClient, ClientError},
     reservations::ReservationInfo,
+    types::BidRequest,
 };
+use sublet_infra::BidPolicy;
 use sublet_market::{
-    TradeTerms, TraitError,
+    MachineSpec, TradeTerms, TraitError,
     amount::format_duration,
     limits::MIN_DURATION_SECONDS,
     manifest::image_trait,
@@ -37,6 +39,7 @@ impl Paid {
         wishes: Vec<Wish>,
         provider: Option<Address>,
         named: Option<ReservationId>,
+        policy: &BidPolicy,
     ) -> anyhow::Result<Option<Self>> {
         let mut held = match client.reservations().await {
             // A node of an earlier release.
@@ -52,8 +55,13 @@ impl Paid {
         let mut missed = None;
         for wish in wishes {
             for one in held.iter().filter(|one| has_machine(one, &wish)) {
-                match why_not(one, wish.duration) {
-                    None => return Ok(Some(Self { reservation: one.clone(), wish })),
+                let paid = Self { reservation: one.clone(), wish: wish.clone() };
+                let why = match why_not(one, wish.duration) {
+                    None => paid.unmet(client, policy).await?,
+                    why => why,
+                };
+                match why {
+                    None => return Ok(Some(paid)),
                     Some(why) => {
                         _ = missed
                             .get_or_insert_with(|| format!("the reservation {} is not used: {why}", one.id))
@@ -75,6 +83,22 @@ impl Paid {
         Ok(None)
     }
 
+    /// Why its provider lacks the credentials that are required, if it does. Only the node can fetch and verify them.
+    async fn unmet(&self, client: &ApiClient, policy: &BidPolicy) -> anyhow::Result<Option<String>> {
+        if policy.require.is_empty() {
+            return Ok(None);
+        }
+        let mut only = BidPolicy::default();
+        (only.require, only.reservation) = (policy.require.clone(), Some(self.reservation.id));
+        let bid = BidRequest::new(self.terms()?, MachineSpec::new(self.wish.image.clone(), Vec::new()), only);
+        match client.check_bid(&bid).await {
+            Err(ClientError::Refused(error)) if error.code == "refused" => Ok(Some(error.error)),
+            // Whatever else is wrong shows when the whole bid is checked.
+            Ok(_) | Err(ClientError::Refused(_)) => Ok(None),
+            Err(error) => Err(error.into()),
+        }
+    }
+
     pub(super) fn terms(&self) -> Result<TradeTerms, TraitError> {
         let (cheapest, top) = (NOMINAL_RATE, NOMINAL_RATE);
         quote::terms(&self.wish, &Estimate { providers: 1, cheapest, top, is_ceiling: false, bond: 0 })
@@ -89,7 +113,7 @@ impl Paid {
         let Self { reservation, wish } = self;
         format!(
             "{} for {}\n  boots the image {}\n  is paid for by the reservation {}, so it costs only gas; --no-reservation rents another machine\n  \
-             can be topped up until {} and no longer: before then, move it with `sublet migrate --max-rate PRICE`",
+             can be topped up only until about {}: before then, move it with `sublet migrate --max-rate PRICE`",
             describe(&reservation.series.unit),
             format_duration(wish.duration.into()),
             wish.image,

@@ -1,6 +1,6 @@
 //! The trial machine: ordered like a lease's, and checked as a buyer checks it.
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
 use alloy_primitives::{Address, B256};
 use sublet_adapter::{AdapterError, LeaseOrder, backend::Backend};
@@ -12,7 +12,9 @@ use super::verdicts::Cause;
 use crate::{
     EngineError,
     buyer::inspect::{Finding, inspect},
-    local_ssh, random,
+    local_ssh,
+    provider::hooks::ProviderHook,
+    random,
     ssh_client::OpenSsh,
 };
 
@@ -30,6 +32,7 @@ pub(super) fn is_trial(machine: &B256) -> bool {
 
 pub(super) struct TrialMachine<'a> {
     pub(super) adapter: &'a dyn Backend,
+    pub(super) hooks: &'a [Arc<dyn ProviderHook>],
     pub(super) home: &'a Home,
 }
 
@@ -46,11 +49,14 @@ impl TrialMachine<'_> {
             let problem = format!("cannot read {}: {error}", path.display());
             AdapterError::configuration(problem, "restore it with `ssh-keygen -y -f ssh.key`")
         })?;
-        let manifest = Manifest {
+        let mut manifest = Manifest {
             image: image.to_owned(),
             ssh_authorized_keys: vec![key.trim().to_owned()],
             ..Manifest::default()
         };
+        for hook in self.hooks {
+            hook.prepare_trial(&mut manifest).await?;
+        }
         let hash = manifest.hash().map_err(EngineError::input)?;
         let mut spec = Spec { unit: terms.unit, units: 1, traits: terms.traits.clone(), manifest: hash };
         while let Err(error) = self.adapter.validate(&spec, &manifest).await {
@@ -82,6 +88,16 @@ impl TrialMachine<'_> {
             watchdog.stop_after(order.lease, LIFETIME).await.map_err(Cause::fault)?;
         }
         machine.access.ok_or_else(|| Cause::fault("the machine has no address"))
+    }
+
+    /// The result of the service that examines such a machine, if one does.
+    pub(super) async fn examine(&self, order: &LeaseOrder) -> Option<Result<(), Cause>> {
+        for hook in self.hooks {
+            if let Some(examined) = hook.examine_trial(order).await {
+                return Some(examined.map_err(Cause::fault));
+            }
+        }
+        None
     }
 
     /// Checks the host key, the login and the size.

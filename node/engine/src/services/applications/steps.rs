@@ -78,6 +78,8 @@ impl Orchestrator {
     async fn provision(&self, seat: &Seat) -> Result<(), EngineError> {
         let mut has = offer_traits(self.adapter.as_ref(), None);
         has.extend(self.settings.traits.iter().map(ToOwned::to_owned));
+        // Nobody verifies the reports of workers, so no host has such a trait for them.
+        has.retain(|one| one.split('=').next() != Some(sublet_infra::confidential::TEE));
         if let Some(lacks) = seat.order.traits.iter().find(|one| !has.iter().any(|own| own == one)) {
             return Err(
                 ApplicationError::HostLacks { worker: seat.name.clone(), lacks: lacks.to_owned() }.into()

@@ -77,6 +77,9 @@ impl Migrations {
         if let Some(Managed { name: deployment, .. }) = self.buyer.manager().managed(id)? {
             return Err(MigrationError::Managed { deployment }.into());
         }
+        if purchase.spec.traits.value(sublet_infra::confidential::TEE).is_some() {
+            return Err(crate::services::confidential::ConfidentialError::Migration.into());
+        }
         if purchase.stopped {
             return Err(MigrationError::Stopped { id }.into());
         }

@@ -1,0 +1,60 @@
+//! Confidential machines.
+
+use std::collections::BTreeMap;
+
+use alloy_primitives::B256;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::schema;
+
+/// How far a confidential machine is trusted.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum Confidentiality {
+    /// This node has verified no report of it.
+    Unverified,
+    /// Its processor has signed its report.
+    Verified,
+    /// The test root has signed its report, so its provider can read it.
+    Emulated,
+}
+
+/// A verified report of a machine.
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
+pub struct AttestationInfo {
+    /// The machine's lease.
+    #[schemars(with = "schema::B256")]
+    pub lease: B256,
+    /// When it was verified.
+    pub verified_at: u64,
+    /// The technology: `sev-snp`.
+    pub tee: String,
+    /// Whether the test root signed it, so that it proves nothing.
+    pub emulated: bool,
+    /// The processor's generation.
+    pub product: String,
+    /// The security patch levels of its firmware, by component.
+    pub tcb: BTreeMap<String, u8>,
+    /// The launch measurement, in hexadecimal.
+    pub measurement: String,
+    /// The processors with which it was launched.
+    pub vcpus: u32,
+    /// The ssh host key that it binds.
+    pub host_key: String,
+    /// The peer ids of those who hold the key of its disk.
+    pub key_holders: Vec<String>,
+    /// How many of them unlock it.
+    pub key_threshold: u8,
+}
+
+/// Who is to hold the key of a confidential machine's disk.
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+pub struct NewKeyHolders {
+    /// The peer ids of their nodes. Without any, the buyer's node alone holds the key.
+    pub peers: Vec<String>,
+    /// How many of them unlock the disk; by default more than half.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub threshold: Option<u8>,
+}

@@ -1,0 +1,109 @@
+//! What confidential machines need of the node's host: its images, and the processor vendor's certificates.
+
+use std::{path::PathBuf, sync::Arc, time::Duration};
+
+use async_trait::async_trait;
+use sublet_attestation::Images;
+use sublet_engine::services::confidential::{ConfidentialSettings, Outside};
+use sublet_market::manifest::is_own;
+
+use crate::{
+    backend::{DEVELOPMENT_CHAIN_ID, default_images},
+    config::Config,
+    error::NodeError,
+};
+
+/// A buyer waits for its provider only a little longer.
+const FETCH_LIMIT: Duration = Duration::from_secs(15);
+/// A certificate chain has about 5 KiB.
+const MAX_FETCHED_BYTES: usize = 16_384;
+
+struct Host {
+    images_dir: PathBuf,
+    key_service: String,
+}
+
+/// The service's settings. Emulation is refused wherever money may be real.
+pub(crate) fn settings(config: &Config, chain_id: u64) -> Result<ConfidentialSettings, NodeError> {
+    let section = &config.confidential;
+    let hypervisor = config.provider.as_ref().and_then(|provider| provider.hypervisor.as_ref());
+    if chain_id != DEVELOPMENT_CHAIN_ID {
+        if section.trust_emulated {
+            return Err(NodeError::Emulated { key: "confidential.trust_emulated", chain_id });
+        }
+        if hypervisor.is_some_and(|host| host.confidential.is_emulated()) {
+            return Err(NodeError::Emulated { key: "provider.hypervisor.confidential", chain_id });
+        }
+    }
+    let images_dir = section.images_dir.as_ref().or(hypervisor.map(|host| &host.images_dir));
+    let host = Host {
+        images_dir: images_dir.cloned().unwrap_or_else(default_images),
+        key_service: section.key_service.trim_end_matches('/').to_owned(),
+    };
+    Ok(ConfidentialSettings { trust: section.trust(), hold_keys: section.hold_keys, outside: Arc::new(host) })
+}
+
+#[async_trait]
+impl Outside for Host {
+    async fn measure(&self, image: &str) -> Result<Images, String> {
+        let dir = self.images_dir.join(image);
+        if is_own(image) || !dir.is_dir() {
+            return Err(format!(
+                "{} has no such image, and no provider's word can replace it: run `sublet image build {image}`, or set \
+                 confidential.images_dir",
+                self.images_dir.display()
+            ));
+        }
+        let measured = tokio::task::spawn_blocking(move || sublet_adapter_hypervisor::measure(&dir)).await;
+        measured.map_err(|error| error.to_string())?.map_err(|error| error.to_string())
+    }
+
+    async fn fetch(&self, path: &str) -> Result<Vec<u8>, String> {
+        let url = format!("{}{path}", self.key_service);
+        let failed = |error: reqwest::Error| format!("{}: {}", self.key_service, error.without_url());
+        let client =
+            reqwest::Client::builder().timeout(FETCH_LIMIT).user_agent("sublet").build().map_err(failed)?;
+        let mut response =
+            client.get(url).send().await.and_then(reqwest::Response::error_for_status).map_err(failed)?;
+        let mut bytes = Vec::new();
+        while let Some(chunk) = response.chunk().await.map_err(failed)? {
+            bytes.extend_from_slice(&chunk);
+            if bytes.len() > MAX_FETCHED_BYTES {
+                return Err(format!("{} sent more than {MAX_FETCHED_BYTES} bytes", self.key_service));
+            }
+        }
+        Ok(bytes)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::path::Path;
+
+    use axum::{Router, routing::get};
+
+    use super::*;
+
+    #[test]
+    fn the_test_root_is_refused_outside_a_development_chain() {
+        let text = "[chain]\nrpc_url = \"http://127.0.0.1:1\"\n[confidential]\ntrust_emulated = true\n";
+        let config = Config::parse(Path::new("node.toml"), text).unwrap();
+        assert!(settings(&config, DEVELOPMENT_CHAIN_ID).unwrap().trust.emulated);
+        let refusal = settings(&config, 8453).err().unwrap().to_string();
+        assert!(refusal.contains("confidential.trust_emulated") && refusal.contains("8453"), "{refusal}");
+    }
+
+    #[tokio::test]
+    async fn a_key_service_is_read_within_bounds() {
+        let fake_service = Router::new()
+            .route("/crl", get(async || "list"))
+            .route("/flood", get(async || vec![0; MAX_FETCHED_BYTES + 1]));
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let key_service = format!("http://{}", listener.local_addr().unwrap());
+        tokio::spawn(async { axum::serve(listener, fake_service).await });
+        let host = Host { images_dir: PathBuf::new(), key_service };
+        assert_eq!(host.fetch("/crl").await.unwrap(), b"list");
+        assert!(host.fetch("/flood").await.unwrap_err().contains("more than"));
+        assert!(host.fetch("/none").await.unwrap_err().contains("404"));
+    }
+}

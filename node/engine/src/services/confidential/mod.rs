@@ -1,0 +1,103 @@
+//! Confidential machines: attested before their first login, with a disk whose key k of n holders release.
+//!
+//! | role | module | does |
+//! | --- | --- | --- |
+//! | buyer | `bids` | turns a bid that requires `tee=` into a launch document, and checks an offer's trial report |
+//! | buyer | `tenant` | verifies the machine, pins its host key, delivers its secrets, replaces holders |
+//! | provider | `host` | relays between guest, buyer and holders, and keeps the trial reports |
+//! | any node | `holding` | releases its share to machines that it has verified itself |
+//!
+//! Buyer and provider both `unlock` a disk, so neither depends on the other for a reboot.
+
+mod bids;
+mod endorser;
+mod error;
+mod holding;
+mod host;
+mod set_up;
+mod tenant;
+mod unlock;
+mod wire;
+
+use std::sync::Arc;
+
+use alloy_primitives::B256;
+use async_trait::async_trait;
+use sublet_adapter::backend::Backend;
+use sublet_attestation::{Images, Launch, Trust, peer};
+use sublet_base::home::Home;
+use sublet_market::Manifest;
+use sublet_p2p::TunnelStream;
+
+use self::holding::Holding;
+pub use self::{
+    error::ConfidentialError,
+    host::Host,
+    tenant::{Attestation, Tenant},
+};
+use crate::Core;
+
+/// What the service needs of the node's host.
+#[async_trait]
+pub trait Outside: Send + Sync {
+    /// Measures this host's own copy of an image. The error ends with its remedy.
+    async fn measure(&self, image: &str) -> Result<Images, String>;
+
+    /// Fetches a path from the processor vendor's key distribution service.
+    async fn fetch(&self, path: &str) -> Result<Vec<u8>, String>;
+}
+
+/// `[confidential]`
+#[derive(Clone)]
+pub struct ConfidentialSettings {
+    /// What this node demands of every report.
+    pub trust: Trust,
+    /// Whether it holds shares for other buyers.
+    pub hold_keys: bool,
+    /// Images and certificates.
+    pub outside: Arc<dyn Outside>,
+}
+
+/// All of a node's roles.
+pub struct Confidential {
+    /// The buyer's.
+    pub tenant: Arc<Tenant>,
+    /// The provider's, on a node that sells.
+    pub host: Option<Arc<Host>>,
+    holding: Arc<Holding>,
+}
+
+impl Confidential {
+    pub(super) fn new(
+        core: &Arc<Core>,
+        home: &Home,
+        settings: ConfidentialSettings,
+        backend: Option<Arc<dyn Backend>>,
+    ) -> Self {
+        let holding = Arc::new(Holding::new(Arc::clone(core), home.clone(), &settings));
+        let host = backend.map(|backend| Host::new(core, backend, Arc::clone(&holding), settings.clone()));
+        let tenant =
+            Tenant { core: Arc::clone(core), home: home.clone(), holding: Arc::clone(&holding), settings };
+        Self { tenant: Arc::new(tenant), host: host.map(Arc::new), holding }
+    }
+
+    /// Answers the one request that the peer `node` sends on a stream.
+    pub(crate) async fn serve(&self, node: B256, mut stream: TunnelStream) {
+        let Some(request) = wire::accept(&mut stream).await else { return };
+        let answer = match (request, &self.host) {
+            (request @ (peer::Request::Challenge | peer::Request::Release(_)), _) => {
+                self.holding.answer(node, &request)
+            }
+            (request, Some(host)) => host.answer(node, request).await,
+            (_, None) => Err(ConfidentialError::SellsNone),
+        };
+        let answer = answer.unwrap_or_else(|error| peer::Answer::Refused(error.to_string()));
+        crate::moves::answer_with(&mut stream, &answer).await;
+    }
+}
+
+/// The launch document of a confidential machine.
+#[must_use]
+pub fn launch_of(manifest: &Manifest) -> Option<Launch> {
+    Launch::read(&manifest.files.get(Launch::PATH)?.content).ok()
+}
