@@ -185,7 +185,10 @@ fn spawn(state: &ApiState, inbound: mpsc::Receiver<Inbound>) -> Result<JoinSet<(
     if let Some(routes) = &services.routes {
         tasks.spawn(Arc::clone(routes).run(stop.clone()));
     }
-    if let Some(host) = &services.confidential.host {
+    let hypervisor = config.provider.as_ref().and_then(|section| section.hypervisor.as_ref());
+    if let Some(host) =
+        services.confidential.host.as_ref().filter(|_| hypervisor.is_some_and(|it| it.confidential.is_on()))
+    {
         tasks.spawn(Arc::clone(host).run(stop.clone()));
     }
     tasks.spawn(stall::watch(Arc::clone(core), stop.clone()));

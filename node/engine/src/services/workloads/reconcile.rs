@@ -39,7 +39,7 @@ impl Workloads {
     /// A failure becomes the workload's problem, and is tried again.
     pub(super) async fn reconcile(self: Arc<Self>, workload: Workload, stop: CancellationToken) -> JobEnd {
         let (mut seen, began) = (workload.observed.clone(), Instant::now());
-        let Some(done) = stop.run_until_cancelled(self.observe(&workload, &mut seen)).await else {
+        let Some(done) = stop.run_until_cancelled(Box::pin(self.observe(&workload, &mut seen))).await else {
             return JobEnd::Done;
         };
         if let Err(error) = &done {
