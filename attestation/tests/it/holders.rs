@@ -19,9 +19,10 @@ fn ask(machine: &mut Machine, request: &Release, now: u64) -> Result<(), Release
 fn a_nonce_counts_once_and_for_two_minutes() {
     let mut machine = Machine::new(2, 3);
     let (first, second) = (machine.request(0), machine.request(0));
-    assert_eq!(ask(&mut machine, &first, NOW - 1), Err(ReleaseError::Stale));
+    assert_eq!(ask(&mut machine, &first, NOW - 121), Err(ReleaseError::Stale));
     assert_eq!(ask(&mut machine, &first, NOW + 121), Err(ReleaseError::Stale));
-    ask(&mut machine, &first, NOW).unwrap();
+    // Chain time may step back.
+    ask(&mut machine, &first, NOW - 1).unwrap();
     assert_eq!(ask(&mut machine, &first, NOW), Err(ReleaseError::Stale));
     // A release forgets old nonces, but none that still counts.
     ask(&mut machine, &second, NOW + 120).unwrap();
