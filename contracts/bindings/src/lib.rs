@@ -29,8 +29,8 @@ pub use revert::decode_revert;
 pub use revert_reason::MarketRevert;
 pub use sol::infra;
 pub use sol::{
-    Access, CloudToken, Credentials, IAccess, ILedger, IMarket, IMigrations, IValidators, Ledger, Market,
-    Migrations, Validators,
+    Access, CloudToken, Credentials, IAccess, ILedger, IMarket, IMigrations, IValidators, KeyReleases,
+    Ledger, Market, Migrations, Validators,
     infra::{
         application::{Application, IApplication},
         factory::Infra,

@@ -1,9 +1,10 @@
-//! Why a contract of the second version refused a call, where the first versions have no such error.
+//! Why a contract of the second version, or `KeyReleases`, refused a call, where the first versions have no such error.
 
 use alloy::sol_types::SolInterface;
 
 use crate::{
     Application2::Application2Errors,
+    KeyReleases::KeyReleasesErrors,
     Treasury2::Treasury2Errors,
     Validators2::Validators2Errors,
     revert_reason::{MarketRevert, plain},
@@ -13,6 +14,7 @@ use crate::{
 pub(crate) fn decode(data: &[u8]) -> Option<MarketRevert> {
     plain::<Validators2Errors>("Validators2", data, Validators2Errors::name_by_selector)
         .or_else(|| plain::<Treasury2Errors>("Treasury2", data, Treasury2Errors::name_by_selector))
+        .or_else(|| plain::<KeyReleasesErrors>("KeyReleases", data, KeyReleasesErrors::name_by_selector))
         .or_else(|| of_application(data))
 }
 

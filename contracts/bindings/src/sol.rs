@@ -101,6 +101,12 @@ alloy::sol!(
     "../abi/Validators.json"
 );
 
+alloy::sol!(
+    #[derive(Debug, PartialEq, Eq)]
+    KeyReleases,
+    "../abi/KeyReleases.json"
+);
+
 /// Apart: it has types of `IValidators` too.
 pub(crate) mod service {
     alloy::sol!(

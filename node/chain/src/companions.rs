@@ -54,6 +54,7 @@ pub(crate) static COMPANIONS: &[Companion] = &[
     companion!("vouchers", Vouchers),
     companion!("reclaims", Reclaims, "vouchers"),
     companion!("reservations", Reservations),
+    companion!("key_releases", KeyReleases),
 ];
 
 impl Companion {

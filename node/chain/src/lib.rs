@@ -46,6 +46,7 @@ mod history;
 mod history_cut;
 mod hosting;
 mod infra;
+mod key_releases;
 mod last_receipt;
 mod lease;
 mod logs;
