@@ -67,7 +67,7 @@ confidential-image: tools build ## Build the image of confidential machines, wit
 	@SUBLET_AGENT=$(BIN)/sublet-guest guest/confidential/build.sh $(SUBLET_IMAGES)/confidential
 
 .PHONY: confidential-test
-confidential-test: guest confidential-image ## Confidential machines with an emulated attester, key holders and a selfish host: reports/confidential.json (ONLY=holders chooses by name)
+confidential-test: guest confidential-image ## Confidential machines with an emulated attester, key holders, a selfish host and an application: reports/confidential.json (ONLY=holders chooses by name)
 	@SUBLET_AGENT=$(BIN)/sublet-guest guest/confidential-docker/build.sh $(SUBLET_IMAGES)/confidential-docker
 	@guest/docker/build.sh $(SUBLET_IMAGES)/docker && scripts/container-fixtures $(FIXTURES) && rm -rf reports/confidential
 	@export SUBLET_CONTAINER_FIXTURES=$(FIXTURES) && \
@@ -233,7 +233,7 @@ test-all: ## The same, then every other suite; needs root
 .PHONY: stress-test
 stress-test: tools guest confidential-image ## Each end-to-end test 20 times beside two busy loops, to find races; many hours (TIMES=3; ONLY=moves:: chooses by name)
 	@runner=$$($(RUNNER)) && scripts/under-load $(or $(TIMES),20) $$runner nextest run --locked --workspace --profile report \
-	  --ignore-default-filter $(ONLY) -E 'binary_id(sublet-tests::it) - test(/^(machines::packages|containers|volumes::machines|jobs::containers|payments::(containers|foreign)|confidential::containers)::|guides::incus_/)'
+	  --ignore-default-filter $(ONLY) -E 'binary_id(sublet-tests::it) - test(/^(machines::packages|containers|volumes::machines|jobs::containers|payments::(containers|foreign)|confidential::containers)::|a_worker_with_docker_|guides::incus_/)'
 
 .PHONY: examples-test
 examples-test: tools guest build ## The examples of the README and the manual, as typed, on sublet devnet

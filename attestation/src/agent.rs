@@ -5,7 +5,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::{Blob, Claims, Digest, DiskState, Endorsements, Sealed, SignedRecord, Tee};
+use crate::{Blob, Claims, Digest, DiskState, Endorsements, KeyRecord, Sealed, SignedRecord, Tee, Workload};
 
 /// Where the agent listens.
 pub const PORT: u16 = 2_207;
@@ -30,6 +30,30 @@ pub enum Request {
         /// Releases, each with its holder's place in the record from 0. Right ones are kept until the next boot.
         shares: Vec<(u8, Sealed)>,
     },
+    /// For the worker of an application, once its disk is open.
+    Worker(WorkerRequest),
+}
+
+/// How a host starts a worker.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case", deny_unknown_fields)]
+pub enum WorkerRequest {
+    /// The answer is [`Answer::Started`].
+    IsStarted,
+    /// Starts the workload, once in a boot, unless artifacts are [`Answer::Missing`].
+    Start(Workload),
+    /// A share of the artifacts' key. The answer is [`Answer::Shares`], which says `Open` once the key is whole.
+    Share {
+        /// The key's record.
+        record: Box<KeyRecord>,
+        /// The holder's place in it, from 0.
+        place: u8,
+        /// Its release.
+        share: Sealed,
+    },
+    /// The encrypted artifact of this name follows in messages of raw bytes, up to an empty one. The answer is
+    /// [`Answer::Missing`].
+    Artifact(String),
 }
 
 /// What the agent answers.
@@ -59,6 +83,10 @@ pub enum Answer {
         /// The places of the holders whose shares were wrong.
         wrong: Vec<u8>,
     },
+    /// Whether the workload has started in this boot. Not attested.
+    Started(bool),
+    /// The artifacts that are not on the disk.
+    Missing(Vec<String>),
     /// Why the request failed.
     Failed(String),
 }

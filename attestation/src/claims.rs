@@ -38,6 +38,17 @@ pub struct Claims {
     pub disk: DiskState,
     /// The ssh host key, as `ssh-ed25519 AAAA…`. It is kept on the disk, so only an open one has it.
     pub host_key: Option<String>,
+    /// Only for a worker that has all its artifacts and has started its script.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub started: Option<Started>,
+}
+
+/// What a running worker says of itself, since no validator can log in to see it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Started {
+    /// Its kernel's `MemTotal`.
+    pub memory_mib: u64,
 }
 
 /// Claims with the evidence for them.
@@ -72,10 +83,11 @@ impl Claims {
         };
         let Self { nonce, lease, manifest, share_key, .. } = self;
         let host_key = self.host_key.as_deref().unwrap_or_default();
-        sha512(
-            "sublet claims 1",
-            &[&nonce.0, &lease.0, &manifest.0, &share_key.0.0, disk.as_bytes(), host_key.as_bytes()],
-        )
+        let started = self.started.map(|started| started.memory_mib.to_be_bytes());
+        let mut parts: Vec<&[u8]> =
+            vec![&nonce.0, &lease.0, &manifest.0, &share_key.0.0, disk.as_bytes(), host_key.as_bytes()];
+        parts.extend(started.as_ref().map(|bytes| &bytes[..]));
+        sha512("sublet claims 1", &parts)
     }
 }
 

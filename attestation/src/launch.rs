@@ -37,7 +37,8 @@ pub struct Quorum {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Launch {
-    /// Random, so that no machine opens another's disk. A trial machine has its provider's node key here.
+    /// Random, so that no machine opens another's disk. A trial machine has its provider's node key here, and a
+    /// worker the hash of its application.
     pub salt: Digest,
     /// The only software that may get the disk's key.
     pub images: Images,
@@ -47,6 +48,9 @@ pub struct Launch {
     pub login_keys: Digest,
     /// The first holders of the disk's key. `None` for a trial machine, which has neither disk nor login.
     pub quorum: Option<Quorum>,
+    /// For the worker of an application: the digest of its [`Workload`](crate::Workload).
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub workload: Option<Digest>,
 }
 
 /// What is wrong with a launch document or a quorum.
@@ -135,10 +139,22 @@ impl Launch {
         let (hardware, emulated) = (image(Some(self.images.hardware)), image(self.images.emulated));
         let quorum = self.quorum.as_ref().map(Quorum::to_bytes).unwrap_or_default();
         let min_tcb = self.min_tcb.to_bytes();
-        sha256(
-            "sublet launch 1",
-            &[&self.salt.0, hardware.as_bytes(), emulated.as_bytes(), &min_tcb, &self.login_keys.0, &quorum],
-        )
+        let mut parts: Vec<&[u8]> = vec![
+            &self.salt.0,
+            hardware.as_bytes(),
+            emulated.as_bytes(),
+            &min_tcb,
+            &self.login_keys.0,
+            &quorum,
+        ];
+        parts.extend(self.workload.as_ref().map(|workload| &workload.0[..]));
+        sha256("sublet launch 1", &parts)
+    }
+
+    /// Whether it names any login key. If not, the guest ignores the key that every manifest must have.
+    #[must_use]
+    pub fn has_logins(&self) -> bool {
+        self.login_keys != Self::digest_of_keys([])
     }
 
     /// The digest of the lines of an `authorized_keys` file. Empty lines and outer spaces do not count.

@@ -36,10 +36,11 @@ mod seal;
 mod shares;
 pub mod snp;
 mod tcb;
+mod workload;
 
 pub use self::{
     bytes::{Blob, Digest, Hex},
-    claims::{Attested, Claims, DiskState, Trust},
+    claims::{Attested, Claims, DiskState, Started, Trust},
     evidence::{Endorsements, Evidence, Expected, Images, Tee, Verified},
     holder::{KeyHolder, Release, ReleaseError},
     launch::{Holder, Launch, LaunchError, MAX_HOLDERS, Quorum},
@@ -49,4 +50,5 @@ pub use self::{
     shares::{Assembly, DiskKey, KeyRecord, ShareError, SignedRecord},
     snp::{EndorsementPaths, GUEST_POLICY, endorsement_paths},
     tcb::{MinimumTcb, Product, Tcb},
+    workload::{WorkerSeal, Workload},
 };

@@ -16,7 +16,7 @@ use crate::{
     seal::Way,
 };
 
-/// The passphrase of a LUKS2 disk. It is erased when dropped.
+/// The passphrase of a LUKS2 disk, or of a worker's artifacts. It is erased when dropped.
 pub struct DiskKey(Zeroizing<[u8; 32]>);
 
 /// All that is needed to ask for a disk's key. Nothing in it is secret.
@@ -78,6 +78,12 @@ impl DiskKey {
     #[must_use]
     pub fn from_bytes(bytes: &[u8]) -> Option<Self> {
         Some(Self(Zeroizing::new(bytes.try_into().ok()?)))
+    }
+
+    /// A hash by which it can be recognised.
+    #[must_use]
+    pub fn digest(&self) -> Digest {
+        sha256("sublet key 1", &[self.as_bytes()])
     }
 
     /// Its bytes.

@@ -11,7 +11,7 @@ metadata: { template_name: shop }
 topology_template:
   node_templates:
     hosts: { type: sublet.nodes.Operator }
-    node: { type: sublet.nodes.Worker, requirements: [ operated_by: hosts ] }
+    node: { type: sublet.nodes.Worker, properties: { traits: [ tee=sev-snp ] }, requirements: [ operated_by: hosts ] }
     web: { type: sublet.nodes.Group, properties: { workers: ${workers} }, requirements: [ composed_of: node ] }
 `;
 
@@ -34,6 +34,7 @@ export const applications = [
     await proposal.getByRole('button', { name: 'For', exact: true }).click({ timeout: 20_000 });
     await proposal.getByText('2 CTK for, 0 CTK against').waitFor({ timeout: 20_000 });
     await page.getByTestId('host').getByText('you').waitFor();
+    await page.getByTestId('confidential-group').getByText('it is not sealed').waitFor();
     await check(page, 'application');
     await narrow(page, 'application', check);
     await go(page, 'Overview');

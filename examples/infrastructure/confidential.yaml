@@ -1,8 +1,8 @@
-# Workers in confidential machines, which get their keys from proxies of other operators, and what validators test of both.
-#   sublet infra create examples/infrastructure/confidential.yaml
+# Workers in confidential machines, which get a secret that their hosts cannot read.
+# docs/workloads/confidential-workers.md has the commands.
 tosca_definitions_version: tosca_simple_yaml_1_3
 metadata: { template_name: vault }
-description: Keys leave the proxies only for machines whose memory their hosts cannot read.
+description: Serves the fingerprint of a secret that key holders release only to attested machines.
 imports: [ infra_types.yaml ]
 
 topology_template:
@@ -12,45 +12,35 @@ topology_template:
 
     enclave:
       type: sublet.nodes.Worker
-      properties: { image: debian-12, ports: [ "8443" ] }
+      properties:
+        image: confidential
+        environment: { PORT: "8080" }
+        user_data: |
+          #!/bin/sh -e
+          mkdir -p /data/www
+          sha256sum </data/artifacts/secret >/data/www/fingerprint
+          exec busybox httpd -f -p "$PORT" -h /data/www
       capabilities:
-        host: { properties: { num_cpus: 4, mem_size: 8 GiB, disk_size: 20 GiB } }
+        host: { properties: { num_cpus: 1, mem_size: 256 MiB, disk_size: 1 GiB } }
         tee: { properties: { kind: sev-snp } }
-      requirements:
-        - operated_by: operators
-
-    keeper:
-      type: sublet.nodes.Worker
-      properties: { image: debian-12, ports: [ "7443" ] }
-      capabilities:
-        host: { properties: { num_cpus: 1, mem_size: 1 GiB, disk_size: 10 GiB } }
+      artifacts:
+        secret: { type: sublet.artifacts.Encrypted, file: secret.txt }
       requirements:
         - operated_by: operators
 
     workers:
       type: sublet.nodes.Group
-      properties: { workers: 12 }
+      properties: { workers: 2 }
       requirements:
         - composed_of: enclave
 
-    proxies:
-      type: sublet.nodes.Proxy
-      properties: { workers: 3 }
-      requirements:
-        - composed_of: keeper
-
     worker-tests:
       type: sublet.nodes.Validator
-      properties: { tests: [ tcp 8443 ] }
+      properties: { tests: [ http 8080 /fingerprint ] }
       requirements:
         - validates: workers
 
-    proxy-tests:
-      type: sublet.nodes.Validator
-      properties: { tests: [ tcp 7443 ] }
-      requirements:
-        - validates: proxies
-
   policies:
-    - stake: { type: sublet.policies.Stake, properties: { seat: 500 CTK, least_seats: 1 } }
-    - lot: { type: sublet.policies.Decentralization, properties: { most_operators: 50, epoch: 7d } }
+    - stake: { type: sublet.policies.Stake, properties: { seat: 5 CTK } }
+    - lot: { type: sublet.policies.Decentralization, properties: { most_operators: 50, epoch: 1h } }
+    - pay: { type: sublet.policies.Pay, properties: { worker: 1 CTK } }

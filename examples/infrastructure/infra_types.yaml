@@ -14,7 +14,11 @@ capability_types:
     derived_from: tosca.capabilities.Root
     description: A trusted execution environment that the worker's host has to have.
     properties:
-      kind: { type: string, required: false, description: "as in sev-snp or tdx" }
+      kind: { type: string, required: false, description: "only sev-snp can be verified" }
+      key_holders: { type: list, required: false, entry_schema: { type: string }, description: the peer ids of their nodes }
+      key_threshold: { type: integer, required: false, description: how many of them release a key; by default more than half }
+      measurement: { type: string, required: false, description: of the image; written by sublet infra seal }
+      seal: { type: string, required: false, description: the launch document and the encrypted shares; written likewise }
   sublet.capabilities.Operates:
     derived_from: tosca.capabilities.Root
   sublet.capabilities.Composes:
@@ -37,6 +41,9 @@ artifact_types:
   sublet.artifacts.Image:
     derived_from: tosca.artifacts.Deployment.Image
     description: What a worker boots. file is an address (https, ipfs) with its checksum, or a name that every host knows.
+  sublet.artifacts.Encrypted:
+    derived_from: tosca.artifacts.Deployment
+    description: A file that only attested workers can read. sublet infra seal replaces its path with a URL and a checksum.
 
 node_types:
   sublet.nodes.Operator:

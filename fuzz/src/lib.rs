@@ -227,6 +227,14 @@ pub const TARGETS: &[Target] = &[
         seeds::confidential::launches,
     ),
     target(
+        "worker_seal",
+        "the chain",
+        24 * KIB,
+        KIB * KIB,
+        targets::confidential::worker_seal,
+        seeds::confidential::seals,
+    ),
+    target(
         "agent_message",
         "guests and their hosts",
         48 * KIB,

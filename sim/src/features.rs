@@ -24,7 +24,12 @@ pub(crate) enum Feature {
     Payments,
     /// Only where `--features` names it.
     Reservations,
+    /// Only where `--features` names it.
+    Confidential,
 }
+
+/// The settings of a node that rents confidential machines, and holds keys for others.
+pub const CONFIDENTIAL: &str = "[confidential]\ntrust_emulated = true\nhold_keys = true\n";
 
 /// A new validator can be drawn from the third following epoch on, and a lease is checked from the second.
 const UNTIL_DRAWN: u64 = 1_200;
@@ -135,4 +140,19 @@ pub(crate) async fn reservations(provider: &Provider<'_>, holders: &[Buyer<'_>])
             .await?;
     }
     Ok(json!({ "reservation": "1:0-24" }))
+}
+
+/// Adds three key holders, of which two unlock a disk.
+pub async fn key_holders(world: &World) -> anyhow::Result<(Vec<Rc<Node>>, Value)> {
+    let (mut nodes, mut peers) = (Vec::new(), Vec::new());
+    for name in ["kai", "kit", "kyo"] {
+        let node = world.node(name, CONFIDENTIAL, 1).await?;
+        world.model().account(node.address).holds_keys = true;
+        peers.push(node.home().node_identity()?.public().to_peer_id().to_string());
+        nodes.push(node);
+    }
+    Ok((
+        nodes,
+        json!({ "image": "confidential", "env": { "TOKEN": "secret" }, "key_holders": { "peers": peers } }),
+    ))
 }

@@ -40,7 +40,7 @@ pub use self::{
         machines::{Disk, FakeVolume, Machine, Machines},
         restic::Targets,
     },
-    features::{credentials, ingress, uptime},
+    features::{CONFIDENTIAL, credentials, ingress, key_holders, uptime},
     history::{History, Violation},
     host::{Host, Power, State},
     large_job::large_job,

@@ -66,8 +66,9 @@ async fn populate<'a>(
             wanted.contains(&Feature::Ingress).then(|| features::ingress(name, dice::between(0..=3)));
         providers.push(world.provider(name, &(selling.clone() + &ingress.unwrap_or_default())).await?);
     }
+    let buying = if wanted.contains(&Feature::Confidential) { features::CONFIDENTIAL } else { "" };
     for name in &BUYERS[usize::from(dice::chance(50))..] {
-        let buyer = world.buyer(name, "").await?;
+        let buyer = world.buyer(name, buying).await?;
         if dice::chance(25) {
             buyer.set_budget(dice::between(2..=8)).await?;
         }
@@ -77,7 +78,7 @@ async fn populate<'a>(
     let holders = buyers.len();
     for number in 0..more {
         providers.push(world.provider(&format!("p{number:02}"), &selling).await?);
-        buyers.push(world.buyer(&format!("b{number:02}"), "").await?);
+        buyers.push(world.buyer(&format!("b{number:02}"), buying).await?);
     }
     for feature in wanted {
         history::count(format!("feature.{feature:?}"));
@@ -92,6 +93,10 @@ async fn populate<'a>(
             }
             Feature::Payments => features::payments(world, &providers[0], &mut buyers).await?,
             Feature::Reservations => features::reservations(&providers[0], &buyers[..holders]).await?,
+            Feature::Confidential => {
+                providers.push(world.confidential_provider("con").await?);
+                features::key_holders(world).await?.1
+            }
             Feature::Resale => {
                 providers.push(world.reseller("rex").await?);
                 features::resale(&providers[providers.len() - 1])
@@ -106,9 +111,9 @@ pub async fn random_market(world: &World, settings: Settings) -> anyhow::Result<
     let (actions, faults) =
         (settings.actions.unwrap_or_else(|| subset(50)), settings.faults.unwrap_or_else(|| subset(22)));
     let features = settings.features.unwrap_or_else(|| {
-        let usual = Feature::value_variants()
-            .iter()
-            .filter(|feature| !matches!(feature, Feature::Payments | Feature::Reservations));
+        let usual = Feature::value_variants().iter().filter(|feature| {
+            !matches!(feature, Feature::Payments | Feature::Reservations | Feature::Confidential)
+        });
         usual.filter(|_| dice::chance(12)).copied().collect()
     });
     history::note(

@@ -39,6 +39,8 @@ pub(crate) struct Account {
     pub(crate) starts: u64,
     /// It rents machines for its own buyers.
     pub(crate) resells: bool,
+    /// For all confidential machines.
+    pub(crate) holds_keys: bool,
     /// Its interruptions are announced until then.
     pub(crate) maintenance_until: u64,
     /// Seconds of interruption since it was last well for a minute.

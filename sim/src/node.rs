@@ -26,8 +26,8 @@ use tokio_util::sync::CancellationToken;
 
 use crate::{
     fake::{
-        backend::FakeBackend, chain::FakeChain, disk::FakeDisk, machines::Machines, network::FakeNetwork,
-        restic::FakeRestic, rpc::FakeRpc, ssh::FakeSsh,
+        backend::FakeBackend, chain::FakeChain, disk::FakeDisk, enclave::FakeOutside, machines::Machines,
+        network::FakeNetwork, restic::FakeRestic, rpc::FakeRpc, ssh::FakeSsh,
     },
     history,
     host::{Host, Power},
@@ -213,6 +213,7 @@ impl Installation {
                 host: host.clone(),
                 machines,
                 capacity: section.capacity,
+                is_confidential: section.confidential.is_on(),
                 folder: home.path().into(),
             })
         });
@@ -229,6 +230,7 @@ impl Installation {
             ssh,
             restic,
             domains: None,
+            outside: Arc::new(FakeOutside),
             counters,
         };
         let join = |peers| outside.network.clone().join(host.clone(), peers);

@@ -25,6 +25,7 @@ fn a_launch_document_keeps_its_digest() {
         min_tcb: MinimumTcb { milan: tcb(1), genoa: tcb(6), turin: tcb(11) },
         login_keys: Hex([4; 32]),
         quorum: Some(two_holders()),
+        workload: None,
     };
     assert_eq!(
         launch.digest().to_string(),
@@ -50,6 +51,7 @@ fn claims_keep_their_report_data() {
         share_key: PublicKey(Hex([4; 32])),
         disk: DiskState::Open,
         host_key: Some("ssh-ed25519 AAAA".to_owned()),
+        started: None,
     };
     assert_eq!(
         claims.report_data().to_string(),

@@ -71,6 +71,7 @@ pub(crate) fn launch(threshold: u8, count: u8) -> Launch {
         min_tcb: MinimumTcb::default(),
         login_keys: Launch::digest_of_keys(["ssh-ed25519 AAAA buyer"]),
         quorum: Some(quorum(threshold, count)),
+        workload: None,
     }
 }
 
@@ -109,6 +110,7 @@ impl Machine {
             share_key: self.share_key.public(),
             disk: DiskState::Locked,
             host_key: None,
+            started: None,
         };
         self.attest_claims(claims)
     }

@@ -5,6 +5,7 @@ export type {
   AddressInfo as PublicAddress,
   AnchorInfo as Anchor,
   ApplicationInfo as ApplicationShort,
+  ApplicationKeys,
   ApplicationStatus as Application,
   BidCheck,
   BidInfo as Bid,

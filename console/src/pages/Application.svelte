@@ -10,6 +10,7 @@
   import { watching } from '../lib/watching';
   import Act from '../parts/Act.svelte';
   import Amount from '../parts/Amount.svelte';
+  import ConfidentialWorkers from '../parts/ConfidentialWorkers.svelte';
   import Pill from '../parts/Pill.svelte';
   import Card from '../ui/Card.svelte';
   import PageHeader from '../ui/PageHeader.svelte';
@@ -121,6 +122,8 @@
         <p class="soft">{t.applications.noWorker}</p>
       {/if}
     </Card>
+
+    <ConfidentialWorkers {path} />
 
     <Card title={t.applications.hosts}>
       {#if one.hosts.length}

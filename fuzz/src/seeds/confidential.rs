@@ -5,7 +5,8 @@ use std::sync::LazyLock;
 use serde::Serialize;
 use sublet_attestation::{
     Attested, Blob, Claims, DiskState, Evidence, Hex, Holder, ImageMeasurement, Images, KeyRecord, Launch,
-    MinimumTcb, PublicKey, Quorum, Release, Sealed, SignedRecord, Tee, agent,
+    MinimumTcb, PublicKey, Quorum, Release, Sealed, SignedRecord, Tee, Workload,
+    agent::{self, WorkerRequest},
     emulated::{self, Platform},
     peer,
 };
@@ -25,6 +26,7 @@ pub(crate) static ATTESTED: LazyLock<Attested> = LazyLock::new(|| {
         share_key: PublicKey(Hex([4; 32])),
         disk: DiskState::Open,
         host_key: Some("ssh-ed25519 AAAA".to_owned()),
+        started: None,
     };
     let report = report(&claims.report_data());
     let endorsements = emulated::endorsements(&report.0).unwrap_or_default();
@@ -41,6 +43,7 @@ pub(crate) fn launch(holders: u8) -> Launch {
         min_tcb: MinimumTcb::NONE,
         login_keys: Hex([4; 32]),
         quorum: (holders > 0).then(|| quorum(holders)),
+        workload: None,
     }
 }
 
@@ -81,6 +84,15 @@ pub(crate) fn launches() -> Vec<Vec<u8>> {
     all
 }
 
+pub(crate) fn seals() -> Vec<Vec<u8>> {
+    let launch = Launch { workload: Some(Hex([8; 32])), ..launch(2) };
+    let seal = |count| {
+        let (envelopes, commitments) = (vec![sealed(); count], vec![Hex([7; 32]); count]);
+        serde_json::to_vec(&(&launch, Hex([9; 32]), envelopes, commitments)).unwrap_or_default()
+    };
+    vec![seal(2), seal(1)]
+}
+
 pub(crate) fn agent_messages() -> Vec<Vec<u8>> {
     let Attested { claims, evidence: Evidence { tee, report: attested, endorsements } } = ATTESTED.clone();
     let record = KeyRecord {
@@ -90,8 +102,19 @@ pub(crate) fn agent_messages() -> Vec<Vec<u8>> {
         envelopes: vec![sealed(); 2],
         commitments: vec![Hex([7; 32]); 2],
     };
+    let share = WorkerRequest::Share { record: Box::new(record.clone()), place: 1, share: sealed() };
+    let workload = Workload {
+        script: "#!/bin/sh".into(),
+        env: [("A".into(), "b".into())].into(),
+        artifacts: [("model".into(), Hex([8; 32]))].into(),
+        key: Hex([9; 32]),
+    };
     let record = Box::new(SignedRecord { report: report(&record.report_data()), record, tee });
     vec![
+        json(0, &agent::Request::Worker(share)),
+        json(0, &agent::Request::Worker(WorkerRequest::Start(workload))),
+        json(0, &agent::Request::Worker(WorkerRequest::Artifact("model".into()))),
+        json(1, &agent::Answer::Missing(vec!["model".into()])),
         json(0, &agent::Request::Status),
         json(0, &agent::Request::Attest { nonce: claims.nonce }),
         json(0, &agent::Request::Unlock { endorsements, shares: vec![(1, sealed())] }),
@@ -105,7 +128,10 @@ pub(crate) fn agent_messages() -> Vec<Vec<u8>> {
 pub(crate) fn peer_messages() -> Vec<Vec<u8>> {
     let (attested, lease) = (ATTESTED.clone(), ATTESTED.claims.lease);
     let release = Release { launch: launch(2), envelope: sealed(), attested: attested.clone() };
+    let seat = peer::Seat { application: Hex([1; 20]), host: Hex([2; 20]), number: 3 };
     vec![
+        json(0, &peer::Request::WorkerRelease(Box::new(release.clone()), seat)),
+        json(1, &peer::Answer::Worker(Box::new(attested.clone()))),
         json(0, &peer::Request::Challenge),
         json(0, &peer::Request::Release(Box::new(release))),
         json(0, &peer::Request::Trial { image: "confidential".to_owned() }),

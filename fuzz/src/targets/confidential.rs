@@ -4,8 +4,8 @@ use std::fmt::Debug;
 
 use serde::{Serialize, de::DeserializeOwned};
 use sublet_attestation::{
-    Assembly, Attested, Endorsements, Launch, MinimumTcb, Product, Refusal, SecretKey, Tee, Trust, agent,
-    emulated, endorsement_paths, peer,
+    Assembly, Attested, Blob, Endorsements, Launch, MinimumTcb, Product, Refusal, SecretKey, Tee, Trust,
+    WorkerSeal, agent, emulated, endorsement_paths, peer,
 };
 
 use crate::seeds::confidential::{ATTESTED, NOW, launch};
@@ -53,6 +53,15 @@ pub(crate) fn launch_document(bytes: &[u8]) -> bool {
     }
 }
 
+/// The input is the JSON inside the Base64.
+pub(crate) fn worker_seal(bytes: &[u8]) -> bool {
+    let text = serde_json::json!(Blob(bytes.to_vec()));
+    let Some(seal) = text.as_str().and_then(WorkerSeal::read) else { return false };
+    assert!(seal.key_record().is_some_and(|record| record.envelopes.len() == record.quorum.holders.len()));
+    assert_eq!(WorkerSeal::read(&seal.to_text()), Some(seal));
+    true
+}
+
 /// The first byte says whether the rest is a request or an answer.
 pub(crate) fn agent_message(bytes: &[u8]) -> bool {
     let Some((&which, rest)) = bytes.split_first() else { return false };
@@ -76,12 +85,15 @@ pub(crate) fn confidential_message(bytes: &[u8]) -> bool {
     let Some((&which, rest)) = bytes.split_first() else { return false };
     if which % 2 == 0 {
         match read::<peer::Request>(rest) {
-            Some(peer::Request::Release(release)) => _ = is_true(&release.attested, &release.launch),
+            Some(peer::Request::Release(release) | peer::Request::WorkerRelease(release, _)) => {
+                _ = is_true(&release.attested, &release.launch)
+            }
             Some(peer::Request::Endorse { report, .. }) => ask_service(&report.0),
             other => return other.is_some(),
         }
     } else {
         match read::<peer::Answer>(rest) {
+            Some(peer::Answer::Worker(attested)) => _ = is_true(&attested, &launch(2)),
             Some(peer::Answer::Trial { launch, attested }) => _ = is_true(&attested, &launch),
             other => return other.is_some(),
         }

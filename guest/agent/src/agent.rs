@@ -2,8 +2,9 @@
 
 use std::{
     fs::File,
+    io::Read,
     mem,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError},
     thread,
 };
 
@@ -19,6 +20,7 @@ use crate::{
     layout::{Contents, Damage, Disk},
     log,
     volume::Volume,
+    worker::Worker,
 };
 
 pub(crate) struct Agent {
@@ -29,6 +31,8 @@ pub(crate) struct Agent {
     state: Mutex<State>,
     /// Held while a record is replaced, and taken before `state`.
     unlocked: Mutex<Option<Unlocked>>,
+    /// For a launch with a workload, once the disk is open.
+    worker: OnceLock<Worker>,
 }
 
 enum State {
@@ -85,7 +89,13 @@ impl Agent {
     /// The agent of a machine without a disk.
     pub(crate) fn trial(boot: Boot) -> Arc<Self> {
         let share_key = SecretKey::generate(&mut rand::rng());
-        Arc::new(Self { boot, share_key, state: Mutex::new(State::Trial), unlocked: Mutex::new(None) })
+        Arc::new(Self {
+            boot,
+            share_key,
+            state: Mutex::new(State::Trial),
+            unlocked: Mutex::new(None),
+            worker: OnceLock::new(),
+        })
     }
 
     /// Reads the raw disk, and formats it in the background if it is blank.
@@ -109,7 +119,8 @@ impl Agent {
         agent
     }
 
-    pub(crate) fn answer(self: &Arc<Self>, request: Request) -> Answer {
+    /// `body` is what follows the request on its connection.
+    pub(crate) fn answer(self: &Arc<Self>, request: Request, body: &mut dyn Read) -> Answer {
         let answer = match request {
             Request::Status => {
                 let state = lock(&self.state);
@@ -117,6 +128,11 @@ impl Agent {
             }
             Request::Attest { nonce } => self.attest(nonce),
             Request::Unlock { endorsements, shares } => self.unlock(endorsements, &shares),
+            Request::Worker(request) => self
+                .worker
+                .get()
+                .ok_or(Error::NotOpen)
+                .and_then(|worker| worker.answer(request, body, &self.share_key)),
         };
         answer.unwrap_or_else(|error| Answer::Failed(error.to_string()))
     }
@@ -139,7 +155,9 @@ impl Agent {
             state => (state.disk(), None),
         };
         let Boot { lease, manifest, .. } = self.boot;
-        let claims = Claims { nonce, lease, manifest, share_key: self.share_key.public(), disk, host_key };
+        let started = self.worker.get().and_then(Worker::started);
+        let claims =
+            Claims { nonce, lease, manifest, share_key: self.share_key.public(), disk, host_key, started };
         let report = self.boot.attester.report(&claims.report_data())?;
         Ok(Answer::Report { claims, tee: Tee::SevSnp, report })
     }
@@ -198,6 +216,9 @@ impl Agent {
             log(error);
         }
         *unlocked = Some(Unlocked { disk, key, header: record.record.header });
+        if let Some(pinned) = self.boot.launch.workload {
+            self.worker.get_or_init(|| Worker::new(pinned, volume));
+        }
         self.enter(State::Open { record, host_key });
         log("the disk is open");
         Ok(())

@@ -38,8 +38,8 @@ impl Boot {
         if launch.digest() != attester.host_data()? {
             return Err(Error::HostData(launch.digest()));
         }
-        // QEMU leaves out an empty file. The digest decides whether no keys are right.
-        let keys = files.read("authorized_keys").unwrap_or_default();
+        // QEMU leaves out an empty file.
+        let keys = files.read("authorized_keys").ok().filter(|_| launch.has_logins()).unwrap_or_default();
         let login_keys: Vec<_> = keys.lines().map(str::trim).filter(|line| !line.is_empty()).collect();
         if Launch::digest_of_keys(login_keys.iter().copied()) != launch.login_keys {
             return Err(Error::LoginKeys);
@@ -68,7 +68,7 @@ fn is_emulated(cmdline: &str) -> bool {
     cmdline.split_ascii_whitespace().any(|option| option == emulated::CMDLINE)
 }
 
-fn is_label(name: &str) -> bool {
+pub(crate) fn is_label(name: &str) -> bool {
     (1..=MAX_LABEL_BYTES).contains(&name.len())
         && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-')
         && name.trim_matches('-') == name

@@ -40,6 +40,10 @@ pub(crate) enum Error {
     SshServer,
     #[error("the disk is not open: unlock it first")]
     NotOpen,
+    #[error("that is not the workload which the launch document pins")]
+    Workload,
+    #[error("the artifacts' key is missing or wrong: send its shares first")]
+    NoArtifactKey,
     #[error("the message is unreadable: {0}")]
     Json(#[from] serde_json::Error),
     /// The running agent's reason.

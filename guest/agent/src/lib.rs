@@ -16,6 +16,7 @@
 //! | `reshare` | run by root: splits the key among the holders of the `Quorum` on standard input, which is JSON |
 
 mod agent;
+mod artifact;
 mod attester;
 mod boot;
 mod error;
@@ -26,6 +27,7 @@ mod reshare;
 mod samples;
 mod server;
 mod volume;
+mod worker;
 
 use std::{
     ffi::OsString,
@@ -42,6 +44,7 @@ use std::{
 
 use sublet_attestation::agent::PORT;
 
+pub use self::artifact::encrypt_artifact;
 use self::{
     agent::Agent,
     boot::Boot,
@@ -86,7 +89,7 @@ fn serve() -> Result<(), Error> {
     let listener = TcpListener::bind((Ipv4Addr::UNSPECIFIED, PORT)).context("listening for requests")?;
     let uptime = fs::read_to_string("/proc/uptime").unwrap_or_default();
     log(format_args!("ready after {} s", uptime.split(' ').next().unwrap_or_default()));
-    server::serve(&listener, move |request| agent.answer(request))
+    server::serve(&listener, move |request, body| agent.answer(request, body))
 }
 
 /// Writes a line to standard error. For `serve` that is the console, which the host reads and can break.

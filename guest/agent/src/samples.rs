@@ -31,6 +31,7 @@ pub(crate) fn launch() -> Launch {
         min_tcb: MinimumTcb::default(),
         login_keys: Launch::digest_of_keys([LOGIN_KEY]),
         quorum: Some(quorum(3, 0..5)),
+        workload: None,
     }
 }
 

@@ -25,7 +25,10 @@ const MESSAGE_TIMEOUT: Duration = Duration::from_secs(20);
 /// Keeps a lasting error, such as a lack of memory, from taking the processor.
 pub(crate) const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
-pub(crate) fn serve(listener: &TcpListener, answer: impl Fn(Request) -> Answer + Send + Sync + 'static) -> ! {
+pub(crate) fn serve(
+    listener: &TcpListener,
+    answer: impl Fn(Request, &mut dyn Read) -> Answer + Send + Sync + 'static,
+) -> ! {
     // Each thread holds a reference, which counts them.
     let answer = Arc::new(answer);
     let mut connections: VecDeque<Weak<TcpStream>> = VecDeque::new();
@@ -54,13 +57,30 @@ pub(crate) fn serve(listener: &TcpListener, answer: impl Fn(Request) -> Answer +
     }
 }
 
-fn exchange(stream: &TcpStream, answer: impl Fn(Request) -> Answer) -> io::Result<()> {
+fn exchange(stream: &TcpStream, answer: impl Fn(Request, &mut dyn Read) -> Answer) -> io::Result<()> {
     let request = message::read(Deadline::new(stream, MESSAGE_TIMEOUT))?;
     let answer = match serde_json::from_slice(&request) {
-        Ok(request) => answer(request),
+        Ok(request) => answer(request, &mut Body { stream, part: VecDeque::new(), has_ended: false }),
         Err(error) => Answer::Failed(Error::Json(error).to_string()),
     };
     message::write(Deadline::new(stream, MESSAGE_TIMEOUT), &serde_json::to_vec(&answer)?)
+}
+
+/// The bytes of the messages that follow a request, up to an empty one.
+struct Body<'a> {
+    stream: &'a TcpStream,
+    part: VecDeque<u8>,
+    has_ended: bool,
+}
+
+impl Read for Body<'_> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        if self.part.is_empty() && !self.has_ended {
+            self.part = message::read(Deadline::new(self.stream, MESSAGE_TIMEOUT))?.into();
+            self.has_ended = self.part.is_empty();
+        }
+        self.part.read(buffer)
+    }
 }
 
 /// A stream with one deadline for all calls. A socket's own timeout begins again with each byte.
@@ -109,7 +129,9 @@ mod tests {
     fn fake_agent() -> SocketAddr {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let address = listener.local_addr().unwrap();
-        thread::spawn(move || serve(&listener, |_| Answer::Status { disk: DiskState::None, record: None }));
+        thread::spawn(move || {
+            serve(&listener, |_, _| Answer::Status { disk: DiskState::None, record: None })
+        });
         address
     }
 

@@ -4,12 +4,13 @@ use std::{
     fs,
     io::{self, Read as _, Write as _},
     net::{Ipv4Addr, TcpStream},
+    path::Path,
     process::{Command, Stdio},
     thread,
     time::Duration,
 };
 
-use sublet_attestation::DiskKey;
+use sublet_attestation::{DiskKey, Workload};
 
 use crate::{
     error::{Context as _, Error},
@@ -17,9 +18,12 @@ use crate::{
 };
 
 const SCRIPT: &str = "/usr/lib/sublet/disk";
-/// Both are in memory, where the script expects them.
+const MOUNT_POINT: &str = "/mnt/disk";
+/// These are in memory, where the script expects them.
 const HEADER: &str = "/run/sublet/header";
 const LOGIN_KEYS: &str = "/run/sublet/authorized_keys";
+const VARIABLES: &str = "/run/sublet/variables";
+const WORKLOAD: &str = "/run/sublet/workload";
 const SECTOR_BYTES: usize = 512;
 const SSH_PORT: u16 = 22;
 /// Together a minute, which an emulated machine on a busy host can need.
@@ -33,6 +37,12 @@ pub(crate) trait Volume: Send + Sync {
 
     /// Mounts it with this header. Returns the host key as `ssh-ed25519 AAAA…`, once the ssh server accepts connections.
     fn open(&self, key: &DiskKey, header: &[u8], login_keys: &[String]) -> Result<String, Error>;
+
+    /// Where it is once it is open.
+    fn mount_point(&self) -> &Path;
+
+    /// Starts a worker's script in the background, in the root that logins see.
+    fn start(&self, workload: &Workload) -> Result<(), Error>;
 }
 
 pub(crate) struct LuksVolume;
@@ -57,6 +67,19 @@ impl Volume for LuksVolume {
             thread::sleep(SSH_PAUSE);
         }
         Err(Error::SshServer)
+    }
+
+    fn mount_point(&self) -> &Path {
+        Path::new(MOUNT_POINT)
+    }
+
+    fn start(&self, workload: &Workload) -> Result<(), Error> {
+        let line =
+            |(name, value): (&String, &String)| format!("export {name}='{}'\n", value.replace('\'', r"'\''"));
+        fs::write(VARIABLES, workload.env.iter().map(line).collect::<String>())
+            .context("writing the variables")?;
+        fs::write(WORKLOAD, &workload.script).context("writing the script")?;
+        run("start", &[]).map(drop)
     }
 }
 

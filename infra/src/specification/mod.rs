@@ -9,9 +9,11 @@ mod canonical;
 mod probe;
 mod read;
 mod rent;
+mod tee;
 mod terms;
 #[cfg(test)]
 mod tests;
+mod worker;
 
 use alloy_primitives::B256;
 use serde::{Deserialize, Serialize};
@@ -19,6 +21,7 @@ use serde::{Deserialize, Serialize};
 pub use self::{
     probe::{Probe, Work},
     rent::RentTerms,
+    tee::{EncryptedArtifact, TeeWorker, over_http},
 };
 use crate::{Change, allot::Groups, model::Machine};
 
@@ -109,10 +112,7 @@ impl Artifact {
     /// As manifests name images. `gateway` is where content of IPFS is had over HTTP: `https://ipfs.example.org`.
     #[must_use]
     pub fn image(&self, gateway: Option<&str>) -> Option<String> {
-        let place = match self.uri.strip_prefix("ipfs://") {
-            Some(path) => format!("{}/ipfs/{path}", gateway?.trim_end_matches('/')),
-            None => self.uri.clone(),
-        };
+        let place = over_http(&self.uri, gateway)?;
         Some(self.sha256.map_or_else(|| place.clone(), |digest| format!("{place}@sha256:{digest:x}")))
     }
 }
@@ -154,6 +154,10 @@ impl Specification {
     pub fn changes(&self, before: Option<&Self>) -> Vec<Change> {
         let old =
             |name: &str| before.and_then(|before| before.groups.iter().find(|group| group.name == name));
+        let (tees, old_tees) = (self.tee_workers(), before.map(Self::tee_workers).unwrap_or_default());
+        let is_resealed = |template: &str| {
+            tees.get(template).map(|tee| &tee.seal) != old_tees.get(template).map(|tee| &tee.seal)
+        };
         let mut changes = Vec::new();
         for group in &self.groups {
             let name = group.name.clone();
@@ -162,7 +166,10 @@ impl Specification {
                     let machines = group.size.count.saturating_mul(group.size.workers);
                     changes.push(Change::Add { group: name, machines });
                 }
-                Some(old) if (&old.machine, &old.artifact) != (&group.machine, &group.artifact) => {
+                Some(old)
+                    if (&old.machine, &old.artifact) != (&group.machine, &group.artifact)
+                        || is_resealed(&group.artifact.name) =>
+                {
                     changes.push(Change::Replace { group: name });
                 }
                 Some(old) if old != group => changes.push(Change::Keep { group: name }),

@@ -2,11 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use alloy_primitives::B256;
-use sublet_market::{Traits, limits::SSH_PORT, manifest::check_image};
+use sublet_market::limits::SSH_PORT;
 
 use super::{
-    Artifact, MOST_BYTES, MOST_NAME_BYTES, MOST_WORKERS, Probe, Specification, WorkerGroup, canonical, terms,
+    Artifact, MOST_BYTES, MOST_WORKERS, Probe, Specification, WorkerGroup, canonical,
+    tee::TeeWorker,
+    terms,
+    worker::{check_name, read_worker},
 };
 use crate::{
     DocumentError, Inputs,
@@ -15,14 +17,11 @@ use crate::{
     findings::{Findings, first},
     model::{MOST_GROUPS, Machine},
     read::{
-        DEFAULT_UNIT,
         fields::{Fields, entries, items, named},
         head, inputs,
-        machine::read_machine,
-        properties_of, read_size,
         values::Values,
     },
-    yaml::{self, Node, Value},
+    yaml::{self, Node},
 };
 
 const TYPES: &str = "infra_types.yaml";
@@ -33,6 +32,8 @@ const PROXY: &str = "sublet.nodes.Proxy";
 /// Tests of one validator: each is a connection that every validator opens.
 const MOST_TESTS: usize = 8;
 const VALIDATOR: &str = "sublet.nodes.Validator";
+
+type Tees = BTreeMap<String, TeeWorker>;
 
 impl Specification {
     /// Reads a document in YAML or JSON. Inputs have the values that it gives them itself: the chain keeps no others.
@@ -62,7 +63,31 @@ impl Specification {
     fn read_with(text: &str, findings: Findings) -> Result<(Self, Vec<DocumentError>), Vec<DocumentError>> {
         let document = findings.keep(yaml::load(text, &findings));
         let read = document.and_then(|document| read_document(&findings, &document));
-        findings.end(read)
+        findings.end(read.map(|(read, _)| read))
+    }
+
+    /// The worker templates that require a `tee`, by name. A group's template is the name of its [`WorkerGroup::artifact`].
+    ///
+    /// The released types have no field for them, so this reads the text again.
+    #[must_use]
+    pub fn tee_workers(&self) -> BTreeMap<String, TeeWorker> {
+        let findings = Findings::of_published();
+        let read =
+            yaml::load(&self.text, &findings).ok().and_then(|document| read_document(&findings, &document));
+        read.map(|(_, tees)| tees).unwrap_or_default()
+    }
+
+    /// The same document with other values for some of its [`Specification::tee_workers`].
+    ///
+    /// # Errors
+    /// As [`Specification::read`], for this document and for the result.
+    pub fn with_tee_workers(&self, workers: &BTreeMap<String, TeeWorker>) -> Result<Self, DocumentError> {
+        // The strict reading makes sure of the maps that are written to.
+        let mut document = Self::read(&self.text)?.to_json();
+        for (name, worker) in workers {
+            worker.write(&mut document["topology_template"]["node_templates"][name]);
+        }
+        Self::read(&document.to_string())
     }
 
     /// The canonical document as JSON.
@@ -73,7 +98,7 @@ impl Specification {
     }
 }
 
-fn read_document(findings: &Findings, document: &Node) -> Option<Specification> {
+fn read_document(findings: &Findings, document: &Node) -> Option<(Specification, Tees)> {
     let head = head::read(findings, document, TYPES);
     let name = head
         .name
@@ -85,7 +110,7 @@ fn read_document(findings: &Findings, document: &Node) -> Option<Specification> 
     let inputs = inputs::read(findings, fields.section("inputs"), &Inputs::new());
     let policies = fields.section("policies");
     let scope = Scope { findings, inputs, nodes: fields.need("node_templates")? };
-    let groups = read_groups(&scope)?;
+    let (groups, tees) = read_groups(&scope)?;
     let (terms, text) = (terms::read(&scope, policies), canonical::text(document));
     if text.len() > MOST_BYTES {
         findings.error(DocumentError::whole(format!(
@@ -98,22 +123,10 @@ fn read_document(findings: &Findings, document: &Node) -> Option<Specification> 
     if findings.error_count() == 0 && !(1..=MOST_WORKERS).contains(&count) {
         findings.error(topology.error(format!("there are {count} workers: give from 1 to {MOST_WORKERS}")));
     }
-    Some(read)
+    Some((read, tees))
 }
 
-fn check_name(node: &Node, name: &str) -> Result<String, DocumentError> {
-    let is_plain =
-        name.bytes().all(|byte| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-');
-    let starts_well = name.starts_with(|first: char| first.is_ascii_lowercase());
-    if is_plain && starts_well && !name.ends_with('-') && name.len() <= MOST_NAME_BYTES {
-        return Ok(name.to_owned());
-    }
-    Err(node.error(format!(
-        "{name:?} is no name here: write 1 to {MOST_NAME_BYTES} of a-z 0-9 -, a letter first, as machines are called by it"
-    )))
-}
-
-fn read_groups(scope: &Scope<'_>) -> Option<Vec<WorkerGroup>> {
+fn read_groups(scope: &Scope<'_>) -> Option<(Vec<WorkerGroup>, Tees)> {
     let Scope { findings, nodes, .. } = *scope;
     let all = findings.keep(entries(nodes, "node_templates"))?;
     if all.len() > MOST_GROUPS {
@@ -130,7 +143,7 @@ fn read_groups(scope: &Scope<'_>) -> Option<Vec<WorkerGroup>> {
             kind_of(node)
         )));
     }
-    let mut reader = Reader { scope, workers: BTreeMap::new(), groups: Vec::new() };
+    let mut reader = Reader { scope, workers: BTreeMap::new(), tees: Tees::new(), groups: Vec::new() };
     // Workers first: groups are composed of them, and validators test groups.
     for kinds in [&[OPERATOR, WORKER][..], &[GROUP, PROXY], &[VALIDATOR]] {
         for (name, node) in all.iter().filter(|(_, node)| kinds.contains(&kind_of(node))) {
@@ -140,7 +153,7 @@ fn read_groups(scope: &Scope<'_>) -> Option<Vec<WorkerGroup>> {
     }
     let mut groups = reader.groups;
     groups.sort_by(|one, other| one.name.cmp(&other.name));
-    Some(groups)
+    Some((groups, reader.tees))
 }
 
 fn kind_of(node: &Node) -> &str {
@@ -150,6 +163,7 @@ fn kind_of(node: &Node) -> &str {
 struct Reader<'a> {
     scope: &'a Scope<'a>,
     workers: BTreeMap<String, (Machine, Artifact)>,
+    tees: Tees,
     groups: Vec<WorkerGroup>,
 }
 
@@ -162,8 +176,10 @@ impl Reader<'_> {
             OPERATOR => {}
             WORKER => {
                 self.target(&mut fields, "operated_by", &[OPERATOR]);
-                self.workers
-                    .extend(read_worker(&values, &mut fields, node).map(|worker| (name.to_owned(), worker)));
+                if let Some((machine, image, tee)) = read_worker(&values, &mut fields, node) {
+                    self.workers.insert(name.to_owned(), (machine, image));
+                    self.tees.extend(tee.map(|tee| (name.to_owned(), tee)));
+                }
             }
             VALIDATOR => {
                 let target = self.target(&mut fields, "validates", &[GROUP, PROXY]);
@@ -232,71 +248,6 @@ fn read_group_size(values: &Values<'_>, fields: &mut Fields<'_>) -> Option<Group
         Fields::of(findings, fields.need("properties")?, format!("the properties of {}", values.own));
     let count = properties.read("count", |node| values.number(node)).unwrap_or(1);
     Some(Groups { count, workers: findings.keep(values.number(properties.need("workers")?))? })
-}
-
-fn read_worker(values: &Values<'_>, fields: &mut Fields<'_>, node: &Node) -> Option<(Machine, Artifact)> {
-    let (findings, own) = (values.scope.findings, values.own);
-    let nothing = Node::new(node.at, Value::Null);
-    let mut capabilities =
-        Fields::of(findings, fields.section("capabilities").unwrap_or(&nothing), "capabilities");
-    let unit =
-        properties_of(values, &mut capabilities, "host").map_or(DEFAULT_UNIT, |size| read_size(values, size));
-    let tee = properties_of(values, &mut capabilities, "tee").and_then(|properties| {
-        let kind = Fields::newly_checked(findings, properties, "the properties of tee").need("kind")?;
-        Some(format!("tee={}", findings.keep(values.plain(kind))?))
-    });
-    let given = fields.section("properties").unwrap_or(&nothing);
-    let mut machine = read_machine(
-        values,
-        &mut Fields::of(findings, given, format!("the properties of {own}")),
-        unit,
-        None,
-    );
-    if machine.environment.values().chain(&machine.user_data).any(|text| text.plain().is_none()) {
-        findings.error(
-            given.error("workers cannot name each other's attributes: they are at other hosts in each epoch"),
-        );
-    }
-    let traits = Traits::new(machine.traits.iter().map(str::to_owned).chain(tee));
-    machine.traits =
-        findings.keep(traits.map_err(|error| given.error(error.to_string()))).unwrap_or_default();
-    let uri = std::mem::take(&mut machine.image);
-    let Some(artifacts) = fields.section("artifacts") else {
-        return Some((
-            machine,
-            Artifact { name: own.to_owned(), kind: "image".to_owned(), uri, sha256: None },
-        ));
-    };
-    if let Some(image) = given.get("image") {
-        findings.new_error(image.error("the artifact says what this worker boots: remove one of the two"));
-    }
-    Some((machine, read_artifact(values, artifacts)?))
-}
-
-fn read_artifact(values: &Values<'_>, node: &Node) -> Option<Artifact> {
-    let findings = values.scope.findings;
-    let [("image", image)] = findings.keep(entries(node, "artifacts"))?[..] else {
-        findings
-            .error(node.error("a worker has one artifact: image: { type: sublet.artifacts.Image, file: … }"));
-        return None;
-    };
-    let mut fields = Fields::of(findings, image, "the artifact image");
-    fields.skip(&["type", "description"]);
-    if let Some(kind) = fields.take("checksum_algorithm").filter(|kind| kind.scalar() != Some("SHA-256")) {
-        findings.error(kind.error("the checksum_algorithm is SHA-256"));
-    }
-    let errors = findings.error_count();
-    let sha256 = fields.read("checksum", |node| {
-        values.parse(node, |text| text.parse::<B256>().map_err(|_| "write the 64 digits of a SHA-256"))
-    });
-    let file = fields.need("file").filter(|_| findings.error_count() == errors)?;
-    let uri = findings.keep(values.plain(file))?;
-    let artifact = Artifact { name: values.own.to_owned(), kind: "image".to_owned(), uri, sha256 };
-    let image = artifact.image(Some("https://gateway")).unwrap_or_default();
-    findings.keep(
-        check_image(&image).map_err(|error| file.error(format!("{error}; the digest goes into `checksum`"))),
-    );
-    Some(artifact)
 }
 
 /// Some tests, and where they stand.

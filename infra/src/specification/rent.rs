@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::{Specification, WorkerGroup};
+use super::{Specification, WorkerGroup, tee::TeeWorker};
 use crate::{
     Budget, Template,
     instances::Instances,
@@ -29,6 +29,13 @@ impl Specification {
     /// # Errors
     /// What does not fit a deployment, with the remedy.
     pub fn deployment(&self, terms: &RentTerms<'_>) -> Result<Template, String> {
+        if let Some((name, _)) = self.tee_workers().into_iter().find(|(_, tee)| *tee != TeeWorker::default())
+        {
+            return Err(format!(
+                "{name} has key holders or encrypted artifacts, which only an application's own hosts can use: remove them, or \
+                 leave out --by market"
+            ));
+        }
         let mut groups = BTreeMap::new();
         for group in &self.groups {
             let made = rented(group, terms)?;

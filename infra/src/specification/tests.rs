@@ -6,7 +6,8 @@ use super::*;
 use crate::allot::{Member, allot};
 
 const SHARDS: &str = include_str!("../../../examples/infrastructure/shards.yaml");
-const VAULT: &str = include_str!("../../../examples/infrastructure/confidential.yaml");
+const VAULT: &str = include_str!("released-vault.yaml");
+const CONFIDENTIAL: &str = include_str!("../../../examples/infrastructure/confidential.yaml");
 
 fn applied(splice: &Splice, old: &str) -> String {
     let (from, to) = (splice.offset as usize, (splice.offset + splice.removed) as usize);
@@ -53,7 +54,7 @@ fn the_examples_say_what_they_mean() {
 
 #[test]
 fn equal_documents_have_one_text_whatever_notation_they_came_in() {
-    for text in [SHARDS, VAULT] {
+    for text in [SHARDS, VAULT, CONFIDENTIAL] {
         let read = Specification::read(text).unwrap();
         assert_eq!(Specification::read(&read.text).unwrap(), read, "{}", read.text);
         let json = read.to_json().to_string();
@@ -136,4 +137,49 @@ fn a_specification_can_be_rented_instead() {
     assert!(large.deployment(&terms(Some("https://ipfs.example.org"))).unwrap_err().contains("by `count`"));
     let vault = Specification::read(VAULT).unwrap().deployment(&terms(None)).unwrap();
     assert!(vault.groups["workers"].machine.traits.contains("tee=sev-snp"));
+}
+
+#[test]
+fn sealing_changes_only_the_tee_and_the_artifacts_and_replaces_the_workers() {
+    let source = Specification::read(CONFIDENTIAL).unwrap();
+    let mut tees = source.tee_workers();
+    let tee = tees.get_mut("enclave").unwrap();
+    assert_eq!(tee.artifacts["secret"], EncryptedArtifact { file: "secret.txt".into(), sha256: None });
+    (tee.holders.peers, tee.holders.threshold) = (vec!["12D3".into()], Some(1));
+    (tee.measurement, tee.seal) = (Some("12:34".into()), Some("e30=".into()));
+    tee.artifacts.insert(
+        "secret".into(),
+        EncryptedArtifact { file: "ipfs://bafy".into(), sha256: Some(B256::repeat_byte(0x11)) },
+    );
+    let sealed = source.with_tee_workers(&tees).unwrap();
+    assert_eq!((sealed.tee_workers(), &sealed.groups), (tees, &source.groups));
+    assert_eq!(sealed.changes(Some(&source)), [Change::Replace { group: "workers".to_owned() }]);
+    let terms =
+        RentTerms { max_rate: 5, lease_seconds: 3_600, budget: crate::Budget::default(), ipfs_gateway: None };
+    assert!(source.deployment(&terms).unwrap_err().contains("encrypted artifacts"));
+}
+
+#[test]
+fn mistakes_about_confidential_workers_are_named() {
+    for (from, to, said) in [
+        ("tee: { properties: { kind: sev-snp } }", "", "only a confidential worker"),
+        ("artifacts.Encrypted", "artifacts.Encripted", "sublet.artifacts.Encrypted"),
+        ("secret: {", "../secret: {", "is no name here"),
+        (
+            "file: secret.txt",
+            &format!("file: secret.txt, checksum: {}", "0f".repeat(32)),
+            "remove the checksum",
+        ),
+        ("kind: sev-snp", "kind: sev-snp, key_holder: [ a ]", "did you mean key_holders"),
+        ("kind: sev-snp", "kind: sev-snp, key_threshold: most", "not a number"),
+    ] {
+        let error = Specification::read(&CONFIDENTIAL.replace(from, to)).unwrap_err().to_string();
+        assert!(error.contains(said), "{to}: {error}");
+    }
+    let ignored =
+        VAULT.replace("kind: sev-snp", "kind: sev-snp, key_threshold: most, key_holders: [ [] ], seal: []");
+    assert_eq!(
+        Specification::read_published(&ignored).unwrap().groups,
+        Specification::read(VAULT).unwrap().groups
+    );
 }

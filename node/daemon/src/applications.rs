@@ -1,6 +1,7 @@
 //! What the chain says of applications, and votes on them: for the command line and the local API.
 
 mod effects;
+mod keys;
 
 use std::collections::HashMap;
 
@@ -16,7 +17,10 @@ use sublet_contracts::{Application as Contract, Governance, IApplication, Treasu
 use sublet_infra::allot::Worker;
 use sublet_market::Token;
 
-pub use self::effects::effect;
+pub use self::{
+    effects::effect,
+    keys::{confidential_groups, keys},
+};
 
 /// Questions to the chain at a time.
 const AT_ONCE: usize = 32;

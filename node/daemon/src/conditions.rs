@@ -60,6 +60,14 @@ pub(crate) fn of_node(state: &ApiState) -> Result<Vec<Condition>, EngineError> {
         let remedy = "have the document corrected, or correct this host and restart its node";
         condition(Severity::Problem, ("host_unfit", ""), what, remedy)
     }));
+    all.extend(state.services.applications.stalled_worker().map(|what| {
+        condition(
+            Severity::Warning,
+            ("worker_stalled", ""),
+            what,
+            "this node keeps trying; if that lasts, tell the application's manager",
+        )
+    }));
     all.extend(state.services.applications.host_notice().map(|what| {
         condition(
             Severity::Warning,

@@ -1,8 +1,9 @@
-//! What confidential machines need of the node's host: its images, and the processor vendor's certificates.
+//! What confidential machines need of the node's host: its images, the processor vendor's certificates, and workers' artifacts.
 
 use std::{path::PathBuf, sync::Arc, time::Duration};
 
 use async_trait::async_trait;
+use sublet_adapter_hypervisor::{HypervisorSection, fetch_artifact};
 use sublet_attestation::Images;
 use sublet_engine::services::confidential::{ConfidentialSettings, Outside};
 use sublet_market::manifest::is_own;
@@ -15,16 +16,23 @@ use crate::{
 
 /// A buyer waits for its provider only a little longer.
 const FETCH_LIMIT: Duration = Duration::from_secs(15);
+/// A server that trickles must not hold a worker up for ever.
+const DOWNLOAD_LIMIT: Duration = Duration::from_secs(3_600);
 /// A certificate chain has about 5 KiB.
 const MAX_FETCHED_BYTES: usize = 16_384;
 
 struct Host {
     images_dir: PathBuf,
     key_service: String,
+    hypervisor: Option<HypervisorSection>,
 }
 
 /// The service's settings. Emulation is refused wherever money may be real.
-pub(crate) fn settings(config: &Config, chain_id: u64) -> Result<ConfidentialSettings, NodeError> {
+pub(crate) fn settings(
+    config: &Config,
+    chain_id: u64,
+    outside: Arc<dyn Outside>,
+) -> Result<ConfidentialSettings, NodeError> {
     let section = &config.confidential;
     let hypervisor = config.provider.as_ref().and_then(|provider| provider.hypervisor.as_ref());
     if chain_id != DEVELOPMENT_CHAIN_ID {
@@ -35,12 +43,18 @@ pub(crate) fn settings(config: &Config, chain_id: u64) -> Result<ConfidentialSet
             return Err(NodeError::Emulated { key: "provider.hypervisor.confidential", chain_id });
         }
     }
+    Ok(ConfidentialSettings { trust: section.trust(), hold_keys: section.hold_keys, outside })
+}
+
+pub(crate) fn outside(config: &Config) -> Arc<dyn Outside> {
+    let section = &config.confidential;
+    let hypervisor = config.provider.as_ref().and_then(|provider| provider.hypervisor.as_ref());
     let images_dir = section.images_dir.as_ref().or(hypervisor.map(|host| &host.images_dir));
-    let host = Host {
+    Arc::new(Host {
+        hypervisor: hypervisor.cloned(),
         images_dir: images_dir.cloned().unwrap_or_else(default_images),
         key_service: section.key_service.trim_end_matches('/').to_owned(),
-    };
-    Ok(ConfidentialSettings { trust: section.trust(), hold_keys: section.hold_keys, outside: Arc::new(host) })
+    })
 }
 
 #[async_trait]
@@ -56,6 +70,13 @@ impl Outside for Host {
         }
         let measured = tokio::task::spawn_blocking(move || sublet_adapter_hypervisor::measure(&dir)).await;
         measured.map_err(|error| error.to_string())?.map_err(|error| error.to_string())
+    }
+
+    async fn download(&self, url: &str, max_bytes: u64) -> Result<tokio::fs::File, String> {
+        let file = fetch_artifact(self.hypervisor.as_ref().ok_or("this host runs no QEMU")?, url, max_bytes);
+        tokio::time::timeout(DOWNLOAD_LIMIT, file)
+            .await
+            .map_err(|_| "its download takes more than an hour")?
     }
 
     async fn fetch(&self, path: &str) -> Result<Vec<u8>, String> {
@@ -88,8 +109,8 @@ mod tests {
     fn the_test_root_is_refused_outside_a_development_chain() {
         let text = "[chain]\nrpc_url = \"http://127.0.0.1:1\"\n[confidential]\ntrust_emulated = true\n";
         let config = Config::parse(Path::new("node.toml"), text).unwrap();
-        assert!(settings(&config, DEVELOPMENT_CHAIN_ID).unwrap().trust.emulated);
-        let refusal = settings(&config, 8453).err().unwrap().to_string();
+        assert!(settings(&config, DEVELOPMENT_CHAIN_ID, outside(&config)).unwrap().trust.emulated);
+        let refusal = settings(&config, 8453, outside(&config)).err().unwrap().to_string();
         assert!(refusal.contains("confidential.trust_emulated") && refusal.contains("8453"), "{refusal}");
     }
 
@@ -101,7 +122,7 @@ mod tests {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let key_service = format!("http://{}", listener.local_addr().unwrap());
         tokio::spawn(async { axum::serve(listener, fake_service).await });
-        let host = Host { images_dir: PathBuf::new(), key_service };
+        let host = Host { images_dir: PathBuf::new(), key_service, hypervisor: None };
         assert_eq!(host.fetch("/crl").await.unwrap(), b"list");
         assert!(host.fetch("/flood").await.unwrap_err().contains("more than"));
         assert!(host.fetch("/none").await.unwrap_err().contains("404"));

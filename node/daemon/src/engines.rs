@@ -13,7 +13,7 @@ use sublet_engine::{
     services::{
         Services,
         applications::WorkerWatch,
-        confidential::ConfidentialSettings,
+        confidential::{ConfidentialSettings, Outside},
         credentials::Credentials,
         deployments::Deployments,
         functions::Functions,
@@ -57,6 +57,8 @@ pub struct Parts {
     pub restic: Arc<dyn Restic>,
     /// DNS and certificates, for an ingress that serves buyers' domains.
     pub domains: Option<Arc<dyn Domains>>,
+    /// Images, certificates and artifacts, for confidential machines.
+    pub outside: Arc<dyn Outside>,
     /// The engines' metrics.
     pub counters: Arc<Counters>,
 }
@@ -65,11 +67,11 @@ pub struct Parts {
 pub async fn start<F: Future<Output = Result<(P2p, mpsc::Receiver<Inbound>), P2pError>>>(
     home: &Home,
     config: &Config,
-    Parts { wallet, chain, store, backend, ssh, restic, domains, counters }: Parts,
+    Parts { wallet, chain, store, backend, ssh, restic, domains, outside, counters }: Parts,
     join: impl FnOnce(P2pConfig) -> F,
     stop: &CancellationToken,
 ) -> Result<(ApiState, JoinSet<()>), NodeError> {
-    let confidential = confidential::settings(config, chain.domain().chain_id)?;
+    let confidential = confidential::settings(config, chain.domain().chain_id, outside)?;
     store.bind_market(chain.domain().separator())?;
     if let Err(notice) = chain.deployment().require_current() {
         tracing::warn!("{notice}");
@@ -200,7 +202,7 @@ fn spawn(state: &ApiState, inbound: mpsc::Receiver<Inbound>) -> Result<JoinSet<(
     if let Some(section) = &config.validator {
         let (uptime, buyer) = (Arc::clone(&services.uptime), Arc::clone(buyer));
         if section.stay {
-            let watch = WorkerWatch::new(Arc::clone(&uptime), Arc::clone(&buyer), stop.clone());
+            let watch = WorkerWatch::new(&services.applications, Arc::clone(&buyer), stop.clone());
             tasks.spawn(watch.run(stop.clone()));
         }
         tasks.spawn(Validator::new(uptime, buyer, section.staking(), stop.clone()).run(stop.clone()));

@@ -101,7 +101,7 @@ pub use image::{Boot, Format, Image};
 pub use keeper::{keep_machine, starts_machine};
 pub use launch::KEEPER_COMMAND;
 pub use namespaces::namespaces_fault;
-pub use own::fetch_document;
+pub use own::{fetch_artifact, fetch_document};
 pub use section::HypervisorSection;
 pub use subnet::Subnet;
 pub use trial::{Trial, has_booted, try_boot};

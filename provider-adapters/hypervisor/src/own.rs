@@ -11,6 +11,7 @@
 //! Nothing is loaded before a lease pays for it. What is wrong with the file, or with where it is, is its buyer's loss: the
 //! machine starts with an empty disk, says why on its console, and counts as running.
 
+mod artifact;
 mod document;
 mod fetch;
 mod guard;
@@ -40,7 +41,7 @@ use crate::{
     shared::{Shared, joined},
 };
 
-pub use self::document::fetch_document;
+pub use self::{artifact::fetch_artifact, document::fetch_document};
 
 /// The folder in `state_dir`.
 const CACHE: &str = ".images";

@@ -10,6 +10,8 @@ use sublet_adapter::{
     backend::{Backend, Capabilities, KeptDisks, Meter, PortChanges, Snapshots, Watchdog},
     support::{HostKey, check_room},
 };
+use sublet_attestation::agent;
+use sublet_engine::services::confidential::launch_of;
 use sublet_market::{
     Access, Manifest, Resources, Snapshot, SnapshotAction, Spec, Usage,
     limits::SSH_PORT,
@@ -17,6 +19,7 @@ use sublet_market::{
 };
 
 use super::{
+    enclave,
     function::FakeFunction,
     guest,
     machines::{Disk, Machine, Machines},
@@ -31,6 +34,8 @@ pub(crate) struct FakeBackend {
     pub(crate) host: Host,
     pub(crate) machines: Arc<Mutex<Machines>>,
     pub(crate) capacity: Resources,
+    /// It has only the confidential image then.
+    pub(crate) is_confidential: bool,
     /// Where parcels arrive.
     pub(crate) folder: PathBuf,
 }
@@ -44,11 +49,16 @@ pub(super) fn failed(problem: impl ToString) -> AdapterError {
 }
 
 fn instance(machine: &Machine) -> Instance {
+    let mut access = machine.access.clone();
+    if machine.enclave.is_some() {
+        // Only its report has the real one.
+        access.host_key = HostKey::from_seed(&[0; 32]).public_line().unwrap_or_default();
+    }
     Instance {
         lease: machine.order.lease,
         id: format!("fake-{}", machine.access.port),
         state: machine.state.clone(),
-        access: Some(machine.access.clone()),
+        access: Some(access),
         total: machine.order.total().unwrap_or_default(),
     }
 }
@@ -89,10 +99,12 @@ impl FakeBackend {
         }
         let mut machines = self.machines.lock();
         machines.made += 1;
-        let key_seed = keccak256(machines.made.to_be_bytes());
-        let host_key = HostKey::from_seed(&key_seed.0).public_line()?;
         let (port, old) =
             (1_000 + machines.made, from.and_then(|lease| machines.all.remove(&(self.host.number, lease))));
+        // A confidential machine keeps its host key on its disk.
+        let kept_seed = old.as_ref().filter(|_| self.is_confidential).map(|old| old.key_seed);
+        let key_seed = kept_seed.unwrap_or_else(|| keccak256(machines.made.to_be_bytes()));
+        let host_key = HostKey::from_seed(&key_seed.0).public_line()?;
         // A copy that its owner revives under another name is a machine of its own.
         let is_fork = old
             .as_ref()
@@ -108,6 +120,8 @@ impl FakeBackend {
             hangs: false,
             stalls: false,
             ports: PortSet::of(&order.manifest),
+            told_name: None,
+            enclave: None,
             key_seed,
             access: Access { user: "root".into(), host: self.host.ip().to_string(), port, host_key },
             fenced: false,
@@ -127,6 +141,11 @@ impl Backend for FakeBackend {
     }
 
     fn facts(&self, _: Option<&Resources>) -> Vec<String> {
+        if self.is_confidential {
+            return ["image=confidential", "confidential=confidential", "tee=sev-snp", "attester=emulated"]
+                .map(String::from)
+                .into();
+        }
         ["arch=x86_64", "image=debian-12", "image=tiny", "net=internet"].map(String::from).into()
     }
 
@@ -150,7 +169,10 @@ impl Backend for FakeBackend {
     }
 
     async fn validate(&self, _: &Spec, manifest: &Manifest) -> Result<(), AdapterError> {
-        if ["tiny", "debian-12"].iter().any(|image| manifest.image.starts_with(image)) {
+        let images: &[&str] = if self.is_confidential { &["confidential"] } else { &["tiny", "debian-12"] };
+        if images.iter().any(|image| manifest.image.starts_with(image))
+            && launch_of(manifest).is_some() == self.is_confidential
+        {
             Ok(())
         } else {
             Err(refused("there is no such image"))
@@ -164,6 +186,7 @@ impl Backend for FakeBackend {
 
     async fn resume(&self, lease: B256) -> Result<Instance, AdapterError> {
         let is_broken = self.machines.lock().broken.contains(&self.host.number);
+        let is_debugged = self.machines.lock().debugging.contains(&self.host.number);
         let start = |machine: &mut Machine| {
             if machine.fenced {
                 return Err(refused("the machine has moved away"));
@@ -179,8 +202,10 @@ impl Backend for FakeBackend {
                     workload: FakeWorkload::default(),
                     function: FakeFunction::default(),
                     volumes: [].into(),
+                    key_record: None,
                 };
                 machine.disk.get_or_insert(empty);
+                enclave::boot(machine, is_debugged).map_err(failed)?;
                 machine.parcel = None;
                 machine.set(InstanceState::Starting);
             }
@@ -215,6 +240,9 @@ impl Backend for FakeBackend {
 
     async fn connect(&self, lease: B256, port: u16) -> Result<Connection, AdapterError> {
         let connect = |machine: &mut Machine| {
+            if port == agent::PORT && self.is_confidential {
+                return Ok(enclave::connect(machine, &self.machines));
+            }
             if port != SSH_PORT && !machine.ports.tcp.contains(&port) {
                 return Err(refused("the port is not forwarded"));
             }

@@ -76,6 +76,7 @@ async fn serve(
         return job_session::Session { machines: &all, key, boots }.serve(stream, slots).await;
     }
     if !line.starts_with("SSH-") {
+        super::enclave::check_verified(&machine, "a login");
         let key = (machine.host.number, machine.order.lease);
         let of_workload = all.lock().all.get_mut(&key).and_then(|it| {
             let disk = it.disk.as_mut()?;
@@ -100,7 +101,7 @@ fn output(machine: &Machine, command: &str) -> String {
     if command.contains("/proc/partitions") {
         format!("{}\nMemTotal: {} kB\n254 0 {} vda\n", size.vcpus, size.memory_mib << 10, size.disk_gib << 20)
     } else if command.contains("/proc/sys/kernel/hostname") {
-        format!("{}\n", machine.name())
+        format!("{}\n", machine.told_name.as_deref().unwrap_or(machine.name()))
     } else if command.contains("wg ") {
         format!("{:A>43}=\n", machine.access.port)
     } else {

@@ -9,6 +9,7 @@ use alloy::primitives::B256;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use sublet_adapter::{InstanceState, LeaseOrder};
+use sublet_attestation::{Sealed, SignedRecord, emulated::Platform};
 use sublet_market::{Access, Snapshot, ports::PortSet};
 
 use super::{function::FakeFunction, job::FakeJobs, restic::Targets, workload::FakeWorkload};
@@ -31,6 +32,20 @@ pub struct Disk {
     pub(crate) function: FakeFunction,
     /// By name.
     pub volumes: BTreeMap<String, FakeVolume>,
+    /// Of a confidential machine.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) key_record: Option<Box<SignedRecord>>,
+}
+
+/// One boot of a confidential machine.
+#[derive(Debug, Clone)]
+pub(crate) struct Enclave {
+    pub(super) platform: Platform,
+    /// Of its share key.
+    pub(super) seed: [u8; 32],
+    pub(super) is_locked: bool,
+    /// By the holder's place.
+    pub(super) shares: BTreeMap<u8, Sealed>,
 }
 
 /// A volume on a disk.
@@ -63,6 +78,9 @@ pub struct Machine {
     pub(crate) stalls: bool,
     /// The ports that its backend forwards.
     pub ports: PortSet,
+    /// What it calls itself instead of its tenant's name.
+    pub(crate) told_name: Option<String>,
+    pub(crate) enclave: Option<Box<Enclave>>,
     pub(crate) key_seed: B256,
     pub(crate) access: Access,
     pub(crate) fenced: bool,
@@ -75,6 +93,11 @@ pub struct Machine {
 impl Machine {
     /// Whether its tenant can log in.
     pub fn answers(&self) -> bool {
+        self.runs() && self.enclave.as_ref().is_none_or(|enclave| !enclave.is_locked)
+    }
+
+    /// The same, but its disk may be locked.
+    pub(crate) fn runs(&self) -> bool {
         self.state == InstanceState::Running && !self.hangs
     }
 
@@ -118,6 +141,8 @@ pub struct Machines {
     pub(crate) made: u16,
     /// The numbers of hosts on which no machine boots. The first node has the number 1.
     pub broken: BTreeSet<u8>,
+    /// The numbers of hosts that boot confidential machines under a debug policy.
+    pub debugging: BTreeSet<u8>,
     /// What they do with tasks.
     pub jobs: FakeJobs,
     /// Where their volumes are backed up.
@@ -128,6 +153,13 @@ impl Machines {
     /// The machines and kept disks.
     pub fn iter(&self) -> impl Iterator<Item = &Machine> {
         self.all.values()
+    }
+
+    /// Has a lease's machine tell another host name, as its provider can.
+    pub fn rename(&mut self, lease: B256, name: &str) {
+        for machine in self.all.values_mut().filter(|machine| machine.order.lease == lease) {
+            machine.told_name = Some(name.to_owned());
+        }
     }
 
     /// Fires the watchdogs that are due.

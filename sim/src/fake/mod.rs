@@ -3,6 +3,7 @@
 pub(crate) mod backend;
 pub(crate) mod chain;
 pub(crate) mod disk;
+pub(crate) mod enclave;
 mod evm;
 mod function;
 mod guest;

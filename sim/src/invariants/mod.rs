@@ -84,7 +84,8 @@ fn observe(world: &World) {
                 || lacks_chain
                 || host.side != 0
                 || host.disk_full
-                || machines.broken.contains(&node.host.number),
+                || machines.broken.contains(&node.host.number)
+                || machines.debugging.contains(&node.host.number),
         );
     }
     // By name, because a migrated or resold machine has two leases.

@@ -20,12 +20,16 @@ pub(super) const UNUSED: u64 = 20;
 
 pub(super) fn check_machines(world: &World) {
     let (model, ledger, now) = (world.model(), world.ledger(), clock::now());
+    let holders = model.accounts.values().filter(|it| it.holds_keys && it.well_for() > REACTION).count();
+    let lacks_holders =
+        |id: &B256| holders < 2 && world.machine(*id).is_some_and(|it| it.runs() && !it.answers());
     for (id, lease) in &ledger.leases {
         let wishes = &model.leases[id];
         if now > wishes.fine_at + REACTION
             && !model.is_sabotaged(wishes)
-// A backup also brings back an order to stop.
-&& !model.accounts[&lease.buyer].restored
+            && !lacks_holders(id)
+            // A backup also brings back an order to stop.
+            && !model.accounts[&lease.buyer].restored
             && model.at_fault_at(lease.provider) + REACTION < now
             && [lease.provider, lease.buyer].iter().all(|party| model.accounts[party].well_for() > REACTION)
         {

@@ -60,8 +60,22 @@ impl World {
              capacity = {{ vcpus = {units}, memory_mib = {}, disk_gib = 200 }}\n",
             1_024 * units.max(6)
         );
+        self.selling(name, &settings, units).await
+    }
+
+    /// Adds a provider of confidential machines, and of no others.
+    pub async fn confidential_provider(&self, name: &str) -> anyhow::Result<Provider<'_>> {
+        let settings = format!(
+            "[provider]\nunknown_buyers_percent = 100\nkeep_disk_for = '{KEEP_DISKS}s'\n\
+             [provider.hypervisor]\nimages_dir = 'images'\nstate_dir = 'machines'\nconfidential = 'emulated'\n\
+             capacity = {{ vcpus = 6, memory_mib = 6144, disk_gib = 200 }}\n"
+        );
+        self.selling(name, &settings, 6).await
+    }
+
+    async fn selling(&self, name: &str, settings: &str, units: u32) -> anyhow::Result<Provider<'_>> {
         let mut provider =
-            Provider { node: self.node(name, &settings, 500).await?, series: String::new(), world: self };
+            Provider { node: self.node(name, settings, 500).await?, series: String::new(), world: self };
         provider.series = provider.offer(json!({ "units": units })).await?;
         Ok(provider)
     }

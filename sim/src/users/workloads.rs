@@ -10,11 +10,13 @@ use super::{
 };
 
 impl Buyer<'_> {
-    /// Starts or updates a project whose bundle is one word. `options` replace fields of the request.
-    pub async fn up(&self, name: &str, bundle: &str, options: Value) -> anyhow::Result<()> {
+    /// Starts or updates a project whose bundle is one word. `options` replace fields of the request, and
+    /// their `machine` the machine's properties.
+    pub async fn up(&self, name: &str, bundle: &str, mut options: Value) -> anyhow::Result<()> {
+        let more = options.as_object_mut().and_then(|options| options.remove("machine")).unwrap_or_default();
         let machine = json!({
             "type": "sublet.nodes.Machine",
-            "properties": { "max_price": "3.6 CTK/h", "lease": "5m" },
+            "properties": merged(json!({ "max_price": "3.6 CTK/h", "lease": "5m" }), &more),
             "capabilities": { "host": { "properties": { "num_cpus": 1, "mem_size": "512 MiB", "disk_size": "2 GiB" } } },
         });
         let topology =

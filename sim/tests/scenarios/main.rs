@@ -2,6 +2,7 @@
 #![allow(clippy::unwrap_used)]
 
 mod addresses;
+mod confidential;
 mod credentials;
 mod functions;
 mod funds;

@@ -80,14 +80,14 @@ async fn wait(net: &Devnet, seconds: u64) {
     net.anvil.advance(seconds).await.unwrap();
 }
 
-/// The documents of the literature, whole: shards of 5,000 workers, and confidential machines with proxies.
+/// The documents of the literature, whole: shards of 5,000 workers, and confidential workers.
 #[tokio::test]
 async fn the_examples_are_imported_and_come_back_as_they_were() {
     let (dir, mut net) = devnet().await;
     let founder = net.add_node("founder", 0, None).await.unwrap();
     fs::write(dir.path().join("infra_types.yaml"), sublet_infra::specification::TYPES).unwrap();
     let mut files = Vec::new();
-    for (name, app, workers) in [("shards", "shards", 5_000), ("confidential", "vault", 15)] {
+    for (name, app, workers) in [("shards", "shards", 5_000), ("confidential", "vault", 2)] {
         let path = root().join("examples/infrastructure").join(name).with_extension("yaml");
         let made = told(&founder, &["infra", "create", path.to_str().unwrap()]).await;
         assert_eq!((&made["name"], &made["workers"]), (&app.into(), &workers.into()), "{made}");

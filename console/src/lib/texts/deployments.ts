@@ -87,6 +87,16 @@ topology_template:
     pay: 'Pay',
     payHint: 'per worker and epoch',
     pool: 'Reward pool',
+    keys: {
+      title: 'Confidential workers',
+      sealed: 'sealed',
+      emulated: 'emulated: hosts can read it',
+      cannotRun: 'no host can run it',
+      holders: (needed: number, all: number): string => `${needed} of ${all} holders release its keys.`,
+      recorded: 'Key release',
+      none: 'No key release is recorded.',
+      earlier: (count: number): string => `${count} earlier ones are listed by sublet infra keys.`,
+    },
     votes: 'Votes',
     state: {
       pending: 'voting begins soon',

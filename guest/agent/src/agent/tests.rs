@@ -1,9 +1,11 @@
 use std::{
+    io::empty,
     os::unix::fs::FileExt as _,
+    path::Path,
     time::{Duration, Instant},
 };
 
-use sublet_attestation::{Attested, Evidence, Launch};
+use sublet_attestation::{Attested, Evidence, Launch, Workload};
 
 use super::*;
 use crate::{
@@ -31,6 +33,14 @@ impl Volume for FakeVolume {
     fn open(&self, key: &DiskKey, header: &[u8], login_keys: &[String]) -> Result<String, Error> {
         let is_right = self.format(key)? == header && login_keys == [LOGIN_KEY];
         is_right.then(|| HOST_KEY.to_owned()).ok_or(Error::HostKey)
+    }
+
+    fn mount_point(&self) -> &Path {
+        unreachable!("no launch here has a workload")
+    }
+
+    fn start(&self, _: &Workload) -> Result<(), Error> {
+        unreachable!("no launch here has a workload")
     }
 }
 
@@ -60,7 +70,9 @@ fn settled(agent: &Arc<Agent>) -> (DiskState, Option<Box<SignedRecord>>) {
         assert!(Instant::now() < deadline, "the disk stays opening");
         thread::yield_now();
     }
-    let Answer::Status { disk, record } = agent.answer(Request::Status) else { panic!("no status") };
+    let Answer::Status { disk, record } = agent.answer(Request::Status, &mut empty()) else {
+        panic!("no status")
+    };
     (disk, record)
 }
 
@@ -71,7 +83,7 @@ fn formatted() -> File {
 }
 
 fn attested(agent: &Arc<Agent>, nonce: Digest) -> Attested {
-    let Answer::Report { claims, tee, report } = agent.answer(Request::Attest { nonce }) else {
+    let Answer::Report { claims, tee, report } = agent.answer(Request::Attest { nonce }, &mut empty()) else {
         panic!("no report")
     };
     Attested { claims, evidence: Evidence { tee, report, endorsements: endorsements() } }
@@ -88,7 +100,7 @@ fn shares(agent: &Arc<Agent>, places: &[u8]) -> Vec<(u8, Sealed)> {
 }
 
 fn unlock(agent: &Arc<Agent>, shares: Vec<(u8, Sealed)>) -> Answer {
-    agent.answer(Request::Unlock { endorsements: endorsements(), shares })
+    agent.answer(Request::Unlock { endorsements: endorsements(), shares }, &mut empty())
 }
 
 fn reserved_area(disk: &File) -> Digest {
@@ -149,8 +161,10 @@ fn shares_for_an_earlier_boot_are_wrong() {
 fn bad_endorsements_fail_that_request_only() {
     let agent = start(&formatted());
     let shares = shares(&agent, &[0, 1, 2]);
-    let answer =
-        agent.answer(Request::Unlock { endorsements: Endorsements::default(), shares: shares.clone() });
+    let answer = agent.answer(
+        Request::Unlock { endorsements: Endorsements::default(), shares: shares.clone() },
+        &mut empty(),
+    );
     assert!(matches!(answer, Answer::Failed(_)), "{answer:?}");
     assert_eq!(settled(&agent).0, DiskState::Locked);
     unlock(&agent, shares);

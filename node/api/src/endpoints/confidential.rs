@@ -1,9 +1,9 @@
 //! Endpoints for confidential machines.
 
-use alloy_primitives::B256;
+use alloy_primitives::{Address, B256};
 
 use super::declare::endpoints;
-use crate::confidential::{AttestationInfo, NewKeyHolders};
+use crate::confidential::{ApplicationKeys, AttestationInfo, LaunchDraft, NewKeyHolders, NewLaunchDraft};
 
 endpoints! {
     /// Verify a fresh report of a confidential machine
@@ -18,4 +18,16 @@ endpoints! {
     /// - command: `sublet lease key-holders`
     replace_key_holders(id: B256): PUT "/v1/leases/{id}/key-holders", needs Wallet, body NewKeyHolders
         => Json AttestationInfo;
+
+    /// Measure a confidential image, and ask key holders for their keys
+    /// - request: `{"image":"confidential","key_holders":{"peers":["12D3KooW…"],"threshold":2}}`
+    /// - response: `{"document"}`
+    /// - command: `sublet infra seal`
+    draft_launch(): POST "/v1/confidential/drafts", needs Wallet, body NewLaunchDraft => Json LaunchDraft;
+
+    /// An application's confidential groups, and the recorded releases of their keys
+    /// - response: `{"groups":[{"name","problem","launch","emulated","key_holders","key_threshold"}],
+    ///   "releases":[{"at","epoch","host","seat","launch","share_key"}]}`
+    /// - command: `sublet infra keys`
+    application_keys(application: Address): GET "/v1/applications/{application}/keys", needs Read => Json ApplicationKeys;
 }

@@ -148,6 +148,7 @@ fn print_measurement(context: &Context, dir: &Path, image: &Path, vcpus: u32) ->
             ("vcpus", vcpus.to_string()),
             ("measurement", measurement.to_string()),
             ("if emulated", emulated.map(|emulated| emulated.to_string()).unwrap_or_default()),
+            ("in a sealed document", images.hardware.to_string()),
         ])
     })
 }

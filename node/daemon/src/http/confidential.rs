@@ -1,22 +1,26 @@
 //! Reports and key holders of confidential machines.
 
-use alloy_primitives::B256;
+use alloy_primitives::{Address, B256};
 use axum::{
     Json,
     extract::{Path, State},
 };
 use sublet_api::{
-    confidential::{AttestationInfo, NewKeyHolders},
+    confidential::{ApplicationKeys, AttestationInfo, LaunchDraft, NewKeyHolders, NewLaunchDraft},
     endpoints as api,
 };
 use sublet_attestation::{Tcb, Verified};
 use sublet_infra::confidential::KeyHolders;
 
 use super::{error::ApiError, routes::Routes};
-use crate::state::ApiState;
+use crate::{applications, state::ApiState};
 
 pub(super) fn routes() -> Routes<ApiState> {
-    Routes::new().serve(api::attestation(), attest).serve(api::replace_key_holders(), replace)
+    Routes::new()
+        .serve(api::attestation(), attest)
+        .serve(api::replace_key_holders(), replace)
+        .serve(api::draft_launch(), draft)
+        .serve(api::application_keys(), keys)
 }
 
 /// How a variant is written in JSON.
@@ -57,4 +61,22 @@ async fn replace(
     let tenant = &state.services.confidential.tenant;
     Box::pin(tenant.replace_holders(&state.buyer, id, KeyHolders { peers, threshold })).await?;
     attest(State(state), Path(id)).await
+}
+
+async fn draft(
+    State(state): State<ApiState>,
+    Json(body): Json<NewLaunchDraft>,
+) -> Result<Json<LaunchDraft>, ApiError> {
+    let holders = KeyHolders { peers: body.key_holders.peers, threshold: body.key_holders.threshold };
+    let launch =
+        Box::pin(state.services.confidential.tenant.draft_for_workers(&body.image, &holders)).await?;
+    Ok(Json(LaunchDraft { document: String::from_utf8_lossy(&launch.to_bytes()).into_owned() }))
+}
+
+async fn keys(
+    State(state): State<ApiState>,
+    Path(address): Path<Address>,
+) -> Result<Json<ApplicationKeys>, ApiError> {
+    let chain = &state.core.chain;
+    Ok(Json(applications::keys(chain, &chain.application(address).await?).await?))
 }

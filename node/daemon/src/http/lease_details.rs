@@ -65,6 +65,11 @@ pub(super) fn with_details(lease: LeaseInfo, trade: &Trade, addresses: &[PublicA
             launch_of(&promise.manifest).map(|_| confidentiality(None, Some(&promise.offer.order.traits)));
         extras.reserved = Some(promise.is_reserved());
     }
+    if let Some(purchase) = &trade.purchase {
+        let offer = purchase.offer.as_ref().map(|offer| &offer.order.traits);
+        extras.confidential =
+            launch_of(&purchase.manifest).map(|_| confidentiality(trade.attestation.as_ref(), offer));
+    }
     let Some(purchase) = trade.purchase.as_ref().filter(|it| !it.adopted) else { return full };
     if !purchase.is_storage() {
         // The offer's unit is what runs, and may be more than the bid asked for.
@@ -72,9 +77,6 @@ pub(super) fn with_details(lease: LeaseInfo, trade: &Trade, addresses: &[PublicA
         extras.size = unit.checked_mul(purchase.spec.units);
         extras.image = Some(purchase.manifest.image.clone());
         extras.notice = purchase.notice();
-        let offer = purchase.offer.as_ref().map(|offer| &offer.order.traits);
-        extras.confidential =
-            launch_of(&purchase.manifest).map(|_| confidentiality(trade.attestation.as_ref(), offer));
         extras.reserved = Some(purchase.policy.reservation.is_some());
     }
     if lease.ended.is_none() {

@@ -39,8 +39,7 @@ fn known(purchase: &Purchase, trouble: Option<&Trouble>, now: u64, booted_by: u6
     let boots =
         matches!(trouble, Some(Trouble::Unseen(_))) && is_first_boot_with_set_up(purchase) && now < booted_by;
     // What its owner has written may keep this node out. That is no reason to end the lease, and no proof of a machine.
-    let by_owner =
-        matches!(trouble, Some(Trouble::Locked(_))) && starts_as_its_owner_wrote(&purchase.manifest);
+    let by_owner = matches!(trouble, Some(Trouble::Locked(_))) && starts_as_its_owner_wrote(purchase);
     Known {
         reached: purchase.reached || purchase.stopped || by_owner,
         starts: (!purchase.stopped && purchase.downtimes.touch(now, now + 1))
@@ -333,8 +332,11 @@ fn is_first_boot_with_set_up(purchase: &Purchase) -> bool {
 }
 
 /// Whether the owner's own words or disk decide what a machine does when it starts.
-fn starts_as_its_owner_wrote(manifest: &Manifest) -> bool {
-    manifest.user_data.is_some() || manifest.disk_of.is_some() || manifest.migrate_from.is_some()
+fn starts_as_its_owner_wrote(Purchase { manifest, policy, .. }: &Purchase) -> bool {
+    policy.withheld.user_data.is_some()
+        || manifest.user_data.is_some()
+        || manifest.disk_of.is_some()
+        || manifest.migrate_from.is_some()
 }
 
 /// Whether an ssh server greets at `place`, which leads to where the machine is said to be.

@@ -114,6 +114,16 @@ pub(crate) trait BuyerHook: Send + Sync {
         Ok(access)
     }
 
+    /// Refuses to replace a machine's disk with this snapshot.
+    async fn before_restore(
+        &self,
+        _buyer: &Buyer,
+        _purchase: &Purchase,
+        _snapshot: &str,
+    ) -> Result<(), EngineError> {
+        Ok(())
+    }
+
     /// What to present to a provider's node that wants proof about this buyer.
     async fn proof_for(&self, _node: B256) -> Result<Option<String>, EngineError> {
         Ok(None)

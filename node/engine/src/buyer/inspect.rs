@@ -116,7 +116,7 @@ fn judge(said: &str, paid: &Resources) -> Finding {
 }
 
 /// What a machine with so much memory shows at least, MiB.
-fn least_memory(paid: u32) -> u32 {
+pub(crate) fn least_memory(paid: u32) -> u32 {
     paid.saturating_sub(KERNEL_MIB + paid / KERNEL_PART)
 }
 

@@ -89,6 +89,11 @@ impl Buyer {
     pub async fn snapshots(&self, id: B256, action: SnapshotAction) -> Result<Vec<Snapshot>, EngineError> {
         action.check().map_err(EngineError::input)?;
         let (purchase, node) = self.started(id).await?;
+        if let SnapshotAction::Restore(name) = &action {
+            for hook in &self.hooks {
+                hook.before_restore(self, &purchase, name).await?;
+            }
+        }
         let restores = matches!(action, SnapshotAction::Restore(_));
         if restores && !purchase.stopped {
             self.update(id, |purchase| purchase.downtimes.note(self.core.now(), Some(self.started_by())))?;

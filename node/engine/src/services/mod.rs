@@ -110,13 +110,13 @@ impl Services {
         let listener = Arc::clone(&workers);
         let uptime =
             Arc::new(UptimeService::new(Arc::clone(core), move |attestation| listener.hear(attestation)));
-        let applications = Arc::new(Applications { uptime: Arc::clone(&uptime), workers });
         let recorder = Arc::new(Recorder::new(Arc::clone(core)));
         let gasless = Gasless::new(core, gasless);
         let sponsors = Arc::new(Sponsors::new(Arc::clone(core), buying.floor));
         let reserved = Reserved::new(core, buying.floor);
         let backend = selling.as_ref().map(|(backend, ..)| Arc::clone(backend));
         let confidential = Confidential::new(core, home, confidential, backend);
+        let applications = Applications::new(&uptime, workers, &confidential);
         let hooks: Vec<Arc<dyn BuyerHook>> = vec![
             confidential.tenant.clone(),
             uptime.clone(),

@@ -28,7 +28,7 @@ pub(crate) fn check_order(
     })?;
     let keys = Launch::digest_of_keys(manifest.ssh_authorized_keys.iter().map(String::as_str));
     // A trial machine opens no login, and has a key only because every manifest must.
-    if launch.quorum.is_some() && keys != launch.login_keys {
+    if launch.quorum.is_some() && launch.has_logins() && keys != launch.login_keys {
         return refuse(
             "the manifest's ssh keys are not those of its launch document",
             "list the keys that the document's login_keys was computed from, in the same order",

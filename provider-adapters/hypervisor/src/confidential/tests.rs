@@ -73,6 +73,7 @@ fn launch(images_dir: &Path) -> Launch {
         min_tcb: MinimumTcb::default(),
         login_keys: Launch::digest_of_keys([KEY]),
         quorum: Some(Quorum { threshold: 1, holders: vec![holder] }),
+        workload: None,
     }
 }
 

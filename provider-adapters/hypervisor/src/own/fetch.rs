@@ -63,13 +63,23 @@ pub(super) fn client(guard: &Arc<Guard>) -> ClientBuilder {
 
 /// Loads a file of at most `most` bytes. What is there of it already is not asked for again.
 pub(super) async fn fetch(guard: &Arc<Guard>, address: &str, to: &Path, most: u64) -> Result<(), Fault> {
+    let file = OpenOptions::new().create(true).append(true).open(to).await?;
+    fetch_into(guard, address, file, most).await.map(drop)
+}
+
+/// The same into a file that is open for appending.
+pub(super) async fn fetch_into(
+    guard: &Arc<Guard>,
+    address: &str,
+    mut file: File,
+    most: u64,
+) -> Result<File, Fault> {
     let client = client(guard).build().map_err(|error| Fault::Host(io::Error::other(error)))?;
-    let mut file = OpenOptions::new().create(true).append(true).open(to).await?;
     let (mut pause, mut attempts) = (FIRST_PAUSE, 0);
     loop {
         let before = length(&mut file).await?;
         match go_on(&client, address, &mut file, before, most).await {
-            Ok(()) => return Ok(()),
+            Ok(()) => return Ok(file),
             Err(Cut::Over(fault)) => return Err(fault),
             Err(Cut::Lost(why)) => {
                 if length(&mut file).await? > before {

@@ -57,6 +57,10 @@ impl Guard {
         }
     }
 
+    pub(super) fn for_artifacts(config: &HypervisorConfig) -> Self {
+        Self { what: "artifacts", ..Self::of(config) }
+    }
+
     pub(super) fn for_documents(allowed: &[Subnet]) -> Self {
         Self {
             what: "documents",

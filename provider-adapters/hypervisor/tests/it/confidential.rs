@@ -117,6 +117,7 @@ mod built {
             min_tcb: MinimumTcb::default(),
             login_keys: Launch::digest_of_keys(order.manifest.ssh_authorized_keys.iter().map(String::as_str)),
             quorum: Some(Quorum { threshold: 1, holders: vec![holder] }),
+            workload: None,
         };
         let document = MachineFile { content: launch.to_bytes().into(), mode: 0o644 };
         order.manifest.files.insert(Launch::PATH.to_owned(), document);

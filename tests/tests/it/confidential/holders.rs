@@ -2,30 +2,15 @@
 
 use std::{fs, time::Duration};
 
-use base64::{Engine as _, engine::general_purpose::STANDARD};
-use sublet_attestation::{Hex, peer};
+use sublet_attestation::peer;
 use sublet_tests::command::until;
 
-use super::{Scene, files_in, passed, thief::Thief};
+use super::{Scene, has_bytes, passed, thief::Thief};
 use crate::support::{SOON, ask, reconfigured, told};
 
 const SECRET: &str = "a-variable-that-only-the-guest-may-know";
 const FILE: &str = "a-file-that-only-the-guest-may-know";
 const DATA: &str = "data-that-only-the-guest-may-know";
-
-/// Whether any file of the provider has these bytes, plain, in hexadecimal or in Base64. The image's files came first.
-fn provider_has(scene: &Scene, bytes: &[u8]) -> bool {
-    let hex: String = bytes.iter().map(|byte| Hex([*byte]).to_string()).collect();
-    let base64 = STANDARD.encode(&bytes[..bytes.len() / 3 * 3]);
-    let of_image = ["firmware", "initrd", "kernel", "root.img"];
-    let files = files_in(scene.provider.home().path());
-    files.iter().filter(|file| !of_image.iter().any(|name| file.ends_with(name))).any(|file| {
-        let content = fs::read(file).unwrap_or_default();
-        [bytes, hex.as_bytes(), base64.as_bytes()]
-            .iter()
-            .any(|form| memchr::memmem::find(&content, form).is_some())
-    })
-}
 
 #[tokio::test]
 async fn a_guest_unlocks_its_disk_with_three_of_five_holders_while_its_buyer_is_off() {
@@ -75,9 +60,9 @@ async fn a_guest_unlocks_its_disk_with_three_of_five_holders_while_its_buyer_is_
     assert_ne!(scene.run("cat /proc/sys/kernel/random/boot_id").await, first_boot);
     passed("a guest unlocks its disk with 3 of 5 holders while its buyer is off");
 
-    assert!(provider_has(&scene, b"vault") && provider_has(&scene, b"LUKS\xba\xbe"));
+    assert!(has_bytes(&scene.provider, b"vault") && has_bytes(&scene.provider, b"LUKS\xba\xbe"));
     for secret in [key.as_bytes(), SECRET.as_bytes(), FILE.as_bytes(), DATA.as_bytes()] {
-        assert!(!provider_has(&scene, secret), "{}", secret.escape_ascii());
+        assert!(!has_bytes(&scene.provider, secret), "{}", secret.escape_ascii());
     }
     passed("neither the key nor the data is in the provider's files or logs");
     scene.net.down().await.unwrap();
@@ -103,6 +88,7 @@ async fn too_few_holders_leave_the_disk_locked_and_lost_ones_can_be_replaced() {
     let refused =
         ask(&scene.buyer, &["lease", "key-holders", "vault", &super::peer_id(scene.node("hub"))]).await;
     assert!(refused.stderr.contains("hold_keys"), "{}", refused.stderr);
+    told(&scene.buyer, &["snapshot", "create", "vault", "--name", "old"]).await;
     let own = super::peer_id(&scene.buyer);
     let report = told(&scene.buyer, &["lease", "key-holders", "vault", &spare, &own]).await;
     assert_eq!(report["key_holders"], serde_json::json!([spare, own]));
@@ -112,5 +98,9 @@ async fn too_few_holders_leave_the_disk_locked_and_lost_ones_can_be_replaced() {
     super::selfish_host::restart(&scene, &lease, || {}).await;
     assert_eq!(scene.run("cat /root/kept").await.trim(), DATA);
     passed("holders are replaced, and the new ones unlock the disk");
+
+    let refused = ask(&scene.buyer, &["snapshot", "restore", "vault", "old", "-y"]).await;
+    assert!(refused.stderr.contains("former key holders"), "{}", refused.stderr);
+    passed("a snapshot whose holders are gone does not replace the disk");
     scene.net.down().await.unwrap();
 }

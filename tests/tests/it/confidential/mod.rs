@@ -5,6 +5,8 @@ mod holders;
 mod market;
 mod selfish_host;
 mod thief;
+mod vault;
+mod workers;
 
 use std::{
     fs,
@@ -12,11 +14,13 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use base64::{Engine as _, engine::general_purpose::STANDARD};
 use serde_json::Value;
 use sublet::devnet::{
     Devnet, NodeProcess,
     market::{BUYER_FUNDS, SELLER_FUNDS, deposit, emulated_host},
 };
+use sublet_attestation::Hex;
 use sublet_market::Resources;
 use sublet_tests::{
     command::{succeed_within, until},
@@ -76,12 +80,7 @@ impl Scene {
         let offer =
             ["offer", "post", "--price", "1/h", "--memory", "256MiB", "--disk", "1GiB", "--units", "2"];
         told(&provider, &offer).await;
-        let mut holders = Vec::new();
-        for name in (0..holder_count).map(|number| format!("holder{number}")) {
-            net.add_node(&name, 0, None).await.unwrap();
-            let holder = reconfigured(&mut net, &name, |text| text + TRUSTS + "hold_keys = true\n").await;
-            holders.push(peer_id(&holder));
-        }
+        let holders = add_holders(&mut net, holder_count).await;
         net.add_node("buyer", BUYER_FUNDS, None).await.unwrap();
         let buyer = reconfigured(&mut net, "buyer", |text| text + TRUSTS).await;
         until_offers(&buyer, 1).await;
@@ -155,6 +154,31 @@ fn emulating(config: &str) -> String {
 
 fn peer_id(node: &NodeProcess) -> String {
     node.home().node_identity().unwrap().public().to_peer_id().to_string()
+}
+
+/// Whether any file of a node has these bytes, plain, in hexadecimal or in Base64. The image's files came first.
+fn has_bytes(node: &NodeProcess, bytes: &[u8]) -> bool {
+    let hex: String = bytes.iter().map(|byte| Hex([*byte]).to_string()).collect();
+    let base64 = STANDARD.encode(&bytes[..bytes.len() / 3 * 3]);
+    let of_image = ["firmware", "initrd", "kernel", "root.img"];
+    let files = files_in(node.home().path());
+    files.iter().filter(|file| !of_image.iter().any(|name| file.ends_with(name))).any(|file| {
+        let content = fs::read(file).unwrap_or_default();
+        [bytes, hex.as_bytes(), base64.as_bytes()]
+            .iter()
+            .any(|form| memchr::memmem::find(&content, form).is_some())
+    })
+}
+
+/// Adds the nodes `holder0`, `holder1` and so on, and gives their peer ids.
+async fn add_holders(net: &mut Devnet, holder_count: usize) -> Vec<String> {
+    let mut holders = Vec::new();
+    for name in (0..holder_count).map(|number| format!("holder{number}")) {
+        net.add_node(&name, 0, None).await.unwrap();
+        let holder = reconfigured(net, &name, |text| text + TRUSTS + "hold_keys = true\n").await;
+        holders.push(peer_id(&holder));
+    }
+    holders
 }
 
 fn files_in(dir: &Path) -> Vec<PathBuf> {

@@ -30,7 +30,7 @@ fn replace(file: &Path, edit: impl FnOnce(Vec<u8>) -> Vec<u8>) -> Vec<u8> {
     before
 }
 
-fn debugging() -> String {
+pub(super) fn debugging() -> String {
     format!("s/\"policy\":[0-9]+/\"policy\":{}/", emulated::DEBUG_POLICY)
 }
 

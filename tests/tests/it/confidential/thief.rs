@@ -5,6 +5,7 @@ use std::fs;
 use alloy_primitives::B256;
 use libp2p::identity::Keypair;
 use serde::{Serialize, de::DeserializeOwned};
+use sublet::devnet::Devnet;
 use sublet_attestation::{
     Assembly, Attested, Claims, Digest, DiskKey, DiskState, Evidence, KeyRecord, Launch, Release, SecretKey,
     Tee, agent, emulated, peer,
@@ -45,25 +46,24 @@ pub(super) struct Thief {
 impl Thief {
     /// Knows what the provider of a lease knows.
     pub(super) async fn join(scene: &Scene, lease: &str) -> Self {
-        let mut config = P2pConfig::new(Keypair::generate_ed25519(), scene.net.deployment.domain());
-        config.listen = vec!["/ip4/127.0.0.1/tcp/0".parse().unwrap()];
-        let hub = scene.node("hub").status().await.unwrap().listen;
-        config.bootstrap = hub.iter().map(|address| address.parse().unwrap()).collect();
-        let stop = CancellationToken::new();
-        let (p2p, mut inbound) = sublet_p2p::spawn(config, stop.clone()).await.unwrap();
-        tokio::spawn(async move { while inbound.recv().await.is_some() {} });
         let launch = Launch::read(&fs::read(scene.folder(lease).join("launch")).unwrap()).unwrap();
         let status = scene.run(r#"printf '\0\0\0\10"status"' | nc 127.0.0.1 2207 | tail -c +5"#).await;
         let Ok(agent::Answer::Status { record: Some(signed), .. }) = serde_json::from_str(&status) else {
             panic!("the machine has no key record: {status}");
         };
-        Self {
-            p2p,
-            launch,
-            record: signed.record,
-            key: SecretKey::generate(&mut rand::rng()),
-            _stop: stop.drop_guard(),
-        }
+        Self::with(&scene.net, launch, signed.record).await
+    }
+
+    /// Joins through the network's first node.
+    pub(super) async fn with(net: &Devnet, launch: Launch, record: KeyRecord) -> Self {
+        let mut config = P2pConfig::new(Keypair::generate_ed25519(), net.deployment.domain());
+        config.listen = vec!["/ip4/127.0.0.1/tcp/0".parse().unwrap()];
+        let hub = net.nodes()[0].status().await.unwrap().listen;
+        config.bootstrap = hub.iter().map(|address| address.parse().unwrap()).collect();
+        let stop = CancellationToken::new();
+        let (p2p, mut inbound) = sublet_p2p::spawn(config, stop.clone()).await.unwrap();
+        tokio::spawn(async move { while inbound.recv().await.is_some() {} });
+        Self { p2p, launch, record, key: SecretKey::generate(&mut rand::rng()), _stop: stop.drop_guard() }
     }
 
     pub(super) async fn ask(&self, holder: usize, request: &peer::Request) -> peer::Answer {
@@ -88,7 +88,15 @@ impl Thief {
             panic!("no challenge");
         };
         let (lease, manifest, share_key) = (Digest::default(), Digest::default(), self.key.public());
-        let claims = Claims { nonce, lease, manifest, share_key, disk: DiskState::Locked, host_key: None };
+        let claims = Claims {
+            nonce,
+            lease,
+            manifest,
+            share_key,
+            disk: DiskState::Locked,
+            host_key: None,
+            started: None,
+        };
         let measurement = self.launch.images.emulated.unwrap().with_vcpus(1).unwrap();
         let report =
             emulated::Platform::new(measurement, launched.digest()).report(&claims.report_data()).unwrap();

@@ -1,25 +1,52 @@
-//! Whether hosts will find the images of a document, before it goes on chain.
+//! Whether hosts will find the images and artifacts of a document, before it goes on chain.
 
 use std::time::Duration;
 
 use reqwest::{Client, header::RANGE};
 use sublet_adapter_hypervisor::images::BUILDABLE;
-use sublet_infra::{Specification, specification::Artifact};
+use sublet_engine::services::confidential::SealScope;
+use sublet_infra::{
+    Specification,
+    specification::{Artifact, EncryptedArtifact},
+};
 use sublet_market::manifest::image_id;
 
-use crate::ask::despite;
+use crate::{ask::despite, errors::Refused};
 
 const ANSWERS_WITHIN: Duration = Duration::from_secs(10);
 
-/// Warns of each image that hosts may not get, and asks. Content of IPFS is not checked: each host has its own gateway.
-pub(super) async fn check(specification: &Specification, yes: bool) -> anyhow::Result<()> {
+/// Warns of each image and artifact that hosts may not get, and asks. Content of IPFS is not checked: each host has its own gateway.
+pub(super) async fn check(specification: &Specification, scope: SealScope, yes: bool) -> anyhow::Result<()> {
+    let mut warnings = unsealed(specification, scope)?;
     let client = Client::builder().timeout(ANSWERS_WITHIN).build()?;
-    let artifacts = specification.artifacts();
+    let mut artifacts = specification.artifacts();
+    for (name, tee) in specification.tee_workers() {
+        for EncryptedArtifact { file: uri, sha256 } in
+            tee.artifacts.into_values().filter(|one| one.sha256.is_some())
+        {
+            artifacts.push(Artifact { name: name.clone(), kind: "artifact".to_owned(), uri, sha256 });
+        }
+    }
     let doubts = futures::future::join_all(artifacts.iter().map(|artifact| doubt(&client, artifact))).await;
-    despite(&doubts.into_iter().flatten().collect::<Vec<_>>(), yes)
+    warnings.extend(doubts.into_iter().flatten());
+    despite(&warnings, yes)
 }
 
-async fn doubt(client: &Client, Artifact { name, uri, .. }: &Artifact) -> Option<String> {
+/// A warning for each confidential group without a seal, which can only follow `create`. A seal that does not fit is refused.
+pub(super) fn unsealed(specification: &Specification, scope: SealScope) -> Result<Vec<String>, Refused> {
+    let (tees, mut warnings) = (specification.tee_workers(), Vec::new());
+    for (group, sealing) in specification.groups.iter().zip(scope.read(specification)) {
+        let Err(why) = sealing else { continue };
+        let text = why.about(&group.name);
+        if tees.get(&group.artifact.name).is_some_and(|tee| tee.seal.is_some()) {
+            return Err(Refused(text));
+        }
+        warnings.push(text);
+    }
+    Ok(warnings)
+}
+
+async fn doubt(client: &Client, Artifact { name, kind, uri, .. }: &Artifact) -> Option<String> {
     let why = if uri.starts_with("http://") || uri.starts_with("https://") {
         // Not HEAD, which signed addresses of object stores refuse.
         let answer = client.get(uri).header(RANGE, "bytes=0-0").send().await;
@@ -33,5 +60,5 @@ async fn doubt(client: &Client, Artifact { name, uri, .. }: &Artifact) -> Option
             BUILDABLE.join(" nor ")
         )
     };
-    Some(format!("the image {uri:?} of {name} {why}"))
+    Some(format!("the {kind} {uri:?} of {name} {why}"))
 }

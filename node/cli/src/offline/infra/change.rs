@@ -10,6 +10,7 @@ use sublet_api::infra::Choice as Said;
 use sublet_chain::{Application, Chain, InfraOrder, InfraPart, Proposal, settings_of, specify};
 use sublet_contracts::{Application as Contract, Infra, infra::factory};
 use sublet_daemon::applications::{carry_out, shown_id, state_of, vote};
+use sublet_engine::services::confidential::SealScope;
 use sublet_infra::Specification;
 
 use super::{
@@ -104,8 +105,8 @@ impl Create {
         if self.rent.is_wanted() {
             return self.rent.run(context, &specification).await;
         }
-        artifacts::check(&specification, self.rent.yes).await?;
         let (_, chain) = context.reader().await?;
+        artifacts::check(&specification, SealScope(chain.domain(), Address::ZERO), self.rent.yes).await?;
         check_name(&chain, &specification.name, self.rent.yes).await?;
         let set = settings_of(&specification.terms, &chain.deployment().unit(), self.draw_blocks);
         // The factory's ABI has a type of its own for the same.
@@ -179,7 +180,8 @@ async fn compare(
 
 pub(super) async fn plan(context: &Context, text: &str, file: &Path) -> anyhow::Result<()> {
     let new = read(file)?;
-    let (_, application) = find(context, text).await?;
+    let (chain, application) = find(context, text).await?;
+    despite(&artifacts::unsealed(&new, SealScope(chain.domain(), application.address))?, true)?;
     let (version, old, changes) = compare(&application, &new).await?;
     let manager = manager(&application, Module::Topology).await?;
     let by_vote = manager == application.ask(Contract::timelockCall {}).await?;
@@ -226,16 +228,16 @@ fn stay(manager: Address) {
 }
 
 impl Change {
-    /// The document, with its images checked.
-    async fn checked(&self) -> anyhow::Result<Specification> {
+    /// The document, with its images and seals checked, and the application.
+    async fn checked(&self, context: &Context) -> anyhow::Result<(Specification, (Chain, Application))> {
         let new = read(&self.file)?;
-        artifacts::check(&new, self.yes).await?;
-        Ok(new)
+        let (chain, application) = self.managed.find(context).await?;
+        artifacts::check(&new, SealScope(chain.domain(), application.address), self.yes).await?;
+        Ok((new, (chain, application)))
     }
 
     pub(super) async fn import(self, context: &Context) -> anyhow::Result<()> {
-        let new = self.checked().await?;
-        let (chain, application) = self.managed.find(context).await?;
+        let (new, (chain, application)) = self.checked(context).await?;
         let (version, old, changes) = compare(&application, &new).await?;
         if changes.is_empty() {
             return said(context, &application, &[], "nothing has changed");
@@ -262,8 +264,7 @@ impl Change {
     }
 
     pub(super) async fn propose(self, context: &Context) -> anyhow::Result<()> {
-        let new = self.checked().await?;
-        let (chain, application) = self.managed.find(context).await?;
+        let (new, (chain, application)) = self.checked(context).await?;
         let (version, old, changes) = compare(&application, &new).await?;
         if changes.is_empty() {
             return Err(
@@ -286,9 +287,9 @@ impl Change {
     }
 
     pub(super) async fn publish(self, context: &Context) -> anyhow::Result<()> {
-        let new = self.checked().await?;
+        let (new, found) = self.checked(context).await?;
         let call = Contract::publishCall { artifacts_: specify(&new, 0, "").artifacts_ };
-        self.managed.decide(context, &self.managed.find(context).await?, Module::Artifacts, call).await
+        self.managed.decide(context, &found, Module::Artifacts, call).await
     }
 
     pub(super) async fn configure(self, context: &Context) -> anyhow::Result<()> {

@@ -3,8 +3,10 @@
 mod artifacts;
 mod change;
 mod host;
+mod keys;
 mod manage;
 mod rent;
+mod seal;
 mod security;
 mod show;
 
@@ -71,6 +73,16 @@ pub(crate) enum InfraCommand {
     ///
     /// Compares them with what this node computes itself.
     Verify {
+        /// The application's address or name.
+        application: String,
+    },
+    /// Prepare a specification's confidential workers for an application.
+    ///
+    /// Measures their images, encrypts their artifacts and splits the key among key holders. Writes the encrypted files, and the
+    /// specification to import. It needs a running node, and sends no transaction.
+    Seal(seal::Seal),
+    /// Show who holds the keys of confidential workers, and the recorded releases.
+    Keys {
         /// The application's address or name.
         application: String,
     },
@@ -153,6 +165,8 @@ impl InfraCommand {
             Self::Status { application: None } => show::list(context).await,
             Self::Status { application: Some(application) } => show::status(context, &application).await,
             Self::Verify { application } => show::verify(context, &application).await,
+            Self::Seal(command) => command.run(context).await,
+            Self::Keys { application } => keys::show(context, &application).await,
             Self::Join(command) => command.run(context).await,
             Self::Leave(target) => target.call(context, Contract::resignCall {}).await,
             Self::Withdraw(target) => target.withdraw(context).await,

@@ -62,7 +62,11 @@ pub(super) async fn list(context: &Context) -> anyhow::Result<()> {
 pub(super) async fn status(context: &Context, text: &str) -> anyhow::Result<()> {
     let (chain, application) = find(context, text).await?;
     let status = applications::status(&chain, &application).await?;
-    context.output.print(&status, told)?;
+    let groups = applications::confidential_groups(&chain, &application).await?;
+    let confidential = groups.iter().map(super::keys::summary);
+    context
+        .output
+        .print(&status, |status| confidential.fold(told(status), |text, line| format!("{text}\n\n{line}")))?;
     let epoch = application.ask(Contract::epochCall {}).await?;
     if epoch.drawBlock > 0 && application.version == Version::Second {
         let awaited = match application.is_drawn(&epoch).await? {

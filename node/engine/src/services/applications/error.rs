@@ -20,6 +20,11 @@ pub(crate) enum ApplicationError {
          infra leave`"
     )]
     HostLacks { worker: String, lacks: String },
+    #[error(
+        "the worker {worker} is confidential: install the image that its document measures and set \
+         provider.hypervisor.confidential, or leave with `sublet infra leave`"
+    )]
+    NoTee { worker: String },
     #[error("the worker {worker} does not fit: raise orchestrator.capacity, or take fewer slots")]
     NoRoom { worker: String },
     #[error("the worker {worker} has gone just now")]
@@ -37,7 +42,9 @@ impl ServiceError for ApplicationError {
             | Self::NoRoom { .. }
             | Self::WorkerGone { .. }
             | Self::BlockReplaced => Kind::Unavailable,
-            Self::UnknownGroup | Self::NoIpfsGateway { .. } | Self::HostLacks { .. } => Kind::Invalid,
+            Self::UnknownGroup | Self::NoIpfsGateway { .. } | Self::HostLacks { .. } | Self::NoTee { .. } => {
+                Kind::Invalid
+            }
         }
     }
 }

@@ -66,6 +66,7 @@ pub(super) struct Own {
     pub(super) tests: Vec<Probe>,
     pub(super) epoch_seconds: u32,
     pub(super) version: Version,
+    pub(super) is_confidential: bool,
 }
 
 impl Own {

@@ -2,13 +2,14 @@
 //! and what validators have said of all.
 
 use std::{
-    collections::{BTreeSet, HashMap},
+    collections::{BTreeMap, BTreeSet, HashMap},
     sync::Arc,
 };
 
 use alloy_primitives::{Address, B256};
 use parking_lot::{Mutex, MutexGuard};
 use sublet_adapter::Connection;
+use sublet_attestation::agent;
 use sublet_chain::{Version, WorkerPlace};
 use sublet_infra::specification::Probe;
 use sublet_market::{
@@ -25,9 +26,13 @@ use tokio::{
 use super::{
     inside::{Inside, Own, slot_at},
     probe,
-    unfit::Unfit,
+    unfit::{Stall, Unfit},
 };
-use crate::{Core, services::uptime::Judged, streams::tell};
+use crate::{
+    Core,
+    services::{confidential::WorkerReports, uptime::Judged},
+    streams::tell,
+};
 
 /// Peers that may be connected to workers at a time without showing that they are drawn.
 const MOST_VISITORS: usize = 64;
@@ -53,6 +58,9 @@ pub(crate) struct Workers {
     known: Mutex<Known>,
     visitors: Arc<Semaphore>,
     unfit: Mutex<Option<Unfit>>,
+    /// By machine.
+    stalls: Mutex<BTreeMap<B256, Stall>>,
+    unsealed: Mutex<Option<String>>,
     notices: Mutex<Vec<String>>,
 }
 
@@ -89,6 +97,8 @@ enum Target {
     Port(u16, Vec<Vec<u8>>),
     /// What this node asks the worker, which has this id.
     Inside(B256),
+    /// A confidential worker's report.
+    Report,
 }
 
 impl Default for Workers {
@@ -96,6 +106,8 @@ impl Default for Workers {
         Self {
             known: Mutex::default(),
             unfit: Mutex::default(),
+            stalls: Mutex::default(),
+            unsealed: Mutex::default(),
             notices: Mutex::default(),
             visitors: Arc::new(Semaphore::new(MOST_VISITORS)),
         }
@@ -105,6 +117,14 @@ impl Default for Workers {
 impl Workers {
     pub(super) fn unfit(&self) -> MutexGuard<'_, Option<Unfit>> {
         self.unfit.lock()
+    }
+
+    pub(super) fn stalls(&self) -> MutexGuard<'_, BTreeMap<B256, Stall>> {
+        self.stalls.lock()
+    }
+
+    pub(super) fn unsealed(&self) -> MutexGuard<'_, Option<String>> {
+        self.unsealed.lock()
     }
 
     pub(super) fn notices(&self) -> MutexGuard<'_, Vec<String>> {
@@ -129,6 +149,7 @@ impl Workers {
         let own = known.own.get(&request.lease)?.clone();
         let tests = own.tests.iter();
         let (to, is_tested) = match request.target {
+            TunnelTarget::Port(agent::PORT) if own.is_confidential => (Target::Report, true),
             TunnelTarget::Port(port) => {
                 let here = tests.filter(|test| test.port() == Some(port));
                 let questions: Vec<_> = here.map(Probe::question).collect();
@@ -184,13 +205,23 @@ impl Workers {
 
 impl Visit {
     /// Says whether the worker's port is open, and carries the visitor there; or asks the worker for him.
-    pub(crate) async fn answer(self, core: &Core, mut stream: impl AsyncRead + AsyncWrite + Unpin) {
+    pub(crate) async fn answer(
+        self,
+        core: &Core,
+        reports: &WorkerReports,
+        mut stream: impl AsyncRead + AsyncWrite + Unpin,
+    ) {
         match self.to {
             Target::Port(port, questions) => {
                 let connected = self.inside.adapter().connect(self.own.machine, port).await;
                 let connected: Result<Connection, _> = connected.map_err(|_| TunnelRefusal::NoAnswer);
                 if let Some(machine) = tell(&mut stream, connected).await {
                     probe::visit(stream, machine, &questions).await;
+                }
+            }
+            Target::Report => {
+                if tell(&mut stream, Ok(())).await.is_some() {
+                    reports.show(&**self.inside.adapter(), self.own.machine, stream).await;
                 }
             }
             Target::Inside(worker) => {
@@ -225,6 +256,7 @@ mod tests {
             tests: tests.iter().map(|test| test.parse().unwrap()).collect(),
             epoch_seconds: 3_600,
             version: Version::Second,
+            is_confidential: false,
         };
         let reaches = |lease, target| workers.visit(&TunnelRequest { lease, target }, None).is_some();
         workers.set(&inside, [(worker, own(&["command true"]))].into(), [(worker, place)].into());

@@ -46,7 +46,10 @@ use self::{
     inside::{Inside, Own},
     plan::Plan,
 };
-use super::uptime::UptimeService;
+use super::{
+    confidential::{SealScope, WorkerHost},
+    uptime::UptimeService,
+};
 use crate::{Core, EngineError, error::LocalError, services::applications::error::ApplicationError};
 
 pub(crate) use self::known::Workers;
@@ -78,6 +81,7 @@ pub struct Orchestrator {
     core: Arc<Core>,
     uptime: Arc<UptimeService>,
     workers: Arc<Workers>,
+    confidential: Arc<WorkerHost>,
     adapter: Arc<dyn Backend>,
     settings: OrchestratorSettings,
     home: Home,
@@ -120,6 +124,7 @@ impl Orchestrator {
             core: Arc::clone(&service.uptime.core),
             uptime: Arc::clone(&service.uptime),
             workers: Arc::clone(&service.workers),
+            confidential: Arc::clone(&service.confidential),
             adapter,
             settings,
             home,
@@ -176,6 +181,7 @@ impl Orchestrator {
         };
         let machines = if problem.is_none() { self.adapter.list().await? } else { Vec::new() };
         self.look_at(&plan, &machines).await;
+        self.review_stalls(&application, &epoch, &plan).await?;
         let judged = self.judge(application.version, epoch.round).await;
         let (is_drawn, has_findings) =
             (application.is_drawn(&epoch).await?, !self.ready_findings().is_empty());
@@ -250,10 +256,12 @@ impl Orchestrator {
         let context = plan::Context {
             settings: &self.settings,
             specification: &specification,
+            sealings: &SealScope(self.core.chain.domain(), application.address).read(&specification),
             artifacts: &artifacts,
             key: key.trim(),
         };
-        let seats = own.map(|worker| context.seat(&worker)).collect::<Result<_, _>>()?;
+        let seats = own.filter_map(|worker| context.seat(&worker).transpose()).collect::<Result<_, _>>()?;
+        *self.workers.unsealed() = context.unsealed();
         let plan = Arc::new(Plan { seats, hosts, ..made });
         let doors = plan.seats.iter().map(|seat| {
             let place =
@@ -264,6 +272,7 @@ impl Orchestrator {
                 tests,
                 epoch_seconds: settings.epochSeconds,
                 version: application.version,
+                is_confidential: seat.sealed.is_some(),
             };
             (application.worker_id(&place), own)
         });
@@ -282,6 +291,9 @@ impl Orchestrator {
     async fn look_at(&self, plan: &Plan, machines: &[Instance]) {
         let tried = plan.seats.iter().map(|seat| async move {
             if !machines.iter().any(|machine| machine.lease == seat.id && machine.is_running()) {
+                return None;
+            }
+            if seat.sealed.is_some() && !self.confidential.is_started(&*self.adapter, seat.id).await {
                 return None;
             }
             for test in &seat.tests {

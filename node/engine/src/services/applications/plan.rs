@@ -1,19 +1,26 @@
 //! Which workers are this node's in an epoch, and the machine of each.
 
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, sync::Arc};
 
 use alloy_primitives::{B256, keccak256};
 use sublet_adapter::LeaseOrder;
+use sublet_attestation::Launch;
 use sublet_contracts::IApplication;
 use sublet_infra::{
     Specification,
     allot::Worker,
     specification::{Artifact, Probe, WorkerGroup},
 };
-use sublet_market::Manifest;
+use sublet_market::{Manifest, manifest::MachineFile};
 
 use super::OrchestratorSettings;
-use crate::{EngineError, services::applications::error::ApplicationError};
+use crate::{
+    EngineError,
+    services::{
+        applications::error::ApplicationError,
+        confidential::{SealedWorker, Sealing},
+    },
+};
 
 /// The workers of an epoch that fall to this node.
 #[derive(Debug)]
@@ -40,6 +47,8 @@ pub(super) struct Seat {
     pub(super) probes: Vec<Probe>,
     /// What it runs, as hosts report it.
     pub(super) measurement: B256,
+    /// For a confidential worker.
+    pub(super) sealed: Option<Arc<SealedWorker>>,
 }
 
 impl Plan {
@@ -68,6 +77,8 @@ impl Plan {
 pub(super) struct Context<'a> {
     pub(super) settings: &'a OrchestratorSettings,
     pub(super) specification: &'a Specification,
+    /// For each of its groups.
+    pub(super) sealings: &'a [Sealing],
     /// The images that are in force: a release may have changed them since the specification.
     pub(super) artifacts: &'a [Artifact],
     /// Who logs in: this node's home.
@@ -75,17 +86,21 @@ pub(super) struct Context<'a> {
 }
 
 impl Context<'_> {
-    pub(super) fn seat(&self, worker: &Worker) -> Result<Seat, EngineError> {
+    /// `None` for a worker that no host can run. Validators leave it out too.
+    pub(super) fn seat(&self, worker: &Worker) -> Result<Option<Seat>, EngineError> {
         let group = self.specification.groups.get(usize::from(worker.group));
         let group = group.ok_or(ApplicationError::UnknownGroup)?;
-        let image = self.image(group)?;
+        let sealing = self.sealings.get(usize::from(worker.group)).ok_or(ApplicationError::UnknownGroup)?;
+        let Ok(sealed) = sealing.clone() else { return Ok(None) };
+        // A seal pins its image, whatever is released later.
+        let image = if sealed.is_some() { group.artifact.uri.clone() } else { self.image(group)? };
         let machine = &group.machine;
         let name = group.host_name(worker.instance, worker.worker);
         let place = format!("{} {name} {} {image}", self.settings.application, machine.revision());
-        let id = keccak256(place);
+        let id = sealed.as_ref().map_or_else(|| keccak256(place), |sealed| sealed.machine_id(&name));
         let keys = std::iter::once(self.key.to_owned()).chain(machine.ssh_keys.iter().cloned());
         let plain = |text: &sublet_infra::Text| text.plain().unwrap_or_default();
-        let manifest = Manifest {
+        let mut manifest = Manifest {
             // Orders for a machine that is there must be equal, also after a restart.
             salt: id,
             image: image.clone(),
@@ -97,6 +112,19 @@ impl Context<'_> {
             udp_ports: machine.udp_ports.clone(),
             ..Manifest::default()
         };
+        let mut measurement = keccak256(image);
+        if let Some(launch) = sealed.as_ref().map(|sealed| &sealed.seal.launch) {
+            // Its agent takes these itself, and lets no host in.
+            (manifest.user_data, manifest.env) = Default::default();
+            if launch.has_logins() {
+                manifest.ssh_authorized_keys.clone_from(&machine.ssh_keys);
+            }
+            manifest.files.insert(
+                Launch::PATH.to_owned(),
+                MachineFile { content: launch.to_bytes().into(), mode: 0o644 },
+            );
+            measurement = launch.digest().0.into();
+        }
         let order = LeaseOrder {
             lease: id,
             unit: machine.unit,
@@ -106,9 +134,14 @@ impl Context<'_> {
             provider: worker.host,
             traits: machine.traits.clone(),
         };
-        let measurement = keccak256(image);
         let (tests, probes) = (group.tests.clone(), group.probes());
-        Ok(Seat { id, number: worker.seat, name, order, tests, probes, measurement })
+        Ok(Some(Seat { id, number: worker.seat, name, order, tests, probes, measurement, sealed }))
+    }
+
+    /// Why the first such group cannot run.
+    pub(super) fn unsealed(&self) -> Option<String> {
+        let mut groups = self.specification.groups.iter().zip(self.sealings);
+        groups.find_map(|(group, sealing)| Some(sealing.as_ref().err()?.about(&group.name)))
     }
 
     fn image(&self, group: &WorkerGroup) -> Result<String, EngineError> {

@@ -7,13 +7,17 @@ use sublet_adapter::{ErrorKind, backend::offer_traits};
 use sublet_base::failpoint;
 use sublet_chain::Application;
 use sublet_contracts::{Application as Contract, IApplication};
+use sublet_infra::confidential::SEV_SNP;
 
 use super::{
     Orchestrator,
     decide::Step,
     plan::{Plan, Seat},
 };
-use crate::{EngineError, services::applications::error::ApplicationError};
+use crate::{
+    EngineError,
+    services::{applications::error::ApplicationError, confidential::Assigned},
+};
 
 /// Every host may close and open epochs: they take turns, so that one does it and the others see that it is done.
 const TURN: Duration = Duration::from_millis(400);
@@ -32,7 +36,7 @@ impl Orchestrator {
         match step {
             Step::Run(id) => match plan.seats.iter().find(|seat| seat.id == id) {
                 Some(seat) => {
-                    let done = self.provision(seat).await;
+                    let done = Box::pin(self.run_worker(application, epoch.number, seat)).await;
                     if let Err(error) = &done {
                         self.note_unfit(application, epoch, error).await?;
                     }
@@ -75,11 +79,26 @@ impl Orchestrator {
         }
     }
 
+    async fn run_worker(
+        &self,
+        application: &Application,
+        epoch: u32,
+        seat: &Seat,
+    ) -> Result<(), EngineError> {
+        self.provision(seat).await?;
+        let Some(sealed) = &seat.sealed else { return Ok(()) };
+        let ipfs_gateway = self.settings.ipfs_gateway.as_deref();
+        let worker =
+            Assigned { application, epoch, seat: seat.number, machine: seat.id, sealed, ipfs_gateway };
+        self.waiting_for(seat, Box::pin(self.confidential.start(&*self.adapter, &worker))).await
+    }
+
     async fn provision(&self, seat: &Seat) -> Result<(), EngineError> {
         let mut has = offer_traits(self.adapter.as_ref(), None);
+        if seat.sealed.is_some() && !has.iter().any(|one| one == SEV_SNP) {
+            return Err(ApplicationError::NoTee { worker: seat.name.clone() }.into());
+        }
         has.extend(self.settings.traits.iter().map(ToOwned::to_owned));
-        // Nobody verifies the reports of workers, so no host has such a trait for them.
-        has.retain(|one| one.split('=').next() != Some(sublet_infra::confidential::TEE));
         if let Some(lacks) = seat.order.traits.iter().find(|one| !has.iter().any(|own| own == one)) {
             return Err(
                 ApplicationError::HostLacks { worker: seat.name.clone(), lacks: lacks.to_owned() }.into()

@@ -5,11 +5,33 @@ use sublet_adapter::ErrorKind;
 use sublet_chain::Application;
 use sublet_contracts::{Application as Contract, IApplication, Treasury};
 
-use super::{Applications, Orchestrator};
+use super::{
+    Applications, Orchestrator,
+    plan::{Plan, Seat},
+};
 use crate::{EngineError, error::Kind};
 
 /// A host's last report puts it into this round and the next, so it can still be missed twice.
 const ROUNDS_LEFT: u32 = 2;
+/// Those two, and enough more that a later miss does not count together with them.
+const PAUSE_ROUNDS: u32 = ROUNDS_LEFT + 3;
+
+/// A confidential worker that waits for others: its key holders, or the server of its artifacts.
+#[derive(Debug, Clone)]
+pub(super) struct Stall {
+    /// Chain time.
+    since: u64,
+    worker: String,
+    /// Of the last attempt.
+    error: Option<String>,
+}
+
+impl Stall {
+    fn why(&self) -> String {
+        let error = self.error.as_deref().unwrap_or("its keys or artifacts are slow to arrive");
+        format!("the worker {} has not started: {error}", self.worker)
+    }
+}
 
 /// What this node cannot run. It holds until the document or its images change, or the node starts again.
 #[derive(Debug, Clone)]
@@ -18,6 +40,8 @@ pub(super) struct Unfit {
     release: u32,
     why: String,
     must_resign: bool,
+    /// After a [`Stall`], it also ends in this round, or when the workers are up.
+    until_round: Option<u32>,
 }
 
 /// Whether the misses that can still come would burn a stake.
@@ -44,7 +68,59 @@ impl Orchestrator {
         epoch: &IApplication::Epoch,
         error: &EngineError,
     ) -> Result<(), EngineError> {
-        if !is_lasting(error) || self.workers.unfit().is_some() {
+        if !is_lasting(error) {
+            return Ok(());
+        }
+        self.stay_out(application, epoch, error.to_string(), None).await
+    }
+
+    /// Counts a confidential worker as stalled until a `start` succeeds, or fails for good.
+    pub(super) async fn waiting_for(
+        &self,
+        seat: &Seat,
+        start: impl Future<Output = Result<(), EngineError>>,
+    ) -> Result<(), EngineError> {
+        let stall = Stall { since: self.core.now(), worker: seat.name.clone(), error: None };
+        let stall = self.workers.stalls().entry(seat.id).or_insert(stall).clone();
+        let started = start.await;
+        match &started {
+            Err(error) if !is_lasting(error) => {
+                self.workers.stalls().insert(seat.id, Stall { error: Some(error.to_string()), ..stall })
+            }
+            _ => self.workers.stalls().remove(&seat.id),
+        };
+        started
+    }
+
+    /// Pauses this host once a worker has waited for a quarter of an epoch, before validators miss it. Its stake must not pay for
+    /// others' outages.
+    pub(super) async fn review_stalls(
+        &self,
+        application: &Application,
+        epoch: &IApplication::Epoch,
+        plan: &Plan,
+    ) -> Result<(), EngineError> {
+        let down = &plan.ids() - &self.lock().up;
+        let has_recovered = down.is_empty() && !plan.seats.is_empty();
+        self.workers
+            .unfit()
+            .take_if(|unfit| unfit.until_round.is_some_and(|round| has_recovered || epoch.round >= round));
+        self.workers.stalls().retain(|machine, _| down.contains(machine));
+        let is_long = |stall: &&Stall| self.core.now().saturating_sub(stall.since) >= plan.epoch_seconds / 4;
+        let Some(why) = self.workers.stalls().values().find(is_long).map(Stall::why) else {
+            return Ok(());
+        };
+        self.stay_out(application, epoch, why, Some(epoch.round.saturating_add(PAUSE_ROUNDS))).await
+    }
+
+    async fn stay_out(
+        &self,
+        application: &Application,
+        epoch: &IApplication::Epoch,
+        why: String,
+        until_round: Option<u32>,
+    ) -> Result<(), EngineError> {
+        if self.workers.unfit().is_some() {
             return Ok(());
         }
         let (release, _) = application.artifacts().await?;
@@ -52,7 +128,7 @@ impl Orchestrator {
         let own = Treasury::accountCall { application: application.address, host: self.core.chain.address() };
         let must_resign = is_at_risk(application.ask_treasury(own).await?.misses, settings.mostMisses);
         *self.workers.unfit() =
-            Some(Unfit { version: epoch.version, release, why: error.to_string(), must_resign });
+            Some(Unfit { version: epoch.version, release, why, must_resign, until_round });
         Ok(())
     }
 
@@ -68,12 +144,21 @@ impl Orchestrator {
 }
 
 impl Applications {
+    /// Why a confidential worker of this node waits.
+    #[must_use]
+    pub fn stalled_worker(&self) -> Option<String> {
+        let failed = self.workers.stalls().values().find(|stall| stall.error.is_some()).map(Stall::why);
+        failed.or_else(|| self.workers.unsealed().clone())
+    }
+
     /// Why this node does not run the workers of its application, for its owner.
     #[must_use]
     pub fn unfit_host(&self) -> Option<String> {
-        let Unfit { version, why, must_resign, .. } = self.workers.unfit().clone()?;
+        let Unfit { version, why, must_resign, until_round, .. } = self.workers.unfit().clone()?;
         let outcome = if must_resign {
             "resigns, as more misses would burn its stake"
+        } else if until_round.is_some() {
+            "takes no slots for a few epochs, to keep its stake"
         } else {
             "takes no more slots, to keep its stake"
         };

@@ -10,13 +10,18 @@ use sublet_p2p::TunnelStream;
 use super::known::{Visit, Workers};
 use crate::{
     provider::hooks::{ProviderHook, Shown},
-    services::uptime::UptimeService,
+    services::{
+        confidential::{Confidential, WorkerHost, WorkerReports},
+        uptime::UptimeService,
+    },
 };
 
 /// The applications service. On a host, an [`Orchestrator`](super::Orchestrator) keeps its workers.
 pub struct Applications {
     pub(crate) uptime: Arc<UptimeService>,
     pub(crate) workers: Arc<Workers>,
+    pub(super) confidential: Arc<WorkerHost>,
+    pub(super) reports: Arc<WorkerReports>,
 }
 
 #[async_trait]
@@ -29,12 +34,21 @@ impl ProviderHook for Applications {
         stream: TunnelStream,
     ) -> Option<TunnelStream> {
         let Some(visit) = self.visit_to_worker(node, request, shown).await else { return Some(stream) };
-        visit.answer(&self.uptime.core, stream).await;
+        visit.answer(&self.uptime.core, &self.reports, stream).await;
         None
     }
 }
 
 impl Applications {
+    pub(crate) fn new(
+        uptime: &Arc<UptimeService>,
+        workers: Arc<Workers>,
+        confidential: &Confidential,
+    ) -> Arc<Self> {
+        let (reports, confidential) = (Arc::clone(&confidential.reports), Arc::clone(&confidential.workers));
+        Arc::new(Self { uptime: Arc::clone(uptime), workers, confidential, reports })
+    }
+
     /// The way to a worker of an application, if the request names one: anybody may try it while there is room, and a validator
     /// of its committee always.
     async fn visit_to_worker(&self, node: B256, request: &TunnelRequest, shown: &Shown) -> Option<Visit> {

@@ -14,6 +14,7 @@ use std::{
 
 use alloy_primitives::{Address, B256, U256, keccak256};
 use parking_lot::{Mutex, MutexGuard};
+use sublet_attestation::agent;
 use sublet_chain::{Application, Version, WorkerPlace};
 use sublet_contracts::{Application as Contract, IApplication::HostView};
 use sublet_infra::specification::Probe;
@@ -26,12 +27,15 @@ use super::{
     inside::{self, SLOT_SECONDS, slot_at},
     known::terms,
     probe::passes,
+    visits::Applications,
 };
 use crate::{
     Core, EngineError,
     buyer::Buyer,
+    random,
     services::{
         applications::error::ApplicationError,
+        confidential::{SealScope, SealedWorker, WorkerReports},
         uptime::{UptimeService, committee_of, epoch_of},
     },
 };
@@ -53,6 +57,7 @@ const WORK_SPREAD: u32 = 3;
 pub struct WorkerWatch {
     core: Arc<Core>,
     uptime: Arc<UptimeService>,
+    reports: Arc<WorkerReports>,
     buyer: Arc<Buyer>,
     jobs: Arc<Jobs>,
     /// The last slot in which each worker was looked at.
@@ -78,6 +83,8 @@ struct Worker {
     id: B256,
     place: WorkerPlace,
     tests: Arc<[Probe]>,
+    /// What a confidential worker's report must show, and its machine's id.
+    sealed: Option<(Arc<SealedWorker>, B256)>,
 }
 
 /// When and where a worker is tried.
@@ -114,10 +121,11 @@ impl Watched {
 impl WorkerWatch {
     /// An engine; nothing happens before [`WorkerWatch::run`].
     #[must_use]
-    pub fn new(uptime: Arc<UptimeService>, buyer: Arc<Buyer>, stop: CancellationToken) -> Arc<Self> {
+    pub fn new(service: &Applications, buyer: Arc<Buyer>, stop: CancellationToken) -> Arc<Self> {
         Arc::new(Self {
-            core: Arc::clone(&uptime.core),
-            uptime,
+            core: Arc::clone(&service.uptime.core),
+            uptime: Arc::clone(&service.uptime),
+            reports: Arc::clone(&service.reports),
             buyer,
             jobs: Jobs::new(stop),
             looked: Mutex::default(),
@@ -186,7 +194,8 @@ impl WorkerWatch {
             None => {
                 let settings = application.ask(Contract::settingsCall {}).await?;
                 Watched {
-                    workers: workers(&application, &epoch).await?,
+                    workers: workers(&application, SealScope(self.core.chain.domain(), address), &epoch)
+                        .await?,
                     application,
                     epoch: epoch.number,
                     started_at: epoch.startedAt,
@@ -330,6 +339,17 @@ impl WorkerWatch {
         slot: u64,
         secret: B256,
     ) -> Result<Option<String>, EngineError> {
+        if let Some((sealed, machine)) = &worker.sealed {
+            let stream = match self.buyer.open_worker(node, worker.id, TunnelTarget::Port(agent::PORT)).await
+            {
+                Ok(stream) => stream,
+                Err(error) => return Ok(Some(format!("its report: {error}"))),
+            };
+            let nonce = random::<32>()?.into();
+            if let Err(error) = self.reports.check(stream, (sealed, *machine), nonce, self.core.now()).await {
+                return Ok(Some(format!("its report: {error}")));
+            }
+        }
         for (number, test) in worker.tests.iter().enumerate() {
             let target = test.port().map_or(TunnelTarget::Trial, TunnelTarget::Port);
             let mut stream = match self.buyer.open_worker(node, worker.id, target).await {
@@ -359,18 +379,26 @@ fn in_turn(applications: &[Address], next: &mut usize) -> Vec<Address> {
     turn
 }
 
-/// The workers of an epoch, with what is tried of each.
+/// The workers of an epoch, with what is tried of each. Those that no host can run are left out: they earn nothing, and cost no
+/// stake.
 async fn workers(
     application: &Application,
+    scope: SealScope,
     epoch: &sublet_contracts::IApplication::Epoch,
 ) -> Result<Vec<Worker>, EngineError> {
     let Some(specification) = application.specification(epoch.version).await? else { return Ok(Vec::new()) };
     let tests: Vec<Arc<[Probe]>> = specification.groups.iter().map(|group| group.probes().into()).collect();
-    let dealt = application.allotment(epoch).await?;
+    let (sealings, dealt) = (scope.read(&specification), application.allotment(epoch).await?);
     let worker = |one: &sublet_infra::allot::Worker| {
         let place = WorkerPlace { host: one.host, seat: one.seat, round: epoch.round };
-        let tests = Arc::clone(tests.get(usize::from(one.group))?);
-        Some(Worker { id: application.worker_id(&place), place, tests })
+        let group = usize::from(one.group);
+        let (tests, name) = (
+            Arc::clone(tests.get(group)?),
+            specification.groups.get(group)?.host_name(one.instance, one.worker),
+        );
+        let sealed =
+            sealings.get(group)?.as_ref().ok()?.as_ref().map(|it| (Arc::clone(it), it.machine_id(&name)));
+        Some(Worker { id: application.worker_id(&place), place, tests, sealed })
     };
     Ok(dealt.iter().filter_map(worker).collect())
 }

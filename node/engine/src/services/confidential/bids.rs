@@ -2,13 +2,22 @@
 
 use alloy_primitives::B256;
 use async_trait::async_trait;
-use sublet_attestation::{Launch, Tee, peer};
+use sublet_attestation::{Launch, Quorum, Tee, peer};
 use sublet_base::ssh::may_log_in;
-use sublet_infra::confidential::TEE;
-use sublet_market::{Access, DeclineCode, Quote, Rule, Traits, manifest::split_image};
-use sublet_store::{DeclineReason, Purchase};
+use sublet_infra::confidential::{KeyHolders, TEE};
+use sublet_market::{
+    Access, DeclineCode, Quote, Rule, Traits,
+    manifest::{check_image, split_image},
+    sla::SlaTerms,
+};
+use sublet_store::{ChainLease, DeclineReason, Purchase};
 
-use super::{ConfidentialError, Tenant, launch_of, wire::ask_peer};
+use super::{
+    ConfidentialError, Tenant, launch_of,
+    recovery::{marked, recover},
+    snapshots,
+    wire::ask_peer,
+};
 use crate::{
     EngineError,
     buyer::{
@@ -19,6 +28,9 @@ use crate::{
     random,
 };
 
+/// How long after a failure a successor waits for key holders. Weeks later, nobody would expect it.
+const REBID_SECONDS: u64 = 3_600;
+
 fn is_confidential(new: &NewBid) -> bool {
     // What is sold on repeats its offer's traits, and is its tenant's to attest.
     new.serves.is_none()
@@ -26,6 +38,10 @@ fn is_confidential(new: &NewBid) -> bool {
             || new.policy.key_holders.is_some()
             || !new.policy.withheld.is_empty()
             || new.machine.files.contains_key(Launch::PATH))
+}
+
+fn is_holder(launch: &Launch, node: B256) -> bool {
+    launch.quorum.iter().flat_map(|quorum| &quorum.holders).any(|holder| holder.node.0 == node.0)
 }
 
 /// The traits with that of the only technology that can be verified.
@@ -49,17 +65,51 @@ impl Tenant {
                 .filter(|it| it.login_keys == login_keys)
                 .ok_or(ConfidentialError::OtherDisk)?);
         }
-        let (image, trust) = (split_image(&new.machine.image).0, &self.settings.trust);
+        let draft = self.draft_launch(&new.machine.image, self.quorum_for(new).await?).await?;
+        Ok(marked(&self.holding.node_secret()?, Launch { login_keys, ..draft }))
+    }
+
+    /// A successor is rented although some of its predecessor's holders are down.
+    async fn quorum_for(&self, new: &NewBid) -> Result<Quorum, EngineError> {
+        let (store, old) = (&self.core.store, new.continues.unwrap_or_default());
+        let former = store.find::<Purchase>(old.as_slice())?.and_then(|old| launch_of(&old.manifest)?.quorum);
+        let end = store.find::<ChainLease>(old.as_slice())?.and_then(|lease| lease.end);
+        let is_late = end.is_some_and(|end| self.core.now() > end.at.saturating_add(REBID_SECONDS));
+        let known = former.map(|quorum| quorum.holders).unwrap_or_default();
+        let quorum = self.holding.quorum(&new.policy.key_holders.clone().unwrap_or_default(), &known).await;
+        Ok(quorum.map_err(|error| if is_late { ConfidentialError::HoldersGone } else { error })?)
+    }
+
+    /// Whether a bid revives the disk of a lease whose `tee` trait an earlier release took on trust. It stays an ordinary machine.
+    fn revives_unverified(&self, new: &NewBid) -> Result<bool, EngineError> {
+        let Some(old) = new.disk_of.filter(|_| new.policy.key_holders.is_none()) else { return Ok(false) };
+        let old = self.core.store.find::<Purchase>(old.as_slice())?;
+        Ok(old.is_some_and(|old| old.spec.traits.value(TEE).is_some() && launch_of(&old.manifest).is_none()))
+    }
+
+    /// The draft for an application's workers. Other nodes ask for their shares, so this one holds one only if it serves them.
+    pub async fn draft_for_workers(&self, image: &str, holders: &KeyHolders) -> Result<Launch, EngineError> {
+        let launch = self.draft_launch(image, self.holding.quorum(holders, &[]).await?).await?;
+        if is_holder(&launch, self.core.node) && !self.settings.hold_keys {
+            return Err(ConfidentialError::HoldsNone.into());
+        }
+        Ok(launch)
+    }
+
+    /// A launch document without logins: this host's measurement of an image, its minimum TCB, and the holders' keys.
+    async fn draft_launch(&self, image: &str, quorum: Quorum) -> Result<Launch, EngineError> {
+        check_image(image).map_err(EngineError::input)?;
+        let (image, trust) = (split_image(image).0, &self.settings.trust);
         let images = self.settings.outside.measure(image).await;
         let mut images = images.map_err(|why| ConfidentialError::Measure { image: image.to_owned(), why })?;
         images.emulated = images.emulated.filter(|_| trust.emulated);
-        let quorum = self.holding.quorum(&new.policy.key_holders.clone().unwrap_or_default()).await?;
         Ok(Launch {
             salt: random::<32>()?.into(),
             images,
             min_tcb: trust.min_tcb,
-            login_keys,
+            login_keys: Launch::digest_of_keys([]),
             quorum: Some(quorum),
+            workload: None,
         })
     }
 
@@ -71,7 +121,7 @@ impl Tenant {
         quote: &Quote,
     ) -> Result<(), ConfidentialError> {
         let node = quote.offer.order.node;
-        if ours.quorum.iter().flat_map(|quorum| &quorum.holders).any(|holder| holder.node.0 == node.0) {
+        if is_holder(ours, node) {
             return Err(ConfidentialError::ProviderHolds);
         }
         let request = peer::Request::Trial { image: split_image(&purchase.manifest.image).0.to_owned() };
@@ -93,7 +143,7 @@ impl Tenant {
 #[async_trait]
 impl BuyerHook for Tenant {
     async fn complete_bid(&self, mut new: NewBid) -> Result<NewBid, EngineError> {
-        if !is_confidential(&new) {
+        if !is_confidential(&new) || self.revives_unverified(&new)? {
             return Ok(new);
         }
         if new.migrate_from.is_some() {
@@ -101,6 +151,9 @@ impl BuyerHook for Tenant {
         }
         if !new.policy.volumes.is_empty() {
             return Err(ConfidentialError::Volumes.into());
+        }
+        if SlaTerms::of(&new.terms.traits).is_ok_and(|terms| terms.is_some()) {
+            return Err(ConfidentialError::Uptime.into());
         }
         new.terms.traits = with_tee(&new.terms.traits)?;
         // The bounds hold for what is withheld as for a manifest.
@@ -157,6 +210,16 @@ impl BuyerHook for Tenant {
         Ok(Some(Answer::Declined { code, detail: format!("its offer has no verified report: {why}") }))
     }
 
+    async fn before_restore(
+        &self,
+        buyer: &Buyer,
+        purchase: &Purchase,
+        snapshot: &str,
+    ) -> Result<(), EngineError> {
+        let Some(launch) = launch_of(&purchase.manifest) else { return Ok(()) };
+        snapshots::check_restore(buyer, &self.holding, purchase.id, &launch, snapshot).await
+    }
+
     async fn admit_machine(
         &self,
         buyer: &Buyer,
@@ -164,7 +227,14 @@ impl BuyerHook for Tenant {
         node: B256,
         access: Access,
     ) -> Result<Access, Unusable> {
-        match launch_of(&purchase.manifest).filter(|_| purchase.serves.is_none()) {
+        let launch = match launch_of(&purchase.manifest) {
+            None => Box::pin(recover(&self.core, &self.holding, buyer, purchase, node)).await,
+            known => Ok(known),
+        };
+        match launch
+            .map_err(|error| Unusable::NotYet(error.to_string()))?
+            .filter(|_| purchase.serves.is_none())
+        {
             Some(launch) => Box::pin(self.admit(buyer, purchase, &launch, node, access)).await,
             None => Ok(access),
         }

@@ -2,8 +2,9 @@
 
 use std::{sync::Arc, time::Duration};
 
+use parking_lot::Mutex;
 use sublet_attestation::{Blob, EndorsementPaths, Endorsements, Tee, emulated, endorsement_paths};
-use tokio::{sync::Mutex, time::Instant};
+use tokio::time::Instant;
 
 use super::{ConfidentialError, Outside};
 
@@ -14,27 +15,24 @@ const FETCH_EVERY: Duration = Duration::from_secs(10);
 /// One for the present firmware, and one for each earlier version under which a disk here got its key record.
 const MAX_KEPT: usize = 32;
 
+#[derive(Clone)]
 struct Kept {
     leaf_path: String,
     endorsements: Endorsements,
     fetched_at: Instant,
 }
 
-#[derive(Default)]
-struct State {
-    /// The most recently used is last.
-    kept: Vec<Kept>,
-    asked_at: Option<Instant>,
-}
-
 pub(super) struct Endorser {
     outside: Arc<dyn Outside>,
-    state: Mutex<State>,
+    /// The most recently used is last.
+    kept: Mutex<Vec<Kept>>,
+    /// When the last fetch began or ended. It is held during one.
+    asked_at: tokio::sync::Mutex<Option<Instant>>,
 }
 
 impl Endorser {
     pub(super) fn new(outside: Arc<dyn Outside>) -> Self {
-        Self { outside, state: Mutex::default() }
+        Self { outside, kept: Mutex::default(), asked_at: Default::default() }
     }
 
     pub(super) async fn endorse(&self, tee: Tee, report: &Blob) -> Result<Endorsements, ConfidentialError> {
@@ -46,25 +44,36 @@ impl Endorser {
 
     /// While the service is down, the last answer stands. Verifiers decide whether its revocation list is too old.
     async fn at(&self, paths: EndorsementPaths) -> Result<Endorsements, ConfidentialError> {
-        let mut state = self.state.lock().await;
-        let known = state.kept.iter().position(|one| one.leaf_path == paths.leaf);
-        let is_due = known.is_none_or(|at| state.kept[at].fetched_at.elapsed() >= REFRESH_AFTER);
-        let mut fetched = Err("the key service was asked a moment ago".to_owned());
-        if is_due && state.asked_at.is_none_or(|at| at.elapsed() >= FETCH_EVERY) {
-            state.asked_at = Some(Instant::now());
-            fetched = self.fetch(&paths).await;
-        }
-        let kept = match (fetched, known.map(|at| state.kept.remove(at))) {
-            (Ok(endorsements), _) => Kept { leaf_path: paths.leaf, endorsements, fetched_at: Instant::now() },
-            (Err(_), Some(kept)) => kept,
-            (Err(why), None) => return Err(ConfidentialError::Certificates(why)),
+        // Only who has nothing waits for another's fetch.
+        let mut asked_at = match (self.cached(&paths.leaf), self.asked_at.try_lock()) {
+            (_, Ok(turn)) => turn,
+            (Some(kept), Err(_)) => return Ok(kept.endorsements),
+            (None, Err(_)) => self.asked_at.lock().await,
         };
-        if state.kept.len() >= MAX_KEPT {
-            state.kept.remove(0);
+        let known = self.cached(&paths.leaf);
+        let is_due = known.as_ref().is_none_or(|kept| kept.fetched_at.elapsed() >= REFRESH_AFTER);
+        let mut fetched = Err("the key service was asked a moment ago".to_owned());
+        if is_due && asked_at.is_none_or(|at| at.elapsed() >= FETCH_EVERY) {
+            *asked_at = Some(Instant::now());
+            fetched = self.fetch(&paths).await;
+            *asked_at = Some(Instant::now());
         }
-        let endorsements = kept.endorsements.clone();
-        state.kept.push(kept);
-        Ok(endorsements)
+        if let Ok(endorsements) = fetched.clone() {
+            let mut all = self.kept.lock();
+            all.retain(|kept| kept.leaf_path != paths.leaf);
+            if all.len() >= MAX_KEPT {
+                all.remove(0);
+            }
+            all.push(Kept { leaf_path: paths.leaf, endorsements, fetched_at: Instant::now() });
+        }
+        fetched.or_else(|why| known.map(|kept| kept.endorsements).ok_or(ConfidentialError::Certificates(why)))
+    }
+
+    fn cached(&self, leaf_path: &str) -> Option<Kept> {
+        let mut all = self.kept.lock();
+        let at = all.iter().position(|kept| kept.leaf_path == leaf_path)?;
+        all.get_mut(at..)?.rotate_left(1);
+        all.last().cloned()
     }
 
     async fn fetch(&self, paths: &EndorsementPaths) -> Result<Endorsements, String> {
@@ -100,9 +109,16 @@ mod tests {
             Err("no images".into())
         }
 
+        async fn download(&self, _: &str, _: u64) -> Result<tokio::fs::File, String> {
+            Err("no artifacts".into())
+        }
+
         async fn fetch(&self, path: &str) -> Result<Vec<u8>, String> {
             match path.rsplit('/').next() {
-                _ if self.is_down.load(Relaxed) => Err("it is down".into()),
+                _ if self.is_down.load(Relaxed) => {
+                    tokio::time::sleep(2 * FETCH_EVERY).await;
+                    Err("it is down".into())
+                }
                 Some("crl") => Ok(self.has.crl.0.clone()),
                 Some("cert_chain") => {
                     let body = STANDARD.encode(&self.has.intermediate.0);
@@ -134,7 +150,13 @@ mod tests {
 
         tokio::time::advance(REFRESH_AFTER).await;
         service.is_down.store(true, Relaxed);
-        assert_eq!(endorser.at(paths.clone()).await.unwrap(), has);
+        let began = Instant::now();
+        let timed = async || (endorser.at(paths.clone()).await.unwrap(), began.elapsed());
+        assert_eq!(
+            tokio::join!(timed(), timed()),
+            ((has.clone(), 2 * FETCH_EVERY), (has.clone(), Duration::ZERO))
+        );
+        assert_eq!(timed().await, (has, 2 * FETCH_EVERY));
         tokio::time::advance(FETCH_EVERY).await;
         assert!(endorser.at(made_up).await.unwrap_err().to_string().contains("it is down"));
         tokio::time::advance(FETCH_EVERY).await;

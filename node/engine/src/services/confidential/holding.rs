@@ -2,15 +2,24 @@
 
 use std::{sync::Arc, time::Duration};
 
-use alloy_primitives::B256;
-use futures::future::try_join_all;
-use libp2p::PeerId;
+use alloy_primitives::{Address, B256};
+use futures::future::join_all;
 use parking_lot::Mutex;
-use sublet_attestation::{Digest, Holder, KeyHolder, PublicKey, Quorum, SecretKey, Trust, peer};
+use ring::hmac;
+use sublet_attestation::{
+    Digest, Holder, KeyHolder, PublicKey, Quorum, Release, Sealed, SecretKey, Trust, Verified,
+    peer::{self, Seat},
+};
 use sublet_base::home::{Home, read_key};
+use sublet_chain::ChainError;
 use sublet_infra::confidential::KeyHolders;
 
-use super::{ConfidentialError, ConfidentialSettings, wire::ask_peer};
+use super::{
+    ConfidentialError, ConfidentialSettings,
+    peer_ids::{node_of, peer_of},
+    sealed::SealScope,
+    wire::ask_peer,
+};
 use crate::Core;
 
 /// For a holder to be found and to answer.
@@ -27,11 +36,6 @@ pub(super) struct Holding {
     holder: Mutex<Option<KeyHolder>>,
 }
 
-/// A node's peer id, by which users name it.
-pub(super) fn peer_of(node: Digest) -> String {
-    sublet_p2p::peer_id(node.0.into()).map_or_else(|_| node.to_string(), |peer| peer.to_string())
-}
-
 impl Holding {
     pub(super) fn new(core: Arc<Core>, home: Home, settings: &ConfidentialSettings) -> Self {
         Self {
@@ -44,7 +48,7 @@ impl Holding {
     }
 
     /// Answers the node `from` as a holder.
-    pub(super) fn answer(
+    pub(super) async fn answer(
         &self,
         from: B256,
         request: &peer::Request,
@@ -52,37 +56,79 @@ impl Holding {
         if !self.for_others && from != self.core.node {
             return Err(ConfidentialError::HoldsNone);
         }
-        let (mut holder, mut rng, now) = (self.holder.lock(), rand::rng(), self.core.now());
-        let holder = match &mut *holder {
-            Some(holder) => holder,
-            none => none.insert(KeyHolder::new(self.secret_key()?, &mut rng)),
-        };
-        let peer::Request::Release(release) = request else {
-            return Ok(peer::Answer::Challenge {
-                key: holder.public(),
-                nonce: holder.challenge(now, &mut rng),
-            });
+        let (release, seat) = match request {
+            peer::Request::Release(release) => (release, None),
+            peer::Request::WorkerRelease(release, seat) => (release, Some(*seat)),
+            _ => {
+                return self.with_holder(|holder| peer::Answer::Challenge {
+                    key: holder.public(),
+                    nonce: holder.challenge(self.core.now(), &mut rand::rng()),
+                });
+            }
         };
         let (launch, lease) = (release.launch.digest(), release.attested.claims.lease);
-        match holder.release(release, &self.trust, now, &mut rng) {
-            Ok((share, verified)) => {
-                let (measurement, emulated) = (verified.measurement, verified.emulated);
-                tracing::info!(%launch, %lease, %measurement, emulated, "released a share of a disk key");
-                Ok(peer::Answer::Share(share))
-            }
-            Err(error) => {
-                tracing::debug!(%launch, %lease, %error, "kept a share of a disk key");
-                Err(error.into())
-            }
+        let released = self.release(release, seat).await;
+        let (share, Verified { measurement, emulated, .. }) = released
+            .inspect_err(|error| tracing::debug!(%launch, %lease, %error, "kept a share of a key"))?;
+        tracing::info!(%launch, %lease, %measurement, emulated, "released a share of a key");
+        Ok(peer::Answer::Share(share))
+    }
+
+    /// The report comes first, so that only real machines make this node ask its chain.
+    async fn release(
+        &self,
+        release: &Release,
+        seat: Option<Seat>,
+    ) -> Result<(Sealed, Verified), ConfidentialError> {
+        let released = self.with_holder(|holder| {
+            holder.release(release, &self.trust, self.core.now(), &mut rand::rng())
+        })??;
+        if release.launch.workload.is_some() {
+            Box::pin(self.check_seat(release, seat.ok_or(ConfidentialError::NotAssigned)?)).await?;
+        }
+        Ok(released)
+    }
+
+    /// A worker gets shares only while its application assigns it to that seat, and only in a boot that its host has recorded.
+    async fn check_seat(&self, release: &Release, seat: Seat) -> Result<(), ConfidentialError> {
+        // The error may name this node's endpoint, which is not for peers.
+        let unread = |error: ChainError| {
+            tracing::debug!(%error, "cannot look a worker up");
+            ConfidentialError::ApplicationUnread
+        };
+        let (chain, host) = (&self.core.chain, Address::from(seat.host.0));
+        let application = chain.application(seat.application.0.into()).await.map_err(unread)?;
+        let (launch, key) = (release.launch.digest().0.into(), release.attested.claims.share_key.0.0.into());
+        if !application.is_release_recorded(host, seat.number, launch, key).await.map_err(unread)? {
+            return Err(ConfidentialError::NotRecorded);
+        }
+        let (epoch, workers) = application.current().await.map_err(unread)?;
+        let document = application.specification(epoch.version).await.map_err(unread)?;
+        let groups =
+            document.map(|it| SealScope(chain.domain(), application.address).read(&it)).unwrap_or_default();
+        let worker = workers.iter().find(|worker| (worker.host, worker.seat) == (host, seat.number));
+        match worker.and_then(|worker| groups.get(usize::from(worker.group))) {
+            Some(Ok(Some(sealed))) if sealed.seal.launch == release.launch => Ok(()),
+            _ => Err(ConfidentialError::NotAssigned),
+        }
+    }
+
+    fn with_holder<T>(&self, work: impl FnOnce(&mut KeyHolder) -> T) -> Result<T, ConfidentialError> {
+        match &mut *self.holder.lock() {
+            Some(holder) => Ok(work(holder)),
+            none => Ok(work(none.insert(KeyHolder::new(self.secret_key()?, &mut rand::rng())))),
         }
     }
 
     /// It follows from the node key, so a home's backup has it.
     fn secret_key(&self) -> Result<SecretKey, ConfidentialError> {
+        Ok(SecretKey::derive(hmac::sign(&self.node_secret()?, KEY_PURPOSE).as_ref()))
+    }
+
+    /// Each use begins its input with a purpose of its own.
+    pub(super) fn node_secret(&self) -> Result<hmac::Key, ConfidentialError> {
         let seed = read_key(&self.home.node_key(), "node key").map_err(|_| ConfidentialError::NodeKey)?;
-        let derived =
-            ring::hmac::sign(&ring::hmac::Key::new(ring::hmac::HMAC_SHA256, seed.as_ref()), KEY_PURPOSE);
-        Ok(SecretKey::derive(derived.as_ref()))
+        Ok(hmac::Key::new(hmac::HMAC_SHA256, seed.as_ref()))
     }
 
     /// Asks a holder, which may be this node.
@@ -93,7 +139,7 @@ impl Holding {
     ) -> Result<peer::Answer, ConfidentialError> {
         let node = B256::from(holder.0);
         if node == self.core.node {
-            return self.answer(node, request);
+            return self.answer(node, request).await;
         }
         let answer = tokio::time::timeout(HOLDER_LIMIT, ask_peer(&self.core, node, request)).await;
         answer.map_err(|_| {
@@ -109,42 +155,30 @@ impl Holding {
         }
     }
 
-    /// Asks each holder for its key. The connection authenticates the answer, and shows that the holder is willing.
-    pub(super) async fn quorum(&self, wanted: &KeyHolders) -> Result<Quorum, ConfidentialError> {
+    /// Asks each holder for its key. The connection authenticates the answer, and shows that the holder is willing. Holders
+    /// whose keys are `known` may be down, as long as enough others answer.
+    pub(super) async fn quorum(
+        &self,
+        wanted: &KeyHolders,
+        known: &[Holder],
+    ) -> Result<Quorum, ConfidentialError> {
         let mut nodes = wanted.peers.iter().map(|given| node_of(given)).collect::<Result<Vec<_>, _>>()?;
         if nodes.is_empty() {
             nodes.push(self.core.node.0.into());
         }
         Quorum::check_size(wanted.needed(), nodes.len())?;
-        let holders = nodes.into_iter().map(|node| async move {
-            match self.challenge(node).await {
-                Ok((key, _)) => Ok(Holder { node, key }),
-                Err(error) => Err(ConfidentialError::Holder { peer: peer_of(node), why: error.to_string() }),
+        let answers = join_all(nodes.iter().map(|node| self.challenge(*node))).await;
+        let are_enough = answers.iter().flatten().count() >= wanted.needed().into();
+        let holders = nodes.into_iter().zip(answers).map(|(node, answer)| match answer {
+            Ok((key, _)) => Ok(Holder { node, key }),
+            Err(error) => {
+                let holder = known.iter().find(|holder| are_enough && holder.node == node).copied();
+                holder
+                    .ok_or_else(|| ConfidentialError::Holder { peer: peer_of(node), why: error.to_string() })
             }
         });
-        let quorum = Quorum { threshold: wanted.needed(), holders: try_join_all(holders).await? };
+        let quorum = Quorum { threshold: wanted.needed(), holders: holders.collect::<Result<_, _>>()? };
         quorum.check()?;
         Ok(quorum)
-    }
-}
-
-/// A peer id, or a multiaddress that ends with one.
-fn node_of(given: &str) -> Result<Digest, ConfidentialError> {
-    let peer = given.trim().rsplit('/').next().and_then(|id| id.parse::<PeerId>().ok());
-    let node = peer.as_ref().and_then(sublet_p2p::node_key);
-    node.map(|node| node.0.into()).ok_or_else(|| ConfidentialError::HolderId { given: given.to_owned() })
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_holder_is_named_by_its_peer_id_or_its_address() {
-        let peer = libp2p::identity::Keypair::ed25519_from_bytes([7; 32]).unwrap().public().to_peer_id();
-        let node = node_of(&peer.to_string()).unwrap();
-        assert_eq!(peer_of(node), peer.to_string());
-        assert_eq!(node_of(&format!("/ip4/192.0.2.1/tcp/4001/p2p/{peer}")).unwrap(), node);
-        assert!(node_of("0x1234").unwrap_err().to_string().contains("sublet node status"));
     }
 }

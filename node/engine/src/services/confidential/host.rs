@@ -6,13 +6,13 @@ use alloy_primitives::B256;
 use async_trait::async_trait;
 use parking_lot::Mutex;
 use sublet_adapter::{LeaseOrder, backend::Backend};
-use sublet_attestation::{Attested, Blob, Digest, DiskState, Endorsements, Launch, Tee, Trust, agent, peer};
+use sublet_attestation::{Attested, Digest, DiskState, Launch, Trust, peer};
 use sublet_market::{
     Manifest,
     manifest::{MachineFile, split_image},
 };
 use sublet_runtime::{JobEnd, Jobs, Runner};
-use sublet_store::Promise;
+use sublet_store::{ChainLease, Promise};
 use tokio_util::sync::CancellationToken;
 
 use super::{
@@ -20,8 +20,8 @@ use super::{
     endorser::Endorser,
     holding::Holding,
     launch_of,
-    unlock::unlock,
-    wire::{Guest, ask_agent},
+    unlock::Courier,
+    wire::{Guest as _, Hosted},
 };
 use crate::{Core, EngineError, provider::hooks::ProviderHook};
 
@@ -36,23 +36,9 @@ pub struct Host {
     backend: Arc<dyn Backend>,
     holding: Arc<Holding>,
     settings: ConfidentialSettings,
-    endorser: Endorser,
+    endorser: Arc<Endorser>,
     /// By image name. They are not stored: after a restart of the host its firmware may be another.
     trials: Mutex<HashMap<String, (Launch, Attested)>>,
-}
-
-/// A machine on this host.
-struct Hosted<'a>(&'a Host, B256);
-
-#[async_trait]
-impl Guest for Hosted<'_> {
-    async fn exchange(&self, request: agent::Request) -> Result<agent::Answer, ConfidentialError> {
-        ask_agent(&*self.0.backend, self.1, &request).await
-    }
-
-    async fn endorse(&self, tee: Tee, report: &Blob) -> Result<Endorsements, ConfidentialError> {
-        self.0.endorser.endorse(tee, report).await
-    }
 }
 
 impl Host {
@@ -60,9 +46,9 @@ impl Host {
         core: &Arc<Core>,
         backend: Arc<dyn Backend>,
         holding: Arc<Holding>,
+        endorser: Arc<Endorser>,
         settings: ConfidentialSettings,
     ) -> Self {
-        let endorser = Endorser::new(Arc::clone(&settings.outside));
         Self { core: Arc::clone(core), backend, holding, settings, endorser, trials: Mutex::default() }
     }
 
@@ -80,6 +66,14 @@ impl Host {
                 evidence.endorsements = self.endorser.endorse(evidence.tee, &evidence.report).await?;
                 Ok(peer::Answer::Trial { launch: Box::new(launch), attested: Box::new(attested) })
             }
+            peer::Request::Launch { lease } => {
+                self.machine_of(node, lease)?;
+                let launch = self
+                    .promise(lease)
+                    .and_then(|promise| launch_of(&promise.manifest))
+                    .ok_or(ConfidentialError::NotYours)?;
+                Ok(peer::Answer::Launch(Box::new(launch)))
+            }
             peer::Request::Agent { lease, request } => {
                 self.machine_of(node, lease)?.exchange(request).await.map(peer::Answer::Agent)
             }
@@ -90,11 +84,27 @@ impl Host {
         }
     }
 
+    fn hosted(&self, machine: B256) -> Hosted<'_> {
+        Hosted { backend: &*self.backend, endorser: &self.endorser, machine }
+    }
+
     /// The machine of a lease that the peer `node` has bought.
     fn machine_of(&self, node: B256, lease: Digest) -> Result<Hosted<'_>, ConfidentialError> {
-        let promise = self.core.store.get::<Promise>(&lease.0).ok().flatten();
-        let promise = promise.filter(|promise| promise.bid.order.node == node && is_running(promise));
-        promise.map(|_| Hosted(self, lease.0.into())).ok_or(ConfidentialError::NotYours)
+        let (store, maker) = (&self.core.store, self.core.account.maker());
+        let is_theirs = match self.promise(lease) {
+            Some(promise) => promise.bid.order.node == node && is_running(&promise),
+            // After this node has lost its store, only the buyer has the launch document and can unlock the disk.
+            None => store
+                .get::<ChainLease>(&lease.0)
+                .ok()
+                .flatten()
+                .is_some_and(|it| (it.view.provider, it.buyer_node()) == (maker, Some(node))),
+        };
+        is_theirs.then(|| self.hosted(lease.0.into())).ok_or(ConfidentialError::NotYours)
+    }
+
+    fn promise(&self, lease: Digest) -> Option<Promise> {
+        self.core.store.get(&lease.0).ok().flatten()
     }
 
     /// Unlocks machines that have rebooted, until `stop`.
@@ -116,13 +126,14 @@ impl Host {
     }
 
     async fn tend(&self, promise: &Promise) -> JobEnd {
-        let guest = Hosted(self, promise.id);
+        let guest = self.hosted(promise.id);
         let (Ok((DiskState::Locked, Some(record))), Some(launch)) =
             (guest.status().await, launch_of(&promise.manifest))
         else {
             return JobEnd::Done;
         };
-        match unlock(&guest, &self.holding, &launch, &record).await {
+        let courier = Courier { guest: &guest, holding: &self.holding, launch: &launch, seat: None };
+        match courier.unlock(&record).await {
             Ok(()) => tracing::info!(lease = %promise.id, "its key holders have unlocked the machine's disk"),
             Err(error) => tracing::debug!(lease = %promise.id, %error, "the machine's disk stays locked"),
         }
@@ -140,7 +151,7 @@ impl Host {
     /// Verifies a trial machine as a buyer would.
     async fn attest_trial(&self, order: &LeaseOrder, launch: Launch) -> Result<(), ConfidentialError> {
         let nonce = Digest::default();
-        let attested = Hosted(self, order.lease).attest(nonce).await?;
+        let attested = self.hosted(order.lease).attest(nonce).await?;
         let trust = Trust { emulated: self.has_fact("attester=emulated"), ..self.settings.trust.clone() };
         attested.verify(&launch, nonce, &trust, self.core.now())?;
         self.trials.lock().insert(split_image(&order.manifest.image).0.to_owned(), (launch, attested));
@@ -171,6 +182,7 @@ impl ProviderHook for Host {
             min_tcb: self.settings.trust.min_tcb,
             login_keys: Launch::digest_of_keys(manifest.ssh_authorized_keys.iter().map(String::as_str)),
             quorum: None,
+            workload: None,
         };
         manifest
             .files

@@ -15,9 +15,11 @@ use sublet_store::{Purchase, Store, StoreError};
 
 use super::{
     ConfidentialError, ConfidentialSettings,
-    holding::{Holding, peer_of},
-    launch_of, set_up,
-    unlock::unlock,
+    holding::Holding,
+    launch_of,
+    peer_ids::named,
+    set_up, snapshots,
+    unlock::Courier,
     wire::{Guest as _, Rented},
 };
 use crate::{
@@ -89,21 +91,20 @@ impl Tenant {
     ) -> Result<Access, Unusable> {
         let guest = Rented { core: &self.core, provider, lease: purchase.id };
         // A disk with data on it is never given up for what may be this node's clock or settings.
-        let has_data = purchase.reached || purchase.manifest.disk_of.is_some();
+        let has_data = purchase.reached || purchase.adopted || purchase.manifest.disk_of.is_some();
         match self.pin(buyer, purchase, launch, &guest, &access).await {
             Ok(host_key) => Ok(Access { host_key, ..access }),
-            Err(Stop::Machine(
-                error @ (ConfidentialError::Refused(_)
-                | ConfidentialError::Another(_)
-                | ConfidentialError::Damaged),
-            )) if !has_data => Err(Unusable::Rejected(error.to_string())),
-            Err(Stop::Machine(
-                error @ (ConfidentialError::Refused(_)
-                | ConfidentialError::Another(_)
-                | ConfidentialError::Damaged
-                | ConfidentialError::Locked { .. }),
-            )) => Err(Unusable::Locked(error.to_string())),
-            Err(Stop::Machine(error)) => Err(Unusable::NotYet(error.to_string())),
+            Err(Stop::Machine(error)) => Err(match error {
+                ConfidentialError::Refused(_) | ConfidentialError::Another(_) if !has_data => {
+                    Unusable::Rejected(error.to_string())
+                }
+                ConfidentialError::Declined(_) if !has_data => Unusable::NotYet(error.to_string()),
+                ConfidentialError::Opening | ConfidentialError::Unreachable(_) => {
+                    Unusable::NotYet(error.to_string())
+                }
+                _ => Unusable::Locked(error.to_string()),
+            }),
+            Err(Stop::Node(error)) if has_data => Err(Unusable::Locked(error.to_string())),
             Err(Stop::Node(error)) => Err(Unusable::NotYet(error.to_string())),
         }
     }
@@ -160,7 +161,7 @@ impl Tenant {
         match guest.status().await? {
             (DiskState::Open, Some(signed)) => Ok(signed.record.header),
             (DiskState::Locked, Some(signed)) => {
-                unlock(guest, &self.holding, launch, &signed).await?;
+                Courier { guest, holding: &self.holding, launch, seat: None }.unlock(&signed).await?;
                 Err(ConfidentialError::Opening)
             }
             (DiskState::Damaged, _) => Err(ConfidentialError::Damaged),
@@ -182,7 +183,8 @@ impl Tenant {
         if claims.lease.0 != purchase.id.0 {
             return Err(Stop::Machine(ConfidentialError::Another("lease")));
         }
-        if claims.manifest.0 != purchase.spec.manifest.0 {
+        // The manifest of an adopted lease is lost.
+        if !purchase.adopted && claims.manifest.0 != purchase.spec.manifest.0 {
             return Err(Stop::Machine(ConfidentialError::Another("manifest")));
         }
         Ok((report, claims.host_key))
@@ -216,9 +218,7 @@ impl Tenant {
         signed.verify(&launch, endorsements, &self.settings.trust).map_err(ConfidentialError::from)?;
         let attestation = Attestation { at: self.core.now(), report, ..pinned };
         self.core.store.put_meta(&Attestation::key(&launch), &attestation)?;
-        let quorum = signed.record.quorum;
-        let peers = quorum.holders.iter().map(|holder| peer_of(holder.node)).collect();
-        Ok((attestation, KeyHolders { peers, threshold: Some(quorum.threshold) }))
+        Ok((attestation, named(&signed.record.quorum)))
     }
 
     /// Has a running machine split its disk's key among other holders. The former ones need not answer.
@@ -228,11 +228,13 @@ impl Tenant {
         lease: B256,
         wanted: KeyHolders,
     ) -> Result<(), EngineError> {
-        let (_, _, guest) = self.running(buyer, lease)?;
-        let quorum = self.holding.quorum(&wanted).await?;
+        let (_, launch, guest) = self.running(buyer, lease)?;
+        let quorum = self.holding.quorum(&wanted, &[]).await?;
         if quorum.holders.iter().any(|holder| holder.node.0 == guest.provider.0) {
             return Err(ConfidentialError::ProviderHolds.into());
         }
+        let former = guest.status().await?.1.ok_or(ConfidentialError::Unexpected)?.record.quorum;
+        snapshots::note_holders(buyer, lease, &launch, &former).await?;
         let quorum = quoted(&serde_json::to_string(&quorum).map_err(EngineError::input)?);
         buyer.run_script(lease, &format!("echo {quorum} | /usr/sbin/sublet-guest reshare\n")).await?;
         // A successor gets the same holders.

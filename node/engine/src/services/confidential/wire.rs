@@ -1,10 +1,10 @@
 //! Requests to peers and to guests' agents.
 
-use std::time::Duration;
+use std::{io, time::Duration};
 
 use alloy_primitives::B256;
 use async_trait::async_trait;
-use sublet_adapter::backend::Backend;
+use sublet_adapter::{Connection, backend::Backend};
 use sublet_attestation::{
     Attested, Blob, Digest, DiskState, Endorsements, Evidence, SignedRecord, Tee,
     agent::{self, MAX_MESSAGE_BYTES},
@@ -15,9 +15,12 @@ use sublet_market::{
     inquiry::{Inquiry, Reply},
 };
 use sublet_p2p::TunnelStream;
-use tokio::time::timeout;
+use tokio::{
+    io::{AsyncRead, AsyncReadExt as _, AsyncWriteExt as _},
+    time::timeout,
+};
 
-use super::ConfidentialError;
+use super::{ConfidentialError, endorser::Endorser};
 use crate::{
     Core,
     moves::{ANSWER_LIMIT, inquire, read_up_to, write_message},
@@ -25,6 +28,8 @@ use crate::{
 
 /// For an agent, which may verify a certificate chain on an emulated processor. It is below what a buyer waits for its provider.
 const AGENT_LIMIT: Duration = Duration::from_secs(20);
+/// For each part of an artifact, and for its end: the guest may be flushing gigabytes to its disk.
+const UPLOAD_LIMIT: Duration = Duration::from_secs(300);
 /// Whoever has announced a request has it ready.
 const REQUEST_LIMIT: Duration = Duration::from_secs(10);
 
@@ -61,22 +66,14 @@ pub(super) async fn ask_peer(
     }
 }
 
-/// Asks the agent of a machine on this host.
-pub(super) async fn ask_agent(
-    backend: &dyn Backend,
-    machine: B256,
-    request: &agent::Request,
-) -> Result<agent::Answer, ConfidentialError> {
-    let answer = async {
-        let mut stream = backend.connect(machine, agent::PORT).await.map_err(std::io::Error::other)?;
-        write_message(&mut stream, request).await?;
-        read_up_to(&mut stream, MAX_MESSAGE_BYTES).await
-    };
-    let answer = timeout(AGENT_LIMIT, answer).await.unwrap_or_else(|elapsed| Err(elapsed.into()));
-    answer.map_err(|error| {
-        let why = clean_text(&error.to_string());
-        ConfidentialError::Unreachable(format!("the machine's agent does not answer: {why}"))
-    })
+/// The agent's failure is an error.
+fn succeeded(answer: agent::Answer) -> Result<agent::Answer, ConfidentialError> {
+    match answer {
+        agent::Answer::Failed(why) => {
+            Err(ConfidentialError::Declined(format!("the machine says: {}", clean_text(&why))))
+        }
+        answer => Ok(answer),
+    }
 }
 
 /// A confidential machine, as its provider or its buyer reaches it.
@@ -87,14 +84,8 @@ pub(super) trait Guest: Sync {
     /// The certificates for one of its reports.
     async fn endorse(&self, tee: Tee, report: &Blob) -> Result<Endorsements, ConfidentialError>;
 
-    /// The agent's failure is an error.
     async fn ask(&self, request: agent::Request) -> Result<agent::Answer, ConfidentialError> {
-        match self.exchange(request).await? {
-            agent::Answer::Failed(why) => {
-                Err(ConfidentialError::Declined(format!("the machine says: {}", clean_text(&why))))
-            }
-            answer => Ok(answer),
-        }
+        succeeded(self.exchange(request).await?)
     }
 
     /// Not attested.
@@ -140,5 +131,64 @@ impl Guest for Rented<'_> {
             peer::Answer::Endorsements(endorsements) => Ok(endorsements),
             _ => Err(ConfidentialError::Unexpected),
         }
+    }
+}
+
+/// A machine on this host.
+pub(super) struct Hosted<'a> {
+    pub(super) backend: &'a dyn Backend,
+    pub(super) endorser: &'a Endorser,
+    pub(super) machine: B256,
+}
+
+impl Hosted<'_> {
+    async fn send(&self, request: &agent::Request) -> io::Result<Connection> {
+        let mut stream = self.backend.connect(self.machine, agent::PORT).await.map_err(io::Error::other)?;
+        write_message(&mut stream, request).await.map(|()| stream)
+    }
+
+    /// Gives a worker one of its encrypted artifacts.
+    pub(super) async fn upload(
+        &self,
+        name: &str,
+        mut file: impl AsyncRead + Unpin,
+    ) -> Result<(), ConfidentialError> {
+        let request = agent::Request::Worker(agent::WorkerRequest::Artifact(name.to_owned()));
+        let mut stream = within(AGENT_LIMIT, self.send(&request)).await?;
+        let mut part = vec![0; MAX_MESSAGE_BYTES as usize];
+        loop {
+            let next = async {
+                let count = file.read(&mut part).await?;
+                stream.write_u32(count.try_into().map_err(io::Error::other)?).await?;
+                stream.write_all(part.get(..count).unwrap_or_default()).await?;
+                stream.flush().await.map(|()| count)
+            };
+            if within(UPLOAD_LIMIT, next).await? == 0 {
+                return succeeded(within(UPLOAD_LIMIT, read_up_to(&mut stream, MAX_MESSAGE_BYTES)).await?)
+                    .map(drop);
+            }
+        }
+    }
+}
+
+async fn within<T>(
+    limit: Duration,
+    step: impl Future<Output = io::Result<T>>,
+) -> Result<T, ConfidentialError> {
+    timeout(limit, step).await.unwrap_or_else(|elapsed| Err(elapsed.into())).map_err(|error| {
+        let why = clean_text(&error.to_string());
+        ConfidentialError::Unreachable(format!("the machine's agent does not answer: {why}"))
+    })
+}
+
+#[async_trait]
+impl Guest for Hosted<'_> {
+    async fn exchange(&self, request: agent::Request) -> Result<agent::Answer, ConfidentialError> {
+        within(AGENT_LIMIT, async { read_up_to(&mut self.send(&request).await?, MAX_MESSAGE_BYTES).await })
+            .await
+    }
+
+    async fn endorse(&self, tee: Tee, report: &Blob) -> Result<Endorsements, ConfidentialError> {
+        self.endorser.endorse(tee, report).await
     }
 }

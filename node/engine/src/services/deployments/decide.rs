@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 
 use alloy_primitives::{Address, B256};
-use sublet_infra::{Group, Template};
+use sublet_infra::{Group, Template, confidential::TEE};
 use sublet_store::Deployment;
 
 /// How far a machine is.
@@ -122,6 +122,11 @@ pub(super) fn applied(before: Option<Deployment>, template: Template, now: u64) 
     deployment.ending = false;
     deployment.template = template;
     deployment
+}
+
+/// Whether a group's machines must keep their disks and cannot take them along, because they are confidential.
+pub(super) fn is_immovable(group: &Group) -> bool {
+    group.migrates && group.machine.traits.value(TEE).is_some()
 }
 
 /// One machine has nobody to talk to.

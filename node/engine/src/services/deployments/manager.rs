@@ -3,6 +3,7 @@
 use alloy_primitives::B256;
 use sublet_store::{DeployedMachine, Deployment, Store, StoreError};
 
+use super::decide::is_immovable;
 use crate::buyer::hooks::{Claim, Managed, Manager};
 
 pub(crate) struct DeployedMachines(pub(crate) Store);
@@ -22,6 +23,7 @@ impl Manager for DeployedMachines {
         let Some(machine) = self.0.get::<DeployedMachine>(lease.as_slice())? else { return Ok(false) };
         let deployment = self.0.get::<Deployment>(machine.deployment.as_bytes())?;
         let migrates = deployment
+            .filter(|deployment| !deployment.template.groups.get(&machine.group).is_some_and(is_immovable))
             .is_some_and(|deployment| deployment.is_pool || deployment.template.migrates(&machine.group));
         if migrates {
             self.0.update::<DeployedMachine>(lease.as_slice(), |machine| machine.asked_to_leave = true)?;

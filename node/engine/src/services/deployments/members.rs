@@ -1,7 +1,7 @@
 //! Brings machines that already run into their deployment's records and network.
 
 use sublet_base::phase::OnFailure;
-use sublet_infra::Group;
+use sublet_infra::{Group, confidential::TEE};
 use sublet_store::{DeployedMachine, Deployment, Purchase};
 
 use super::{
@@ -32,7 +32,7 @@ impl Deployments {
     }
 
     /// Gives an adopted machine the empty place whose name it has. Its revision is unknown: it counts as current, and keeps
-    /// its disk.
+    /// its disk. No confidential group takes one: the name is its provider's word, and the place brings secrets.
     pub(super) fn place_adopted(&self, deployment: &Deployment) -> Result<(), EngineError> {
         let (store, template) = (&self.core.store, &deployment.template);
         for purchase in store
@@ -52,7 +52,8 @@ impl Deployments {
             let is_there = |one: &Known| {
                 !one.machine.released && (&one.machine.group, one.machine.number) == (name, number)
             };
-            if store.find::<DeployedMachine>(purchase.id.as_slice())?.is_some()
+            if group.machine.traits.value(TEE).is_some()
+                || store.find::<DeployedMachine>(purchase.id.as_slice())?.is_some()
                 || self.machines_of(&template.name)?.iter().any(is_there)
             {
                 continue;

@@ -9,7 +9,7 @@ use sublet_market::{Quote, TradeRequest, TradeTerms};
 use sublet_store::Deployment;
 use tokio::time::{Instant, timeout};
 
-use super::{Deployments, buy::terms_of, sight::Known};
+use super::{Deployments, buy::terms_of, decide::is_immovable, sight::Known};
 use crate::EngineError;
 
 /// How often is looked for cheaper offers.
@@ -40,7 +40,8 @@ impl Deployments {
         looked.insert(name.clone(), Instant::now());
         drop(looked);
         for one in known {
-            let group = deployment.template.groups.get(&one.machine.group);
+            let group =
+                deployment.template.groups.get(&one.machine.group).filter(|group| !is_immovable(group));
             let saving = group.and_then(|group| Some((group, group.saving_percent?)));
             let Some(((group, percent), accept)) = saving.zip(one.purchase.accept.as_ref()) else { continue };
             if self.core.now() < one.machine.bought_at.saturating_add(LEAST_STAY) {

@@ -48,6 +48,10 @@ pub(super) enum JobError {
         "a job's machines have no name, network, volumes, top-up budget or uptime promise: leave those out"
     )]
     MachineOption,
+    #[error(
+        "a job's machines take neither key_holders nor withheld: require the trait tee=sev-snp to make them confidential"
+    )]
+    KeyHolders,
     #[error("the node cannot use {}: {why}", path.display())]
     File { path: PathBuf, why: String },
     #[error("{} is in the way of a result, which may have any extension: choose another folder for the results, or move it", path.display())]

@@ -181,6 +181,9 @@ impl NewJob {
         if machine.name.is_some() || net.is_some() || !given.volumes.is_empty() || given.top_up_budget > 0 {
             return Err(JobError::MachineOption.into());
         }
+        if given.key_holders.is_some() || !given.withheld.is_empty() {
+            return Err(JobError::KeyHolders.into());
+        }
         check_command(&command)?;
         check_limits(limits, u128::from(terms.max_rate) * u128::from(MIN_DURATION_SECONDS))?;
         let count = u32::try_from(ordered.len()).unwrap_or(u32::MAX);

@@ -1,0 +1,138 @@
+//! Confidential machines with absent holders, a selfish host and a buyer that forgets.
+
+use serde_json::{Value, json};
+use sublet_market::EndReason;
+use sublet_sim::{CONFIDENTIAL, key_holders, sleep};
+
+use crate::{answering, scenario, status};
+
+#[test]
+fn a_disk_outlasts_its_holders_outage_and_a_debugged_boot_and_opens_without_its_buyer() {
+    scenario(async |world| {
+        let (provider, (holders, mut bid)) =
+            (world.confidential_provider("ada").await?, key_holders(world).await?);
+        let buyer = world.buyer("kim", CONFIDENTIAL).await?;
+        bid["duration"] = json!(3_600);
+        let lease = buyer.rent("vault", bid).await?;
+        world.until_running(lease).await?;
+        sleep(30).await;
+        let disk = answering(world)[0].data();
+
+        world.machines().debugging.insert(1);
+        buyer.order(lease, "power", json!({ "power": "reboot" })).await?;
+        sleep(60).await;
+        assert!(answering(world).is_empty());
+
+        world.machines().debugging.clear();
+        holders[..2].iter().for_each(|holder| holder.kill());
+        world.cut_power(&provider.node);
+        provider.node.start()?;
+        sleep(400).await;
+        assert!(answering(world).is_empty() && world.lease(lease).end.is_none());
+        assert_ne!(status(&buyer.node).await, [""; 0]);
+
+        buyer.node.kill();
+        holders[0].start()?;
+        world.until_running(lease).await?;
+        assert_eq!(answering(world)[0].data(), disk);
+        Ok(())
+    });
+}
+
+#[test]
+fn a_host_that_debugs_after_its_trial_is_rejected_without_a_login() {
+    scenario(async |world| {
+        let (_, (_, bid)) = (world.confidential_provider("ada").await?, key_holders(world).await?);
+        let buyer = world.buyer("kim", CONFIDENTIAL).await?;
+        world.machines().debugging.insert(1);
+        let lease = buyer.rent("vault", bid).await?;
+        world
+            .until("the rejection", 120, || matches!(world.lease(lease).end, Some((_, EndReason::Rejected))))
+            .await
+    });
+}
+
+#[test]
+fn a_restored_buyer_verifies_and_unlocks_a_machine_that_it_had_forgotten() {
+    scenario(async |world| {
+        let provider = world.confidential_provider("ada").await?;
+        let buyer = world.buyer("kim", CONFIDENTIAL).await?;
+        let backup = buyer.node.backup();
+        let lease =
+            buyer.rent("vault", json!({ "image": "confidential", "traits": ["tee=sev-snp"] })).await?;
+        world.until_running(lease).await?;
+        buyer.node.kill();
+        world.cut_power(&provider.node);
+        provider.node.start()?;
+        buyer.node.restore(backup)?;
+        world.until_running(lease).await?;
+        sleep(40).await;
+        let shown: Value = buyer.node.get(&format!("leases/{lease}")).await?;
+        assert_eq!(
+            (&shown["name"], &shown["confidential"]),
+            (&json!("vault"), &json!("emulated")),
+            "{shown}"
+        );
+        Ok(())
+    });
+}
+
+#[test]
+fn an_adopted_machine_gets_no_confidential_project_by_having_its_name() {
+    scenario(async |world| {
+        world.provider("ada", "").await?;
+        let buyer = world.buyer("kim", CONFIDENTIAL).await?;
+        buyer
+            .up(
+                "shop",
+                "secret",
+                json!({ "machine": { "image": "confidential", "traits": ["tee=sev-snp"] } }),
+            )
+            .await?;
+        let backup = buyer.node.backup();
+        let lease = buyer.rent("other", json!({})).await?;
+        world.until_running(lease).await?;
+        world.machines().rename(lease, "shop-web-1");
+        buyer.node.restore(backup)?;
+        sleep(200).await;
+        assert_eq!(buyer.node.get::<Value>(&format!("leases/{lease}")).await?["name"], "shop-web-1");
+        let workload = format!("{:?}", world.machine(lease).unwrap().disk.unwrap().workload);
+        assert!(!workload.contains("secret"), "{workload}");
+        assert!(
+            !buyer.node.get::<Value>("deployments/shop").await?["groups"]
+                .to_string()
+                .contains(&lease.to_string())
+        );
+        Ok(())
+    });
+}
+
+#[test]
+fn a_provider_that_has_forgotten_a_lease_still_lets_its_buyer_unlock_it() {
+    scenario(async |world| {
+        let (provider, (_, bid)) = (world.confidential_provider("ada").await?, key_holders(world).await?);
+        let (buyer, backup) = (world.buyer("kim", CONFIDENTIAL).await?, provider.node.backup());
+        let lease = buyer.rent("vault", bid).await?;
+        world.until_running(lease).await?;
+        sleep(10).await;
+        world.cut_power(&provider.node);
+        provider.node.restore(backup)?;
+        world.until_running(lease).await
+    });
+}
+
+#[test]
+fn a_failed_machine_is_replaced_while_one_of_its_holders_is_down() {
+    scenario(async |world| {
+        let (first, (holders, mut bid)) =
+            (world.confidential_provider("ada").await?, key_holders(world).await?);
+        let buyer = world.buyer("kim", CONFIDENTIAL).await?;
+        (bid["on_failure"], bid["duration"]) = (json!("rebid"), json!(1_800));
+        world.until_running(buyer.rent("vault", bid.clone()).await?).await?;
+        world.confidential_provider("ben").await?;
+        holders[0].kill();
+        assert!(buyer.rent("new", bid).await.unwrap_err().to_string().contains("cannot be used"));
+        world.cut_power(&first.node);
+        world.until("a successor", 600, || answering(world).len() == 1).await
+    });
+}
