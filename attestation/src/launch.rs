@@ -65,7 +65,7 @@ pub enum LaunchError {
     Holders(usize),
     /// The threshold.
     #[error(
-        "a threshold of {threshold} is not 1 to the number of key holders, {holders}: lower it, or name more holders"
+        "a threshold of {threshold} is not 1 to the number of key holders, {holders}: change it, or name more holders"
     )]
     Threshold {
         /// What was asked for.

@@ -47,6 +47,8 @@ impl Workload {
 pub struct WorkerSeal {
     /// The same for all workers of one template.
     pub launch: Launch,
+    /// The name under which its image was measured.
+    pub image: String,
     /// See [`Workload::key`].
     pub key: Digest,
     envelopes: Vec<Sealed>,
@@ -58,11 +60,16 @@ impl WorkerSeal {
     ///
     /// # Errors
     /// As [`KeyRecord::split`], and if the launch names no holders.
-    pub fn new(launch: Launch, key: &DiskKey, rng: &mut impl CryptoRng) -> Result<Self, ShareError> {
+    pub fn new(
+        launch: Launch,
+        image: &str,
+        key: &DiskKey,
+        rng: &mut impl CryptoRng,
+    ) -> Result<Self, ShareError> {
         let quorum = launch.quorum.clone().ok_or(LaunchError::Holders(0))?;
         let KeyRecord { envelopes, commitments, .. } =
             KeyRecord::split(key, launch.digest(), Digest::default(), quorum, rng)?;
-        Ok(Self { launch, key: key.digest(), envelopes, commitments })
+        Ok(Self { launch, image: image.to_owned(), key: key.digest(), envelopes, commitments })
     }
 
     /// Reads the text of [`WorkerSeal::to_text`]. `None` for anything else.

@@ -88,7 +88,8 @@ pub(crate) fn seals() -> Vec<Vec<u8>> {
     let launch = Launch { workload: Some(Hex([8; 32])), ..launch(2) };
     let seal = |count| {
         let (envelopes, commitments) = (vec![sealed(); count], vec![Hex([7; 32]); count]);
-        serde_json::to_vec(&(&launch, Hex([9; 32]), envelopes, commitments)).unwrap_or_default()
+        serde_json::to_vec(&(&launch, "confidential", Hex([9; 32]), envelopes, commitments))
+            .unwrap_or_default()
     };
     vec![seal(2), seal(1)]
 }

@@ -172,7 +172,11 @@ impl Specification {
                 {
                     changes.push(Change::Replace { group: name });
                 }
-                Some(old) if old != group => changes.push(Change::Keep { group: name }),
+                Some(old)
+                    if old != group || tees.get(&group.artifact.name) != old_tees.get(&old.artifact.name) =>
+                {
+                    changes.push(Change::Keep { group: name })
+                }
                 Some(_) => {}
             }
         }

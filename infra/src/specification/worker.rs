@@ -32,7 +32,7 @@ pub(super) fn check_name(node: &Node, name: &str) -> Result<String, DocumentErro
         return Ok(name.to_owned());
     }
     Err(node.error(format!(
-        "{name:?} is no name here: write 1 to {MOST_NAME_BYTES} of a-z 0-9 -, a letter first, as machines are called by it"
+        "{name:?} is no name here: write 1 to {MOST_NAME_BYTES} of a-z 0-9 -, a letter first"
     )))
 }
 
@@ -47,13 +47,9 @@ pub(super) fn read_worker(
         Fields::of(findings, fields.section("capabilities").unwrap_or(&nothing), "capabilities");
     let unit =
         properties_of(values, &mut capabilities, "host").map_or(DEFAULT_UNIT, |size| read_size(values, size));
-    let mut confidential = TeeWorker::default();
-    let tee = properties_of(values, &mut capabilities, "tee").and_then(|properties| {
-        let mut properties = Fields::newly_checked(findings, properties, "the properties of tee");
-        confidential = TeeWorker::read(values, &mut properties);
-        let kind = properties.need("kind")?;
-        Some(format!("tee={}", findings.keep(values.plain(kind))?))
-    });
+    let (tee, mut confidential) = properties_of(values, &mut capabilities, "tee")
+        .map(|node| read_tee(values, node))
+        .unwrap_or_default();
     let given = fields.section("properties").unwrap_or(&nothing);
     let mut machine = read_machine(
         values,
@@ -103,6 +99,14 @@ pub(super) fn read_worker(
         }
     }
     Some((machine, image, is_confidential.then_some(confidential)))
+}
+
+/// The trait that the capability stands for, and its other properties.
+fn read_tee(values: &Values<'_>, node: &Node) -> (Option<String>, TeeWorker) {
+    let findings = values.scope.findings;
+    let mut properties = Fields::newly_checked(findings, node, "the properties of tee");
+    let kind = properties.need("kind").and_then(|kind| findings.keep(values.plain(kind)));
+    (kind.map(|kind| format!("tee={kind}")), TeeWorker::read(values, &mut properties))
 }
 
 fn read_artifact(values: &Values<'_>, name: &str, node: &Node) -> Option<Artifact> {

@@ -56,6 +56,10 @@ pub fn of_incident(Incident { kind, subject, at, what, remedy }: Incident) -> Co
 pub(crate) fn of_node(state: &ApiState) -> Result<Vec<Condition>, EngineError> {
     let mut all = of_records(&state.records())?;
     all.extend(of_chain(state));
+    for (lease, what) in state.services.confidential.tenant.absent_holders()? {
+        let remedy = format!("start those nodes, or replace them: sublet lease key-holders {lease} PEER…");
+        all.push(condition(Severity::Warning, ("key_holder_absent", &lease.to_string()), what, &remedy));
+    }
     all.extend(state.services.applications.unfit_host().map(|what| {
         let remedy = "have the document corrected, or correct this host and restart its node";
         condition(Severity::Problem, ("host_unfit", ""), what, remedy)

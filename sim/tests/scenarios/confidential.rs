@@ -19,7 +19,8 @@ fn a_disk_outlasts_its_holders_outage_and_a_debugged_boot_and_opens_without_its_
         let disk = answering(world)[0].data();
 
         world.machines().debugging.insert(1);
-        buyer.order(lease, "power", json!({ "power": "reboot" })).await?;
+        let refusal = buyer.order(lease, "power", json!({ "power": "reboot" })).await.unwrap_err();
+        assert!(refusal.to_string().contains("debug"), "{refusal}");
         sleep(60).await;
         assert!(answering(world).is_empty());
 
@@ -134,5 +135,30 @@ fn a_failed_machine_is_replaced_while_one_of_its_holders_is_down() {
         assert!(buyer.rent("new", bid).await.unwrap_err().to_string().contains("cannot be used"));
         world.cut_power(&first.node);
         world.until("a successor", 600, || answering(world).len() == 1).await
+    });
+}
+
+#[test]
+fn absent_holders_are_shown_and_no_command_locks_the_disk_meanwhile() {
+    scenario(async |world| {
+        let (_, (holders, bid)) = (world.confidential_provider("ada").await?, key_holders(world).await?);
+        let buyer = world.buyer("kim", CONFIDENTIAL).await?;
+        let lease = buyer.rent("vault", bid).await?;
+        world.until_running(lease).await?;
+        buyer.order(lease, "snapshots", json!({ "name": "one" })).await?;
+        holders[..2].iter().for_each(|holder| holder.kill());
+        sleep(180).await;
+        assert!(status(&buyer.node).await.contains(&"key_holder_absent".into()));
+        let power = |what| ("power", json!({ "power": what }));
+        for (route, body) in [power("stop"), power("reboot"), ("snapshots/one/restore", Value::Null)] {
+            assert!(
+                buyer.order(lease, route, body).await.unwrap_err().to_string().contains("would stay locked")
+            );
+        }
+        holders[0].start()?;
+        sleep(10).await;
+        buyer.order(lease, "power", power("reboot").1).await?;
+        assert_eq!(answering(world).len(), 1);
+        Ok(())
     });
 }

@@ -61,8 +61,9 @@ fn upload(worker: &Worker, file: &[u8]) -> Result<Answer, Error> {
 /// Three of the five holders release their shares of a key.
 fn give(worker: &Worker, key: &DiskKey) {
     let launch = Launch { workload: Some(worker.pinned), ..launch() };
-    let record =
-        Box::new(WorkerSeal::new(launch.clone(), key, &mut rand::rng()).unwrap().key_record().unwrap());
+    let record = Box::new(
+        WorkerSeal::new(launch.clone(), "confidential", key, &mut rand::rng()).unwrap().key_record().unwrap(),
+    );
     for (place, disk) in [(4, DiskState::Locked), (0, DiskState::Locked), (2, DiskState::Open)] {
         assert!(matches!(upload(worker, &[]), Err(Error::NoArtifactKey)));
         let share = release(place, &launch, record.envelopes[usize::from(place)].clone(), |nonce| {

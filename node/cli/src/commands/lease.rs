@@ -253,12 +253,11 @@ fn show(lease: &FullLease, published: &[PublishedPort]) -> String {
     let events = lease.events.iter().map(|e| {
         vec![time(e.timestamp), e.event.name().to_owned(), format!("block {}", e.block), e.tx.to_string()]
     });
-    let mut text =
-        format!("{}\n\n{}", facts(&rows), table(&["time", "event", "block", "transaction"], events));
-    if !lease.console.is_empty() {
-        text = format!("{text}\n\nlast console lines\n{}", lease.console.join("\n"));
+    let text = format!("{}\n\n{}", facts(&rows), table(&["time", "event", "block", "transaction"], events));
+    if lease.console.is_empty() {
+        return text;
     }
-    text
+    format!("{text}\n\nlast console lines\n{}", lease.console.join("\n"))
 }
 
 /// Who was paid what, once the lease has ended.

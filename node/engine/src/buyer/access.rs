@@ -169,7 +169,12 @@ impl Buyer {
     }
 
     /// Where a machine is, as far as the services accept its provider's word.
-    async fn admitted(&self, purchase: &Purchase, node: B256, mut access: Access) -> Result<Access, Trouble> {
+    pub(super) async fn admitted(
+        &self,
+        purchase: &Purchase,
+        node: B256,
+        mut access: Access,
+    ) -> Result<Access, Trouble> {
         for hook in &self.hooks {
             access = hook.admit_machine(self, purchase, node, access).await.map_err(|why| match why {
                 Unusable::NotYet(why) => Trouble::Unseen(why),

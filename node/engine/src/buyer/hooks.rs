@@ -114,12 +114,12 @@ pub(crate) trait BuyerHook: Send + Sync {
         Ok(access)
     }
 
-    /// Refuses to replace a machine's disk with this snapshot.
-    async fn before_restore(
+    /// Refuses to stop or reboot a machine, or to restore one of its snapshots.
+    async fn before_shutdown(
         &self,
         _buyer: &Buyer,
         _purchase: &Purchase,
-        _snapshot: &str,
+        _snapshot: Option<&str>,
     ) -> Result<(), EngineError> {
         Ok(())
     }

@@ -61,6 +61,11 @@ impl Buyer {
             self.handovers.before_stop(self, id).await?;
         }
         let (before, node) = self.started(id).await?;
+        if power != Power::Start {
+            for hook in &self.hooks {
+                hook.before_shutdown(self, &before, None).await?;
+            }
+        }
         self.want_stopped(id, power == Power::Stop)?;
         Box::pin(self.send_stop_notice(id, node)).await?;
         match self.tell(node, TradeRequest::Power { lease: id, power }).await {
@@ -91,7 +96,7 @@ impl Buyer {
         let (purchase, node) = self.started(id).await?;
         if let SnapshotAction::Restore(name) = &action {
             for hook in &self.hooks {
-                hook.before_restore(self, &purchase, name).await?;
+                hook.before_shutdown(self, &purchase, Some(name)).await?;
             }
         }
         let restores = matches!(action, SnapshotAction::Restore(_));
@@ -208,7 +213,7 @@ impl Buyer {
         self.core.p2p.request(node, Vec::new(), order).await.into()
     }
 
-    /// Waits until the provider says that the machine is as it is wanted.
+    /// Waits until the provider says that the machine is as it is wanted, and the services admit it.
     async fn until_done(&self, id: B256, node: B256, power: Power) -> Result<(), EngineError> {
         let deadline = Instant::now() + DONE_WITHIN;
         loop {
@@ -218,7 +223,16 @@ impl Buyer {
             }
             let why = match (power, self.ask_state(&purchase, node).await) {
                 (Power::Stop, Word::DoesNotRun(why)) if why.contains(STOPPED) => break,
-                (Power::Start | Power::Reboot, Word::Runs(_)) => break,
+                (Power::Start | Power::Reboot, Word::Runs(access)) => match self
+                    .admitted(&purchase, node, access)
+                    .await
+                {
+                    Ok(_) => break,
+                    Err(Trouble::Unseen(why)) => why,
+                    Err(trouble) => {
+                        return Err(AccessError::RunsWithoutLogin { why: trouble.text().to_owned() }.into());
+                    }
+                },
                 (_, Word::DoesNotRun(why) | Word::None { why, .. }) => why,
                 (Power::Stop, Word::Runs(_)) => "the machine runs still".to_owned(),
             };

@@ -20,6 +20,8 @@ pub enum AccessError {
     NoLoginKey,
     #[error("the machine cannot be logged in to now: try again in a moment")]
     NoLoginNow,
+    #[error("the machine has started, but nobody can log in: {why}")]
+    RunsWithoutLogin { why: String },
     #[error("its ssh server does not answer; it may be booting or migrating")]
     LoginUnanswered,
     #[error("the machine does not report its resource usage")]
@@ -114,6 +116,7 @@ impl AccessError {
             Self::Console { .. }
             | Self::Load { .. }
             | Self::NoLoginNow
+            | Self::RunsWithoutLogin { .. }
             | Self::LoginUnanswered
             | Self::NoUsage
             | Self::OrganisationUnseen

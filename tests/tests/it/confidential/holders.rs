@@ -74,10 +74,10 @@ async fn too_few_holders_leave_the_disk_locked_and_lost_ones_can_be_replaced() {
     let spare = scene.holders.pop().unwrap();
     let lease = scene.rent(&[]).await;
     scene.run(&format!("echo {DATA} >/root/kept && sync")).await;
-    for name in ["holder0", "holder1"] {
-        scene.node(name).kill();
-    }
-    super::selfish_host::restart(&scene, &lease, || {}).await;
+    super::selfish_host::restart(&scene, &lease, || {
+        ["holder0", "holder1"].into_iter().for_each(|name| scene.node(name).kill())
+    })
+    .await;
     let trouble = scene.until_trouble("1 of the 2 shares").await;
     assert!(trouble.contains(&scene.holders[0]) && trouble.contains(&scene.holders[1]), "{trouble}");
     assert_eq!(scene.lease().await["state"], "active");

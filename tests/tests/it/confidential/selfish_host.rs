@@ -9,17 +9,20 @@ use sublet_market::Power;
 use super::{RENT, Scene, passed, thief::Thief};
 use crate::support::{ask, told, until_ended};
 
-/// Stops a machine, and starts it again without waiting for a login.
+/// Stops a machine, and starts it again, whether or not its disk opens.
 pub(super) async fn restart(scene: &Scene, lease: &str, meanwhile: impl FnOnce()) {
     told(&scene.buyer, &["stop", "vault"]).await;
     meanwhile();
-    scene
+    let started = scene
         .buyer
         .client()
         .unwrap()
         .power(lease.parse().unwrap(), &PowerOrder { power: Power::Start })
-        .await
-        .unwrap();
+        .await;
+    assert!(
+        started.as_ref().err().is_none_or(|error| error.to_string().contains("nobody can log in")),
+        "{started:?}"
+    );
 }
 
 /// Replaces a file, which may be a link to the image's, and gives what it had.

@@ -6,8 +6,9 @@ use alloy::sol_types::SolCall as _;
 use alloy_primitives::B256;
 use serde_json::Value;
 use sublet::devnet::{Devnet, NodeProcess};
+use sublet_api::types::{Amount, InfraTransaction};
 use sublet_chain::{Application, InfraOrder, InfraPart};
-use sublet_contracts::Application as Contract;
+use sublet_contracts::{Application as Contract, Application2};
 use sublet_market::amount::BASE_UNITS_PER_CTK;
 use sublet_tests::{command::until, infra::skip_to_draws};
 use tempfile::TempDir;
@@ -61,8 +62,17 @@ impl Vault {
     /// The sealed document, and its encrypted artifact.
     pub(super) async fn seal(&self, file: &str) -> (String, Vec<u8>) {
         let out = self.dir.path().join("sealed");
-        let mut words =
-            vec!["infra", "seal", "vault", file, "--url", UNPUBLISHED, "--out", out.to_str().unwrap()];
+        let mut words = vec![
+            "infra",
+            "seal",
+            "vault",
+            file,
+            "--force",
+            "--url",
+            UNPUBLISHED,
+            "--out",
+            out.to_str().unwrap(),
+        ];
         words.extend(self.holders.iter().flat_map(|peer| ["--key-holder", peer]));
         let sealed = told(&self.founder, &words).await;
         let read = |path: &Value| fs::read(path.as_str().unwrap()).unwrap();
@@ -102,6 +112,19 @@ impl Vault {
             application.send(Contract::openEpochCall { header: Vec::new().into() }).await.unwrap();
         }
         application
+    }
+
+    /// Sends the report of the first epoch that a host's own node holds back, so that validators come.
+    pub(super) async fn report_for(&self, host: &NodeProcess) {
+        let node = sublet_p2p::node_key(&host.home().node_identity().unwrap().public().to_peer_id()).unwrap();
+        let data = Application2::reportInCall { number: 1, node, reports: Vec::new() }.abi_encode().into();
+        let order = InfraTransaction {
+            application: self.address.parse().ok(),
+            part: "application".into(),
+            data,
+            stake: Amount(0),
+        };
+        host.client().unwrap().send_to_application(&order).await.unwrap();
     }
 
     pub(super) async fn state(&self) -> Value {

@@ -61,13 +61,7 @@ async fn the_example_runs_at_an_honest_host_and_validators_miss_one_that_debugs(
     passed("a host can neither log in to its worker nor find the artifact in its files");
 
     until_status(&ben, "debug it").await;
-    let middle = vault.state().await["epoch_since"].as_u64().unwrap() + 1_800;
-    vault
-        .net
-        .anvil
-        .advance(middle.saturating_sub(vault.net.bank.head().await.unwrap().timestamp))
-        .await
-        .unwrap();
+    vault.report_for(&ben).await;
     until_attested(&vault, &ben, "missing").await;
     assert!(VALIDATORS.iter().any(|name| has_bytes(vault.node(name), b"lets the host debug it")));
     passed("validators miss a worker whose report has a debug policy");
@@ -206,6 +200,15 @@ async fn a_holder_releases_only_to_a_recorded_boot_on_an_assigned_seat() {
         refused.code == Some(4) && refused.stderr.contains("does not match its user data"),
         "{refused:?}"
     );
+    let (original, out) =
+        (example().display().to_string(), vault.dir.path().join("sealed").display().to_string());
+    for (words, said) in [
+        (&["import", "vault", &original][..], "not sealed"),
+        (&["seal", "vault", &original, "--out", &out], "--force"),
+    ] {
+        let refused = ask(&vault.founder, &[&["infra"], words].concat()).await;
+        assert!(refused.code == Some(4) && refused.stderr.contains(said), "{refused:?}");
+    }
     vault.write("infra_types.yaml", sublet_infra::specification::TYPES);
     assert_eq!(
         read_elsewhere(&[changed.clone().into()]).await[&changed]["groups"].as_array().unwrap().len(),

@@ -4,7 +4,9 @@ use std::time::Duration;
 
 use reqwest::{Client, header::RANGE};
 use sublet_adapter_hypervisor::images::BUILDABLE;
-use sublet_engine::services::confidential::SealScope;
+use sublet_chain::{Application, Chain};
+use sublet_daemon::applications::confidential_groups;
+use sublet_engine::services::confidential::{SealError, SealScope};
 use sublet_infra::{
     Specification,
     specification::{Artifact, EncryptedArtifact},
@@ -44,6 +46,24 @@ pub(super) fn unsealed(specification: &Specification, scope: SealScope) -> Resul
         warnings.push(text);
     }
     Ok(warnings)
+}
+
+/// Refuses the original of a sealed document in its place, which would end all its workers.
+pub(super) async fn keep_seals(
+    chain: &Chain,
+    application: &Application,
+    new: &Specification,
+) -> anyhow::Result<()> {
+    let tees = new.tee_workers();
+    for group in
+        new.groups.iter().filter(|group| tees.get(&group.artifact.name).is_some_and(|tee| tee.seal.is_none()))
+    {
+        let present = confidential_groups(chain, application).await?;
+        if present.iter().any(|one| one.name == group.name && one.launch.is_some()) {
+            return Err(Refused(SealError::Unsealed.about(&group.name)).into());
+        }
+    }
+    Ok(())
 }
 
 async fn doubt(client: &Client, Artifact { name, kind, uri, .. }: &Artifact) -> Option<String> {

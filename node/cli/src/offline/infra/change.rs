@@ -232,6 +232,7 @@ impl Change {
     async fn checked(&self, context: &Context) -> anyhow::Result<(Specification, (Chain, Application))> {
         let new = read(&self.file)?;
         let (chain, application) = self.managed.find(context).await?;
+        artifacts::keep_seals(&chain, &application, &new).await?;
         artifacts::check(&new, SealScope(chain.domain(), application.address), self.yes).await?;
         Ok((new, (chain, application)))
     }

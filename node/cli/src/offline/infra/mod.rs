@@ -176,7 +176,7 @@ impl InfraCommand {
             Self::Expel(command) => command.run(context).await,
             Self::Block(command) => command.run(context).await,
             Self::Committee(command) => command.run(context).await,
-            Self::Veto(command) => command.run(context).await,
+            Self::Veto(command) => Box::pin(command.run(context)).await,
             Self::Publish(command) => command.publish(context).await,
             Self::Configure(command) => command.configure(context).await,
         }

@@ -3,6 +3,7 @@
 //! The key is new each time, and is kept nowhere but in the holders' shares.
 
 use std::{
+    collections::BTreeMap,
     fs::{self, File},
     io::BufWriter,
     path::{Path, PathBuf},
@@ -13,8 +14,12 @@ use clap::Args;
 use serde_json::json;
 use sublet_api::confidential::{NewKeyHolders, NewLaunchDraft};
 use sublet_attestation::{DiskKey, Launch, WorkerSeal};
+use sublet_base::ssh::quoted;
 use sublet_engine::services::confidential::{SealError, SealScope, key_holders_of, workload_of};
-use sublet_infra::specification::{EncryptedArtifact, TeeWorker, WorkerGroup};
+use sublet_infra::{
+    Specification,
+    specification::{EncryptedArtifact, TeeWorker, WorkerGroup},
+};
 use tempfile::TempDir;
 
 use super::{find, read};
@@ -36,9 +41,12 @@ pub(crate) struct Seal {
     /// Peer id of a node that holds a share of the keys; may be given several times. Replaces the specification's holders.
     #[arg(long = "key-holder", value_name = "PEER")]
     key_holders: Vec<String>,
-    /// How many key holders release a key; by default more than half.
-    #[arg(long, requires = "key_holders", value_name = "N")]
+    /// How many key holders release a key; by default as the specification says, or more than half.
+    #[arg(long, value_name = "N")]
     key_threshold: Option<u8>,
+    /// Replace a sealed specification in that folder, with any edits made to it.
+    #[arg(long)]
+    force: bool,
 }
 
 fn folder_url(text: &str) -> Result<String, String> {
@@ -56,17 +64,26 @@ fn unsealable(group: &WorkerGroup, why: SealError) -> Refused {
     Refused(format!("the group {} cannot be confidential, as {why}", group.name))
 }
 
+/// The confidential worker templates that groups use.
+fn sealable(source: &Specification) -> anyhow::Result<BTreeMap<String, TeeWorker>> {
+    let mut tees = source.tee_workers();
+    tees.retain(|name, _| source.groups.iter().any(|group| group.artifact.name == *name));
+    if tees.is_empty() {
+        return Err(
+            Refused("there is nothing to seal: give a group's worker the capability tee".to_owned()).into()
+        );
+    }
+    for group in &source.groups {
+        let workload = tees.get(&group.artifact.name).map(|tee| workload_of(group, tee));
+        workload.transpose().map_err(|why| unsealable(group, why))?;
+    }
+    Ok(tees)
+}
+
 impl Seal {
     pub(super) async fn run(self, context: &Context) -> anyhow::Result<()> {
         let source = read(&self.file)?;
-        let (mut tees, document) = (source.tee_workers(), self.out.join(format!("{}.yaml", source.name)));
-        tees.retain(|name, _| source.groups.iter().any(|group| group.artifact.name == *name));
-        if tees.is_empty() {
-            return Err(Refused(
-                "there is nothing to seal: give a group's worker the capability tee".to_owned(),
-            )
-            .into());
-        }
+        let (mut tees, document) = (sealable(&source)?, self.out.join(format!("{}.yaml", source.name)));
         if fs::canonicalize(&document).ok() == Some(fs::canonicalize(&self.file)?) {
             return Err(Refused(format!(
                 "the result would replace {}: choose another --out",
@@ -74,9 +91,8 @@ impl Seal {
             ))
             .into());
         }
-        for group in &source.groups {
-            let workload = tees.get(&group.artifact.name).map(|tee| workload_of(group, tee));
-            workload.transpose().map_err(|why| unsealable(group, why))?;
+        if document.exists() && !self.force {
+            return Err(Refused(format!("{} exists: pass --force to replace it", document.display())).into());
         }
         let (chain, application) = find(context, &self.application).await?;
         application.release_log()?;
@@ -95,10 +111,10 @@ impl Seal {
             }
             let launch =
                 SealScope(chain.domain(), application.address).launch(draft, group, tee, key.digest())?;
-            warn(name, &launch);
+            note_readers(name, &launch);
             (tee.holders, tee.measurement) =
                 (key_holders_of(&launch), Some(launch.images.hardware.to_string()));
-            tee.seal = Some(WorkerSeal::new(launch, &key, &mut rand::rng())?.to_text());
+            tee.seal = Some(WorkerSeal::new(launch, &group.artifact.uri, &key, &mut rand::rng())?.to_text());
         }
         let sealed = source
             .with_tee_workers(&tees)
@@ -115,18 +131,20 @@ impl Seal {
         context.output.print(&data, |_| {
             let url = self.url.as_deref().unwrap_or_default();
             let uploads = files.iter().map(|file| format!("upload {} to {url}/", file.display()));
-            let next = format!("next: sublet infra import {} {}", application.address, document.display());
+            let next = format!(
+                "next: sublet infra import {} {}",
+                application.address,
+                quoted(&document.to_string_lossy())
+            );
             uploads.chain([next]).collect::<Vec<_>>().join("\n")
         })
     }
 
     /// Has the node measure the image and ask the holders for their keys.
     async fn draft(&self, context: &Context, group: &WorkerGroup, tee: &TeeWorker) -> anyhow::Result<Launch> {
-        let key_holders = if self.key_holders.is_empty() {
-            NewKeyHolders { peers: tee.holders.peers.clone(), threshold: tee.holders.threshold }
-        } else {
-            NewKeyHolders { peers: self.key_holders.clone(), threshold: self.key_threshold }
-        };
+        let peers = if self.key_holders.is_empty() { &tee.holders.peers } else { &self.key_holders };
+        let key_holders =
+            NewKeyHolders { peers: peers.clone(), threshold: self.key_threshold.or(tee.holders.threshold) };
         if key_holders.peers.is_empty() {
             let name = &group.artifact.name;
             return Err(Refused(format!(
@@ -179,7 +197,9 @@ impl Seal {
 }
 
 /// Says who else can read a worker.
-fn warn(name: &str, launch: &Launch) {
+fn note_readers(name: &str, launch: &Launch) {
+    let holders = key_holders_of(launch);
+    note(format_args!("{} of {} holders release the keys of {name}", holders.needed(), holders.peers.len()));
     if launch.images.emulated.is_some() {
         note(format_args!("warning: {name} may be emulated, which keeps nothing from its hosts"));
     }

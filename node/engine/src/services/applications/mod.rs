@@ -60,6 +60,8 @@ pub use self::watch::WorkerWatch;
 const PASS_INTERVAL: Duration = Duration::from_secs(1);
 /// After a new block it is looked at sooner: it may have dealt the seats, or changed what they run.
 const LEAST_INTERVAL: Duration = Duration::from_millis(100);
+/// How often the tests of a worker that is up are repeated. At every block, they would take a small machine's processor.
+const RETEST_INTERVAL: Duration = Duration::from_secs(10);
 /// The job of what committees have found; epochs and reports have zero.
 const ATTESTING: B256 = B256::repeat_byte(1);
 
@@ -96,6 +98,8 @@ struct State {
     plan: Option<Arc<Plan>>,
     /// Workers that were up and answered their tests when they were last looked at.
     up: BTreeSet<B256>,
+    /// When all of them were last tested.
+    tested_at: Option<Instant>,
     /// Machines for which there was no room.
     no_room: BTreeSet<B256>,
     /// The epoch in which this node has said that its workers are up.
@@ -284,16 +288,32 @@ impl Orchestrator {
         let mut state = self.lock();
         state.plan = Some(Arc::clone(&plan));
         state.said.clear();
+        state.tested_at = None;
         Ok(plan)
     }
 
     /// Notes which workers are up: their machines run, and pass the tests of their group.
     async fn look_at(&self, plan: &Plan, machines: &[Instance]) {
+        let trusted = &{
+            let mut state = self.lock();
+            if state.tested_at.is_some_and(|at| at.elapsed() < RETEST_INTERVAL) {
+                state.up.clone()
+            } else {
+                state.tested_at = Some(Instant::now());
+                BTreeSet::new()
+            }
+        };
         let tried = plan.seats.iter().map(|seat| async move {
             if !machines.iter().any(|machine| machine.lease == seat.id && machine.is_running()) {
                 return None;
             }
-            if seat.sealed.is_some() && !self.confidential.is_started(&*self.adapter, seat.id).await {
+            if trusted.contains(&seat.id) {
+                return Some(seat.id);
+            }
+            if seat.sealed.is_some()
+                && (self.jobs.is_running(&seat.id)
+                    || !self.confidential.is_started(&*self.adapter, seat.id).await)
+            {
                 return None;
             }
             for test in &seat.tests {
@@ -333,6 +353,8 @@ impl Orchestrator {
             (Arc::clone(self), application.clone(), Arc::clone(plan), epoch.clone());
         self.jobs.start(id, async move {
             match engine.take(step, &application, &plan, &epoch).await {
+                // Its tests may not pass yet.
+                Ok(()) if matches!(step, Step::Run(_)) => JobEnd::Later(PASS_INTERVAL),
                 Ok(()) => JobEnd::Done,
                 // Another host has done it: nothing is wrong.
                 Err(EngineError::Chain(error))

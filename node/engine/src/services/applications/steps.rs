@@ -116,7 +116,7 @@ impl Orchestrator {
         failpoint::reach(&["infra.run"]);
         match self.adapter.provision(&seat.order).await {
             Ok(_) => {
-                tracing::info!(worker = seat.name, id = %seat.id, "a worker is up");
+                tracing::info!(worker = seat.name, id = %seat.id, "a worker's machine runs");
                 Ok(())
             }
             Err(error) => {

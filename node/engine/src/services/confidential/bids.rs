@@ -15,7 +15,6 @@ use sublet_store::{ChainLease, DeclineReason, Purchase};
 use super::{
     ConfidentialError, Tenant, launch_of,
     recovery::{marked, recover},
-    snapshots,
     wire::ask_peer,
 };
 use crate::{
@@ -210,14 +209,16 @@ impl BuyerHook for Tenant {
         Ok(Some(Answer::Declined { code, detail: format!("its offer has no verified report: {why}") }))
     }
 
-    async fn before_restore(
+    async fn before_shutdown(
         &self,
         buyer: &Buyer,
         purchase: &Purchase,
-        snapshot: &str,
+        snapshot: Option<&str>,
     ) -> Result<(), EngineError> {
-        let Some(launch) = launch_of(&purchase.manifest) else { return Ok(()) };
-        snapshots::check_restore(buyer, &self.holding, purchase.id, &launch, snapshot).await
+        if launch_of(&purchase.manifest).is_none() {
+            return Ok(());
+        }
+        self.check_reopens(buyer, purchase.id, snapshot).await
     }
 
     async fn admit_machine(

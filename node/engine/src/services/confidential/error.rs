@@ -24,9 +24,13 @@ pub enum ConfidentialError {
     )]
     Uptime,
     #[error(
-        "that snapshot opens only with the former key holders, and too few of them answer ({0}): start their nodes first"
+        "that snapshot has the former key holders, and would stay locked without {0}: start those nodes first"
     )]
     FormerHolders(String),
+    #[error(
+        "the disk would stay locked without the key holders {0}: start those nodes, or run `sublet lease key-holders` first"
+    )]
+    HoldersDown(String),
     #[error("too few key holders have answered for an hour: rent the machine again, with other holders")]
     HoldersGone,
     #[error("a confidential machine runs only scripts as user data: begin it with #!")]
@@ -69,7 +73,7 @@ pub enum ConfidentialError {
     Unexpected,
     #[error("cannot get the processor's certificates: {0}")]
     Certificates(String),
-    #[error("this node holds no keys for others: its owner can set confidential.hold_keys = true")]
+    #[error("the node holds no keys for others: its owner can set confidential.hold_keys = true")]
     HoldsNone,
     #[error("this node cannot read its own key")]
     NodeKey,

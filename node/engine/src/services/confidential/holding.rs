@@ -7,7 +7,7 @@ use futures::future::join_all;
 use parking_lot::Mutex;
 use ring::hmac;
 use sublet_attestation::{
-    Digest, Holder, KeyHolder, PublicKey, Quorum, Release, Sealed, SecretKey, Trust, Verified,
+    Digest, Holder, KeyHolder, MAX_HOLDERS, PublicKey, Quorum, Release, Sealed, SecretKey, Trust, Verified,
     peer::{self, Seat},
 };
 use sublet_base::home::{Home, read_key};
@@ -153,6 +153,16 @@ impl Holding {
             peer::Answer::Challenge { key, nonce } => Ok((key, nonce)),
             _ => Err(ConfidentialError::Unexpected),
         }
+    }
+
+    /// The peer ids of the holders that do not answer with their keys.
+    pub(super) async fn absent(&self, quorum: &Quorum) -> Vec<String> {
+        let holders = quorum.holders.iter().take(MAX_HOLDERS);
+        let answers = join_all(holders.clone().map(|holder| self.challenge(holder.node))).await;
+        let absent = holders
+            .zip(answers)
+            .filter(|(holder, answer)| !matches!(answer, Ok((key, _)) if *key == holder.key));
+        absent.map(|(holder, _)| peer_of(holder.node)).collect()
     }
 
     /// Asks each holder for its key. The connection authenticates the answer, and shows that the holder is willing. Holders

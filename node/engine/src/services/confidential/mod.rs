@@ -16,6 +16,7 @@
 mod bids;
 mod endorser;
 mod error;
+mod holder_watch;
 mod holding;
 mod host;
 mod peer_ids;
@@ -106,8 +107,13 @@ impl Confidential {
         });
         let host =
             backend.map(|backend| Host::new(core, backend, Arc::clone(&holding), endorser, settings.clone()));
-        let tenant =
-            Tenant { core: Arc::clone(core), home: home.clone(), holding: Arc::clone(&holding), settings };
+        let tenant = Tenant {
+            core: Arc::clone(core),
+            home: home.clone(),
+            holding: Arc::clone(&holding),
+            watch: Default::default(),
+            settings,
+        };
         Self { tenant: Arc::new(tenant), host: host.map(Arc::new), workers, reports, holding }
     }
 

@@ -80,6 +80,7 @@ impl SealScope {
         let differences = [
             (sealed.workload != written.workload, "user data, variables or artifacts"),
             (sealed.login_keys != written.login_keys, "ssh keys"),
+            (seal.image != group.artifact.uri, "image"),
             (
                 key_holders_of(sealed) != KeyHolders { peers, threshold: Some(tee.holders.needed()) },
                 "key holders",

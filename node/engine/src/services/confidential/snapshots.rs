@@ -5,7 +5,6 @@ use alloy_primitives::B256;
 use sublet_attestation::{Launch, Quorum};
 use sublet_market::{Snapshot, SnapshotAction};
 
-use super::{error::ConfidentialError, holding::Holding, peer_ids::named};
 use crate::{EngineError, buyer::Buyer, error::AccessError};
 
 /// The snapshots that are older than the present holders.
@@ -39,20 +38,16 @@ pub(super) async fn note_holders(
     Ok(store.put_meta(&key(launch), &older)?)
 }
 
-/// Refuses an older snapshot unless enough of its holders answer.
-pub(super) async fn check_restore(
+/// The holders of a snapshot that is older than the present ones.
+pub(super) async fn former_holders(
     buyer: &Buyer,
-    holding: &Holding,
     lease: B256,
     launch: &Launch,
     name: &str,
-) -> Result<(), EngineError> {
+) -> Result<Option<Quorum>, EngineError> {
     let older: Older = buyer.core().store.meta(&key(launch))?.unwrap_or_default();
-    if let Some((snapshot, quorum)) = older.iter().find(|(snapshot, _)| snapshot.name == name)
-        && list(buyer, lease).await?.contains(snapshot)
-        && holding.quorum(&named(quorum), &quorum.holders).await.is_err()
-    {
-        return Err(ConfidentialError::FormerHolders(named(quorum).peers.join(", ")).into());
-    }
-    Ok(())
+    let Some((snapshot, quorum)) = older.into_iter().find(|(snapshot, _)| snapshot.name == name) else {
+        return Ok(None);
+    };
+    Ok(list(buyer, lease).await?.contains(&snapshot).then_some(quorum))
 }

@@ -15,9 +15,10 @@ use sublet_store::{Purchase, Store, StoreError};
 
 use super::{
     ConfidentialError, ConfidentialSettings,
+    holder_watch::HolderWatch,
     holding::Holding,
     launch_of,
-    peer_ids::named,
+    peer_ids::{named, node_of},
     set_up, snapshots,
     unlock::Courier,
     wire::{Guest as _, Rented},
@@ -34,6 +35,7 @@ pub struct Tenant {
     pub(super) core: Arc<Core>,
     pub(super) home: Home,
     pub(super) holding: Arc<Holding>,
+    pub(super) watch: HolderWatch,
     pub(super) settings: ConfidentialSettings,
 }
 
@@ -159,7 +161,10 @@ impl Tenant {
     /// The hash of the header of a disk that is open. A locked one gets its shares.
     async fn open(&self, guest: &Rented<'_>, launch: &Launch) -> Result<Digest, ConfidentialError> {
         match guest.status().await? {
-            (DiskState::Open, Some(signed)) => Ok(signed.record.header),
+            (DiskState::Open, Some(signed)) => {
+                self.watch.poll(&self.holding, guest.lease, signed.record.quorum);
+                Ok(signed.record.header)
+            }
             (DiskState::Locked, Some(signed)) => {
                 Courier { guest, holding: &self.holding, launch, seat: None }.unlock(&signed).await?;
                 Err(ConfidentialError::Opening)
@@ -221,6 +226,42 @@ impl Tenant {
         Ok((attestation, named(&signed.record.quorum)))
     }
 
+    /// The open leases whose key holders do not all answer, with the words for that.
+    pub fn absent_holders(&self) -> Result<Vec<(B256, String)>, StoreError> {
+        let mut all = Vec::new();
+        for (lease, what) in self.watch.findings() {
+            let purchase = self.core.store.get::<Purchase>(lease.as_slice())?;
+            all.extend(purchase.map(|purchase| (lease, format!("{}: {what}", purchase.called()))));
+        }
+        Ok(all)
+    }
+
+    /// Refuses to close an open disk, or to go back to former holders, while too few of them answer.
+    pub(super) async fn check_reopens(
+        &self,
+        buyer: &Buyer,
+        lease: B256,
+        snapshot: Option<&str>,
+    ) -> Result<(), EngineError> {
+        let (_, launch, guest) = self.running(buyer, lease)?;
+        let former = match snapshot {
+            Some(name) => snapshots::former_holders(buyer, lease, &launch, name).await?,
+            None => None,
+        };
+        let (quorum, refusal): (_, fn(String) -> ConfidentialError) = match (former, guest.status().await) {
+            (Some(quorum), _) => (quorum, ConfidentialError::FormerHolders),
+            (None, Ok((DiskState::Open, Some(signed)))) => {
+                (signed.record.quorum, ConfidentialError::HoldersDown)
+            }
+            _ => return Ok(()),
+        };
+        let absent = self.holding.absent(&quorum).await;
+        if quorum.holders.len().saturating_sub(absent.len()) < quorum.threshold.into() {
+            return Err(refusal(absent.join(", ")).into());
+        }
+        Ok(())
+    }
+
     /// Has a running machine split its disk's key among other holders. The former ones need not answer.
     pub async fn replace_holders(
         &self,
@@ -229,10 +270,11 @@ impl Tenant {
         wanted: KeyHolders,
     ) -> Result<(), EngineError> {
         let (_, launch, guest) = self.running(buyer, lease)?;
-        let quorum = self.holding.quorum(&wanted, &[]).await?;
-        if quorum.holders.iter().any(|holder| holder.node.0 == guest.provider.0) {
+        if wanted.peers.iter().any(|peer| node_of(peer).is_ok_and(|node| node.0 == guest.provider.0)) {
             return Err(ConfidentialError::ProviderHolds.into());
         }
+        self.open(&guest, &launch).await?;
+        let quorum = self.holding.quorum(&wanted, &[]).await?;
         let former = guest.status().await?.1.ok_or(ConfidentialError::Unexpected)?.record.quorum;
         snapshots::note_holders(buyer, lease, &launch, &former).await?;
         let quorum = quoted(&serde_json::to_string(&quorum).map_err(EngineError::input)?);

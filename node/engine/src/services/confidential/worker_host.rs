@@ -26,8 +26,8 @@ use crate::{Core, EngineError};
 /// Boots of one worker that are recorded in an epoch. A script that reboots its machine must not use up the host's gas.
 const MAX_BOOTS: u32 = 8;
 /// Together ten minutes for a disk to be formatted or mounted.
-const OPENING_POLLS: u32 = 1_200;
-const OPENING_PAUSE: Duration = Duration::from_millis(500);
+const OPENING_POLLS: u32 = 600;
+const OPENING_PAUSE: Duration = Duration::from_secs(1);
 
 /// Starts confidential workers.
 pub(crate) struct WorkerHost {

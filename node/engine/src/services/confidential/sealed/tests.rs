@@ -42,7 +42,7 @@ fn sealed() -> String {
     let key = DiskKey::generate(&mut rand::rng());
     let launch = scope().launch(draft, &source.groups[0], tee, key.digest()).unwrap();
     (tee.holders, tee.measurement) = (key_holders_of(&launch), Some(image(1).to_string()));
-    tee.seal = Some(WorkerSeal::new(launch, &key, &mut rand::rng()).unwrap().to_text());
+    tee.seal = Some(WorkerSeal::new(launch, "confidential", &key, &mut rand::rng()).unwrap().to_text());
     source.with_tee_workers(&tees).unwrap().to_json().to_string()
 }
 
@@ -69,6 +69,7 @@ fn a_seal_binds_all_that_could_read_the_artifacts_and_nothing_else() {
         (r#""seal":""#, r#""seal":"x"#, Some(SealError::Unreadable)),
         ("http 8080 /fingerprint", "command cat /data/artifacts/secret", Some(SealError::Tests)),
         ("http 8080", "http 2207", Some(SealError::Port)),
+        (r#""confidential""#, r#""confidential-docker""#, Some(SealError::Changed("image"))),
         ("sev-snp", "tdx", Some(SealError::Kind)),
     ] {
         assert!(text.contains(from), "{from}");
