@@ -58,28 +58,9 @@ pub(crate) fn of_node(state: &ApiState) -> Result<Vec<Condition>, EngineError> {
     all.extend(of_chain(state));
     for (lease, what) in state.services.confidential.tenant.absent_holders()? {
         let remedy = format!("start those nodes, or replace them: sublet lease key-holders {lease} PEER…");
-        all.push(condition(Severity::Warning, ("key_holder_absent", &lease.to_string()), what, &remedy));
+        all.push(condition(Severity::Warning, ("key_holder_absent", lease), what, remedy));
     }
-    all.extend(state.services.applications.unfit_host().map(|what| {
-        let remedy = "have the document corrected, or correct this host and restart its node";
-        condition(Severity::Problem, ("host_unfit", ""), what, remedy)
-    }));
-    all.extend(state.services.applications.stalled_worker().map(|what| {
-        condition(
-            Severity::Warning,
-            ("worker_stalled", ""),
-            what,
-            "this node keeps trying; if that lasts, tell the application's manager",
-        )
-    }));
-    all.extend(state.services.applications.host_notice().map(|what| {
-        condition(
-            Severity::Warning,
-            ("host_notice", ""),
-            what,
-            "to leave before that: sublet infra leave APPLICATION",
-        )
-    }));
+    all.extend(of_application_host(state));
     all.extend(state.services.uptime.validator_trouble().map(|what| {
         condition(
             Severity::Warning,
@@ -118,6 +99,31 @@ pub(crate) fn of_node(state: &ApiState) -> Result<Vec<Condition>, EngineError> {
     }
     all.sort_by_key(|one| std::cmp::Reverse(one.severity));
     Ok(all)
+}
+
+fn of_application_host(state: &ApiState) -> Vec<Condition> {
+    let mut all = Vec::new();
+    all.extend(state.services.applications.unfit_host().map(|what| {
+        let remedy = "have the document corrected, or correct this host and restart its node";
+        condition(Severity::Problem, ("host_unfit", ""), what, remedy)
+    }));
+    all.extend(state.services.applications.stalled_worker().map(|what| {
+        condition(
+            Severity::Warning,
+            ("worker_stalled", ""),
+            what,
+            "this node keeps trying; if that lasts, tell the application's manager",
+        )
+    }));
+    all.extend(state.services.applications.host_notice().map(|what| {
+        condition(
+            Severity::Warning,
+            ("host_notice", ""),
+            what,
+            "to leave before that: sublet infra leave APPLICATION",
+        )
+    }));
+    all
 }
 
 fn of_offers(provider: &Provider) -> Vec<Condition> {

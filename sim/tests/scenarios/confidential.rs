@@ -1,10 +1,11 @@
 //! Confidential machines with absent holders, a selfish host and a buyer that forgets.
 
 use serde_json::{Value, json};
+use sublet_api::jobs::JobState;
 use sublet_market::EndReason;
-use sublet_sim::{CONFIDENTIAL, key_holders, sleep};
+use sublet_sim::{CONFIDENTIAL, key_holders, pool_machine, sleep};
 
-use crate::{answering, scenario, status};
+use crate::{answering, id_of, scenario, status};
 
 #[test]
 fn a_disk_outlasts_its_holders_outage_and_a_debugged_boot_and_opens_without_its_buyer() {
@@ -159,6 +160,90 @@ fn absent_holders_are_shown_and_no_command_locks_the_disk_meanwhile() {
         sleep(10).await;
         buyer.order(lease, "power", power("reboot").1).await?;
         assert_eq!(answering(world).len(), 1);
+        Ok(())
+    });
+}
+
+#[test]
+fn a_revived_disk_is_kept_until_its_holders_are_back() {
+    scenario(async |world| {
+        let (_, (holders, bid)) = (world.confidential_provider("ada").await?, key_holders(world).await?);
+        let buyer = world.buyer("kim", CONFIDENTIAL).await?;
+        let first = buyer.rent("vault", bid).await?;
+        world.until_running(first).await?;
+        sleep(30).await;
+        let disk = answering(world)[0].data();
+        buyer.order(first, "close", Value::Null).await?;
+        sleep(20).await;
+        holders[..2].iter().for_each(|holder| holder.kill());
+        let second = id_of(&buyer.order(first, "revive", json!({ "duration": 3_600 })).await?);
+        sleep(900).await;
+        assert!(answering(world).is_empty() && world.lease(second).end.is_none());
+        holders[0].start()?;
+        world.until_running(second).await?;
+        assert_eq!(answering(world)[0].data(), disk);
+        Ok(())
+    });
+}
+
+#[test]
+fn no_successor_is_rented_when_the_holders_come_back_after_an_hour() {
+    scenario(async |world| {
+        let (first, (holders, mut bid)) =
+            (world.confidential_provider("ada").await?, key_holders(world).await?);
+        let buyer = world.buyer("kim", CONFIDENTIAL).await?;
+        (bid["on_failure"], bid["duration"]) = (json!("rebid"), json!(1_800));
+        let lease = buyer.rent("vault", bid).await?;
+        world.until_running(lease).await?;
+        holders.iter().for_each(|holder| holder.kill());
+        world.cut_power(&first.node);
+        sleep(4_500).await;
+        world.confidential_provider("ben").await?;
+        holders.iter().try_for_each(|holder| holder.start())?;
+        sleep(200).await;
+        assert!(answering(world).is_empty());
+        let shown: Value = buyer.node.get(&format!("leases/{lease}")).await?;
+        assert!(shown["trouble"].to_string().contains("for an hour"), "{shown}");
+        Ok(())
+    });
+}
+
+#[test]
+fn what_a_confidential_machine_cannot_do_is_refused_before_a_bid() {
+    scenario(async |world| {
+        let buyer = world.buyer("kim", CONFIDENTIAL).await?;
+        for (field, value, said) in [
+            ("traits", json!(["uptime=99.5"]), "no uptime promise"),
+            ("traits", json!(["tee=tdx"]), "tee=tdx"),
+            ("user_data", json!("#cloud-config\n{}"), "only scripts"),
+        ] {
+            let bid = json!({ "image": "confidential", "key_holders": {}, field: value });
+            let refusal = buyer.rent("vault", bid).await.unwrap_err().to_string();
+            assert!(refusal.contains(said), "{refusal}");
+        }
+        let mut machine = pool_machine();
+        machine["key_holders"] = json!({});
+        let refusal = buyer.start_job_on(machine, "sums", &[(1, 0)], 1_000, json!({})).await.unwrap_err();
+        assert!(refusal.to_string().contains("require the trait tee=sev-snp"), "{refusal}");
+        assert_eq!(buyer.node.get::<Value>("bids").await?, json!([]));
+        Ok(())
+    });
+}
+
+#[test]
+fn a_job_that_requires_the_trait_runs_on_attested_machines_only() {
+    scenario(async |world| {
+        world.confidential_provider("ada").await?;
+        world.confidential_provider("ben").await?;
+        let buyer = world.buyer("kim", CONFIDENTIAL).await?;
+        world.machines().debugging.insert(1);
+        let mut machine = pool_machine();
+        (machine["image"], machine["traits"]) = (json!("confidential"), json!(["tee=sev-snp"]));
+        buyer.start_job_on(machine, "sums", &[(20, 0); 6], 3_000, json!({ "machines": 2 })).await?;
+        assert_eq!(buyer.wait_for_job("sums", 900).await?.state, JobState::Done);
+        let leases: Vec<Value> = buyer.node.get("leases").await?;
+        assert!(leases.iter().any(|lease| lease["confidential"] == "emulated"), "{leases:?}");
+        assert!(leases.iter().all(|lease| lease["confidential"].is_string()), "{leases:?}");
         Ok(())
     });
 }

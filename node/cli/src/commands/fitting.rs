@@ -10,6 +10,7 @@ use std::{
 
 use alloy_primitives::Address;
 use sublet_api::types::OfferInfo;
+use sublet_infra::confidential::TEE;
 use sublet_market::{
     DEFAULT_BOND_SECONDS, Resources, TraitError, Traits,
     amount::format_duration,
@@ -153,6 +154,12 @@ impl Wish {
                     .into(),
                 peers => format!("nobody sells on this market now, as far as {peers} peers know: try again later"),
             };
+        }
+        // The advice of a single demand would lead to a machine that its provider can read.
+        if self.traits.value(TEE).is_some()
+            && live.iter().all(|offer| offer.terms.traits.value(TEE).is_none())
+        {
+            return "nobody has a free confidential machine on this market now: try again later".into();
         }
         let missed =
             Demand::ALL.iter().find(|demand| live.iter().any(|offer| self.is_met(offer, Some(**demand))));
@@ -366,7 +373,13 @@ pub(super) mod tests {
             wish.image = "arch".into();
             wish.unit.memory_mib = 4_096;
         });
-        let rows: [(Wish, Vec<OfferInfo>, usize, &str); 9] = [
+        let rows: [(Wish, Vec<OfferInfo>, usize, &str); 10] = [
+            (
+                other(|wish| wish.traits = Traits::new(["tee=sev-snp"]).unwrap()),
+                vec![fits(1)],
+                3,
+                "confidential",
+            ),
             (large_arch, vec![fits(1)], 3, "there are: debian-12"),
             (wish(), vec![], 0, "has met no peer yet"),
             (wish(), vec![], 3, "nobody sells"),

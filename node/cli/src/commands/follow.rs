@@ -23,7 +23,7 @@ use tokio::{
 
 use super::{
     bid_text::{cancelled, decline, explain, posted, running},
-    provider,
+    confidential, provider,
 };
 use crate::{
     ask,
@@ -112,7 +112,12 @@ pub(crate) async fn post(
     note(format_args!("bid {}, valid until {}", bid.id, time(bid.valid_until)));
     // The answer to a post does not say whether a reservation pays.
     let read = if is_nominal(bid.max_rate) { client.bid(bid.id).await.ok() } else { None };
-    wait(client, read.unwrap_or_else(|| bid.into()), name, waits, &mut signals).await
+    let bid = wait(client, read.unwrap_or_else(|| bid.into()), name, waits, &mut signals).await?;
+    // The machine is bought, so a failed look at its lease does not fail the command.
+    if let Some(state) = client.lease(bid.id).await.ok().and_then(|lease| lease.extras.confidential) {
+        note(format_args!("its report is {}", confidential::describe(state)));
+    }
+    Ok(bid)
 }
 
 /// Follows a bid until its machine answers, with a spinner and every decline on stderr.

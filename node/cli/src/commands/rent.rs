@@ -22,7 +22,7 @@ use sublet_market::{
 
 use self::{funds::Funds, reserved::Paid};
 use super::{
-    bid_text, confidential,
+    bid_text,
     default_image::{self, ImageIsDefault},
     fitting::{CHOOSE_IMAGE, Criteria, Estimate, Wish},
     follow::{self, Wait},
@@ -113,11 +113,6 @@ impl Rent {
             snapshot.upload(&client, posted.id).await?;
         }
         volumes::wait::until_mounted(&client, posted.id, name, &policy.volumes).await?;
-        if policy.key_holders.is_some()
-            && let Some(state) = client.lease(posted.id).await?.extras.confidential
-        {
-            note(format_args!("its report is {}", confidential::describe(state)));
-        }
         context.output.print(&posted, |posted| bid_text::running(context, posted, name))
     }
 

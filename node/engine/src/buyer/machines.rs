@@ -112,6 +112,8 @@ struct Ill {
     against: Option<Instant>,
     /// Since when all that was seen is its provider's doing.
     proven: Option<Instant>,
+    /// Its start or maintenance explains it, and has time left.
+    is_expected: bool,
     /// The log has said so.
     said: bool,
     /// What was seen last.
@@ -138,6 +140,7 @@ impl Machine {
                 since: before.as_ref().map_or(now, |ill| ill.since),
                 against: against.then(|| before.as_ref().and_then(|ill| ill.against).unwrap_or(now)),
                 proven: proven.then(|| before.as_ref().and_then(|ill| ill.proven).unwrap_or(now)),
+                is_expected: known.starts && !against && !matches!(trouble, Trouble::Locked(_)),
                 said: before.is_some_and(|ill| ill.said),
                 trouble,
             }
@@ -252,6 +255,11 @@ impl Machines {
         let (machines, now) = (self.seen.lock(), Instant::now());
         let ill = machines.get(&id)?.ill.as_ref()?;
         let seconds = (now - ill.since).as_secs();
+        if ill.is_expected {
+            return Some(format!(
+                "the machine is starting or under maintenance since {seconds} s, and has time left; the lease is billed"
+            ));
+        }
         let then = match ill.proven.or(ill.against) {
             Some(since) => {
                 let left = self.give_up_after.saturating_sub(now - since).as_secs();
@@ -309,9 +317,20 @@ mod tests {
             machine.note(known, Some(trouble.clone()), begun + n * Duration::from_secs(10));
         }
         machines.seen.lock().insert(purchase.id, machine);
-        assert!(machines.warning(purchase.id).unwrap().contains("sublet lease reject"));
+        assert!(known.starts || machines.warning(purchase.id).unwrap().contains("sublet lease reject"));
         assert_eq!(machines.verdict(&purchase, GIVE_UP), None, "this node may be cut off itself");
         machines.verdict(&purchase, CHAIN_IN_SIGHT).map(|verdict| verdict.ending)
+    }
+
+    #[test]
+    fn nobody_is_advised_to_end_a_machine_that_merely_starts() {
+        let (machines, why) = (Machines::new(GIVE_UP), String::new);
+        let advises = |trouble| {
+            machines.note_look(B256::ZERO, Known { reached: true, starts: true }, Some(trouble));
+            machines.warning(B256::ZERO).unwrap().contains("sublet lease close")
+        };
+        assert!(![Trouble::Unseen(why()), Trouble::Gone(why())].into_iter().any(advises));
+        assert!([Trouble::Locked(why()), Trouble::Short(why())].into_iter().all(advises));
     }
 
     #[test]

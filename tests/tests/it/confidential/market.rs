@@ -3,7 +3,7 @@
 use std::fs;
 
 use sublet::devnet::market::{BUYER_FUNDS, SELLER_FUNDS, deposit};
-use sublet_tests::command::{succeed_within, until};
+use sublet_tests::command::{sublet_within, succeed_within, until};
 
 use super::{RENT, Scene, passed};
 use crate::support::{SOON, ask, host, told, until_ended, until_offers};
@@ -74,7 +74,14 @@ async fn a_kept_disk_is_revived_and_an_emptied_one_is_noticed() {
 
     told(&scene.buyer, &["close", "vault"]).await;
     until_ended(&scene.provider, &lease).await;
-    succeed_within(SOON, &scene.buyer, &["lease", "revive", &lease, "--wait"]).await.unwrap();
+    let (program, home) = (scene.buyer.binary(), scene.buyer.home());
+    let revived =
+        sublet_within(SOON, program, home.path(), &["lease", "revive", &lease, "--wait"]).await.unwrap();
+    assert!(
+        revived.code == Some(0) && revived.stderr.contains("its report is emulated"),
+        "{}",
+        revived.stderr
+    );
     assert_eq!(scene.run("cat /root/kept; echo $TOKEN").await, "kept\nsecret\n");
     passed("a revived lease opens its kept disk");
 
