@@ -12,13 +12,13 @@ use sev::{
 
 use crate::{
     Blob, Digest, Endorsements, GUEST_POLICY, Hex, Measurement, Product, Refusal, Tcb,
-    snp::{REPORT_BYTES, Report, SCALAR_BYTES, SCALAR_SLOT_BYTES, SIGNED_BYTES},
+    snp::{REPORT_BYTES, Report, SCALAR_BYTES, SCALAR_SLOT_BYTES, SIGNED_BYTES, TEST_PRODUCT},
 };
 
 /// The word on the kernel's command line that makes a guest use this attester. It changes the guest's measurement.
 pub const CMDLINE: &str = "sublet.attester=emulated";
 /// The generation that the emulated chip claims.
-pub const PRODUCT: Product = Product::Genoa;
+pub const PRODUCT: Product = TEST_PRODUCT;
 /// Firmware above the default minimum.
 pub const CURRENT_TCB: Tcb = Tcb { fmc: 0, bootloader: 12, tee: 0, snp: 40, microcode: 130 };
 /// Firmware below the default minimum. It has a VCEK of its own, so only that check fails.
@@ -28,7 +28,6 @@ pub const DEBUG_POLICY: u64 = GUEST_POLICY | 1 << 19;
 /// A revocation list of the test root that names its intermediate certificate, in DER.
 pub const REVOKING_CRL: &[u8] = include_bytes!("../emulated/emulated-crl-revoking-ask.der");
 
-pub(crate) const ARK: &[u8] = include_bytes!("../emulated/emulated-ark.der");
 const ASK: &[u8] = include_bytes!("../emulated/emulated-ask.der");
 const VCEK: &[u8] = include_bytes!("../emulated/emulated-vcek.der");
 const OLD_VCEK: &[u8] = include_bytes!("../emulated/emulated-vcek-old-tcb.der");

@@ -9,7 +9,7 @@ use x509_parser::{
     revocation_list::CertificateRevocationList, time::ASN1Time,
 };
 
-use crate::{Endorsement, ImageMeasurement, Images, Product, Refusal, Tcb, emulated};
+use crate::{Endorsement, ImageMeasurement, Images, Product, Refusal, Tcb};
 
 /// AMD's certificates have less than half of this.
 pub const MAX_CERTIFICATE_BYTES: usize = 4_096;
@@ -20,6 +20,10 @@ const CLOCK_SKEW: i64 = 300;
 
 /// The arc of a VCEK's extensions.
 const AMD: &str = "1.3.6.1.4.1.3704.1";
+
+/// The root of the emulated attester, and the generation that it stands for.
+const TEST_ARK: &[u8] = include_bytes!("../../emulated/emulated-ark.der");
+pub(crate) const TEST_PRODUCT: Product = Product::Genoa;
 
 struct Root {
     product: Product,
@@ -36,7 +40,7 @@ static ROOTS: LazyLock<Vec<Root>> = LazyLock::new(|| {
     let amd = amd.into_iter().filter_map(|(product, pem)| {
         Some(Root { product, is_emulated: false, der: parse_x509_pem(pem).ok()?.1.contents })
     });
-    amd.chain([Root { product: emulated::PRODUCT, is_emulated: true, der: emulated::ARK.to_vec() }]).collect()
+    amd.chain([Root { product: TEST_PRODUCT, is_emulated: true, der: TEST_ARK.to_vec() }]).collect()
 });
 
 /// Certificates whose signatures lead to one of AMD's roots or to the test root.

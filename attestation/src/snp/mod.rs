@@ -7,7 +7,10 @@ mod chain;
 mod report;
 mod service;
 
-pub(crate) use self::report::{SCALAR_BYTES, SCALAR_SLOT_BYTES, SIGNED_BYTES};
+pub(crate) use self::{
+    chain::TEST_PRODUCT,
+    report::{SCALAR_BYTES, SCALAR_SLOT_BYTES, SIGNED_BYTES},
+};
 pub use self::{
     chain::{Chain, MAX_CERTIFICATE_BYTES, MAX_CRL_BYTES},
     report::{REPORT_BYTES, Report},

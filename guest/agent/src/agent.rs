@@ -16,8 +16,8 @@ use sublet_attestation::{
 
 use crate::{
     boot::Boot,
-    error::Error,
-    layout::{Contents, Damage, Disk},
+    error::{Damage, Error},
+    layout::{Contents, Disk},
     log,
     volume::Volume,
     worker::Worker,

@@ -4,7 +4,18 @@ use std::{io, process::ExitStatus};
 
 use sublet_attestation::{Digest, LaunchError, MAX_HOLDERS, Refusal, ShareError};
 
-use crate::layout::Damage;
+/// Why a disk is left untouched.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum Damage {
+    #[error("it is not blank, and has no label of layout 1")]
+    Label,
+    #[error("neither slot holds a key record")]
+    Record,
+    #[error("its LUKS2 header is not the one that the key record names")]
+    Header,
+    #[error("its key record belongs to another launch")]
+    Launch,
+}
 
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Error {

@@ -15,7 +15,7 @@ use std::{fs::File, os::unix::fs::FileExt as _};
 
 use sublet_attestation::{Digest, SignedRecord};
 
-use crate::error::{Context as _, Error};
+use crate::error::{Context as _, Damage, Error};
 
 /// Where the encrypted part of the disk begins.
 pub(crate) const PAYLOAD_OFFSET_BYTES: usize = 1 << 20;
@@ -37,19 +37,6 @@ pub(crate) enum Contents {
     Blank,
     /// The newest record, which is not verified yet, and the header that it names.
     Formatted { record: Box<SignedRecord>, header: Vec<u8> },
-}
-
-/// Why a disk is left untouched.
-#[derive(Debug, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum Damage {
-    #[error("it is not blank, and has no label of layout 1")]
-    Label,
-    #[error("neither slot holds a key record")]
-    Record,
-    #[error("its LUKS2 header is not the one that the key record names")]
-    Header,
-    #[error("its key record belongs to another launch")]
-    Launch,
 }
 
 /// The raw disk.

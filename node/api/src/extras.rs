@@ -3,53 +3,20 @@
 //! Programs construct and destructure the released types, so those get no new fields. On the wire the new ones stand beside the
 //! old: read an answer as the released type, or as [`Extended`] to get both.
 
-use std::{collections::BTreeMap, net::Ipv4Addr, ops::Deref};
+use std::{collections::BTreeMap, net::Ipv4Addr};
 
 use alloy_primitives::B256;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use sublet_market::{Resources, reserved::ReservationId};
 
+pub use crate::extended::Extended;
 use crate::{
     amount::Amount,
     deployments::{DeploymentInfo, PlanInfo},
     schema,
     types::{BidCheck, BidInfo, Bill, BillLine, Drain, LeaseInfo, Points, TokenInfo, Wallet},
 };
-
-/// One JSON object with the fields of a released type and of its extras.
-#[derive(Debug, Clone, Serialize, Deserialize)]
-pub struct Extended<B, E> {
-    /// The released fields.
-    #[serde(flatten)]
-    pub base: B,
-    /// The later ones.
-    #[serde(flatten)]
-    pub extras: E,
-}
-
-impl<B, E: Default> Extended<B, E> {
-    /// `base` with the extras that `fill` sets.
-    pub fn new(base: B, fill: impl FnOnce(&mut E)) -> Self {
-        let mut extras = E::default();
-        fill(&mut extras);
-        Self { base, extras }
-    }
-}
-
-impl<B, E: Default> From<B> for Extended<B, E> {
-    fn from(base: B) -> Self {
-        Self { base, extras: E::default() }
-    }
-}
-
-impl<B, E> Deref for Extended<B, E> {
-    type Target = B;
-
-    fn deref(&self) -> &B {
-        &self.base
-    }
-}
 
 /// `GET /v1/bids/{id}`
 pub type FullBid = Extended<BidInfo, BidExtras>;

@@ -23,6 +23,7 @@ pub mod confidential;
 pub mod deployments;
 pub mod endpoints;
 pub mod events;
+mod extended;
 pub mod extras;
 pub mod functions;
 pub mod hello;

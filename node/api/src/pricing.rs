@@ -7,7 +7,7 @@ use sublet_market::{OfferTerms, offer_policy::OfferPolicy, pricing::DollarRate, 
 
 use crate::{
     client::{ApiClient, ClientError},
-    extras::Extended,
+    extended::Extended,
     schema,
     types::OfferInfo,
 };

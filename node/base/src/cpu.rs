@@ -2,19 +2,11 @@
 
 use std::{fs, io};
 
+pub use crate::cpu_times::CpuTimes;
 use crate::simulation;
 
 /// `/proc/stat` counts hundredths of a second on every architecture that Sublet runs on.
 const MS_PER_TICK: u64 = 10;
-
-/// Processor time since the host's start, summed over all processors.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct CpuTimes {
-    /// All of it, in milliseconds.
-    pub total_ms: u64,
-    /// What programs, guests and the kernel have used, in milliseconds.
-    pub busy_ms: u64,
-}
 
 /// Reads the kernel's counters.
 ///

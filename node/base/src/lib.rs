@@ -24,6 +24,7 @@
 pub mod certificate;
 pub mod child;
 pub mod cpu;
+mod cpu_times;
 pub mod failpoint;
 pub mod history;
 pub mod home;

@@ -9,7 +9,7 @@ pub trait SimulatedHost {
     fn now(&self) -> SystemTime;
 
     /// The counters of its processors.
-    fn cpu_times(&self) -> crate::cpu::CpuTimes;
+    fn cpu_times(&self) -> crate::cpu_times::CpuTimes;
 
     /// Called at each failpoint. To crash the node, the simulator discards all its later effects.
     fn reach(&self, failpoint: &[&str]);

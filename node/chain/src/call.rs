@@ -13,7 +13,7 @@ use crate::{
     grant::Grant,
     payment_call::{PaymentCall, VOUCHERS, sponsored},
     receipt::Receipt,
-    reserved::ReservationCall,
+    reservation_call::ReservationCall,
     trust_call::TrustCall,
 };
 

@@ -34,6 +34,7 @@ pub mod ingress;
 pub mod integrity;
 mod listeners;
 pub mod log;
+mod market_records;
 pub mod metrics;
 pub mod node;
 pub mod notify;

@@ -12,10 +12,7 @@ use sublet_engine::{
 };
 use tokio_util::sync::CancellationToken;
 
-use crate::{
-    config::Config,
-    http::{error::ApiError, providers::MarketRecords},
-};
+use crate::{config::Config, http::error::ApiError, market_records::MarketRecords};
 
 /// What the handlers need.
 #[derive(Clone)]

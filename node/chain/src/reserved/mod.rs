@@ -1,20 +1,16 @@
-//! The companion `Reservations`: its views, its calls, and what it has moved for an account.
+//! The companion `Reservations`: its views, and what it has moved for an account.
 
-mod call;
 mod payments;
 
-use alloy_primitives::{Address, B256, U256, Uint};
+use alloy_primitives::{Address, B256, U256};
 use sublet_contracts::{IReservations, Reservations};
 use sublet_market::{
     Resources, Token, Traits,
     reserved::{Holding, Redemption, ReservationId, Sale, Series, SeriesTerms},
 };
 
-pub use self::{
-    call::ReservationCall,
-    payments::{ReservationCharge, ReservationPayment},
-};
-use crate::{client::Chain, deployment::Deployment, error::ChainError};
+pub use self::payments::{ReservationCharge, ReservationPayment};
+use crate::{client::Chain, deployment::Deployment, error::ChainError, reservation_call::solidity_sale};
 
 const RESERVATIONS: &str = "reservations";
 /// Items that one request reads.
@@ -137,18 +133,5 @@ fn redemption_of(view: &IReservations::Redemption) -> Redemption {
         made_at: view.madeAt,
         valid_until: view.validUntil,
         answered: view.answered,
-    }
-}
-
-fn solidity_sale(sale: &Sale) -> IReservations::Sale {
-    IReservations::Sale {
-        seller: sale.seller,
-        id: sale.id.token(),
-        from: sale.from,
-        until: sale.until,
-        units: sale.units,
-        price: Uint::saturating_from(sale.price),
-        validUntil: sale.valid_until,
-        salt: sale.salt,
     }
 }

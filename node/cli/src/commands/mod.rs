@@ -33,6 +33,7 @@ pub(crate) mod net;
 pub(crate) mod offer;
 mod offer_change;
 mod offer_policy;
+mod offer_text;
 pub(crate) mod offers;
 pub(crate) mod open_ports;
 pub(crate) mod org;

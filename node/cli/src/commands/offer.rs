@@ -1,30 +1,19 @@
 //! `sublet offer`
 
 use clap::{Args, Subcommand, builder::ArgPredicate};
-use sublet_api::{
-    client::ApiClient,
-    pricing::{FullOffer, OfferRequest},
-    types::{OfferInfo, OffersWanted, TrialInfo},
-};
-use sublet_market::{
-    OfferTerms,
-    amount::{SECONDS_PER_MONTH, format_hourly, format_monthly},
-    interruptible,
-    offer_policy::OfferPolicy,
-    sla::SlaTerms,
-    storage,
-};
+use sublet_api::{pricing::OfferRequest, types::TrialInfo};
+use sublet_market::{OfferTerms, interruptible, offer_policy::OfferPolicy, sla::SlaTerms, storage};
 
 use super::{
     dollars,
     offer_change::Change,
     offer_policy::{self, Asked, PolicyArgs},
-    offers::{Which, earns},
+    offer_text::{details, summary},
+    offers::{Which, earns, whole},
 };
 use crate::{
     context::Context,
-    ids,
-    values::{self, UnitArgs, describe},
+    values::{self, UnitArgs},
 };
 
 /// Sell: post, list and cancel offers.
@@ -144,31 +133,6 @@ impl Post {
     }
 }
 
-/// What is offered, at which price.
-pub(super) fn summary(&OfferTerms { unit, units, price_per_second: price, .. }: &OfferTerms) -> String {
-    let beside = |seconds| dollars::beside(u128::from(price) * seconds);
-    if unit == storage::UNIT {
-        return format!(
-            "{units} GiB of storage at {}{} a GiB",
-            format_monthly(price),
-            beside(SECONDS_PER_MONTH)
-        );
-    }
-    format!("{units} × ({}) at {}{}", describe(&unit), format_hourly(price), beside(3_600))
-}
-
-/// Further lines about an offer's policy, if it has one.
-pub(super) fn details(FullOffer { extras, .. }: &FullOffer) -> String {
-    let paused = extras.paused.iter().map(|why| format!("paused: {why}"));
-    extras
-        .policy
-        .iter()
-        .map(offer_policy::describe)
-        .chain(paused)
-        .flat_map(|line| ["\n  ".to_owned(), line])
-        .collect()
-}
-
 impl Offer {
     pub(crate) async fn run(self, context: &Context) -> anyhow::Result<()> {
         match self {
@@ -221,14 +185,4 @@ fn proof(tried: &TrialInfo) -> String {
         "{found}\n{vcpus} vCPU, {memory_mib} MiB of memory filled at once, {disk_gib} GiB of disk; a processor works through {speed:.0} \
          MiB a second (one of this host: {speed_here:.0})"
     )
-}
-
-/// The series of an offer that begins so, one of ours where only those are meant.
-pub(super) async fn whole(client: &ApiClient, series: String, only_mine: bool) -> anyhow::Result<String> {
-    let mut offers: Vec<OfferInfo> = client.offers(&OffersWanted::default()).await?;
-    offers.retain(|offer| offer.mine || !only_mine);
-    let choices: Vec<_> = offers.iter().map(|offer| (offer.series.clone(), None)).collect();
-    let found = ids::pick(&series, &choices)?.and_then(|found| offers.get(found));
-    // What this list does not show, the node may know all the same.
-    Ok(found.map_or(series, |offer| offer.series.clone()))
 }

@@ -6,8 +6,9 @@ use sublet_api::pricing::OfferChange;
 
 use super::{
     dollars,
-    offer::{details, summary, whole},
     offer_policy::{self, Asked, PolicyArgs},
+    offer_text::{details, summary},
+    offers::whole,
 };
 use crate::{context::Context, values};
 

@@ -3,7 +3,12 @@
 use std::cmp::Reverse;
 
 use clap::{Args, ValueEnum};
-use sublet_api::{pricing::FullOffer, providers::ProviderProfile, types::OfferInfo};
+use sublet_api::{
+    client::ApiClient,
+    pricing::FullOffer,
+    providers::ProviderProfile,
+    types::{OfferInfo, OffersWanted},
+};
 use sublet_market::{
     Traits,
     amount::{SECONDS_PER_MONTH, format_about, format_duration, format_hourly, format_monthly},
@@ -12,9 +17,10 @@ use sublet_market::{
     sla::{Percent, Uptime},
 };
 
-use super::{dollars, offer::details, provider, provider_record::hours};
+use super::{dollars, offer_text::details, provider, provider_record::hours};
 use crate::{
     context::{Context, optional},
+    ids,
     output::{Column, Output, Room, fitted_sparse},
     values,
 };
@@ -205,4 +211,14 @@ fn footnotes(offers: &[FullOffer]) -> String {
 pub(crate) fn earns(offer: &OfferInfo) -> String {
     let a_month = u128::from(offer.terms.price_per_second) * SECONDS_PER_MONTH;
     format_about(a_month.saturating_mul(u128::from(offer.terms.units)))
+}
+
+/// The series of an offer that begins so, one of ours where only those are meant.
+pub(super) async fn whole(client: &ApiClient, series: String, only_mine: bool) -> anyhow::Result<String> {
+    let mut offers: Vec<OfferInfo> = client.offers(&OffersWanted::default()).await?;
+    offers.retain(|offer| offer.mine || !only_mine);
+    let choices: Vec<_> = offers.iter().map(|offer| (offer.series.clone(), None)).collect();
+    let found = ids::pick(&series, &choices)?.and_then(|found| offers.get(found));
+    // What this list does not show, the node may know all the same.
+    Ok(found.map_or(series, |offer| offer.series.clone()))
 }

@@ -9,9 +9,7 @@ use sublet_api::{
 };
 use sublet_engine::services::confidential::{Attestation, launch_of};
 use sublet_market::{Traits, interruptible::notice_of};
-use sublet_store::{Promise, PublicAddress, Purchase, StoreError};
-
-use super::leases::Records;
+use sublet_store::{Promise, PublicAddress, Purchase, Store, StoreError};
 
 /// This node's own record of a lease. It has at most one of them.
 pub(super) struct Trade {
@@ -21,24 +19,15 @@ pub(super) struct Trade {
     attestation: Option<Attestation>,
 }
 
-impl Records<'_> {
-    /// A lease with what the store knows of its machine.
-    pub fn detailed(&self, lease: LeaseInfo) -> Result<FullLease, StoreError> {
-        let trade = self.trade(lease.id, lease.role)?;
-        let addresses = self.store.all_where(|it: &PublicAddress| it.route.lease == lease.id)?;
-        Ok(with_details(lease, &trade, &addresses))
-    }
-
-    pub(super) fn trade(&self, id: B256, role: Role) -> Result<Trade, StoreError> {
+impl Trade {
+    pub(super) fn read(store: &Store, id: B256, role: Role) -> Result<Self, StoreError> {
         Ok(match role {
             Role::Buyer => {
-                let purchase = self.store.find::<Purchase>(id.as_slice())?;
-                let attestation = purchase.as_ref().map(|it| Attestation::of(self.store, it)).transpose()?;
-                Trade { purchase, promise: None, attestation: attestation.flatten() }
+                let purchase = store.find::<Purchase>(id.as_slice())?;
+                let attestation = purchase.as_ref().map(|it| Attestation::of(store, it)).transpose()?;
+                Self { purchase, promise: None, attestation: attestation.flatten() }
             }
-            Role::Provider => {
-                Trade { purchase: None, promise: self.store.find(id.as_slice())?, attestation: None }
-            }
+            Role::Provider => Self { purchase: None, promise: store.find(id.as_slice())?, attestation: None },
         })
     }
 }

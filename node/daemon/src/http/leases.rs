@@ -52,6 +52,13 @@ impl Records<'_> {
         self.newest_first()?.into_iter().map(|lease| info(self, lease)).collect()
     }
 
+    /// A lease with what the store knows of its machine.
+    pub fn detailed(&self, lease: LeaseInfo) -> Result<FullLease, StoreError> {
+        let trade = Trade::read(self.store, lease.id, lease.role)?;
+        let addresses = self.store.all_where(|it: &PublicAddress| it.route.lease == lease.id)?;
+        Ok(with_details(lease, &trade, &addresses))
+    }
+
     fn newest_first(&self) -> Result<Vec<ChainLease>, StoreError> {
         let mut leases = self.store.all_and_past::<ChainLease>()?;
         leases.sort_by_cached_key(|lease| place(lease.id, &lease.events));
@@ -72,7 +79,7 @@ impl Records<'_> {
         let limit = wanted.limit.and_then(|limit| usize::try_from(limit.get()).ok()).unwrap_or(usize::MAX);
         let (addresses, mut page) = (self.store.all::<PublicAddress>()?, Vec::new());
         for lease in self.newest_first()?.into_iter().filter(is_wanted) {
-            let trade = self.trade(lease.id, role_in(self.maker, &lease))?;
+            let trade = Trade::read(self.store, lease.id, role_in(self.maker, &lease))?;
             let lease = Some(info_of(self, lease, &trade)).filter(&is_visible);
             page.extend(lease.map(|lease| with_details(lease, &trade, &addresses)));
             if page.len() > limit {
@@ -333,7 +340,7 @@ pub fn no_such_lease(id: B256) -> String {
 
 /// A lease as the API shows it, with what the store knows beside the chain.
 pub fn info(records: &Records<'_>, lease: ChainLease) -> Result<LeaseInfo, StoreError> {
-    let trade = records.trade(lease.id, role_in(records.maker, &lease))?;
+    let trade = Trade::read(records.store, lease.id, role_in(records.maker, &lease))?;
     Ok(info_of(records, lease, &trade))
 }
 

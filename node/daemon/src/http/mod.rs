@@ -43,7 +43,7 @@ mod payments;
 mod peers;
 mod ports;
 mod programs;
-pub(crate) mod providers;
+mod providers;
 mod reach;
 #[cfg(test)]
 mod reference;

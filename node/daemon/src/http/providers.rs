@@ -1,6 +1,6 @@
 //! Providers' records: paid time, attested uptime and failures.
 
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{collections::BTreeMap, sync::Arc};
 
 use alloy_primitives::Address;
 use axum::{
@@ -9,38 +9,11 @@ use axum::{
     http::StatusCode,
 };
 use sublet_api::providers::{ProviderProfile, short_name};
-use sublet_chain::{Chain, TrackRecords};
+use sublet_chain::TrackRecords;
 use sublet_market::sla::Uptime;
-use tokio::{sync::Mutex, time::Instant};
 
 use super::error::{ApiError, to_its_end};
 use crate::state::ApiState;
-
-/// The market's records are kept this long for each lease in them, which bounds the requests to the RPC endpoint: a hundred
-/// leases are one request.
-const KEPT_PER_LEASE: Duration = Duration::from_millis(60);
-const MIN_KEPT: Duration = Duration::from_secs(30);
-
-/// The records of the whole market, or why there are none.
-type Counted = Result<Arc<TrackRecords>, String>;
-
-/// The last count, and when it expires. A failure is kept too, or waiting requests would each repeat it.
-#[derive(Default)]
-pub(crate) struct MarketRecords(Mutex<Option<(Instant, Counted)>>);
-
-impl MarketRecords {
-    async fn get(&self, chain: &Chain) -> Counted {
-        let mut cached = self.0.lock().await;
-        if let Some((_, counted)) = cached.as_ref().filter(|(until, _)| Instant::now() < *until) {
-            return counted.clone();
-        }
-        let counted = chain.track_records(None).await.map(Arc::new).map_err(|error| error.to_string());
-        let leases: u32 =
-            counted.iter().flat_map(|all| all.by_provider.values()).map(|record| record.leases).sum();
-        *cached = Some((Instant::now() + MIN_KEPT.max(KEPT_PER_LEASE * leases), counted.clone()));
-        counted
-    }
-}
 
 pub(super) async fn list(State(state): State<ApiState>) -> Result<Json<Vec<ProviderProfile>>, ApiError> {
     // A client that does not wait finds the records in the cache next time.

@@ -15,7 +15,7 @@ use super::{
     commitments::{self, Commitments, Want},
     declines::{adapter_decline, busy, decline, not_yours},
     holds::Part,
-    offers::LiveOffer,
+    live_offer::LiveOffer,
 };
 use crate::reservations::{LockedTrades, Reservations};
 

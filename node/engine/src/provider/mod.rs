@@ -22,6 +22,7 @@ mod holds;
 pub(crate) mod hooks;
 mod ingress;
 mod inquiries;
+mod live_offer;
 mod maintenance;
 mod offers;
 mod offline_guard;
@@ -94,7 +95,8 @@ use crate::{
 
 pub use drain::Remaining;
 pub use ingress::IngressSettings;
-pub use offers::{LiveOffer, MARKET_V1};
+pub use live_offer::LiveOffer;
+pub use offers::MARKET_V1;
 pub use offline_guard::OfflineGuard;
 pub use policy::{CatalogPricing, FeedSettings, Pause, PolicySettings};
 pub use reclaim::Interruptible;

@@ -13,7 +13,7 @@ use alloy_primitives::B256;
 use parking_lot::{Mutex, MutexGuard};
 use sublet_base::{failpoint, wall};
 use sublet_market::{
-    Ignored, Offer, OfferTerms, OfferVersion, Order as _, OrderMessage, Resources, Signed, Traits,
+    Ignored, Offer, OfferTerms, OfferVersion, Order as _, OrderMessage, Resources, Traits,
     limits::MAX_TRAITS,
     offer_policy::OfferPolicy,
     traits::{LIVE, MAINTENANCE, TAKES_BUILDS},
@@ -24,6 +24,7 @@ use sublet_store::{OfferTemplate, Row as _, is_sublet};
 use super::{
     Provider,
     commitments::{self, Commitments},
+    live_offer::LiveOffer,
     trial_boot::TrialBoots,
 };
 use crate::{
@@ -40,25 +41,6 @@ const UNFUNDED: &str = Ignored::Unfunded.as_str();
 
 /// The reason for every offer on a version 1 Market.
 pub const MARKET_V1: &str = "market_v1";
-
-/// An offer that was signed and has not expired.
-#[derive(Debug, Clone)]
-pub struct LiveOffer {
-    /// Its digest.
-    pub digest: B256,
-    /// The offer.
-    pub signed: Signed<Offer>,
-    /// Our own book counts it.
-    counted: bool,
-    /// Heard by at least one peer.
-    published: bool,
-}
-
-impl LiveOffer {
-    pub(super) fn unpublished(digest: B256, signed: Signed<Offer>) -> Self {
-        Self { digest, signed, counted: false, published: false }
-    }
-}
 
 /// What this node has signed and what its own book made of it.
 #[derive(Default)]

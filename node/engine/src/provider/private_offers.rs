@@ -11,7 +11,7 @@ use sublet_market::{
     reserved::{NOMINAL_RATE, PRIVATE_SERIES},
 };
 
-use super::{Provider, offers::LiveOffer};
+use super::{Provider, live_offer::LiveOffer};
 use crate::{EngineError, error::ProviderError};
 
 /// How long one can be asked for, seconds. The Market counts a lease's longest duration from its activation, so a lease may

@@ -18,7 +18,6 @@ mod tests;
 
 use std::path::Path;
 
-use alloy_primitives::B256;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use sublet_adapter::AdapterError;
@@ -34,8 +33,6 @@ pub(crate) use self::{
 use crate::{
     config::{AccelChoice, HypervisorConfig},
     images,
-    shared::Shared,
-    state::Record,
 };
 
 /// Whether and how a host runs confidential machines.
@@ -100,14 +97,6 @@ impl Confidential {
             traits.extend(self.is_emulated().then(|| "attester=emulated".to_owned()));
         }
         [traits, confidential].concat()
-    }
-}
-
-impl Shared {
-    /// The record of a machine whose memory and disk may leave this host, or be replaced from another.
-    pub(crate) async fn movable(&self, lease: B256) -> Result<Record, AdapterError> {
-        let record = self.known(lease).await?;
-        if record.confidential { Err(immovable()) } else { Ok(record) }
     }
 }
 

@@ -1,11 +1,12 @@
 //! What the manifest of a confidential machine may have, and what the guest is given of it.
 
+use alloy_primitives::B256;
 use sublet_adapter::{AdapterError, LeaseOrder};
 use sublet_attestation::{Launch, agent};
 use sublet_market::{Manifest, Resources, manifest::is_own};
 
 use super::{Confidential, immovable};
-use crate::{folder, image::Image};
+use crate::{folder, image::Image, shared::Shared, state::Record};
 
 /// Whether a manifest asks for a confidential machine.
 pub(crate) fn is_asked_for(manifest: &Manifest) -> bool {
@@ -50,6 +51,14 @@ pub(crate) fn check_order(
         return refuse("a confidential machine cannot boot a buyer's own image", NAMED_BY_OFFER);
     }
     check_ports(&manifest.ports)
+}
+
+impl Shared {
+    /// The record of a machine whose memory and disk may leave this host, or be replaced from another.
+    pub(crate) async fn movable(&self, lease: B256) -> Result<Record, AdapterError> {
+        let record = self.known(lease).await?;
+        if record.confidential { Err(immovable()) } else { Ok(record) }
+    }
 }
 
 const NAMED_BY_OFFER: &str = "choose an image that the offer names as confidential=NAME";

@@ -1,6 +1,6 @@
 use std::{fs, path::PathBuf};
 
-use alloy_primitives::Address;
+use alloy_primitives::{Address, B256};
 use sublet_adapter::{ErrorKind, LeaseOrder, Mover as _, backend::Backend as _, conformance::OWNER};
 use sublet_attestation::{
     Digest, DiskState, Holder, Launch, MinimumTcb, Quorum, SecretKey,
@@ -17,7 +17,7 @@ use crate::{
     arguments::{Link, Machine, arguments},
     config::Accel,
     image::{self, FIRMWARE, Image, ROOT, tests::write_image},
-    state::tests::record,
+    state::{Record, tests::record},
 };
 
 const KEY: &str = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIOMqqnkVzrm0SdG6UOoqKLsabgH5C9okWi0dh2l9GKJl a@b";

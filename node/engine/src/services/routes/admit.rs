@@ -1,7 +1,5 @@
 //! Buyers' requests to set and remove routes.
 
-use std::fmt::Display;
-
 use alloy_primitives::B256;
 use sublet_chain::LeaseHistory;
 use sublet_market::{
@@ -11,19 +9,14 @@ use sublet_market::{
 };
 use sublet_store::{ChainLease, HostedRoute, Promise};
 
-use super::{Routes, functions::new_function};
+use super::{
+    Routes,
+    functions::new_function,
+    replies::{not_now, refused},
+};
 
 /// The most names and domains that one lease gets over time. Each can cost a certificate, of which authorities issue few.
 const MAX_NAMES_OF_LEASE: usize = 16;
-
-pub(super) fn refused(why: impl Display) -> Reply {
-    Reply::Refused(why.to_string())
-}
-
-pub(super) fn not_now(error: impl Display) -> Reply {
-    tracing::warn!(%error, "cannot answer a request for a route");
-    Reply::NotNow("the ingress cannot answer now".to_owned())
-}
 
 impl Routes {
     /// Sets a route of the node `buyer`. Asking again changes nothing, and tells how it stands. A function's comes with a voucher.

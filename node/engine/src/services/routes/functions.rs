@@ -14,8 +14,8 @@ use sublet_store::{HostedFunction, HostedRoute};
 
 use super::{
     Routes,
-    admit::{not_now, refused},
     balancer::{Balancer, Invocation, Rejection},
+    replies::{not_now, refused},
     target::Target,
 };
 use crate::{Core, EngineError, random, vouchers::NoRole};

@@ -3,6 +3,7 @@
 mod admit;
 mod balancer;
 mod functions;
+mod replies;
 mod target;
 
 use std::{

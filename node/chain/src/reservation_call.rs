@@ -6,11 +6,23 @@ use serde::{Deserialize, Serialize};
 use sublet_contracts::{CloudToken, IMarket, IReservations, Reservations};
 use sublet_market::{
     Bid, Token,
-    reserved::{ReservationId, SeriesTerms, SignedSale},
+    reserved::{ReservationId, Sale, SeriesTerms, SignedSale},
 };
 
-use super::solidity_sale;
 use crate::{calldata::signature_bytes, deployment::Deployment, error::ChainError};
+
+pub(crate) fn solidity_sale(sale: &Sale) -> IReservations::Sale {
+    IReservations::Sale {
+        seller: sale.seller,
+        id: sale.id.token(),
+        from: sale.from,
+        until: sale.until,
+        units: sale.units,
+        price: Uint::saturating_from(sale.price),
+        validUntil: sale.valid_until,
+        salt: sale.salt,
+    }
+}
 
 /// One such transaction. `IReservations.sol` says what each does. Amounts are base units.
 #[derive(Debug, Clone, Serialize, Deserialize)]
