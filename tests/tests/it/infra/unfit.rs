@@ -16,10 +16,7 @@ async fn unfit_host(
     (name, file): (&str, &str),
 ) -> (NodeProcess, String) {
     let made = ask(founder, &[&["infra", "create", file, "-o", "json"][..], &QUICK].concat()).await;
-    assert!(
-        made.stderr.contains("\"tinny\" of node is neither debian-12 nor debian-13 nor docker nor tiny"),
-        "{made:?}"
-    );
+    assert!(made.stderr.contains("\"tinny\" of node is no stock image ("), "{made:?}");
     let made: Value = serde_json::from_str(&made.stdout).unwrap();
     let application = made["application"].as_str().unwrap().to_owned();
     let node = net.add_node(name, 10 * BASE_UNITS_PER_CTK, Some(host(1, 256, 2))).await.unwrap();

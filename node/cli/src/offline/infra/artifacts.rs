@@ -76,8 +76,8 @@ async fn doubt(client: &Client, Artifact { name, kind, uri, .. }: &Artifact) -> 
         return None;
     } else {
         format!(
-            "is neither {}: only hosts that have imported an image of that name can run it",
-            BUILDABLE.join(" nor ")
+            "is no stock image ({}): only hosts that have imported an image of that name can run it",
+            BUILDABLE.join(", ")
         )
     };
     Some(format!("the {kind} {uri:?} of {name} {why}"))
