@@ -220,6 +220,16 @@ export const running = [
     await page.close();
   }],
 
+  ['fake details that no event carries reach the list: a machine is marked as emulated', async ({ context, base }) => {
+    const page = await context.newPage();
+    const emulated = (lease) => ({ ...lease, confidential: 'emulated' });
+    await page.route(/\/v1\/leases\?open=true$/, async (route) => route.fulfill({ json: (await (await route.fetch()).json()).map(emulated) }));
+    await page.goto(`${base}/#/machines`);
+    await page.getByText('Emulated, not confidential').first().waitFor({ timeout: 30_000 });
+    await page.unrouteAll({ behavior: 'ignoreErrors' });
+    await page.close();
+  }],
+
   ['fake warnings have buttons in place of commands', async ({ context, base, net, check }) => {
     const { id } = await web1(net);
     const warning = (kind, subject, what, remedy, more) => ({ kind, subject, what, remedy, severity: 'warning', ...more });

@@ -152,8 +152,8 @@ class Node {
 /** The fields of a lease that only its routes report. */
 function details(lease: Lease | undefined): Partial<Lease> {
   if (!lease) return {};
-  const { size, image, addresses, private_address, provider_name, reserved } = lease;
-  return { size, image, addresses, private_address, provider_name, reserved };
+  const { size, image, addresses, private_address, provider_name, notice, confidential, reserved } = lease;
+  return { size, image, addresses, private_address, provider_name, notice, confidential, reserved };
 }
 
 /** The same list with `one` in its place, or first if it is new. */
