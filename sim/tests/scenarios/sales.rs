@@ -61,6 +61,31 @@ fn a_resold_machine_has_a_margin_and_ends_with_its_buyers_lease() {
 }
 
 #[test]
+fn a_reseller_posts_no_bid_while_no_partner_fits() {
+    scenario(async |world| {
+        let reseller = world.reseller("ben").await?;
+        let options = json!({ "provider": reseller.node.address, "max_activate_within": 600, "max_rate": (RATE * 2).to_string() });
+        let (buyer, _) = rented(world, options.clone()).await?;
+        let host = world.provider("ada", "settle_for_unknown = false").await?;
+        for _ in 0..120 {
+            if buyer.node.get::<Value>("offers").await?.to_string().contains("sublet=yes") {
+                break;
+            }
+            sleep(1).await;
+        }
+        // The reseller's offer stands for some seconds more.
+        host.node.delete(&format!("offers/{}", host.series)).await?;
+        sleep(1).await;
+        let bid = buyer.rent("db", options).await?;
+        sleep(10).await;
+        let shown: Value = buyer.node.get(&format!("bids/{bid}")).await?;
+        assert!(shown["declines"].to_string().contains("no upstream provider"), "{shown}");
+        assert_eq!(reseller.node.get::<Value>("bids").await?, json!([]));
+        Ok(())
+    });
+}
+
+#[test]
 fn a_hint_names_a_lease_that_was_bought_for_resale_by_its_id() {
     scenario(async |world| {
         world.provider("ada", "settle_for_unknown = false").await?;

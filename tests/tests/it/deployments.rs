@@ -135,7 +135,9 @@ async fn a_machine_that_runs_becomes_a_deployment() {
 
 /// The buyer's node dies at a place, and is started again to die at the next.
 pub(crate) async fn until_dead(net: &mut Devnet, buyer: &NodeProcess, next: Option<&str>) -> NodeProcess {
-    until("the node does not come by the place", SOON, async || Ok(buyer.exited().map(drop))).await.unwrap();
+    until("the node does not come by the place", SOON, async || Ok(buyer.exited().map(drop)))
+        .await
+        .unwrap_or_else(|error| panic!("{error}: {}", buyer.log_tail()));
     let buyer = net.restart(buyer.name(), next).unwrap();
     // It may come by the next place before it is up.
     let _ = buyer.wait_until_up().await;

@@ -24,9 +24,13 @@ impl Resale {
         new: NewBid,
         limit: Duration,
     ) -> Result<Option<Purchase>, EngineError> {
-        let (Purchase { id, .. }, explanation) = self.buyer.post_bid(new).await?;
+        // A partner can accept a bid that is withdrawn at once, and then holds its capacity for nobody.
+        if self.buyer.quotes_once_funded(&new.terms, &new.policy)?.is_empty() {
+            return Ok(None);
+        }
+        let (Purchase { id, .. }, _) = self.buyer.post_bid(new).await?;
         let deadline = Instant::now() + limit;
-        while explanation.fit > 0 && Instant::now() < deadline {
+        while Instant::now() < deadline {
             let purchase = self.core.store.get::<Purchase>(id.as_slice())?;
             match purchase.filter(|purchase| purchase.phase != BuyerPhase::Seeking) {
                 Some(purchase) if purchase.phase == BuyerPhase::Accepted => return Ok(Some(purchase)),
