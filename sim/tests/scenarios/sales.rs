@@ -86,6 +86,24 @@ fn a_reseller_posts_no_bid_while_no_partner_fits() {
 }
 
 #[test]
+fn a_reseller_asks_no_partner_for_a_sale_that_it_declines() {
+    scenario(async |world| {
+        let (_, reseller) =
+            (world.provider("ada", "settle_for_unknown = false").await?, world.reseller("ben").await?);
+        let options = json!({ "provider": reseller.node.address, "max_activate_within": 600, "max_rate": (RATE * 2).to_string() });
+        let (buyer, _) = rented(world, options.clone()).await?;
+        sleep(30).await;
+        // Its share has room for one of them.
+        tokio::try_join!(buyer.rent("db", options.clone()), buyer.rent("cache", options))?;
+        world.until("the resale", 180, || answering(world).len() == 2).await?;
+        let bids = buyer.node.get::<Value>("bids").await?.to_string();
+        assert!(bids.contains("no more machines from others"), "{bids}");
+        assert_eq!(reseller.node.get::<Vec<Value>>("bids").await?.len(), 1);
+        Ok(())
+    });
+}
+
+#[test]
 fn a_hint_names_a_lease_that_was_bought_for_resale_by_its_id() {
     scenario(async |world| {
         world.provider("ada", "settle_for_unknown = false").await?;

@@ -76,6 +76,15 @@ impl Provider {
         self.take_bid(request, mandate).await
     }
 
+    /// Declines what [`Self::take_bid`] would decline of a resale now, and holds nothing.
+    pub(crate) async fn check_resale(&self, request: &Request) -> Result<(), Decline> {
+        self.reseller.check_share(self, request, &self.commitments()?).await?;
+        let mut locked = self.reserved()?.locked();
+        let (buyer, ours) = Box::pin(self.check_chain(request)).await?;
+        locked.see_all(&self.core.chain).await.map_err(|e| busy(&e))?;
+        self.check_money(request, &self.commitments()?, &locked, &buyer, &ours)
+    }
+
     /// The part of an answer that needs money and capacity.
     pub(crate) async fn take_bid(
         &self,

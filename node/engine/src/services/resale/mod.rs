@@ -130,6 +130,8 @@ pub(crate) struct Resale {
     settings: Option<ResaleSettings>,
     /// Bids for which a machine is being bought at this moment: one for each.
     selling: UnderWay,
+    /// Held from a sale's checks to its promise, so that two sales do not buy for the same share.
+    buying: tokio::sync::Mutex<()>,
 }
 
 impl Resale {
@@ -145,6 +147,7 @@ impl Resale {
             own: Arc::clone(own),
             settings,
             selling: UnderWay::default(),
+            buying: tokio::sync::Mutex::default(),
         })
     }
 

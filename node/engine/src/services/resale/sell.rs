@@ -13,7 +13,7 @@ use sublet_market::{
     Accept, Decline, DeclineCode, Resources, Signed, TradeTerms, Traits, manifest::image_trait,
 };
 use sublet_store::{Promise, Purchase, Sublease};
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::{
     BID_LIFE, HEAD_START, Resale, ResaleSettings, SPARE, error::ResaleError, first_hand, is_of_the_machine,
@@ -35,6 +35,8 @@ use crate::{
 const ACCEPTED_WITHIN: Duration = Duration::from_secs(3);
 /// How long the buyer waits for the block. Where blocks take longer, the chain tells it.
 const OPENED_WITHIN: Duration = Duration::from_secs(4);
+/// How long a sale waits for earlier ones.
+const TURN_WITHIN: Duration = Duration::from_secs(1);
 const LOOK_EVERY: Duration = Duration::from_millis(50);
 const UNDER_WAY: &str = "the lease is being opened: the chain shows it in a moment";
 
@@ -114,6 +116,11 @@ impl Reseller for Resale {
         // Signed for its terms only: nobody sees it before the lease is open.
         let accept = provider.accept_for(&request, mandate.as_ref()).await?;
         let bid = bid_for(&request, &accept.order, settings)?;
+        let Ok(buying) = timeout(TURN_WITHIN, self.buying.lock()).await else {
+            return no(DeclineCode::Busy, "the provider is leasing another machine: ask again");
+        };
+        // Before a partner is asked: one whose accept is not settled refuses this node for minutes.
+        Box::pin(provider.check_resale(&request)).await?;
         let bought = match self.reserve(bid, ACCEPTED_WITHIN).await {
             Ok(Some(purchase)) => purchase.id,
             Ok(None) => {
@@ -131,7 +138,9 @@ impl Reseller for Resale {
             }
             Err(error) => return Err(busy(&error)),
         };
-        match Box::pin(provider.take_bid(request, mandate)).await {
+        let taken = Box::pin(provider.take_bid(request, mandate)).await;
+        drop(buying);
+        match taken {
             Ok(accept) => self.until_opened(accept).await,
             Err(no) => {
                 self.buyer.release(bought).map_err(|e| busy(&e))?;
@@ -157,7 +166,9 @@ impl Reseller for Resale {
         let share = capacity.checked_mul(percent.into());
         let fits = |(share, taken): (Resources, Resources)| share.covers(&taken);
         let left = provider.units_left(offer.series, commitments).map_err(|e| busy(&e))?;
-        if left >= request.spec.units && share.zip(taken).is_some_and(fits) {
+        // Buying the partner's last unit withdraws our own offer.
+        let is_bought = self.bought_for(request.id).map_err(|e| busy(&e))?.is_some();
+        if (is_bought || left >= request.spec.units) && share.zip(taken).is_some_and(fits) {
             return Ok(());
         }
         Err(decline(DeclineCode::Capacity, "this provider leases no more machines from others for now"))
