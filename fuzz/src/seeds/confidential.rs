@@ -85,13 +85,13 @@ pub(crate) fn launches() -> Vec<Vec<u8>> {
 }
 
 pub(crate) fn seals() -> Vec<Vec<u8>> {
-    let launch = Launch { workload: Some(Hex([8; 32])), ..launch(2) };
-    let seal = |count| {
+    let seal = |holders, count| {
+        let launch = Launch { workload: Some(Hex([8; 32])), ..launch(holders) };
         let (envelopes, commitments) = (vec![sealed(); count], vec![Hex([7; 32]); count]);
         serde_json::to_vec(&(&launch, "confidential", Hex([9; 32]), envelopes, commitments))
             .unwrap_or_default()
     };
-    vec![seal(2), seal(1)]
+    vec![seal(2, 2), seal(5, 5), seal(2, 1)]
 }
 
 pub(crate) fn agent_messages() -> Vec<Vec<u8>> {
