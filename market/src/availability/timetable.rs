@@ -73,6 +73,15 @@ impl Timetable {
             Some(self.next_change(opens, |_| 0)?.saturating_sub(opens).max(longest))
         })
     }
+
+    /// How many of so many seconds it is open, on average.
+    #[must_use]
+    pub fn open_part_of(&self, seconds: u128) -> u128 {
+        // Windows begin and end at whole minutes.
+        let open = (0..WEEK).step_by(60).filter(|at| self.is_open(*at, |_| 0));
+        let weekly: u128 = open.map(|_| 60_u128).sum();
+        seconds.saturating_mul(weekly).checked_div(WEEK.into()).unwrap_or(0)
+    }
 }
 
 /// Seconds since Monday 00:00, local time.
@@ -181,6 +190,7 @@ mod tests {
         assert_eq!(table.next_change(MONDAY + 12 * HOUR, |_| -18_000), Some(MONDAY + 24 * HOUR));
         assert_eq!(table.next_change(MONDAY + 4 * DAY + 20 * HOUR, |_| 0), Some(MONDAY + WEEK + 7 * HOUR));
         assert_eq!(table.longest(), Some(60 * HOUR));
+        assert_eq!(table.open_part_of(7 * 24), 5 * 12 + 2 * 24, "the weekend's nights count once");
     }
 
     #[test]

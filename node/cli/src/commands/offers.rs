@@ -208,8 +208,10 @@ fn footnotes(offers: &[FullOffer]) -> String {
 }
 
 /// What a provider earns at most by an offer, all units leased.
-pub(crate) fn earns(offer: &OfferInfo) -> String {
-    let a_month = u128::from(offer.terms.price_per_second) * SECONDS_PER_MONTH;
+pub(crate) fn earns(offer: &FullOffer) -> String {
+    let timetable = offer.extras.policy.as_ref().and_then(|policy| policy.timetable.as_ref());
+    let seconds = timetable.map_or(SECONDS_PER_MONTH, |table| table.open_part_of(SECONDS_PER_MONTH));
+    let a_month = u128::from(offer.terms.price_per_second) * seconds;
     format_about(a_month.saturating_mul(u128::from(offer.terms.units)))
 }
 
