@@ -1,6 +1,6 @@
 //! Interruptible leases together with sleeping buyers, jobs, deployments, migration and vouchers.
 
-use serde_json::json;
+use serde_json::{Value, json};
 use sublet_api::jobs::JobState;
 use sublet_market::EndReason;
 use sublet_sim::{Provider, RATE, World, now, pool_machine, sleep};
@@ -106,6 +106,25 @@ fn a_job_and_a_deployment_leave_before_the_notice_ends() {
         assert!(answering(world).iter().any(|it| it.name() == "shop-web-1"));
         let job = buyer.wait_for_job("work", 600).await?;
         assert_eq!((job.state, world.machines().jobs.runs), (JobState::Done, 12));
+        Ok(())
+    });
+}
+
+#[test]
+fn a_lease_shows_its_notice_also_after_the_incident_is_acknowledged() {
+    scenario(async |world| {
+        let (_, spare) = providers(world).await?;
+        let (buyer, lease) = rented(world, json!({ "interruptible": true, "duration": 3_000 })).await?;
+        let path = format!("leases/{lease}");
+        let is_warned = async || {
+            buyer.node.get::<Value>(&path).await.unwrap()["warning"].to_string().contains("given notice")
+        };
+        assert!(!is_warned().await);
+        reclaim(&spare).await?;
+        sleep(30).await;
+        assert!(is_warned().await);
+        buyer.node.post("conditions/acknowledge", json!({})).await?;
+        assert!(is_warned().await);
         Ok(())
     });
 }

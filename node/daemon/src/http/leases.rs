@@ -18,12 +18,13 @@ use sublet_engine::{
     EngineError,
     buyer::{Ended, fund::ending_in},
     error::LeaseError,
+    incidents::MACHINE_INTERRUPTED,
     services::{Services, uptime::FoundSlot},
 };
 use sublet_market::{
     LeaseState, LoggedEvent, MarketEvent, Power, REMADE, Usage, given, shard::regions_of, sla::Uptime,
 };
-use sublet_store::{ChainLease, Ending, Promise, PublicAddress, Purchase, Store, StoreError};
+use sublet_store::{ChainLease, Ending, Incident, Promise, PublicAddress, Purchase, Store, StoreError};
 
 use super::{
     allowances::Capped,
@@ -428,8 +429,21 @@ fn warning(records: &Records<'_>, lease: &ChainLease, purchase: &Purchase) -> Op
             "the machine is stopped, and billed: start it with `sublet lease start {name}`, or end the lease"
         )
     });
-    let warnings: Vec<String> = machine.into_iter().chain(stopped).chain(funds).collect();
+    let notice = notice_given(records, purchase);
+    let warnings: Vec<String> = [notice, machine, stopped, funds].into_iter().flatten().collect();
     (!warnings.is_empty()).then(|| warnings.join("; "))
+}
+
+/// The warning of an interruptible lease that is being taken back. Acknowledging the incident does not end it.
+fn notice_given(records: &Records<'_>, purchase: &Purchase) -> Option<String> {
+    purchase.notice()?;
+    let key = Incident::key_of(MACHINE_INTERRUPTED, &purchase.id.to_string());
+    match records.store.find::<Incident>(&key) {
+        Ok(incident) => {
+            Some(format!("its provider has given notice, and will take it back; {}", incident?.remedy))
+        }
+        Err(error) => Some(format!("cannot tell whether its provider has given notice: {error}")),
+    }
 }
 
 /// What becomes of a lease that is to end and has not ended.

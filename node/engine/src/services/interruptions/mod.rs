@@ -5,6 +5,7 @@ pub(crate) mod hooks;
 use std::{collections::HashSet, sync::Arc, time::Duration};
 
 use alloy_primitives::B256;
+use sublet_infra::confidential::TEE;
 use sublet_market::{
     LeaseState,
     amount::{format_duration, format_hourly},
@@ -106,12 +107,12 @@ async fn prepare(
             format_hourly(purchase.bid.order.max_rate)
         );
     }
-    buyer.core().raise(
-        MACHINE_INTERRUPTED,
-        id,
-        what,
-        format!("until then: sublet migrate {} --max-rate PRICE", purchase.called()),
-    )?;
+    let remedy = if purchase.spec.traits.value(TEE).is_some() {
+        format!("until then, save its data: sublet cp -r {}:PATH .", purchase.called())
+    } else {
+        format!("until then: sublet migrate {} --max-rate PRICE", purchase.called())
+    };
+    buyer.core().raise(MACHINE_INTERRUPTED, id, what, remedy)?;
     if let Some(node) = provider_node.filter(|_| purchase.policy.allow_evacuation) {
         services.migrations.evacuate(node, id, Evacuation::Move).await;
     }
