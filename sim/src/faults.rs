@@ -31,6 +31,7 @@ pub(crate) enum Fault {
     Eviction,
     Maintenance,
     Reprice,
+    Reclaim,
 }
 
 /// Prefixes of failpoints, so that rare places are hit as well as frequent ones.
@@ -66,6 +67,7 @@ pub(crate) async fn torment(
                 | Fault::Eviction
                 | Fault::Maintenance
                 | Fault::Reprice
+                | Fault::Reclaim
         );
         if (provider.is_some() || !needs_machines) && !(fault == Fault::ChainHalt && world.halted.get()) {
             history::note(&node.host.name, format!("FAULT {fault:?}, {seconds} s"));
@@ -121,7 +123,8 @@ async fn inject(
         // Refusals are in the history.
         (Fault::Eviction, Some(provider)) => return provider.evict().await.map(drop).or(Ok(())),
         (Fault::Reprice, Some(provider)) => return provider.reprice().await.map(drop).or(Ok(())),
-        (Fault::Maintenance | Fault::Eviction | Fault::Reprice, None) => {}
+        (Fault::Reclaim, Some(provider)) => return provider.reclaim().await.map(drop).or(Ok(())),
+        (Fault::Maintenance | Fault::Eviction | Fault::Reprice | Fault::Reclaim, None) => {}
     }
     sleep(seconds).await;
     history::note(&host.name, format!("FAULT {fault:?} is over"));

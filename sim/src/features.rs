@@ -20,16 +20,16 @@ pub(crate) enum Feature {
     Resale,
     Ingress,
     Storage,
-    /// Only where `--features` names it.
     Payments,
-    /// Only where `--features` names it.
     Reservations,
-    /// Only where `--features` names it.
     Confidential,
 }
 
 /// The settings of a node that rents confidential machines, and holds keys for others.
 pub const CONFIDENTIAL: &str = "[confidential]\ntrust_emulated = true\nhold_keys = true\n";
+
+/// Seconds of notice of the interruptible offer.
+pub(crate) const NOTICE: u64 = 120;
 
 /// A new validator can be drawn from the third following epoch on, and a lease is checked from the second.
 const UNTIL_DRAWN: u64 = 1_200;
@@ -124,7 +124,7 @@ pub(crate) async fn payments<'a>(
     owner.node.post("wallet/deposit", json!({ "amount": (200 * TOKEN).to_string() })).await?;
     buyers.extend([holder, owner]);
     provider
-        .offer(json!({ "price_per_second": (RATE / 2).to_string(), "traits": ["interruptible=120s"] }))
+        .offer(json!({ "price_per_second": (RATE / 2).to_string(), "traits": [format!("interruptible={NOTICE}s")] }))
         .await?;
     Ok(json!({ "interruptible": true }))
 }

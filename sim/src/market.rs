@@ -110,12 +110,7 @@ async fn populate<'a>(
 pub async fn random_market(world: &World, settings: Settings) -> anyhow::Result<()> {
     let (actions, faults) =
         (settings.actions.unwrap_or_else(|| subset(50)), settings.faults.unwrap_or_else(|| subset(22)));
-    let features = settings.features.unwrap_or_else(|| {
-        let usual = Feature::value_variants().iter().filter(|feature| {
-            !matches!(feature, Feature::Payments | Feature::Reservations | Feature::Confidential)
-        });
-        usual.filter(|_| dice::chance(12)).copied().collect()
-    });
+    let features = settings.features.unwrap_or_else(|| subset(12));
     history::note(
         "seed",
         format!("--actions {} --faults {} --features {}", names(&actions), names(&faults), names(&features)),

@@ -76,6 +76,8 @@ pub(crate) struct Wishes {
     pub(crate) revived: bool,
     /// Its machine was made to fail for good.
     pub(crate) sabotaged: bool,
+    /// When its provider was told to take it back.
+    pub(crate) reclaimed_at: Option<u64>,
     /// The machine's name and disk, once it has them.
     pub(crate) name: String,
     pub(crate) data: Option<u64>,

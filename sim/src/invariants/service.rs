@@ -5,6 +5,7 @@ use sublet_market::EndReason;
 
 use crate::{
     clock,
+    features::NOTICE,
     history::{short, violate},
     ledger::Lease,
     model::deployment_of,
@@ -65,11 +66,14 @@ pub(super) fn check_machines(world: &World) {
     }
 }
 
-/// A node closes a working machine only if its user or a plan said so, or if the machine goes on elsewhere.
+/// A node closes a working machine only if its user or a plan said so, if its notice has run out, or if the machine goes on elsewhere.
 pub(super) fn check_end(world: &World, id: B256, lease: &Lease) {
     let model = world.model();
     let (wishes, buyer) = (&model.leases[&id], &model.accounts[&lease.buyer]);
     let (Some(start), Some((end, EndReason::Closed))) = (lease.started_at, lease.end) else { return };
+    if wishes.reclaimed_at.is_some_and(|at| end >= at + NOTICE) {
+        return;
+    }
     let was_in_use = wishes.data.is_some() && (start + UNUSED..lease.funded_until).contains(&end);
     let goes_on = model.leases.values().any(|other| other.source == Some(id));
     // A buyer that reaches nobody cannot tell whose fault that is.

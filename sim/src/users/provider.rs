@@ -4,7 +4,7 @@ use std::rc::Rc;
 
 use anyhow::Context as _;
 use serde_json::{Value, json};
-use sublet_api::types::LeaseInfo;
+use sublet_api::{payments::InterruptibleInfo, types::LeaseInfo};
 
 use super::{act, merged, unit};
 use crate::{
@@ -108,6 +108,15 @@ impl Provider<'_> {
     /// Records that its node is about to take an interruptible machine back, although nobody orders that now.
     pub fn expect_reclaim(&self, lease: alloy::primitives::B256) {
         self.world.model().release(lease);
+    }
+
+    /// Gives notice for a random interruptible lease. Its buyer has not given the disk up, and must be told of its loss.
+    pub async fn reclaim(&self) -> anyhow::Result<Value> {
+        let all: Vec<InterruptibleInfo> = self.node.get("provider/reclaims").await?;
+        let id = dice::pick(all).context("no interruptible lease")?.lease;
+        self.world.model().lease(id).reclaimed_at.get_or_insert(clock::now());
+        act(&self.node, "reclaim", short(id), self.node.post("provider/reclaims", json!({ "lease": id })))
+            .await
     }
 
     /// Gives up a lease at the price of its bond.

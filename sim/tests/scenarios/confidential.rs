@@ -247,3 +247,34 @@ fn a_job_that_requires_the_trait_runs_on_attested_machines_only() {
         Ok(())
     });
 }
+
+#[test]
+fn a_project_stays_on_a_draining_host_and_is_replaced_only_after_a_notice_has_run_out() {
+    scenario(async |world| {
+        let first = world.confidential_provider("ada").await?;
+        first.node.delete(&format!("offers/{}", first.series)).await?;
+        first.offer(json!({ "traits": ["interruptible=120s"] })).await?;
+        let buyer = world.buyer("kim", CONFIDENTIAL).await?;
+        let machine = json!({ "image": "confidential", "traits": ["tee=sev-snp"], "interruptible": true });
+        buyer.up("shop", "secret", json!({ "machine": machine })).await?;
+        sleep(90).await;
+        let lease = answering(world)[0].order.lease;
+        let running = || answering(world).iter().map(|it| it.order.lease).collect::<Vec<_>>();
+        world.confidential_provider("ben").await?;
+
+        first.node.post("provider/drain", Value::Null).await?;
+        sleep(90).await;
+        let drain: Value = first.node.get("provider/drain").await?;
+        assert_eq!((running(), &drain["machines"][0]["leaves"]), (vec![lease], &json!(false)), "{drain}");
+
+        first.reclaim().await?;
+        sleep(100).await;
+        assert_eq!(running(), [lease]);
+        assert_ne!(
+            status(&buyer.node).await,
+            [""; 0],
+            "its owner must learn in time that the disk will be lost"
+        );
+        world.until("a successor", 600, || answering(world).iter().any(|it| &*it.host.name == "ben")).await
+    });
+}
