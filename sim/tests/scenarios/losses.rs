@@ -75,3 +75,24 @@ fn a_restored_home_adopts_the_lease_of_a_bid_that_it_takes_for_expired() {
         Ok(())
     });
 }
+
+#[test]
+fn a_deployment_waits_for_its_kept_disk_while_no_provider_has_room() {
+    scenario(async |world| {
+        let provider = world.provider("ada", "").await?;
+        let buyer = world.buyer("kim", "").await?;
+        buyer.up("shop", "first", json!({})).await?;
+        sleep(40).await;
+        let disk = answering(world)[0].data();
+        buyer.node.kill();
+        provider.node.delete(&format!("offers/{}", provider.series)).await?;
+        sleep(320).await;
+        buyer.node.start()?;
+        sleep(200).await;
+        assert!(
+            answering(world).is_empty() && status(&buyer.node).await.contains(&"deployment_problem".into())
+        );
+        provider.offer(json!({})).await?;
+        world.until("its disk", 120, || answering(world).iter().any(|it| it.data() == disk)).await
+    });
+}

@@ -6,7 +6,7 @@ use alloy_primitives::{Address, B256};
 use futures::{StreamExt as _, stream::FuturesUnordered};
 use sublet_infra::BidPolicy;
 use sublet_market::{Quote, TradeRequest, TradeTerms};
-use sublet_store::Deployment;
+use sublet_store::{DeployedMachine, Deployment};
 use tokio::time::{Instant, timeout};
 
 use super::{Deployments, buy::terms_of, decide::is_immovable, sight::Known};
@@ -22,6 +22,18 @@ const MOST_MEASURED: usize = 8;
 const ANSWER_LIMIT: Duration = Duration::from_secs(2);
 
 impl Deployments {
+    /// Whether no offer fits a machine's group now.
+    pub(super) fn is_sold_out_for(&self, machine: &DeployedMachine) -> Result<bool, EngineError> {
+        let Some(deployment) = self.core.store.get::<Deployment>(machine.deployment.as_bytes())? else {
+            return Ok(false);
+        };
+        let Some(group) = deployment.template.groups.get(&machine.group) else { return Ok(false) };
+        // A lost machine's successor may take a smaller bond.
+        let terms = TradeTerms { min_bond: Some(0), ..terms_of(group)? };
+        let criteria = deployment.extras.providers_of(&machine.group);
+        Ok(self.buyer.quotes_once_funded(&terms, &criteria)?.is_empty())
+    }
+
     /// For machines whose group moves to save money: the most that another may cost, where there is one for that.
     pub(super) fn cheaper(
         &self,

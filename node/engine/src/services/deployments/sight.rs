@@ -247,6 +247,10 @@ impl Deployments {
         let (now, host) = (self.core.now(), purchase.manifest.hostname.unwrap_or_default());
         let why = purchase.declines.last().map(|no| format!(": {}", no.detail)).unwrap_or_default();
         if let Some(old) = purchase.manifest.disk_of {
+            // An empty disk would come no sooner, so the kept one is asked for again.
+            if self.is_sold_out_for(machine)? {
+                return Ok(());
+            }
             let why = format!("its provider has not taken the bid{why}");
             self.give_up_restore(&machine.deployment, &host, old, &why)?;
         }
