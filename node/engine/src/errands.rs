@@ -7,14 +7,43 @@ use std::time::Duration;
 
 use alloy_primitives::B256;
 use async_trait::async_trait;
-use sublet_chain::{Call, ChainError, TxReport};
+use sublet_chain::{Call, ChainError, LeaseView, TxReport};
 use sublet_market::{LeaseState, SignedCall, TradeRequest, TradeResponse, relay::LeaseEnd};
-use sublet_store::ChainLease;
+use sublet_store::{ChainLease, Purchase};
 
 use super::{Core, EngineError};
 
 /// How long the sending node waits for a block before it answers: its own question has 20 s.
 pub(super) const BLOCK_LIMIT: Duration = Duration::from_secs(15);
+/// The shortest top-up that a provider sends, seconds; and the shortest while more than that is left. Each costs it gas, and
+/// so many of them cost their buyer more.
+const LEAST: u32 = 300;
+const LEAST_IN_ADVANCE: u32 = 3_600;
+/// Seconds for which the signed end of a lease is valid at least.
+const END_LIFE: u64 = 120;
+
+/// Whether a provider sends a top-up for its buyer. A lease has only one that reaches its latest end.
+pub(crate) fn is_worth_sending(lease: &LeaseView, secs: u32, now: u64) -> bool {
+    let left = u64::from(lease.funded_until).saturating_sub(now);
+    let is_last = secs > 0 && lease.funded_until.saturating_add(secs) == lease.max_end;
+    is_last || secs >= LEAST_IN_ADVANCE || (secs >= LEAST && left <= LEAST_IN_ADVANCE.into())
+}
+
+/// The fewest seconds that can be added to a lease, unless they reach its latest end.
+pub(crate) fn least_top_up(purchase: &Purchase) -> u32 {
+    if purchase.without_gas { LEAST } else { 0 }
+}
+
+/// Until when a signed call about a lease is valid, chain time.
+pub(crate) fn valid_until(call: &Call, lease: &LeaseView, now: u64) -> u64 {
+    let funded_until = u64::from(lease.funded_until);
+    match call {
+        // Signed again for the same funds it is the same call: one that seems lost is not made twice.
+        Call::TopUp { .. } => funded_until,
+        // A lease whose funds have run out is closed too, so that its disk can be rented again.
+        _ => funded_until.max(now.saturating_add(END_LIFE)),
+    }
+}
 
 /// The service that has somebody other than the provider send the end of a lease.
 #[async_trait]
@@ -28,7 +57,7 @@ impl Core {
     pub(super) async fn execute_about(&self, call: Call, id: B256) -> Result<TxReport, ChainError> {
         let is_errand = matches!(call, Call::Close { .. } | Call::TopUp { .. });
         let sent = match self.account.execute(call.clone()).await {
-            Err(ChainError::GasMoney { .. }) if is_errand => self.have_it_sent(&call, id).await,
+            Err(ChainError::GasMoney { .. }) if is_errand => self.have_it_sent(&call, id, None).await,
             done => done,
         };
         let is_unsent = matches!(sent, Err(ChainError::GasMoney { .. } | ChainError::NotSentFor { .. }));
@@ -51,7 +80,13 @@ impl Core {
         }
     }
 
-    async fn have_it_sent(&self, call: &Call, id: B256) -> Result<TxReport, ChainError> {
+    /// Asks the provider to send a call. `signed_for` is the lease as it was when the same call was signed before.
+    pub(crate) async fn have_it_sent(
+        &self,
+        call: &Call,
+        id: B256,
+        signed_for: Option<LeaseView>,
+    ) -> Result<TxReport, ChainError> {
         let (name, address) = (call.name(), self.account.key());
         let failed = |why: &str, may_come| {
             Err(ChainError::NotSentFor { call: name, address, why: why.to_owned(), may_come })
@@ -61,11 +96,13 @@ impl Core {
         else {
             return failed("this node does not know whose lease it is", false);
         };
-        // The chain takes the call from the activation's block on; the store knows of that only once it is deep.
-        let view =
-            if lease.view.state == LeaseState::Opened { self.chain.lease(id).await? } else { lease.view };
-        // Signed again for the same funds it is the same call: one that seems lost is not made twice.
-        let call = self.chain.to_sign(call, view.funded_until.into());
+        let view = match signed_for {
+            Some(view) => view,
+            // The chain takes the call from the activation's block on; the store knows of that only once it is deep.
+            None if lease.view.state == LeaseState::Opened => self.chain.lease(id).await?,
+            None => lease.view,
+        };
+        let call = self.chain.to_sign(call, valid_until(call, &view, self.now()));
         let signature = self.account.sign_digest(call.digest(&self.chain.domain())).await?;
         let request = TradeRequest::Send { lease: id, call: SignedCall { call, signature } };
         let hash = match self.p2p.request(node, Vec::new(), request).await {
@@ -80,5 +117,25 @@ impl Core {
         }
         tracing::info!(lease = %id, tx = %hash, call = name, "sent by the provider's node: this one has no gas");
         Ok(report)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::samples::{FUNDED_UNTIL, view};
+
+    #[test]
+    fn top_ups_that_cost_more_gas_than_they_bring_are_the_buyers_own_business() {
+        let (lease, end) = (view(LeaseState::Active), u64::from(FUNDED_UNTIL));
+        assert!(is_worth_sending(&lease, 300, end - 3_600));
+        assert!(
+            !is_worth_sending(&lease, 300, end - 3_601),
+            "a thousand of these would be one after the other"
+        );
+        assert!(is_worth_sending(&lease, 3_600, end - 100_000));
+        assert!(!is_worth_sending(&lease, 299, end - 10));
+        let ending = LeaseView { max_end: FUNDED_UNTIL + 7, ..lease };
+        assert!(is_worth_sending(&ending, 7, end - 10) && !is_worth_sending(&ending, 6, end - 10));
     }
 }

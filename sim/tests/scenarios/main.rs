@@ -14,6 +14,7 @@ mod payments;
 mod ports;
 mod power;
 mod pricing;
+mod renewals_without_gas;
 mod reservations;
 mod sales;
 mod storage;

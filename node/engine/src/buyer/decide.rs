@@ -118,6 +118,8 @@ pub(super) struct Facts<'a> {
     pub(super) ended: bool,
     /// The machine's address was not asked for lately.
     pub(super) access_due: bool,
+    /// Its provider has not sent a top-up that this node has signed.
+    pub(super) top_up_unsent: bool,
     /// The machine has been gone for longer than its owner wants to pay for that.
     pub(super) lost: bool,
 }
@@ -209,7 +211,9 @@ fn on_the_chain(facts: &Facts<'_>, lease: &LeaseView) -> Step {
         {
             Step::Leave
         }
-        LeaseState::Active if due_top_up(facts.purchase, lease, facts.now) > 0 => Step::TopUp,
+        LeaseState::Active if facts.top_up_unsent || due_top_up(facts.purchase, lease, facts.now) > 0 => {
+            Step::TopUp
+        }
         LeaseState::Active if facts.access_due && lease.is_paid(facts.now) => Step::FetchAccess,
         _ => Step::Wait,
     }
@@ -239,6 +243,7 @@ mod tests {
             params: &PARAMS,
             ended: true,
             access_due: true,
+            top_up_unsent: false,
             lost: false,
         })
     }
@@ -279,6 +284,7 @@ mod tests {
                 params: &PARAMS,
                 ended: false,
                 access_due: true,
+                top_up_unsent: false,
                 lost: false,
             };
             decide(&facts)
@@ -307,6 +313,7 @@ mod tests {
                 params: &PARAMS,
                 ended: true,
                 access_due: true,
+                top_up_unsent: false,
                 lost: false,
             })
         };
@@ -327,6 +334,7 @@ mod tests {
                     params: &PARAMS,
                     ended: false,
                     access_due: true,
+                    top_up_unsent: false,
                     lost: false,
                 })
             };
@@ -353,6 +361,7 @@ mod tests {
                 params: &PARAMS,
                 ended: false,
                 access_due: false,
+                top_up_unsent: false,
                 lost: false,
             })
         };
@@ -403,6 +412,7 @@ mod tests {
                 params: &PARAMS,
                 ended: false,
                 access_due: true,
+                top_up_unsent: false,
                 lost: true,
             })
         };
@@ -426,6 +436,7 @@ mod tests {
                 params: &PARAMS,
                 ended: false,
                 access_due: false,
+                top_up_unsent: false,
                 lost: true,
             })
         };

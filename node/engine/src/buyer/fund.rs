@@ -4,12 +4,12 @@ use std::collections::{HashMap, HashSet};
 
 use alloy_primitives::B256;
 use sublet_base::phase::BuyerPhase;
-use sublet_chain::{Call, LeaseView, TxReport};
+use sublet_chain::{Call, ChainError, LeaseView, TxReport};
 use sublet_market::{LeaseState, amount::format_amount, budget::Spending};
 use sublet_store::{ChainLease, Purchase};
 
 use super::Buyer;
-use crate::{EngineError, error::LeaseError, follower};
+use crate::{EngineError, errands::is_worth_sending, error::LeaseError, follower};
 
 /// The buyer is warned at a tenth of the time that was paid for, and at so many seconds at the latest.
 const LEAST_WARNING: u64 = 60;
@@ -60,7 +60,15 @@ pub(super) fn due_top_up(purchase: &Purchase, lease: &LeaseView, now: u64) -> u3
     let affordable = u32::try_from(affordable).unwrap_or(u32::MAX);
     // The prepaid time of storage may have been raised since its bid.
     let step = if purchase.is_storage() { purchase.paid_ahead } else { duration };
-    step.min(affordable).min(lease.max_end.saturating_sub(lease.funded_until))
+    let secs = step.min(affordable).min(lease.max_end.saturating_sub(lease.funded_until));
+    sendable(purchase, lease, secs, now)
+}
+
+/// `secs`, or 0 if the provider would not send that top-up for a buyer without gas.
+fn sendable(purchase: &Purchase, lease: &LeaseView, secs: u32, now: u64) -> u32 {
+    // The provider may be a few blocks behind.
+    let then = now.saturating_sub(LEAST_WARNING);
+    if !purchase.without_gas || is_worth_sending(lease, secs, then) { secs } else { 0 }
 }
 
 /// Whether a lease can be topped up by `secs` at `now` (chain time) with what is `free` in the Market; `beside` says what
@@ -158,6 +166,9 @@ impl Buyer {
     /// budget, never more money than the budget.
     pub(super) async fn top_up_by_itself(&self, id: B256) -> Result<(), EngineError> {
         let lease = self.core.chain.lease(id).await?;
+        if let Some(secs) = self.unsent.of(id, &lease, self.core.now()) {
+            return self.top_up_again(id, lease, secs).await;
+        }
         self.deduct_forgotten_top_ups(id, &lease)?;
         let means = self.core.means().await?;
         let purchase = self.purchase_of(id)?;
@@ -167,6 +178,7 @@ impl Buyer {
         let free = means.left().saturating_sub(if is_urgent { 0 } else { self.renewal_reserve()? });
         let affordable = u32::try_from(free / u128::from(lease.rate.max(1))).unwrap_or(u32::MAX);
         let secs = if is_urgent || affordable >= wanted { wanted.min(affordable) } else { 0 };
+        let secs = sendable(&purchase, &lease, secs, self.core.now());
         if secs == 0 {
             // The store was behind the chain, or there is nothing left to pay with: then the warning stands.
             follower::refresh_lease(&self.core, id).await?;
@@ -195,6 +207,10 @@ impl Buyer {
             Ok(report) => {
                 tracing::info!(lease = %id, tx = %report.hash, secs, cost = format_amount(cost), "topped up");
                 self.update(id, |p| p.trouble = None)?;
+            }
+            Err(error @ ChainError::NotSentFor { may_come: true, .. }) => {
+                self.unsent.note(id, &lease, secs, self.core.now());
+                return Err(error.into());
             }
             Err(error) if error.is_unclear() => return Err(error.into()),
             Err(error) => {

@@ -46,6 +46,7 @@ mod stops;
 pub(crate) mod successor;
 pub(crate) mod trial;
 mod tunnel;
+mod unsent;
 
 use std::{sync::Arc, time::Duration};
 
@@ -120,6 +121,7 @@ pub struct Buyer {
     ending: UnderWay,
     /// Leases for which a top-up is being sent.
     topping_up: UnderWay,
+    unsent: unsent::Unsent,
     /// The quotes for bids that are looking.
     auctions: Auctions,
     /// Who is asked whether it is back.
@@ -168,6 +170,7 @@ impl Buyer {
             machines: Machines::new(settings.give_up_after),
             ending: UnderWay::default(),
             topping_up: UnderWay::default(),
+            unsent: unsent::Unsent::default(),
             auctions: Auctions::new(settings.collect_for),
             probes: Probes::default(),
             private_machines: settings.private_machines,
@@ -275,6 +278,10 @@ impl Buyer {
                 params: self.core.chain.params(),
                 ended: lease.as_ref().is_some_and(|lease| lease.end.is_some()),
                 access_due,
+                top_up_unsent: lease
+                    .as_ref()
+                    .and_then(|it| self.unsent.of(it.id, &it.view, self.core.now()))
+                    .is_some(),
                 lost: self.machines.verdict(purchase, chain_age).is_some(),
             });
             let ending = purchase.ending.filter(|_| step == Step::End);

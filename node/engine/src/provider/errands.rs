@@ -1,7 +1,7 @@
 //! Calls that buyers without gas money have this node send.
 
 use alloy_primitives::B256;
-use sublet_chain::{Call, LeaseView, read_errand};
+use sublet_chain::{Call, read_errand};
 use sublet_market::{Decline, DeclineCode, LeaseState, SignedCall};
 use sublet_store::Promise;
 
@@ -9,18 +9,10 @@ use super::{
     Provider,
     declines::{busy, decline, not_yours},
 };
-use crate::{errands::BLOCK_LIMIT, follower};
-
-/// The shortest top-up that is sent, seconds; and the shortest while more than that is left. Each costs this node gas, and
-/// so many of them cost their buyer more than they cost here.
-const LEAST: u32 = 300;
-const LEAST_IN_ADVANCE: u32 = 3_600;
-
-/// Whether a top-up brings enough to be sent for its buyer.
-fn is_worth_sending(lease: &LeaseView, secs: u32, now: u64) -> bool {
-    let left = u64::from(lease.funded_until).saturating_sub(now);
-    secs >= LEAST_IN_ADVANCE || (secs >= LEAST && left <= LEAST_IN_ADVANCE.into())
-}
+use crate::{
+    errands::{BLOCK_LIMIT, is_worth_sending},
+    follower,
+};
 
 impl Provider {
     /// Sends a call about a lease of this node that its buyer has signed, and pays the gas: the close, which frees the
@@ -37,7 +29,7 @@ impl Provider {
             _ => false,
         });
         let Some(errand) = errand.filter(|_| view.state == LeaseState::Active) else {
-            let text = "this node sends the close of an active lease, a top-up by an hour, or by 5 minutes in its last hour";
+            let text = "this node sends the close of an active lease, a top-up by an hour or to its latest end, or by 5 minutes in its last hour";
             return Err(decline(DeclineCode::Unable, text));
         };
         let call = self.core.for_buyer(view.buyer, signed, errand).await.map_err(|e| busy(&e))?;
@@ -50,23 +42,5 @@ impl Provider {
         follower::refresh_lease(&self.core, lease).await.map_err(|e| busy(&e))?;
         self.core.wake.provider.notify_one();
         Ok(report.hash)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::samples::{FUNDED_UNTIL, view};
-
-    #[test]
-    fn top_ups_that_cost_more_gas_than_they_bring_are_the_buyers_own_business() {
-        let (lease, end) = (view(LeaseState::Active), u64::from(FUNDED_UNTIL));
-        assert!(is_worth_sending(&lease, 300, end - 3_600));
-        assert!(
-            !is_worth_sending(&lease, 300, end - 3_601),
-            "a thousand of these would be one after the other"
-        );
-        assert!(is_worth_sending(&lease, 3_600, end - 100_000));
-        assert!(!is_worth_sending(&lease, 299, end - 10));
     }
 }

@@ -11,7 +11,7 @@ use super::{
     sight::{Known, promised},
     time_limit::seconds_to_pay,
 };
-use crate::{EngineError, services::deployments::error::DeploymentError};
+use crate::{EngineError, errands::least_top_up, services::deployments::error::DeploymentError};
 
 /// The shortest top-up that is worth a transaction, seconds.
 const LEAST_TOP_UP: u64 = 60;
@@ -32,10 +32,12 @@ impl Deployments {
         let before = promised(one, params, now);
         let more =
             u64::from(one.purchase.bid.order.duration.min(view.max_end.saturating_sub(view.funded_until)));
-        let more = more.min(seconds_to_pay(deployment, view.funded_until.into()).into());
+        // What is paid beyond a time limit comes back at the close.
+        let sendable = least_top_up(&one.purchase);
+        let more = more.min(seconds_to_pay(deployment, view.funded_until.into()).max(sendable).into());
         let extended = |more: u64| Promised { seconds: before.seconds.saturating_add(more), ..before };
-        let parts = [1, 2, 4, 8].map(|part| more / part);
-        let least = LEAST_TOP_UP.min(more);
+        let parts = [1, 2, 4, 8].map(|part| (more / part).max(sendable.into()).min(more));
+        let least = LEAST_TOP_UP.max(sendable.into()).min(more);
         let mut fitting = parts.into_iter().filter(|more| *more >= least);
         let budget = &deployment.template.budget;
         let Some(secs) = fitting.find(|more| budget.check(&spending, &extended(*more)).is_ok()) else {

@@ -8,11 +8,16 @@ use sublet_chain::{Call, TxReport, read_end};
 use sublet_market::{
     SignedCall,
     inquiry::{Inquiry, Reply},
+    lease::{Action, Party},
     relay::LeaseEnd,
 };
 
 use super::{Errand, Gasless, RelayError};
-use crate::{EngineError, errands::Courier, moves::inquire};
+use crate::{
+    EngineError,
+    errands::{Courier, valid_until},
+    moves::inquire,
+};
 
 #[async_trait]
 impl Courier for Gasless {
@@ -21,13 +26,16 @@ impl Courier for Gasless {
         let lease = core.chain.lease(id).await?;
         if core.account.known_voucher().is_some() {
             let call = if end.reject { Call::Reject { id } } else { Call::Close { id } };
-            return self.ask_sponsor(&call, id, lease.funded_until.into()).await;
+            return self.ask_sponsor(&call, id, valid_until(&call, &lease, core.now())).await;
         }
         core.account.require_own_key("withdraw")?;
         let left =
             u64::from(lease.funded_until).saturating_sub(core.now() + u64::from(core.chain.params().notice));
-        let refund = u128::from(lease.rate) * u128::from(left);
-        Ok(Box::pin(self.relay(Errand::End { end, refund })).await?.0)
+        // Nothing else would ever end a lease that its provider has not finished, so the balance pays that fee.
+        let is_abandoned = lease.allows(Action::Finish, Party::Buyer, core.now(), core.chain.params());
+        let worth =
+            if is_abandoned { core.means().await?.left() } else { u128::from(lease.rate) * u128::from(left) };
+        Ok(Box::pin(self.relay(Errand::End { end, worth })).await?.0)
     }
 }
 

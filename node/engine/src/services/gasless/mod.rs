@@ -68,10 +68,10 @@ pub struct Moved {
 #[derive(Clone, Copy)]
 enum Errand {
     Transfer(Direction, u128),
-    /// Worth a fee that is less than its refund.
+    /// Worth a fee that is less than `worth`, in base units.
     End {
         end: LeaseEnd,
-        refund: u128,
+        worth: u128,
     },
 }
 
@@ -149,7 +149,7 @@ impl Gasless {
         let token = self.core.chain.deployment().unit();
         let (direction, wanted) = match errand {
             Errand::Transfer(direction, wanted) => (direction, wanted),
-            Errand::End { refund, .. } => return Ok((token.coins(refund) > fee).then_some(0)),
+            Errand::End { worth, .. } => return Ok((token.coins(worth) > fee).then_some(0)),
         };
         let has = self.core.chain.balances(self.core.account.maker()).await?;
         let available = if direction == Direction::Deposit { has.wallet } else { has.free };

@@ -36,6 +36,8 @@ pub(super) struct Lease {
     pub(super) committed: u128,
     /// Until when it is paid with the top-ups that are granted, and the latest end that its offer allows; chain time.
     pub(super) paid: Option<(u64, u64)>,
+    /// The fewest seconds that can be added to it, unless they reach its latest end.
+    pub(super) least_top_up: u32,
 }
 
 impl Lease {
@@ -65,6 +67,7 @@ impl Lease {
         Ok(Self {
             machine,
             stage,
+            least_top_up: crate::errands::least_top_up(&purchase),
             failure: purchase.failure.or(decline),
             is_wanted,
             has_run_out,

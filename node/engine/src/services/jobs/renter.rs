@@ -1,8 +1,12 @@
 //! Spends a job's budget on bids and top-ups. Amounts are base units.
 
-use std::{collections::BTreeMap, ops::Range, sync::Arc};
+use std::{
+    collections::{BTreeMap, HashSet},
+    ops::Range,
+    sync::Arc,
+};
 
-use alloy_primitives::{Address, hex};
+use alloy_primitives::{Address, B256, hex};
 use sublet_market::{
     Quote, TradeTerms,
     amount::format_about,
@@ -32,6 +36,8 @@ pub(super) struct Renter<'a> {
     free: u128,
     /// For how many seconds that pays all leases together.
     share: u64,
+    /// The leases for which some time could not be set aside, so that no later time can.
+    refused: HashSet<B256>,
     pub(super) starts: Starts,
 }
 
@@ -49,6 +55,7 @@ impl<'a> Renter<'a> {
             job,
             starts: Starts::of(leases, buyer.core().pace.block_time()),
             free,
+            refused: HashSet::new(),
             share: u64::try_from(free / rates.max(1)).unwrap_or(u64::MAX),
         }
     }
@@ -61,10 +68,20 @@ impl<'a> Renter<'a> {
     pub(super) fn reserve(&mut self, lease: &Lease, seconds: Range<u64>) -> bool {
         let now = self.buyer.core().now();
         let (until, latest) = lease.paid.unwrap_or((now + u64::from(self.job.terms.duration), u64::MAX));
-        let cost = u128::from(lease.rate)
-            * u128::from((now + seconds.end).saturating_sub(until.max(now + seconds.start)));
-        let fits = now + seconds.end <= latest && cost <= self.free;
-        self.free -= if fits { cost } else { 0 };
+        // What must be added to reach a time comes in one top-up at least.
+        let added = |ahead: u64| match (now + ahead).saturating_sub(until) {
+            0 => 0,
+            seconds => seconds.max(lease.least_top_up.into()),
+        };
+        let cost =
+            u128::from(lease.rate) * u128::from(added(seconds.end).saturating_sub(added(seconds.start)));
+        let has_gap = added(seconds.end) > 0 && self.refused.contains(&lease.machine.lease);
+        let fits = now + seconds.end <= latest && cost <= self.free && !has_gap;
+        if fits {
+            self.free -= cost;
+        } else {
+            self.refused.insert(lease.machine.lease);
+        }
         fits
     }
 
@@ -73,9 +90,10 @@ impl<'a> Renter<'a> {
         let prepay = self.job.terms.duration;
         let soon = self.buyer.core().now() + u64::from(prepay / 2);
         let Some((until, latest)) = lease.paid.filter(|(until, _)| *until < soon) else { return Ok(()) };
-        let wanted = self.share.max(MIN_TOP_UP).min(prepay.into());
+        let least = u64::from(lease.least_top_up).min(latest.saturating_sub(until)).max(MIN_TOP_UP);
+        let wanted = self.share.max(least).min(prepay.into());
         let seconds = self.seconds_at(lease.rate).min(wanted).min(latest.saturating_sub(until));
-        if seconds < MIN_TOP_UP {
+        if seconds < least {
             return Ok(());
         }
         let cost = u128::from(lease.rate) * u128::from(seconds);
