@@ -115,7 +115,7 @@ impl Launch {
         }
         // The plan does not know of the deposit that follows.
         let warnings =
-            plan.warnings.iter().filter(|warning| missing == 0 || !warning.contains("no offer fits"));
+            plan.warnings.iter().filter(|warning| missing == 0 || !warning.contains("sublet wallet deposit"));
         warnings.for_each(|warning| note(format_args!("  warning: {warning}")));
         for lost in &plan.extras.lost_disks {
             note(format_args!(
