@@ -62,6 +62,12 @@ impl SeenHead {
     pub fn age(&self) -> Duration {
         self.seen.elapsed()
     }
+
+    /// The present chain time by this head, Unix seconds.
+    #[must_use]
+    pub fn now(&self) -> u64 {
+        self.head.timestamp.saturating_add(self.age().as_secs())
+    }
 }
 
 /// The clock that heads set.
@@ -93,8 +99,7 @@ impl HeadClock {
     }
 
     pub(crate) fn now(&self) -> u64 {
-        let newest = self.newest();
-        newest.head.timestamp.saturating_add(newest.age().as_secs())
+        self.newest().now()
     }
 }
 

@@ -15,8 +15,8 @@ use sublet_base::{
     phase::{BuyerPhase, ProviderPhase},
     wall::{self, Skew},
 };
-use sublet_chain::{ChainError, ChainEvent, Cursor, LeaseView};
-use sublet_market::{LeaseState, LoggedEvent, MarketEvent};
+use sublet_chain::{ChainError, ChainEvent, Cursor, LeaseView, SeenHead};
+use sublet_market::{LeaseState, LoggedEvent, MarketEvent, book::CLOCK_SLACK_SECONDS};
 use sublet_store::{ChainLease, LeaseEnd, Promise, Purchase};
 use tokio::{sync::mpsc, time::Instant};
 use tokio_util::sync::CancellationToken;
@@ -47,6 +47,7 @@ pub async fn run(core: Arc<Core>, mut events: mpsc::Receiver<ChainEvent>, stop: 
     let mut skew = Skew::default();
     let mut looked = Instant::now();
     let mut noted: Option<Instant> = None;
+    let mut last_head = core.chain.newest();
     loop {
         let event = tokio::select! {
             biased;
@@ -57,6 +58,7 @@ pub async fn run(core: Arc<Core>, mut events: mpsc::Receiver<ChainEvent>, stop: 
         if let ChainEvent::Head(head) = &event {
             core.pace.note(head.number, head.timestamp);
             look_at_clocks(&mut skew, core.now());
+            sync_after_jump(&core, std::mem::replace(&mut last_head, core.chain.newest())).await;
             if noted.is_none_or(|at| at.elapsed() >= NOTE_SIGHT) {
                 noted = Some(Instant::now());
                 note_sight(&core, head.timestamp);
@@ -123,6 +125,16 @@ async fn refresh_open_leases(core: &Core) -> Result<(), EngineError> {
         refresh_lease(core, lease.id).await?;
     }
     Ok(())
+}
+
+/// Chain time jumps on a development chain, and for a node whose host was suspended. Until the node has seen that, it ignores new
+/// orders as too far ahead, and all that it holds may have expired.
+async fn sync_after_jump(core: &Core, before: SeenHead) {
+    if core.now() > before.now().saturating_add(CLOCK_SLACK_SECONDS)
+        && let Err(error) = core.p2p.sync_again().await
+    {
+        tracing::debug!(%error, "cannot compare books after a jump of chain time");
+    }
 }
 
 fn look_at_clocks(skew: &mut Skew, chain: u64) {

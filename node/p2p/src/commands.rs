@@ -40,6 +40,10 @@ pub(super) enum Command {
     },
     Request(Box<Request>),
     Sync(Box<sync::Call>),
+    /// Our book may lack orders that the peers have.
+    SyncAgain {
+        reply: oneshot::Sender<()>,
+    },
     /// A stream to a machine, or for one that moves, over a connection that is there.
     Stream {
         purpose: Purpose,
@@ -95,6 +99,10 @@ impl Network for SwarmClient {
     async fn attest(&self, attestation: &SignedAttestation) -> Result<(), PublishError> {
         let data = attestation.to_bytes();
         self.call(COMMAND_LIMIT, |reply| Command::Attest { data, reply }).await?
+    }
+
+    async fn sync_again(&self) -> Result<(), HandleError> {
+        self.call(COMMAND_LIMIT, |reply| Command::SyncAgain { reply }).await
     }
 
     async fn request(

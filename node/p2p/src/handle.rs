@@ -91,6 +91,14 @@ impl P2p {
         self.network.announce_sale(sale).await
     }
 
+    /// Compares books with each peer as if it were new, because orders may have been ignored by mistake. Gossip sends none twice.
+    ///
+    /// # Errors
+    /// The network has stopped.
+    pub async fn sync_again(&self) -> Result<(), HandleError> {
+        self.network.sync_again().await
+    }
+
     /// Asks a peer and waits for its answer, at most [`P2pConfig::request_limit`].
     /// If the peer is not connected it is dialled at `addresses` and wherever the routing table knows it, and looked
     /// up if that fails.

@@ -25,6 +25,9 @@ pub trait Network: Debug + Send + Sync {
     /// Gossips the sale of a reservation.
     async fn announce_sale(&self, sale: &SignedSale) -> Result<(), PublishError>;
 
+    /// Compares books with the peers now.
+    async fn sync_again(&self) -> Result<(), HandleError>;
+
     /// Sends a trade request.
     async fn request(
         &self,

@@ -120,11 +120,15 @@ impl Peer {
                     let _ = self.inbound.try_send(Inbound::PeerJoined(peer.id));
                 }
                 if is_new || is_due {
-                    let _ = self.inbound.try_send(Inbound::Synced(Box::new(self.missing_orders(&peer))));
+                    self.sync_with(&peer);
                 }
             }
             sleep(NOTICE).await;
         }
+    }
+
+    fn sync_with(&self, peer: &Self) {
+        let _ = self.inbound.try_send(Inbound::Synced(Box::new(self.missing_orders(peer))));
     }
 
     fn missing_orders(&self, peer: &Self) -> SyncedOrders {
@@ -172,6 +176,11 @@ impl Network for Peer {
                 verdict: oneshot::channel().0,
             }))
         })
+    }
+
+    async fn sync_again(&self) -> Result<(), HandleError> {
+        self.peers().iter().for_each(|peer| self.sync_with(peer));
+        Ok(())
     }
 
     async fn request(

@@ -20,7 +20,7 @@ use sublet_tests::{
 };
 use tokio_util::sync::{CancellationToken, DropGuard};
 
-use crate::support::{SOON, devnet, host, metrics_page, post_offer, reconfigured, trader, unit};
+use crate::support::{SOON, devnet, host, post_offer, reconfigured, sample, trader, unit};
 
 /// A busy machine may take longer than the second that quotes are collected for by default.
 const PATIENT: &str = "\n[buyer]\ncollect_for = \"8s\"\n";
@@ -63,13 +63,6 @@ async fn taken(buyer: &NodeProcess, bid: &BidInfo) -> BidInfo {
     })
     .await
     .unwrap()
-}
-
-/// One sample of a node's metrics.
-async fn sample(node: &NodeProcess, name: &str) -> f64 {
-    let page = metrics_page(node.home().path()).await;
-    let value = page.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' '));
-    value.unwrap_or_else(|| panic!("no {name} in:\n{page}")).parse().unwrap()
 }
 
 fn address(node: &NodeProcess) -> Option<alloy_primitives::Address> {

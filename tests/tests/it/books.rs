@@ -1,5 +1,5 @@
-//! The books of real nodes find each other again: after the network was cut in two, and after a provider's
-//! process died.
+//! The books of real nodes find each other again: after the network was cut in two, after a provider's
+//! process died, and after a jump of chain time.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -16,10 +16,11 @@ use sublet_base::port::free_port;
 use sublet_market::{BidTerms, DEFAULT_ACTIVATE_WITHIN, Traits};
 use sublet_tests::{
     command::until,
+    rpc_proxy::{Fault, RpcProxy},
     shaper::{Relay, Shape},
 };
 
-use crate::support::{SOON, devnet, host, post_offer, unit, until_peers};
+use crate::support::{SOON, devnet, host, post_offer, reconfigured, sample, unit, until_peers};
 
 /// An offer is renewed when half of it is over.
 const OFFER_LIFETIME: Duration = Duration::from_secs(30);
@@ -262,5 +263,35 @@ async fn a_provider_that_died_is_back_in_all_books_and_counts_once() {
         seller.wait_until_up().await.unwrap();
         assert_counted_once(&seller, 2).await;
     }
+    net.down().await.unwrap();
+}
+
+#[tokio::test]
+async fn a_node_that_sees_chain_time_jump_after_its_peers_fetches_their_new_offers() {
+    let (_dir, mut net) = devnet().await;
+    let seller = net.add_node("seller", SELLER_FUNDS, Some(host(4, 1024, 8))).await.unwrap();
+    deposit(&seller, SELLER_FUNDS).await.unwrap();
+    let proxy = RpcProxy::start(net.anvil.url()).await.unwrap();
+    net.rpc_url = proxy.url().to_owned();
+    net.add_node("buyer", 0, None).await.unwrap();
+    let buyer =
+        reconfigured(&mut net, "buyer", |text| text.replace("[p2p]", "[p2p]\nsync_interval = \"1d\"")).await;
+    post_offer_at(&seller, 1_000).await;
+    until_equal(&[&seller, &buyer], &[1_000], 0).await;
+    let ignored = async || buyer.status().await.unwrap().gossip["ignored"].as_u64().unwrap();
+    until("a new peer's book is not compared twice", SOON, async || {
+        Ok((sample(&buyer, r#"sublet_sync_sessions_total{result="completed"}"#).await >= 2.0).then_some(()))
+    })
+    .await
+    .unwrap();
+
+    let before = ignored().await;
+    proxy.set(Fault::Stale(0)).await.unwrap();
+    net.anvil.advance(7_200).await.unwrap();
+    until("the renewed offer is not ignored", SOON, async || Ok((ignored().await > before).then_some(())))
+        .await
+        .unwrap();
+    proxy.set(Fault::None).await.unwrap();
+    until_equal(&[&seller, &buyer], &[1_000], 0).await;
     net.down().await.unwrap();
 }

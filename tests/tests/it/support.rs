@@ -184,6 +184,13 @@ pub(crate) async fn metrics_page(home: &Path) -> String {
     page.text().await.unwrap()
 }
 
+/// One sample of a node's metrics.
+pub(crate) async fn sample(node: &NodeProcess, name: &str) -> f64 {
+    let page = metrics_page(node.home().path()).await;
+    let value = page.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' '));
+    value.unwrap_or_else(|| panic!("no {name} in:\n{page}")).parse().unwrap()
+}
+
 /// Waits until a buyer's node has itself logged in to a machine. `rent` may end before that.
 pub(crate) async fn until_inspected(buyer: &NodeProcess) {
     let has_worked =

@@ -70,6 +70,16 @@ impl Agenda {
         self.peers.remove(peer);
     }
 
+    /// Treats each peer as a newcomer. One that fails keeps its pause, and a running session gets a second look.
+    pub(super) fn start_over(&mut self, now: Instant) {
+        for entry in self.peers.values_mut() {
+            entry.completed = 0;
+            if entry.failures == 0 {
+                entry.due = Some(now);
+            }
+        }
+    }
+
     /// The next peer to ask now; must be followed by [`Self::ended`].
     pub(super) fn next(&mut self, now: Instant) -> Option<PeerId> {
         // Before all else, or peers that are slow on purpose would be due again and again, and nobody had his turn.
@@ -150,6 +160,27 @@ mod tests {
         assert_eq!(agenda.next(turn), None, "one peer in an interval");
         agenda.ended(&one, End::Completed, turn);
         assert_eq!(agenda.next(turn + INTERVAL), Some(two));
+    }
+
+    #[test]
+    fn starting_over_asks_each_peer_again_unless_it_is_paused() {
+        let (start, [idle, busy, failing]) = (Instant::now(), [(); 3].map(|()| PeerId::random()));
+        let mut agenda = Agenda::new(INTERVAL, start);
+        let now = start + SECOND_LOOK;
+        agenda.joined(idle, start);
+        for at in [start, now] {
+            assert_eq!(agenda.next(at), Some(idle));
+            agenda.ended(&idle, End::Completed, at);
+        }
+        for peer in [busy, failing] {
+            agenda.joined(peer, now);
+            assert_eq!(agenda.next(now), Some(peer));
+        }
+        agenda.ended(&failing, End::Failed, now);
+        agenda.start_over(now);
+        assert_eq!([agenda.next(now), agenda.next(now)], [Some(idle), None]);
+        agenda.ended(&busy, End::Completed, now);
+        assert_eq!(agenda.next(now + SECOND_LOOK), Some(busy));
     }
 
     #[test]

@@ -29,6 +29,8 @@ pub(crate) enum PeerEvent {
     Joined(PeerId),
     /// The last connection to it is closed.
     Left(PeerId),
+    /// Earlier comparisons are outdated.
+    Outdated,
 }
 
 type Ended = (PeerId, Result<(), SyncFault>);
@@ -59,6 +61,7 @@ impl Driver {
                 event = self.events.recv() => match event {
                     Some(PeerEvent::Joined(peer)) => self.agenda.joined(peer, Instant::now()),
                     Some(PeerEvent::Left(peer)) => self.agenda.left(&peer),
+                    Some(PeerEvent::Outdated) => self.agenda.start_over(Instant::now()),
                     None => return,
                 },
                 Some((peer, result)) = self.sessions.next(), if !self.sessions.is_empty() => {
