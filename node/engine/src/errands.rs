@@ -55,9 +55,19 @@ impl Core {
     /// Makes a call about a lease: by a transaction of this node, or where it has no gas money and is the buyer, by one of
     /// its provider's.
     pub(super) async fn execute_about(&self, call: Call, id: B256) -> Result<TxReport, ChainError> {
+        self.execute_for(call, id, None).await
+    }
+
+    /// The same. A signed call is valid as long as the funds of `lease`, by default those in the store.
+    pub(super) async fn execute_for(
+        &self,
+        call: Call,
+        id: B256,
+        lease: Option<&LeaseView>,
+    ) -> Result<TxReport, ChainError> {
         let is_errand = matches!(call, Call::Close { .. } | Call::TopUp { .. });
         let sent = match self.account.execute(call.clone()).await {
-            Err(ChainError::GasMoney { .. }) if is_errand => self.have_it_sent(&call, id, None).await,
+            Err(ChainError::GasMoney { .. }) if is_errand => self.have_it_sent(&call, id, lease).await,
             done => done,
         };
         let is_unsent = matches!(sent, Err(ChainError::GasMoney { .. } | ChainError::NotSentFor { .. }));
@@ -80,12 +90,12 @@ impl Core {
         }
     }
 
-    /// Asks the provider to send a call. `signed_for` is the lease as it was when the same call was signed before.
+    /// Asks the provider to send a call. `signed_for` takes the place of the lease in the store, which may lag.
     pub(crate) async fn have_it_sent(
         &self,
         call: &Call,
         id: B256,
-        signed_for: Option<LeaseView>,
+        signed_for: Option<&LeaseView>,
     ) -> Result<TxReport, ChainError> {
         let (name, address) = (call.name(), self.account.key());
         let failed = |why: &str, may_come| {
@@ -97,7 +107,7 @@ impl Core {
             return failed("this node does not know whose lease it is", false);
         };
         let view = match signed_for {
-            Some(view) => view,
+            Some(view) => view.clone(),
             // The chain takes the call from the activation's block on; the store knows of that only once it is deep.
             None if lease.view.state == LeaseState::Opened => self.chain.lease(id).await?,
             None => lease.view,

@@ -76,7 +76,7 @@ pub use self::offers::OfferTemplate;
 pub use self::ports::{GivenTicket, OpenPorts, PublicWay, Publication};
 pub use self::reason::DeclineReason;
 pub use self::reclaims::Reclaimable;
-pub use self::records::{ChainLease, Decline, Ending, LeaseEnd, Promise, Purchase};
+pub use self::records::{ChainLease, Decline, Ending, LeaseEnd, Promise, Purchase, SignedTopUp};
 pub use self::sublets::{Host, SUBLET, Sublease, is_sublet};
 pub use self::uptime::WeightedTime;
 pub use self::usage::{UsageAnchor, UsageLog};

@@ -273,6 +273,9 @@ pub struct Purchase {
     /// Until when the lease is funded once its top-ups are mined, Unix seconds. The budget counts them before that.
     #[serde(default)]
     pub topped_up_to: u64,
+    /// An automatic top-up that this node has signed, and that its provider has not sent.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub unsent_top_up: Option<SignedTopUp>,
     /// The record is from a backup, so the chain may show top-ups that its top-up budget does not count.
     #[serde(default)]
     pub from_backup: bool,
@@ -297,6 +300,15 @@ pub struct Purchase {
     /// Until when the lease of a lost machine is kept for the credit of its uptime promise, chain time; 0 before that is decided.
     #[serde(default)]
     pub claim_by: u64,
+}
+
+/// What a signed top-up is made of. The same values give the same call, which the contract makes once.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SignedTopUp {
+    /// The end of the lease's funds when it was signed, Unix seconds.
+    pub funded_until: u32,
+    /// The seconds that it adds.
+    pub secs: u32,
 }
 
 impl Purchase {
@@ -348,6 +360,7 @@ impl Purchase {
             host: None,
             paid_ahead: 0,
             topped_up_to: 0,
+            unsent_top_up: None,
             from_backup: false,
             maintenance: Maintenance::default(),
             source: None,

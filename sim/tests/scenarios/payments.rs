@@ -12,7 +12,7 @@ use crate::{scenario, status};
 const TOKEN: u128 = 10_u128.pow(18);
 
 /// A node that sells nothing, and relays with the native currency at this price.
-async fn relayer(world: &World, name: &str, native_price: u32) -> anyhow::Result<Rc<Node>> {
+pub(crate) async fn relayer(world: &World, name: &str, native_price: u32) -> anyhow::Result<Rc<Node>> {
     world.node(name, &format!("native_price = '{native_price} CTK'\n[gasless]\nrelay = true"), 1).await
 }
 

@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 use sublet_api::jobs::JobState;
 use sublet_sim::{Buyer, Provider, RATE, World, now, sleep};
 
-use crate::{answering, scenario, status};
+use crate::{answering, payments::relayer, scenario, status};
 
 async fn holder(world: &World) -> anyhow::Result<(Provider<'_>, Buyer<'_>)> {
     let provider = world.provider("ada", "").await?;
@@ -14,7 +14,7 @@ async fn holder(world: &World) -> anyhow::Result<(Provider<'_>, Buyer<'_>)> {
 }
 
 #[test]
-fn a_provider_that_is_briefly_away_costs_no_top_up_budget() {
+fn a_provider_that_is_briefly_away_costs_no_top_up_budget_even_across_a_restart() {
     scenario(async |world| {
         let (provider, buyer) = holder(world).await?;
         let lease =
@@ -25,6 +25,8 @@ fn a_provider_that_is_briefly_away_costs_no_top_up_budget() {
         sleep(end - 65 - now()).await;
         provider.node.kill();
         sleep(15).await;
+        buyer.node.kill();
+        buyer.node.start()?;
         provider.node.start()?;
         sleep(80).await;
         assert_eq!((world.lease(lease).funded_until, status(&buyer.node).await), (end + 300, vec![]));
@@ -75,7 +77,7 @@ fn a_job_pauses_when_the_rest_of_its_budget_is_too_small_to_be_sent() {
 fn a_relayer_ends_a_lease_that_ran_out_while_its_provider_is_gone() {
     scenario(async |world| {
         let provider = world.provider("ada", "").await?;
-        world.node("rex", "native_price = '10 CTK'\n[gasless]\nrelay = true", 1).await?;
+        relayer(world, "rex", 10).await?;
         let buyer = world.buyer_without_gas("kim", "", 20).await?;
         sleep(10).await;
         buyer.node.post("wallet/deposit", json!({ "amount": 10_u128.pow(19).to_string() })).await?;

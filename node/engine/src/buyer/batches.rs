@@ -4,7 +4,7 @@
 use std::{collections::VecDeque, time::Duration};
 
 use parking_lot::Mutex;
-use sublet_chain::{Call, ChainError, TxReport};
+use sublet_chain::{Call, ChainError, LeaseView, TxReport};
 use sublet_store::Purchase;
 use tokio::sync::oneshot;
 
@@ -27,9 +27,15 @@ pub(super) struct Batches {
 }
 
 impl Batches {
-    /// Makes a call to the Market about a purchase.
-    pub(super) async fn send(&self, core: &Core, purchase: &Purchase, call: Call) -> Outcome {
-        let alone = || Box::pin(core.execute_about(call.clone(), purchase.id));
+    /// Makes a call to the Market about a purchase. `lease` is what [`Core::execute_for`] takes.
+    pub(super) async fn send(
+        &self,
+        core: &Core,
+        purchase: &Purchase,
+        call: Call,
+        lease: Option<&LeaseView>,
+    ) -> Outcome {
+        let alone = || Box::pin(core.execute_for(call.clone(), purchase.id, lease));
         if !purchase.pooled || purchase.without_gas {
             return alone().await;
         }

@@ -28,7 +28,7 @@ use sublet_market::{
 };
 use sublet_store::Purchase;
 
-use super::{fund::due_top_up, mandates::mandated_until};
+use super::{fund::due_top_up, mandates::mandated_until, unsent::unsent_top_up};
 use crate::pace::SETTLE_MARGIN;
 
 /// How long a provider has to finish a lease before its buyer pays the gas for that, seconds.
@@ -118,8 +118,6 @@ pub(super) struct Facts<'a> {
     pub(super) ended: bool,
     /// The machine's address was not asked for lately.
     pub(super) access_due: bool,
-    /// Its provider has not sent a top-up that this node has signed.
-    pub(super) top_up_unsent: bool,
     /// The machine has been gone for longer than its owner wants to pay for that.
     pub(super) lost: bool,
 }
@@ -211,7 +209,10 @@ fn on_the_chain(facts: &Facts<'_>, lease: &LeaseView) -> Step {
         {
             Step::Leave
         }
-        LeaseState::Active if facts.top_up_unsent || due_top_up(facts.purchase, lease, facts.now) > 0 => {
+        LeaseState::Active
+            if unsent_top_up(facts.purchase, lease, facts.now).is_some()
+                || due_top_up(facts.purchase, lease, facts.now) > 0 =>
+        {
             Step::TopUp
         }
         LeaseState::Active if facts.access_due && lease.is_paid(facts.now) => Step::FetchAccess,
@@ -243,7 +244,6 @@ mod tests {
             params: &PARAMS,
             ended: true,
             access_due: true,
-            top_up_unsent: false,
             lost: false,
         })
     }
@@ -284,7 +284,6 @@ mod tests {
                 params: &PARAMS,
                 ended: false,
                 access_due: true,
-                top_up_unsent: false,
                 lost: false,
             };
             decide(&facts)
@@ -313,7 +312,6 @@ mod tests {
                 params: &PARAMS,
                 ended: true,
                 access_due: true,
-                top_up_unsent: false,
                 lost: false,
             })
         };
@@ -334,7 +332,6 @@ mod tests {
                     params: &PARAMS,
                     ended: false,
                     access_due: true,
-                    top_up_unsent: false,
                     lost: false,
                 })
             };
@@ -361,7 +358,6 @@ mod tests {
                 params: &PARAMS,
                 ended: false,
                 access_due: false,
-                top_up_unsent: false,
                 lost: false,
             })
         };
@@ -412,7 +408,6 @@ mod tests {
                 params: &PARAMS,
                 ended: false,
                 access_due: true,
-                top_up_unsent: false,
                 lost: true,
             })
         };
@@ -436,7 +431,6 @@ mod tests {
                 params: &PARAMS,
                 ended: false,
                 access_due: false,
-                top_up_unsent: false,
                 lost: true,
             })
         };

@@ -181,7 +181,7 @@ impl Buyer {
     pub(super) async fn end_again(&self, id: B256) -> Result<(), EngineError> {
         let purchase = self.purchase_of(id)?;
         let Some(ending) = purchase.ending else { return Ok(()) };
-        let sent = self.batches.send(&self.core, &purchase, call(ending, id)).await;
+        let sent = self.batches.send(&self.core, &purchase, call(ending, id), None).await;
         follower::refresh_lease(&self.core, id).await?;
         match sent {
             Ok(report) => {

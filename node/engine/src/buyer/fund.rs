@@ -6,15 +6,19 @@ use alloy_primitives::B256;
 use sublet_base::phase::BuyerPhase;
 use sublet_chain::{Call, ChainError, LeaseView, TxReport};
 use sublet_market::{LeaseState, amount::format_amount, budget::Spending};
-use sublet_store::{ChainLease, Purchase};
+use sublet_store::{ChainLease, Purchase, SignedTopUp};
 
-use super::Buyer;
+use super::{Buyer, unsent::unsent_top_up};
 use crate::{EngineError, errands::is_worth_sending, error::LeaseError, follower};
 
 /// The buyer is warned at a tenth of the time that was paid for, and at so many seconds at the latest.
 const LEAST_WARNING: u64 = 60;
 /// A top-up with less time left would come too late. Seconds.
 const TOP_UP_MARGIN: u64 = 5;
+/// The shortest top-up that is worth a transaction, seconds.
+pub(crate) const MIN_TOP_UP: u64 = 60;
+/// Seconds by which a provider's chain time may be behind this node's.
+const PROVIDER_LAG: u64 = 60;
 
 /// Seconds left of an active lease, if they are so few that the buyer should know.
 pub fn ending_in(lease: &LeaseView, duration: u32, now: u64) -> Option<u64> {
@@ -66,8 +70,7 @@ pub(super) fn due_top_up(purchase: &Purchase, lease: &LeaseView, now: u64) -> u3
 
 /// `secs`, or 0 if the provider would not send that top-up for a buyer without gas.
 fn sendable(purchase: &Purchase, lease: &LeaseView, secs: u32, now: u64) -> u32 {
-    // The provider may be a few blocks behind.
-    let then = now.saturating_sub(LEAST_WARNING);
+    let then = now.saturating_sub(PROVIDER_LAG);
     if !purchase.without_gas || is_worth_sending(lease, secs, then) { secs } else { 0 }
 }
 
@@ -166,8 +169,8 @@ impl Buyer {
     /// budget, never more money than the budget.
     pub(super) async fn top_up_by_itself(&self, id: B256) -> Result<(), EngineError> {
         let lease = self.core.chain.lease(id).await?;
-        if let Some(secs) = self.unsent.of(id, &lease, self.core.now()) {
-            return self.top_up_again(id, lease, secs).await;
+        if let Some(secs) = unsent_top_up(&self.purchase_of(id)?, &lease, self.core.now()) {
+            return self.top_up_again(id, &lease, secs).await;
         }
         self.deduct_forgotten_top_ups(id, &lease)?;
         let means = self.core.means().await?;
@@ -203,13 +206,14 @@ impl Buyer {
         if !is_allowed {
             return self.uncount_top_up(id, secs);
         }
-        match self.batches.send(&self.core, &purchase, Call::TopUp { id, secs }).await {
+        match self.batches.send(&self.core, &purchase, Call::TopUp { id, secs }, Some(&lease)).await {
             Ok(report) => {
                 tracing::info!(lease = %id, tx = %report.hash, secs, cost = format_amount(cost), "topped up");
                 self.update(id, |p| p.trouble = None)?;
             }
             Err(error @ ChainError::NotSentFor { may_come: true, .. }) => {
-                self.unsent.note(id, &lease, secs, self.core.now());
+                let signed = SignedTopUp { funded_until: lease.funded_until, secs };
+                self.update(id, |p| p.unsent_top_up = Some(signed))?;
                 return Err(error.into());
             }
             Err(error) if error.is_unclear() => return Err(error.into()),

@@ -121,7 +121,6 @@ pub struct Buyer {
     ending: UnderWay,
     /// Leases for which a top-up is being sent.
     topping_up: UnderWay,
-    unsent: unsent::Unsent,
     /// The quotes for bids that are looking.
     auctions: Auctions,
     /// Who is asked whether it is back.
@@ -170,7 +169,6 @@ impl Buyer {
             machines: Machines::new(settings.give_up_after),
             ending: UnderWay::default(),
             topping_up: UnderWay::default(),
-            unsent: unsent::Unsent::default(),
             auctions: Auctions::new(settings.collect_for),
             probes: Probes::default(),
             private_machines: settings.private_machines,
@@ -278,10 +276,6 @@ impl Buyer {
                 params: self.core.chain.params(),
                 ended: lease.as_ref().is_some_and(|lease| lease.end.is_some()),
                 access_due,
-                top_up_unsent: lease
-                    .as_ref()
-                    .and_then(|it| self.unsent.of(it.id, &it.view, self.core.now()))
-                    .is_some(),
                 lost: self.machines.verdict(purchase, chain_age).is_some(),
             });
             let ending = purchase.ending.filter(|_| step == Step::End);
@@ -423,7 +417,7 @@ impl Buyer {
             return self.note_refused(id, &accept.order, no.name(), &no.to_string());
         }
         let call = Call::Settle { bid: purchase.bid.clone(), accept: accept.clone() };
-        match self.batches.send(&self.core, &purchase, call).await {
+        match self.batches.send(&self.core, &purchase, call, None).await {
             Ok(report) => {
                 tracing::info!(lease = %id, tx = %report.hash, gas = report.gas_used, "settled");
                 self.update(id, |p| {

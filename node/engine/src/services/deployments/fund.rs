@@ -11,10 +11,10 @@ use super::{
     sight::{Known, promised},
     time_limit::seconds_to_pay,
 };
-use crate::{EngineError, errands::least_top_up, services::deployments::error::DeploymentError};
-
-/// The shortest top-up that is worth a transaction, seconds.
-const LEAST_TOP_UP: u64 = 60;
+use crate::{
+    EngineError, buyer::fund::MIN_TOP_UP, errands::least_top_up,
+    services::deployments::error::DeploymentError,
+};
 
 impl Deployments {
     /// Lets the buyer's engine pay for more time, as far as the budget goes. The error says that the machine `otherwise`.
@@ -37,7 +37,7 @@ impl Deployments {
         let more = more.min(seconds_to_pay(deployment, view.funded_until.into()).max(sendable).into());
         let extended = |more: u64| Promised { seconds: before.seconds.saturating_add(more), ..before };
         let parts = [1, 2, 4, 8].map(|part| (more / part).max(sendable.into()).min(more));
-        let least = LEAST_TOP_UP.max(sendable.into()).min(more);
+        let least = MIN_TOP_UP.max(sendable.into()).min(more);
         let mut fitting = parts.into_iter().filter(|more| *more >= least);
         let budget = &deployment.template.budget;
         let Some(secs) = fitting.find(|more| budget.check(&spending, &extended(*more)).is_ok()) else {

@@ -41,6 +41,12 @@ pub(super) struct Lease {
 }
 
 impl Lease {
+    /// The fewest seconds that can be added to what it is paid for.
+    pub(super) fn shortest_top_up(&self) -> u64 {
+        let rest = self.paid.map_or(u64::MAX, |(until, latest)| latest.saturating_sub(until));
+        rest.min(self.least_top_up.into())
+    }
+
     pub(super) fn all_of(core: &Core, job: u64) -> Result<Vec<Self>, StoreError> {
         let machines = core.store.all::<JobMachine>()?.into_iter().filter(|it| it.job == job);
         machines.map(|machine| Self::read(core, machine)).collect()

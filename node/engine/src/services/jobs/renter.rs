@@ -21,12 +21,9 @@ use super::{
 };
 use crate::{
     EngineError,
-    buyer::{Buyer, NewBid},
+    buyer::{Buyer, NewBid, fund::MIN_TOP_UP},
     random,
 };
-
-/// The shortest top-up that is worth a transaction, seconds.
-const MIN_TOP_UP: u64 = 60;
 
 /// Lasts for one pass.
 pub(super) struct Renter<'a> {
@@ -71,7 +68,7 @@ impl<'a> Renter<'a> {
         // What must be added to reach a time comes in one top-up at least.
         let added = |ahead: u64| match (now + ahead).saturating_sub(until) {
             0 => 0,
-            seconds => seconds.max(lease.least_top_up.into()),
+            seconds => seconds.max(lease.shortest_top_up()),
         };
         let cost =
             u128::from(lease.rate) * u128::from(added(seconds.end).saturating_sub(added(seconds.start)));
@@ -90,7 +87,7 @@ impl<'a> Renter<'a> {
         let prepay = self.job.terms.duration;
         let soon = self.buyer.core().now() + u64::from(prepay / 2);
         let Some((until, latest)) = lease.paid.filter(|(until, _)| *until < soon) else { return Ok(()) };
-        let least = u64::from(lease.least_top_up).min(latest.saturating_sub(until)).max(MIN_TOP_UP);
+        let least = lease.shortest_top_up().max(MIN_TOP_UP);
         let wanted = self.share.max(least).min(prepay.into());
         let seconds = self.seconds_at(lease.rate).min(wanted).min(latest.saturating_sub(until));
         if seconds < least {
