@@ -48,11 +48,11 @@
     {/snippet}
   </Card>
   {#if !lease.granted}
-    <Card title={texts.migration} icon={ArrowRightLeft} hint={deployment ? texts.managed : texts.migrationHint}>
+    <Card title={texts.migration} icon={ArrowRightLeft} hint={lease.confidential ? texts.immovable : deployment ? texts.managed : texts.migrationHint}>
       {#snippet actions()}
         {#if deployment}
           <a class="button" href="#/deployment/{encodeURIComponent(deployment)}">{t.conditions.open.deployment}</a>
-        {:else}
+        {:else if !lease.confidential}
           <button onclick={() => (migrating = true)}>{t.machine.migration.go}</button>
         {/if}
       {/snippet}

@@ -35,8 +35,11 @@
 
   const leaseOf = (id: string) => node.leases.find((one) => one.id === id);
   /** An incident outlasts its lease, whose machine nothing can be done with then. */
-  const applies = (remedy: Remedy, { subject }: Condition) =>
-    ['deposit', 'resume', 'backUp'].includes(remedy) || leaseOf(subject)?.state === (remedy === 'revive' ? 'ended' : 'active');
+  function applies(remedy: Remedy, { subject }: Condition): boolean {
+    if (['deposit', 'resume', 'backUp'].includes(remedy)) return true;
+    const one = leaseOf(subject);
+    return one?.state === (remedy === 'revive' ? 'ended' : 'active') && !(remedy === 'migrate' && one.confidential);
+  }
 
   function textOf({ what, remedy }: Condition, hasButtons: boolean) {
     const isCommand = remedy.includes('sublet ');

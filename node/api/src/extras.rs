@@ -78,6 +78,9 @@ pub struct LeaseExtras {
     /// The seconds of notice after which its provider may take it back, if it is interruptible.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub notice: Option<u32>,
+    /// From when its provider may take it back, while a notice counts (role buyer). Unix seconds of chain time.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub notice_ends: Option<u64>,
     /// Only for a confidential machine.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub confidential: Option<crate::confidential::Confidentiality>,

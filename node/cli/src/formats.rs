@@ -5,7 +5,7 @@ pub(crate) use sublet_daemon::{
     conditions::condition,
     text::{describe, is_storage, time},
 };
-pub(crate) use sublet_engine::{incidents::MACHINE_INTERRUPTED, transfer};
+pub(crate) use sublet_engine::transfer;
 pub(crate) use sublet_keys::sealed;
 pub(crate) use sublet_p2p::node_key;
 pub(crate) use sublet_store::{

@@ -282,6 +282,9 @@ pub struct Purchase {
     /// What its provider has announced.
     #[serde(default)]
     pub maintenance: Maintenance,
+    /// When the provider's notice ends, while one counts; chain time.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub notice_ends: Option<u64>,
     /// The machine that migrates into this lease.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub source: Option<Source>,
@@ -363,6 +366,7 @@ impl Purchase {
             unsent_top_up: None,
             from_backup: false,
             maintenance: Maintenance::default(),
+            notice_ends: None,
             source: None,
             restore: false,
             adopted: false,

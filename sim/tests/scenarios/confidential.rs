@@ -1,7 +1,7 @@
 //! Confidential machines with absent holders, a selfish host and a buyer that forgets.
 
 use serde_json::{Value, json};
-use sublet_api::jobs::JobState;
+use sublet_api::{jobs::JobState, types::Condition};
 use sublet_market::EndReason;
 use sublet_sim::{CONFIDENTIAL, key_holders, pool_machine, sleep};
 
@@ -270,11 +270,9 @@ fn a_project_stays_on_a_draining_host_and_is_replaced_only_after_a_notice_has_ru
         first.reclaim().await?;
         sleep(100).await;
         assert_eq!(running(), [lease]);
-        assert_ne!(
-            status(&buyer.node).await,
-            [""; 0],
-            "its owner must learn in time that the disk will be lost"
-        );
+        let conditions: Vec<Condition> = buyer.node.get("conditions").await?;
+        let notice = conditions.iter().find(|it| it.kind == "machine_interrupted").unwrap();
+        assert!(notice.what.contains("empty disk") && notice.remedy.contains("save its data"), "{notice:?}");
         world.until("a successor", 600, || answering(world).iter().any(|it| &*it.host.name == "ben")).await
     });
 }

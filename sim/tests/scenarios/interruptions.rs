@@ -128,3 +128,22 @@ fn a_lease_shows_its_notice_also_after_the_incident_is_acknowledged() {
         Ok(())
     });
 }
+
+#[test]
+fn a_containers_lease_shows_its_notice() {
+    scenario(async |world| {
+        let (firm, spare) = providers(world).await?;
+        firm.node.delete(&format!("offers/{}", firm.series)).await?;
+        let buyer = world.buyer("kim", "").await?;
+        sleep(5).await;
+        buyer.up("shop", "first", json!({ "machine": { "interruptible": true } })).await?;
+        sleep(60).await;
+        let path = format!("leases/{}", answering(world)[0].order.lease);
+        let given_at = reclaim(&spare).await?;
+        sleep(30).await;
+        let shown: Value = buyer.node.get(&path).await?;
+        assert!(shown["notice_ends"].as_u64().unwrap().abs_diff(given_at + NOTICE) <= 10, "{shown}");
+        assert!(shown["warning"].to_string().contains("given notice"), "{shown}");
+        Ok(())
+    });
+}

@@ -94,6 +94,7 @@ export const machine = {
       migration: 'Migration',
       migrationHint: 'Move it to another provider with its disk, name and host key.',
       managed: 'Its deployment decides where it runs.',
+      immovable: 'A confidential machine cannot migrate.',
       reject: 'Reject the machine',
       rejectHint: 'If it does not work: the last minutes’ pay is burned, and the provider loses reputation.',
       close: 'Remove the machine',

@@ -10,7 +10,6 @@ use super::machine::starting::explained;
 use crate::{
     ask::can_ask,
     context::Context,
-    formats::MACHINE_INTERRUPTED,
     offline::{native::Native, unlock::PassphraseArgs},
     output::{note, short},
     target::Target,
@@ -75,10 +74,10 @@ impl TopUp {
 /// More time does not stop a provider that has given notice. A node that cannot say so does not keep the lease from its top-up.
 async fn warn_of_notice(target: &Target, id: B256) {
     let Target::Node(client) = target else { return };
-    let all = client.conditions().await.unwrap_or_default();
-    if let Some(notice) =
-        all.iter().find(|one| one.kind == MACHINE_INTERRUPTED && one.subject == id.to_string())
-    {
-        note(format_args!("warning: {}; a top-up does not prevent that", notice.what));
+    if let Some(end) = client.lease(id).await.ok().and_then(|lease| lease.extras.notice_ends) {
+        note(format_args!(
+            "warning: its provider has given notice, and may take it back at {}; a top-up does not prevent that",
+            time(end)
+        ));
     }
 }

@@ -69,6 +69,7 @@ pub(super) fn with_details(lease: LeaseInfo, trade: &Trade, addresses: &[PublicA
         extras.reserved = Some(purchase.policy.reservation.is_some());
     }
     if lease.ended.is_none() {
+        extras.notice_ends = purchase.notice_ends;
         extras.private_address = purchase.net.as_ref().map(|place| place.address);
         let its = addresses.iter().filter(|it| it.route.lease == lease.id && !it.ending);
         extras.addresses = its.flat_map(PublicAddress::urls).collect();

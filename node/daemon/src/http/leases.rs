@@ -22,7 +22,8 @@ use sublet_engine::{
     services::{Services, uptime::FoundSlot},
 };
 use sublet_market::{
-    LeaseState, LoggedEvent, MarketEvent, Power, REMADE, Usage, given, shard::regions_of, sla::Uptime,
+    LeaseState, LoggedEvent, MarketEvent, Power, REMADE, Usage, amount::format_duration, given,
+    shard::regions_of, sla::Uptime,
 };
 use sublet_store::{ChainLease, Ending, Incident, Promise, PublicAddress, Purchase, Store, StoreError};
 
@@ -436,13 +437,19 @@ fn warning(records: &Records<'_>, lease: &ChainLease, purchase: &Purchase) -> Op
 
 /// The warning of an interruptible lease that is being taken back. Acknowledging the incident does not end it.
 fn notice_given(records: &Records<'_>, purchase: &Purchase) -> Option<String> {
-    purchase.notice()?;
+    let warning =
+        format!("its provider has given notice, and {}", taken_back(purchase.notice_ends?, records.now));
     let key = Incident::key_of(MACHINE_INTERRUPTED, &purchase.id.to_string());
-    match records.store.find::<Incident>(&key) {
-        Ok(incident) => {
-            Some(format!("its provider has given notice, and will take it back; {}", incident?.remedy))
-        }
-        Err(error) => Some(format!("cannot tell whether its provider has given notice: {error}")),
+    Some(match records.store.find::<Incident>(&key) {
+        Ok(Some(incident)) => format!("{warning}; {}", incident.remedy),
+        Ok(None) | Err(_) => warning,
+    })
+}
+
+fn taken_back(end: u64, now: u64) -> String {
+    match end.saturating_sub(now) {
+        0 => "may take it back at any moment".to_owned(),
+        left => format!("may take it back in {}", format_duration(left)),
     }
 }
 

@@ -81,10 +81,15 @@ async fn noticed(services: &Services) -> Result<Vec<Noticed>, EngineError> {
         return Ok(Vec::new());
     }
     let times = core.chain.notices_of(watched.iter().map(|(purchase, ..)| purchase.id).collect()).await?;
-    let all = watched.into_iter().zip(times).filter_map(|((purchase, provider_node, notice), given_at)| {
-        Some(Noticed { purchase, provider_node, end: Stage::of(given_at, notice, core.now()).end()? })
-    });
-    Ok(all.collect())
+    let mut all = Vec::new();
+    for ((purchase, provider_node, notice), given_at) in watched.into_iter().zip(times) {
+        let end = Stage::of(given_at, notice, core.now()).end();
+        if purchase.notice_ends != end {
+            core.store.update::<Purchase>(purchase.id.as_slice(), |one| one.notice_ends = end)?;
+        }
+        all.extend(end.map(|end| Noticed { purchase, provider_node, end }));
+    }
+    Ok(all)
 }
 
 /// Has volumes backed up, and the machine migrated or replaced where its owner allows that.
@@ -96,24 +101,30 @@ async fn prepare(
     let left = format_duration(end.saturating_sub(buyer.core().now()));
     tracing::warn!(lease = %id, "its provider takes the machine back in {left}");
     buyer.pass_on_notice(id);
-    if buyer.manager().replace(id)? || purchase.pooled {
+    let is_replaced = buyer.manager().replace(id)?;
+    let is_confidential = purchase.spec.traits.value(TEE).is_some();
+    // A confidential disk has no backup and cannot migrate, so its owner must act although it is replaced.
+    if purchase.pooled || (is_replaced && !is_confidential) {
         return Ok(());
     }
+    let migrates = purchase.policy.allow_evacuation && !is_replaced;
     let mut what =
         format!("{}: its provider has given notice, and takes it back {left} later", purchase.called());
-    if purchase.policy.allow_evacuation {
+    if is_replaced {
+        what += "; its replacement gets an empty disk";
+    } else if migrates {
         what += &format!(
             "; it migrates if an offer of at most {} fits",
             format_hourly(purchase.bid.order.max_rate)
         );
     }
-    let remedy = if purchase.spec.traits.value(TEE).is_some() {
+    let remedy = if is_confidential {
         format!("until then, save its data: sublet cp -r {}:PATH .", purchase.called())
     } else {
         format!("until then: sublet migrate {} --max-rate PRICE", purchase.called())
     };
     buyer.core().raise(MACHINE_INTERRUPTED, id, what, remedy)?;
-    if let Some(node) = provider_node.filter(|_| purchase.policy.allow_evacuation) {
+    if let Some(node) = provider_node.filter(|_| migrates) {
         services.migrations.evacuate(node, id, Evacuation::Move).await;
     }
     Ok(())
