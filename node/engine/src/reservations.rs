@@ -89,9 +89,7 @@ impl Reservations {
             trades.push(Trade { id: promise.id, sum, shown: shown(promise.id)?, settled: false });
         }
         // The chain is not asked again about each confirmed lease of a pool, or every payment would cost as much as the pool is large.
-        for purchase in
-            store.all_where(|it: &Purchase| it.is_open() && !(it.pooled && it.phase == BuyerPhase::Leased))?
-        {
+        for purchase in store.reserving_purchases()? {
             let settled = purchase.phase == BuyerPhase::Settled && purchase.settle_tx.is_some();
             let sum = Sum::Budget(purchase.bid.order.budget());
             trades.push(Trade { id: purchase.id, sum, shown: shown(purchase.id)?, settled });

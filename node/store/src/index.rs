@@ -1,8 +1,10 @@
-//! Secondary indexes over archived records, so that no pass reads a whole archive.
+//! Secondary indexes, so that no pass reads a whole archive.
 //!
-//! Each kind of record has one index table. A key is an [`IndexKey`] followed by the record's key. The value is the length of the
+//! Each kind of record has one index table for its archive, and may have [one for its open records](open). A key is an [`IndexKey`] followed by the record's key. The value is the length of the
 //! first part, as JSON like every value in the store. Indexes are derived data: releases without them ignore the tables, and they
 //! are rebuilt after any other release has opened the store.
+
+pub(crate) mod open;
 
 use std::ops::RangeInclusive;
 
@@ -71,11 +73,24 @@ pub(crate) fn add<R: Row>(tx: &WriteTransaction, key: &[u8], record: &[u8]) -> R
 }
 
 fn insert<R: Row>(index: &mut WritableTable<'_>, key: &[u8], record: &[u8]) -> Result<(), StoreError> {
-    for value in keys_of::<R>(record) {
-        let length = encode(R::PAST_TABLE, &value.0.len())?;
-        index.insert(value.entry(key).as_slice(), length.as_slice())?;
-    }
+    keys_of::<R>(record).iter().try_for_each(|value| insert_entry(index, key, value))
+}
+
+fn insert_entry(index: &mut WritableTable<'_>, key: &[u8], value: &IndexKey) -> Result<(), StoreError> {
+    index.insert(value.entry(key).as_slice(), encode("index", &value.0.len())?.as_slice())?;
     Ok(())
+}
+
+/// The keys of the records that have a value in `range`.
+fn record_keys(index: &Table, range: &RangeInclusive<IndexKey>) -> Result<Vec<Vec<u8>>, StoreError> {
+    let mut keys = Vec::new();
+    for row in index.range::<&[u8]>(range.start().0.as_slice()..)? {
+        let (entry, length) = row?;
+        let parts = entry.value().split_at_checked(decode("index", length.value())?);
+        let Some((_, key)) = parts.filter(|(value, _)| *value <= range.end().0.as_slice()) else { break };
+        keys.push(key.to_vec());
+    }
+    Ok(keys)
 }
 
 pub(crate) fn remove<R: Row>(tx: &WriteTransaction, key: &[u8], record: &[u8]) -> Result<(), StoreError> {
@@ -96,15 +111,7 @@ impl Store {
     pub(crate) fn lookup<R: Row>(&self, range: RangeInclusive<IndexKey>) -> Result<Vec<R>, StoreError> {
         self.0.read(|database| {
             let tx = database.begin_read()?;
-            let mut records = Vec::new();
-            if let Some(open) = existing(&tx, R::TABLE)? {
-                for row in open.iter()? {
-                    let (key, value) = row?;
-                    let is_in_range =
-                        |record: &R| record.index_keys().iter().any(|value| range.contains(value));
-                    records.extend(self.decode_row(R::TABLE, key.value(), value.value(), is_in_range)?);
-                }
-            }
+            let mut records = self.open_in(&tx, &range)?;
             records.extend(archived(&tx, &range)?);
             Ok(records)
         })
@@ -141,11 +148,9 @@ fn archived<R: Row>(tx: &ReadTransaction, range: &RangeInclusive<IndexKey>) -> R
     let Some((index, past)) = existing(tx, &table_of::<R>())?.zip(existing(tx, R::PAST_TABLE)?) else {
         return Ok(records);
     };
-    for row in index.range::<&[u8]>(range.start().0.as_slice()..)? {
-        let (entry, length) = row?;
-        let parts = entry.value().split_at_checked(decode(R::PAST_TABLE, length.value())?);
-        let Some((_, key)) = parts.filter(|(value, _)| *value <= range.end().0.as_slice()) else { break };
-        records.extend(past.get(key)?.map(|record| decode::<R>(R::PAST_TABLE, record.value())).transpose()?);
+    for key in record_keys(&index, range)? {
+        let record = past.get(key.as_slice())?;
+        records.extend(record.map(|record| decode::<R>(R::PAST_TABLE, record.value())).transpose()?);
     }
     Ok(records)
 }

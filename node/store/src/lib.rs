@@ -49,7 +49,7 @@ mod workloads;
 use std::{path::Path, sync::Arc};
 
 use alloy_primitives::B256;
-use redb::{ReadableDatabase as _, ReadableTable as _, TableDefinition, TableError};
+use redb::{ReadableDatabase as _, ReadableTable as _, TableDefinition, TableError, WriteTransaction};
 use serde::{Serialize, de::DeserializeOwned};
 
 pub use self::addresses::{HostedFunction, HostedRoute, PublicAddress};
@@ -63,6 +63,7 @@ use self::file::StoreFile;
 pub use self::functions::{Function, FunctionReplica, FunctionSettings, ReplicaPhase};
 pub use self::incidents::Incident;
 pub use self::index::IndexKey;
+use self::index::open;
 pub use self::jobs::{
     Job, JobCommand, JobHalt, JobLimits, JobMachine, JobProgress, JobTask, MachineCost, ProviderFault,
     TaskInput, TaskRun, TaskState,
@@ -93,13 +94,16 @@ const VERSION_KEY: &str = "schema_version";
 /// Which release wrote the file last: what to ask for where an older one cannot read it.
 const WRITER_KEY: &str = "written_by";
 const INDEX_KEY: &str = "index_version";
-const INDEX_VERSION: u64 = 2;
+const INDEX_VERSION: u64 = 3;
 const MARKET_KEY: &str = "market_domain";
 /// This release.
 const WRITER: &str = concat!("sublet ", env!("CARGO_PKG_VERSION"));
 
 /// Takes a row's key and value.
 type Visitor<'a> = &'a mut dyn FnMut(&[u8], &[u8]) -> Result<(), StoreError>;
+
+/// Derives index keys from a record.
+pub type KeysOf<R> = fn(&R) -> Vec<IndexKey>;
 
 /// A kind of record and the table that holds it.
 pub trait Row: Serialize + DeserializeOwned + Clone + Send + 'static {
@@ -113,6 +117,9 @@ pub trait Row: Serialize + DeserializeOwned + Clone + Send + 'static {
     fn index_keys(&self) -> Vec<IndexKey> {
         Vec::new()
     }
+    /// Further values by which it is looked up while it is open. A kind with `None` has no index of open records, and lookups read
+    /// them all.
+    const OPEN_KEYS: Option<KeysOf<Self>> = None;
 }
 
 /// The node's durable memory; clones share it.
@@ -162,6 +169,7 @@ impl Store {
     fn rebuild_indexes(&self) -> Result<(), StoreError> {
         self.0.write(|database| {
             let tx = database.begin_write()?;
+            open::rebuild::<Purchase>(&tx)?;
             index::rebuild::<Purchase>(&tx)?;
             index::rebuild::<ChainLease>(&tx)?;
             index::rebuild::<DeployedMachine>(&tx)?;
@@ -197,7 +205,11 @@ impl Store {
 
     /// Writes a record, durably, in place of the one with the same key.
     pub fn put<R: Row>(&self, record: &R) -> Result<(), StoreError> {
-        self.insert(R::TABLE, &record.key(), record)
+        self.0.write(|database| {
+            let tx = database.begin_write()?;
+            put_open(&tx, &record.key(), record)?;
+            Ok(tx.commit()?)
+        })
     }
 
     /// Changes a record in one transaction: nobody else's change to it is lost. `None` when it is not there.
@@ -208,8 +220,10 @@ impl Store {
                 let mut table = tx.open_table(definition(R::TABLE))?;
                 let found = table.get(key)?.map(|value| decode::<R>(R::TABLE, value.value())).transpose()?;
                 let Some(mut record) = found else { return Ok(None) };
+                let before = open::keys_of(&record);
                 change(&mut record);
                 table.insert(key, encode(R::TABLE, &record)?.as_slice())?;
+                open::replace::<R>(&tx, key, &before, &open::keys_of(&record))?;
                 record
             };
             tx.commit()?;
@@ -238,6 +252,7 @@ impl Store {
                     index::remove::<R>(&tx, key, replaced.value())?;
                 }
                 index::add::<R>(&tx, key, &found)?;
+                open::replace::<R>(&tx, key, &open::keys_of_stored::<R>(&found), &[])?;
             }
             Ok(tx.commit()?)
         })
@@ -256,7 +271,7 @@ impl Store {
                 let mut record = decode::<R>(R::PAST_TABLE, &found)?;
                 index::remove::<R>(&tx, key, &found)?;
                 change(&mut record);
-                tx.open_table(definition(R::TABLE))?.insert(key, encode(R::TABLE, &record)?.as_slice())?;
+                put_open(&tx, key, &record)?;
             }
             tx.commit()?;
             Ok(true)
@@ -294,7 +309,11 @@ impl Store {
         self.0.decoded.forget(R::TABLE, key);
         self.0.write(|database| {
             let tx = database.begin_write()?;
-            tx.open_table(definition(R::TABLE))?.remove(key)?;
+            let before = tx
+                .open_table(definition(R::TABLE))?
+                .remove(key)?
+                .map(|old| open::keys_of_stored::<R>(old.value()));
+            open::replace::<R>(&tx, key, &before.unwrap_or_default(), &[])?;
             Ok(tx.commit()?)
         })
     }
@@ -410,6 +429,8 @@ impl Store {
         })
     }
 
+    /// Writes as a release without indexes does.
+    #[cfg(test)]
     fn insert<V: Serialize>(&self, table: &'static str, key: &[u8], value: &V) -> Result<(), StoreError> {
         let bytes = encode(table, value)?;
         self.0.write(|database| {
@@ -418,6 +439,14 @@ impl Store {
             Ok(tx.commit()?)
         })
     }
+}
+
+/// Writes an open record and its index entries.
+fn put_open<R: Row>(tx: &WriteTransaction, key: &[u8], record: &R) -> Result<(), StoreError> {
+    let mut table = tx.open_table(definition(R::TABLE))?;
+    let replaced = table.insert(key, encode(R::TABLE, record)?.as_slice())?;
+    let before = replaced.map(|old| open::keys_of_stored::<R>(old.value())).unwrap_or_default();
+    open::replace::<R>(tx, key, &before, &open::keys_of(record))
 }
 
 fn definition(name: &str) -> TableDefinition<'_, &'static [u8], &'static [u8]> {

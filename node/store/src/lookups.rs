@@ -1,13 +1,17 @@
 //! The tables of purchases and leases, and what the engines look up in them.
 
 use alloy_primitives::{B256, keccak256};
+use sublet_base::phase::BuyerPhase;
 use sublet_market::LeaseState;
 
-use crate::{ChainLease, IndexKey, Purchase, Row, Store, StoreError};
+use crate::{ChainLease, IndexKey, KeysOf, Purchase, Row, Store, StoreError};
 
 const BY_PREDECESSOR: u8 = 0;
 const BY_DISK_RETENTION: u8 = 1;
 const BY_TOKEN: u8 = 2;
+const BY_NAME: u8 = 3;
+const RESERVING: u8 = 4;
+const RENEWABLE: u8 = 5;
 
 /// The label that names the API token whose budget pays for a lease.
 pub const TOKEN_LABEL: &str = "token";
@@ -15,6 +19,7 @@ pub const TOKEN_LABEL: &str = "token";
 impl Row for Purchase {
     const TABLE: &'static str = "purchases";
     const PAST_TABLE: &'static str = "past_purchases";
+    const OPEN_KEYS: Option<KeysOf<Self>> = Some(open_keys);
     fn key(&self) -> Vec<u8> {
         self.id.to_vec()
     }
@@ -25,6 +30,20 @@ impl Row for Purchase {
             .chain(self.policy.labels.get(TOKEN_LABEL).map(|token| IndexKey::id(BY_TOKEN, keccak256(token))))
             .collect()
     }
+}
+
+/// A pool has up to a thousand purchases. Its bids and top-ups must not each read them all.
+fn open_keys(purchase: &Purchase) -> Vec<IndexKey> {
+    let Purchase { manifest, policy, pooled, .. } = purchase;
+    let name = manifest.hostname.as_ref().filter(|_| purchase.is_open() && purchase.serves.is_none());
+    let is_reserving = purchase.is_open() && !(*pooled && purchase.phase == BuyerPhase::Leased);
+    let is_renewable = !pooled || policy.labels.contains_key("deployment") || policy.top_up_budget > 0;
+    let keys = [
+        name.map(|name| IndexKey::id(BY_NAME, keccak256(name))),
+        is_reserving.then(|| IndexKey::number(RESERVING, 0)),
+        is_renewable.then(|| IndexKey::number(RENEWABLE, 0)),
+    ];
+    keys.into_iter().flatten().collect()
 }
 
 const BY_LAST_BLOCK: u8 = 0;
@@ -47,6 +66,21 @@ impl Row for ChainLease {
 }
 
 impl Store {
+    /// The open purchases whose machines have this name, without those that are sold on.
+    pub fn purchases_called(&self, name: &str) -> Result<Vec<Purchase>, StoreError> {
+        self.lookup_open(IndexKey::id(BY_NAME, keccak256(name)))
+    }
+
+    /// The open purchases whose budgets may not be locked on chain yet. A pool's confirmed leases count as locked.
+    pub fn reserving_purchases(&self) -> Result<Vec<Purchase>, StoreError> {
+        self.lookup_open(IndexKey::number(RESERVING, 0))
+    }
+
+    /// The purchases that are not archived, without those of a job that has granted them no top-up.
+    pub fn renewable_purchases(&self) -> Result<Vec<Purchase>, StoreError> {
+        self.lookup_open(IndexKey::number(RENEWABLE, 0))
+    }
+
     /// The purchases, open or past, with this value of [`TOKEN_LABEL`].
     pub fn purchases_of_token(&self, token: &str) -> Result<Vec<Purchase>, StoreError> {
         let key = IndexKey::id(BY_TOKEN, keccak256(token));

@@ -282,7 +282,7 @@ impl Buyer {
         // What is sold on has the name that its tenant gives it.
         let Some(name) = new.machine.name.as_ref().filter(|_| new.serves.is_none()) else { return Ok(()) };
         let is_successor = new.claim.is_some() || new.migrate_from.is_some();
-        for other in self.called(name)? {
+        for other in self.core.store.purchases_called(name)? {
             let is_released = self.manager.managed(other.id)?.is_some_and(|one| one.released);
             // A successor does not wait until its predecessor's lease has ended.
             let gives_way = is_successor && (other.ending.is_some() || is_released);
@@ -291,13 +291,6 @@ impl Buyer {
             }
         }
         Ok(())
-    }
-
-    /// The open purchases whose machines have this name.
-    pub(super) fn called(&self, name: &str) -> Result<Vec<Purchase>, EngineError> {
-        Ok(self.core.store.all_where(|one: &Purchase| {
-            one.is_open() && one.serves.is_none() && one.manifest.hostname.as_deref() == Some(name)
-        })?)
     }
 
     /// Counts the bid in our own book and tells every peer of it.

@@ -62,9 +62,7 @@ impl Buyer {
     fn renewals(&self) -> Result<Vec<Renewal>, EngineError> {
         let (store, mut all) = (&self.core.store, Vec::new());
         // A job pays its renewals from its own budget.
-        for purchase in store.all_where(|it: &Purchase| {
-            !it.pooled || it.policy.labels.contains_key("deployment") || it.policy.top_up_budget > 0
-        })? {
+        for purchase in store.renewable_purchases()? {
             let key = purchase.id.as_slice();
             let Some(lease) = store.get::<ChainLease>(key)? else { continue };
             let is_deployed = self.manager.managed(purchase.id)?.is_some_and(|machine| !machine.released);

@@ -30,7 +30,12 @@ impl Buyer {
         }
         let mut new = NewBid { disk_of: Some(id), ..like(&old, duration) };
         if let Some(name) = &new.machine.name
-            && self.called(name)?.iter().any(|other| other.id != id && other.ending.is_none())
+            && self
+                .core
+                .store
+                .purchases_called(name)?
+                .iter()
+                .any(|other| other.id != id && other.ending.is_none())
         {
             // A successor has the name by now.
             new.machine.name = Some(format!("{name:.59}-old"));
