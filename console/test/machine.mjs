@@ -220,12 +220,16 @@ export const running = [
     await page.close();
   }],
 
-  ['fake details that no event carries reach the list: a machine is marked as emulated', async ({ context, base }) => {
+  ['fake details that no event carries reach the list: a machine is marked as emulated, and cannot migrate', async ({ context, base, net }) => {
     const page = await context.newPage();
     const emulated = (lease) => ({ ...lease, confidential: 'emulated' });
     await page.route(/\/v1\/leases\?open=true$/, async (route) => route.fulfill({ json: (await (await route.fetch()).json()).map(emulated) }));
     await page.goto(`${base}/#/machines`);
     await page.getByText('Emulated, not confidential').first().waitFor({ timeout: 30_000 });
+    await page.goto(`${base}/#/machine/${(await web1(net)).id}`);
+    await tab(page, 'Manage');
+    await page.getByText('A confidential machine cannot migrate').waitFor();
+    assert.equal(await page.getByRole('button', { name: 'Migrate' }).count(), 0);
     await page.unrouteAll({ behavior: 'ignoreErrors' });
     await page.close();
   }],
