@@ -220,6 +220,9 @@ pub struct PlanExtras {
     /// By group: how many machines it may grow to by itself.
     #[serde(default)]
     pub most_machines: BTreeMap<String, u32>,
+    /// Those of the warnings that a deposit would end.
+    #[serde(default)]
+    pub deposit_warnings: Vec<String>,
 }
 
 /// A machine whose disk a document would delete.

@@ -154,6 +154,7 @@ fn a_plan_tells_missing_funds_from_a_missing_offer() {
             let plan = buyer.node.post("plans", body).await?;
             assert!(plan["warnings"].to_string().contains(warning), "{plan}");
             assert_eq!(plan["groups"][0]["cheapest"].is_string(), has_price, "{plan}");
+            assert_eq!(plan["deposit_warnings"].to_string().contains(warning), has_price, "{plan}");
         }
         Ok(())
     });

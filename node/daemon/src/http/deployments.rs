@@ -67,6 +67,7 @@ pub(super) async fn plan(
         replaced: lost.replaced,
     });
     let most_machines = groups.iter().map(|one| (one.group.clone(), one.most_machines)).collect();
+    let deposit_warnings = groups.iter().filter_map(|one| one.deposit_warning.clone()).collect();
     let group = |group: Planned| {
         let Planned { group, machines, cheapest, most, .. } = group;
         PlannedGroup { group, machines, cheapest, most }
@@ -81,7 +82,8 @@ pub(super) async fn plan(
     };
     Ok(Json(FullPlan::new(plan, |extras| {
         (extras.lost_disks, extras.new_machines, extras.most_machines) =
-            (lost_disks.collect(), new_machines, most_machines)
+            (lost_disks.collect(), new_machines, most_machines);
+        extras.deposit_warnings = deposit_warnings;
     })))
 }
 

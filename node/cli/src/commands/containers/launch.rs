@@ -114,8 +114,10 @@ impl Launch {
             note(format_args!("  it ends {end} at the latest, and its disk is deleted then"));
         }
         // The plan does not know of the deposit that follows.
-        let warnings =
-            plan.warnings.iter().filter(|warning| missing == 0 || !warning.contains("sublet wallet deposit"));
+        let warnings = plan
+            .warnings
+            .iter()
+            .filter(|warning| missing == 0 || !plan.extras.deposit_warnings.contains(warning));
         warnings.for_each(|warning| note(format_args!("  warning: {warning}")));
         for lost in &plan.extras.lost_disks {
             note(format_args!(

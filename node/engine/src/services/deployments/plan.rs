@@ -34,6 +34,8 @@ pub struct Planned {
     pub cheapest: Option<u64>,
     /// The most that one may cost, base units a second.
     pub most: u64,
+    /// The plan's warning that a new machine lacks funds, if there is one.
+    pub deposit_warning: Option<String>,
 }
 
 /// What a document would change.
@@ -170,10 +172,12 @@ impl Deployments {
             let new = machines.saturating_sub(staying.len().try_into().unwrap_or(u32::MAX));
             let may_need_offer =
                 |one: &&Known| one.purchase.phase == BuyerPhase::Seeking || unchecked(one, &policy).is_some();
-            if new > 0 || staying.iter().any(may_need_offer) {
-                let why = self.why_no_machine(&terms, &policy, !quotes.is_empty())?;
-                warnings.extend(why.map(|why| format!("{name}: {why}")));
-            }
+            let no_machine = if new > 0 || staying.iter().any(may_need_offer) {
+                self.why_no_machine(&terms, &policy, !quotes.is_empty())?.map(|why| format!("{name}: {why}"))
+            } else {
+                None
+            };
+            warnings.extend(no_machine.clone());
             warnings.extend(self.over_node_budget(template, &spending, (name, &terms), new));
             // Machines that stay need more time, which costs what a new one does.
             for round in 0..new.max(machines.min(1)) {
@@ -196,6 +200,7 @@ impl Deployments {
                 most_machines: if group.scaling.is_some() { group.instances.max } else { machines },
                 cheapest: rates().chain(offered).min(),
                 most: rates().fold(group.max_rate, u64::max),
+                deposit_warning: no_machine.filter(|_| !quotes.is_empty()),
             });
         }
         Ok(groups)
