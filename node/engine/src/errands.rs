@@ -112,6 +112,13 @@ impl Core {
             None if lease.view.state == LeaseState::Opened => self.chain.lease(id).await?,
             None => lease.view,
         };
+        // A signature that a provider refuses could still be sent later, so it would use up budget.
+        if matches!(*call, Call::TopUp { secs, .. } if !is_worth_sending(&view, secs, self.now())) {
+            return failed(
+                "providers send a top-up of an hour, or of 5 minutes in the last paid hour",
+                false,
+            );
+        }
         let call = self.chain.to_sign(call, valid_until(call, &view, self.now()));
         let signature = self.account.sign_digest(call.digest(&self.chain.domain())).await?;
         let request = TradeRequest::Send { lease: id, call: SignedCall { call, signature } };

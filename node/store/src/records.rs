@@ -305,13 +305,16 @@ pub struct Purchase {
     pub claim_by: u64,
 }
 
-/// What a signed top-up is made of. The same values give the same call, which the contract makes once.
+/// A signed top-up. The same end and seconds give the same call, which the contract makes once.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SignedTopUp {
     /// The end of the lease's funds when it was signed, Unix seconds.
     pub funded_until: u32,
     /// The seconds that it adds.
     pub secs: u32,
+    /// The wallet's native balance, which was too little to send it; wei.
+    #[serde(with = "sublet_market::text_number")]
+    pub gas: u128,
 }
 
 impl Purchase {

@@ -63,7 +63,12 @@ impl FakeChain {
 
     /// Gives a new account ample gas money.
     pub(crate) fn fund(&mut self, address: Address) {
-        let account = AccountInfo { balance: U256::from(10_u128.pow(22)), ..AccountInfo::default() };
+        self.set_gas(address, 10_u128.pow(22));
+    }
+
+    /// Sets an account's native balance from the next block on.
+    pub(crate) fn set_gas(&mut self, address: Address, wei: u128) {
+        let account = AccountInfo { balance: U256::from(wei), ..evm::account(&self.state, address) };
         Arc::make_mut(&mut self.state).insert_account_info(address, account);
     }
 

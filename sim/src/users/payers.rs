@@ -1,4 +1,4 @@
-//! Buyers that never have gas: with tokens of their own, or with a voucher.
+//! Buyers without gas: with tokens of their own, or with a voucher.
 
 use alloy::{primitives::keccak256, signers::local::PrivateKeySigner};
 use serde_json::{Value, json};
@@ -22,6 +22,11 @@ impl World {
 }
 
 impl<'a> Buyer<'a> {
+    /// Leaves its wallet with so much of the native currency.
+    pub fn set_gas(&self, wei: u128) {
+        self.world.outside.chain.lock().set_gas(self.node.address, wei);
+    }
+
     /// Makes a voucher of 10 tokens for a day, unless `options` replace fields of the request, and adds its holder.
     pub async fn sponsor(&self, name: &str, options: Value) -> anyhow::Result<Self> {
         let holder = PrivateKeySigner::from_bytes(&keccak256(name))?.address();

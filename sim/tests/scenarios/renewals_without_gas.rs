@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 use sublet_api::jobs::JobState;
 use sublet_sim::{Buyer, Provider, RATE, World, now, sleep};
 
-use crate::{answering, payments::relayer, scenario, status};
+use crate::{answering, payments::relayer, rented, scenario, status};
 
 async fn holder(world: &World) -> anyhow::Result<(Provider<'_>, Buyer<'_>)> {
     let provider = world.provider("ada", "").await?;
@@ -30,6 +30,43 @@ fn a_provider_that_is_briefly_away_costs_no_top_up_budget_even_across_a_restart(
         provider.node.start()?;
         sleep(80).await;
         assert_eq!((world.lease(lease).funded_until, status(&buyer.node).await), (end + 300, vec![]));
+        Ok(())
+    });
+}
+
+#[test]
+fn a_wallet_that_runs_dry_spends_its_top_up_budget_once() {
+    scenario(async |world| {
+        let provider = world.provider("ada", "").await?;
+        let (buyer, lease) =
+            rented(world, json!({ "duration": 300, "top_up_budget": (RATE * 600).to_string() })).await?;
+        sleep(30).await;
+        buyer.set_gas(1);
+        let end = world.lease(lease).funded_until;
+        sleep(end - 65 - now()).await;
+        provider.node.kill();
+        sleep(15).await;
+        provider.node.start()?;
+        sleep(400).await;
+        assert_eq!(world.lease(lease).funded_until, end + 600);
+        Ok(())
+    });
+}
+
+#[test]
+fn a_top_up_that_is_too_short_for_a_provider_keeps_its_budget_until_gas_arrives() {
+    scenario(async |world| {
+        world.provider("ada", "").await?;
+        let (buyer, lease) =
+            rented(world, json!({ "duration": 200, "top_up_budget": (RATE * 200).to_string() })).await?;
+        sleep(30).await;
+        buyer.set_gas(1);
+        let end = world.lease(lease).funded_until;
+        sleep(end - 45 - now()).await;
+        assert_eq!(world.lease(lease).funded_until, end);
+        buyer.set_gas(10_u128.pow(18));
+        sleep(60).await;
+        assert_eq!(world.lease(lease).funded_until, end + 200);
         Ok(())
     });
 }

@@ -6,7 +6,7 @@ use alloy_primitives::B256;
 use sublet_base::phase::BuyerPhase;
 use sublet_chain::{Call, ChainError, LeaseView, TxReport};
 use sublet_market::{LeaseState, amount::format_amount, budget::Spending};
-use sublet_store::{ChainLease, Purchase, SignedTopUp};
+use sublet_store::{ChainLease, Purchase};
 
 use super::{Buyer, unsent::unsent_top_up};
 use crate::{EngineError, errands::is_worth_sending, error::LeaseError, follower};
@@ -169,8 +169,8 @@ impl Buyer {
     /// budget, never more money than the budget.
     pub(super) async fn top_up_by_itself(&self, id: B256) -> Result<(), EngineError> {
         let lease = self.core.chain.lease(id).await?;
-        if let Some(secs) = unsent_top_up(&self.purchase_of(id)?, &lease, self.core.now()) {
-            return self.top_up_again(id, &lease, secs).await;
+        if let Some(signed) = unsent_top_up(&self.purchase_of(id)?, &lease, self.core.now()) {
+            return self.top_up_again(id, &lease, signed).await;
         }
         self.deduct_forgotten_top_ups(id, &lease)?;
         let means = self.core.means().await?;
@@ -212,8 +212,7 @@ impl Buyer {
                 self.update(id, |p| p.trouble = None)?;
             }
             Err(error @ ChainError::NotSentFor { may_come: true, .. }) => {
-                let signed = SignedTopUp { funded_until: lease.funded_until, secs };
-                self.update(id, |p| p.unsent_top_up = Some(signed))?;
+                self.note_unsent(id, &lease, secs).await?;
                 return Err(error.into());
             }
             Err(error) if error.is_unclear() => return Err(error.into()),
