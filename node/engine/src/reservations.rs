@@ -12,7 +12,7 @@ use alloy_primitives::B256;
 use sublet_base::phase::BuyerPhase;
 use sublet_chain::{Chain, ChainError};
 use sublet_market::{LeaseState, Maker, amount::format_about};
-use sublet_store::{ChainLease, Promise, Purchase, Store, StoreError};
+use sublet_store::{ChainLease, Promise, Store, StoreError};
 
 use super::{Core, EngineError};
 use crate::error::WalletError;
@@ -208,6 +208,7 @@ mod tests {
     use super::*;
     use crate::samples;
     use sublet_base::phase::ProviderPhase;
+    use sublet_store::Purchase;
 
     /// What a store with this purchase owes, of a balance that was read just now.
     fn owed(purchase: &Purchase, state: LeaseState) -> u128 {
