@@ -10,6 +10,7 @@ use anyhow::Context as _;
 use sublet_api::{
     client::ApiClient,
     deployments::{DeploymentState, Document},
+    extras::FullPlan,
     types::{Amount, BidRequest, OfferInfo},
     workloads::{WorkloadKind, WorkloadRequest},
 };
@@ -113,18 +114,7 @@ impl Launch {
         if let Some(end) = end.or_else(|| Some(format!("at {}", values::time(ends_at?)))) {
             note(format_args!("  it ends {end} at the latest, and its disk is deleted then"));
         }
-        // The plan does not know of the deposit that follows.
-        let warnings = plan
-            .warnings
-            .iter()
-            .filter(|warning| missing == 0 || !plan.extras.deposit_warnings.contains(warning));
-        warnings.for_each(|warning| note(format_args!("  warning: {warning}")));
-        for lost in &plan.extras.lost_disks {
-            note(format_args!(
-                "  DELETES THE DISK of {}; only volumes with backups are carried over",
-                lost.host_name
-            ));
-        }
+        warn_of(&plan, missing > 0);
         confirm(self.market.yes || (plan.changes.is_empty() && request.seconds.is_none()))?;
         if let Some(lease) = kept {
             open_ports(&client, lease, &self.needs.ports.open).await?;
@@ -382,4 +372,18 @@ fn group(reading: &mut Reading) -> anyhow::Result<&mut Group> {
     found.with_context(|| {
         format!("its deployment has no group {DOCKER} any more: end it with `sublet container rm`")
     })
+}
+
+/// The plan does not know of a deposit that follows.
+fn warn_of(plan: &FullPlan, is_deposit_coming: bool) {
+    let is_settled = |warning| is_deposit_coming && plan.extras.deposit_warnings.contains(warning);
+    for warning in plan.warnings.iter().filter(|warning| !is_settled(*warning)) {
+        note(format_args!("  warning: {warning}"));
+    }
+    for lost in &plan.extras.lost_disks {
+        note(format_args!(
+            "  DELETES THE DISK of {}; only volumes with backups are carried over",
+            lost.host_name
+        ));
+    }
 }
