@@ -58,7 +58,7 @@ fn a_top_up_that_is_too_short_for_a_provider_keeps_its_budget_until_gas_arrives(
     scenario(async |world| {
         world.provider("ada", "").await?;
         let (buyer, lease) =
-            rented(world, json!({ "duration": 200, "top_up_budget": (RATE * 200).to_string() })).await?;
+            rented(world, json!({ "duration": 300, "top_up_budget": (RATE * 200).to_string() })).await?;
         sleep(30).await;
         buyer.set_gas(1);
         let end = world.lease(lease).funded_until;
