@@ -5,6 +5,7 @@ use sublet_api::types::{Amount, Condition, Severity};
 use sublet_engine::{
     EngineError,
     buyer::{Shortfall, fund::ending_in},
+    incidents::MACHINE_INTERRUPTED,
     provider::{MARKET_V1, Pause, Provider, TRIAL_BOOT, TRIAL_BOOT_FAILED},
     services::{
         deployments::{MachineState, Status},
@@ -21,7 +22,7 @@ use crate::{http::leases::Records, state::ApiState, text::time};
 /// A chain that has shown no new block for so long is down, seconds.
 const CHAIN_DOWN_AFTER: u64 = 120;
 /// Kinds that come and go by themselves, or that the owner has caused: they are shown, and raise no alert.
-pub(crate) const QUIET: [&str; 12] = [
+pub(crate) const QUIET: [&str; 13] = [
     "copies_changing",
     "deployment_changing",
     "draining",
@@ -29,6 +30,7 @@ pub(crate) const QUIET: [&str; 12] = [
     "lease_trouble",
     "machine_late",
     "machine_migrating",
+    "machine_noticed",
     "machine_remade",
     "machine_stopped",
     "offer_waiting",
@@ -208,6 +210,7 @@ pub fn of_records(records: &Records<'_>) -> Result<Vec<Condition>, StoreError> {
         let key = lease.id.as_slice();
         if let Some(purchase) = store.get::<Purchase>(key)? {
             all.extend(of_purchase(records, lease, &purchase));
+            all.extend(running_notice(records, &purchase)?);
         }
         // A buyer chooses its machine's name; its provider is told the id.
         let id: String = lease.id.to_string().chars().take(10).collect();
@@ -304,6 +307,19 @@ fn of_purchase(records: &Records<'_>, lease: &ChainLease, purchase: &Purchase) -
         purchase.trouble.as_ref().filter(|_| !is_announced).map(|text| lease_trouble(id, &called, text)),
     );
     all
+}
+
+/// A notice that no unacknowledged incident reports. A pool's machines come and go anyway.
+fn running_notice(records: &Records<'_>, purchase: &Purchase) -> Result<Option<Condition>, StoreError> {
+    let Some(end) = purchase.notice_ends.filter(|_| !purchase.pooled && purchase.ending.is_none()) else {
+        return Ok(None);
+    };
+    let (id, called) = (purchase.id, purchase.called());
+    let incident = records.store.get::<Incident>(&Incident::key_of(MACHINE_INTERRUPTED, &id.to_string()))?;
+    let what = format!("{called}: its provider has given notice, and may take it back at {}", time(end));
+    let notice =
+        condition(Severity::Warning, ("machine_noticed", id), what, format!("sublet lease show {called}"));
+    Ok(incident.is_none().then_some(notice))
 }
 
 /// Disks of ended leases that can still be rented again, and that no other lease has taken over.

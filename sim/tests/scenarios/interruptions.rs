@@ -125,6 +125,7 @@ fn a_lease_shows_its_notice_also_after_the_incident_is_acknowledged() {
         assert!(is_warned().await);
         buyer.node.post("conditions/acknowledge", json!({})).await?;
         assert!(is_warned().await);
+        assert_eq!(status(&buyer.node).await, ["machine_noticed"]);
         Ok(())
     });
 }
