@@ -1,8 +1,8 @@
 //! Secondary indexes, so that no pass reads a whole archive.
 //!
-//! Each kind of record has one index table for its archive, and may have [one for its open records](open). A key is an [`IndexKey`] followed by the record's key. The value is the length of the
-//! first part, as JSON like every value in the store. Indexes are derived data: releases without them ignore the tables, and they
-//! are rebuilt after any other release has opened the store.
+//! Each kind of record has one index table for its archive, and may have one for its open records. A key is an [`IndexKey`]
+//! followed by the record's key. The value is the length of the first part, as JSON like every value in the store. Indexes are
+//! derived data: releases without them ignore the tables, and they are rebuilt after any other release has opened the store.
 
 pub(crate) mod open;
 
