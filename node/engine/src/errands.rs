@@ -53,7 +53,7 @@ pub(crate) trait Courier: Send + Sync {
 
 impl Core {
     /// Makes a call about a lease: by a transaction of this node, or where it has no gas money and is the buyer, by one of
-    /// its provider's.
+    /// its provider's. The report's fee is what this wallet has paid.
     pub(super) async fn execute_about(&self, call: Call, id: B256) -> Result<TxReport, ChainError> {
         self.execute_for(call, id, None).await
     }
@@ -80,7 +80,7 @@ impl Core {
         let end = LeaseEnd { lease: id, reject: matches!(call, Call::Reject { .. }) };
         match courier.end_lease(end).await {
             Ok(report) if report.events.iter().any(|event| event.lease() == Some(id)) => {
-                Ok(TxReport { call: call.name().to_owned(), ..report })
+                Ok(TxReport { call: call.name().to_owned(), fee_wei: 0, ..report })
             }
             Ok(_) => sent,
             Err(error) => {
@@ -115,7 +115,7 @@ impl Core {
         // A signature that a provider refuses could still be sent later, so it would use up budget.
         if matches!(*call, Call::TopUp { secs, .. } if !is_worth_sending(&view, secs, self.now())) {
             return failed(
-                "providers send a top-up of an hour, or of 5 minutes in the last paid hour",
+                "a provider sends a top-up only if it adds at least 1h, or at least 5m in the last paid hour",
                 false,
             );
         }
@@ -133,7 +133,7 @@ impl Core {
             return failed("the transaction that it names does nothing for this lease", true);
         }
         tracing::info!(lease = %id, tx = %hash, call = name, "sent by the provider's node: this one has no gas");
-        Ok(report)
+        Ok(TxReport { fee_wei: 0, ..report })
     }
 }
 

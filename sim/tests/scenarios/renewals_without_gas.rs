@@ -72,6 +72,21 @@ fn a_top_up_that_is_too_short_for_a_provider_keeps_its_budget_until_gas_arrives(
 }
 
 #[test]
+fn a_top_up_and_a_close_that_the_provider_sends_report_no_fee() {
+    scenario(async |world| {
+        let (_, buyer) = holder(world).await?;
+        let lease = buyer.rent("web", json!({ "duration": 300 })).await?;
+        world.until_running(lease).await?;
+        sleep(30).await;
+        let refusal = buyer.order(lease, "top-up", json!({ "seconds": 299 })).await.unwrap_err();
+        assert!(refusal.to_string().contains("at least 5m"), "{refusal}");
+        assert_eq!(buyer.order(lease, "top-up", json!({ "seconds": 300 })).await?["fee"], "0");
+        assert_eq!(buyer.order(lease, "close", Value::Null).await?["fee"], "0");
+        Ok(())
+    });
+}
+
+#[test]
 fn a_container_runs_to_a_time_limit_just_beyond_its_first_payment() {
     scenario(async |world| {
         let (_, buyer) = holder(world).await?;
