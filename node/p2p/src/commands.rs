@@ -1,6 +1,6 @@
 //! The network over libp2p. Each call is a command to the task that owns the swarm, with its own reply channel.
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
 use alloy_primitives::B256;
 use async_trait::async_trait;
@@ -9,7 +9,7 @@ use prometheus_client::encoding::text;
 use sublet_market::{
     OrderMessage, Shard, TradeRequest, TradeResponse, codec, reserved::SignedSale, sla::SignedAttestation,
 };
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::{Notify, mpsc, oneshot};
 
 use super::{
     HandleError, PublishError, RequestError, peer_id, question::Question, sync, tunnel,
@@ -40,10 +40,6 @@ pub(super) enum Command {
     },
     Request(Box<Request>),
     Sync(Box<sync::Call>),
-    /// Our book may lack orders that the peers have.
-    SyncAgain {
-        reply: oneshot::Sender<()>,
-    },
     /// A stream to a machine, or for one that moves, over a connection that is there.
     Stream {
         purpose: Purpose,
@@ -78,6 +74,8 @@ pub(super) struct Request {
 #[derive(Debug)]
 pub(super) struct SwarmClient {
     pub(super) commands: mpsc::Sender<Command>,
+    /// Tells the sync driver that its comparisons are outdated. Unlike a queue, it is never full.
+    pub(super) outdated: Arc<Notify>,
     pub(super) validator: OrderChecker,
     pub(super) request_limit: Duration,
     pub(super) registry: Registry,
@@ -102,7 +100,8 @@ impl Network for SwarmClient {
     }
 
     async fn sync_again(&self) -> Result<(), HandleError> {
-        self.call(COMMAND_LIMIT, |reply| Command::SyncAgain { reply }).await
+        self.outdated.notify_one();
+        Ok(())
     }
 
     async fn request(

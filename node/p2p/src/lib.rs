@@ -299,8 +299,8 @@ pub async fn spawn(
     });
     task.listen(&config.listen, LISTEN_LIMIT).await?;
     tokio::spawn(task.run(stop.clone()));
-    tokio::spawn(Driver::new(client, peer_events, config.sync_interval).run(stop));
-    let swarm = SwarmClient { commands, validator, request_limit: config.request_limit, registry };
+    let outdated = Driver::new(client, peer_events, config.sync_interval).spawn(stop);
+    let swarm = SwarmClient { commands, outdated, validator, request_limit: config.request_limit, registry };
     Ok((P2p::over(Arc::new(swarm), &config, shown, said)?, receiver))
 }
 

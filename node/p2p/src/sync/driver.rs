@@ -7,7 +7,7 @@ use std::{
 
 use futures::{StreamExt, future::BoxFuture, stream::FuturesUnordered};
 use libp2p::PeerId;
-use tokio::sync::mpsc;
+use tokio::sync::{Notify, mpsc};
 use tokio_util::sync::CancellationToken;
 
 use super::{
@@ -29,8 +29,6 @@ pub(crate) enum PeerEvent {
     Joined(PeerId),
     /// The last connection to it is closed.
     Left(PeerId),
-    /// Earlier comparisons are outdated.
-    Outdated,
 }
 
 type Ended = (PeerId, Result<(), SyncFault>);
@@ -40,17 +38,30 @@ pub(crate) struct Driver {
     client: Arc<Client>,
     agenda: Agenda,
     events: mpsc::Receiver<PeerEvent>,
+    outdated: Arc<Notify>,
     sessions: FuturesUnordered<BoxFuture<'static, Ended>>,
 }
 
 impl Driver {
     pub(crate) fn new(client: Client, events: mpsc::Receiver<PeerEvent>, interval: Duration) -> Self {
         let agenda = Agenda::new(interval, Instant::now());
-        Self { client: Arc::new(client), agenda, events, sessions: FuturesUnordered::new() }
+        Self {
+            client: Arc::new(client),
+            agenda,
+            events,
+            outdated: Arc::default(),
+            sessions: FuturesUnordered::new(),
+        }
     }
 
-    /// Runs until `stop`.
-    pub(crate) async fn run(mut self, stop: CancellationToken) {
+    /// Runs it until `stop`. Returns the signal that makes it compare with every peer again.
+    pub(crate) fn spawn(self, stop: CancellationToken) -> Arc<Notify> {
+        let outdated = Arc::clone(&self.outdated);
+        tokio::spawn(self.run(stop));
+        outdated
+    }
+
+    async fn run(mut self, stop: CancellationToken) {
         let _guard = StopOnPanic::new(&stop, "sync");
         let mut tick = tokio::time::interval(TICK);
         tick.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
@@ -61,9 +72,9 @@ impl Driver {
                 event = self.events.recv() => match event {
                     Some(PeerEvent::Joined(peer)) => self.agenda.joined(peer, Instant::now()),
                     Some(PeerEvent::Left(peer)) => self.agenda.left(&peer),
-                    Some(PeerEvent::Outdated) => self.agenda.start_over(Instant::now()),
                     None => return,
                 },
+                () = self.outdated.notified() => self.agenda.start_over(Instant::now()),
                 Some((peer, result)) = self.sessions.next(), if !self.sessions.is_empty() => {
                     self.ended(peer, result).await;
                 }

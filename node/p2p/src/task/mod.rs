@@ -253,10 +253,6 @@ impl Task {
             }
             Command::Request(request) => self.requests.start(&mut self.swarm, *request, Instant::now()),
             Command::Sync(call) => self.sync.call(&mut self.swarm, *call),
-            Command::SyncAgain { reply } => {
-                self.tell(PeerEvent::Outdated);
-                let _ = reply.send(());
-            }
             Command::Stream { purpose, node, peer, reply } => {
                 let behaviour = self.swarm.behaviour_mut();
                 match purpose {
