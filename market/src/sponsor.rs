@@ -64,7 +64,7 @@ pub enum VoucherRefusal {
     #[error("the voucher does not pay the provider {0}: `sublet voucher show` lists those that it pays")]
     Provider(Address),
     #[error(
-        "this needs {}, and the voucher has {} left: ask for less time or a lower --max-rate",
+        "this needs {}, and the voucher has {} left: ask for less time, or rent a cheaper machine",
         format_about(*.needed), format_about(*.free)
     )]
     Spent { needed: u128, free: u128 },

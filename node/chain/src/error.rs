@@ -179,6 +179,12 @@ pub enum ChainError {
         /// It may be sent all the same.
         may_come: bool,
     },
+    /// A wallet without gas asks for less time than a provider sends a transaction for.
+    #[error("this wallet has no gas, and its provider sends only {rule}: ask for more time")]
+    ShortTopUp {
+        /// The top-ups that it sends.
+        rule: String,
+    },
     /// The chain asks for more per gas than the node may pay.
     #[error(
         "gas costs {base_fee} wei now, more than the cap of {cap} wei: \

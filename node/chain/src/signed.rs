@@ -25,6 +25,7 @@ impl Chain {
     }
 
     /// What a transaction has done that somebody else says to have sent. Their endpoint may know it before ours.
+    /// The fee is 0 unless this key has paid it.
     ///
     /// # Errors
     /// None is known by that hash, or it has failed.
@@ -32,7 +33,11 @@ impl Chain {
         let started = Instant::now();
         while started.elapsed() < LIMIT {
             match self.rpc().own_receipt(hash).await? {
-                Some(receipt) => return report(call, &receipt, self.deployment().market),
+                Some(receipt) => {
+                    let report = report(call, &receipt, self.deployment().market)?;
+                    let fee_wei = if receipt.from == self.address() { report.fee_wei } else { 0 };
+                    return Ok(TxReport { fee_wei, ..report });
+                }
                 None => tokio::time::sleep(PAUSE).await,
             }
         }

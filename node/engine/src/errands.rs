@@ -8,7 +8,9 @@ use std::time::Duration;
 use alloy_primitives::B256;
 use async_trait::async_trait;
 use sublet_chain::{Call, ChainError, LeaseView, TxReport};
-use sublet_market::{LeaseState, SignedCall, TradeRequest, TradeResponse, relay::LeaseEnd};
+use sublet_market::{
+    LeaseState, SignedCall, TradeRequest, TradeResponse, amount::format_duration, relay::LeaseEnd,
+};
 use sublet_store::{ChainLease, Purchase};
 
 use super::{Core, EngineError};
@@ -27,6 +29,14 @@ pub(crate) fn is_worth_sending(lease: &LeaseView, secs: u32, now: u64) -> bool {
     let left = u64::from(lease.funded_until).saturating_sub(now);
     let is_last = secs > 0 && lease.funded_until.saturating_add(secs) == lease.max_end;
     is_last || secs >= LEAST_IN_ADVANCE || (secs >= LEAST && left <= LEAST_IN_ADVANCE.into())
+}
+
+/// The rule of [`is_worth_sending`], for people.
+pub(crate) fn top_ups_sent() -> String {
+    let (least, in_advance) = (format_duration(LEAST.into()), format_duration(LEAST_IN_ADVANCE.into()));
+    format!(
+        "a top-up of at least {in_advance}, of at least {least} in the last paid {in_advance}, or up to the lease's latest end"
+    )
 }
 
 /// The fewest seconds that can be added to a lease, unless they reach its latest end.
@@ -80,7 +90,7 @@ impl Core {
         let end = LeaseEnd { lease: id, reject: matches!(call, Call::Reject { .. }) };
         match courier.end_lease(end).await {
             Ok(report) if report.events.iter().any(|event| event.lease() == Some(id)) => {
-                Ok(TxReport { call: call.name().to_owned(), fee_wei: 0, ..report })
+                Ok(TxReport { call: call.name().to_owned(), ..report })
             }
             Ok(_) => sent,
             Err(error) => {
@@ -114,10 +124,7 @@ impl Core {
         };
         // A signature that a provider refuses could still be sent later, so it would use up budget.
         if matches!(*call, Call::TopUp { secs, .. } if !is_worth_sending(&view, secs, self.now())) {
-            return failed(
-                "a provider sends a top-up only if it adds at least 1h, or at least 5m in the last paid hour",
-                false,
-            );
+            return Err(ChainError::ShortTopUp { rule: top_ups_sent() });
         }
         let call = self.chain.to_sign(call, valid_until(call, &view, self.now()));
         let signature = self.account.sign_digest(call.digest(&self.chain.domain())).await?;
@@ -133,7 +140,7 @@ impl Core {
             return failed("the transaction that it names does nothing for this lease", true);
         }
         tracing::info!(lease = %id, tx = %hash, call = name, "sent by the provider's node: this one has no gas");
-        Ok(TxReport { fee_wei: 0, ..report })
+        Ok(report)
     }
 }
 

@@ -13,7 +13,9 @@ pub(crate) fn of(error: &anyhow::Error) -> &str {
         _ => error.downcast_ref::<ChainError>(),
     };
     match chain {
-        Some(ChainError::GasMoney { .. } | ChainError::NotSentFor { .. }) => "gas",
+        Some(ChainError::GasMoney { .. } | ChainError::NotSentFor { .. } | ChainError::ShortTopUp { .. }) => {
+            "gas"
+        }
         Some(ChainError::MarketV1 { .. }) => "refused",
         Some(error) if error.revert_name().is_some() => "refused",
         _ => "failed",

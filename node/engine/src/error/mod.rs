@@ -101,7 +101,9 @@ impl EngineError {
     pub fn kind(&self) -> Kind {
         match self {
             Self::Chain(ChainError::NoApplication(_)) => Kind::NotFound,
-            Self::Chain(ChainError::GasMoney { .. } | ChainError::NotSentFor { .. }) => Kind::Gas,
+            Self::Chain(
+                ChainError::GasMoney { .. } | ChainError::NotSentFor { .. } | ChainError::ShortTopUp { .. },
+            ) => Kind::Gas,
             Self::Chain(ChainError::MarketV1 { .. }) => Kind::Refused,
             Self::Chain(error) if error.revert_name().is_some() => Kind::Refused,
             Self::Chain(_) => Kind::Chain,

@@ -10,7 +10,7 @@ use super::{
     declines::{busy, decline, not_yours},
 };
 use crate::{
-    errands::{BLOCK_LIMIT, is_worth_sending},
+    errands::{BLOCK_LIMIT, is_worth_sending, top_ups_sent},
     follower,
 };
 
@@ -29,8 +29,8 @@ impl Provider {
             _ => false,
         });
         let Some(errand) = errand.filter(|_| view.state == LeaseState::Active) else {
-            let text = "this node sends the close of an active lease, a top-up by an hour or to its latest end, or by 5 minutes in its last hour";
-            return Err(decline(DeclineCode::Unable, text));
+            let text = format!("this node sends only the close of an active lease, and {}", top_ups_sent());
+            return Err(decline(DeclineCode::Unable, &text));
         };
         let call = self.core.for_buyer(view.buyer, signed, errand).await.map_err(|e| busy(&e))?;
         let sending = self.core.account.execute(call);
