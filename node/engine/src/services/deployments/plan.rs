@@ -66,6 +66,26 @@ pub struct LostDisk {
     pub replaced: bool,
 }
 
+/// Why a group could get no machine now.
+enum NoMachine {
+    /// With what the order book says of its terms.
+    NoOffer(String),
+    /// The base units that the Market lacks.
+    Unfunded(u128),
+}
+
+impl NoMachine {
+    fn warning(&self, group: &str) -> String {
+        match self {
+            Self::NoOffer(why) => format!("{group}: no offer fits now: {why}"),
+            Self::Unfunded(missing) => format!(
+                "{group}: a machine needs more in the Market: run `sublet wallet deposit {}`",
+                to_deposit(*missing)
+            ),
+        }
+    }
+}
+
 impl Deployments {
     /// What a document would change and cost. Nothing is done.
     ///
@@ -173,11 +193,11 @@ impl Deployments {
             let may_need_offer =
                 |one: &&Known| one.purchase.phase == BuyerPhase::Seeking || unchecked(one, &policy).is_some();
             let no_machine = if new > 0 || staying.iter().any(may_need_offer) {
-                self.why_no_machine(&terms, &policy, !quotes.is_empty())?.map(|why| format!("{name}: {why}"))
+                self.why_no_machine(&terms, &policy, !quotes.is_empty())?
             } else {
                 None
             };
-            warnings.extend(no_machine.clone());
+            warnings.extend(no_machine.as_ref().map(|why| why.warning(name)));
             warnings.extend(self.over_node_budget(template, &spending, (name, &terms), new));
             // Machines that stay need more time, which costs what a new one does.
             for round in 0..new.max(machines.min(1)) {
@@ -200,7 +220,9 @@ impl Deployments {
                 most_machines: if group.scaling.is_some() { group.instances.max } else { machines },
                 cheapest: rates().chain(offered).min(),
                 most: rates().fold(group.max_rate, u64::max),
-                deposit_warning: no_machine.filter(|_| !quotes.is_empty()),
+                deposit_warning: no_machine
+                    .filter(|why| matches!(why, NoMachine::Unfunded(_)))
+                    .map(|why| why.warning(name)),
             });
         }
         Ok(groups)
@@ -212,14 +234,12 @@ impl Deployments {
         terms: &TradeTerms,
         policy: &BidPolicy,
         has_offer: bool,
-    ) -> Result<Option<String>, EngineError> {
+    ) -> Result<Option<NoMachine>, EngineError> {
         if !has_offer {
-            return Ok(Some(format!("no offer fits now: {}", self.buyer.explain_terms(terms, policy)?)));
+            return Ok(Some(NoMachine::NoOffer(self.buyer.explain_terms(terms, policy)?.to_string())));
         }
         let missing = self.buyer.lack_of_funds(terms)?;
-        Ok((missing > 0).then(|| {
-            format!("a machine needs more in the Market: run `sublet wallet deposit {}`", to_deposit(missing))
-        }))
+        Ok((missing > 0).then_some(NoMachine::Unfunded(missing)))
     }
 
     /// What to say where the budget of the whole node has no room for the `new` machines of a group.
