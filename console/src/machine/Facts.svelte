@@ -76,7 +76,7 @@
       <dd>{#if isPrepaid}{t.reservations.paid}{:else}<Amount base={BigInt(lease.rate) * 3600n} per={t.perHour} />{/if}</dd>
       {#if lease.ended}
         <dt>{texts.ended}</dt>
-        <dd data-test="reason">{time(lease.ended.at)}: {texts.reasons[lease.ended.reason] ?? lease.ended.reason}</dd>
+        <dd data-test="reason">{time(lease.ended.at)}: {texts.reasons[lease.reclaimed ? 'reclaimed' : lease.ended.reason] ?? lease.ended.reason}</dd>
         {#if !isPrepaid}
           <dt>{texts.refunded}</dt>
           <dd data-test="refunded"><Amount base={lease.ended.refunded} /></dd>

@@ -81,6 +81,9 @@ pub struct LeaseExtras {
     /// From when its provider may take it back, while a notice counts (role buyer). Unix seconds of chain time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub notice_ends: Option<u64>,
+    /// Its provider has taken it back after a notice (role buyer). The lease's end is then `closed`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub reclaimed: bool,
     /// Only for a confidential machine.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub confidential: Option<crate::confidential::Confidentiality>,

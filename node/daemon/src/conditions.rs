@@ -5,7 +5,6 @@ use sublet_api::types::{Amount, Condition, Severity};
 use sublet_engine::{
     EngineError,
     buyer::{Shortfall, fund::ending_in},
-    incidents::MACHINE_INTERRUPTED,
     provider::{MARKET_V1, Pause, Provider, TRIAL_BOOT, TRIAL_BOOT_FAILED},
     services::{
         deployments::{MachineState, Status},
@@ -17,12 +16,12 @@ use sublet_engine::{
 use sublet_market::{LeaseState, REMADE, amount::format_duration};
 use sublet_store::{ChainLease, Incident, JobHalt, Promise, PublicAddress, Purchase, StoreError, Workload};
 
-use crate::{http::leases::Records, state::ApiState, text::time};
+use crate::{http::leases::Records, notices, state::ApiState, text::time};
 
 /// A chain that has shown no new block for so long is down, seconds.
 const CHAIN_DOWN_AFTER: u64 = 120;
 /// Kinds that come and go by themselves, or that the owner has caused: they are shown, and raise no alert.
-pub(crate) const QUIET: [&str; 13] = [
+pub(crate) const QUIET: [&str; 14] = [
     "copies_changing",
     "deployment_changing",
     "draining",
@@ -31,6 +30,7 @@ pub(crate) const QUIET: [&str; 13] = [
     "machine_late",
     "machine_migrating",
     "machine_noticed",
+    "machine_reclaiming",
     "machine_remade",
     "machine_stopped",
     "offer_waiting",
@@ -220,6 +220,11 @@ pub fn of_records(records: &Records<'_>) -> Result<Vec<Condition>, StoreError> {
             let remedy = "take the wrong one out of chain.rpc_url or chain.fallback_rpc_urls in node.toml";
             all.push(condition(Severity::Problem, ("endpoints_disagree", lease.id), what, remedy));
         }
+        if notices::is_reclaiming(store, lease.id)? {
+            let (what, remedy) =
+                (format!("{id}: {}", notices::RECLAIMING), format!("sublet lease show {id}"));
+            all.push(condition(Severity::Note, ("machine_reclaiming", lease.id), what, remedy));
+        }
         let trouble = store.get::<Promise>(key)?.and_then(|promise| promise.trouble);
         all.extend(trouble.map(|text| lease_trouble(lease.id, &id, &text)));
     }
@@ -315,8 +320,8 @@ fn running_notice(records: &Records<'_>, purchase: &Purchase) -> Result<Option<C
         return Ok(None);
     };
     let (id, called) = (purchase.id, purchase.called());
-    let incident = records.store.get::<Incident>(&Incident::key_of(MACHINE_INTERRUPTED, &id.to_string()))?;
-    let what = format!("{called}: its provider has given notice, and may take it back at {}", time(end));
+    let incident = notices::incident_of(records.store, purchase)?;
+    let what = format!("{called}: {}", notices::notice_text(end, records.now));
     let notice =
         condition(Severity::Warning, ("machine_noticed", id), what, format!("sublet lease show {called}"));
     Ok(incident.is_none().then_some(notice))

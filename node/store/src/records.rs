@@ -282,7 +282,7 @@ pub struct Purchase {
     /// What its provider has announced.
     #[serde(default)]
     pub maintenance: Maintenance,
-    /// When the provider's notice ends, while one counts; chain time.
+    /// When the provider's notice ends, while one counts or if one counted at the end of the lease; chain time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub notice_ends: Option<u64>,
     /// The machine that migrates into this lease.
@@ -322,6 +322,14 @@ impl Purchase {
     #[must_use]
     pub fn notice(&self) -> Option<u32> {
         sublet_market::interruptible::notice_of(&self.offer.as_ref()?.order.traits)
+    }
+
+    /// Whether this end was the provider's, after a notice. The Market records it as the buyer's close, like one that was sent
+    /// without this node.
+    pub fn was_reclaimed(&self, end: &LeaseEnd) -> bool {
+        end.reason == EndReason::Closed
+            && self.ending.is_none()
+            && self.notice_ends.is_some_and(|due| due <= end.at)
     }
 
     /// A bid that was signed just now and looks for its provider.

@@ -56,6 +56,7 @@ fn only_who_agrees_gets_the_machine_and_it_is_taken_back_while_its_buyer_is_off_
         buyer.node.start()?;
         sleep(60).await;
         assert!(status(&buyer.node).await.contains(&"machine_down".to_owned()));
+        assert_eq!(buyer.node.get::<Value>(&format!("leases/{lease}")).await?["reclaimed"], true);
         assert_eq!(status(&spare.node).await, Vec::<String>::new());
         Ok(())
     });
@@ -126,6 +127,9 @@ fn a_lease_shows_its_notice_also_after_the_incident_is_acknowledged() {
         buyer.node.post("conditions/acknowledge", json!({})).await?;
         assert!(is_warned().await);
         assert_eq!(status(&buyer.node).await, ["machine_noticed"]);
+        assert_eq!(status(&spare.node).await, ["machine_reclaiming"]);
+        let sold: Value = spare.node.get(&path).await?;
+        assert!(sold["warning"].to_string().contains("takes it back"), "{sold}");
         Ok(())
     });
 }
@@ -145,6 +149,32 @@ fn a_containers_lease_shows_its_notice() {
         let shown: Value = buyer.node.get(&path).await?;
         assert!(shown["notice_ends"].as_u64().unwrap().abs_diff(given_at + NOTICE) <= 10, "{shown}");
         assert!(shown["warning"].to_string().contains("given notice"), "{shown}");
+        Ok(())
+    });
+}
+
+/// A restored home knows as little of the close as one whose node was off for it.
+#[test]
+fn a_machine_is_rented_again_if_it_is_taken_back_and_not_if_its_owner_closes_it_elsewhere() {
+    scenario(async |world| {
+        let (_firm, spare) = providers(world).await?;
+        let options = json!({ "interruptible": true, "duration": 3_000, "on_failure": "rebid" });
+        let (buyer, closed) = rented(world, options.clone()).await?;
+        assert_eq!(world.lease(closed).provider, spare.node.address);
+        let backup = buyer.node.backup();
+        buyer.order(closed, "close", json!({})).await?;
+        buyer.node.restore(backup)?;
+        sleep(120).await;
+        assert_eq!(buyer.node.get::<Vec<Value>>("leases").await?.len(), 1);
+        assert_eq!(buyer.node.get::<Value>(&format!("leases/{closed}")).await?["reclaimed"], Value::Null);
+        assert!(!status(&buyer.node).await.contains(&"machine_down".to_owned()));
+
+        let taken = buyer.rent("spot", options).await?;
+        world.until_running(taken).await?;
+        reclaim(&spare).await?;
+        world.until("its end", NOTICE + 60, || world.lease(taken).end.is_some()).await?;
+        sleep(120).await;
+        assert_eq!(answering(world).iter().map(|it| it.name()).collect::<Vec<_>>(), ["spot"]);
         Ok(())
     });
 }

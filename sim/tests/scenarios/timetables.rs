@@ -75,7 +75,7 @@ fn a_host_is_sold_while_it_is_idle_and_taken_back_when_its_owner_works() {
         provider.node.host.state().load_percent = 80;
         sleep(90).await;
         assert!(listed(&buyer.node, &provider).await.is_none());
-        assert_eq!(status(&provider.node).await, ["offer_waiting"]);
+        assert_eq!(status(&provider.node).await, ["machine_reclaiming", "offer_waiting"]);
         provider.expect_reclaim(lease);
         world.until("the end", 90, || world.lease(lease).end.is_some()).await
     });

@@ -179,6 +179,7 @@ export const machine = {
       cancelled: 'cancelled before it began',
       aborted: 'it never started',
       closed: 'closed by its buyer',
+      reclaimed: 'taken back by its provider after a notice',
       rejected: 'rejected by its buyer',
       provider_closed: 'given up by its provider',
       finished: 'the funds ran out',

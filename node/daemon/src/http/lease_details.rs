@@ -9,12 +9,16 @@ use sublet_api::{
 };
 use sublet_engine::services::confidential::{Attestation, launch_of};
 use sublet_market::{Traits, interruptible::notice_of};
-use sublet_store::{Promise, PublicAddress, Purchase, Store, StoreError};
+use sublet_store::{LeaseEnd, Promise, PublicAddress, Purchase, Store, StoreError};
+
+use crate::notices;
 
 /// This node's own record of a lease. It has at most one of them.
 pub(super) struct Trade {
     pub(super) purchase: Option<Purchase>,
     pub(super) promise: Option<Promise>,
+    /// Whether this node takes back what it has sold.
+    pub(super) is_reclaiming: bool,
     /// Of a confidential machine that this node has rented and verified.
     attestation: Option<Attestation>,
 }
@@ -25,9 +29,14 @@ impl Trade {
             Role::Buyer => {
                 let purchase = store.find::<Purchase>(id.as_slice())?;
                 let attestation = purchase.as_ref().map(|it| Attestation::of(store, it)).transpose()?;
-                Self { purchase, promise: None, attestation: attestation.flatten() }
+                Self { purchase, promise: None, is_reclaiming: false, attestation: attestation.flatten() }
             }
-            Role::Provider => Self { purchase: None, promise: store.find(id.as_slice())?, attestation: None },
+            Role::Provider => Self {
+                purchase: None,
+                promise: store.find(id.as_slice())?,
+                is_reclaiming: notices::is_reclaiming(store, id)?,
+                attestation: None,
+            },
         })
     }
 }
@@ -68,6 +77,10 @@ pub(super) fn with_details(lease: LeaseInfo, trade: &Trade, addresses: &[PublicA
         extras.notice = purchase.notice();
         extras.reserved = Some(purchase.policy.reservation.is_some());
     }
+    extras.reclaimed = lease
+        .ended
+        .as_ref()
+        .is_some_and(|end| purchase.was_reclaimed(&LeaseEnd { reason: end.reason, at: end.at }));
     if lease.ended.is_none() {
         extras.notice_ends = purchase.notice_ends;
         extras.private_address = purchase.net.as_ref().map(|place| place.address);

@@ -18,14 +18,12 @@ use sublet_engine::{
     EngineError,
     buyer::{Ended, fund::ending_in},
     error::LeaseError,
-    incidents::MACHINE_INTERRUPTED,
     services::{Services, uptime::FoundSlot},
 };
 use sublet_market::{
-    LeaseState, LoggedEvent, MarketEvent, Power, REMADE, Usage, amount::format_duration, given,
-    shard::regions_of, sla::Uptime,
+    LeaseState, LoggedEvent, MarketEvent, Power, REMADE, Usage, given, shard::regions_of, sla::Uptime,
 };
-use sublet_store::{ChainLease, Ending, Incident, Promise, PublicAddress, Purchase, Store, StoreError};
+use sublet_store::{ChainLease, Ending, Promise, PublicAddress, Purchase, Store, StoreError};
 
 use super::{
     allowances::Capped,
@@ -34,7 +32,7 @@ use super::{
     parts::part,
     wallet::transaction,
 };
-use crate::state::ApiState;
+use crate::{notices, state::ApiState};
 
 /// What a node remembers of its leases.
 pub struct Records<'a> {
@@ -346,11 +344,18 @@ pub fn info(records: &Records<'_>, lease: ChainLease) -> Result<LeaseInfo, Store
     Ok(info_of(records, lease, &trade))
 }
 
-fn info_of(records: &Records<'_>, lease: ChainLease, Trade { purchase, promise, .. }: &Trade) -> LeaseInfo {
+fn info_of(
+    records: &Records<'_>,
+    lease: ChainLease,
+    Trade { purchase, promise, is_reclaiming, .. }: &Trade,
+) -> LeaseInfo {
     let (role, meter) = (role_in(records.maker, &lease), Meter::read(&lease, records.now));
     let view = &lease.view;
     let ending = purchase.as_ref().and_then(|purchase| end_wanted(&lease, purchase));
-    let warning = purchase.as_ref().and_then(|purchase| warning(records, &lease, purchase));
+    let warning = match purchase {
+        Some(purchase) => warning(records, &lease, purchase),
+        None => (*is_reclaiming && lease.end.is_none()).then(|| notices::RECLAIMING.to_owned()),
+    };
     let warning = warning.or_else(|| purchase.as_ref()?.remade.then(|| REMADE.to_owned()));
     let access = purchase.as_ref().and_then(|p| p.access.clone());
     let access = access.or_else(|| promise.as_ref().filter(|p| !p.is_storage())?.access.clone());
@@ -437,20 +442,11 @@ fn warning(records: &Records<'_>, lease: &ChainLease, purchase: &Purchase) -> Op
 
 /// The warning of an interruptible lease that is being taken back. Acknowledging the incident does not end it.
 fn notice_given(records: &Records<'_>, purchase: &Purchase) -> Option<String> {
-    let warning =
-        format!("its provider has given notice, and {}", taken_back(purchase.notice_ends?, records.now));
-    let key = Incident::key_of(MACHINE_INTERRUPTED, &purchase.id.to_string());
-    Some(match records.store.find::<Incident>(&key) {
+    let warning = notices::notice_text(purchase.notice_ends?, records.now);
+    Some(match notices::incident_of(records.store, purchase) {
         Ok(Some(incident)) => format!("{warning}; {}", incident.remedy),
         Ok(None) | Err(_) => warning,
     })
-}
-
-fn taken_back(end: u64, now: u64) -> String {
-    match end.saturating_sub(now) {
-        0 => "may take it back at any moment".to_owned(),
-        left => format!("may take it back in {}", format_duration(left)),
-    }
 }
 
 /// What becomes of a lease that is to end and has not ended.

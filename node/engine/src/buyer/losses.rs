@@ -1,8 +1,8 @@
 //! Reports leases that ended without their owner's order.
 
 use alloy_primitives::B256;
-use sublet_market::EndReason;
-use sublet_store::{ChainLease, Purchase};
+use sublet_market::{EndReason, interruptible::Stage};
+use sublet_store::{ChainLease, LeaseEnd, Purchase};
 
 use super::Buyer;
 use crate::{
@@ -13,7 +13,8 @@ use crate::{
 const RAN_OUT: &str = "its funds ran out before this node could renew them";
 
 /// The kind of incident that the end of a lease is, and its cause; `None` for an end that its owner ordered or expected.
-fn loss(purchase: &Purchase, reason: EndReason, is_deployed: bool) -> Option<(&'static str, String)> {
+fn loss(purchase: &Purchase, end: &LeaseEnd, is_deployed: bool) -> Option<(&'static str, String)> {
+    let reason = end.reason;
     let never_arrived = purchase.manifest.migrate_from.is_some() && !purchase.reached;
     let was_to_be_renewed =
         is_deployed || purchase.policy.top_up_budget >= u128::from(purchase.bid.order.max_rate);
@@ -25,7 +26,7 @@ fn loss(purchase: &Purchase, reason: EndReason, is_deployed: bool) -> Option<(&'
         (None, EndReason::Aborted | EndReason::ProviderClosed) => {
             (MACHINE_DOWN, format!("the provider gave up its lease ({reason})"))
         }
-        (None, EndReason::Closed) if purchase.notice().is_some() && !purchase.pooled => {
+        (None, EndReason::Closed) if purchase.was_reclaimed(end) && !purchase.pooled => {
             (MACHINE_DOWN, "the provider took it back after its notice".to_owned())
         }
         (None, EndReason::Finished) if was_to_be_renewed => (MACHINE_LOST, RAN_OUT.to_owned()),
@@ -46,6 +47,23 @@ impl Buyer {
         self.release(id)
     }
 
+    /// Stores the notice that counted when an interruptible lease was closed. The node may have been off since before it.
+    pub(super) async fn note_last_notice(&self, id: B256) -> Result<(), EngineError> {
+        let purchase = self.purchase_of(id)?;
+        let end = self.core.store.get::<ChainLease>(id.as_slice())?.and_then(|lease| lease.end);
+        let end = end.filter(|end| end.reason == EndReason::Closed && purchase.ending.is_none());
+        let Some((end, notice)) = end.zip(purchase.notice()) else { return Ok(()) };
+        let given_at = match self.core.chain.notices_of(vec![id]).await.map_err(EngineError::from) {
+            Ok(times) => times.first().copied().unwrap_or_default(),
+            Err(error) if error.is_passing() => return Err(error),
+            Err(error) => {
+                tracing::warn!(lease = %id, %error, "cannot read whether its provider had given notice");
+                return Ok(());
+            }
+        };
+        self.update(id, |p| p.notice_ends = Stage::of(given_at, notice, end.at).end())
+    }
+
     /// Raises an incident for a lease that has ended, unless its owner ordered or expected that.
     pub(super) fn report_loss(&self, id: B256) -> Result<(), EngineError> {
         let (store, purchase) = (&self.core.store, self.purchase_of(id)?);
@@ -53,7 +71,7 @@ impl Buyer {
             return Ok(());
         };
         let is_deployed = self.manager.managed(id)?.is_some();
-        if let Some((kind, cause)) = loss(&purchase, end.reason, is_deployed) {
+        if let Some((kind, cause)) = loss(&purchase, &end, is_deployed) {
             let what = format!("{}: {cause}", purchase.called());
             self.core.raise(kind, id, what, format!("sublet lease show {id}"))?;
         }
@@ -71,8 +89,9 @@ mod tests {
 
     #[test]
     fn only_ends_that_the_owner_did_not_order_are_incidents() {
-        let kind =
-            |purchase: &Purchase, reason, deployed| loss(purchase, reason, deployed).map(|(kind, _)| kind);
+        let kind = |purchase: &Purchase, reason, deployed| {
+            loss(purchase, &LeaseEnd { reason, at: 1_000 }, deployed).map(|(kind, _)| kind)
+        };
         let rented = purchase(BuyerPhase::Leased);
         assert_eq!(kind(&rented, EndReason::Finished, false), None, "it was rented for that time");
         assert_eq!(kind(&rented, EndReason::Finished, true), Some(MACHINE_LOST));
@@ -80,6 +99,9 @@ mod tests {
         renewed.policy.top_up_budget = u128::MAX;
         assert_eq!(kind(&renewed, EndReason::Finished, false), Some(MACHINE_LOST));
         assert_eq!(kind(&rented, EndReason::ProviderClosed, false), Some(MACHINE_DOWN));
+        let noticed =
+            |notice_ends| kind(&Purchase { notice_ends, ..rented.clone() }, EndReason::Closed, false);
+        assert_eq!([None, Some(1_001), Some(1_000)].map(noticed), [None, None, Some(MACHINE_DOWN)]);
         let closed = Purchase { ending: Some(Ending::Close), ..rented };
         assert_eq!(kind(&closed, EndReason::Closed, true), None);
         let mut failed = Purchase { failure: Some("gone".into()), ..closed };

@@ -360,6 +360,7 @@ impl Buyer {
             Step::Leave => self.leave(id).await?,
             Step::Conclude => {
                 self.note_end(id)?;
+                self.note_last_notice(id).await?;
                 self.report_loss(id)?;
                 self.restore_disk(id).await?;
                 self.rebid(id).await?;

@@ -76,13 +76,11 @@ impl Buyer {
 
 /// Whether the lease ended by somebody's failure, not by its buyer's wish or its time.
 fn has_failed(purchase: &Purchase, lease: &ChainLease) -> bool {
-    let given_up = match lease.end.as_ref().map(|end| end.reason) {
-        Some(EndReason::Aborted | EndReason::ProviderClosed) => true,
-        Some(EndReason::Closed) if purchase.notice().is_some() => true,
-        None | Some(EndReason::Cancelled | EndReason::Closed | EndReason::Rejected | EndReason::Finished) => {
-            false
-        }
-    };
+    let given_up = lease.end.as_ref().is_some_and(|end| match end.reason {
+        EndReason::Aborted | EndReason::ProviderClosed => true,
+        EndReason::Closed => purchase.was_reclaimed(end),
+        EndReason::Cancelled | EndReason::Rejected | EndReason::Finished => false,
+    });
     purchase.failure.is_some() || (given_up && purchase.ending.is_none())
 }
 
