@@ -4,7 +4,7 @@ use clap::Subcommand;
 use sublet_api::{
     extras::FullLease,
     providers::short_name,
-    types::{Amount, Isolation, LeaseUptime, Revive, Role, SlotInfo},
+    types::{Amount, Isolation, LeaseUptime, Role, SlotInfo},
 };
 use sublet_market::{
     LeaseState, MarketEvent, PublishedPort, Usage, amount::format_duration, limits::SSH_PORT, sla::Uptime,
@@ -14,12 +14,12 @@ use super::{
     confidential::{self, Confidential},
     ending::End,
     everyday::Everyday,
-    follow,
-    leases::{Which, state_text},
+    leases::{Which, end_text, state_text},
     machine,
     open_ports::OpenPorts,
     ports::Ports,
     power::Machine,
+    revive::Revive,
 };
 use crate::{
     context::{Context, optional},
@@ -82,24 +82,7 @@ pub(crate) enum Lease {
         undo: bool,
     },
     /// Rent a machine with the disk of an ended lease, while its provider keeps that disk.
-    Revive {
-        /// The ended lease's id, or its first digits.
-        #[arg(value_parser = values::id)]
-        lease: String,
-        /// Length of the lease, from 5m to 366d. It is prepaid, and unused time is refunded.
-        #[arg(long = "for", default_value = "1h", value_parser = values::lease_duration)]
-        #[arg(value_name = "DURATION")]
-        duration: u32,
-        /// Maximum price, for example 9/h; by default that of the ended lease's bid, or its reservation.
-        #[arg(long, value_parser = values::rate, value_name = "PRICE")]
-        max_rate: Option<u64>,
-        /// Wait until the machine accepts logins.
-        #[arg(long)]
-        wait: bool,
-        /// Accepted as by `rent`; nothing is asked.
-        #[arg(long, short, hide = true)]
-        yes: bool,
-    },
+    Revive(Revive),
     /// End a lease whose machine does not work.
     ///
     /// The pay of the last minutes is burned instead of paid out. Needs no running node.
@@ -140,12 +123,7 @@ impl Lease {
                     format!("the machine has {network}")
                 })
             }
-            Self::Revive { lease, duration, max_rate, wait, yes: _ } => {
-                let id = context.lease_id(&lease).await?;
-                let body = Revive { duration, max_rate };
-                let (client, waits) = (context.client()?, follow::Wait::WhileThereIsHope.when(wait));
-                follow::place(context, &client, client.revive(id, &body), None, waits).await
-            }
+            Self::Revive(revive) => revive.run(context).await,
             Self::Reject(end) => end.run(context, Ending::Reject).await,
         }
     }
@@ -263,8 +241,8 @@ fn show(lease: &FullLease, published: &[PublishedPort]) -> String {
 /// Who was paid what, once the lease has ended.
 fn ending(lease: &FullLease) -> Vec<(&'static str, String)> {
     let mut rows = Vec::new();
-    if let Some(end) = &lease.ended {
-        rows.push(("ended", format!("{} at {}", end.reason, time(end.at))));
+    if let Some((end, why)) = lease.ended.as_ref().zip(end_text(lease)) {
+        rows.push(("ended", format!("{why} at {}", time(end.at))));
         rows.push(("paid to the provider", end.paid.about()));
         rows.push(("fee, burned", end.fee.about()));
         rows.push(("forfeited, burned", end.burned.about()));

@@ -101,24 +101,38 @@ pub(super) fn state_text(lease: &LeaseInfo) -> String {
     }
 }
 
+/// Why a lease has ended.
+pub(super) fn end_text(lease: &FullLease) -> Option<String> {
+    let end = lease.ended.as_ref()?;
+    Some(if lease.extras.reclaimed { "reclaimed".to_owned() } else { end.reason.to_string() })
+}
+
 impl Ps {
     pub(crate) async fn run(self, context: &Context) -> anyhow::Result<()> {
         let running = vec![State::Opened, State::Active, State::Stopped];
         let state = if self.all { Vec::new() } else { running };
-        Which { state, role: None, sort: Order::Newest, limit: None }.run(context).await
+        let none = |had| {
+            format!("no machine runs: `{}` shows your {had} ended lease(s)", context.command("ps --all"))
+        };
+        Which { state, role: None, sort: Order::Newest, limit: None }.print(context, none).await
     }
 }
 
 impl Which {
     pub(crate) async fn run(self, context: &Context) -> anyhow::Result<()> {
+        let none =
+            |had| format!("none of your {had} leases matches: `{}` shows all", context.command("lease list"));
+        self.print(context, none).await
+    }
+
+    /// `none` has the words for a home with so many leases, none of which is chosen.
+    async fn print(self, context: &Context, none: impl Fn(usize) -> String) -> anyhow::Result<()> {
         let all = Leases::open(context).await?.all_detailed().await?;
         let had = all.len();
         let leases = self.of(all);
         context.output.print(&leases, |leases| match (leases.is_empty(), had) {
             (true, 0) => format!("no leases yet: rent a machine with `{}`", context.command("rent --for 1h")),
-            (true, had) => {
-                format!("none of your {had} leases matches: `{}` shows all", context.command("lease list"))
-            }
+            (true, had) => none(had),
             _ => list(context.room(), leases),
         })
     }
@@ -175,7 +189,7 @@ pub(crate) fn list(room: Room, leases: &[FullLease]) -> String {
         vec![
             id.clone(),
             lease.name.clone().unwrap_or_default(),
-            lease.ended.as_ref().map_or_else(|| state_text(lease), |end| end.reason.to_string()),
+            end_text(lease).unwrap_or_else(|| state_text(lease)),
             extras.size.map(|size| values::size(&size, room)).unwrap_or_default(),
             image.unwrap_or_default().to_owned(),
             lease.region.clone().unwrap_or_default(),

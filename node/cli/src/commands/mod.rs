@@ -48,6 +48,7 @@ pub(crate) mod reach;
 mod reclaim;
 pub(crate) mod rent;
 pub(crate) mod reserve;
+mod revive;
 pub(crate) mod ssh_config;
 pub(crate) mod start;
 pub(crate) mod status;

@@ -5,10 +5,11 @@ pub(super) mod deposit;
 use alloy_primitives::B256;
 use clap::Args;
 use sublet_api::types::{TopUp as Body, Transaction};
+use sublet_daemon::notices::notice_text;
 
 use super::machine::starting::explained;
 use crate::{
-    ask::can_ask,
+    ask::{can_ask, despite},
     context::Context,
     offline::{native::Native, unlock::PassphraseArgs},
     output::{note, short},
@@ -25,7 +26,7 @@ pub(crate) struct TopUp {
     /// Time to add, up to the offer's maximum duration.
     #[arg(long = "for", value_parser = values::top_up, value_name = "DURATION")]
     duration: u32,
-    /// Deposit what is missing without asking.
+    /// Do not ask before depositing what is missing, or if the provider has given notice.
     #[arg(long, short)]
     yes: bool,
     #[command(flatten)]
@@ -36,7 +37,7 @@ impl TopUp {
     pub(crate) async fn run(self, context: &Context) -> anyhow::Result<()> {
         let id = context.lease_id(&self.lease).await?;
         let target = Target::open(context, &self.passphrase).await?;
-        warn_of_notice(&target, id).await;
+        despite(notice_warning(context, &target, id).await.as_slice(), self.yes)?;
         note("waiting for the chain…");
         let (done, funded_until) = match self.send(&target, id).await {
             // A script gets the refusal, as it did before there was a question.
@@ -71,13 +72,13 @@ impl TopUp {
     }
 }
 
-/// More time does not stop a provider that has given notice. A node that cannot say so does not keep the lease from its top-up.
-async fn warn_of_notice(target: &Target, id: B256) {
-    let Target::Node(client) = target else { return };
-    if let Some(end) = client.lease(id).await.ok().and_then(|lease| lease.extras.notice_ends) {
-        note(format_args!(
-            "warning: its provider has given notice, and may take it back at {}; a top-up does not prevent that",
-            time(end)
-        ));
-    }
+/// More time does not stop a provider that has given notice. A failure to find that out does not keep the lease from its top-up.
+async fn notice_warning(context: &Context, target: &Target, id: B256) -> Option<String> {
+    let (end, now) = match target {
+        Target::Node(client) => {
+            (client.lease(id).await.ok()?.extras.notice_ends?, client.status().await.ok()?.chain_time)
+        }
+        Target::Chain(sender) => sender.running_notice(context, id).await?,
+    };
+    Some(format!("{}; a top-up does not prevent that", notice_text(end, now)))
 }

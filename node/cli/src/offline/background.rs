@@ -170,11 +170,14 @@ async fn until_up(
             && let Some(status) = child.try_wait()?
         {
             let why = last_error(&log_file(&context.home), *begin).unwrap_or_else(|| status.to_string());
-            bail!("the node did not start: {why} (its log: `sublet node logs`)");
+            bail!("the node did not start: {why} (its log: `{}`)", context.command("node logs"));
         }
         if Instant::now() > deadline {
             let seconds = START_LIMIT.as_secs();
-            bail!("the node runs, and has not answered within {seconds} s: see `sublet node logs`");
+            bail!(
+                "the node runs, and has not answered within {seconds} s: see `{}`",
+                context.command("node logs")
+            );
         }
         tokio::time::sleep(POLL).await;
     }
@@ -188,14 +191,16 @@ fn last_error(log: &Path, begin: u64) -> Option<String> {
 
 impl Background {
     /// For people.
-    pub(crate) fn describe(&self) -> String {
+    pub(crate) fn describe(&self, context: &Context) -> String {
         let (pid, word) = (self.pid, if self.already { "runs already" } else { "runs in the background" });
         let reached = match &self.waits {
             Some(why) => format!("; {why}"),
             None => format!("; peers reach it at {}", self.listen.first().map_or("no address", |at| at)),
         };
         format!(
-            "the node {word} (process {pid}){reached}\nits log:  sublet node logs -f\nend it:   sublet node stop"
+            "the node {word} (process {pid}){reached}\nits log:  {}\nend it:   {}",
+            context.command("node logs -f"),
+            context.command("node stop")
         )
     }
 }

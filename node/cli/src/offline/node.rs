@@ -11,7 +11,7 @@ use tokio_util::sync::CancellationToken;
 use tracing_subscriber::EnvFilter;
 
 use super::{
-    background::{self, Background, NodeArgs},
+    background::{self, NodeArgs},
     unlock::PassphraseArgs,
 };
 use crate::{context::Context, output::facts};
@@ -80,7 +80,7 @@ impl Node {
             }
             Self::Start { node, passphrase } => {
                 let started = background::start(context, &node, &passphrase, None).await?;
-                context.output.print(&started, Background::describe)
+                context.output.print(&started, |started| started.describe(context))
             }
             Self::Stop => background::stop(context).await,
             Self::Logs { follow, lines } => background::logs(context, lines, follow).await,

@@ -22,7 +22,8 @@ use sublet_engine::{
     buyer::fund::check_top_up,
     error::{Kind, LeaseError},
 };
-use sublet_store::{ClosedStore, Ending};
+use sublet_market::interruptible::Stage;
+use sublet_store::{ClosedStore, Ending, Purchase, Store};
 
 use super::{reader::chain_options, unlock::PassphraseArgs};
 use crate::{context::Context, output::note};
@@ -90,6 +91,15 @@ impl Sender {
             .map_err(|error| with_relay_hint(error.into()))?;
         note(NOT_STORED);
         Ok((transaction(&report.call, &report), u64::from(lease.funded_until) + u64::from(secs)))
+    }
+
+    /// When the provider's notice for a lease ends, and the present chain time; `None` if none counts, or that is unknown.
+    pub(crate) async fn running_notice(&self, context: &Context, id: B256) -> Option<(u64, u64)> {
+        let path = Some(context.home.store()).filter(|path| path.exists())?;
+        let purchase: Purchase = Store::open(&path).ok()?.get(id.as_slice()).ok()??;
+        let (notice, now) = (purchase.notice()?, self.chain.now());
+        let given_at = *self.chain.notices_of(vec![id]).await.ok()?.first()?;
+        Some((Stage::of(given_at, notice, now).end()?, now))
     }
 
     /// The base units that a refused top-up lacks in the Market, if that is why.

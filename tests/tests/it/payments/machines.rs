@@ -108,6 +108,9 @@ async fn a_newcomer_with_a_voucher_rents_an_interruptible_machine_and_is_told_be
             .stdout
             .contains("spot: its provider has given notice")
     );
+    let more = sublet(binary, &home, &["top-up", "spot", "--for", "1m"]).await.unwrap();
+    assert!(more.stderr.contains("a top-up does not prevent that"), "{}", more.stderr);
+    assert!(more.stderr.contains("ask for more time") && !more.stderr.contains("native"), "{}", more.stderr);
     net.anvil.advance(60).await.unwrap();
     let ended = until_ended(&seller, id).await;
     assert_eq!(
