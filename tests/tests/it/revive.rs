@@ -98,6 +98,8 @@ async fn a_new_lease_has_the_disk_of_an_old_one_until_its_time_is_over() {
     let provider = net.restart(SELLERS[2].name, None).unwrap();
     assert_eq!(in_guest(&buyer, &second, "cat /data/note").await, "of the first life");
     assert_eq!(folders(&provider), (1, 0), "the disk is the new machine's");
+    let twice = ask(&buyer, &again).await;
+    assert!(twice.stderr.contains("revived already"), "{twice:?}");
     end(&provider, &buyer, &second).await;
     // Of the first lease nothing is left to revive: its provider says so.
     let gone = ask(&buyer, &["lease", "revive", &first, "--for", "10m"]).await;

@@ -49,7 +49,11 @@ impl Revive {
     fn describe(&self, old_limit: Option<u64>, notice: Option<u32>) -> String {
         let price = match self.max_rate.or(old_limit) {
             Some(rate) => {
-                format!("at most {}, {} in all", format_hourly(rate), quote::cost(rate, self.duration))
+                format!(
+                    "at most {}, so up to {} is prepaid",
+                    format_hourly(rate),
+                    quote::cost(rate, self.duration)
+                )
             }
             None => "paid by its reservation".to_owned(),
         };
@@ -82,7 +86,7 @@ mod tests {
         let nine = Some(2_500_000_000_000_000);
         assert_eq!(
             said(&["web1", "--for", "2h"], nine, None),
-            "reviving it for 2h: at most 9 CTK/h, 18 CTK in all"
+            "reviving it for 2h: at most 9 CTK/h, so up to 18 CTK is prepaid"
         );
         assert_eq!(said(&["web1"], None, None), "reviving it for 1h: paid by its reservation");
         let chosen = said(&["web1", "--max-rate", "36/h"], None, Some(120));

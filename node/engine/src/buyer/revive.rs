@@ -11,6 +11,9 @@ use super::{
 };
 use crate::{EngineError, error::LeaseError, incidents::DISK_NOT_RESTORED};
 
+/// The characters of a host name.
+const MAX_NAME: usize = 63;
+
 impl Buyer {
     /// Bids for a machine as the lease `id` had it, with its disk, at its top rate or another.
     pub async fn revive(
@@ -21,6 +24,15 @@ impl Buyer {
     ) -> Result<(Purchase, Explanation), EngineError> {
         let old = self.core.store.find::<Purchase>(id.as_slice())?.ok_or(LeaseError::BidUnknown { id })?;
         require_terms(&old)?;
+        let has_disk = |next: &Purchase| {
+            next.manifest.disk_of == Some(id)
+                && next.is_open()
+                && next.accept.is_some()
+                && next.ending.is_none()
+        };
+        if let Some(next) = self.core.store.successors(id)?.into_iter().find(has_disk) {
+            return Err(LeaseError::RevivedAlready { id, by: next.called() }.into());
+        }
         if old.is_open() {
             // Its funds may have run out. Nobody else can end it before the hold period is over.
             let lease = self.core.chain.lease(id).await?;
@@ -29,16 +41,8 @@ impl Buyer {
             }
         }
         let mut new = NewBid { disk_of: Some(id), ..like(&old, duration) };
-        if let Some(name) = &new.machine.name
-            && self
-                .core
-                .store
-                .purchases_called(name)?
-                .iter()
-                .any(|other| other.id != id && other.ending.is_none())
-        {
-            // A successor has the name by now.
-            new.machine.name = Some(format!("{name:.59}-old"));
+        if let Some(name) = &new.machine.name {
+            new.machine.name = Some(self.free_name(name, id)?);
         }
         // A successor keeps the volumes that it has. The disk's own versions can then be read beside them.
         for other in
@@ -53,6 +57,17 @@ impl Buyer {
             None => new.policy.reservation = old.policy.reservation,
         }
         Box::pin(self.post_bid(new)).await
+    }
+
+    /// The name of the ended lease `id`, or if another machine has it by now, the first free one of `NAME-old`, `NAME-old2`, …
+    fn free_name(&self, name: &str, id: B256) -> Result<String, EngineError> {
+        let (mut free, mut tried) = (name.to_owned(), 0_u32);
+        while self.core.store.purchases_called(&free)?.iter().any(|other| other.id != id) {
+            tried += 1;
+            let suffix = if tried == 1 { "-old".to_owned() } else { format!("-old{tried}") };
+            free = format!("{name:.0$}{suffix}", MAX_NAME - suffix.len());
+        }
+        Ok(free)
     }
 
     /// Rents the disk of an ended lease again for the time that was left, where a failed migration asks for that. A deployment

@@ -75,6 +75,8 @@ pub enum LeaseError {
     BidUnknown { id: B256 },
     #[error("the lease {id} is not over: more time costs less than a new lease, `sublet lease top-up {id}`")]
     NotOver { id: B256 },
+    #[error("the lease {id} is revived already, and its disk is in use: see `sublet lease show {by}`")]
+    RevivedAlready { id: B256, by: String },
     #[error("the node that provided the lease {id} is not known")]
     FormerProviderUnknown { id: B256 },
     #[error("this node has no lease {id}: see `sublet lease list`")]
@@ -98,6 +100,7 @@ impl LeaseError {
             | Self::NoRate
             | Self::NoMachine { .. }
             | Self::FundsEnded { .. }
+            | Self::RevivedAlready { .. }
             | Self::NotOver { .. } => Kind::Invalid,
             Self::TopUpUnfunded { .. } | Self::RenewalUnfunded { .. } => Kind::Funds,
             Self::ProviderUnknown { .. }
