@@ -3,7 +3,7 @@
 use alloy_primitives::{Address, B256};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use sublet_market::sponsor::VoucherState;
+use sublet_market::{amount::format_duration, sponsor::VoucherState};
 
 use crate::{amount::Amount, extras::Extended, schema, types::Transaction};
 
@@ -132,4 +132,14 @@ pub struct InterruptibleInfo {
     pub reclaiming: bool,
     /// When its notice ends, once that is on chain.
     pub ends_at: Option<u64>,
+}
+
+/// What a buyer is told of a notice that ends at `end`. Both times are Unix seconds of chain time.
+#[must_use]
+pub fn notice_text(end: u64, now: u64) -> String {
+    let when = match end.saturating_sub(now) {
+        0 => "at any moment".to_owned(),
+        left => format!("in {}", format_duration(left)),
+    };
+    format!("its provider has given notice, and may take it back {when}")
 }

@@ -1,7 +1,10 @@
 //! Compares what is wanted with what is observed. `status`, alerts and the console all read the result.
 
 use alloy_primitives::B256;
-use sublet_api::types::{Amount, Condition, Severity};
+use sublet_api::{
+    payments::notice_text,
+    types::{Amount, Condition, Severity},
+};
 use sublet_engine::{
     EngineError,
     buyer::{Shortfall, fund::ending_in},
@@ -320,11 +323,10 @@ fn running_notice(records: &Records<'_>, purchase: &Purchase) -> Result<Option<C
         return Ok(None);
     };
     let (id, called) = (purchase.id, purchase.called());
-    let incident = notices::incident_of(records.store, purchase)?;
-    let what = format!("{called}: {}", notices::notice_text(end, records.now));
+    let what = format!("{called}: {}", notice_text(end, records.now));
     let notice =
         condition(Severity::Warning, ("machine_noticed", id), what, format!("sublet lease show {called}"));
-    Ok(incident.is_none().then_some(notice))
+    Ok((!notices::is_reported(records.store, purchase)?).then_some(notice))
 }
 
 /// Disks of ended leases that can still be rented again, and that no other lease has taken over.

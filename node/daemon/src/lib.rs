@@ -37,7 +37,7 @@ pub mod log;
 mod market_records;
 pub mod metrics;
 pub mod node;
-pub mod notices;
+mod notices;
 pub mod notify;
 pub mod precautions;
 pub mod price_feed;

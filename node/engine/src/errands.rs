@@ -35,7 +35,7 @@ pub(crate) fn is_worth_sending(lease: &LeaseView, secs: u32, now: u64) -> bool {
 pub(crate) fn top_ups_sent() -> String {
     let (least, in_advance) = (format_duration(LEAST.into()), format_duration(LEAST_IN_ADVANCE.into()));
     format!(
-        "a top-up of at least {in_advance}, of at least {least} in the last paid {in_advance}, or up to the lease's latest end"
+        "top-ups of at least {in_advance} ({least} if at most {in_advance} is left), or up to the lease's latest end"
     )
 }
 

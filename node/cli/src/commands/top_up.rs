@@ -4,8 +4,10 @@ pub(super) mod deposit;
 
 use alloy_primitives::B256;
 use clap::Args;
-use sublet_api::types::{TopUp as Body, Transaction};
-use sublet_daemon::notices::notice_text;
+use sublet_api::{
+    payments::notice_text,
+    types::{TopUp as Body, Transaction},
+};
 
 use super::machine::starting::explained;
 use crate::{

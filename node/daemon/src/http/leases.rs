@@ -9,6 +9,7 @@ use axum::{
 };
 use sublet_api::{
     extras::FullLease,
+    payments::notice_text,
     types::{
         Amount, AttestedUptime, BidInfo, Console, EndedLease, Isolation, LeaseEnded, LeaseInfo, LeaseUptime,
         LeasesWanted, Revive, Role, SlotInfo, TopUp, Transaction,
@@ -442,10 +443,10 @@ fn warning(records: &Records<'_>, lease: &ChainLease, purchase: &Purchase) -> Op
 
 /// The warning of an interruptible lease that is being taken back. Acknowledging the incident does not end it.
 fn notice_given(records: &Records<'_>, purchase: &Purchase) -> Option<String> {
-    let warning = notices::notice_text(purchase.notice_ends?, records.now);
-    Some(match notices::incident_of(records.store, purchase) {
-        Ok(Some(incident)) => format!("{warning}; {}", incident.remedy),
-        Ok(None) | Err(_) => warning,
+    let warning = notice_text(purchase.notice_ends?, records.now);
+    Some(match notices::remedy(records.store, purchase) {
+        Some(remedy) => format!("{warning}; {remedy}"),
+        None => warning,
     })
 }
 

@@ -83,8 +83,15 @@ async fn noticed(services: &Services) -> Result<Vec<Noticed>, EngineError> {
     let times = core.chain.notices_of(watched.iter().map(|(purchase, ..)| purchase.id).collect()).await?;
     let mut all = Vec::new();
     for ((purchase, provider_node, notice), given_at) in watched.into_iter().zip(times) {
-        let end = Stage::of(given_at, notice, core.now()).end();
+        let stage = Stage::of(given_at, notice, core.now());
+        let end = stage.end();
         if purchase.notice_ends != end {
+            // A node that was off may not have read the lease's end yet.
+            if matches!(stage, Stage::Due(_))
+                && core.chain.lease(purchase.id).await?.state != LeaseState::Active
+            {
+                continue;
+            }
             core.store.update::<Purchase>(purchase.id.as_slice(), |one| one.notice_ends = end)?;
         }
         all.extend(end.map(|end| Noticed { purchase, provider_node, end }));
