@@ -55,7 +55,11 @@ fn only_who_agrees_gets_the_machine_and_it_is_taken_back_while_its_buyer_is_off_
         assert_eq!(ended.income, ended.cost / 100 * 99, "it has lost the fee, and nothing else");
         buyer.node.start()?;
         sleep(60).await;
-        assert!(status(&buyer.node).await.contains(&"machine_down".to_owned()));
+        let kinds = status(&buyer.node).await;
+        assert!(
+            kinds.contains(&"machine_down".to_owned()) && !kinds.contains(&"machine_interrupted".to_owned()),
+            "{kinds:?}"
+        );
         assert_eq!(buyer.node.get::<Value>(&format!("leases/{lease}")).await?["reclaimed"], true);
         assert_eq!(status(&spare.node).await, Vec::<String>::new());
         Ok(())
@@ -127,6 +131,7 @@ fn a_lease_shows_its_notice_also_after_the_incident_is_acknowledged() {
         buyer.node.post("conditions/acknowledge", json!({})).await?;
         assert!(is_warned().await);
         assert_eq!(status(&buyer.node).await, ["machine_noticed"]);
+        assert!(buyer.node.get::<Value>(&path).await?["warning"].to_string().contains("sublet migrate"));
         assert_eq!(status(&spare.node).await, ["machine_reclaiming"]);
         let sold: Value = spare.node.get(&path).await?;
         assert!(sold["warning"].to_string().contains("takes it back"), "{sold}");
@@ -175,6 +180,29 @@ fn a_machine_is_rented_again_if_it_is_taken_back_and_not_if_its_owner_closes_it_
         world.until("its end", NOTICE + 60, || world.lease(taken).end.is_some()).await?;
         sleep(120).await;
         assert_eq!(answering(world).iter().map(|it| it.name()).collect::<Vec<_>>(), ["spot"]);
+        Ok(())
+    });
+}
+
+#[test]
+fn a_replacement_gets_the_value_of_unused_top_ups_and_its_owner_is_told_of_it() {
+    scenario(async |world| {
+        let (_firm, spare) = providers(world).await?;
+        let (buyer, lease) =
+            rented(world, json!({ "interruptible": true, "duration": 300, "on_failure": "rebid" })).await?;
+        buyer.order(lease, "top-up", json!({ "seconds": 3_000 })).await?;
+        sleep(300).await;
+        reclaim(&spare).await?;
+        world.until("its end", NOTICE + 60, || world.lease(lease).end.is_some()).await?;
+        sleep(60).await;
+        let refund = 3_300 * i128::from(RATE / 2) - world.lease(lease).cost;
+        let next: Value = buyer.node.get(&format!("bids/{}", answering(world)[0].order.lease)).await?;
+        assert_eq!(next["duration"].as_i64().map(i128::from), Some(refund / i128::from(RATE)));
+        let conditions = buyer.node.get::<Value>("conditions").await?.to_string();
+        assert!(
+            conditions.contains("has bid for a replacement") && !conditions.contains("machine_interrupted"),
+            "{conditions}"
+        );
         Ok(())
     });
 }

@@ -2,12 +2,12 @@
 
 use alloy_primitives::B256;
 use sublet_market::{EndReason, interruptible::Stage};
-use sublet_store::{ChainLease, LeaseEnd, Purchase};
+use sublet_store::{ChainLease, Incident, LeaseEnd, Purchase};
 
 use super::Buyer;
 use crate::{
     EngineError,
-    incidents::{MACHINE_DOWN, MACHINE_LOST, MIGRATION_FAILED},
+    incidents::{MACHINE_DOWN, MACHINE_INTERRUPTED, MACHINE_LOST, MIGRATION_FAILED},
 };
 
 const RAN_OUT: &str = "its funds ran out before this node could renew them";
@@ -74,6 +74,18 @@ impl Buyer {
         if let Some((kind, cause)) = loss(&purchase, &end, is_deployed) {
             let what = format!("{}: {cause}", purchase.called());
             self.core.raise(kind, id, what, format!("sublet lease show {id}"))?;
+            // Its advice was for the time of the notice.
+            store.archive::<Incident>(&Incident::key_of(MACHINE_INTERRUPTED, &id.to_string()))?;
+        }
+        Ok(())
+    }
+
+    /// Adds to the incident of a lost lease that another machine takes its place, so that its owner rents no second one.
+    pub(super) fn report_replacement(&self, id: B256) -> Result<(), EngineError> {
+        for kind in [MACHINE_DOWN, MACHINE_LOST] {
+            self.core.store.update::<Incident>(&Incident::key_of(kind, &id.to_string()), |incident| {
+                incident.what += "; this node has bid for a replacement with an empty disk";
+            })?;
         }
         Ok(())
     }

@@ -2,7 +2,7 @@
 
 use alloy_primitives::B256;
 use sublet_base::phase::OnFailure;
-use sublet_market::{EndReason, MachineSpec, TradeTerms};
+use sublet_market::{EndReason, MachineSpec, MarketEvent, TradeTerms};
 use sublet_store::{ChainLease, Purchase};
 
 use super::{Buyer, NewBid};
@@ -30,6 +30,7 @@ impl Buyer {
             return Ok(());
         }
         let left = time_left(&purchase, &lease);
+        let (left, top_up_budget) = with_budget(&purchase, left);
         if left < SHORTEST {
             tracing::info!(bid = %id, left, "too little time is left to bid again");
             return Ok(());
@@ -38,7 +39,7 @@ impl Buyer {
         if self.is_replaced(id)? {
             return Ok(());
         }
-        let new = match purchase.policy.reservation {
+        let mut new = match purchase.policy.reservation {
             None => again(&purchase, &lease, left),
             // Only its own provider can serve a reservation, and gets one more try.
             Some(_) if purchase.continues.is_none() => {
@@ -46,10 +47,11 @@ impl Buyer {
             }
             Some(_) => return Ok(()),
         };
+        new.policy.top_up_budget = top_up_budget;
         match self.post_bid(new).await {
             Ok((new, _)) => {
                 tracing::info!(bid = %id, new = %new.id, left, "the lease failed: bidding again");
-                Ok(())
+                self.report_replacement(id)
             }
             // The chain, the key or the disk may be back in a moment: until then the file stays open.
             Err(error) if error.is_passing() => Err(error),
@@ -84,7 +86,8 @@ fn has_failed(purchase: &Purchase, lease: &ChainLease) -> bool {
     purchase.failure.is_some() || (given_up && purchase.ending.is_none())
 }
 
-/// Seconds of the duration that were not had.
+/// Seconds that were paid for and not had. Unused top-ups count with what they buy at the bid's maximum rate, so that the next
+/// lease costs no more than its owner has allowed.
 pub(super) fn time_left(purchase: &Purchase, lease: &ChainLease) -> u32 {
     let duration = purchase.bid.order.duration;
     let never_answered = purchase.failure.is_some() && !purchase.reached;
@@ -92,7 +95,33 @@ pub(super) fn time_left(purchase: &Purchase, lease: &ChainLease) -> u32 {
         return duration;
     };
     let had = u32::try_from(end.at.saturating_sub(started)).unwrap_or(u32::MAX);
-    duration.saturating_sub(had)
+    // An ended lease is funded up to its last billed second.
+    let used_until = u64::from(lease.view.funded_until).max(started.saturating_add(duration.into()));
+    let unused = topped_up_to(lease).saturating_sub(used_until);
+    let carried = seconds_for(purchase, u128::from(unused) * u128::from(lease.view.rate));
+    duration.saturating_sub(had).saturating_add(carried)
+}
+
+/// The end of the funds after the last top-up, chain time; 0 without one.
+fn topped_up_to(lease: &ChainLease) -> u64 {
+    let ends = lease.events.iter().filter_map(|logged| match logged.event {
+        MarketEvent::LeaseToppedUp { funded_until, .. } => Some(u64::from(funded_until)),
+        _ => None,
+    });
+    ends.max().unwrap_or_default()
+}
+
+/// The next lease's seconds and top-up budget. One that renews itself may have almost nothing `left`, so its budget pays then.
+fn with_budget(purchase: &Purchase, left: u32) -> (u32, u128) {
+    let (bid, budget) = (&purchase.bid.order, purchase.policy.top_up_budget);
+    let wanted = if left < SHORTEST { bid.duration.saturating_sub(left) } else { 0 };
+    let more = wanted.min(seconds_for(purchase, budget));
+    (left.saturating_add(more), budget.saturating_sub(u128::from(more) * u128::from(bid.max_rate)))
+}
+
+/// The seconds that so many base units buy at a bid's maximum rate.
+fn seconds_for(purchase: &Purchase, amount: u128) -> u32 {
+    u32::try_from(amount / u128::from(purchase.bid.order.max_rate.max(1))).unwrap_or(u32::MAX)
 }
 
 /// A bid in the place of a lease, with another provider.
@@ -158,6 +187,20 @@ mod tests {
         assert!(!has_failed(&bought, &ended(EndReason::Closed)), "its owner wanted it");
         bought.failure = Some("the machine is gone".into());
         assert!(has_failed(&bought, &ended(EndReason::Closed)));
+    }
+
+    #[test]
+    fn a_budget_pays_for_the_next_lease_only_if_too_little_is_left() {
+        let mut bought = purchase(BuyerPhase::Leased);
+        (bought.bid.order.duration, bought.bid.order.max_rate) = (1_000, 10);
+        let mut next = |left, budget| {
+            bought.policy.top_up_budget = budget;
+            with_budget(&bought, left)
+        };
+        assert_eq!(next(300, 50_000), (300, 50_000));
+        assert_eq!(next(100, 50_000), (1_000, 41_000));
+        assert_eq!(next(100, 2_505), (350, 5));
+        assert_eq!(next(100, 0), (100, 0));
     }
 
     #[test]
