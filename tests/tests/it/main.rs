@@ -19,6 +19,7 @@ mod claims;
 mod cloud;
 mod confidential;
 mod containers;
+mod cycles;
 mod dark_start;
 #[cfg(feature = "cloud")]
 mod demo;
