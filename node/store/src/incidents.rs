@@ -46,6 +46,16 @@ impl Store {
         Ok(())
     }
 
+    /// Forgets an incident that no longer holds, acknowledged or not, so that it can be raised again.
+    ///
+    /// # Errors
+    /// The store cannot be read or written.
+    pub fn retract(&self, kind: &str, subject: &str) -> Result<(), StoreError> {
+        let key = Incident::key_of(kind, subject);
+        self.restore::<Incident>(&key, |_| {})?;
+        self.remove::<Incident>(&key)
+    }
+
     /// Closes the open incidents of one subject, or all of them, and returns them.
     ///
     /// # Errors

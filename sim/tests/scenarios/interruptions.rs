@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 use sublet_api::jobs::JobState;
-use sublet_market::EndReason;
+use sublet_market::{EndReason, interruptible::GRACE};
 use sublet_sim::{Provider, RATE, World, now, pool_machine, sleep};
 
 use crate::{answering, rented, scenario, status};
@@ -204,5 +204,31 @@ fn a_replacement_gets_the_value_of_unused_top_ups_and_its_owner_is_told_of_it() 
             "{conditions}"
         );
         Ok(())
+    });
+}
+
+#[test]
+fn a_notice_that_lapses_is_no_longer_shown_and_the_next_one_is() {
+    scenario(async |world| {
+        let (_, spare) = providers(world).await?;
+        let options = json!({ "interruptible": true, "duration": 3_000, "on_failure": "keep" });
+        let (buyer, lease) = rented(world, options).await?;
+        let shown = async || {
+            let info: Value = buyer.node.get(&format!("leases/{lease}")).await.unwrap();
+            let is_incident = status(&buyer.node).await.contains(&"machine_interrupted".to_owned());
+            (info["notice_ends"].is_u64(), is_incident)
+        };
+        reclaim(&spare).await?;
+        sleep(30).await;
+        assert_eq!(shown().await, (true, true));
+        buyer.node.post("conditions/acknowledge", json!({})).await?;
+        spare.node.kill();
+        sleep(NOTICE + GRACE).await;
+        assert_eq!(shown().await, (false, false));
+        spare.node.start()?;
+        sleep(60).await;
+        assert_eq!(shown().await, (true, true));
+        assert!(world.lease(lease).end.is_none(), "the new notice runs in full");
+        world.until("its end", NOTICE + 60, || world.lease(lease).end.is_some()).await
     });
 }

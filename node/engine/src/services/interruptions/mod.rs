@@ -92,6 +92,10 @@ async fn noticed(services: &Services) -> Result<Vec<Noticed>, EngineError> {
             {
                 continue;
             }
+            // The earlier notice has lapsed. The next one raises an alert of its own.
+            if purchase.notice_ends.is_some() {
+                core.store.retract(MACHINE_INTERRUPTED, &purchase.id.to_string())?;
+            }
             core.store.update::<Purchase>(purchase.id.as_slice(), |one| one.notice_ends = end)?;
         }
         all.extend(end.map(|end| Noticed { purchase, provider_node, end }));
