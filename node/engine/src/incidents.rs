@@ -45,8 +45,35 @@ impl Core {
         what: String,
         remedy: String,
     ) -> Result<(), StoreError> {
-        let (kind, subject) = (kind.to_owned(), lease.to_string());
-        self.store.raise(&Incident { kind, subject, at: self.now(), what, remedy })
+        self.store.raise(&self.incident(kind, lease, what, remedy))
+    }
+
+    /// Records an incident that a lease can have again, in the place of an earlier one, acknowledged or not.
+    pub(crate) fn raise_anew(
+        &self,
+        kind: &str,
+        lease: B256,
+        what: String,
+        remedy: String,
+    ) -> Result<(), StoreError> {
+        self.store.put(&self.incident(kind, lease, what, remedy))
+    }
+
+    /// Records the latest change of a machine's public addresses.
+    pub(crate) fn report_addresses(
+        &self,
+        lease: B256,
+        mut what: String,
+        remedy: String,
+    ) -> Result<(), StoreError> {
+        if self.is_unacknowledged(PORTS_CHANGED, lease)? {
+            what += "; other addresses of the machine may have changed too";
+        }
+        self.raise_anew(PORTS_CHANGED, lease, what, remedy)
+    }
+
+    fn incident(&self, kind: &str, lease: B256, what: String, remedy: String) -> Incident {
+        Incident { kind: kind.to_owned(), subject: lease.to_string(), at: self.now(), what, remedy }
     }
 
     /// Whether an incident waits for its owner's acknowledgement.

@@ -50,6 +50,29 @@ fn an_address_stays_at_a_gateway_that_restarts_and_leaves_one_that_is_gone() {
 }
 
 #[test]
+fn each_change_of_an_address_is_reported_also_after_an_acknowledgement() {
+    scenario(async |world| {
+        world.provider("dan", "").await?;
+        let (buyer, lease) = rented(world, json!({ "duration": 3_600, "ports": [80] })).await?;
+        let mut gateways = Vec::new();
+        for name in ["ada", "ben", "cat"] {
+            gateways.push((format!(".{name}.test"), world.provider(name, &ingress(name, 5)).await?));
+        }
+        sleep(30).await;
+        buyer.order(lease, "addresses", json!({ "port": 80 })).await?;
+        for _ in 0..2 {
+            let old = url_of(&buyer).await;
+            gateways.iter().find(|(domain, _)| old.contains(domain)).unwrap().1.node.kill();
+            sleep(300).await;
+            let told = buyer.node.post("conditions/acknowledge", json!({})).await?.to_string();
+            let new = url_of(&buyer).await;
+            assert!(new != old && told.contains(&new), "{old}, {new}: {told}");
+        }
+        Ok(())
+    });
+}
+
+#[test]
 fn the_replacement_of_a_lost_machine_gets_its_address() {
     scenario(async |world| {
         let ada = world.provider("ada", &ingress("ada", 0)).await?;

@@ -15,7 +15,7 @@ use sublet_store::{GivenTicket, PublicAddress};
 use tokio_util::sync::CancellationToken;
 
 use super::{Addresses, error::AddressError, takes_routes};
-use crate::{EngineError, buyer::check_open, error::AccessError, incidents::PORTS_CHANGED, moves::inquire};
+use crate::{EngineError, buyer::check_open, error::AccessError, moves::inquire};
 
 /// Between two requests for an address that works. They restore a route that its ingress has lost.
 const SERVED_PAUSE: Duration = Duration::from_secs(60);
@@ -65,12 +65,8 @@ impl Addresses {
                 Some(domain) => format!("point the DNS record of {domain} to {}", status.host),
                 None => "update what points to the old address".to_owned(),
             };
-            self.core.raise(
-                PORTS_CHANGED,
-                lease,
-                format!("the address {name} is now {}", status.url(&status.host)),
-                remedy,
-            )?;
+            let what = format!("the address {name} is now {}", status.url(&status.host));
+            self.core.report_addresses(lease, what, remedy)?;
         }
         if new != *address {
             self.core.store.update::<PublicAddress>(address.route.label.as_bytes(), |stored| {

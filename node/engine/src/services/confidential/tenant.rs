@@ -143,7 +143,7 @@ impl Tenant {
         access.check().map_err(EngineError::input)?;
         if earlier.is_some_and(|earlier| earlier.host_key != host_key) {
             let what = format!("{}: its provider has replaced its disk with an empty one", purchase.called());
-            self.core.raise(
+            self.core.raise_anew(
                 DISK_REPLACED,
                 purchase.id,
                 what,

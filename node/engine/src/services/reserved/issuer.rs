@@ -236,6 +236,8 @@ impl Issuer {
         let size = series.terms.unit.checked_mul(redemption.units).unwrap_or(series.terms.unit);
         let (what, remedy) = if now > redemption.deadline() {
             self.wallet.send(ReservationCall::Refund { bid }).await?;
+            // The warning that this would happen has the same key.
+            core.store.retract(RESERVATION_UNSERVED, &bid.to_string())?;
             (
                 "was not honoured: its holder is refunded, and its bond is burned",
                 "keep the node running while a series lasts",

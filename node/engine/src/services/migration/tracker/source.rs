@@ -13,8 +13,7 @@ use tokio::time::timeout;
 
 use super::Tracker;
 use crate::{
-    EngineError, buyer::NewBid, error::Kind, incidents::PORTS_CHANGED, moves::inquire,
-    services::migration::error::MigrationError,
+    EngineError, buyer::NewBid, error::Kind, moves::inquire, services::migration::error::MigrationError,
 };
 
 /// How long the source's provider may take for each question before the bid.
@@ -92,7 +91,7 @@ impl Tracker<'_> {
             });
         }
         let what = format!("{} has migrated: {}", purchase.called(), outcomes.join(", "));
-        self.core.raise(PORTS_CHANGED, id, what, "update what points to the old addresses".to_owned())?;
+        self.core.report_addresses(id, what, "update what points to the old addresses".to_owned())?;
         self.buyer.update(id, |p| p.source.iter_mut().for_each(|source| source.publish.clear()))
     }
 
