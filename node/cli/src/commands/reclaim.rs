@@ -2,6 +2,7 @@
 
 use std::time::{Duration, Instant};
 
+use alloy_primitives::B256;
 use clap::Args;
 use sublet_api::payments::{self, InterruptibleInfo};
 use sublet_market::amount::format_duration;
@@ -9,7 +10,6 @@ use sublet_market::amount::format_duration;
 use crate::{
     context::Context,
     errors::Refused,
-    ids,
     output::{Column, fitted, note, short},
     values::time,
 };
@@ -21,7 +21,7 @@ const COLUMNS: [Column; 3] = [("lease", 0), ("notice", 1), ("ends", 0)];
 
 #[derive(Debug, Args)]
 pub(crate) struct Reclaim {
-    /// The lease's id, or its first digits.
+    /// Machine name, lease id or id prefix.
     #[arg(value_name = "LEASE", required_unless_present = "all")]
     lease: Option<String>,
     /// Take all interruptible machines back, and stop selling as `drain` does.
@@ -33,7 +33,11 @@ impl Reclaim {
     pub(crate) async fn run(self, context: &Context) -> anyhow::Result<()> {
         let client = context.client()?;
         let lease = match &self.lease {
-            Some(text) => Some(find(text, &client.interruptible_leases().await?)?),
+            Some(text) => {
+                let id = context.lease_id(text).await?;
+                require_listed(text, id, &client.interruptible_leases().await?)?;
+                Some(id)
+            }
             None => {
                 // First, or the drain would announce maintenance for these machines.
                 client.reclaim(&payments::Reclaim::default()).await?;
@@ -62,12 +66,11 @@ impl Reclaim {
     }
 }
 
-fn find(text: &str, all: &[InterruptibleInfo]) -> Result<alloy_primitives::B256, Refused> {
-    match all.iter().filter(|one| ids::is_prefix(text, one.lease)).collect::<Vec<_>>()[..] {
-        [one] => Ok(one.lease),
-        [] => Err(Refused(format!(
-            "{text:?} is no interruptible lease of this host: `sublet lease close` gives another one up, at a cost"
-        ))),
-        _ => Err(Refused(format!("{text:?} fits several leases: give more digits"))),
+fn require_listed(text: &str, id: B256, all: &[InterruptibleInfo]) -> Result<(), Refused> {
+    if all.iter().any(|one| one.lease == id) {
+        return Ok(());
     }
+    Err(Refused(format!(
+        "{text:?} is no interruptible lease that runs on this host: `sublet lease close` gives another one up, at a cost"
+    )))
 }

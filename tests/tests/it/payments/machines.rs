@@ -96,7 +96,7 @@ async fn a_newcomer_with_a_voucher_rents_an_interruptible_machine_and_is_told_be
 
     let hook = "mkdir -p /etc/sublet; cd /etc/sublet; printf '#!/bin/sh\\necho $1 >/tmp/told' >on-interruption; chmod +x *";
     succeed(binary, &home, &["ssh", "spot", hook]).await.unwrap();
-    let end = told(&seller, &["provider", "reclaim", id]).await[0]["ends_at"].to_string();
+    let end = told(&seller, &["provider", "reclaim", "spot"]).await[0]["ends_at"].to_string();
     let read = async || {
         Ok(succeed(binary, &home, &["ssh", "spot", "cat /tmp/told /run/sublet/interruption"]).await.ok())
     };
