@@ -2,7 +2,11 @@
 
 use serde_json::{Value, json};
 use sublet_api::jobs::JobState;
-use sublet_market::{EndReason, interruptible::GRACE};
+use sublet_market::{
+    EndReason,
+    amount::{format_duration, format_hourly},
+    interruptible::GRACE,
+};
 use sublet_sim::{Provider, RATE, World, now, pool_machine, sleep};
 
 use crate::{answering, rented, scenario, status};
@@ -198,9 +202,12 @@ fn a_replacement_gets_the_value_of_unused_top_ups_and_its_owner_is_told_of_it() 
         let refund = 3_300 * i128::from(RATE / 2) - world.lease(lease).cost;
         let next: Value = buyer.node.get(&format!("bids/{}", answering(world)[0].order.lease)).await?;
         assert_eq!(next["duration"].as_i64().map(i128::from), Some(refund / i128::from(RATE)));
+        let time = format_duration(next["duration"].as_u64().unwrap());
+        let replaced =
+            format!("a replacement with an empty disk, for {time} at up to {}", format_hourly(RATE));
         let conditions = buyer.node.get::<Value>("conditions").await?.to_string();
         assert!(
-            conditions.contains("has bid for a replacement") && !conditions.contains("machine_interrupted"),
+            conditions.contains(&replaced) && !conditions.contains("machine_interrupted"),
             "{conditions}"
         );
         Ok(())

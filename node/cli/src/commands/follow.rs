@@ -85,9 +85,15 @@ pub(crate) async fn place(
     waits: Wait,
 ) -> anyhow::Result<()> {
     let bid = post(client, request, name, waits).await?;
-    context
-        .output
-        .print(&bid, |bid| if waits == Wait::No { posted(bid) } else { running(context, bid, name) })
+    if waits == Wait::No {
+        return context.output.print(&bid, |bid| posted(bid));
+    }
+    // A revival's name is chosen by the node.
+    let name = match name {
+        Some(name) => Some(name.to_owned()),
+        None => client.lease(bid.id).await.ok().and_then(|lease| lease.base.name),
+    };
+    context.output.print(&bid, |bid| running(context, bid, name.as_deref()))
 }
 
 /// Posts a bid, and waits for its machine if that is wanted. Hints use `name`, which must mean no other lease.

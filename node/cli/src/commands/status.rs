@@ -338,7 +338,7 @@ pub(crate) fn text(standing: &Standing, native: Native) -> String {
         let total = format_about(sells.total.0);
         rows.push((
             "sold",
-            format!("{}; {total} earned so far; {} offers", machines(sells), standing.offers),
+            format!("{}; {total} earned so far; {} offer(s)", machines(sells), standing.offers),
         ));
     }
     rows.extend(standing.volumes.iter().map(|volume| ("volume", volumes::text::summary(volume))));

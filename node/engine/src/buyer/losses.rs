@@ -1,7 +1,11 @@
 //! Reports leases that ended without their owner's order.
 
 use alloy_primitives::B256;
-use sublet_market::{EndReason, interruptible::Stage};
+use sublet_market::{
+    EndReason,
+    amount::{format_duration, format_hourly},
+    interruptible::Stage,
+};
 use sublet_store::{ChainLease, Incident, LeaseEnd, Purchase};
 
 use super::Buyer;
@@ -81,10 +85,16 @@ impl Buyer {
     }
 
     /// Adds to the incident of a lost lease that another machine takes its place, so that its owner rents no second one.
-    pub(super) fn report_replacement(&self, id: B256) -> Result<(), EngineError> {
+    pub(super) fn report_replacement(&self, id: B256, new: &Purchase) -> Result<(), EngineError> {
+        let (time, rate) = (format_duration(new.bid.order.duration.into()), new.bid.order.max_rate);
+        let price = match new.policy.reservation {
+            Some(_) => "from its reservation".to_owned(),
+            None => format!("at up to {}", format_hourly(rate)),
+        };
         for kind in [MACHINE_DOWN, MACHINE_LOST] {
             self.core.store.update::<Incident>(&Incident::key_of(kind, &id.to_string()), |incident| {
-                incident.what += "; this node has bid for a replacement with an empty disk";
+                incident.what +=
+                    &format!("; this node has bid for a replacement with an empty disk, for {time} {price}");
             })?;
         }
         Ok(())

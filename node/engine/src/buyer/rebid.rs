@@ -51,7 +51,7 @@ impl Buyer {
         match self.post_bid(new).await {
             Ok((new, _)) => {
                 tracing::info!(bid = %id, new = %new.id, left, "the lease failed: bidding again");
-                self.report_replacement(id)
+                self.report_replacement(id, &new)
             }
             // The chain, the key or the disk may be back in a moment: until then the file stays open.
             Err(error) if error.is_passing() => Err(error),

@@ -137,7 +137,9 @@ impl Disks {
             None => Vec::new(),
         };
         let Some(disk) = kept.into_iter().find(|disk| disk.lease == old) else {
-            return no("the disk that the manifest names is not kept here, or no longer");
+            return no(
+                "the disk that the manifest names is not kept here, or no longer; after a revival, the newer lease has it",
+            );
         };
         if disk.image != image_id(&manifest.image) {
             return no(&format!("the disk that the manifest names belongs to the image {}", disk.image));
