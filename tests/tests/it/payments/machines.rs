@@ -101,13 +101,8 @@ async fn a_newcomer_with_a_voucher_rents_an_interruptible_machine_and_is_told_be
         Ok(succeed(binary, &home, &["ssh", "spot", "cat /tmp/told /run/sublet/interruption"]).await.ok())
     };
     assert_eq!(until("the guest is not told", SOON, read).await.unwrap(), format!("{end}\n{end}\n"));
-    assert!(
-        sublet(binary, &home, &["status"])
-            .await
-            .unwrap()
-            .stdout
-            .contains("spot: its provider has given notice")
-    );
+    let status = sublet(binary, &home, &["status"]).await.unwrap().stdout;
+    assert!(status.contains("spot: its provider has given notice"), "{status}");
     let more = sublet(binary, &home, &["top-up", "spot", "--for", "1m"]).await.unwrap();
     assert!(more.stderr.contains("a top-up does not prevent that"), "{}", more.stderr);
     assert!(more.stderr.contains("ask for more time") && !more.stderr.contains("native"), "{}", more.stderr);
