@@ -50,24 +50,20 @@ fn an_address_stays_at_a_gateway_that_restarts_and_leaves_one_that_is_gone() {
 }
 
 #[test]
-fn each_change_of_an_address_is_reported_also_after_an_acknowledgement() {
+fn a_second_address_that_changes_is_reported_too() {
     scenario(async |world| {
-        world.provider("dan", "").await?;
-        let (buyer, lease) = rented(world, json!({ "duration": 3_600, "ports": [80] })).await?;
-        let mut gateways = Vec::new();
-        for name in ["ada", "ben", "cat"] {
-            gateways.push((format!(".{name}.test"), world.provider(name, &ingress(name, 5)).await?));
+        let ada = world.provider("ada", &ingress("ada", 5)).await?;
+        let (buyer, lease) = rented(world, json!({ "duration": 3_600, "ports": [80, 81] })).await?;
+        for port in [80, 81] {
+            buyer.order(lease, "addresses", json!({ "port": port })).await?;
         }
-        sleep(30).await;
-        buyer.order(lease, "addresses", json!({ "port": 80 })).await?;
-        for _ in 0..2 {
-            let old = url_of(&buyer).await;
-            gateways.iter().find(|(domain, _)| old.contains(domain)).unwrap().1.node.kill();
-            sleep(300).await;
-            let told = buyer.node.post("conditions/acknowledge", json!({})).await?.to_string();
-            let new = url_of(&buyer).await;
-            assert!(new != old && told.contains(&new), "{old}, {new}: {told}");
-        }
+        world.provider("ben", &ingress("ben", 0)).await?;
+        buyer.order(lease, "migrate", json!({})).await?;
+        sleep(120).await;
+        ada.node.kill();
+        sleep(300).await;
+        let told = buyer.node.get::<Value>("conditions").await?.to_string();
+        assert!(told.contains(".ben.test") && told.contains("other addresses of the machine"), "{told}");
         Ok(())
     });
 }
