@@ -79,7 +79,7 @@ fn a_top_up_and_a_close_that_the_provider_sends_report_no_fee() {
         world.until_running(lease).await?;
         sleep(30).await;
         let refusal = buyer.order(lease, "top-up", json!({ "seconds": 299 })).await.unwrap_err();
-        assert!(refusal.to_string().contains("at least 5m"), "{refusal}");
+        assert!(refusal.to_string().contains("5m if at most 1h is left"), "{refusal}");
         assert_eq!(buyer.order(lease, "top-up", json!({ "seconds": 300 })).await?["fee"], "0");
         assert_eq!(buyer.order(lease, "close", Value::Null).await?["fee"], "0");
         Ok(())
