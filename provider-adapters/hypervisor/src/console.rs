@@ -8,24 +8,27 @@ use std::{
     fs::{self, File, OpenOptions},
     io::{self, ErrorKind, Read, Seek, SeekFrom, Write},
     path::Path,
+    time::Duration,
 };
 
 use alloy_primitives::B256;
 use sublet_adapter::{AdapterError, Connection, support::console_tail};
 use tokio::{
     io::{copy_bidirectional, duplex},
-    net::UnixStream,
+    time::timeout,
 };
 
 use crate::{
     folder::{self, CONSOLE, CONSOLE_SOCKET},
-    qmp::short_path,
     shared::Shared,
+    socket::connect,
     state::StateDir,
 };
 
 /// What that client's node holds locked: QEMU lets a second one wait without a word.
 const CONSOLE_LOCK: &str = "console.lock";
+/// Earlier sessions that QEMU has not yet taken up may fill the socket's queue.
+const CONNECT_WITHIN: Duration = Duration::from_secs(5);
 /// What may be on its way in each direction, in bytes.
 const ON_ITS_WAY: usize = 16 * 1024;
 
@@ -67,8 +70,8 @@ impl Shared {
         let lock = folder::lock(&dir, CONSOLE_LOCK).map_err(fault)?.ok_or_else(|| {
             AdapterError::retryable("somebody has this machine's console open", "end that session first")
         })?;
-        let folder = File::open(&dir).map_err(fault)?;
-        let mut machine = UnixStream::connect(short_path(&folder, CONSOLE_SOCKET)).await.map_err(fault)?;
+        let connected = timeout(CONNECT_WITHIN, connect(&dir, CONSOLE_SOCKET)).await;
+        let mut machine = connected.unwrap_or_else(|late| Err(late.into())).map_err(fault)?;
         let (ours, mut theirs) = duplex(ON_ITS_WAY);
         tokio::spawn(async move {
             // How it ends is of no interest: both sides see that it has.

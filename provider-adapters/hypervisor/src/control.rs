@@ -1,7 +1,6 @@
 //! Conversations with a QEMU of several questions, in which it can be handed open sockets: in its sandbox it could open none.
 
 use std::{
-    fs::File,
     io::ErrorKind,
     os::fd::{AsRawFd as _, OwnedFd},
     path::Path,
@@ -14,15 +13,16 @@ use serde_json::{Value, json};
 use tokio::{
     io::{AsyncBufReadExt as _, AsyncReadExt as _, BufReader},
     net::UnixStream,
-    time::{sleep, timeout},
+    time::timeout,
 };
 
-use crate::qmp::{MOST_BYTES, QmpError, SOCKET, short_path};
+use crate::{
+    qmp::{MOST_BYTES, QmpError, SOCKET},
+    socket::connect,
+};
 
 /// Some answers wait for another host.
 const ANSWER_WITHIN: Duration = Duration::from_secs(10);
-/// How often a turn is asked for.
-const TURN_POLL: Duration = Duration::from_millis(2);
 
 /// An open conversation. QEMU has one at a time: whoever else asks waits until this is dropped.
 pub(crate) struct Control(BufReader<UnixStream>);
@@ -44,17 +44,7 @@ struct Refusal {
 impl Control {
     /// Talks to the machine of a folder.
     pub(crate) async fn open(dir: &Path) -> Result<Self, QmpError> {
-        let folder = File::open(dir)?;
-        let connected = async {
-            loop {
-                match UnixStream::connect(short_path(&folder, SOCKET)).await {
-                    // Others wait for their turn, and there is no place for more.
-                    Err(error) if error.kind() == ErrorKind::WouldBlock => sleep(TURN_POLL).await,
-                    connected => return connected,
-                }
-            }
-        };
-        let connected = timeout(ANSWER_WITHIN, connected).await;
+        let connected = timeout(ANSWER_WITHIN, connect(dir, SOCKET)).await;
         let mut control = Self(BufReader::new(connected.map_err(|_| QmpError::Silent)??));
         control.ask("qmp_capabilities", json!({})).await?;
         Ok(control)

@@ -77,6 +77,7 @@ mod seed;
 mod setup;
 mod shared;
 mod snapshots;
+mod socket;
 mod space;
 mod standby;
 mod state;

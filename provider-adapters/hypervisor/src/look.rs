@@ -56,7 +56,7 @@ impl Shared {
 
     /// Whether a machine that runs has stopped answering its host.
     pub(crate) async fn hangs(&self, lease: B256) -> bool {
-        qmp::status(&self.state.lease_dir(lease)).await.is_err_and(|error| error.is_silent())
+        matches!(qmp::status(&self.state.lease_dir(lease)).await, Err(qmp::QmpError::Silent))
     }
 
     pub(crate) async fn instance_state(&self, record: &Record) -> Result<InstanceState, AdapterError> {

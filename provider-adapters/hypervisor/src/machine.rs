@@ -264,7 +264,7 @@ impl Shared {
     ) -> Result<bool, AdapterError> {
         match (why, record.ready_by) {
             (NotReady::TimedOut, ReadyBy::Patience) => {
-                Ok(qmp::status(&self.state.lease_dir(record.lease)).await.is_ok())
+                Ok(qmp::answers(&self.state.lease_dir(record.lease)).await.is_ok())
             }
             // QEMU complains when it is at fault itself.
             (NotReady::Ended, ReadyBy::Patience) if log.is_empty() => {
@@ -300,8 +300,8 @@ impl Shared {
         }
         // Whoever took the port before QEMU could have greeted; QEMU answers here only when it has its port.
         let dir = self.state.lease_dir(record.lease);
-        match qmp::status(&dir).await {
-            Ok(_) => {
+        match qmp::answers(&dir).await {
+            Ok(()) => {
                 // For people and their tools; nothing here depends on it.
                 let _ = write_private(&dir.join(PID_FILE), process.qemu().to_string().as_bytes());
                 Ok(())

@@ -1,8 +1,6 @@
 //! Talking to a running QEMU over its QMP socket.
 
-use std::fs::File;
 use std::io;
-use std::os::fd::AsRawFd;
 use std::path::Path;
 use std::time::Duration;
 
@@ -11,8 +9,9 @@ use qapi::qmp::{self, QmpCommand, RunState};
 use serde::Deserialize;
 use thiserror::Error;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt as _, AsyncWriteExt, BufReader};
-use tokio::net::UnixStream;
 use tokio::time::timeout;
+
+use crate::socket::connect;
 
 /// The socket's name inside a lease's folder.
 pub(crate) const SOCKET: &str = "qmp.sock";
@@ -20,8 +19,8 @@ pub(crate) const SOCKET: &str = "qmp.sock";
 pub(crate) const MOST_BYTES: u64 = 4 << 20;
 /// QEMU answers within milliseconds unless its host is in trouble or another client holds the socket.
 const ANSWER_WITHIN: Duration = Duration::from_secs(2);
-/// A large disk has tables of some MiB to copy.
-const SNAPSHOT_WITHIN: Duration = Duration::from_secs(15);
+/// For commands whose failure a user sees. They may wait for other clients, and a snapshot of a large disk copies some MiB.
+const DONE_WITHIN: Duration = Duration::from_secs(15);
 
 /// Why QEMU did not answer.
 #[derive(Debug, Error)]
@@ -30,7 +29,7 @@ pub(crate) enum QmpError {
     Io(#[from] io::Error),
     #[error("qemu refused: {0}")]
     Refused(String),
-    #[error("qemu did not answer within {} s", ANSWER_WITHIN.as_secs())]
+    #[error("qemu did not answer in time")]
     Silent,
 }
 
@@ -39,21 +38,16 @@ impl QmpError {
     pub(crate) fn is_refused(&self) -> bool {
         matches!(self, Self::Io(error) if error.kind() == io::ErrorKind::ConnectionRefused)
     }
-
-    /// Whether QEMU is there and says nothing. One that stands still takes up no connection either, and after a few
-    /// there is no room for more.
-    pub(crate) fn is_silent(&self) -> bool {
-        match self {
-            Self::Silent => true,
-            Self::Io(error) => error.kind() == io::ErrorKind::WouldBlock,
-            Self::Refused(_) => false,
-        }
-    }
 }
 
 /// What QEMU says the machine is doing.
 pub(crate) async fn status(dir: &Path) -> Result<RunState, QmpError> {
     Ok(execute(dir, qmp::query_status {}).await?.status)
+}
+
+/// Succeeds once QEMU answers, with patience for a busy host.
+pub(crate) async fn answers(dir: &Path) -> Result<(), QmpError> {
+    execute_within(DONE_WITHIN, dir, qmp::query_status {}).await.map(drop)
 }
 
 /// Presses the power button; the guest decides what to make of it.
@@ -75,20 +69,22 @@ pub(crate) async fn quit(dir: &Path) -> Result<(), QmpError> {
 pub(crate) async fn take_snapshot(dir: &Path, drive: &str, name: &str) -> Result<(), QmpError> {
     let (device, name) = (drive.to_owned(), name.to_owned());
     let take = qmp::blockdev_snapshot_internal_sync(qmp::BlockdevSnapshotInternal { device, name });
-    execute_within(SNAPSHOT_WITHIN, dir, take).await.map(drop)
+    execute_within(DONE_WITHIN, dir, take).await.map(drop)
 }
 
 /// Removes such a state.
 pub(crate) async fn delete_snapshot(dir: &Path, drive: &str, name: &str) -> Result<(), QmpError> {
     let (device, name) = (drive.to_owned(), Some(name.to_owned()));
     let delete = qmp::blockdev_snapshot_delete_internal_sync { id: None, name, device };
-    execute_within(SNAPSHOT_WITHIN, dir, delete).await.map(drop)
+    execute_within(DONE_WITHIN, dir, delete).await.map(drop)
 }
 
 /// Adds a `hostfwd` rule to the guest's network, in place of any other for the same port of the namespace. QMP has no command
 /// of its own for that.
 pub(crate) async fn forward(dir: &Path, rule: &str) -> Result<(), QmpError> {
-    let monitor = |command_line| execute(dir, qmp::human_monitor_command { command_line, cpu_index: None });
+    let monitor = |command_line| {
+        execute_within(DONE_WITHIN, dir, qmp::human_monitor_command { command_line, cpu_index: None })
+    };
     monitor(format!("hostfwd_remove net0 {}", rule.split('-').next().unwrap_or_default())).await?;
     match monitor(format!("hostfwd_add net0 {rule}")).await?.trim() {
         "" => Ok(()),
@@ -130,8 +126,7 @@ struct Counters {
 pub(crate) async fn disk(dir: &Path) -> Result<DiskUse, QmpError> {
     const QUESTION: &[u8] = br#"{"execute":"qmp_capabilities"}{"execute":"query-blockstats"}"#;
     let conversation = async {
-        let folder = File::open(dir)?;
-        let mut stream = UnixStream::connect(short_path(&folder, SOCKET)).await?;
+        let mut stream = connect(dir, SOCKET).await?;
         stream.write_all(QUESTION).await?;
         let mut lines = BufReader::new(stream.take(MOST_BYTES)).lines();
         while let Some(line) = lines.next_line().await? {
@@ -159,15 +154,46 @@ async fn execute<C: QmpCommand>(dir: &Path, command: C) -> Result<C::Ok, QmpErro
 
 async fn execute_within<C: QmpCommand>(limit: Duration, dir: &Path, command: C) -> Result<C::Ok, QmpError> {
     let conversation = async {
-        let folder = File::open(dir)?;
-        let mut stream = QmpStreamTokio::open_uds(short_path(&folder, SOCKET)).await?.negotiate().await?;
+        let mut stream = QmpStreamTokio::open(connect(dir, SOCKET).await?).await?.negotiate().await?;
         stream.execute(command).await.map_err(|error| QmpError::Refused(error.to_string()))
     };
     timeout(limit, conversation).await.map_err(|_| QmpError::Silent)?
 }
 
-/// The path of a Unix socket may have 107 bytes, which a state folder alone can exceed; through an open folder it is always
-/// short, for as long as that is open.
-pub(crate) fn short_path(folder: &File, socket: &str) -> String {
-    format!("/proc/self/fd/{}/{socket}", folder.as_raw_fd())
+#[cfg(test)]
+mod tests {
+    use std::fs::File;
+
+    use tokio::net::{UnixListener, UnixSocket, UnixStream};
+
+    use super::*;
+    use crate::socket::short_path;
+
+    /// A socket with QEMU's queue, which other clients have filled.
+    async fn full_socket(dir: &Path) -> (UnixListener, Vec<UnixStream>) {
+        let folder = File::open(dir).unwrap();
+        let (path, socket) = (short_path(&folder, SOCKET), UnixSocket::new_stream().unwrap());
+        socket.bind(&path).unwrap();
+        let (listener, mut others) = (socket.listen(1).unwrap(), Vec::new());
+        while let Ok(other) = UnixStream::connect(&path).await {
+            others.push(other);
+        }
+        (listener, others)
+    }
+
+    #[tokio::test]
+    async fn a_full_queue_is_waited_for_until_the_limit() {
+        let dir = tempfile::tempdir().unwrap();
+        let _full = full_socket(dir.path()).await;
+        let answers = tokio::join!(status(dir.path()), disk(dir.path()));
+        assert!(matches!(answers, (Err(QmpError::Silent), Err(QmpError::Silent))), "{answers:?}");
+    }
+
+    #[tokio::test]
+    async fn a_client_gets_the_next_free_place() {
+        let dir = tempfile::tempdir().unwrap();
+        let (listener, _others) = full_socket(dir.path()).await;
+        let (connected, _) = tokio::join!(biased; connect(dir.path(), SOCKET), listener.accept());
+        connected.unwrap();
+    }
 }

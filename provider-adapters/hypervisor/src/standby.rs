@@ -18,8 +18,9 @@ use crate::{
     image::Image,
     live::{EXPORT, MEMORY, pair},
     qemu,
-    qmp::{QmpError, short_path},
+    qmp::QmpError,
     shared::Shared,
+    socket::short_path,
     state::{ReadyBy, Record, StateDir, remove_file, write_private},
 };
 

@@ -13,7 +13,6 @@ use std::{
     fs::{self, File},
     io::{self, ErrorKind},
     net::{Ipv4Addr, SocketAddrV4},
-    os::fd::AsRawFd,
     path::Path,
     thread,
     time::Duration,
@@ -23,7 +22,6 @@ use serde_json::{Value, json};
 use sublet_base::{child, process};
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
-    net::UnixStream,
     process::Command,
     time::{sleep, timeout},
 };
@@ -32,6 +30,7 @@ use crate::{
     folder, limits,
     process::Process,
     programs::{self, SETSID},
+    socket::connect,
     state::{remove_file, replace},
 };
 
@@ -179,8 +178,7 @@ pub(crate) fn forget(dir: &Path) -> io::Result<()> {
 
 /// One question, one answer, one connection.
 async fn ask(dir: &Path, question: &Value) -> io::Result<Value> {
-    let folder = File::open(dir)?;
-    let mut socket = UnixStream::connect(format!("/proc/self/fd/{}/{API}", folder.as_raw_fd())).await?;
+    let mut socket = timeout(UP_WITHIN, connect(dir, API)).await??;
     socket.write_all(question.to_string().as_bytes()).await?;
     socket.shutdown().await?;
     let mut answer = Vec::new();
