@@ -189,6 +189,21 @@ fn a_machine_is_rented_again_if_it_is_taken_back_and_not_if_its_owner_closes_it_
 }
 
 #[test]
+fn the_incident_of_a_notice_ends_when_the_owner_closes_the_machine() {
+    scenario(async |world| {
+        let (_, spare) = providers(world).await?;
+        let (buyer, lease) = rented(world, json!({ "interruptible": true, "duration": 3_000 })).await?;
+        reclaim(&spare).await?;
+        sleep(30).await;
+        assert!(status(&buyer.node).await.contains(&"machine_interrupted".to_owned()));
+        buyer.order(lease, "close", json!({})).await?;
+        sleep(30).await;
+        assert_eq!(status(&buyer.node).await, Vec::<String>::new());
+        Ok(())
+    });
+}
+
+#[test]
 fn a_replacement_gets_the_value_of_unused_top_ups_and_its_owner_is_told_of_it() {
     scenario(async |world| {
         let (_firm, spare) = providers(world).await?;

@@ -78,10 +78,9 @@ impl Buyer {
         if let Some((kind, cause)) = loss(&purchase, &end, is_deployed) {
             let what = format!("{}: {cause}", purchase.called());
             self.core.raise(kind, id, what, format!("sublet lease show {id}"))?;
-            // Its advice was for the time of the notice.
-            store.archive::<Incident>(&Incident::key_of(MACHINE_INTERRUPTED, &id.to_string()))?;
         }
-        Ok(())
+        // Its advice was for the time of the notice.
+        Ok(store.archive::<Incident>(&Incident::key_of(MACHINE_INTERRUPTED, &id.to_string()))?)
     }
 
     /// Adds to the incident of a lost lease that another machine takes its place, so that its owner rents no second one.

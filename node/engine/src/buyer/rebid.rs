@@ -2,14 +2,12 @@
 
 use alloy_primitives::B256;
 use sublet_base::phase::OnFailure;
-use sublet_market::{EndReason, MachineSpec, MarketEvent, TradeTerms};
+use sublet_market::{EndReason, MachineSpec, MarketEvent, TradeTerms, limits::MIN_DURATION_SECONDS};
 use sublet_store::{ChainLease, Purchase};
 
 use super::{Buyer, NewBid};
 use crate::EngineError;
 
-/// The shortest lease that the contract knows, seconds.
-const SHORTEST: u32 = 300;
 /// How long such a bid stands, seconds.
 const VALID_FOR: u32 = 600;
 
@@ -31,7 +29,7 @@ impl Buyer {
         }
         let left = time_left(&purchase, &lease);
         let (left, top_up_budget) = with_budget(&purchase, left);
-        if left < SHORTEST {
+        if left < MIN_DURATION_SECONDS {
             tracing::info!(bid = %id, left, "too little time is left to bid again");
             return Ok(());
         }
@@ -114,7 +112,7 @@ fn topped_up_to(lease: &ChainLease) -> u64 {
 /// The next lease's seconds and top-up budget. One that renews itself may have almost nothing `left`, so its budget pays then.
 fn with_budget(purchase: &Purchase, left: u32) -> (u32, u128) {
     let (bid, budget) = (&purchase.bid.order, purchase.policy.top_up_budget);
-    let wanted = if left < SHORTEST { bid.duration.saturating_sub(left) } else { 0 };
+    let wanted = if left < MIN_DURATION_SECONDS { bid.duration.saturating_sub(left) } else { 0 };
     let more = wanted.min(seconds_for(purchase, budget));
     (left.saturating_add(more), budget.saturating_sub(u128::from(more) * u128::from(bid.max_rate)))
 }

@@ -1,7 +1,10 @@
 //! A lease that is over comes back: a new lease of the same provider, with the disk that it has kept.
 
 use alloy_primitives::{Address, B256};
-use sublet_market::{Explanation, LeaseState, limits::MIN_DURATION_SECONDS};
+use sublet_market::{
+    Explanation, LeaseState,
+    limits::{MAX_HOST_NAME_BYTES, MIN_DURATION_SECONDS},
+};
 use sublet_store::{ChainLease, Ending, Purchase};
 
 use super::{
@@ -10,9 +13,6 @@ use super::{
     rebid::{like, time_left},
 };
 use crate::{EngineError, error::LeaseError, incidents::DISK_NOT_RESTORED};
-
-/// The characters of a host name.
-const MAX_NAME: usize = 63;
 
 impl Buyer {
     /// Bids for a machine as the lease `id` had it, with its disk, at its top rate or another.
@@ -65,7 +65,7 @@ impl Buyer {
         while self.core.store.purchases_called(&free)?.iter().any(|other| other.id != id) {
             tried += 1;
             let suffix = if tried == 1 { "-old".to_owned() } else { format!("-old{tried}") };
-            free = format!("{name:.0$}{suffix}", MAX_NAME - suffix.len());
+            free = format!("{name:.0$}{suffix}", MAX_HOST_NAME_BYTES - suffix.len());
         }
         Ok(free)
     }

@@ -234,32 +234,23 @@ impl Issuer {
             return Ok(());
         }
         let size = series.terms.unit.checked_mul(redemption.units).unwrap_or(series.terms.unit);
-        let (what, remedy) = if now > redemption.deadline() {
+        if now > redemption.deadline() {
             self.wallet.send(ReservationCall::Refund { bid }).await?;
-            // The warning that this would happen has the same key.
-            core.store.retract(RESERVATION_UNSERVED, &bid.to_string())?;
-            (
-                "was not honoured: its holder is refunded, and its bond is burned",
-                "keep the node running while a series lasts",
-            )
+            let what = format!(
+                "the reservation {id} was not honoured: its holder is refunded, and its bond is burned"
+            );
+            let remedy = "keep the node running while a series lasts".to_owned();
+            core.raise_anew(RESERVATION_UNSERVED, bid, what, remedy)?;
         } else if is_starting || self.provider.can_serve(&size).await? {
             self.wallet.send(ReservationCall::Answer { bid }).await?;
-            return Ok(());
         } else if now > redemption.made_at + ANSWER_STARTING_AFTER {
-            (
-                "cannot be honoured, and its bond is burned within the hour",
-                "free its capacity, and keep a deposit in the Market",
-            )
-        } else {
-            // The machine of the lease before may still be there.
-            return Ok(());
-        };
-        Ok(core.raise(
-            RESERVATION_UNSERVED,
-            bid,
-            format!("the reservation {id} {what}"),
-            remedy.to_owned(),
-        )?)
+            // Until then, the machine of the lease before may still be there.
+            let what =
+                format!("the reservation {id} cannot be honoured, and its bond is burned within the hour");
+            let remedy = "free its capacity, and keep a deposit in the Market".to_owned();
+            core.raise(RESERVATION_UNSERVED, bid, what, remedy)?;
+        }
+        Ok(())
     }
 
     async fn claim(&self, series: &Series) -> Result<(), EngineError> {
