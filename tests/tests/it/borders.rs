@@ -56,22 +56,26 @@ fn floor(name: &str) -> Option<usize> {
     FLOORS.iter().position(|crates| crates.contains(&name))
 }
 
-/// Every crate of the workspace, and what it uses outside its tests, all dependencies with their names.
-fn workspace() -> BTreeMap<String, Vec<String>> {
+/// The workspace's crates, as Cargo describes them.
+pub(crate) fn packages() -> Vec<serde_json::Value> {
     let cargo = std::env::var("CARGO").unwrap_or_else(|_| "cargo".into());
     let mut command = Command::new(cargo);
     command.args(["metadata", "--no-deps", "--offline", "--format-version", "1"]);
     let output = command.current_dir(env!("CARGO_MANIFEST_DIR")).output().unwrap();
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     let metadata: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap();
-    let packages = metadata["packages"].as_array().unwrap().iter();
+    metadata["packages"].as_array().unwrap().clone()
+}
+
+/// Every crate of the workspace, and what it uses outside its tests, all dependencies with their names.
+fn workspace() -> BTreeMap<String, Vec<String>> {
     let name = |value: &serde_json::Value| value["name"].as_str().unwrap().to_owned();
     // Those of tests have the kind "dev", of build scripts "build", all others none.
     let used = |package: &serde_json::Value| {
         let all = package["dependencies"].as_array().unwrap().iter();
         all.filter(|used| used["kind"] != "dev").map(name).collect()
     };
-    packages.map(|package| (name(package), used(package))).collect()
+    packages().iter().map(|package| (name(package), used(package))).collect()
 }
 
 /// What of the plan the workspace breaks.

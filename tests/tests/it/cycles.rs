@@ -8,7 +8,7 @@ use std::{
     path::Path,
 };
 
-use crate::borders::sources;
+use crate::borders::{packages, sources};
 
 /// A module's path below its crate's root.
 type Module = Vec<String>;
@@ -85,12 +85,9 @@ fn in_cycles(all: &BTreeMap<Module, String>) -> Vec<String> {
 
 #[test]
 fn no_files_of_a_crate_use_each_other_in_a_circle() {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
-    let groups = ["node", "provider-adapters", "signers", "cloud"].map(|group| root.join(group));
-    let nested = groups.iter().flat_map(|group| fs::read_dir(group).unwrap().map(|it| it.unwrap().path()));
-    let others = ["market", "infra", "identity", "attestation", "guest/agent", "contracts/bindings", "sim"];
-    for folder in nested.filter(|it| it.is_dir()).chain(others.map(|name| root.join(name))) {
-        let src = folder.join("src");
+    let test_support = ["sublet-tests", "sublet-moto", "sublet-fuzz"];
+    for package in packages().iter().filter(|it| !test_support.contains(&it["name"].as_str().unwrap())) {
+        let src = Path::new(package["manifest_path"].as_str().unwrap()).with_file_name("src");
         let read =
             |file: &Path| (module_of(file.strip_prefix(&src).unwrap()), fs::read_to_string(file).unwrap());
         let mut all: BTreeMap<_, _> = sources(&src).iter().map(|file| read(file)).collect();
