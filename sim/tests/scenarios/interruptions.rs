@@ -198,7 +198,7 @@ fn the_incident_of_a_notice_ends_when_the_owner_closes_the_machine() {
         assert!(status(&buyer.node).await.contains(&"machine_interrupted".to_owned()));
         buyer.order(lease, "close", json!({})).await?;
         sleep(30).await;
-        assert_eq!(status(&buyer.node).await, Vec::<String>::new());
+        assert_eq!(status(&buyer.node).await, ["disk_kept"]);
         Ok(())
     });
 }
