@@ -2,6 +2,9 @@
 
 import assert from 'node:assert/strict';
 
+export const DESKTOP = { width: 1240, height: 860 };
+export const PHONE = { width: 390, height: 780 };
+
 /** The number that is written somewhere. */
 export const number = async (locator) => parseFloat((await locator.innerText()).replace(/[^\d.]/g, ''));
 /** To another page, by the menu. */
@@ -19,7 +22,7 @@ export const downloaded = async (page, name) => {
 /** A page that is read on a phone has nothing beside it. */
 export const narrow = async (page, name, check) => {
   const size = page.viewportSize();
-  await page.setViewportSize({ width: 390, height: 780 });
+  await page.setViewportSize(PHONE);
   const wide = await page.evaluate(() => document.documentElement.scrollWidth - innerWidth);
   assert(wide <= 0, `${name} is ${wide} px wider than the phone`);
   await check(page, `${name} on a phone`);

@@ -2,7 +2,8 @@
 
 import assert from 'node:assert/strict';
 
-const PHONE = { width: 390, height: 780 };
+import { PHONE } from './page.mjs';
+
 const MENU = [
   ...['Overview', 'Machines', 'Containers', 'Jobs', 'Functions', 'Volumes', 'Deployments', 'Applications'],
   ...['Market', 'Reservations', 'Bills', 'Provider', 'Identity', 'Network'],

@@ -1,6 +1,7 @@
 // `make console-test`: people's way through the console, in a real browser over a real devnet. Writes
 // reports/console.json; with SCREENSHOTS=1 also the pictures of docs/start/console.md. ONLY=REGEX: the
 // steps whose names match; many need those before them. ALL=1: adds slow steps, and goes on after a step that fails.
+// GALLERY=1: also pictures of every checked page, in both themes and at both widths, in reports/console/.
 // BUILT=FOLDER: the page as it is built there (1: in console/dist), in place of the one in the binary.
 
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
@@ -11,7 +12,9 @@ import { gzipSync } from 'node:zlib';
 
 import { chromium, selectors } from 'playwright-core';
 
+import { gallery } from './gallery.mjs';
 import { Network } from './network.mjs';
+import { DESKTOP } from './page.mjs';
 import { steps } from './steps.mjs';
 
 const root = join(dirname(fileURLToPath(import.meta.url)), '../..');
@@ -29,6 +32,7 @@ function bundle() {
 
 /** Serious and critical findings of axe-core in both colour schemes. */
 async function check(page, name) {
+  if (process.env.GALLERY) await gallery(page, name, join(root, 'reports/console'));
   for (const colorScheme of ['dark', 'light']) {
     await page.emulateMedia({ colorScheme, reducedMotion: 'reduce' });
     const { violations } = await page.evaluate(`${axe}; axe.run(document, { runOnly: ['wcag2a', 'wcag2aa', 'wcag21aa', 'wcag22aa'] })`);
@@ -73,7 +77,7 @@ try {
     const open = browser.newContext.bind(browser);
     browser.newContext = async (options) => serveBuilt(await open(options));
   }
-  const context = await browser.newContext({ viewport: { width: 1240, height: 860 }, permissions: ['clipboard-write'] });
+  const context = await browser.newContext({ viewport: DESKTOP, permissions: ['clipboard-write'] });
   const page = await context.newPage();
   page.setDefaultTimeout(15_000);
   // A page that breaks its own policy, or throws, is broken.
