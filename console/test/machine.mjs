@@ -243,6 +243,7 @@ export const running = [
       warning('funds_short', id, 'web1: 3 CTK are missing', 'sublet wallet deposit 3'),
       warning('job_paused', 'render', `the job is paused: ${MARKUP}`, 'sublet job retry render', { severity: 'problem', incident_at: 1 }),
       warning('of_a_later_release', '', 'something is wrong', 'ask its provider', { severity: 'note' }),
+      warning('with_a_time', '', '/a/2030-06-15T12:00:00Z is kept until 2030-06-15T12:00:00Z', 'copy it', { severity: 'note' }),
     ];
     const page = await context.newPage();
     await page.route('**/v1/conditions', (route) => route.fulfill({ json: fake }));
@@ -250,6 +251,7 @@ export const running = [
     const all = page.getByTestId('conditions');
     for (const text of [MARKUP, 'something is wrong: ask its provider']) await all.getByText(text).waitFor();
     assert.doesNotMatch(await all.innerText(), /sublet/);
+    assert.match(await all.innerText(), /\/a\/2030-06-15T12:00:00Z is kept until 1[56] Jun 2030, /);
     const buttons = (await all.getByRole('button').allInnerTexts()).map((text) => text.trim());
     assert.deepEqual(buttons, ['Add time', 'Reboot', 'Reject', 'Add funds', 'Acknowledge']);
     assert((await links(all)).includes('#/jobs'));

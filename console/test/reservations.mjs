@@ -54,7 +54,7 @@ const trading = [
     await page.getByLabel('Hours').and(page.getByRole('spinbutton')).fill('6');
     await press(page, 'Get a quote');
     assert.equal(await number(page.getByTestId('price')), 3);
-    assert.match(await page.getByRole('dialog').innerText(), /Refund at default\s+0\.5 CTK\/h[^]*Return share\s+50 %/);
+    assert.match(await page.getByRole('dialog').innerText(), /If not honoured\s+0\.5 CTK\/h[^]*Return share\s+50 %/);
     await check(page, 'a reservation’s quote');
     await confirm(page, 'Buy');
     await page.getByTestId('reservation').getByText('1 of 1 unit free').waitFor();

@@ -63,7 +63,8 @@ export const steps = [
     // Pages of other sites cannot even see that there is a node.
     assert.equal(answer.headers()['cross-origin-resource-policy'], 'same-origin');
     await page.getByRole('alert').getByText('That link did not work').waitFor();
-    await page.getByText('sublet console', { exact: true }).waitFor();
+    assert.equal(await page.getByRole('alert').locator('code').innerText(), 'sublet console');
+    await page.locator('.command').getByText('sublet console', { exact: true }).waitFor();
   }],
 
   ['the link of `sublet console` opens the console, once', async ({ page, net, browser, check }) => {

@@ -2,9 +2,9 @@
   // Where a machine runs, what its provider promises, and the most that is bid for it.
   import MapPin from '@lucide/svelte/icons/map-pin';
 
-  import { short } from '../lib/format';
   import { values } from '../lib/market';
   import { node } from '../lib/node.svelte';
+  import { providers } from '../lib/providers.svelte';
   import { t } from '../lib/texts';
   import Card from '../ui/Card.svelte';
   import Choices from './Choices.svelte';
@@ -32,7 +32,7 @@
 <Card title={t.launch.place.title} icon={MapPin}>
   {#if order.provider}
     <p class="row" data-test="provider">
-      {t.launch.place.onlyFrom(short(order.provider))}
+      {t.launch.place.onlyFrom(providers.label(order.provider))}
       <button type="button" class="small" onclick={() => (order.provider = '')}>{t.launch.place.anyProvider}</button>
     </p>
   {/if}

@@ -44,7 +44,7 @@
       {#each cards as { size, rate } (keyOf(size))}
         <label class="choice" data-test="size">
           <input type="radio" {name} checked={!showsFields && keyOf(size) === keyOf(order.size)} onchange={() => choose(size)} />
-          <b>{t.launch.size.vcpus(size.vcpus)} · {memory(size.memory_mib)}</b>
+          <b>{t.launch.size.vcpus(size.vcpus)} · <span class="nowrap">{memory(size.memory_mib)}</span></b>
           <span class="soft">{size.gpus ? `${t.launch.size.gpus(size.gpus)} · ` : ''}{t.launch.size.disk(size.disk_gib)}</span>
           <span class="price"><Amount base={rate * 3600n} per={t.perHour} /></span>
           <small>{t.launch.size.monthly(money(rate * MONTH))}</small>

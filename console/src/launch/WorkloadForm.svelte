@@ -7,9 +7,9 @@
   import { untrack } from 'svelte';
 
   import { get, post } from '../lib/api';
-  import { short } from '../lib/format';
   import { gateways } from '../lib/market';
   import { route } from '../lib/route.svelte';
+  import { providers } from '../lib/providers.svelte';
   import { t } from '../lib/texts';
   import type { LaunchInfo, Volume } from '../lib/types';
   import Card from '../ui/Card.svelte';
@@ -211,7 +211,7 @@
           </label>
         {/if}
       </div>
-      {#if gateway}<Notice kind="info" text={texts.gateway(short(gateway.provider))} />{/if}
+      {#if gateway}<Notice kind="info" text={texts.gateway(providers.label(gateway.provider))} />{/if}
       {#if lacksIngress}<Notice text={domain ? texts.noDomains : texts.noIngress} />{/if}
       {#if template?.hasSetup}<Notice text={texts.setup} />{/if}
     {/if}

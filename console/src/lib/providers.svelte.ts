@@ -1,6 +1,7 @@
 // The names and records of the providers in the order book.
 
 import { get } from './api';
+import { short } from './format';
 import type { ProviderProfile } from './types';
 
 /** The node reads the chain's history for each answer. */
@@ -15,6 +16,12 @@ class Providers {
 
   of(address: string): ProviderProfile | undefined {
     return this.#byAddress[address.toLowerCase()];
+  }
+
+  /** A provider in running text: its name, if that is known, and its address. */
+  label(address: string): string {
+    this.refresh();
+    return [this.of(address)?.name, short(address)].filter(Boolean).join(' ');
   }
 
   /** Reads the list, unless that was done within the last minute. */

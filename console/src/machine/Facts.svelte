@@ -64,7 +64,7 @@
     </dl>
   </Card>
 
-  <Card title={texts.cost} icon={Wallet}>
+  <Card title={mine ? texts.cost : t.machines.head.earned} icon={Wallet}>
     {#if isPrepaid}
       <p class="big" data-test="cost">{t.reservations.reserved}</p>
     {:else}

@@ -7,7 +7,7 @@
   import { money } from '../launch/funds';
   import { covers, forRent } from '../launch/offers';
   import { post } from '../lib/api';
-  import { duration, short } from '../lib/format';
+  import { duration } from '../lib/format';
   import { isAmong, isInterruptible, topRate, trait, values } from '../lib/market';
   import { node } from '../lib/node.svelte';
   import { providers } from '../lib/providers.svelte';
@@ -38,7 +38,6 @@
     return { bid, offers: withImage.length ? withImage : others, left: Math.max(0, lease.funded_until - node.now), image };
   });
   const units = BigInt(bid?.units ?? 1);
-  providers.refresh();
 
   let region = $state('');
   let provider = $state('');
@@ -81,7 +80,7 @@
         <option value="">{texts.best}</option>
         {#each cheapest as offer (offer.provider)}
           <option value={offer.provider}>
-            {providers.of(offer.provider)?.name ?? ''} {short(offer.provider)} · {money(BigInt(offer.price_per_second) * units * 3600n)}{t.perHour}
+            {providers.label(offer.provider)} · {money(BigInt(offer.price_per_second) * units * 3600n)}{t.perHour}
           </option>
         {/each}
       </select>

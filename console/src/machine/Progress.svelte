@@ -1,7 +1,7 @@
 <script lang="ts">
   // A machine that is on its way, or a bid that has ended without one.
   import { get, remove } from '../lib/api';
-  import { short } from '../lib/format';
+  import { providers } from '../lib/providers.svelte';
   import { t } from '../lib/texts';
   import type { Bid, Lease } from '../lib/types';
   import Act from '../parts/Act.svelte';
@@ -27,7 +27,7 @@
   {:else}
     <Steps {bid} {lease} />
     {#each bid?.declines ?? [] as no (no.provider + no.code)}
-      <p class="soft">{t.machine.declined(short(no.provider), no.detail)}</p>
+      <p class="soft">{t.machine.declined(providers.label(no.provider), no.detail)}</p>
     {/each}
     {#if explanation?.fit === 0}<p class="soft">{explanation.text}</p>{/if}
     {#if bid?.trouble ?? lease?.trouble}<p class="soft">{bid?.trouble ?? lease?.trouble}</p>{/if}

@@ -46,7 +46,7 @@
     <Stat label={t.network.lag} hint={t.network.lagHint}>{duration(status.chain_time - status.watched_until)}</Stat>
     <Stat label={t.network.reach}>{reach ? t.network.reached[reach.reached] : t.none}</Stat>
   </Stats>
-  {#if reach?.remedy}<Notice text={reach.remedy} />{/if}
+  {#if reach?.remedy}<Notice text="{reach.because}: {reach.remedy}" />{/if}
   <Card title={t.network.node}>
     <dl class="facts">
       <dt>{t.network.version}</dt>

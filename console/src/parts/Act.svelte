@@ -3,6 +3,7 @@
   import type { Snippet } from 'svelte';
 
   import { t } from '../lib/texts';
+  import Message from '../ui/Message.svelte';
 
   let {
     run,
@@ -28,7 +29,7 @@
 <button class={kind} disabled={busy || disabled} onclick={act}>
   {#if busy}{t.working}{:else}{@render children()}{/if}
 </button>
-{#if problem}<p class="problem" role="alert">{problem}</p>{/if}
+{#if problem}<p class="problem" role="alert"><Message text={problem} /></p>{/if}
 
 <style>
   .problem {

@@ -3,9 +3,9 @@
   import { untrack } from 'svelte';
 
   import { post } from '../lib/api';
-  import { short } from '../lib/format';
   import { gateways } from '../lib/market';
   import { node } from '../lib/node.svelte';
+  import { providers } from '../lib/providers.svelte';
   import { t } from '../lib/texts';
   import type { PublicAddress } from '../lib/types';
   import Notice from '../ui/Notice.svelte';
@@ -59,7 +59,7 @@
     {t.addresses.gateway}
     <select bind:value={via}>
       <option value="">{t.addresses.noGateway}</option>
-      {#each offered as offer (offer.node)}<option value={offer.node}>{short(offer.provider)}</option>{/each}
+      {#each offered as offer (offer.node)}<option value={offer.node}>{providers.label(offer.provider)}</option>{/each}
     </select>
     <small>{t.addresses.gatewayHint}</small>
   </label>

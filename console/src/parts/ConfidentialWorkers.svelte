@@ -5,6 +5,7 @@
   import type { ApplicationKeys } from '../lib/types';
   import { watching } from '../lib/watching';
   import Card from '../ui/Card.svelte';
+  import Message from '../ui/Message.svelte';
   import Pill from './Pill.svelte';
 
   const EVERY_MS = 30_000;
@@ -30,7 +31,7 @@
       <p data-test="confidential-group">
         <strong>{group.name}</strong>
         {#if group.problem}
-          <Pill text={texts.cannotRun} kind="warn" /> {group.problem}
+          <Pill text={texts.cannotRun} kind="warn" /> <Message text={group.problem} />
         {:else}
           <Pill text={group.emulated ? texts.emulated : texts.sealed} kind={group.emulated ? 'warn' : 'good'} />
           {texts.holders(group.key_threshold, group.key_holders.length)}

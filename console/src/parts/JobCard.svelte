@@ -2,8 +2,9 @@
   import ListChecks from '@lucide/svelte/icons/list-checks';
 
   import { get, post } from '../lib/api';
-  import { decimal, duration, parseAmount, short } from '../lib/format';
+  import { decimal, duration, parseAmount } from '../lib/format';
   import { node } from '../lib/node.svelte';
+  import { providers } from '../lib/providers.svelte';
   import { t } from '../lib/texts';
   import type { Job, Task, TaskLog } from '../lib/types';
   import Item from '../ui/Item.svelte';
@@ -47,7 +48,7 @@
     </div>
   </div>
   {#if job.problem}<Notice text={job.problem} />{/if}
-  {#each job.avoided as one (one.provider)}<p class="soft">{t.jobs.avoids(short(one.provider), one.wrong_output)}</p>{/each}
+  {#each job.avoided as one (one.provider)}<p class="soft">{t.jobs.avoids(providers.label(one.provider), one.wrong_output)}</p>{/each}
   {#if job.failed}<div class="row"><Act kind="small" run={readFailures}>{t.jobs.showFailures}</Act></div>{/if}
   {#each failures as task (task.number)}
     <details>

@@ -88,8 +88,8 @@
             {#if sold}
               <code class="nowrap" title={lease.buyer}>{short(lease.buyer)}</code>
             {:else}
-              {lease.region ?? t.none}
-              <small><ProviderName address={lease.provider} name={lease.provider_name} /></small>
+              <ProviderName address={lease.provider} name={lease.provider_name} />
+              {#if lease.region}<small class="soft">{lease.region}</small>{/if}
             {/if}
           </td>
           {#if !sold}

@@ -73,6 +73,7 @@
     <div role="presentation" style:height="{first * row}px"></div>
     {#each visible as offer, at (offer.digest)}
       {@const images = imagesOf(offer)}
+      {@const regions = trait(offer, 'region')}
       {@const ingress = ingressOf(offer)}
       {@const promised = promisedUptime(offer)}
       {@const record = providers.of(offer.provider)}
@@ -89,7 +90,7 @@
           <span>{images[0] ?? t.none}</span>
           {#if images.length > 1}<small>{images.slice(1).join(', ')}</small>{/if}
         </div>
-        <div role="cell" class="region" title={trait(offer, 'region').join(', ')}><span>{trait(offer, 'region')[0] ?? t.none}</span></div>
+        <div role="cell" class="region" class:none={!regions.length} title={regions.join(', ')}><span>{regions[0] ?? t.none}</span></div>
         <div role="cell" class="ingress" class:none={!ingress.length} title={ingress.join(', ')}>
           <span>{ingress.slice(0, 2).join(', ') || t.none}</span>
           {#if ingress.length > 2}<small>{ingress.slice(2).join(', ')}</small>{/if}

@@ -26,6 +26,7 @@
   .terminal {
     height: 24rem;
     padding: 0.6rem;
+    border: 1px solid var(--line);
     border-radius: var(--radius);
     background: #11151b;
     font-family: var(--mono);

@@ -6,6 +6,8 @@
   import TriangleAlert from '@lucide/svelte/icons/triangle-alert';
   import type { Snippet } from 'svelte';
 
+  import Message from './Message.svelte';
+
   const icons = { warn: TriangleAlert, bad: CircleAlert, good: CircleCheck, info: Info };
 
   let { text, kind = 'warn', alert = false, children }: {
@@ -20,6 +22,6 @@
 
 <div class="notice {kind}" role={alert ? 'alert' : undefined}>
   <Glyph />
-  <p>{text}</p>
+  <p><Message {text} /></p>
   {@render children?.()}
 </div>

@@ -46,7 +46,7 @@ export const overview = {
     noMatch: 'No machine matches.',
     more: (count: number): string => `Show ${count} more`,
     phase: { seeking: 'finding a provider', accepted: 'locking funds', settled: 'awaiting confirmations' },
-    head: { name: 'Machine', place: 'Region', buyer: 'Buyer', addresses: 'Addresses', time: 'Time', cost: 'Cost', earned: 'Rent' },
+    head: { name: 'Machine', place: 'Provider', buyer: 'Buyer', addresses: 'Addresses', time: 'Time', cost: 'Cost', earned: 'Rent' },
     private: 'private',
     moreAddresses: (count: number): string => `and ${count} more`,
     ran: (time: string): string => `ran for ${time}`,

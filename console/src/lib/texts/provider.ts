@@ -9,7 +9,7 @@ export const provider = {
     earned: 'Total earnings',
     earnedHint: 'Paid out, after fees',
     lastDay: 'Last 24 hours',
-    lastDays: (amount: string, days: number): string => `${amount} in ${days} days`,
+    lastDays: (amount: string, days: number): string => `${amount} in the last ${days} days`,
     income: 'Current income',
     leased: (count: number): string => `From ${count} ${count === 1 ? 'lease' : 'leases'}, before fees`,
     utilisation: 'Utilisation',

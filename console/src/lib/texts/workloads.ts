@@ -50,7 +50,7 @@ export const workloads = {
     spent: (amount: string, hasLeases: boolean): string => `${amount} spent${hasLeases ? ' or prepaid' : ''}`,
     output: 'Show output',
     noOutput: 'No running machine has output.',
-    remove: 'Remove…',
+    remove: 'Remove',
     keep: 'Keep it',
     confirm: (name: string): string => `Remove ${name} and its address`,
   },
