@@ -1,4 +1,5 @@
 <script lang="ts">
+  import { isOpen } from '../lib/market';
   import { t } from '../lib/texts';
   import type { Lease } from '../lib/types';
   import Pill from './Pill.svelte';
@@ -8,7 +9,7 @@
     lease.state !== 'ended' && lease.ending ? t.lease.ending : lease.stopped ? t.lease.stopped : t.lease.state[lease.state],
   );
   const kind = $derived(
-    lease.trouble || lease.warning ? 'warn' : lease.state === 'active' && !lease.stopped ? 'good' : '',
+    isOpen(lease) && (lease.trouble || lease.warning) ? 'warn' : lease.state === 'active' && !lease.stopped ? 'good' : '',
   );
 </script>
 
