@@ -35,6 +35,7 @@ contract Application2Test is HostsFixture {
     }
 
     /// forge-config: default.fuzz.runs = 24
+    /// forge-config: deep.fuzz.runs = 10000
     function testFuzz_a_host_has_its_stake_back_before_new_settings_hold(uint256 early) public {
         started();
         IApplication.Settings memory harsh = payOf(500 ether);
@@ -92,6 +93,7 @@ contract Application2Test is HostsFixture {
     }
 
     /// forge-config: default.fuzz.runs = 32
+    /// forge-config: deep.fuzz.runs = 10000
     function testFuzz_a_manager_burns_a_tenth_at_most_and_nothing_of_a_host_that_leaves_in_time(
         uint96 wanted,
         uint8 when
@@ -219,6 +221,7 @@ contract Lot2Test is HostsFixture {
     }
 
     /// forge-config: default.fuzz.runs = 16
+    /// forge-config: deep.fuzz.runs = 10000
     function testFuzz_the_group_of_a_turn_is_that_of_the_deal(uint256 sizes) public view {
         IApplication.Group[] memory groups = new IApplication.Group[](4);
         for (uint256 i = 0; i < 4; ++i) {

@@ -110,6 +110,7 @@ contract Sla2Test is Sla2Fixture {
     }
 
     /// forge-config: default.fuzz.runs = 12
+    /// forge-config: deep.fuzz.runs = 10000
     function testFuzz_false_outages_bring_a_thousandth_of_the_stake_for_each_week_that_it_is_locked(uint256 seed)
         public
     {

@@ -76,6 +76,7 @@ contract Treasury2Test is HostsFixture {
     }
 
     /// forge-config: default.fuzz.runs = 32
+    /// forge-config: deep.fuzz.runs = 10000
     function testFuzz_only_aligned_slots_of_the_round_count(uint256 moment, bool isAligned, bool isSecond) public {
         uint256 begun = block.timestamp;
         started();
@@ -93,6 +94,7 @@ contract Treasury2Test is HostsFixture {
     }
 
     /// forge-config: default.fuzz.runs = 8
+    /// forge-config: deep.fuzz.runs = 10000
     function testFuzz_only_dealt_seats_count(uint256 sizes) public {
         for (uint256 i = 0; i < 3; ++i) {
             addHosts(1, uint16(1 + (sizes >> (8 * i)) % 4));
@@ -164,6 +166,7 @@ contract Treasury2Test is HostsFixture {
     }
 
     /// forge-config: default.fuzz.runs = 24
+    /// forge-config: deep.fuzz.runs = 10000
     function testFuzz_too_little_gas_passes_over_no_finding(uint256 gas) public {
         started();
         ITreasury.Finding[] memory all = new ITreasury.Finding[](2);
@@ -209,6 +212,7 @@ contract Treasury2Test is HostsFixture {
     }
 
     /// forge-config: default.fuzz.runs = 8
+    /// forge-config: deep.fuzz.runs = 10000
     function testFuzz_a_group_that_nobody_can_run_burns_nothing(uint256 sizes, bool isAll) public {
         strict(1);
         specify(uint32(1 + sizes % 5), uint32(1 + (sizes >> 8) % 3));
@@ -224,6 +228,7 @@ contract Treasury2Test is HostsFixture {
     }
 
     /// forge-config: default.fuzz.runs = 32
+    /// forge-config: deep.fuzz.runs = 10000
     function testFuzz_a_burn_takes_half_of_the_group_found_and_no_more_missed(uint8 found, uint8 missed) public {
         strict(1);
         specify(6, 0);
@@ -305,6 +310,7 @@ contract Treasury2HistoryTest is HostsFixture {
     }
 
     /// forge-config: default.fuzz.runs = 8
+    /// forge-config: deep.fuzz.runs = 10000
     function testFuzz_honest_stakes_stay_only_dealt_seats_are_paid_and_tokens_are_conserved(uint256 seed) public {
         state = seed;
         IApplication.Settings memory settings = usual();

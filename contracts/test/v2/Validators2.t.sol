@@ -34,6 +34,7 @@ contract BeaconTest is ValidatorsFixture {
     }
 
     /// forge-config: default.fuzz.runs = 24
+    /// forge-config: deep.fuzz.runs = 10000
     function testFuzz_neither_order_nor_time_changes_a_number_but_each_link_does(uint256 order, uint256 absent) public {
         addValidators(20);
         uint256 epoch = current();
@@ -179,6 +180,7 @@ contract Validators2Test is ValidatorsFixture {
     }
 
     /// forge-config: default.fuzz.runs = 32
+    /// forge-config: deep.fuzz.runs = 10000
     function testFuzz_a_word_counts_only_while_its_stake_is_there(uint256 wait) public {
         addValidators(3);
         for (uint256 i = 0; i < 3; ++i) {
