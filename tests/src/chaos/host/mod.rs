@@ -76,9 +76,10 @@ pub const HOST_FAULTS: [HostFault; 14] = [
     HostFault::MachineFrozen,
     HostFault::SilentProvider,
     HostFault::SilentBuyer,
-    HostFault::DiskFull,
     HostFault::StoreLost,
     HostFault::StoreLostAndClosed,
+    // Last: the offers that fill the database can use up the provider's places in the order book.
+    HostFault::DiskFull,
 ];
 
 /// Those that the short selection tries.
