@@ -2,9 +2,7 @@
 
 use std::path::Path;
 
-use redb::{
-    Database, ReadTransaction, ReadableDatabase as _, ReadableTable as _, TableHandle as _, WriteTransaction,
-};
+use redb::{Database, ReadTransaction, ReadableTable as _, TableHandle as _, WriteTransaction};
 
 use crate::{META, Store, StoreError, definition, file::create_new};
 
@@ -23,7 +21,7 @@ impl Store {
     /// The same, with each record changed on its way.
     pub(crate) fn copy_changed(&self, to: &Path, change: Change<'_>) -> Result<(), StoreError> {
         // Outside of the store's own care: a copy that fails, for lack of space say, says nothing of the store.
-        let from = self.0.read(|database| Ok(database.begin_read()?))?;
+        let from = self.0.begin_read()?;
         let copy = Database::builder().create_file(create_new(to)?)?;
         let into = copy.begin_write()?;
         for table in from.list_tables()? {

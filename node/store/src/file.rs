@@ -16,12 +16,15 @@ use std::{
 };
 
 use parking_lot::{Mutex, MutexGuard, RwLock, RwLockReadGuard};
-use redb::{Database, DatabaseError, StorageError};
+use redb::{Database, DatabaseError, ReadTransaction, ReadableDatabase as _, StorageError};
 use sublet_base::wall;
 use tokio::time::Instant;
 
 use super::{StoreError, verified};
-use crate::decoded::Decoded;
+use crate::{
+    decoded::Decoded,
+    snapshot::{SharedSnapshot, Snapshot},
+};
 
 /// Each try after a failed write costs a reopening, which reads the whole file.
 const PAUSE: Duration = Duration::from_secs(2);
@@ -39,6 +42,7 @@ pub(super) struct StoreFile {
     path: PathBuf,
     opener: Opener,
     pub(super) decoded: Decoded,
+    snapshot: SharedSnapshot,
     database: RwLock<Option<Database>>,
     /// When writing last failed, and how.
     failed: Mutex<Option<(Instant, String)>>,
@@ -51,7 +55,7 @@ pub(super) struct StoreFile {
 impl Drop for StoreFile {
     fn drop(&mut self) {
         // Closing writes to the file, so it comes first.
-        drop(self.database.write().take());
+        self.close();
         if !*self.is_suspect.get_mut() {
             verified::note_closed(&self.path, self.checked_at);
         }
@@ -76,6 +80,7 @@ impl StoreFile {
             path: path.to_owned(),
             opener,
             decoded: Decoded::default(),
+            snapshot: SharedSnapshot::default(),
             database: RwLock::new(Some(database)),
             failed: Mutex::default(),
             checked_at: checked_at.unwrap_or(now),
@@ -86,9 +91,14 @@ impl StoreFile {
     /// Looks something up.
     pub(super) fn read<T>(
         &self,
-        work: impl FnOnce(&Database) -> Result<T, StoreError>,
+        work: impl FnOnce(&Snapshot) -> Result<T, StoreError>,
     ) -> Result<T, StoreError> {
-        self.with(work)
+        self.with(|database| work(&*self.snapshot.of(database)?))
+    }
+
+    /// A transaction of the caller's own, for reading every table.
+    pub(super) fn begin_read(&self) -> Result<ReadTransaction, StoreError> {
+        self.with(|database| Ok(database.begin_read()?))
     }
 
     /// Changes something. For a while after a failure it is not even tried.
@@ -101,6 +111,7 @@ impl StoreFile {
         {
             return Err(StoreError::Failing(why.clone()));
         }
+        let _suspended = self.snapshot.suspend();
         let done = self.with(work)?;
         if self.failed().take().is_some() {
             tracing::info!("the store can be written again");
@@ -134,7 +145,7 @@ impl StoreFile {
             redb::Error::PreviousIo => {}
             _ => return error,
         }
-        self.database.write().take();
+        self.close();
         // What it was is known from the first time.
         if matches!(**inner, redb::Error::PreviousIo) { StoreError::Failing(self.why()) } else { error }
     }
@@ -146,6 +157,11 @@ impl StoreFile {
 
     fn why(&self) -> String {
         self.failing().unwrap_or_else(|| "an earlier write failed".to_owned())
+    }
+
+    fn close(&self) {
+        let _suspended = self.snapshot.suspend();
+        self.database.write().take();
     }
 
     fn reopen(&self) -> Result<(), StoreError> {
@@ -276,11 +292,10 @@ mod tests {
         let failing = || {
             file.write::<()>(|_| Err(redb::Error::Io(io::Error::from_raw_os_error(nix::libc::ENOSPC)).into()))
         };
+        assert!(file.read(|snapshot| Ok(snapshot.open(TABLE)?.is_some())).unwrap());
         let said = failing().unwrap_err().to_string();
         assert!(said.contains("No space left") && said.contains("free space"), "{said}");
-        let read =
-            || file.read(|database| Ok(database.begin_read()?.open_table(TABLE)?.get(7)?.is_some())).unwrap();
-        use redb::ReadableDatabase as _;
+        let read = || file.read(|snapshot| Ok(snapshot.open(TABLE)?.unwrap().get(7)?.is_some())).unwrap();
         assert!(read(), "the file is opened anew");
         // However long the opening took.
         file.failed().as_mut().unwrap().0 = Instant::now();

@@ -9,11 +9,12 @@ pub(crate) mod open;
 use std::ops::RangeInclusive;
 
 use alloy_primitives::B256;
-use redb::{
-    ReadOnlyTable, ReadTransaction, ReadableDatabase as _, ReadableTable as _, TableError, WriteTransaction,
-};
+use redb::{ReadableTable as _, WriteTransaction};
 
-use crate::{Row, Store, StoreError, decode, definition, encode};
+use crate::{
+    Row, Store, StoreError, decode, definition, encode,
+    snapshot::{Snapshot, Table},
+};
 
 /// A value by which a record is found: the number of an index, then parts of fixed width in their sort order.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -43,20 +44,10 @@ impl IndexKey {
     }
 }
 
-type Table = ReadOnlyTable<&'static [u8], &'static [u8]>;
 type WritableTable<'tx> = redb::Table<'tx, &'static [u8], &'static [u8]>;
 
 fn table_of<R: Row>() -> String {
     format!("{}_index", R::PAST_TABLE)
-}
-
-/// `None` until something has been written to the table.
-pub(crate) fn existing(tx: &ReadTransaction, name: &str) -> Result<Option<Table>, StoreError> {
-    match tx.open_table(definition(name)) {
-        Ok(table) => Ok(Some(table)),
-        Err(TableError::TableDoesNotExist(_)) => Ok(None),
-        Err(error) => Err(error.into()),
-    }
 }
 
 /// An unreadable record has no keys, and keeps neither the store from opening nor other records from being found.
@@ -109,23 +100,22 @@ pub(crate) fn remove_entry<R: Row>(
 impl Store {
     /// The open and archived records with an index key in `range`, as of one moment.
     pub(crate) fn lookup<R: Row>(&self, range: RangeInclusive<IndexKey>) -> Result<Vec<R>, StoreError> {
-        self.0.read(|database| {
-            let tx = database.begin_read()?;
-            let mut records = self.open_in(&tx, &range)?;
-            records.extend(archived(&tx, &range)?);
+        self.0.read(|snapshot| {
+            let mut records = self.open_in(snapshot, &range)?;
+            records.extend(archived(snapshot, &range)?);
             Ok(records)
         })
     }
 
     /// The same for archived records alone.
     pub(crate) fn lookup_past<R: Row>(&self, range: RangeInclusive<IndexKey>) -> Result<Vec<R>, StoreError> {
-        self.0.read(|database| archived(&database.begin_read()?, &range))
+        self.0.read(|snapshot| archived(snapshot, &range))
     }
 
     /// The largest number that an archived record has in an index.
     pub(crate) fn largest_past<R: Row>(&self, index: u8) -> Result<Option<u64>, StoreError> {
-        self.0.read(|database| {
-            let Some(table) = existing(&database.begin_read()?, &table_of::<R>())? else { return Ok(None) };
+        self.0.read(|snapshot| {
+            let Some(table) = snapshot.table(&table_of::<R>())? else { return Ok(None) };
             let (first, end) = ([index], [index.saturating_add(1)]);
             let last = table.range::<&[u8]>(first.as_slice()..end.as_slice())?.next_back().transpose()?;
             Ok(last.and_then(|(entry, _)| Some(u64::from_be_bytes(*entry.value().get(1..)?.first_chunk()?))))
@@ -143,9 +133,9 @@ pub(crate) fn rebuild<R: Row>(tx: &WriteTransaction) -> Result<(), StoreError> {
     Ok(())
 }
 
-fn archived<R: Row>(tx: &ReadTransaction, range: &RangeInclusive<IndexKey>) -> Result<Vec<R>, StoreError> {
+fn archived<R: Row>(snapshot: &Snapshot, range: &RangeInclusive<IndexKey>) -> Result<Vec<R>, StoreError> {
     let mut records = Vec::new();
-    let Some((index, past)) = existing(tx, &table_of::<R>())?.zip(existing(tx, R::PAST_TABLE)?) else {
+    let Some((index, past)) = snapshot.table(&table_of::<R>())?.zip(snapshot.table(R::PAST_TABLE)?) else {
         return Ok(records);
     };
     for key in record_keys(&index, range)? {

@@ -39,6 +39,7 @@ mod ports;
 mod reason;
 mod reclaims;
 mod records;
+mod snapshot;
 mod sublets;
 mod uptime;
 mod usage;
@@ -49,7 +50,7 @@ mod workloads;
 use std::{path::Path, sync::Arc};
 
 use alloy_primitives::B256;
-use redb::{ReadableDatabase as _, ReadableTable as _, TableDefinition, TableError, WriteTransaction};
+use redb::{ReadableTable as _, TableDefinition, WriteTransaction};
 use serde::{Serialize, de::DeserializeOwned};
 
 pub use self::addresses::{HostedFunction, HostedRoute, PublicAddress};
@@ -320,13 +321,8 @@ impl Store {
 
     /// A single value, such as the store's version.
     pub fn meta<V: DeserializeOwned>(&self, key: &str) -> Result<Option<V>, StoreError> {
-        self.0.read(|database| {
-            let tx = database.begin_read()?;
-            let table = match tx.open_table(META) {
-                Ok(table) => table,
-                Err(TableError::TableDoesNotExist(_)) => return Ok(None),
-                Err(e) => return Err(e.into()),
-            };
+        self.0.read(|snapshot| {
+            let Some(table) = snapshot.open(META)? else { return Ok(None) };
             table.get(key)?.map(|value| decode("meta", value.value())).transpose()
         })
     }
@@ -380,9 +376,8 @@ impl Store {
 
     /// Shows one row, or all. It is not generic, so that it is compiled once and with this crate's optimisation.
     fn visit(&self, name: &str, key: Option<&[u8]>, visitor: Visitor<'_>) -> Result<(), StoreError> {
-        self.0.read(|database| {
-            let tx = database.begin_read()?;
-            let Some(table) = index::existing(&tx, name)? else { return Ok(()) };
+        self.0.read(|snapshot| {
+            let Some(table) = snapshot.table(name)? else { return Ok(()) };
             if let Some(key) = key {
                 return table.get(key)?.map_or(Ok(()), |value| visitor(key, value.value()));
             }
@@ -395,9 +390,8 @@ impl Store {
 
     /// The open records whose keys begin with `prefix`, in the order of their keys.
     fn starting_with<R: Row>(&self, prefix: &[u8]) -> Result<Vec<R>, StoreError> {
-        self.0.read(|database| {
-            let tx = database.begin_read()?;
-            let Some(table) = index::existing(&tx, R::TABLE)? else { return Ok(Vec::new()) };
+        self.0.read(|snapshot| {
+            let Some(table) = snapshot.table(R::TABLE)? else { return Ok(Vec::new()) };
             let mut records = Vec::new();
             for row in table.range::<&[u8]>(prefix..)? {
                 let (key, value) = row?;
@@ -412,9 +406,8 @@ impl Store {
 
     /// At most `most` open records from a key on, in the order of their keys.
     fn starting_at<R: Row>(&self, first: &[u8], most: usize) -> Result<Vec<R>, StoreError> {
-        self.0.read(|database| {
-            let tx = database.begin_read()?;
-            let Some(table) = index::existing(&tx, R::TABLE)? else { return Ok(Vec::new()) };
+        self.0.read(|snapshot| {
+            let Some(table) = snapshot.table(R::TABLE)? else { return Ok(Vec::new()) };
             let rows = table.range::<&[u8]>(first..)?.take(most);
             rows.map(|row| decode(R::TABLE, row?.1.value())).collect()
         })

@@ -1,7 +1,7 @@
 //! Usage records: what the machines of this node's leases have used, signed by both sides.
 
 use alloy_primitives::{Address, B256};
-use redb::{ReadableDatabase as _, ReadableTable as _};
+use redb::ReadableTable as _;
 use serde::{Deserialize, Serialize};
 use sublet_market::{Usage, UsageEntry, UsageRecord};
 
@@ -152,8 +152,8 @@ impl Store {
 
     /// When the newest anchor was made, in Unix seconds.
     pub fn last_anchored_at(&self) -> Result<Option<u64>, StoreError> {
-        self.0.read(|database| {
-            let Some(table) = index::existing(&database.begin_read()?, UsageAnchor::TABLE)? else {
+        self.0.read(|snapshot| {
+            let Some(table) = snapshot.table(UsageAnchor::TABLE)? else {
                 return Ok(None);
             };
             Ok(table.last()?.and_then(|(key, _)| key.value().first_chunk().copied().map(u64::from_be_bytes)))

@@ -4,10 +4,10 @@
 
 use std::ops::RangeInclusive;
 
-use redb::{ReadTransaction, ReadableDatabase as _, ReadableTable as _, WriteTransaction};
+use redb::{ReadableTable as _, WriteTransaction};
 
-use super::{IndexKey, existing, insert_entry, record_keys};
-use crate::{Row, Store, StoreError, decode, definition};
+use super::{IndexKey, insert_entry, record_keys};
+use crate::{Row, Store, StoreError, decode, definition, snapshot::Snapshot};
 
 fn table_of<R: Row>() -> String {
     format!("{}_index", R::TABLE)
@@ -54,23 +54,23 @@ impl Store {
     /// The open records with this value, in the order of their keys.
     pub(crate) fn lookup_open<R: Row>(&self, value: IndexKey) -> Result<Vec<R>, StoreError> {
         let range = value.clone()..=value;
-        self.0.read(|database| self.open_in(&database.begin_read()?, &range))
+        self.0.read(|snapshot| self.open_in(snapshot, &range))
     }
 
     pub(super) fn open_in<R: Row>(
         &self,
-        tx: &ReadTransaction,
+        snapshot: &Snapshot,
         range: &RangeInclusive<IndexKey>,
     ) -> Result<Vec<R>, StoreError> {
         let mut records = Vec::new();
-        let Some(open) = existing(tx, R::TABLE)? else { return Ok(records) };
+        let Some(open) = snapshot.table(R::TABLE)? else { return Ok(records) };
         if R::OPEN_KEYS.is_none() {
             let is_in_range = |record: &R| record.index_keys().iter().any(|value| range.contains(value));
             for row in open.iter()? {
                 let (key, value) = row?;
                 records.extend(self.decode_row(R::TABLE, key.value(), value.value(), is_in_range)?);
             }
-        } else if let Some(index) = existing(tx, &table_of::<R>())? {
+        } else if let Some(index) = snapshot.table(&table_of::<R>())? {
             let mut keys = record_keys(&index, range)?;
             // A record may have two values in the range.
             keys.sort_unstable();
