@@ -174,14 +174,7 @@ impl Backend for Hypervisor {
         if self.shared.is_anothers(lease).await? {
             return Ok(None);
         }
-        let mut instance = self.shared.describe(lease).await?;
-        // Its buyer takes the address for our word that the machine can be used.
-        if let Some(instance) = instance.as_mut().filter(|instance| instance.state == InstanceState::Running)
-            && self.shared.hangs(lease).await
-        {
-            instance.access = None;
-        }
-        Ok(instance)
+        self.shared.describe_usable(lease).await
     }
 
     async fn list(&self) -> Result<Vec<Instance>, AdapterError> {

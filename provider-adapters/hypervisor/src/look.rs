@@ -25,6 +25,16 @@ impl Shared {
 
     /// What there is now, without waiting for anybody.
     pub(crate) async fn describe(&self, lease: B256) -> Result<Option<Instance>, AdapterError> {
+        Ok(self.describe_and_hangs(lease).await?.map(|(instance, _)| instance))
+    }
+
+    /// As [`Self::describe`], but a machine that hangs has no address: its buyer would take one to mean that it can be used.
+    pub(crate) async fn describe_usable(&self, lease: B256) -> Result<Option<Instance>, AdapterError> {
+        let described = self.describe_and_hangs(lease).await?;
+        Ok(described.map(|(it, hangs)| Instance { access: it.access.filter(|_| !hangs), ..it }))
+    }
+
+    async fn describe_and_hangs(&self, lease: B256) -> Result<Option<(Instance, bool)>, AdapterError> {
         let loaded = self
             .blocking("read a lease", move |state| Ok(state.load(lease).map_err(|error| error.to_string())));
         let record = match loaded.await? {
@@ -33,14 +43,15 @@ impl Shared {
             Err(why) => {
                 let reason = format!("its record cannot be read ({why}); deprovision it");
                 let id = format!("qemu-damaged-{}", hex::encode(lease));
-                return Ok(Some(Instance {
+                let instance = Instance {
                     lease,
                     id,
                     state: InstanceState::Failed { reason },
                     access: None,
                     // It holds nothing that could be counted.
                     total: Resources::default(),
-                }));
+                };
+                return Ok(Some((instance, false)));
             }
         };
         let access = record.ssh_port.map(|port| Access {
@@ -49,17 +60,17 @@ impl Shared {
             port,
             host_key: record.host_key.clone(),
         });
-        let state = self.instance_state(&record).await?;
+        let (state, hangs) = self.observe(&record).await?;
         let total = record.total();
-        Ok(Some(Instance { lease, id: record.id, state, access, total }))
-    }
-
-    /// Whether a machine that runs has stopped answering its host.
-    pub(crate) async fn hangs(&self, lease: B256) -> bool {
-        matches!(qmp::status(&self.state.lease_dir(lease)).await, Err(qmp::QmpError::Silent))
+        Ok(Some((Instance { lease, id: record.id, state, access, total }, hangs)))
     }
 
     pub(crate) async fn instance_state(&self, record: &Record) -> Result<InstanceState, AdapterError> {
+        Ok(self.observe(record).await?.0)
+    }
+
+    /// The state, and whether QEMU runs without answering.
+    async fn observe(&self, record: &Record) -> Result<(InstanceState, bool), AdapterError> {
         let process = self.process(record.lease).await?;
         let runs = process.is_some();
         if let Some(process) = process {
@@ -70,33 +81,39 @@ impl Shared {
         }
         if record.arriving {
             // It runs with another provider still.
-            return Ok(InstanceState::Stopped);
+            return Ok((InstanceState::Stopped, false));
         }
-        if runs && !record.ready {
-            return Ok(InstanceState::Starting);
+        if !runs {
+            return Ok((self.state_without_process(record), false));
         }
-        if runs {
-            return Ok(match qmp::status(&self.state.lease_dir(record.lease)).await {
-                Ok(RunState::io_error) => self.after_a_full_disk(record.lease).await?,
-                Ok(status) => state_of(status),
-                // Whatever carries the marker, QEMU is gone from it: one that lives listens there.
-                Err(error) if error.is_refused() => InstanceState::Failed {
-                    reason: "the machine's process runs, but nothing listens on its control socket"
-                        .to_owned(),
-                },
-                Err(error) => {
-                    // Another conversation holds the socket, or the host is slow: the process is what counts.
-                    tracing::debug!(lease = %record.lease, %error, "status");
-                    InstanceState::Running
-                }
-            });
+        if !record.ready {
+            return Ok((InstanceState::Starting, false));
         }
+        let status = qmp::status(&self.state.lease_dir(record.lease)).await;
+        let hangs = matches!(status, Err(qmp::QmpError::Silent));
+        let state = match status {
+            Ok(RunState::io_error) => self.after_a_full_disk(record.lease).await?,
+            Ok(status) => state_of(status),
+            // Whatever carries the marker, QEMU is gone from it: one that lives listens there.
+            Err(error) if error.is_refused() => InstanceState::Failed {
+                reason: "the machine's process runs, but nothing listens on its control socket".to_owned(),
+            },
+            Err(error) => {
+                // Another conversation holds the socket, or the host is slow: the process is what counts.
+                tracing::debug!(lease = %record.lease, %error, "status");
+                InstanceState::Running
+            }
+        };
+        Ok((state, hangs))
+    }
+
+    fn state_without_process(&self, record: &Record) -> InstanceState {
         if record.wanted == Wanted::Stop || keeper::time_is_over(&self.state.lease_dir(record.lease)) {
-            return Ok(InstanceState::Stopped);
+            return InstanceState::Stopped;
         }
         // Between the record and the process lies a moment in which the one who provisions holds the lock.
         if !record.ready && self.locks.try_lock(record.lease).is_none() {
-            return Ok(InstanceState::Starting);
+            return InstanceState::Starting;
         }
         let last = self.tail(record.lease, CONSOLE, 1).concat();
         let reason = if record.ready {
@@ -104,7 +121,7 @@ impl Shared {
         } else {
             format!("the machine did not finish starting; the console's last line: {last}")
         };
-        Ok(InstanceState::Failed { reason })
+        InstanceState::Failed { reason }
     }
 
     /// QEMU halts a machine that writes when the host's disk is full. It goes on where it stood once there is space.

@@ -19,7 +19,8 @@ pub(crate) const SOCKET: &str = "qmp.sock";
 pub(crate) const MOST_BYTES: u64 = 4 << 20;
 /// QEMU answers within milliseconds unless its host is in trouble or another client holds the socket.
 const ANSWER_WITHIN: Duration = Duration::from_secs(2);
-/// For commands whose failure a user sees. They may wait for other clients, and a snapshot of a large disk copies some MiB.
+/// For commands that are not repeated and have no fallback. They may wait for other clients, and a snapshot of a large disk copies
+/// some MiB.
 const DONE_WITHIN: Duration = Duration::from_secs(15);
 
 /// Why QEMU did not answer.
