@@ -20,6 +20,8 @@ import { steps } from './steps.mjs';
 const root = join(dirname(fileURLToPath(import.meta.url)), '../..');
 const built = process.env.BUILT && process.env.BUILT !== '1' ? process.env.BUILT : join(root, 'console/dist');
 const axe = readFileSync(createRequire(import.meta.url).resolve('axe-core/axe.min.js'), 'utf8');
+// The schemes differ only in their colours.
+const AXE_RULES = { dark: ['color-contrast', 'link-in-text-block'], light: ['wcag2a', 'wcag2aa', 'wcag21aa', 'wcag22aa'] };
 const started = Date.now();
 const report = { verdict: 'failed', seconds: 0, bundle_gzip_bytes: bundle(), steps: [], findings: [] };
 const seconds = (since) => Number(((Date.now() - since) / 1000).toFixed(1));
@@ -33,9 +35,10 @@ function bundle() {
 /** Serious and critical findings of axe-core in both colour schemes. */
 async function check(page, name) {
   if (process.env.GALLERY) await gallery(page, name, join(root, 'reports/console'));
-  for (const colorScheme of ['dark', 'light']) {
+  if (!(await page.evaluate(() => 'axe' in window))) await page.evaluate(`${axe}; undefined`);
+  for (const [colorScheme, runOnly] of Object.entries(AXE_RULES)) {
     await page.emulateMedia({ colorScheme, reducedMotion: 'reduce' });
-    const { violations } = await page.evaluate(`${axe}; axe.run(document, { runOnly: ['wcag2a', 'wcag2aa', 'wcag21aa', 'wcag22aa'] })`);
+    const violations = await page.evaluate(async (options) => (await window.axe.run(document, options)).violations, { runOnly, resultTypes: ['violations'] });
     for (const { id, impact, nodes } of violations) {
       report.findings.push({ page: name, scheme: colorScheme, id, impact, where: nodes.map((one) => one.html.slice(0, 160)).slice(0, 3) });
     }
