@@ -156,6 +156,8 @@ export const byPrice = (a: Offer, b: Offer): number => Number(BigInt(a.price_per
 
 export const isOpen = (lease: Lease): boolean => lease.state === 'opened' || lease.state === 'active';
 
+export const needsAttention = (lease: Lease): boolean => isOpen(lease) && Boolean(lease.warning || lease.trouble);
+
 export const isStorageOffer = (offer: Offer): boolean => offer.unit.vcpus === 0;
 
 /** Whether a buyer's lease holds a volume's backups, by the name and label that its node gives those. */

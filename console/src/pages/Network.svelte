@@ -57,7 +57,7 @@
       <dd>{status.chain_id}</dd>
       <dt>{t.network.market}</dt>
       <dd><code>{status.market}</code></dd>
-      {#if reach}<dt>{t.network.reach}</dt><dd>{reach.because}</dd>{/if}
+      {#if reach && !reach.remedy}<dt>{t.network.reach}</dt><dd>{reach.because}</dd>{/if}
       <dt>{t.network.addresses}</dt>
       <dd>{#each status.listen as address (address)}<code class="line">{address}</code>{/each}</dd>
     </dl>

@@ -3,7 +3,7 @@
   import Server from '@lucide/svelte/icons/server';
 
   import { duration, hourly, short, size } from '../lib/format';
-  import { cost, isOpen } from '../lib/market';
+  import { cost, isOpen, needsAttention } from '../lib/market';
   import { node } from '../lib/node.svelte';
   import { isNominal, isReserved } from '../lib/reservations';
   import { t } from '../lib/texts';
@@ -109,7 +109,7 @@
             <small class="soft">{rate(lease.rate, isReserved(lease))}</small>
           </td>
         </tr>
-        {#if !quiet && isOpen(lease) && (lease.warning || lease.trouble)}
+        {#if !quiet && needsAttention(lease)}
           <tr><td class="problem" colspan={sold ? 4 : 5}><Conditions {lease} /></td></tr>
         {/if}
       </tbody>

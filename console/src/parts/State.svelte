@@ -1,5 +1,5 @@
 <script lang="ts">
-  import { isOpen } from '../lib/market';
+  import { needsAttention } from '../lib/market';
   import { t } from '../lib/texts';
   import type { Lease } from '../lib/types';
   import Pill from './Pill.svelte';
@@ -8,9 +8,7 @@
   const text = $derived(
     lease.state !== 'ended' && lease.ending ? t.lease.ending : lease.stopped ? t.lease.stopped : t.lease.state[lease.state],
   );
-  const kind = $derived(
-    isOpen(lease) && (lease.trouble || lease.warning) ? 'warn' : lease.state === 'active' && !lease.stopped ? 'good' : '',
-  );
+  const kind = $derived(needsAttention(lease) ? 'warn' : lease.state === 'active' && !lease.stopped ? 'good' : '');
 </script>
 
 <Pill {text} {kind} />
