@@ -297,7 +297,7 @@ contracts-test: ## Format, build, ABI and tests of the contracts
 	@contracts/bin/test
 
 .PHONY: contracts-prove
-contracts-prove: tools ## Long fuzzing, proofs, mutants, static analysis, coverage of the contracts (an hour at most; PATIENCE=4: four hours, for a busy machine)
+contracts-prove: tools ## Long fuzzing, proofs, mutants, static analysis, coverage of the contracts (stops after an hour; two cores need PATIENCE=4, which allows four)
 	@contracts/bin/prove
 
 .PHONY: manual
