@@ -1,6 +1,6 @@
 //! Remembers decoded records. Every pass reads all open records, few have changed, and cloning is much cheaper than parsing.
 
-use std::{any::Any, collections::HashMap};
+use std::{any::Any, collections::BTreeMap};
 
 use parking_lot::Mutex;
 use serde::de::DeserializeOwned;
@@ -14,7 +14,7 @@ pub(crate) struct Decoded(Mutex<Entries>);
 
 #[derive(Default)]
 struct Entries {
-    by_key: HashMap<(&'static str, Vec<u8>), Entry>,
+    tables: BTreeMap<&'static str, BTreeMap<Vec<u8>, Entry>>,
     bytes: usize,
 }
 
@@ -50,10 +50,7 @@ impl Decoded {
 
 impl Entries {
     fn find(&self, table: &'static str, key: &[u8], bytes: &[u8]) -> Option<&(dyn Any + Send)> {
-        self.by_key
-            .get(&(table, key.to_vec()))
-            .filter(|entry| entry.bytes == bytes)
-            .map(|entry| &*entry.record)
+        self.tables.get(table)?.get(key).filter(|entry| entry.bytes == bytes).map(|entry| &*entry.record)
     }
 
     fn insert(&mut self, table: &'static str, key: &[u8], entry: Entry) {
@@ -62,11 +59,12 @@ impl Entries {
             *self = Self::default();
         }
         self.bytes += entry.bytes.len();
-        self.by_key.insert((table, key.to_vec()), entry);
+        self.tables.entry(table).or_default().insert(key.to_vec(), entry);
     }
 
     fn remove(&mut self, table: &'static str, key: &[u8]) {
-        self.bytes -= self.by_key.remove(&(table, key.to_vec())).map_or(0, |old| old.bytes.len());
+        let removed = self.tables.get_mut(table).and_then(|entries| entries.remove(key));
+        self.bytes -= removed.map_or(0, |old| old.bytes.len());
     }
 }
 
@@ -85,7 +83,9 @@ mod tests {
         let large = format!("{:?}", "a".repeat(CAPACITY / 4));
         for key in 0..10 {
             cache.get::<String>("t", &[key], large.as_bytes(), |_| false).unwrap();
-            assert!(cache.0.lock().by_key.values().map(|entry| entry.bytes.len()).sum::<usize>() <= CAPACITY);
+            assert!(
+                cache.0.lock().tables["t"].values().map(|entry| entry.bytes.len()).sum::<usize>() <= CAPACITY
+            );
         }
     }
 }
