@@ -232,6 +232,32 @@ fn a_cheap_provider_that_ignores_the_timeout_is_left_for_a_dearer_one() {
 }
 
 #[test]
+fn cheap_providers_that_decline_are_reported_and_do_not_hide_a_dearer_one() {
+    scenario(async |world| {
+        // They pay no gas for a buyer.
+        for number in 0..6 {
+            let provider = world.provider(&format!("p{number}"), "settle_for_unknown = false").await?;
+            provider.offer(json!({ "price_per_second": (RATE / 2).to_string() })).await?;
+        }
+        world.provider("ada", "").await?;
+        let buyer = world.buyer("kim", "").await?;
+        buyer.set_gas(0);
+        sleep(5).await;
+        buyer.start_job("work", &[(1, 0)], 3_000, json!({ "machines": 1 })).await?;
+        sleep(15).await;
+        for _ in 0..20 {
+            let problem = job(&buyer).await.problem.unwrap_or_default();
+            assert!(problem.contains("leaves the settlement, and its gas, to the buyer"), "{problem:?}");
+            sleep(1).await;
+        }
+        assert!(status(&buyer.node).await.contains(&"job_waiting".to_owned()));
+        world.until("its task", 180, || runs(world) == 1).await?;
+        assert_eq!(job(&buyer).await.problem, None);
+        Ok(())
+    });
+}
+
+#[test]
 fn a_retry_repeats_a_running_task_only_if_its_input_has_changed() {
     scenario(async |world| {
         let (_, buyer) = market(world, 1, None).await?;

@@ -23,6 +23,8 @@ const BID_LIMIT: u64 = 30;
 const AVOID_DECLINED: u64 = 30;
 /// One that has declined may have been busy, and is asked again for so long; seconds.
 const DECLINE_LIMIT: u64 = 6;
+/// How long a provider's declines count after the last one, seconds.
+const REMEMBER_DECLINES: u64 = 900;
 /// How long a provider is not asked after its machine has failed, seconds.
 const AVOID_FAILED: u64 = 180;
 /// So many machines in a row may fail before their first result, and as many providers.
@@ -87,6 +89,8 @@ fn defect(worker: &Worker, now: u64, timeout: u32) -> Option<&str> {
 pub(super) struct Setbacks {
     /// Until when providers are not asked.
     resting: BTreeMap<Address, u64>,
+    /// How often each provider has declined since it last accepted, and when.
+    declines: BTreeMap<Address, (u32, u64)>,
     /// The provider of each machine that has failed before its first result, since another has last delivered one.
     false_starts: Vec<Address>,
     pub(super) last: Option<String>,
@@ -95,6 +99,25 @@ pub(super) struct Setbacks {
 impl Setbacks {
     pub(super) fn is_resting(&self, provider: Address, time: u64) -> bool {
         self.resting.get(&provider).is_some_and(|until| *until > time)
+    }
+
+    /// How many times in a row a provider has declined lately.
+    pub(super) fn declines_of(&self, provider: Address, time: u64) -> u32 {
+        self.declines
+            .get(&provider)
+            .filter(|(_, at)| time < at + REMEMBER_DECLINES)
+            .map_or(0, |(count, _)| *count)
+    }
+
+    pub(super) fn note_accepted(&mut self, provider: Address) {
+        self.declines.remove(&provider);
+    }
+
+    /// The last setback, if a provider has declined lately.
+    pub(super) fn decline(&self, time: u64) -> Option<String> {
+        self.last
+            .clone()
+            .filter(|_| self.declines.keys().any(|provider| self.declines_of(*provider, time) > 0))
     }
 
     /// Why machines fail before their first result, if they do.
@@ -113,7 +136,13 @@ impl Setbacks {
         let worker = scheduler.remove_worker(lease, matches!(exit, Exit::RunOut | Exit::Failed(_)));
         let (why, rest) = match exit {
             Exit::Unneeded | Exit::RunOut => return,
-            Exit::Declined(why) => (format!("a provider has declined: {why}"), AVOID_DECLINED),
+            Exit::Declined(why) => {
+                // Bids that are declined together count once.
+                if !self.is_resting(provider, time) {
+                    self.declines.insert(provider, (self.declines_of(provider, time) + 1, time));
+                }
+                (format!("a provider has declined: {why}"), AVOID_DECLINED)
+            }
             Exit::Failed(why) => {
                 let works_elsewhere = scheduler
                     .workers()

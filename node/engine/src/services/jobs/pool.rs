@@ -62,16 +62,20 @@ impl Pool {
             renter.renew(lease)?;
         }
         let mut offers = renter.offers(&leases)?;
+        let time = buyer.core().now();
+        offers.iter_mut().for_each(|it| it.declines = self.setbacks.declines_of(it.provider, time));
         loaded.change(|scheduler| {
             offers.retain(|it| {
-                !self.setbacks.is_resting(it.provider, buyer.core().now())
-                    && !scheduler.tally.avoids(it.provider)
+                !self.setbacks.is_resting(it.provider, time) && !scheduler.tally.avoids(it.provider)
             });
             drain(scheduler, &leases, &mut renter, &offers);
             scheduler.sweep(offers.iter().map(|it| it.provider).collect());
         })?;
         let problem = Box::pin(self.grow(&mut renter, &mut offers, leases.is_empty())).await;
-        *loaded.problem.lock() = problem.unwrap_or_else(|error| Some(error.to_string()));
+        // A new bid does not end the wait.
+        let has_no_machine = leases.iter().all(|it| matches!(it.stage, Stage::Bidding | Stage::Closing));
+        let declined = || self.setbacks.decline(time).filter(|_| has_no_machine);
+        *loaded.problem.lock() = problem.unwrap_or_else(|error| Some(error.to_string())).or_else(declined);
         Ok(true)
     }
 
@@ -113,6 +117,8 @@ impl Pool {
                 loaded.change(|scheduler| self.setbacks.remove(scheduler, &lease.machine, exit, time))?;
             } else if lease.stage == Stage::Up {
                 self.keep_session(&lease.machine);
+            } else if lease.stage == Stage::Booting {
+                self.setbacks.note_accepted(lease.machine.provider);
             }
         }
         let (ended, costs): (Vec<_>, Vec<_>) = leases

@@ -147,6 +147,7 @@ impl<'a> Renter<'a> {
                 min_duration: quote.offer.order.min_duration,
                 machines,
                 is_deferred: false,
+                declines: 0,
             })
         });
         Ok(candidates.collect())
