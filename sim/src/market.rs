@@ -20,6 +20,8 @@ const PROVIDERS: [&str; 3] = ["ada", "ben", "cleo"];
 const BUYERS: [&str; 2] = ["kim", "lou"];
 /// Seconds without faults before users end everything, in which the nodes must recover.
 const CALM: u64 = 480;
+/// The share of markets with many features, in which these meet each other. They take much longer.
+const CROWDED_PERCENT: u64 = 20;
 
 /// What a seed does not choose.
 #[derive(Debug, clap::Args)]
@@ -110,7 +112,8 @@ async fn populate<'a>(
 pub async fn random_market(world: &World, settings: Settings) -> anyhow::Result<()> {
     let (actions, faults) =
         (settings.actions.unwrap_or_else(|| subset(50)), settings.faults.unwrap_or_else(|| subset(22)));
-    let features = settings.features.unwrap_or_else(|| subset(12));
+    let features =
+        settings.features.unwrap_or_else(|| subset(if dice::chance(CROWDED_PERCENT) { 50 } else { 12 }));
     history::note(
         "seed",
         format!("--actions {} --faults {} --features {}", names(&actions), names(&faults), names(&features)),

@@ -35,6 +35,8 @@ pub(crate) struct Account {
     pub(crate) isolated_at: u64,
     /// The last time at which it could see new blocks, or did not run.
     pub(crate) chain_at: u64,
+    /// The newest block that its endpoint has served.
+    pub(crate) head: u64,
     /// How often it had been started by then.
     pub(crate) starts: u64,
     /// It rents machines for its own buyers.

@@ -69,11 +69,14 @@ impl Checker {
 /// Records what works at this moment.
 fn observe(world: &World) {
     let (mut model, machines, now) = (world.model(), world.machines(), clock::now());
+    let head = world.outside.chain.lock().head();
     for node in world.nodes() {
         let (is_down, account) = (node.api().is_none(), model.account(node.address));
         let host = node.host.state();
         let lacks_chain = world.halted.get() || host.rpc_down;
-        if std::mem::replace(&mut account.starts, host.starts) != host.starts || is_down || !lacks_chain {
+        // After an outage of its endpoint, the last blocks of a halted chain are new to a node.
+        let has_news = !host.rpc_down && std::mem::replace(&mut account.head, head) != head;
+        if std::mem::replace(&mut account.starts, host.starts) != host.starts || is_down || has_news {
             account.chain_at = now;
         }
         if host.side != 0 {

@@ -86,7 +86,9 @@ impl<'a> Shopper<'a> {
             "duration": 60 * dice::between(5..=20), "top_up_budget": (RATE * 300 * dice::between(0..=2)).to_string(),
             "on_failure": dice::pick(["end", "rebid"]), "allow_evacuation": dice::chance(50),
         });
-        let options = self.features.iter().filter(|_| dice::chance(50)).fold(usual, super::merged);
+        // Hardly any offer fits a bid with more than two.
+        let percent = (150 / self.features.len().max(3)) as u64;
+        let options = self.features.iter().filter(|_| dice::chance(percent)).fold(usual, super::merged);
         self.buyer
             .rent(&format!("{}{:02}", self.buyer.node.host.name, self.rented), super::merged(options, more))
             .await
