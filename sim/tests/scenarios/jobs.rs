@@ -246,7 +246,9 @@ fn cheap_providers_that_decline_are_reported_and_do_not_hide_a_dearer_one() {
         buyer.start_job("work", &[(1, 0)], 3_000, json!({ "machines": 1 })).await?;
         sleep(15).await;
         for _ in 0..20 {
-            let problem = job(&buyer).await.problem.unwrap_or_default();
+            let JobInfo { problem, leases, .. } = job(&buyer).await;
+            assert!(leases <= 1, "{leases} in a pool of one");
+            let problem = problem.unwrap_or_default();
             assert!(problem.contains("leaves the settlement, and its gas, to the buyer"), "{problem:?}");
             sleep(1).await;
         }

@@ -38,7 +38,9 @@ impl Provider {
             (true, None) if unknown && !self.may_settle(bid.settler) => {
                 "this provider settles itself what buyers without points or a lease here ask for"
             }
-            (false, Some(_)) => "this provider leaves the settlement, and its gas, to the buyer",
+            (false, Some(_)) => {
+                "this provider leaves the settlement, and its gas, to the buyer: get gas, or rent elsewhere"
+            }
             _ => return Ok(()),
         };
         Err(decline(DeclineCode::Mandate, text))

@@ -141,7 +141,7 @@ impl Setbacks {
                 if !self.is_resting(provider, time) {
                     self.declines.insert(provider, (self.declines_of(provider, time) + 1, time));
                 }
-                (format!("a provider has declined: {why}"), AVOID_DECLINED)
+                (format!("the provider {provider} did not accept a bid: {why}"), AVOID_DECLINED)
             }
             Exit::Failed(why) => {
                 let works_elsewhere = scheduler

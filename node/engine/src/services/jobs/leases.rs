@@ -41,6 +41,10 @@ pub(super) struct Lease {
 }
 
 impl Lease {
+    pub(super) fn is_open(&self) -> bool {
+        !matches!(self.stage, Stage::Closing | Stage::Over)
+    }
+
     /// The fewest seconds that can be added to what it is paid for.
     pub(super) fn shortest_top_up(&self) -> u64 {
         let rest = self.paid.map_or(u64::MAX, |(until, latest)| latest.saturating_sub(until));

@@ -93,9 +93,8 @@ impl Pool {
     fn observe(&mut self) -> Result<Vec<Lease>, EngineError> {
         let (loaded, time) = (Arc::clone(&self.loaded), self.buyer.core().now());
         let mut leases = Lease::all_of(self.buyer.core(), loaded.job.id)?;
-        let is_open = |lease: &Lease| !matches!(lease.stage, Stage::Closing | Stage::Over);
         // All before the first session, which must wait for what the others have.
-        for lease in leases.iter().filter(|it| is_open(it)) {
+        for lease in leases.iter().filter(|it| it.is_open()) {
             loaded
                 .with(|scheduler| scheduler.add_worker(worker_of(&lease.machine, lease.stage == Stage::Up)));
         }
@@ -109,7 +108,7 @@ impl Pool {
             if let Some(exit) =
                 loaded.with(|scheduler| exit_of(scheduler, lease, time, loaded.job.command.timeout))
             {
-                if is_open(lease) {
+                if lease.is_open() {
                     self.buyer.release(lease.machine.lease)?;
                     lease.stage = Stage::Closing;
                 }

@@ -16,7 +16,7 @@ pub struct JobStatus {
     pub job: Job,
     /// Whether the node still works on it.
     pub is_active: bool,
-    /// Its open bids and leases.
+    /// Its open bids and leases. While it runs, those that it has given up do not count.
     pub leases: usize,
     /// The machines among them that are ready for tasks.
     pub ready: usize,
@@ -74,7 +74,7 @@ impl JobViews<'_> {
         let (ready, running, millis) = live.unwrap_or_default();
         Ok(JobStatus {
             is_active,
-            leases: leases.len(),
+            leases: leases.iter().filter(|it| it.is_open() || !job.progress.is_running()).count(),
             ready,
             running,
             spent: leases.iter().map(|it| it.spent).fold(job.progress.spent, u128::saturating_add),

@@ -21,7 +21,7 @@ fn counts(job: &JobInfo) -> String {
 
 fn machines(job: &JobInfo) -> String {
     match job.state {
-        JobState::Closing => format!("closing {} lease(s)", job.leases),
+        JobState::Closing => format!("closing {} bid(s) or lease(s)", job.leases),
         _ => format!("{}/{} machines up", job.machines, job.leases),
     }
 }
