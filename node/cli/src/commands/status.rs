@@ -10,7 +10,7 @@ use sublet_api::{
     volumes::VolumeInfo,
 };
 use sublet_base::wall;
-use sublet_market::amount::format_about;
+use sublet_market::{LeaseState, amount::format_about};
 
 use super::{money, volumes};
 use crate::{
@@ -127,7 +127,9 @@ async fn node_status(client: &ApiClient, needs: &mut Vec<Condition>) -> anyhow::
 fn node_stopped(context: &Context, running: usize) -> Condition {
     let (what, severity) = match running {
         0 => ("the node does not run".to_owned(), Severity::Warning),
-        running => (format!("the node does not run, so {running} leases are unattended"), Severity::Problem),
+        running => {
+            (format!("the node does not run, so {running} lease(s) are unattended"), Severity::Problem)
+        }
     };
     condition(severity, ("node_stopped", ""), what, context.command("node start"))
 }
@@ -148,7 +150,7 @@ pub(crate) async fn look(context: &Context) -> anyhow::Result<Standing> {
         Err(_) if !context.home.store().exists() => Vec::new(),
         Err(error) => return Err(error),
     };
-    let running = leases.iter().filter(|lease| lease.ended.is_none()).count();
+    let running = leases.iter().filter(|lease| is_open(lease)).count();
     if client.is_none() {
         needs.push(node_stopped(context, running));
     }
@@ -296,11 +298,17 @@ async fn of_selling(client: &ApiClient, mine: &[OfferInfo]) -> anyhow::Result<Ve
     Ok(needs)
 }
 
+/// The state shows an end before its event, with the amounts, is confirmed.
+fn is_open(lease: &FullLease) -> bool {
+    lease.ended.is_none() && lease.state != LeaseState::Ended
+}
+
 /// What was paid, or earned, by all leases of one side.
 fn side(leases: &[FullLease], role: Role) -> Side {
     let mut side = Side::default();
     for lease in leases.iter().filter(|lease| lease.role == role) {
         let amount = match (&lease.ended, role) {
+            (None, _) if !is_open(lease) => lease.metered.0,
             (None, _) => {
                 side.machines += 1;
                 side.rate = side.rate.saturating_add(if lease.is_reserved() { 0 } else { lease.rate });
@@ -392,6 +400,12 @@ mod tests {
         let (rents, sells) = (side(&leases, Role::Buyer), side(&leases, Role::Provider));
         assert_eq!((rents.machines, rents.rate, rents.total), (1, 10, Amount(176)));
         assert_eq!((sells.machines, sells.rate, sells.total), (0, 0, Amount(100)));
+    }
+
+    #[test]
+    fn a_lease_whose_end_awaits_confirmation_is_not_rented() {
+        let rents = side(&[lease("buyer", json!({ "state": "ended" }))], Role::Buyer);
+        assert_eq!((rents.machines, rents.rate, rents.total), (0, 0, Amount(50)));
     }
 
     #[test]
