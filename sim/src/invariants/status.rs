@@ -21,6 +21,8 @@ const EVERY: u64 = 20;
 /// Seconds that a working node may take to notice a dead machine, and a dead chain or an incomplete deployment.
 const NOTICE_MACHINE: u64 = 120;
 const NOTICE: u64 = 420;
+/// Seconds for which a new machine needs no warning: half of its time to start, and a margin.
+const START: u64 = 160;
 
 /// Reads every node's conditions, as its user would.
 pub(crate) async fn watch_statuses(world: &World) -> Infallible {
@@ -101,8 +103,20 @@ fn concealed(world: &World, node: &Node, conditions: &[Condition]) -> Option<Str
         .deployments
         .iter()
         .filter(|(_, it)| it.owner == node.address && !it.destroyed && !account.restored);
-    let (name, _) =
-        own.find(|(name, it)| (now - it.fine_at).min(account.well_for()) > NOTICE && !warns_of(name))?;
+    // A machine that its provider has not made yet has no name.
+    let is_starting = |deployment: &str| {
+        world.ledger().leases.iter().any(|(id, lease)| {
+            let name = &model.leases[id].name;
+            lease.buyer == node.address
+                && lease.started_at.is_none()
+                && lease.end.is_none()
+                && now < lease.opened_at + START
+                && (name.is_empty() || deployment_of(name) == deployment)
+        })
+    };
+    let (name, _) = own.find(|(name, it)| {
+        (now - it.fine_at).min(account.well_for()) > NOTICE && !warns_of(name) && !is_starting(name)
+    })?;
     Some(format!("{name} does not have the machines that its plan promised"))
 }
 
