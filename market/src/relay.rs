@@ -94,8 +94,20 @@ impl RelayOrder {
 pub struct LeaseEnd {
     /// The lease.
     pub lease: B256,
-    /// A reject, or else a close.
-    pub reject: bool,
+    /// How it ends.
+    pub call: EndCall,
+}
+
+/// The Market's functions by which a buyer ends a lease.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum EndCall {
+    /// The ordinary end of an active lease.
+    Close,
+    /// For a machine that has failed.
+    Reject,
+    /// For a lease that was not activated in time.
+    Abort,
 }
 
 /// The owner's signatures, which also say what the order is.

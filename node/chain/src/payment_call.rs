@@ -9,7 +9,7 @@ use sublet_contracts::{
 use sublet_market::{
     MarketCall, OrderSignature, SignedCall, Token,
     interruptible::{Consent, SignedConsent},
-    relay::{Direction, LeaseEnd, RelayOrder, RelayProof, SignedRelay},
+    relay::{Direction, EndCall, LeaseEnd, RelayOrder, RelayProof, SignedRelay},
     sponsor::VoucherTerms,
 };
 
@@ -149,8 +149,9 @@ pub(crate) fn withdrawal(order: &RelayOrder, end: Option<LeaseEnd>, token: &Toke
         |to, coins| Market::withdrawToCall { to, amount: U256::from(token.base_units(coins)) }.abi_encode();
     let first = match end {
         None => pay(order.owner, order.amount),
-        Some(LeaseEnd { lease, reject: false }) => Market::closeCall { id: lease }.abi_encode(),
-        Some(LeaseEnd { lease, reject: true }) => Market::rejectCall { id: lease }.abi_encode(),
+        Some(LeaseEnd { lease, call: EndCall::Close }) => Market::closeCall { id: lease }.abi_encode(),
+        Some(LeaseEnd { lease, call: EndCall::Reject }) => Market::rejectCall { id: lease }.abi_encode(),
+        Some(LeaseEnd { lease, call: EndCall::Abort }) => Market::abortCall { id: lease }.abi_encode(),
     };
     let data = multicall([first, pay(order.relayer, order.fee)].into_iter());
     MarketCall { from: order.owner, data, valid_until: order.valid_until, salt: order.salt }

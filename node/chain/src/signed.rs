@@ -59,7 +59,10 @@ pub fn read_errand(data: &[u8]) -> Option<Call> {
 #[must_use]
 pub fn read_end(data: &[u8]) -> Option<Call> {
     let close = Market::closeCall::abi_decode(data).map(|close| Call::Close { id: close.id });
-    close.or_else(|_| Market::rejectCall::abi_decode(data).map(|reject| Call::Reject { id: reject.id })).ok()
+    close
+        .or_else(|_| Market::rejectCall::abi_decode(data).map(|reject| Call::Reject { id: reject.id }))
+        .or_else(|_| Market::abortCall::abi_decode(data).map(|abort| Call::Abort { id: abort.id }))
+        .ok()
 }
 
 #[cfg(test)]

@@ -1,7 +1,7 @@
 //! Calls about a lease that its buyer signs and its provider's node sends, for buyers that have tokens and no gas money.
 //!
-//! The contract takes such a call for the buyer's own, once. A provider may refuse or be gone, and sends no reject. The end of a
-//! lease then goes to another [`Courier`], because the time that is paid for is at stake.
+//! The contract takes such a call for the buyer's own, once. A provider may refuse or be gone, and sends no reject or abort. The
+//! end of a lease then goes to another [`Courier`], because the time that is paid for is at stake.
 
 use std::time::Duration;
 
@@ -9,7 +9,9 @@ use alloy_primitives::B256;
 use async_trait::async_trait;
 use sublet_chain::{Call, ChainError, LeaseView, TxReport};
 use sublet_market::{
-    LeaseState, SignedCall, TradeRequest, TradeResponse, amount::format_duration, relay::LeaseEnd,
+    LeaseState, SignedCall, TradeRequest, TradeResponse,
+    amount::format_duration,
+    relay::{EndCall, LeaseEnd},
 };
 use sublet_store::{ChainLease, Purchase};
 
@@ -81,14 +83,17 @@ impl Core {
             done => done,
         };
         let is_unsent = matches!(sent, Err(ChainError::GasMoney { .. } | ChainError::NotSentFor { .. }));
-        let is_end = matches!(call, Call::Close { .. } | Call::Reject { .. });
-        let Some(courier) =
-            self.courier.get().and_then(std::sync::Weak::upgrade).filter(|_| is_unsent && is_end)
+        let end = match call {
+            Call::Close { .. } => EndCall::Close,
+            Call::Reject { .. } => EndCall::Reject,
+            Call::Abort { .. } => EndCall::Abort,
+            _ => return sent,
+        };
+        let Some(courier) = self.courier.get().and_then(std::sync::Weak::upgrade).filter(|_| is_unsent)
         else {
             return sent;
         };
-        let end = LeaseEnd { lease: id, reject: matches!(call, Call::Reject { .. }) };
-        match courier.end_lease(end).await {
+        match courier.end_lease(LeaseEnd { lease: id, call: end }).await {
             Ok(report) if report.events.iter().any(|event| event.lease() == Some(id)) => {
                 Ok(TxReport { call: call.name().to_owned(), ..report })
             }

@@ -87,6 +87,35 @@ fn a_provider_that_is_gone_or_silent_keeps_no_rent_of_buyers_without_gas() {
 }
 
 #[test]
+fn buyers_without_gas_get_their_money_back_from_machines_that_never_start() {
+    scenario(async |world| {
+        let (gone, broken) = (world.provider("ada", "").await?, world.provider("ben", "").await?);
+        let relayer = relayer(world, "rex", 10).await?;
+        let holder = world.buyer("sue", "").await?.sponsor("lou", json!({})).await?;
+        let owner = world.buyer_without_gas("kim", "", 20).await?;
+        sleep(10).await;
+        owner.node.post("wallet/deposit", tokens(10)).await?;
+        let before = wallet(&relayer).await.wallet.0;
+        world.machines().broken.extend([1, 2]);
+        let mut leases = Vec::new();
+        for (buyer, name, provider) in [(&owner, "a", &broken), (&holder, "b", &gone), (&owner, "c", &gone)] {
+            let lease = buyer.rent(name, json!({ "provider": provider.node.address })).await?;
+            world.until("its lease", 60, || world.lease(lease).opened_at > 0).await?;
+            leases.push(lease);
+        }
+        world.cut_power(&gone.node);
+        world.until("its provider's abort", 330, || world.lease(leases[0]).end.is_some()).await?;
+        assert_eq!(wallet(&relayer).await.wallet.0, before, "a provider's abort costs no fee");
+        world.until("their ends", 300, || leases.iter().all(|id| world.lease(*id).end.is_some())).await?;
+        assert!(leases.iter().all(|id| world.lease(*id).end.unwrap().1 == EndReason::Aborted));
+        let fee = wallet(&relayer).await.wallet.0 - before;
+        assert_eq!(wallet(&owner.node).await.free.0, 10 * TOKEN - fee);
+        assert_eq!(wallet(&holder.node).await.free.0, 10 * TOKEN);
+        Ok(())
+    });
+}
+
+#[test]
 fn no_fee_above_the_limit_is_signed() {
     scenario(async |world| {
         let buyer = world.buyer_without_gas("kim", "[gasless]\nmax_fee = '0.01 CTK'", 20).await?;

@@ -4,12 +4,12 @@
 
 use alloy_primitives::{Address, B256};
 use async_trait::async_trait;
-use sublet_chain::{Call, TxReport, read_end};
+use sublet_chain::{Call, LeaseView, TxReport, read_end};
 use sublet_market::{
     SignedCall,
     inquiry::{Inquiry, Reply},
     lease::{Action, Party},
-    relay::LeaseEnd,
+    relay::{EndCall, LeaseEnd},
 };
 
 use super::{Errand, Gasless, RelayError};
@@ -25,21 +25,32 @@ impl Courier for Gasless {
         let (core, id) = (&self.core, end.lease);
         let lease = core.chain.lease(id).await?;
         if core.account.known_voucher().is_some() {
-            let call = if end.reject { Call::Reject { id } } else { Call::Close { id } };
+            let call = match end.call {
+                EndCall::Close => Call::Close { id },
+                EndCall::Reject => Call::Reject { id },
+                EndCall::Abort => Call::Abort { id },
+            };
             return self.ask_sponsor(&call, id, valid_until(&call, &lease, core.now())).await;
         }
         core.account.require_own_key("withdraw")?;
-        let left =
-            u64::from(lease.funded_until).saturating_sub(core.now() + u64::from(core.chain.params().notice));
-        // Nothing else would ever end a lease that its provider has not finished, so the balance pays that fee.
-        let is_abandoned = lease.allows(Action::Finish, Party::Buyer, core.now(), core.chain.params());
-        let worth =
-            if is_abandoned { core.means().await?.left() } else { u128::from(lease.rate) * u128::from(left) };
+        let refunded_seconds = match end.call {
+            EndCall::Abort => lease.duration.into(),
+            _ => u64::from(lease.funded_until)
+                .saturating_sub(core.now() + u64::from(core.chain.params().notice)),
+        };
+        // Nothing else would ever end a lease that its provider has not started or finished, so the balance pays that fee too.
+        let is_abandoned = end.call == EndCall::Abort || self.allows(&lease, Action::Finish);
+        let balance = if is_abandoned { core.means().await?.left() } else { 0 };
+        let worth = balance.saturating_add(u128::from(lease.rate) * u128::from(refunded_seconds));
         Ok(Box::pin(self.relay(Errand::End { end, worth })).await?.0)
     }
 }
 
 impl Gasless {
+    fn allows(&self, lease: &LeaseView, action: Action) -> bool {
+        lease.allows(action, Party::Buyer, self.core.now(), self.core.chain.params())
+    }
+
     async fn ask_sponsor(&self, call: &Call, lease: B256, until: u64) -> Result<TxReport, EngineError> {
         let (core, name) = (&self.core, call.name());
         let node = self.sponsor.ok_or(RelayError::SponsorUnknown)?;
@@ -53,7 +64,7 @@ impl Gasless {
         }
     }
 
-    /// Sends the end of a lease that a voucher of this account pays for. The contract checks who has signed it.
+    /// Sends the end of a lease that a voucher of this account pays for. The contract checks who has signed a close or reject.
     pub(super) async fn end_sponsored(&self, account: Address, call: SignedCall) -> Result<Reply, Reply> {
         let not_now = |error: sublet_chain::ChainError| {
             tracing::warn!(voucher = %account, %error, "cannot end a lease for a voucher's holder");
@@ -61,14 +72,21 @@ impl Gasless {
         };
         let refused = || Reply::Refused("this node ends only leases of its own vouchers".to_owned());
         let inner = read_end(&call.call.data).ok_or_else(refused)?;
-        let (Call::Close { id } | Call::Reject { id }) = inner else { return Err(refused()) };
+        let (Call::Close { id } | Call::Reject { id } | Call::Abort { id }) = inner else {
+            return Err(refused());
+        };
         let voucher = self.core.chain.voucher(account).await.map_err(not_now)?;
-        if voucher.is_none_or(|voucher| voucher.sponsor != self.core.account.maker())
-            || self.core.chain.lease(id).await.map_err(not_now)?.buyer != account
-        {
+        if voucher.is_none_or(|voucher| voucher.sponsor != self.core.account.maker()) {
             return Err(refused());
         }
-        let sent = self.core.account.execute(Call::Sponsored { account, call, inner: Box::new(inner) }).await;
-        Ok(Reply::Sent(sent.map_err(not_now)?.hash))
+        let lease = self.core.chain.lease(id).await.map_err(not_now)?;
+        let call = match inner {
+            _ if lease.buyer != account => return Err(refused()),
+            // Anyone may abort a late lease. Before that the Market would take it from a sponsor that is also the provider.
+            Call::Abort { .. } if self.allows(&lease, Action::Abort) => inner,
+            Call::Abort { .. } => return Err(Reply::NotNow("the lease is not overdue".to_owned())),
+            _ => Call::Sponsored { account, call, inner: Box::new(inner) },
+        };
+        Ok(Reply::Sent(self.core.account.execute(call).await.map_err(not_now)?.hash))
     }
 }
