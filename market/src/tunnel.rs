@@ -185,7 +185,7 @@ pub enum TunnelRefusal {
     NotReady,
     /// Nothing answers on the port, or the machine does not run.
     NoAnswer,
-    /// Too many streams, of this lease or of all.
+    /// Too many streams, of this lease or of all; or the provider's store or chain does not answer.
     Busy,
     /// The ticket is not valid, or not any more.
     Ticket,
@@ -254,7 +254,7 @@ impl fmt::Display for TunnelRefusal {
             Self::Closed => "the port is not open: open it with `sublet lease open-port`, or with --port when you rent",
             Self::NotReady => "the lease has not started yet: try again in a moment",
             Self::NoAnswer => "nothing answers on this port of the machine: start the service in it",
-            Self::Busy => "too many connections are open to this machine: close some and try again",
+            Self::Busy => "too many connections are open to this machine, or its provider cannot check this one now: try again",
             Self::Ticket => {
                 "the ticket does not hold: it is over, withdrawn, or for another node or port; ask for a new one"
             }
