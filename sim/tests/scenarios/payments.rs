@@ -116,6 +116,25 @@ fn buyers_without_gas_get_their_money_back_from_machines_that_never_start() {
 }
 
 #[test]
+fn a_sponsor_gets_back_a_prepayment_that_holder_and_provider_have_left() {
+    scenario(async |world| {
+        let (provider, sponsor) = (world.provider("ada", "").await?, world.buyer("sue", "").await?);
+        let before = wallet(&sponsor.node).await.wallet.0;
+        let holder = sponsor.sponsor("lou", json!({ "valid_for": 3_600 })).await?;
+        sleep(10).await;
+        world.machines().broken.insert(1);
+        let lease = holder.rent("a", json!({})).await?;
+        world.until("its lease", 60, || world.lease(lease).opened_at > 0).await?;
+        world.cut_power(&provider.node);
+        holder.node.kill();
+        world.until("the abort", 4_300, || world.lease(lease).end.is_some()).await?;
+        sleep(620).await;
+        assert_eq!(wallet(&sponsor.node).await.wallet.0, before);
+        Ok(())
+    });
+}
+
+#[test]
 fn no_fee_above_the_limit_is_signed() {
     scenario(async |world| {
         let buyer = world.buyer_without_gas("kim", "[gasless]\nmax_fee = '0.01 CTK'", 20).await?;

@@ -8,8 +8,9 @@ use alloy_primitives::Address;
 use sublet_chain::{Call, PaymentCall, TxReport};
 use sublet_infra::BidPolicy;
 use sublet_market::{
-    Quote, Rule,
+    LeaseState, Quote, Rule,
     amount::format_amount,
+    lease::{Action, Party},
     sponsor::{MAX_PROVIDERS, VoucherState, VoucherTerms},
 };
 use sublet_runtime::Runner;
@@ -23,6 +24,8 @@ use crate::{
 
 /// The store's key of whether this account has vouchers. Without any, the chain is not asked.
 const IS_SPONSOR: &str = "is_sponsor";
+/// Before an ended voucher's account, the key of whether all its leases have started or ended. It saves reading their logs again.
+const HAS_NO_UNSTARTED: &str = "voucher_has_no_unstarted";
 const REFUND_EVERY: Duration = Duration::from_secs(600);
 /// The shortest life of a voucher, seconds: a lease must start and end within it.
 const MIN_LIFE: u64 = 3_600;
@@ -143,7 +146,7 @@ impl Sponsors {
         let mut runner = Runner::every(REFUND_EVERY, &stop);
         while runner.next().await {
             if let Some(Err(error)) = stop.run_until_cancelled(Box::pin(self.refund_ended())).await {
-                tracing::warn!(%error, "cannot collect what ended vouchers have left; trying again later");
+                tracing::warn!(%error, "cannot list the vouchers; trying again later");
             }
         }
     }
@@ -153,12 +156,39 @@ impl Sponsors {
             return Ok(());
         }
         // By a block's time, not this host's: before its end a refund would revoke the voucher.
-        let (now, coin) =
-            (self.core.chain.head().await?.timestamp, self.core.chain.deployment().unit().coin());
-        for voucher in self.all().await? {
-            if now >= voucher.terms.end && voucher.free >= (voucher.cap / DUST_DIVISOR).max(coin) {
-                let report = self.refund(voucher.account).await?;
-                tracing::info!(voucher = %voucher.account, tx = %report.hash, "collected what an ended voucher has left");
+        let now = self.core.chain.head().await?.timestamp;
+        for voucher in self.all().await?.iter().filter(|voucher| now >= voucher.terms.end) {
+            // What an abort frees is collected in the next pass.
+            let collected = self.collect(voucher).await;
+            if let Err(error) = collected.and(self.abort_overdue(voucher, now).await) {
+                tracing::warn!(voucher = %voucher.account, %error, "cannot collect what an ended voucher has left");
+            }
+        }
+        Ok(())
+    }
+
+    async fn collect(&self, voucher: &VoucherState) -> Result<(), EngineError> {
+        if voucher.free >= (voucher.cap / DUST_DIVISOR).max(self.core.chain.deployment().unit().coin()) {
+            let report = self.refund(voucher.account).await?;
+            tracing::info!(voucher = %voucher.account, tx = %report.hash, "collected what an ended voucher has left");
+        }
+        Ok(())
+    }
+
+    /// Frees the prepayment of an ended voucher's leases that never started, which is locked if holder and provider have gone.
+    async fn abort_overdue(&self, voucher: &VoucherState, now: u64) -> Result<(), EngineError> {
+        let (core, key) = (&self.core, format!("{HAS_NO_UNSTARTED}/{}", voucher.account));
+        if core.store.meta(&key)?.unwrap_or(false) {
+            return Ok(());
+        }
+        let mut unstarted = core.chain.leases_of(voucher.account).await?;
+        unstarted.retain(|lease| lease.view.state == LeaseState::Opened);
+        if unstarted.is_empty() {
+            core.store.put_meta(&key, &true)?;
+        }
+        for lease in unstarted {
+            if lease.view.allows(Action::Abort, Party::Buyer, now, core.chain.params()) {
+                core.account.execute(Call::Abort { id: lease.id }).await?;
             }
         }
         Ok(())
