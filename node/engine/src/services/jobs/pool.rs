@@ -130,8 +130,9 @@ impl Pool {
         Ok(leases)
     }
 
-    fn keep_session(&mut self, &JobMachine { lease, slots, .. }: &JobMachine) {
+    fn keep_session(&mut self, &JobMachine { lease, provider, slots, .. }: &JobMachine) {
         self.sessions.entry(lease).or_insert_with(|| {
+            self.setbacks.note_accepted(provider);
             self.loaded.with_worker(lease, |worker, now| worker.up_at = Some(now));
             let stop = self.loaded.stop.child_token();
             let session = session::keep(Arc::clone(&self.buyer), Arc::clone(&self.loaded), lease, slots);
