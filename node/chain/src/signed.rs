@@ -5,7 +5,10 @@ use std::time::Duration;
 use alloy::sol_types::SolCall as _;
 use alloy_primitives::B256;
 use sublet_contracts::Market;
-use sublet_market::MarketCall;
+use sublet_market::{
+    MarketCall,
+    relay::{EndCall, LeaseEnd},
+};
 use tokio::time::Instant;
 
 use super::{Call, Chain, ChainError, TxReport};
@@ -42,6 +45,30 @@ impl Chain {
             }
         }
         Err(ChainError::Unconfirmed { call, hash, nonce: 0, seconds: LIMIT.as_secs() })
+    }
+}
+
+impl Call {
+    /// The end of a lease that this call is, if a buyer can have it relayed.
+    #[must_use]
+    pub const fn lease_end(&self) -> Option<LeaseEnd> {
+        let (lease, call) = match *self {
+            Self::Close { id } => (id, EndCall::Close),
+            Self::Reject { id } => (id, EndCall::Reject),
+            Self::Abort { id } => (id, EndCall::Abort),
+            _ => return None,
+        };
+        Some(LeaseEnd { lease, call })
+    }
+}
+
+impl From<LeaseEnd> for Call {
+    fn from(LeaseEnd { lease: id, call }: LeaseEnd) -> Self {
+        match call {
+            EndCall::Close => Self::Close { id },
+            EndCall::Reject => Self::Reject { id },
+            EndCall::Abort => Self::Abort { id },
+        }
     }
 }
 

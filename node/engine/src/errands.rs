@@ -9,9 +9,7 @@ use alloy_primitives::B256;
 use async_trait::async_trait;
 use sublet_chain::{Call, ChainError, LeaseView, TxReport};
 use sublet_market::{
-    LeaseState, SignedCall, TradeRequest, TradeResponse,
-    amount::format_duration,
-    relay::{EndCall, LeaseEnd},
+    LeaseState, SignedCall, TradeRequest, TradeResponse, amount::format_duration, relay::LeaseEnd,
 };
 use sublet_store::{ChainLease, Purchase};
 
@@ -83,17 +81,9 @@ impl Core {
             done => done,
         };
         let is_unsent = matches!(sent, Err(ChainError::GasMoney { .. } | ChainError::NotSentFor { .. }));
-        let end = match call {
-            Call::Close { .. } => EndCall::Close,
-            Call::Reject { .. } => EndCall::Reject,
-            Call::Abort { .. } => EndCall::Abort,
-            _ => return sent,
-        };
-        let Some(courier) = self.courier.get().and_then(std::sync::Weak::upgrade).filter(|_| is_unsent)
-        else {
-            return sent;
-        };
-        match courier.end_lease(LeaseEnd { lease: id, call: end }).await {
+        let courier = self.courier.get().and_then(std::sync::Weak::upgrade).filter(|_| is_unsent);
+        let Some((courier, end)) = courier.zip(call.lease_end()) else { return sent };
+        match courier.end_lease(end).await {
             Ok(report) if report.events.iter().any(|event| event.lease() == Some(id)) => {
                 Ok(TxReport { call: call.name().to_owned(), ..report })
             }

@@ -33,6 +33,9 @@ use crate::pace::SETTLE_MARGIN;
 
 /// How long a provider has to finish a lease before its buyer pays the gas for that, seconds.
 const FINISH_AFTER: u64 = 30;
+/// How long a provider has to abort a late lease before a buyer without gas has it relayed, seconds. A race would cost the relayer
+/// its gas, or the buyer a fee.
+const RELAY_ABORT_AFTER: u64 = 60;
 
 /// The next step for a purchase.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -190,9 +193,7 @@ fn on_the_chain(facts: &Facts<'_>, lease: &LeaseView) -> Step {
         LeaseState::Ended if !facts.ended => Step::Wait,
         LeaseState::Ended => Step::Conclude,
         _ if !noted => Step::NoteLeased,
-        LeaseState::Opened if lease.allows(Action::Abort, Party::Buyer, facts.now, facts.params) => {
-            Step::Abort
-        }
+        LeaseState::Opened if is_overdue(facts, lease) => Step::Abort,
         LeaseState::Opened
             if facts.access_due && facts.purchase.access.is_none() && facts.purchase.ending.is_none() =>
         {
@@ -218,6 +219,11 @@ fn on_the_chain(facts: &Facts<'_>, lease: &LeaseView) -> Step {
         LeaseState::Active if facts.access_due && lease.is_paid(facts.now) => Step::FetchAccess,
         _ => Step::Wait,
     }
+}
+
+fn is_overdue(facts: &Facts<'_>, lease: &LeaseView) -> bool {
+    let grace = if facts.purchase.without_gas { RELAY_ABORT_AFTER } else { 0 };
+    lease.allows(Action::Abort, Party::Buyer, facts.now.saturating_sub(grace), facts.params)
 }
 
 /// Whether the confirmed blocks show that a lease could have been finished for a while.

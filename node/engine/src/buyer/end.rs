@@ -1,13 +1,10 @@
 //! Ending a lease: at its owner's request, and again when that came to nothing by a crash or a reorganisation.
 
-use std::time::Duration;
-
 use alloy_primitives::B256;
 use sublet_base::phase::BuyerPhase;
 use sublet_chain::{Call, ChainError, TxReport};
 use sublet_market::LeaseState;
-use sublet_runtime::JobEnd;
-use sublet_store::{ChainLease, Ending, Purchase};
+use sublet_store::{Ending, Purchase};
 
 use super::{
     Buyer,
@@ -18,12 +15,6 @@ use crate::{
     error::{BidError, LeaseError},
     follower,
 };
-
-/// How long a provider has to abort a late lease before a buyer without gas has it relayed, seconds. A race would cost the relayer
-/// its gas, or the buyer a fee.
-const RELAY_ABORT_AFTER: u64 = 60;
-/// The pause between tries until then.
-const ABORT_PAUSE: Duration = Duration::from_secs(5);
 
 /// What a request to end a lease came to.
 #[derive(Debug)]
@@ -213,22 +204,6 @@ impl Buyer {
             }
             Err(error) => Err(error.into()),
         }
-    }
-
-    /// The engine's step for a lease that was not activated in time: takes the prepayment back.
-    pub(super) async fn abort(&self, id: B256) -> Result<JobEnd, EngineError> {
-        let (core, call) = (&self.core, Call::Abort { id });
-        let lease = core.store.get::<ChainLease>(id.as_slice())?;
-        if lease.is_some_and(|it| core.now() > u64::from(it.view.activate_by) + RELAY_ABORT_AFTER) {
-            core.execute_about(call, id).await?;
-        } else {
-            match core.account.execute(call).await {
-                Err(ChainError::GasMoney { .. }) => return Ok(JobEnd::Later(ABORT_PAUSE)),
-                sent => drop(sent?),
-            }
-        }
-        follower::refresh_lease(core, id).await?;
-        Ok(JobEnd::Done)
     }
 
     /// A lease whose file was lost can be ended all the same.

@@ -343,7 +343,10 @@ impl Buyer {
             Step::NoteLeased => self.note_leased(id)?,
             Step::FetchAccess => return self.fetch_access(id).await,
             Step::TopUp => self.top_up_by_itself(id).await?,
-            Step::Abort => return self.abort(id).await,
+            Step::Abort => {
+                self.core.execute_about(Call::Abort { id }, id).await?;
+                follower::refresh_lease(&self.core, id).await?;
+            }
             Step::Finish => {
                 let sent = self.core.account.execute(Call::Finish { id }).await;
                 follower::refresh_lease(&self.core, id).await?;

@@ -4,7 +4,7 @@
 
 use alloy_primitives::{Address, B256};
 use async_trait::async_trait;
-use sublet_chain::{Call, LeaseView, TxReport, read_end};
+use sublet_chain::{Call, TxReport, read_end};
 use sublet_market::{
     SignedCall,
     inquiry::{Inquiry, Reply},
@@ -25,11 +25,7 @@ impl Courier for Gasless {
         let (core, id) = (&self.core, end.lease);
         let lease = core.chain.lease(id).await?;
         if core.account.known_voucher().is_some() {
-            let call = match end.call {
-                EndCall::Close => Call::Close { id },
-                EndCall::Reject => Call::Reject { id },
-                EndCall::Abort => Call::Abort { id },
-            };
+            let call = Call::from(end);
             return self.ask_sponsor(&call, id, valid_until(&call, &lease, core.now())).await;
         }
         core.account.require_own_key("withdraw")?;
@@ -39,7 +35,8 @@ impl Courier for Gasless {
                 .saturating_sub(core.now() + u64::from(core.chain.params().notice)),
         };
         // Nothing else would ever end a lease that its provider has not started or finished, so the balance pays that fee too.
-        let is_abandoned = end.call == EndCall::Abort || self.allows(&lease, Action::Finish);
+        let is_abandoned = end.call == EndCall::Abort
+            || lease.allows(Action::Finish, Party::Buyer, core.now(), core.chain.params());
         let balance = if is_abandoned { core.means().await?.left() } else { 0 };
         let worth = balance.saturating_add(u128::from(lease.rate) * u128::from(refunded_seconds));
         Ok(Box::pin(self.relay(Errand::End { end, worth })).await?.0)
@@ -47,10 +44,6 @@ impl Courier for Gasless {
 }
 
 impl Gasless {
-    fn allows(&self, lease: &LeaseView, action: Action) -> bool {
-        lease.allows(action, Party::Buyer, self.core.now(), self.core.chain.params())
-    }
-
     async fn ask_sponsor(&self, call: &Call, lease: B256, until: u64) -> Result<TxReport, EngineError> {
         let (core, name) = (&self.core, call.name());
         let node = self.sponsor.ok_or(RelayError::SponsorUnknown)?;
@@ -72,9 +65,7 @@ impl Gasless {
         };
         let refused = || Reply::Refused("this node ends only leases of its own vouchers".to_owned());
         let inner = read_end(&call.call.data).ok_or_else(refused)?;
-        let (Call::Close { id } | Call::Reject { id } | Call::Abort { id }) = inner else {
-            return Err(refused());
-        };
+        let id = inner.lease_end().ok_or_else(refused)?.lease;
         let voucher = self.core.chain.voucher(account).await.map_err(not_now)?;
         if voucher.is_none_or(|voucher| voucher.sponsor != self.core.account.maker()) {
             return Err(refused());
@@ -82,9 +73,15 @@ impl Gasless {
         let lease = self.core.chain.lease(id).await.map_err(not_now)?;
         let call = match inner {
             _ if lease.buyer != account => return Err(refused()),
-            // Anyone may abort a late lease. Before that the Market would take it from a sponsor that is also the provider.
-            Call::Abort { .. } if self.allows(&lease, Action::Abort) => inner,
-            Call::Abort { .. } => return Err(Reply::NotNow("the lease is not overdue".to_owned())),
+            // Anyone may abort a late lease, so no signature counts. A block must show that it is late, because the Market takes
+            // an earlier abort from a sponsor that is also the provider.
+            Call::Abort { .. } => {
+                let now = self.core.chain.head().await.map_err(not_now)?.timestamp;
+                if !lease.allows(Action::Abort, Party::Buyer, now, self.core.chain.params()) {
+                    return Err(Reply::NotNow("the lease is not overdue".to_owned()));
+                }
+                inner
+            }
             _ => Call::Sponsored { account, call, inner: Box::new(inner) },
         };
         Ok(Reply::Sent(self.core.account.execute(call).await.map_err(not_now)?.hash))
