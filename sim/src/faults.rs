@@ -1,4 +1,4 @@
-//! Things that go wrong. A host has one fault at a time, and each fault ends.
+//! Things that go wrong. A host has one fault at a time, and each fault ends but for one provider's departure.
 
 use crate::{
     clock::{self, sleep},
@@ -32,6 +32,7 @@ pub(crate) enum Fault {
     Maintenance,
     Reprice,
     Reclaim,
+    Departure,
 }
 
 /// Prefixes of failpoints, so that rare places are hit as well as frequent ones.
@@ -55,7 +56,7 @@ pub(crate) async fn torment(
     faults: &[Fault],
     until: u64,
 ) -> anyhow::Result<()> {
-    loop {
+    while !world.has_departed(node.address) {
         sleep(dice::between(10..=500).min(until.saturating_sub(clock::now()))).await;
         let Some(&fault) = dice::pick(faults).filter(|_| clock::now() < until) else { return Ok(()) };
         let seconds = dice::between(1..=dice::pick([10, 120, 700]).unwrap_or(1));
@@ -68,13 +69,17 @@ pub(crate) async fn torment(
                 | Fault::Maintenance
                 | Fault::Reprice
                 | Fault::Reclaim
+                | Fault::Departure
         );
-        if (provider.is_some() || !needs_machines) && !(fault == Fault::ChainHalt && world.halted.get()) {
+        let is_present = (fault == Fault::ChainHalt && world.halted.get())
+            || (fault == Fault::Departure && world.departed.get().is_some());
+        if (provider.is_some() || !needs_machines) && !is_present {
             history::note(&node.host.name, format!("FAULT {fault:?}, {seconds} s"));
             history::count(format!("fault.{fault:?}"));
             inject(world, node, provider, fault, seconds).await?;
         }
     }
+    Ok(())
 }
 
 async fn inject(
@@ -106,6 +111,10 @@ async fn inject(
             sleep(seconds).await;
             world.model().account(node.address).restored = true;
             return node.restore(backup);
+        }
+        (Fault::Departure, _) => {
+            depart(world, node).await;
+            return Ok(());
         }
         (Fault::Reorg, _) => return reorganise(world).await,
         (Fault::HungMachine, _) => {
@@ -145,6 +154,26 @@ async fn crash(world: &World, node: &Node, prefixes: &[&str]) -> anyhow::Result<
     }
     node.host.state().crash_at = None;
     Ok(())
+}
+
+/// Ends a provider for good. In half of the cases it first waits for a lease that is paid and has not started.
+async fn depart(world: &World, node: &Node) {
+    let is_starting = || {
+        let ledger = world.ledger();
+        ledger
+            .leases
+            .values()
+            .any(|it| it.provider == node.address && it.started_at.is_none() && it.end.is_none())
+    };
+    if dice::chance(50) {
+        world.machines().broken.insert(node.host.number);
+        // Without such a lease it leaves all the same.
+        let _ = world.until("a new lease", 300, is_starting).await;
+        world.machines().broken.remove(&node.host.number);
+    }
+    if world.departed.get().is_none() {
+        world.depart(node);
+    }
 }
 
 /// Waits for a block with transactions, and replaces it and those after it.

@@ -37,6 +37,8 @@ pub struct World {
     pub(crate) outside: Outside,
     /// No blocks are made.
     pub halted: Cell<bool>,
+    /// The account of a node that never returns.
+    pub(crate) departed: Cell<Option<Address>>,
     nodes: RefCell<Vec<Rc<Node>>>,
     ledger: RefCell<Ledger>,
     model: RefCell<Model>,
@@ -52,6 +54,7 @@ impl World {
         Ok(Self {
             outside: Outside::default(),
             halted: Cell::default(),
+            departed: Cell::default(),
             nodes: RefCell::default(),
             ledger: RefCell::default(),
             model: RefCell::default(),
@@ -141,8 +144,13 @@ impl World {
         self.folder.path()
     }
 
+    /// All that have not departed.
     pub(crate) fn nodes(&self) -> Vec<Rc<Node>> {
-        self.nodes.borrow().clone()
+        self.nodes.borrow().iter().filter(|node| !self.has_departed(node.address)).cloned().collect()
+    }
+
+    pub(crate) fn has_departed(&self, account: Address) -> bool {
+        self.departed.get() == Some(account)
     }
 
     pub(crate) fn name_of(&self, address: Address) -> String {
@@ -210,6 +218,13 @@ impl World {
         {
             machine.set(InstanceState::Failed { reason: "the host lost power".into() });
         }
+    }
+
+    /// As [`Self::cut_power`], for good: the others must end their leases with it by themselves.
+    pub(crate) fn depart(&self, node: &Node) {
+        crate::history::note(&node.host.name, "departs");
+        self.cut_power(node);
+        self.departed.set(Some(node.address));
     }
 
     /// Waits at most so many seconds for a condition.

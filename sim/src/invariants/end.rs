@@ -35,7 +35,10 @@ async fn leftover(world: &World) -> anyhow::Result<Option<String>> {
     if let Some((id, _)) = world.ledger().leases.iter().find(|(_, lease)| lease.end.is_none()) {
         return Ok(Some(format!("{} is still open on chain", short(*id))));
     }
-    if let Some(machine) = world.machines().iter().next() {
+    let nodes = world.nodes();
+    if let Some(machine) =
+        world.machines().iter().find(|it| nodes.iter().any(|node| node.host.number == it.host.number))
+    {
         return Ok(Some(format!(
             "{} still has {} ({})",
             machine.host.name,
@@ -48,11 +51,12 @@ async fn leftover(world: &World) -> anyhow::Result<Option<String>> {
         .ledger()
         .leases
         .keys()
+        .filter(|id| !world.has_departed(world.lease(**id).provider))
         .find(|id| targets.lock().of_lease(**id).is_some_and(|files| !files.is_empty()))
     {
         return Ok(Some(format!("the data of {} is still stored", short(*id))));
     }
-    for node in world.nodes() {
+    for node in nodes {
         for list in [
             "leases?open=true",
             "deployments",

@@ -70,6 +70,9 @@ impl Checker {
 fn observe(world: &World) {
     let (mut model, machines, now) = (world.model(), world.machines(), clock::now());
     let head = world.outside.chain.lock().head();
+    if let Some(departed) = world.departed.get() {
+        model.account(departed).observe(true);
+    }
     for node in world.nodes() {
         let (is_down, account) = (node.api().is_none(), model.account(node.address));
         let host = node.host.state();

@@ -29,6 +29,7 @@ pub(crate) async fn watch_statuses(world: &World) -> Infallible {
     let mut watches: BTreeMap<u8, Watch> = BTreeMap::new();
     loop {
         let nodes = world.nodes();
+        watches.retain(|number, _| nodes.iter().any(|node| node.host.number == *number));
         for node in &nodes {
             watches.entry(node.host.number).or_default();
         }
