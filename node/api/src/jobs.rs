@@ -152,7 +152,7 @@ pub struct JobInfo {
     pub failed: u32,
     /// Those that run.
     pub running: usize,
-    /// Its open bids and leases.
+    /// Its open bids and leases. While it runs, those that it has given up do not count.
     pub leases: usize,
     /// The machines among them that are ready for tasks.
     pub machines: usize,
