@@ -1,6 +1,6 @@
 //! Shares one read transaction between the reads that no write separates.
 //!
-//! Passes read many small tables several times a second, and beginning a transaction and finding a table cost more than its rows.
+//! Passes read many small tables several times a second. Each read would otherwise begin a transaction and look up its table.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -9,7 +9,7 @@ use redb::{
     Database, Key, ReadOnlyTable, ReadTransaction, ReadableDatabase as _, TableDefinition, TableError,
 };
 
-use crate::StoreError;
+use crate::{StoreError, definition};
 
 /// A table of records or of index entries.
 pub(crate) type Table = ReadOnlyTable<&'static [u8], &'static [u8]>;
@@ -26,7 +26,7 @@ impl Snapshot {
         if let Some(known) = self.tables.lock().get(name) {
             return Ok(known.clone());
         }
-        let table = self.open(TableDefinition::new(name))?.map(Arc::new);
+        let table = self.open(definition(name))?.map(Arc::new);
         self.tables.lock().insert(name.to_owned(), table.clone());
         Ok(table)
     }

@@ -92,6 +92,11 @@ fn state(lease: &LeaseInfo) -> Option<State> {
     }
 }
 
+/// As `ps` sees it: the chain may show an end before this node has its details.
+pub(super) fn is_open(lease: &LeaseInfo) -> bool {
+    state(lease) != Some(State::Ended)
+}
+
 /// The state on chain, unless the buyer has asked for something else.
 pub(super) fn state_text(lease: &LeaseInfo) -> String {
     match (&lease.ending, lease.stopped) {

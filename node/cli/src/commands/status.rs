@@ -10,9 +10,9 @@ use sublet_api::{
     volumes::VolumeInfo,
 };
 use sublet_base::wall;
-use sublet_market::{LeaseState, amount::format_about};
+use sublet_market::amount::format_about;
 
-use super::{money, volumes};
+use super::{leases::is_open, money, volumes};
 use crate::{
     context::Context,
     errors::Shown,
@@ -296,11 +296,6 @@ async fn of_selling(client: &ApiClient, mine: &[OfferInfo]) -> anyhow::Result<Ve
         ));
     }
     Ok(needs)
-}
-
-/// The state shows an end before its event, with the amounts, is confirmed.
-fn is_open(lease: &FullLease) -> bool {
-    lease.ended.is_none() && lease.state != LeaseState::Ended
 }
 
 /// What was paid, or earned, by all leases of one side.
