@@ -4,8 +4,10 @@
 //! the digest nor handed on.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::hash::{BuildHasher, RandomState};
 
 use alloy_primitives::{Address, B256, U256};
+use hashbrown::HashTable;
 
 use super::block::Entry;
 use super::index::Index;
@@ -39,9 +41,9 @@ impl BidEntry {
     }
 }
 
-#[derive(Clone, Debug)]
-struct Slot {
-    entry: BidEntry,
+/// Kept apart from its entry, whose alignment would double its size.
+#[derive(Clone, Copy, Debug)]
+struct Links {
     /// Number of the spec's set of traits.
     set: u32,
     /// Number of the buyer.
@@ -51,8 +53,11 @@ struct Slot {
 #[derive(Clone, Debug, Default)]
 pub(super) struct Bids {
     ids: Ids,
-    slots: Pages<Option<Slot>>,
-    by_digest: BTreeMap<B256, u32>,
+    entries: Pages<Option<BidEntry>>,
+    /// Those of free numbers are stale.
+    links: Pages<Links>,
+    hasher: RandomState,
+    by_digest: HashTable<u32>,
     timers: BTreeSet<(u64, u32)>,
     /// Bids that are over on chain, and the Unix second after which no copy of them can be valid.
     closed: BTreeMap<B256, u64>,
@@ -73,9 +78,12 @@ impl Bids {
         let set = self.sets.take(&entry.spec.traits);
         // Equal sets share their texts.
         entry.spec.traits = self.sets.traits(set);
-        self.by_digest.insert(entry.digest, id);
+        let (hasher, entries) = (&self.hasher, &self.entries);
+        let hash = |digest: Option<B256>| hasher.hash_one(digest);
+        self.by_digest.insert_unique(hash(Some(entry.digest)), id, |id| hash(digest_of(entries, *id)));
         self.timers.insert((entry.bid.order.valid_until, id));
-        self.slots.set(id, Some(Slot { entry, set, maker }));
+        self.entries.set(id, Some(entry));
+        self.links.set(id, Links { set, maker });
         makers.list(maker, Kind::Bids, id);
         makers.count(maker, Kind::Bids, true);
         self.reindex(id, makers.slot(maker), makers.floor());
@@ -84,7 +92,7 @@ impl Bids {
 
     /// Lets what the chain says of the buyer count for one bid.
     fn reindex(&mut self, id: u32, maker: &MakerSlot, floor: u128) {
-        let Some(Slot { entry, .. }) = self.slots.get(id) else { return };
+        let Some(entry) = self.entries.get(id) else { return };
         let bid = &entry.bid.order;
         let counts = bid.epoch == maker.maker.epoch && maker.maker.free >= bid.budget().max(floor);
         if !counts {
@@ -100,7 +108,7 @@ impl Bids {
 
     /// The bid no longer counts.
     fn leave(&mut self, id: u32) {
-        let Some(Slot { entry, .. }) = self.slots.get(id) else { return };
+        let Some(entry) = self.entries.get(id) else { return };
         if self.index.remove(id, &self.none) {
             self.sum = self.sum.wrapping_sub(entry.digest.into());
             self.counted -= 1;
@@ -119,7 +127,7 @@ impl Bids {
             self.forget.remove(&(old, digest));
         }
         self.forget.insert((forget_at, digest));
-        self.by_digest.get(&digest).copied().is_some_and(|id| self.remove(id, makers))
+        self.find(&digest).is_some_and(|id| self.remove(id, makers))
     }
 
     /// Drops bids that have expired; gives their number.
@@ -138,7 +146,7 @@ impl Bids {
 
     pub(super) fn remove_signed_by(&mut self, maker: u32, key: Address, makers: &mut Makers) {
         for id in makers.slot(maker).orders[Kind::Bids as usize].clone() {
-            if self.slots.get(id).as_ref().is_some_and(|slot| slot.entry.signer == key) {
+            if self.entries.get(id).as_ref().is_some_and(|entry| entry.signer == key) {
                 self.remove(id, makers);
             }
         }
@@ -147,15 +155,18 @@ impl Bids {
     /// Drops the bid of a maker that ends soonest; gives whether there was one.
     pub(super) fn evict(&mut self, maker: u32, makers: &mut Makers) -> bool {
         let listed = makers.slot(maker).orders[Kind::Bids as usize].iter();
-        let slots = listed.filter_map(|id| self.slots.get(*id).as_ref().map(|slot| (id, &slot.entry)));
+        let slots = listed.filter_map(|id| self.entries.get(*id).as_ref().map(|entry| (id, entry)));
         let soonest = slots.min_by_key(|(_, entry)| (entry.bid.order.valid_until, entry.digest));
         soonest.map(|(id, _)| *id).is_some_and(|id| self.remove(id, makers))
     }
 
     fn remove(&mut self, id: u32, makers: &mut Makers) -> bool {
         self.leave(id);
-        let Some(Slot { entry, set, maker }) = self.slots.get_mut(id).take() else { return false };
-        self.by_digest.remove(&entry.digest);
+        let Some(entry) = self.entries.get_mut(id).take() else { return false };
+        let Links { set, maker } = *self.links.get(id);
+        if let Ok(found) = self.by_digest.find_entry(self.hasher.hash_one(Some(entry.digest)), |it| *it == id) {
+            found.remove();
+        }
         self.timers.remove(&(entry.bid.order.valid_until, id));
         self.sets.give(set);
         makers.unlist(maker, Kind::Bids, id);
@@ -165,20 +176,23 @@ impl Bids {
         true
     }
 
+    fn find(&self, digest: &B256) -> Option<u32> {
+        let same = |id: &u32| digest_of(&self.entries, *id) == Some(*digest);
+        self.by_digest.find(self.hasher.hash_one(Some(*digest)), same).copied()
+    }
+
     pub(super) fn contains(&self, digest: &B256) -> bool {
-        self.by_digest.contains_key(digest) || self.closed.contains_key(digest)
+        self.find(digest).is_some() || self.closed.contains_key(digest)
     }
 
     /// The bid of that digest, if it counts.
     pub(super) fn get(&self, digest: &B256) -> Option<&BidEntry> {
-        let counted = self.by_digest.get(digest).filter(|id| self.index.has(**id));
-        counted.and_then(|id| self.slot(*id)).map(|(entry, _)| entry)
+        self.entries.get(self.find(digest).filter(|id| self.index.has(*id))?).as_ref()
     }
 
     /// The signature of the bid with that digest, whether it counts or not.
     pub(super) fn signature(&self, digest: &B256) -> Option<OrderSignature> {
-        let slot = self.by_digest.get(digest).and_then(|id| self.slot(*id));
-        slot.map(|(entry, _)| entry.bid.signature)
+        self.entries.get(self.find(digest)?).as_ref().map(|entry| entry.bid.signature)
     }
 
     /// Whether the bid of that digest was settled or cancelled on chain.
@@ -188,13 +202,12 @@ impl Bids {
 
     /// A bid, and the number of its set of traits.
     pub(super) fn slot(&self, id: u32) -> Option<(&BidEntry, u32)> {
-        self.slots.get(id).as_ref().map(|slot| (&slot.entry, slot.set))
+        self.entries.get(id).as_ref().map(|entry| (entry, self.links.get(id).set))
     }
 
-    /// The bids that count, with the numbers of their sets of traits, in the order of their digests.
+    /// The bids that count, with the numbers of their sets of traits.
     pub(super) fn counted(&self) -> impl Iterator<Item = (&BidEntry, u32)> {
-        let counted = self.by_digest.values().filter(|id| self.index.has(**id));
-        counted.filter_map(|id| self.slot(*id))
+        (0..self.ids.bound()).filter(|id| self.index.has(*id)).filter_map(|id| self.slot(id))
     }
 
     pub(super) fn counted_count(&self) -> usize {
@@ -212,4 +225,8 @@ impl Bids {
     fn debug_check(&self) {
         debug_assert_eq!(self.timers.len(), self.by_digest.len(), "every bid ends at some time");
     }
+}
+
+fn digest_of(entries: &Pages<Option<BidEntry>>, id: u32) -> Option<B256> {
+    entries.get(id).as_ref().map(|entry| entry.digest)
 }

@@ -84,7 +84,9 @@ impl Book {
 
     /// All bids, in the order of their digests.
     pub fn bids(&self) -> impl Iterator<Item = &BidEntry> {
-        self.bids.counted().map(|(entry, _)| entry)
+        let mut entries: Vec<&BidEntry> = self.bids.counted().map(|(entry, _)| entry).collect();
+        entries.sort_unstable_by_key(|entry| entry.digest);
+        entries.into_iter()
     }
 
     /// How many bids there are.
