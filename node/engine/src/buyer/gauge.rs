@@ -2,12 +2,10 @@
 //!
 //! The machine is asked and not its provider, who earns more when a group grows.
 
-use std::process::Stdio;
-
 use alloy_primitives::B256;
 use sublet_base::ssh;
 use sublet_market::limits::SSH_PORT;
-use tokio::{io::AsyncReadExt as _, process::Command};
+use tokio::io::{AsyncReadExt as _, DuplexStream, duplex};
 
 use super::Buyer;
 use crate::{EngineError, error::AccessError};
@@ -18,6 +16,8 @@ const SCRIPT: &str = "while head -n 1 /proc/stat && grep -E '^Mem(Total|Availabl
                       do sleep 3; done";
 /// One look has a line for each network card.
 const MOST_SAID: usize = 32 * 1024;
+/// Bytes that are read at a time.
+const BUFFER: usize = 4_096;
 
 /// The counters of a machine at one moment.
 #[derive(Debug, Clone, Copy, Default, PartialEq)]
@@ -65,37 +65,41 @@ impl Reading {
 }
 
 impl Buyer {
-    /// Hands over the counters of a machine as they come, until it says no more.
+    /// Hands over the counters of a machine as they come, until the session ends.
     ///
     /// # Errors
     /// It cannot be logged in to, or says something else.
-    pub(crate) async fn gauge(&self, lease: B256, mut take: impl FnMut(Reading)) -> Result<(), EngineError> {
-        let unavailable = |why: String| EngineError::from(AccessError::Load { why });
+    pub(crate) async fn gauge(&self, lease: B256, take: impl FnMut(Reading)) -> Result<(), EngineError> {
         let access = self.purchase_of(lease)?.access;
-        let access = access.ok_or_else(|| unavailable("it cannot be logged in to yet".to_owned()))?;
+        let access = access.ok_or_else(|| unavailable("it cannot be logged in to yet"))?;
         let door = self.tunnels.door(lease, SSH_PORT).await?;
-        let way = super::inspect::at(&access, door.place);
-        let program = ssh::command(&self.home, &ssh::known_hosts(lease), &way)
-            .map_err(|error| unavailable(error.to_string()))?;
-        let mut program = Command::from(program);
-        program.args(["-oBatchMode=yes", "-T", SCRIPT]);
-        program.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::null()).kill_on_drop(true);
-        program.env_clear().envs(std::env::var_os("PATH").map(|path| ("PATH", path)));
-        let mut child = program.spawn().map_err(|error| unavailable(format!("{}: {error}", ssh::MISSING)))?;
-        let Some(mut out) = child.stdout.take() else { return Ok(()) };
-        let (mut said, mut buffer) = (String::new(), [0; 4096]);
-        loop {
-            let length = out.read(&mut buffer).await.map_err(|error| unavailable(error.to_string()))?;
-            let Some(more) = buffer.get(..length).filter(|more| !more.is_empty()) else { return Ok(()) };
-            said.push_str(&String::from_utf8_lossy(more));
-            while let Some((one, rest)) = said.split_once("\n.\n") {
-                let reading = Reading::parse(one).ok_or_else(|| unavailable("it is no Linux".to_owned()))?;
-                take(reading);
-                said = rest.to_owned();
+        let (way, known_hosts) = (super::inspect::at(&access, door.place), ssh::known_hosts(lease));
+        let (output, session) = duplex(BUFFER);
+        tokio::select! {
+            ended = self.core.ssh.run_piped(&known_hosts, &way, SCRIPT, Box::new(session)) => {
+                ended.map(drop).map_err(unavailable)
             }
-            if said.len() > MOST_SAID {
-                return Err(unavailable("it talks without an end".to_owned()));
-            }
+            read = read_counters(output, take) => read,
+        }
+    }
+}
+
+fn unavailable(why: impl ToString) -> EngineError {
+    AccessError::Load { why: why.to_string() }.into()
+}
+
+async fn read_counters(mut output: DuplexStream, mut take: impl FnMut(Reading)) -> Result<(), EngineError> {
+    let (mut said, mut buffer) = (String::new(), [0; BUFFER]);
+    loop {
+        let length = output.read(&mut buffer).await.map_err(unavailable)?;
+        let Some(more) = buffer.get(..length).filter(|more| !more.is_empty()) else { return Ok(()) };
+        said.push_str(&String::from_utf8_lossy(more));
+        while let Some((one, rest)) = said.split_once("\n.\n") {
+            take(Reading::parse(one).ok_or_else(|| unavailable("it is no Linux"))?);
+            said = rest.to_owned();
+        }
+        if said.len() > MOST_SAID {
+            return Err(unavailable("it talks without an end"));
         }
     }
 }
