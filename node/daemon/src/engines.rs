@@ -12,7 +12,7 @@ use sublet_engine::{
     dispatch, follower,
     services::{
         Services,
-        applications::WorkerWatch,
+        applications::{Orchestrator, OrchestratorSettings, WorkerWatch},
         confidential::{ConfidentialSettings, Outside},
         credentials::Credentials,
         deployments::Deployments,
@@ -36,7 +36,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::{
     alarms, confidential,
-    config::{Config, OverflowConfig},
+    config::{Config, OrchestratorConfig, OverflowConfig},
     error::NodeError,
     state::ApiState,
 };
@@ -51,6 +51,8 @@ pub struct Parts {
     pub store: Store,
     /// Runs machines, on a node that sells.
     pub backend: Option<Arc<dyn Backend>>,
+    /// Runs the workers of an application, on a node that hosts one.
+    pub workers: Option<Arc<dyn Backend>>,
     /// Logs in to machines.
     pub ssh: Arc<dyn SshClient>,
     /// Keeps the backups of volumes.
@@ -67,7 +69,7 @@ pub struct Parts {
 pub async fn start<F: Future<Output = Result<(P2p, mpsc::Receiver<Inbound>), P2pError>>>(
     home: &Home,
     config: &Config,
-    Parts { wallet, chain, store, backend, ssh, restic, domains, outside, counters }: Parts,
+    Parts { wallet, chain, store, backend, workers, ssh, restic, domains, outside, counters }: Parts,
     join: impl FnOnce(P2pConfig) -> F,
     stop: &CancellationToken,
 ) -> Result<(ApiState, JoinSet<()>), NodeError> {
@@ -105,6 +107,11 @@ pub async fn start<F: Future<Output = Result<(P2p, mpsc::Receiver<Inbound>), P2p
     let mut tasks = spawn(&state, inbound)?;
     if let Some(storage) = storage {
         tasks.spawn(storage.run(stop.clone()));
+    }
+    if let Some((section, workers)) = config.orchestrator.as_ref().zip(workers) {
+        let settings = orchestrating(section, config);
+        let engine = Orchestrator::new(&state.services.applications, workers, settings, home.clone(), stop.clone());
+        tasks.spawn(engine.run(stop.clone()));
     }
     Ok((state, tasks))
 }
@@ -218,6 +225,17 @@ fn spawn(state: &ApiState, inbound: mpsc::Receiver<Inbound>) -> Result<JoinSet<(
         }
     }
     Ok(tasks)
+}
+
+fn orchestrating(section: &OrchestratorConfig, config: &Config) -> OrchestratorSettings {
+    // A hypervisor holds the capacity by itself.
+    let is_elsewhere = config.provider.as_ref().is_some_and(|section| section.hypervisor.is_none());
+    OrchestratorSettings {
+        application: section.application,
+        ipfs_gateway: section.ipfs_gateway.clone(),
+        traits: section.traits.clone(),
+        capacity: is_elsewhere.then_some(section.capacity),
+    }
 }
 
 fn p2p_config(

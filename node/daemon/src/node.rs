@@ -6,10 +6,7 @@ use std::{sync::Arc, time::Duration};
 use sublet_adapter::{Owner, backend::Backend};
 use sublet_backup::SystemRestic;
 use sublet_base::home::Home;
-use sublet_engine::{
-    services::applications::{Orchestrator, OrchestratorSettings},
-    ssh_client::OpenSsh,
-};
+use sublet_engine::ssh_client::OpenSsh;
 use sublet_keys::WalletSigner;
 use sublet_p2p as p2p;
 use sublet_store::{Store, StoreError};
@@ -18,7 +15,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::{
     backend,
-    config::{Config, OrchestratorConfig},
+    config::Config,
     engines::{self, Parts},
     identity, ingress, integrity,
     listeners::Listeners,
@@ -96,18 +93,12 @@ pub async fn run(
     let domains = ingress.as_ref().and_then(ingress::HttpIngress::domains);
     let restic = Arc::new(SystemRestic::new(home.volume_cache()));
     let outside = crate::confidential::outside(&config);
-    let parts = Parts { wallet, chain, store, backend: adapter, ssh, restic, domains, outside, counters };
+    let parts = Parts { wallet, chain, store, backend: adapter, workers, ssh, restic, domains, outside, counters };
     let join = |peers| p2p::spawn(peers, inner.clone());
     let (state, mut tasks) = engines::start(home, &config, parts, join, &inner).await?;
     // A stop through the API is no failure.
     let state = ApiState { stop: stop.clone(), ..state };
     let core = &state.core;
-    if let Some((section, workers)) = config.orchestrator.as_ref().zip(workers) {
-        let settings = orchestrating(section, &config);
-        let engine =
-            Orchestrator::new(&state.services.applications, workers, settings, home.clone(), inner.clone());
-        tasks.spawn(engine.run(inner.clone()));
-    }
     if let Some((ingress, routes)) = ingress.zip(state.services.routes.clone()) {
         tasks.spawn(ingress.serve(routes, inner.clone()));
     }
@@ -140,17 +131,6 @@ async fn supervise(mut tasks: JoinSet<()>, stop: &CancellationToken) {
     let all_down = async { while tasks.join_next().await.is_some() {} };
     if tokio::time::timeout(STOP_LIMIT, all_down).await.is_err() {
         tracing::warn!("some tasks did not end in time");
-    }
-}
-
-fn orchestrating(section: &OrchestratorConfig, config: &Config) -> OrchestratorSettings {
-    // A hypervisor holds the capacity by itself.
-    let is_elsewhere = config.provider.as_ref().is_some_and(|section| section.hypervisor.is_none());
-    OrchestratorSettings {
-        application: section.application,
-        ipfs_gateway: section.ipfs_gateway.clone(),
-        traits: section.traits.clone(),
-        capacity: is_elsewhere.then_some(section.capacity),
     }
 }
 

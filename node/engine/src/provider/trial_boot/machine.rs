@@ -106,7 +106,7 @@ impl TrialMachine<'_> {
         loop {
             let ssh = OpenSsh(self.home.clone());
             let login = |place| inspect(&ssh, id, access, place, size);
-            let why = match local_ssh::with_address(self.adapter, id, login).await {
+            let why = match local_ssh::with_address(&ssh, self.adapter, id, login).await {
                 Ok(Finding::Right) => return Ok(()),
                 Ok(Finding::Unknown(why)) => {
                     tracing::warn!(

@@ -26,7 +26,7 @@ use crate::{
     buyer::{inspect, trial},
     local_ssh,
     services::applications::error::ApplicationError,
-    ssh_client::OpenSsh,
+    ssh_client::SshClient,
 };
 
 /// What a command says that has ended well.
@@ -79,6 +79,7 @@ impl Own {
 /// A host's way into its workers' machines.
 pub(crate) struct Inside {
     adapter: Arc<dyn Backend>,
+    ssh: Arc<dyn SshClient>,
     home: Home,
     /// What each machine has answered. It answers one question at a time, or two works would fight for its memory.
     machines: Mutex<HashMap<B256, Arc<tokio::sync::Mutex<Answers>>>>,
@@ -102,8 +103,8 @@ impl Answer {
 }
 
 impl Inside {
-    pub(super) fn new(adapter: Arc<dyn Backend>, home: Home) -> Self {
-        Self { adapter, home, machines: Mutex::default() }
+    pub(super) fn new(adapter: Arc<dyn Backend>, ssh: Arc<dyn SshClient>, home: Home) -> Self {
+        Self { adapter, ssh, home, machines: Mutex::default() }
     }
 
     pub(super) fn adapter(&self) -> &Arc<dyn Backend> {
@@ -141,9 +142,8 @@ impl Inside {
     async fn run(&self, machine: B256, script: &str) -> Result<String, String> {
         let found = self.adapter.describe(machine).await.map_err(|error| error.to_string())?;
         let access = found.and_then(|found| found.access).ok_or("nobody can log in to it yet")?;
-        let ssh = OpenSsh(self.home.clone());
-        let login = |place| inspect::run(&ssh, machine, &access, place, script);
-        local_ssh::with_address(&*self.adapter, machine, login).await.map_err(|error| error.to_string())?
+        let login = |place| inspect::run(&*self.ssh, machine, &access, place, script);
+        local_ssh::with_address(&*self.ssh, &*self.adapter, machine, login).await.map_err(|error| error.to_string())?
     }
 
     /// Answers a validator: its question is the number of one of the `tests`, and a slot.

@@ -240,9 +240,11 @@ mod tests {
     use sublet_market::{Resources, samples::key, sla::SignedAttestation};
 
     use super::*;
+    use crate::ssh_client::OpenSsh;
 
     fn inside() -> Arc<Inside> {
-        Arc::new(Inside::new(Arc::new(FakeAdapter::new(Resources::default())), Home::new("/nowhere")))
+        let (adapter, home) = (Arc::new(FakeAdapter::new(Resources::default())), Home::new("/nowhere"));
+        Arc::new(Inside::new(adapter, Arc::new(OpenSsh(home.clone())), home))
     }
 
     #[test]

@@ -123,7 +123,7 @@ impl Orchestrator {
         home: Home,
         stop: CancellationToken,
     ) -> Arc<Self> {
-        let inside = Arc::new(Inside::new(Arc::clone(&adapter), home.clone()));
+        let inside = Arc::new(Inside::new(Arc::clone(&adapter), Arc::clone(&service.uptime.core.ssh), home.clone()));
         Arc::new(Self {
             core: Arc::clone(&service.uptime.core),
             uptime: Arc::clone(&service.uptime),
