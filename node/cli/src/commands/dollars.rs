@@ -2,8 +2,7 @@
 //!
 //! A command speaks of one rate, as it does of one token. It learns it once, and the texts here follow.
 
-use std::sync::{PoisonError, RwLock};
-
+use parking_lot::RwLock;
 use sublet_api::{client::ApiClient, pricing::PriceFeedInfo};
 use sublet_market::pricing::DollarRate;
 
@@ -18,11 +17,11 @@ pub(crate) async fn learn(client: &ApiClient) {
 
 /// Uses a rate that was read elsewhere.
 pub(crate) fn adopt(feed: Option<PriceFeedInfo>) {
-    *FEED.write().unwrap_or_else(PoisonError::into_inner) = feed;
+    *FEED.write() = feed;
 }
 
 fn feed() -> PriceFeedInfo {
-    FEED.read().unwrap_or_else(PoisonError::into_inner).clone().unwrap_or_default()
+    FEED.read().clone().unwrap_or_default()
 }
 
 /// The rate, if one is known.
