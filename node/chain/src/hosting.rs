@@ -7,6 +7,12 @@ use sublet_contracts::{Application as Contract, Application2, IApplication};
 use super::{Application, ChainError, TxReport, Version};
 use crate::error::unreadable_log;
 
+/// Whether an epoch has lasted twice its time. Its hosts' nodes would have closed it, so they are gone or have left.
+#[must_use]
+pub fn is_epoch_overdue(epoch: &IApplication::Epoch, epoch_seconds: u64, now: u64) -> bool {
+    now >= epoch.startedAt.saturating_add(epoch_seconds.saturating_mul(2))
+}
+
 impl Application {
     /// Says which workers are up in an epoch.
     ///
@@ -72,6 +78,14 @@ impl Application {
         let settings = IApplication::Settings::abi_decode(&found.settings_.abi_encode());
         let settings = settings.map_err(|error| unreadable_log(error.to_string()))?;
         Ok((found.dueAt > 0).then_some((settings, found.dueAt)))
+    }
+
+    /// Whether an account is expelled or blocked.
+    ///
+    /// # Errors
+    /// The RPC does not answer.
+    pub async fn is_blocked(&self, host: Address) -> Result<bool, ChainError> {
+        self.ask(Contract::isBlockedCall { what: host.into_word() }).await
     }
 
     /// What a manager wants burned of a host's stake, base units, unless the stake is free by a moment.

@@ -1,6 +1,7 @@
 //! Applications whose infrastructure is specified on chain: the companion `Infra` and the contracts that it makes.
 
 use alloy::{
+    eips::BlockNumberOrTag,
     rpc::types::Filter,
     sol_types::{SolCall, SolEvent as _, SolValue as _},
 };
@@ -17,9 +18,6 @@ use sublet_market::Token;
 
 use super::{Call, Chain, ChainError, TxReport, Version};
 use crate::error::unreadable_log;
-
-/// What cannot be read while an epoch ends.
-const HOSTS: &str = "the hosts of an epoch";
 
 /// A contract that a node calls for its owner.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -156,7 +154,7 @@ impl Application {
     /// # Errors
     /// The RPC does not answer.
     pub async fn ask<C: SolCall>(&self, call: C) -> Result<C::Return, ChainError> {
-        self.chain.rpc().view("the application's answer", self.address, call).await
+        self.ask_at(call, self.chain.rpc().read_block().await?).await
     }
 
     /// Asks about votes.
@@ -203,22 +201,15 @@ impl Application {
     /// Who runs what in an epoch, worked out here.
     ///
     /// # Errors
-    /// As [`Application::ask`].
+    /// As [`Application::ask`], or the endpoint shows another epoch.
     pub async fn allotment(&self, epoch: &IApplication::Epoch) -> Result<Vec<Worker>, ChainError> {
-        let members = self.ask(Contract::membersCall {}).await?;
-        let groups = self.ask(Contract::groupsCall { version_: epoch.version }).await?;
-        let members: Vec<_> = members.into_iter().map(Member::unpack).collect();
-        // Hosts and groups have to be those of one epoch.
-        if self.ask(Contract::epochCall {}).await?.number != epoch.number {
-            let reason = format!("epoch {} is over: ask again", epoch.number);
-            return Err(ChainError::Decode { what: HOSTS, reason });
+        let (current, workers) = self.current().await?;
+        if current.number != epoch.number {
+            let reason =
+                format!("the endpoint shows epoch {}, not {}: ask again", current.number, epoch.number);
+            return Err(ChainError::Decode { what: "the hosts of an epoch", reason });
         }
-        let groups: Vec<_> =
-            groups.iter().map(|group| Groups { count: group.count, workers: group.workers }).collect();
-        Ok(match self.version {
-            Version::First => allot(&members, epoch.seed, &groups),
-            Version::Second => allot_seats(&members, epoch.seed, &groups),
-        })
+        Ok(workers)
     }
 
     /// The epoch that lasts, with who runs what in it.
@@ -226,16 +217,23 @@ impl Application {
     /// # Errors
     /// As [`Application::ask`].
     pub async fn current(&self) -> Result<(IApplication::Epoch, Vec<Worker>), ChainError> {
-        let epoch = self.ask(Contract::epochCall {}).await?;
-        match self.allotment(&epoch).await {
-            Err(ChainError::Decode { what: HOSTS, .. }) => {
-                // Another one has begun meanwhile, which does not happen twice at once.
-                let epoch = self.ask(Contract::epochCall {}).await?;
-                let dealt = self.allotment(&epoch).await?;
-                Ok((epoch, dealt))
-            }
-            dealt => Ok((epoch, dealt?)),
-        }
+        // All from one block: servers behind one address can be in different epochs.
+        let block = BlockNumberOrTag::Number(self.chain.rpc().height_from(0).await?);
+        let epoch = self.ask_at(Contract::epochCall {}, block).await?;
+        let members = self.ask_at(Contract::membersCall {}, block).await?;
+        let groups = self.ask_at(Contract::groupsCall { version_: epoch.version }, block).await?;
+        let members: Vec<_> = members.into_iter().map(Member::unpack).collect();
+        let groups: Vec<_> =
+            groups.iter().map(|group| Groups { count: group.count, workers: group.workers }).collect();
+        let workers = match self.version {
+            Version::First => allot(&members, epoch.seed, &groups),
+            Version::Second => allot_seats(&members, epoch.seed, &groups),
+        };
+        Ok((epoch, workers))
+    }
+
+    async fn ask_at<C: SolCall>(&self, call: C, block: BlockNumberOrTag) -> Result<C::Return, ChainError> {
+        self.chain.rpc().view_at("the application's answer", self.address, call, block).await
     }
 
     /// The same by the contract.

@@ -100,6 +100,7 @@ pub use extend::extend;
 pub use faucet::{FAUCET_GAS_WEI, faucet, gas_money};
 pub use grant::{Grant, Holding};
 pub use history::{LeaseHistory, Transfer};
+pub use hosting::is_epoch_overdue;
 pub use infra::{Application, InfraOrder, InfraPart, Proposal, artifacts_in, settings_of, specify};
 pub use lease::{Balances, LeaseView};
 pub use market_v1::{bond_to_buyer, is_market_v1};

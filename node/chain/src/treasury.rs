@@ -62,6 +62,14 @@ impl Application {
         self.chain.rpc().view("the treasury's answer", treasury, call).await
     }
 
+    /// How many rounds with a miss may count against a host.
+    ///
+    /// # Errors
+    /// As [`Application::ask_treasury`].
+    pub async fn misses(&self, host: Address) -> Result<u32, ChainError> {
+        Ok(self.ask_treasury(Treasury::accountCall { application: self.address, host }).await?.misses)
+    }
+
     /// What was attested of a worker.
     ///
     /// # Errors

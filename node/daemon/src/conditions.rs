@@ -1,5 +1,7 @@
 //! Compares what is wanted with what is observed. `status`, alerts and the console all read the result.
 
+mod application_host;
+
 use alloy_primitives::B256;
 use sublet_api::{
     payments::notice_text,
@@ -65,7 +67,7 @@ pub(crate) fn of_node(state: &ApiState) -> Result<Vec<Condition>, EngineError> {
         let remedy = format!("start those nodes, or replace them: sublet lease key-holders {lease} PEER…");
         all.push(condition(Severity::Warning, ("key_holder_absent", lease), what, remedy));
     }
-    all.extend(of_application_host(state));
+    all.extend(application_host::of_application_host(&state.services.applications));
     all.extend(state.services.uptime.validator_trouble().map(|what| {
         condition(
             Severity::Warning,
@@ -104,31 +106,6 @@ pub(crate) fn of_node(state: &ApiState) -> Result<Vec<Condition>, EngineError> {
     }
     all.sort_by_key(|one| std::cmp::Reverse(one.severity));
     Ok(all)
-}
-
-fn of_application_host(state: &ApiState) -> Vec<Condition> {
-    let mut all = Vec::new();
-    all.extend(state.services.applications.unfit_host().map(|what| {
-        let remedy = "have the document corrected, or correct this host and restart its node";
-        condition(Severity::Problem, ("host_unfit", ""), what, remedy)
-    }));
-    all.extend(state.services.applications.stalled_worker().map(|what| {
-        condition(
-            Severity::Warning,
-            ("worker_stalled", ""),
-            what,
-            "this node keeps trying; if that lasts, tell the application's manager",
-        )
-    }));
-    all.extend(state.services.applications.host_notice().map(|what| {
-        condition(
-            Severity::Warning,
-            ("host_notice", ""),
-            what,
-            "to leave before that: sublet infra leave APPLICATION",
-        )
-    }));
-    all
 }
 
 fn of_offers(provider: &Provider) -> Vec<Condition> {

@@ -110,7 +110,8 @@ pub async fn start<F: Future<Output = Result<(P2p, mpsc::Receiver<Inbound>), P2p
     }
     if let Some((section, workers)) = config.orchestrator.as_ref().zip(workers) {
         let settings = orchestrating(section, config);
-        let engine = Orchestrator::new(&state.services.applications, workers, settings, home.clone(), stop.clone());
+        let engine =
+            Orchestrator::new(&state.services.applications, workers, settings, home.clone(), stop.clone());
         tasks.spawn(engine.run(stop.clone()));
     }
     Ok((state, tasks))

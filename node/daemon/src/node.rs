@@ -93,7 +93,8 @@ pub async fn run(
     let domains = ingress.as_ref().and_then(ingress::HttpIngress::domains);
     let restic = Arc::new(SystemRestic::new(home.volume_cache()));
     let outside = crate::confidential::outside(&config);
-    let parts = Parts { wallet, chain, store, backend: adapter, workers, ssh, restic, domains, outside, counters };
+    let parts =
+        Parts { wallet, chain, store, backend: adapter, workers, ssh, restic, domains, outside, counters };
     let join = |peers| p2p::spawn(peers, inner.clone());
     let (state, mut tasks) = engines::start(home, &config, parts, join, &inner).await?;
     // A stop through the API is no failure.

@@ -3,7 +3,7 @@
 use alloy::sol_types::SolCall as _;
 use alloy_primitives::{Address, B256, U256};
 use clap::Args;
-use sublet_chain::{Application, InfraOrder, InfraPart, Version};
+use sublet_chain::{Application, InfraOrder, InfraPart, Version, is_epoch_overdue};
 use sublet_contracts::{Application as Contract, Treasury};
 use sublet_market::amount::format_amount;
 
@@ -93,7 +93,7 @@ impl Join {
 }
 
 impl Target {
-    /// Stake and pay wait for epochs, which the nodes of hosts begin. The last host that leaves has to do that itself.
+    /// Stake and pay wait for epochs, which the nodes of hosts begin. If none does, the command must.
     pub(super) async fn begin_due_epoch(
         &self,
         context: &Context,
@@ -101,13 +101,15 @@ impl Target {
     ) -> anyhow::Result<()> {
         let hosts = application.ask(Contract::hostsCall {}).await?;
         let epoch = application.ask(Contract::epochCall {}).await?;
-        if epoch.number == 0 || hosts.iter().any(|host| host.present && host.freeAt == 0) {
+        let (chain, part) = (context.reader().await?.1, InfraPart::Application);
+        let length = application.ask(Contract::settingsCall {}).await?.epochSeconds.into();
+        let now = chain.head().await?.timestamp;
+        let has_hosts = hosts.iter().any(|host| host.present && host.freeAt == 0);
+        if epoch.number == 0 || (has_hosts && !is_epoch_overdue(&epoch, length, now)) {
             return Ok(());
         }
-        let (chain, part) = (context.reader().await?.1, InfraPart::Application);
-        let length = application.ask(Contract::settingsCall {}).await?.epochSeconds;
-        let is_over = chain.head().await?.timestamp >= epoch.startedAt.saturating_add(length.into());
-        if epoch.drawBlock == 0 && (epoch.stale || is_over) {
+        let closes = epoch.drawBlock == 0 && (epoch.stale || now >= epoch.startedAt.saturating_add(length));
+        if closes {
             send(context, &self.passphrase, application, part, Contract::closeEpochCall {}).await?;
         }
         let epoch = application.ask(Contract::epochCall {}).await?;
@@ -116,7 +118,7 @@ impl Target {
             if let Err(error) = send(context, &self.passphrase, application, part, call).await {
                 note(format_args!("the next epoch could not be begun: {error}"));
             }
-        } else if epoch.drawBlock > 0 {
+        } else if epoch.drawBlock > 0 && (closes || !has_hosts) {
             note(format_args!(
                 "the next epoch is being drawn, and no host is left to begin it: run this again in 20 minutes"
             ));

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use alloy_primitives::B256;
+use sublet_chain::is_epoch_overdue;
 use sublet_contracts::IApplication;
 
 /// Something to do.
@@ -40,6 +41,8 @@ pub(super) struct Sight<'a> {
     pub(super) lacks_room: bool,
     /// Whether this node has a stake here and has not left.
     pub(super) is_host: bool,
+    /// It has left, and its workers and stake wait for the end of this epoch.
+    pub(super) is_leaving: bool,
     /// It cannot run its workers, and staying would cost its stake.
     pub(super) must_resign: bool,
     /// Whether its workers were reported in this epoch, or are not to be.
@@ -65,7 +68,15 @@ pub(super) fn decide(sight: &Sight<'_>) -> Vec<Step> {
         let wanted: BTreeSet<B256> = sight.wanted.iter().map(|one| one.id).collect();
         steps.extend(sight.machines.iter().filter(|id| !wanted.contains(*id)).map(|id| Step::Remove(*id)));
     }
+    let epoch = sight.epoch;
+    let is_drawing = epoch.drawBlock > 0;
     if !sight.is_host {
+        if sight.is_leaving && sight.is_drawn {
+            steps.push(Step::Open(epoch.drawBlock));
+        } else if sight.is_leaving && !is_drawing && is_epoch_overdue(epoch, sight.epoch_seconds, sight.now) {
+            // Not sooner, so that a host that joins in its place is in the next epoch.
+            steps.push(Step::Close);
+        }
         return steps;
     }
     if sight.must_resign {
@@ -75,8 +86,6 @@ pub(super) fn decide(sight: &Sight<'_>) -> Vec<Step> {
     if sight.has_findings {
         steps.push(Step::Attest);
     }
-    let epoch = sight.epoch;
-    let is_drawing = epoch.drawBlock > 0;
     if sight.is_drawn {
         steps.push(Step::Open(epoch.drawBlock));
     } else if all_up && !sight.is_reported && epoch.number > 0 && (!is_drawing || sight.is_draw_slow) {
@@ -120,6 +129,7 @@ mod tests {
             machines: machines.iter().map(|n| id(*n)).collect(),
             lacks_room: false,
             is_host: true,
+            is_leaving: false,
             must_resign: false,
             is_reported: true,
             has_findings: false,
@@ -159,6 +169,26 @@ mod tests {
         let epoch = epoch();
         let gone = Sight { is_host: false, is_reported: false, now: 9_999, ..sight(&epoch, &[], &[1, 2]) };
         assert_eq!(decide(&gone), [Step::Remove(id(1)), Step::Remove(id(2))]);
+    }
+
+    #[test]
+    fn a_leaving_host_ends_an_epoch_that_nobody_else_ends() {
+        let mut epoch = epoch();
+        let leaving = |epoch: &IApplication::Epoch, now, is_drawn| {
+            decide(&Sight {
+                is_host: false,
+                is_leaving: true,
+                now,
+                is_drawn,
+                ..sight(epoch, &[(1, true)], &[1])
+            })
+        };
+        assert_eq!([1_199, 1_200].map(|now| leaving(&epoch, now, false)), [vec![], vec![Step::Close]]);
+        epoch.drawBlock = 50;
+        assert_eq!(
+            [false, true].map(|is_drawn| leaving(&epoch, 1_200, is_drawn)),
+            [vec![], vec![Step::Open(50)]]
+        );
     }
 
     #[test]

@@ -143,7 +143,9 @@ impl Inside {
         let found = self.adapter.describe(machine).await.map_err(|error| error.to_string())?;
         let access = found.and_then(|found| found.access).ok_or("nobody can log in to it yet")?;
         let login = |place| inspect::run(&*self.ssh, machine, &access, place, script);
-        local_ssh::with_address(&*self.ssh, &*self.adapter, machine, login).await.map_err(|error| error.to_string())?
+        local_ssh::with_address(&*self.ssh, &*self.adapter, machine, login)
+            .await
+            .map_err(|error| error.to_string())?
     }
 
     /// Answers a validator: its question is the number of one of the `tests`, and a slot.

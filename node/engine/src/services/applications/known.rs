@@ -24,6 +24,7 @@ use tokio::{
 };
 
 use super::{
+    health::Health,
     inside::{Inside, Own, slot_at},
     probe,
     unfit::{Stall, Unfit},
@@ -62,6 +63,7 @@ pub(crate) struct Workers {
     stalls: Mutex<BTreeMap<B256, Stall>>,
     unsealed: Mutex<Option<String>>,
     notices: Mutex<Vec<String>>,
+    health: Mutex<Health>,
 }
 
 #[derive(Default)]
@@ -109,6 +111,7 @@ impl Default for Workers {
             stalls: Mutex::default(),
             unsealed: Mutex::default(),
             notices: Mutex::default(),
+            health: Mutex::default(),
             visitors: Arc::new(Semaphore::new(MOST_VISITORS)),
         }
     }
@@ -129,6 +132,10 @@ impl Workers {
 
     pub(super) fn notices(&self) -> MutexGuard<'_, Vec<String>> {
         self.notices.lock()
+    }
+
+    pub(super) fn health(&self) -> MutexGuard<'_, Health> {
+        self.health.lock()
     }
 
     /// From now on these are the workers of the application, and those of them that run here.

@@ -14,6 +14,7 @@
 mod decide;
 mod error;
 mod findings;
+mod health;
 mod inside;
 mod known;
 mod notices;
@@ -38,11 +39,12 @@ use sublet_chain::{Application, SlotFinding, Version, WorkerPlace};
 use sublet_contracts::{Application as Contract, IApplication};
 use sublet_market::Resources;
 use sublet_runtime::{JobEnd, Jobs, Runner};
-use tokio::time::Instant;
+use tokio::{sync::OnceCell, time::Instant};
 use tokio_util::sync::CancellationToken;
 
 use self::{
     decide::{Sight, Step, Wanted, decide},
+    health::Task,
     inside::{Inside, Own},
     plan::Plan,
 };
@@ -52,6 +54,7 @@ use super::{
 };
 use crate::{Core, EngineError, error::LocalError, services::applications::error::ApplicationError};
 
+pub use self::health::Exclusion;
 pub(crate) use self::known::Workers;
 pub use self::visits::Applications;
 pub use self::watch::WorkerWatch;
@@ -87,6 +90,7 @@ pub struct Orchestrator {
     adapter: Arc<dyn Backend>,
     settings: OrchestratorSettings,
     home: Home,
+    application: OnceCell<Application>,
     inside: Arc<Inside>,
     jobs: Arc<Jobs>,
     state: Mutex<State>,
@@ -109,7 +113,6 @@ struct State {
     /// What committees agree on, by worker and round, and what of it the treasury knows.
     findings: BTreeMap<B256, (WorkerPlace, SlotFinding)>,
     said: HashSet<B256>,
-    trouble: String,
     /// When announcements were last read.
     noticed_at: Option<Instant>,
 }
@@ -123,7 +126,8 @@ impl Orchestrator {
         home: Home,
         stop: CancellationToken,
     ) -> Arc<Self> {
-        let inside = Arc::new(Inside::new(Arc::clone(&adapter), Arc::clone(&service.uptime.core.ssh), home.clone()));
+        let inside =
+            Arc::new(Inside::new(Arc::clone(&adapter), Arc::clone(&service.uptime.core.ssh), home.clone()));
         Arc::new(Self {
             core: Arc::clone(&service.uptime.core),
             uptime: Arc::clone(&service.uptime),
@@ -132,6 +136,7 @@ impl Orchestrator {
             adapter,
             settings,
             home,
+            application: OnceCell::new(),
             inside,
             jobs: Jobs::new(stop),
             state: Mutex::default(),
@@ -144,8 +149,10 @@ impl Orchestrator {
         let mut head = 0;
         while runner.next_or(self.block_after(head)).await {
             head = self.core.chain.newest().head.number;
-            let passed = self.pass().await;
-            self.tell(passed.err().map(|error| error.to_string()).unwrap_or_default());
+            let problem = self.pass().await.err().map(|error| error.to_string());
+            if self.workers.health().note(Task::Pass, problem.clone()) {
+                tracing::warn!(application = %self.settings.application, problem, "workers are not as they should be");
+            }
         }
     }
 
@@ -160,36 +167,30 @@ impl Orchestrator {
         }
     }
 
-    /// Logs what is wrong, once.
-    fn tell(&self, trouble: String) {
-        let mut state = self.lock();
-        if state.trouble != trouble && !trouble.is_empty() {
-            tracing::warn!(application = %self.settings.application, problem = trouble, "workers are not as they should be");
-        }
-        state.trouble = trouble;
-    }
-
     async fn pass(self: &Arc<Self>) -> Result<(), EngineError> {
-        let application = self.core.chain.application(self.settings.application).await?;
+        let application = self
+            .application
+            .get_or_try_init(|| self.core.chain.application(self.settings.application))
+            .await?;
         let epoch = application.ask(Contract::epochCall {}).await?;
         self.follow(&epoch)?;
         // Epochs go on also where nobody can run what the document says, or a better one would never come into force.
-        let planned = self.plan(&application, &epoch).await;
+        let planned = self.plan(application, &epoch).await;
         let (plan, problem) = match planned {
             Ok(plan) => (plan, None),
             Err(error) => {
-                self.note_unfit(&application, &epoch, &error).await?;
+                self.note_unfit(application, &epoch, &error).await?;
                 let settings = application.ask(Contract::settingsCall {}).await?;
                 (Arc::new(Plan::none(&epoch, &settings)), Some(error))
             }
         };
         let machines = if problem.is_none() { self.adapter.list().await? } else { Vec::new() };
         self.look_at(&plan, &machines).await;
-        self.review_stalls(&application, &epoch, &plan).await?;
+        self.review_stalls(application, &epoch, &plan).await?;
         let judged = self.judge(application.version, epoch.round).await;
         let (is_drawn, has_findings) =
             (application.is_drawn(&epoch).await?, !self.ready_findings().is_empty());
-        // Last, as looking at machines takes time: who has left closes no epoch.
+        // Last, because looking at machines takes time, in which the host may leave.
         let own = application.ask(Contract::hostCall { account: self.core.chain.address() }).await?;
         let (is_host, must_resign) = (own.seats > 0 && own.freeAt == 0, self.must_resign());
         let steps = {
@@ -203,6 +204,7 @@ impl Orchestrator {
                 machines: machines.iter().map(|machine| machine.lease).collect(),
                 lacks_room: plan.seats.iter().any(|seat| state.no_room.contains(&seat.id)),
                 is_host,
+                is_leaving: own.present && !is_host,
                 is_reported: known.is_some() || problem.is_some() || must_resign.is_some(),
                 must_resign: must_resign == Some(true),
                 has_findings,
@@ -213,10 +215,15 @@ impl Orchestrator {
                 is_draw_slow: application.version == Version::Second,
             })
         };
-        for step in steps {
-            self.start(step, &application, &plan, &epoch);
+        if problem.is_none() {
+            let down = plan.seats.iter().filter(|seat| steps.contains(&Step::Run(seat.id)));
+            let jobs: Vec<B256> = steps.iter().map(|step| job_of(*step)).collect();
+            self.workers.health().observe(down.map(|seat| (seat.id, seat.name.as_str())), &jobs);
         }
-        self.read_notices(&application, is_host).await?;
+        for step in steps {
+            self.start(step, application, &plan, &epoch);
+        }
+        self.read_notices(application, (&own, is_host)).await?;
         problem.map_or(judged, Err)
     }
 
@@ -343,41 +350,52 @@ impl Orchestrator {
         plan: &Arc<Plan>,
         epoch: &IApplication::Epoch,
     ) {
-        // One transaction at a time, and one step for each machine.
-        let id = match step {
-            Step::Run(id) | Step::Remove(id) => id,
-            Step::Report | Step::Resign | Step::Close | Step::Open(_) => B256::ZERO,
-            Step::Attest => ATTESTING,
-        };
+        let id = job_of(step);
         let (engine, application, plan, epoch) =
             (Arc::clone(self), application.clone(), Arc::clone(plan), epoch.clone());
         self.jobs.start(id, async move {
-            match engine.take(step, &application, &plan, &epoch).await {
-                // Its tests may not pass yet.
-                Ok(()) if matches!(step, Step::Run(_)) => JobEnd::Later(PASS_INTERVAL),
-                Ok(()) => JobEnd::Done,
-                // Another host has done it: nothing is wrong.
-                Err(EngineError::Chain(error))
-                    if matches!(step, Step::Close | Step::Open(_)) && error.revert_name().is_some() =>
-                {
-                    JobEnd::Later(PASS_INTERVAL)
-                }
-                // The epoch is over, or the next one is being dealt without this host.
-                Err(EngineError::Chain(error))
-                    if matches!(error.revert_name(), Some("OtherEpoch" | "WaitForEpoch")) =>
-                {
-                    JobEnd::Later(PASS_INTERVAL)
-                }
-                Err(error) => {
-                    tracing::warn!(?step, %error, "a step of the orchestrator failed; it is tried again");
-                    JobEnd::Failed
-                }
-            }
+            let ended = job_end(step, engine.take(step, &application, &plan, &epoch).await);
+            engine.workers.health().note(Task::Job(id), ended.as_ref().err().map(ToString::to_string));
+            ended.unwrap_or_else(|error| {
+                tracing::warn!(?step, %error, "a step of the orchestrator failed; it is tried again");
+                JobEnd::Failed
+            })
         });
     }
 
     /// What is behind the lock is changed in one go.
     fn lock(&self) -> MutexGuard<'_, State> {
         self.state.lock()
+    }
+}
+
+/// One transaction at a time, and one step for each machine.
+fn job_of(step: Step) -> B256 {
+    match step {
+        Step::Run(id) | Step::Remove(id) => id,
+        Step::Report | Step::Resign | Step::Close | Step::Open(_) => B256::ZERO,
+        Step::Attest => ATTESTING,
+    }
+}
+
+/// Tells a step's failure from an outcome that only needs a pause.
+fn job_end(step: Step, result: Result<(), EngineError>) -> Result<JobEnd, EngineError> {
+    match result {
+        // Its tests may not pass yet.
+        Ok(()) if matches!(step, Step::Run(_)) => Ok(JobEnd::Later(PASS_INTERVAL)),
+        Ok(()) => Ok(JobEnd::Done),
+        // Another host has done it: nothing is wrong.
+        Err(EngineError::Chain(error))
+            if matches!(step, Step::Close | Step::Open(_)) && error.revert_name().is_some() =>
+        {
+            Ok(JobEnd::Later(PASS_INTERVAL))
+        }
+        // The epoch is over, or the next one is being dealt without this host.
+        Err(EngineError::Chain(error))
+            if matches!(error.revert_name(), Some("OtherEpoch" | "WaitForEpoch")) =>
+        {
+            Ok(JobEnd::Later(PASS_INTERVAL))
+        }
+        Err(error) => Err(error),
     }
 }

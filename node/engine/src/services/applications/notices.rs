@@ -1,23 +1,24 @@
-//! What an application's managers have announced to its hosts, who can leave before it takes effect.
+//! What an application tells its hosts: its managers' announcements, which take effect after a host could leave, and its verdicts.
 
 use std::time::Duration;
 
 use sublet_chain::Application;
+use sublet_contracts::{Application as Contract, IApplication::HostView};
 use sublet_market::amount::{format_amount, format_duration};
 use tokio::time::Instant;
 
-use super::{Applications, Orchestrator};
+use super::{Applications, Orchestrator, health::Exclusion};
 use crate::EngineError;
 
 /// Announcements wait for a day at least.
 const LOOK_EVERY: Duration = Duration::from_secs(30);
 
 impl Orchestrator {
-    /// Reads the announcements, unless that was done a moment ago.
+    /// Reads the announcements and verdicts, unless that was done a moment ago.
     pub(super) async fn read_notices(
         &self,
         application: &Application,
-        is_host: bool,
+        (own, is_host): (&HostView, bool),
     ) -> Result<(), EngineError> {
         if self.lock().noticed_at.is_some_and(|at| at.elapsed() < LOOK_EVERY) {
             return Ok(());
@@ -42,10 +43,25 @@ impl Orchestrator {
                 until(due_at)
             ));
         }
+        let exclusion = if is_host { exclusion(application, own).await? } else { None };
         *self.workers.notices() = notices;
+        self.workers.health().exclusion = exclusion;
         self.lock().noticed_at = Some(Instant::now());
         Ok(())
     }
+}
+
+async fn exclusion(application: &Application, own: &HostView) -> Result<Option<Exclusion>, EngineError> {
+    if application.is_blocked(own.host).await? {
+        return Ok(Some(Exclusion::Expelled));
+    }
+    // The treasury keeps the count of the last misses for ever, so it says nothing about a host that is in the epoch.
+    let misses = if own.present { 0 } else { application.misses(own.host).await? };
+    if misses == 0 {
+        return Ok(None);
+    }
+    let limit = application.ask(Contract::settingsCall {}).await?.mostMisses;
+    Ok(Some(Exclusion::Missed { misses, limit }))
 }
 
 impl Applications {

@@ -3,7 +3,7 @@
 
 use sublet_adapter::ErrorKind;
 use sublet_chain::Application;
-use sublet_contracts::{Application as Contract, IApplication, Treasury};
+use sublet_contracts::{Application as Contract, IApplication};
 
 use super::{
     Applications, Orchestrator,
@@ -125,8 +125,8 @@ impl Orchestrator {
         }
         let (release, _) = application.artifacts().await?;
         let settings = application.ask(Contract::settingsCall {}).await?;
-        let own = Treasury::accountCall { application: application.address, host: self.core.chain.address() };
-        let must_resign = is_at_risk(application.ask_treasury(own).await?.misses, settings.mostMisses);
+        let must_resign =
+            is_at_risk(application.misses(self.core.chain.address()).await?, settings.mostMisses);
         *self.workers.unfit() =
             Some(Unfit { version: epoch.version, release, why, must_resign, until_round });
         Ok(())

@@ -7,7 +7,10 @@ use async_trait::async_trait;
 use sublet_market::TunnelRequest;
 use sublet_p2p::TunnelStream;
 
-use super::known::{Visit, Workers};
+use super::{
+    health::Exclusion,
+    known::{Visit, Workers},
+};
 use crate::{
     provider::hooks::{ProviderHook, Shown},
     services::{
@@ -47,6 +50,24 @@ impl Applications {
     ) -> Arc<Self> {
         let (reports, confidential) = (Arc::clone(&confidential.reports), Arc::clone(&confidential.workers));
         Arc::new(Self { uptime: Arc::clone(uptime), workers, confidential, reports })
+    }
+
+    /// Which worker of this node is down, and why.
+    #[must_use]
+    pub fn down_worker(&self) -> Option<String> {
+        self.workers.health().down_worker()
+    }
+
+    /// What else this node keeps failing to do for its application.
+    #[must_use]
+    pub fn host_failure(&self) -> Option<String> {
+        self.workers.health().failure()
+    }
+
+    /// Why its application leaves this host out.
+    #[must_use]
+    pub fn exclusion(&self) -> Option<Exclusion> {
+        self.workers.health().exclusion
     }
 
     /// The way to a worker of an application, if the request names one: anybody may try it while there is room, and a validator
