@@ -3,7 +3,7 @@
 use crate::{
     clock::{self, sleep},
     dice,
-    fake::chain::FINALITY,
+    fake::{chain::FINALITY, machines::Machines},
     history,
     host::{Power, State},
     node::Node,
@@ -37,7 +37,8 @@ pub(crate) enum Fault {
 
 /// Prefixes of failpoints, so that rare places are hit as well as frequent ones.
 const OF_BUYERS: [&str; 5] = ["buyer", "buyer.post", "deploy", "sender", "follower"];
-const OF_PROVIDERS: [&str; 8] = [
+const OF_PROVIDERS: [&str; 9] = [
+    "infra",
     "provider",
     "provider.ask",
     "provider.fetch",
@@ -102,7 +103,7 @@ async fn inject(
             host.state().clock_offset = dice::pick([-86_400, -300, 300, 86_400]).unwrap_or(0)
         }
         (Fault::FullDisk, _) => host.state().disk_full = true,
-        (Fault::NoBoot, _) => _ = world.machines().broken.insert(number),
+        (Fault::NoBoot, _) => world.break_host(node, true),
         (Fault::ChainHalt, _) => world.halted.set(true),
         (Fault::Failpoint, None) => return crash(world, node, &OF_BUYERS).await,
         (Fault::Failpoint, Some(_)) => return crash(world, node, &OF_PROVIDERS).await,
@@ -118,14 +119,19 @@ async fn inject(
         }
         (Fault::Reorg, _) => return reorganise(world).await,
         (Fault::HungMachine, _) => {
-            let lease = dice::pick(
-                world
-                    .machines()
-                    .iter()
-                    .filter(|it| it.host.number == number && it.answers())
-                    .map(|it| it.order.lease),
-            );
-            lease.into_iter().for_each(|lease| world.sabotage(lease));
+            let pick = |machines: &Machines| {
+                dice::pick(
+                    machines
+                        .iter()
+                        .filter(|it| it.host.number == number && it.answers())
+                        .map(|it| it.order.lease),
+                )
+            };
+            let (lease, worker) = (pick(&world.machines()), pick(&world.workers()));
+            match worker.filter(|_| dice::chance(50)) {
+                Some(worker) => world.workers().hang(worker),
+                None => lease.into_iter().for_each(|lease| world.sabotage(lease)),
+            }
             return Ok(());
         }
         (Fault::Maintenance, Some(provider)) => return provider.maintain(dice::between(30..=300)).await,
@@ -138,7 +144,7 @@ async fn inject(
     sleep(seconds).await;
     history::note(&host.name, format!("FAULT {fault:?} is over"));
     world.halted.set(world.halted.get() && fault != Fault::ChainHalt);
-    world.machines().broken.remove(&number);
+    world.break_host(node, false);
     let State { power, starts, .. } = std::mem::take(&mut *host.state());
     *host.state() = State { power: Power::On, starts, ..State::default() };
     if power == Power::Off { node.start() } else { Ok(()) }
@@ -166,10 +172,10 @@ async fn depart(world: &World, node: &Node) {
             .any(|it| it.provider == node.address && it.started_at.is_none() && it.end.is_none())
     };
     if dice::chance(50) {
-        world.machines().broken.insert(node.host.number);
+        world.break_host(node, true);
         // Without such a lease it leaves all the same.
         let _ = world.until("a new lease", 300, is_starting).await;
-        world.machines().broken.remove(&node.host.number);
+        world.break_host(node, false);
     }
     if world.departed.get().is_none() {
         world.depart(node);

@@ -23,6 +23,7 @@ pub(crate) enum Feature {
     Payments,
     Reservations,
     Confidential,
+    Application,
 }
 
 /// The settings of a node that rents confidential machines, and holds keys for others.

@@ -10,6 +10,7 @@ use sublet_contracts::Market::MarketEvents;
 use sublet_market::EndReason;
 
 use crate::{
+    assignment::Assignment,
     fake::chain::{FINALITY, FakeChain},
     history::{self, short},
 };
@@ -59,6 +60,7 @@ impl Lease {
 pub(crate) struct Ledger {
     pub(crate) market: Address,
     pub(crate) leases: BTreeMap<B256, Lease>,
+    pub(crate) assignment: Option<Assignment>,
     /// The time of the newest final block.
     pub(crate) now: u64,
     next_block: u64,
@@ -69,6 +71,7 @@ impl Ledger {
         while self.next_block + FINALITY <= chain.head() {
             let block = &chain.blocks[&self.next_block];
             (self.now, self.next_block) = (block.header.timestamp, self.next_block + 1);
+            self.assignment.iter_mut().for_each(|assignment| assignment.follow(chain, block));
             for log in &block.logs {
                 if log.address() == self.market
                     && let Ok(event) = MarketEvents::decode_log(&log.inner)

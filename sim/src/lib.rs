@@ -12,6 +12,7 @@
 //! assert!(history.violation.is_none());
 //! ```
 
+mod assignment;
 mod backups;
 mod client;
 mod clock;
@@ -19,6 +20,7 @@ mod dice;
 mod fake;
 mod faults;
 mod features;
+mod footprint;
 mod history;
 mod host;
 mod invariants;
@@ -34,6 +36,7 @@ mod users;
 mod world;
 
 pub use self::{
+    assignment::{Assignment, Miss},
     clock::{MONTH, elapsed, now, sleep},
     fake::{
         job::{Conduct, FakeJobs},
@@ -49,6 +52,11 @@ pub use self::{
     node::Node,
     price_feed::PRICE_FEED,
     run::simulate,
-    users::{buyer::Buyer, pool_machine, provider::Provider},
+    users::{
+        applications::{EPOCH, Manager},
+        buyer::Buyer,
+        pool_machine,
+        provider::Provider,
+    },
     world::{RATE, World},
 };

@@ -1,15 +1,16 @@
 //! A random market. Each seed uses its own subset of actions and faults, so that rare combinations occur often in some seeds.
 
 use clap::ValueEnum;
-use futures::future::{join, join_all, try_join_all};
+use futures::future::{OptionFuture, join_all, join3, try_join_all};
 
 use crate::{
     clock::{self, sleep},
     dice,
     faults::{Fault, torment},
     features::{self, Feature},
-    history, invariants,
+    footprint, history, invariants,
     users::{
+        applications::Manager,
         provider::{KEEP_DISKS, Provider},
         shopping::{Action, Shopper},
     },
@@ -20,6 +21,8 @@ const PROVIDERS: [&str; 3] = ["ada", "ben", "cleo"];
 const BUYERS: [&str; 2] = ["kim", "lou"];
 /// Seconds without faults before users end everything, in which the nodes must recover.
 const CALM: u64 = 480;
+/// Seconds in which hosts that leave must get their stakes back: an overdue epoch and three more, each with its draw.
+const WIND_UP: u64 = 5_400;
 /// The share of markets with many features, in which these meet each other. They take much longer.
 const CROWDED_PERCENT: u64 = 20;
 
@@ -41,6 +44,9 @@ pub struct Settings {
     /// Only these faults; none without a value
     #[arg(long, value_delimiter = ',', num_args = 0..)]
     faults: Option<Vec<Fault>>,
+    /// When the faults are over, note each node's memory and store. That restarts the nodes
+    #[arg(long)]
+    footprint: bool,
 }
 
 fn subset<T: ValueEnum>(percent: u64) -> Vec<T> {
@@ -56,17 +62,22 @@ async fn populate<'a>(
     world: &'a World,
     wanted: &[Feature],
     more: u8,
+    manager: Option<&Manager<'_>>,
 ) -> anyhow::Result<(Vec<Provider<'a>>, Vec<Shopper<'a>>)> {
-    if wanted.contains(&Feature::Uptime) {
-        world.validators().await?;
-    }
     let (mut providers, mut buyers, mut bids) = (Vec::new(), Vec::new(), Vec::new());
     // A reseller settles both leases itself, so its hosts must let it.
     let selling = format!("claim_every = '5m'\nsettle_for_unknown = {}", !wanted.contains(&Feature::Resale));
     for name in &PROVIDERS[usize::from(dice::chance(50))..] {
         let ingress =
             wanted.contains(&Feature::Ingress).then(|| features::ingress(name, dice::between(0..=3)));
-        providers.push(world.provider(name, &(selling.clone() + &ingress.unwrap_or_default())).await?);
+        // With room for two, new workers must wait for the removal of old ones.
+        let hosting = manager.map(|manager| manager.hosting(dice::between(2..=4)));
+        let settings: String = [Some(selling.clone()), ingress, hosting].into_iter().flatten().collect();
+        let provider = world.provider(name, &settings).await?;
+        if let Some(manager) = manager {
+            manager.join(&provider.node).await?;
+        }
+        providers.push(provider);
     }
     let buying = if wanted.contains(&Feature::Confidential) { features::CONFIDENTIAL } else { "" };
     for name in &BUYERS[usize::from(dice::chance(50))..] {
@@ -99,6 +110,7 @@ async fn populate<'a>(
                 providers.push(world.confidential_provider("con").await?);
                 features::key_holders(world).await?.1
             }
+            Feature::Application => serde_json::Value::Null,
             Feature::Resale => {
                 providers.push(world.reseller("rex").await?);
                 features::resale(&providers[providers.len() - 1])
@@ -118,16 +130,25 @@ pub async fn random_market(world: &World, settings: Settings) -> anyhow::Result<
         "seed",
         format!("--actions {} --faults {} --features {}", names(&actions), names(&faults), names(&features)),
     );
-    let (providers, mut shoppers) = populate(world, &features, settings.more).await?;
+    let has_application = features.contains(&Feature::Application);
+    if has_application || features.contains(&Feature::Uptime) {
+        world.validators().await?;
+    }
+    let manager = has_application.then(|| world.application(dice::between(1..=4), dice::between(1..=3)));
+    let manager = OptionFuture::from(manager).await.transpose()?;
+    let (providers, mut shoppers) = populate(world, &features, settings.more, manager.as_ref()).await?;
     let (until, nodes) = (clock::now() + 60 * settings.minutes, world.nodes());
     let torments = nodes.iter().map(|node| {
         torment(world, node, providers.iter().find(|it| it.node.address == node.address), &faults, until)
     });
-    join(try_join_all(torments), join_all(shoppers.iter_mut().map(|shopper| shopper.shop(&actions, until))))
-        .await
-        .0?;
-    let largest = nodes.iter().map(|node| node.backup().len()).max().unwrap_or(0);
-    history::note("seed", format!("the faults are over; the largest store has {} KiB", largest / 1024));
+    let hosts: Vec<_> = nodes.iter().filter(|node| PROVIDERS.contains(&&*node.host.name)).cloned().collect();
+    let operating = OptionFuture::from(manager.as_ref().map(|manager| manager.operate(&hosts, until)));
+    let shopping = join_all(shoppers.iter_mut().map(|shopper| shopper.shop(&actions, until)));
+    join3(try_join_all(torments), shopping, operating).await.0?;
+    history::note("seed", "the faults are over");
+    if settings.footprint {
+        footprint::note(world).await?;
+    }
     sleep(CALM).await;
     invariants::check_addresses(world).await?;
     invariants::check_workloads(world).await?;
@@ -139,6 +160,9 @@ pub async fn random_market(world: &World, settings: Settings) -> anyhow::Result<
             break;
         }
         sleep(30).await;
+    }
+    if let Some(manager) = manager {
+        manager.wind_up(clock::now() + WIND_UP).await;
     }
     invariants::check_end(world, KEEP_DISKS + 900).await
 }

@@ -1,10 +1,13 @@
 //! What users have ordered and been told, and which faults excuse whom. Invariants compare the world with it.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    ops::RangeInclusive,
+};
 
 use alloy::primitives::{Address, B256};
 
-use crate::clock;
+use crate::{clock, fake::machines::USUAL_LOAD};
 
 /// An interruption of up to so many seconds, such as a restart, must cost nobody anything.
 const HARMLESS: u64 = 20;
@@ -45,6 +48,12 @@ pub(crate) struct Account {
     pub(crate) holds_keys: bool,
     /// Its interruptions are announced until then.
     pub(crate) maintenance_until: u64,
+    /// When its workers last all answered, or its node did not run.
+    pub(crate) workers_fine_at: u64,
+    /// When one of them last hung.
+    pub(crate) worker_hung_at: u64,
+    /// When it last had no machine of a worker that is not its own.
+    pub(crate) no_surplus_at: u64,
     /// Seconds of interruption since it was last well for a minute.
     impaired_for: u64,
 }
@@ -95,9 +104,20 @@ pub(crate) struct Deployment {
     pub(crate) budget: Option<i128>,
     /// What the last plan promised; `None` after a change whose outcome the user does not know.
     pub(crate) machines: Option<u64>,
+    /// The most machines of its group `web`, if that may scale. It then has at least one, and counts as one in `machines`.
+    pub(crate) scales_to: Option<u64>,
     pub(crate) destroyed: bool,
     /// When it last had that many machines, or was changed.
     pub(crate) fine_at: u64,
+}
+
+impl Deployment {
+    /// How many machines it may have under a lasting load, in percent.
+    pub(crate) fn expected(&self, load: u64) -> Option<RangeInclusive<u64>> {
+        let fewest = self.machines?;
+        let most = fewest + self.scales_to.map_or(0, |most| most - 1);
+        Some(if load > USUAL_LOAD { most } else { fewest }..=if load < USUAL_LOAD { fewest } else { most })
+    }
 }
 
 impl Model {

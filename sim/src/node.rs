@@ -44,6 +44,8 @@ const RECONNECT: Duration = Duration::from_secs(5);
 pub(crate) struct Outside {
     pub(crate) chain: Arc<Mutex<FakeChain>>,
     pub(crate) machines: Arc<Mutex<Machines>>,
+    /// Those of an application, which no lease pays for.
+    pub(crate) workers: Arc<Mutex<Machines>>,
     pub(crate) network: FakeNetwork,
 }
 
@@ -207,16 +209,12 @@ impl Installation {
             }
         };
         let hypervisor = config.provider.as_ref().and_then(|provider| provider.hypervisor.as_ref());
-        let backend = hypervisor.map(|section| -> Arc<dyn Backend> {
-            let machines = Arc::clone(&outside.machines);
-            Arc::new(FakeBackend {
-                host: host.clone(),
-                machines,
-                capacity: section.capacity,
-                is_confidential: section.confidential.is_on(),
-                folder: home.path().into(),
-            })
-        });
+        let fake = |machines, capacity, is_confidential| -> Arc<dyn Backend> {
+            let (host, machines, folder) = (host.clone(), Arc::clone(machines), home.path().into());
+            Arc::new(FakeBackend { host, machines, capacity, is_confidential, folder })
+        };
+        let backend = hypervisor.map(|it| fake(&outside.machines, it.capacity, it.confidential.is_on()));
+        let workers = config.orchestrator.as_ref().map(|it| fake(&outside.workers, it.capacity, false));
         let (ssh, counters) = (Arc::new(FakeSsh::new(host, &outside.machines)), Metrics::new()?.counters());
         let restic = Arc::new(FakeRestic {
             host: host.clone(),
@@ -227,6 +225,7 @@ impl Installation {
             chain,
             store,
             backend,
+            workers,
             ssh,
             restic,
             domains: None,

@@ -17,6 +17,7 @@ use sublet_chain::{Call, Chain, DeployOptions};
 use tempfile::TempDir;
 
 use crate::{
+    assignment::Assignment,
     clock::{self, sleep},
     fake::machines::{Machine, Machines},
     host::{Host, Power},
@@ -175,6 +176,30 @@ impl World {
         self.outside.machines.lock()
     }
 
+    /// The machines of the application's workers.
+    pub fn workers(&self) -> MutexGuard<'_, Machines> {
+        self.outside.workers.lock()
+    }
+
+    /// The application as the final blocks show it; the default if there is none.
+    pub fn assignment(&self) -> Assignment {
+        self.ledger().assignment.clone().unwrap_or_default()
+    }
+
+    pub(crate) fn follow_application(&self, application: Address) -> anyhow::Result<()> {
+        let factory = self.founder.2.get().context("no contracts")?.deployment().companion("infra2")?;
+        self.ledger.borrow_mut().assignment = Some(Assignment::new(application, factory));
+        Ok(())
+    }
+
+    /// Keeps all machines on a node's host from booting, or ends that.
+    pub fn break_host(&self, node: &Node, is_broken: bool) {
+        for mut machines in [self.machines(), self.workers()] {
+            let (broken, number) = (&mut machines.broken, node.host.number);
+            _ = if is_broken { broken.insert(number) } else { broken.remove(&number) };
+        }
+    }
+
     /// A lease's machine or kept disk.
     pub fn machine(&self, lease: B256) -> Option<Machine> {
         self.machines().iter().find(|machine| machine.order.lease == lease).cloned()
@@ -188,10 +213,7 @@ impl World {
     /// Makes a lease's machine stop answering for good, while its provider goes on billing it.
     pub fn sabotage(&self, lease: B256) {
         self.model().lease(lease).sabotaged = true;
-        for machine in self.machines().all.values_mut().filter(|machine| machine.order.lease == lease) {
-            machine.hangs = true;
-            machine.note("hangs");
-        }
+        self.machines().hang(lease);
     }
 
     /// As [`Self::sabotage`], but the machine still accepts connections.
@@ -210,13 +232,12 @@ impl World {
     /// Ends a node and the machines on its host.
     pub fn cut_power(&self, node: &Node) {
         node.kill();
-        for machine in self
-            .machines()
-            .all
-            .values_mut()
-            .filter(|it| it.host.number == node.host.number && it.state.is_up())
-        {
-            machine.set(InstanceState::Failed { reason: "the host lost power".into() });
+        for mut machines in [self.machines(), self.workers()] {
+            for machine in
+                machines.all.values_mut().filter(|it| it.host.number == node.host.number && it.state.is_up())
+            {
+                machine.set(InstanceState::Failed { reason: "the host lost power".into() });
+            }
         }
     }
 

@@ -164,7 +164,8 @@ impl Bids {
         self.leave(id);
         let Some(entry) = self.entries.get_mut(id).take() else { return false };
         let Links { set, maker } = *self.links.get(id);
-        if let Ok(found) = self.by_digest.find_entry(self.hasher.hash_one(Some(entry.digest)), |it| *it == id) {
+        if let Ok(found) = self.by_digest.find_entry(self.hasher.hash_one(Some(entry.digest)), |it| *it == id)
+        {
             found.remove();
         }
         self.timers.remove(&(entry.bid.order.valid_until, id));

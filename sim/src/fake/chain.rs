@@ -7,6 +7,7 @@ use alloy::{
     eips::Decodable2718 as _,
     primitives::{Address, B256, Bloom, Bytes, U256, keccak256},
     rpc::types::Log,
+    sol_types::SolCall,
 };
 use revm::{
     DatabaseCommit as _,
@@ -59,6 +60,20 @@ impl FakeChain {
 
     pub(crate) fn hash_of(&self, number: u64) -> B256 {
         self.blocks.get(&number).map_or(B256::ZERO, |block| block.hash)
+    }
+
+    /// Calls a view function at a block. `None` if it reverts.
+    pub(crate) fn ask<C: SolCall>(&self, block: &Block, to: Address, call: &C) -> Option<C::Return> {
+        let tx = TxEnv {
+            kind: to.into(),
+            data: call.abi_encode().into(),
+            gas_limit: GAS_LIMIT,
+            ..TxEnv::default()
+        };
+        let view =
+            View { state: &block.state, header: &block.header, hash_of: &|number| self.hash_of(number) };
+        let result = view.execute(tx).ok()?.result;
+        C::abi_decode_returns(result.output().filter(|_| result.is_success())?).ok()
     }
 
     /// Gives a new account ample gas money.

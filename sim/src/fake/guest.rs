@@ -22,12 +22,15 @@ use super::{
     machines::{Machine, Machines},
     volume::FakeAgent,
 };
+use crate::model::deployment_of;
 
 const VERSION: &str = "SSH-2.0-fake";
 /// Message numbers of RFC 4253 and RFC 5656.
 const KEXINIT: u8 = 20;
 const KEX_ECDH_REPLY: u8 = 31;
 const PADDING: u8 = 4;
+/// Part of the command with which a deployment reads the load.
+pub(super) const COUNTERS: &str = "/proc/stat";
 /// Every other port leads to the ssh server.
 pub(super) const FUNCTION_PORT: u16 = 8_080;
 
@@ -75,6 +78,9 @@ async fn serve(
             ((machine.host.number, machine.order.lease), machine.disk.map_or(0, |disk| disk.boots));
         return job_session::Session { machines: &all, key, boots }.serve(stream, slots).await;
     }
+    if line.contains(COUNTERS) {
+        return print_counters(stream, &machine, &all).await;
+    }
     if !line.starts_with("SSH-") {
         super::enclave::check_verified(&machine, "a login");
         let key = (machine.host.number, machine.order.lease);
@@ -95,6 +101,23 @@ async fn serve(
     stream.write_all(&packet(&reply.ok_or(ErrorKind::InvalidData)?)).await
 }
 
+/// Prints the kernel's counters until the machine stops answering.
+async fn print_counters(
+    mut stream: BufReader<DuplexStream>,
+    machine: &Machine,
+    all: &Mutex<Machines>,
+) -> io::Result<()> {
+    let (key, mut busy, mut idle) = ((machine.host.number, machine.order.lease), 0, 0);
+    while all.lock().all.get(&key).is_some_and(Machine::answers) {
+        let load = all.lock().load_of(deployment_of(machine.name()));
+        (busy, idle) = (busy + load, idle + 100 - load);
+        let counters = format!("cpu  {busy} 0 0 {idle}\nMemTotal: 100 kB\nMemAvailable: 50 kB\n.\n");
+        stream.write_all(counters.as_bytes()).await?;
+        tokio::time::sleep(std::time::Duration::from_secs(3)).await;
+    }
+    Ok(())
+}
+
 /// What the commands that nodes run would print. Other commands succeed silently.
 fn output(machine: &Machine, command: &str) -> String {
     let size = machine.order.total().unwrap_or_default();
@@ -102,6 +125,8 @@ fn output(machine: &Machine, command: &str) -> String {
         format!("{}\nMemTotal: {} kB\n254 0 {} vda\n", size.vcpus, size.memory_mib << 10, size.disk_gib << 20)
     } else if command.contains("/proc/sys/kernel/hostname") {
         format!("{}\n", machine.told_name.as_deref().unwrap_or(machine.name()))
+    } else if command.contains("&& echo passed") {
+        "passed\n".to_owned()
     } else if command.contains("wg ") {
         format!("{:A>43}=\n", machine.access.port)
     } else {

@@ -19,6 +19,9 @@ use crate::{
     host::Host,
 };
 
+/// Between the default thresholds of scaling, in percent.
+pub(crate) const USUAL_LOAD: u64 = 40;
+
 /// What a tenant would lose.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Disk {
@@ -143,6 +146,8 @@ pub struct Machines {
     pub broken: BTreeSet<u8>,
     /// The numbers of hosts that boot confidential machines under a debug policy.
     pub debugging: BTreeSet<u8>,
+    /// By deployment.
+    pub(crate) loads: BTreeMap<String, u64>,
     /// What they do with tasks.
     pub jobs: FakeJobs,
     /// Where their volumes are backed up.
@@ -160,6 +165,19 @@ impl Machines {
         for machine in self.all.values_mut().filter(|machine| machine.order.lease == lease) {
             machine.told_name = Some(name.to_owned());
         }
+    }
+
+    /// Makes a machine stop answering for good.
+    pub fn hang(&mut self, id: B256) {
+        for machine in self.all.values_mut().filter(|machine| machine.order.lease == id) {
+            machine.hangs = true;
+            machine.note("hangs");
+        }
+    }
+
+    /// The processor load of each machine of a deployment, in percent.
+    pub(crate) fn load_of(&self, deployment: &str) -> u64 {
+        self.loads.get(deployment).copied().unwrap_or(USUAL_LOAD)
     }
 
     /// Fires the watchdogs that are due.

@@ -44,8 +44,9 @@ impl FakeSsh {
         Ok(stream)
     }
 
-    async fn carry_job(&self, access: &Access, slots: &str, mut client: Connection) -> io::Result<String> {
-        let mut server = self.send(access, &format!("{}{slots}", job_session::LOGIN)).await?;
+    /// Connects a client to a command until that ends.
+    async fn carry(&self, access: &Access, command: &str, mut client: Connection) -> io::Result<String> {
+        let mut server = self.send(access, command).await?;
         // The server's banner.
         while server.read_u8().await? != b'\n' {}
         tokio::io::copy_bidirectional(&mut client, &mut server).await.map(|_| String::new())
@@ -117,11 +118,11 @@ impl SshClient for FakeSsh {
         command: &str,
         stream: Connection,
     ) -> Result<String, SshError> {
-        if let Some(slots) =
-            command.split_once(job_session::LOGIN).and_then(|(_, rest)| rest.split(' ').next())
-        {
+        let slots = command.split_once(job_session::LOGIN).and_then(|(_, rest)| rest.split(' ').next());
+        let job = slots.map(|slots| format!("{}{slots}", job_session::LOGIN));
+        if let Some(session) = job.as_deref().or(command.contains(guest::COUNTERS).then_some(command)) {
             return self
-                .carry_job(access, slots, stream)
+                .carry(access, session, stream)
                 .await
                 .map_err(|error| SshError::Failed(error.to_string()));
         }

@@ -46,6 +46,9 @@ async fn leftover(world: &World) -> anyhow::Result<Option<String>> {
             machine.name()
         )));
     }
+    if let Some(leftover) = super::workers::leftover(world) {
+        return Ok(Some(leftover));
+    }
     let targets = world.machines().targets.clone();
     if let Some(id) = world
         .ledger()

@@ -9,13 +9,14 @@ mod jobs;
 mod money;
 mod service;
 mod status;
+mod workers;
 mod workloads;
 
 use std::collections::BTreeSet;
 
 use alloy::primitives::B256;
 
-use crate::{clock, model::deployment_of, world::World};
+use crate::{clock, fake::machines::USUAL_LOAD, model::deployment_of, world::World};
 
 pub(crate) use self::{
     addresses::check_addresses,
@@ -45,6 +46,7 @@ pub(crate) struct Checker {
     disks: disks::Disks,
     /// Leases whose end has been checked.
     ended: BTreeSet<B256>,
+    workers: workers::Workers,
 }
 
 impl Checker {
@@ -57,6 +59,7 @@ impl Checker {
         observe(world);
         money::check_spending(world);
         service::check_machines(world);
+        self.workers.check(world);
         for (id, lease) in &world.ledger().leases {
             if lease.end.is_some() && self.ended.insert(*id) {
                 money::check_forfeit(world, *id, lease);
@@ -108,8 +111,18 @@ fn observe(world: &World) {
     }
     for (name, deployment) in &mut model.deployments {
         let count = machines.iter().filter(|it| it.answers() && deployment_of(it.name()) == name).count();
-        if deployment.machines.is_none_or(|planned| planned == count as u64) {
+        if deployment.expected(machines.load_of(name)).is_none_or(|range| range.contains(&(count as u64))) {
             deployment.fine_at = now;
+        }
+    }
+    // An idle group that scales gives up all machines but its first.
+    for machine in machines.iter() {
+        let (name, deployment) = (machine.name(), deployment_of(machine.name()));
+        if machines.load_of(deployment) < USUAL_LOAD
+            && model.deployments.get(deployment).is_some_and(|it| it.scales_to.is_some())
+            && name.split_once("-web-").is_some_and(|(_, number)| number != "1")
+        {
+            model.release(machine.order.lease);
         }
     }
 }

@@ -69,7 +69,9 @@ impl Watch {
         self.backups.check(world, node).await;
         let unknown = unknown_lease(world, node).await;
         let earlier = self.suspicion.take();
-        self.suspicion = concealed(world, node, &conditions).or(unknown);
+        self.suspicion = concealed(world, node, &conditions)
+            .or_else(|| super::workers::concealed(world, node, &conditions))
+            .or(unknown);
         if self.suspicion == earlier
             && let Some(fault) = earlier
         {

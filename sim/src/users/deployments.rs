@@ -1,10 +1,15 @@
 //! Deployment files, and applying them.
 
 use serde_json::{Value, json};
-use sublet_api::extras::FullPlan;
+use sublet_api::{deployments::PlannedGroup, extras::FullPlan};
 
 use super::{act, buyer::Buyer};
-use crate::{clock, dice, history::short, model::Deployment, world::TOKEN};
+use crate::{
+    clock, dice,
+    history::{self, short},
+    model::Deployment,
+    world::TOKEN,
+};
 
 impl Buyer<'_> {
     /// Plans a topology template, accepts the plan, and applies it. `budget` is its total, in tokens.
@@ -18,8 +23,13 @@ impl Buyer<'_> {
         )?;
         plan.extras.lost_disks.iter().for_each(|disk| self.world.model().release(disk.lease));
         let budget = budget.map(|tokens| i128::try_from(u128::from(tokens) * TOKEN)).transpose()?;
-        let record = |machines| self.expect(name, budget, machines);
-        record(None);
+        let (scales_to, before) =
+            (scales_to(&topology), self.world.model().deployments.get(name).and_then(|it| it.scales_to));
+        let record = |machines, scales_to| {
+            self.expect(name, budget, machines);
+            self.world.model().deployments.entry(name.to_owned()).and_modify(|it| it.scales_to = scales_to);
+        };
+        record(None, scales_to.or(before));
         let lost: Vec<String> = plan.extras.lost_disks.iter().map(|disk| short(disk.lease)).collect();
         act(
             &self.node,
@@ -28,8 +38,18 @@ impl Buyer<'_> {
             self.node.post("deployments", body),
         )
         .await?;
-        record(Some(plan.groups.iter().map(|group| u64::from(group.machines)).sum()));
+        let count = |it: &PlannedGroup| {
+            if scales_to.is_some() && it.group == "web" { 1 } else { u64::from(it.machines) }
+        };
+        record(Some(plan.groups.iter().map(count).sum()), scales_to);
         Ok(())
+    }
+
+    /// Sets the processor load of each machine of a deployment, in percent.
+    pub fn set_load(&self, name: &str, percent: u64) {
+        history::note(&self.node.host.name, format!("{name} has a load of {percent} %"));
+        self.world.machines().loads.insert(name.to_owned(), percent);
+        self.world.model().deployments.entry(name.to_owned()).and_modify(|it| it.fine_at = clock::now());
     }
 
     /// Records in the model what a deployment is to be.
@@ -38,6 +58,7 @@ impl Buyer<'_> {
             owner: self.node.address,
             budget,
             machines,
+            scales_to: None,
             destroyed: false,
             fine_at: clock::now(),
         };
@@ -58,6 +79,11 @@ impl Buyer<'_> {
         self.give_up(name);
         act(&self.node, "destroy", name, self.node.delete(&format!("deployments/{name}"))).await.map(drop)
     }
+}
+
+fn scales_to(topology: &Value) -> Option<u64> {
+    topology["policies"].as_array()?.iter().find(|policy| policy.get("scaling").is_some())?;
+    topology["node_templates"]["web"]["capabilities"]["scalable"]["properties"]["max_instances"].as_u64()
 }
 
 pub(super) fn document(name: &str, topology: &Value) -> String {
@@ -103,5 +129,7 @@ pub(super) fn random_topology() -> Value {
         policies.push(policy("Migration", json!({})));
         policies.extend(dice::chance(50).then(|| policy("Saving", json!({ "percent": 10 }))));
     }
+    policies
+        .extend(dice::chance(35).then(|| policy("Scaling", json!({ "period": "30s", "cool_down": "1m" }))));
     json!({ "node_templates": groups, "policies": policies })
 }

@@ -1,5 +1,6 @@
 //! Simulated users. They act only through their node's API, and record in the model what they have ordered.
 
+pub(crate) mod applications;
 pub(crate) mod buyer;
 pub(crate) mod deployments;
 mod functions;

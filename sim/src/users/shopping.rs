@@ -14,6 +14,7 @@ use super::{act, buyer::Buyer, deployments::random_topology};
 use crate::{
     clock::{self, sleep},
     dice,
+    fake::machines::USUAL_LOAD,
     history::short,
     model::deployment_of,
     world::RATE,
@@ -187,6 +188,10 @@ impl<'a> Shopper<'a> {
         if dice::chance(10) {
             self.destroyed += 1;
             return self.buyer.destroy(&name).await;
+        }
+        if dice::chance(30) {
+            self.buyer.set_load(&name, dice::pick([0, USUAL_LOAD, 100]).unwrap_or_default());
+            return Ok(());
         }
         self.buyer.apply(&name, random_topology(), self.deployment_budget).await
     }

@@ -2,6 +2,7 @@
 #![allow(clippy::unwrap_used)]
 
 mod addresses;
+mod applications;
 mod confidential;
 mod credentials;
 mod functions;
@@ -17,6 +18,7 @@ mod pricing;
 mod renewals_without_gas;
 mod reservations;
 mod sales;
+mod scaling;
 mod storage;
 mod timetables;
 mod uptime;

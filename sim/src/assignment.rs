@@ -1,0 +1,101 @@
+//! An application as the final blocks show it. The contract computes who runs what, so none of the nodes' code takes part.
+
+use std::collections::BTreeMap;
+
+use alloy::{primitives::Address, rpc::types::Log, sol_types::SolEvent as _};
+use sublet_contracts::{
+    Application::{self, EpochOpened},
+    IApplication::HostView,
+    Infra,
+    Treasury::{Found, Missed},
+};
+use sublet_infra::allot::Worker;
+
+use crate::{
+    fake::chain::{Block, FakeChain},
+    history::{self, violate},
+};
+
+/// A finding against a host.
+#[derive(Debug, Clone, Copy)]
+pub struct Miss {
+    /// Whose worker was missing.
+    pub host: Address,
+    /// When the first epoch of its round began.
+    pub round_began: u64,
+}
+
+/// The present epoch of an application, and all findings.
+#[derive(Debug, Clone, Default)]
+pub struct Assignment {
+    pub(crate) application: Address,
+    factory: Address,
+    /// Its number; 0 before the first.
+    pub epoch: u32,
+    /// Of its document.
+    pub version: u32,
+    /// When it began.
+    pub opened_at: u64,
+    /// Each worker's host, by the worker's name.
+    pub workers: BTreeMap<String, Address>,
+    /// Those that have a stake.
+    pub hosts: Vec<HostView>,
+    /// The oldest first.
+    pub misses: Vec<Miss>,
+    /// How often a worker was found up, and paid.
+    pub paid: u64,
+    rounds_began: BTreeMap<u32, u64>,
+}
+
+impl Assignment {
+    pub(crate) fn new(application: Address, factory: Address) -> Self {
+        Self { application, factory, ..Self::default() }
+    }
+
+    /// Whether a host has a stake, and has not left.
+    pub(crate) fn is_staying(&self, host: Address) -> bool {
+        self.hosts.iter().any(|it| it.host == host && it.freeAt == 0)
+    }
+
+    pub(crate) fn follow(&mut self, chain: &FakeChain, block: &Block) {
+        let application = self.application;
+        if block.logs.iter().any(|log| log.address() == application) && self.read(chain, block).is_none() {
+            violate("script", "the application cannot be read".to_owned());
+        }
+        block.logs.iter().for_each(|log| self.apply(log));
+    }
+
+    fn read(&mut self, chain: &FakeChain, block: &Block) -> Option<()> {
+        let application = self.application;
+        let epoch = chain.ask(block, application, &Application::epochCall {})?;
+        (self.epoch, self.version, self.opened_at) = (epoch.number, epoch.version, epoch.startedAt);
+        self.rounds_began.entry(epoch.round).or_insert(epoch.startedAt);
+        self.hosts = chain.ask(block, application, &Application::hostsCall {})?;
+        if epoch.number > 0 {
+            let workers = chain.ask(block, self.factory, &Infra::allotmentCall { application })?;
+            let named = |it: Worker| (format!("node-{}-{}", it.instance + 1, it.worker + 1), it.host);
+            self.workers = workers.into_iter().map(Worker::unpack).map(named).collect();
+        }
+        Some(())
+    }
+
+    fn describe(&self) -> String {
+        self.workers.iter().map(|(name, host)| format!("{name} at {host:#}")).collect::<Vec<_>>().join(", ")
+    }
+
+    fn apply(&mut self, log: &Log) {
+        let (what, detail) = if EpochOpened::decode_log(&log.inner).is_ok() {
+            ("epoch", format!("{}, version {}: {}", self.epoch, self.version, self.describe()))
+        } else if let Ok(found) = Found::decode_log(&log.inner) {
+            self.paid += 1;
+            ("found", format!("{:#} seat {}", found.host, found.seat))
+        } else if let Ok(missed) = Missed::decode_log(&log.inner) {
+            self.misses.push(Miss { host: missed.host, round_began: self.rounds_began[&missed.round] });
+            ("missed", format!("{:#} seat {}", missed.host, missed.seat))
+        } else {
+            return;
+        };
+        history::note("chain", format!("application: {what} {detail}"));
+        history::count(format!("application.{what}"));
+    }
+}

@@ -1,0 +1,115 @@
+//! Hosts of an on-chain application. Without validators an epoch begins at once, and nobody is paid or missed.
+
+use std::{collections::BTreeSet, rc::Rc};
+
+use sublet_sim::{EPOCH, Manager, Node, World, sleep};
+
+use crate::{scenario, status};
+
+/// Returns once all workers run.
+async fn hosts(world: &World, manager: &Manager<'_>, names: &[&str], workers: usize) -> Vec<Rc<Node>> {
+    let mut hosts = Vec::new();
+    for name in names {
+        let host = world.provider(name, &manager.hosting(4)).await.unwrap().node;
+        manager.join(&host).await.unwrap();
+        hosts.push(host);
+    }
+    world.until("the workers", 1_300, || running(world) == workers).await.unwrap();
+    hosts
+}
+
+fn running(world: &World) -> usize {
+    world.workers().iter().filter(|it| it.answers()).count()
+}
+
+#[test]
+fn a_host_is_told_of_a_worker_that_does_not_boot_and_of_its_expulsion() {
+    scenario(async |world| {
+        let manager = world.application(1, 3).await?;
+        let ada = hosts(world, &manager, &["ada"], 1).await.remove(0);
+        assert_eq!(status(&ada).await, [""; 0]);
+        world.break_host(&ada, true);
+        world.cut_power(&ada);
+        ada.start()?;
+        sleep(130).await;
+        assert_eq!(status(&ada).await, ["worker_down"]);
+        world.break_host(&ada, false);
+        sleep(50).await;
+        assert_eq!((status(&ada).await.len(), running(world)), (0, 1));
+        manager.expel(ada.address).await?;
+        sleep(100).await;
+        assert_eq!((status(&ada).await, running(world)), (vec!["host_expelled".to_owned()], 0));
+        Ok(())
+    });
+}
+
+#[test]
+fn a_host_that_leaves_gets_its_stake_back_although_the_only_other_one_is_dead() {
+    scenario(async |world| {
+        let manager = world.application(4, 3).await?;
+        let all = hosts(world, &manager, &["ada", "ben"], 4).await;
+        world.cut_power(&all[1]);
+        manager.leave(&all[0]).await?;
+        sleep(EPOCH + 60).await;
+        assert_eq!(running(world), 2, "a host that joins now would be in the next epoch");
+        world.until("the removal", EPOCH, || running(world) == 0).await?;
+        manager.withdraw(&all[0]).await
+    });
+}
+
+#[test]
+fn a_host_whose_worker_hangs_is_missed_told_and_taken_back() {
+    scenario(async |world| {
+        world.validators().await?;
+        let manager = world.application(4, 3).await?;
+        let all = hosts(world, &manager, &["ada", "ben"], 4).await;
+        world.until("the pay", 200, || world.assignment().paid == 4).await?;
+        let worker = world.workers().iter().find(|it| &*it.host.name == "ada").unwrap().order.lease;
+        world.workers().hang(worker);
+        let has_workers = || world.assignment().workers.values().any(|host| *host == all[0].address);
+        world.until("the next epoch", 800, || !has_workers()).await?;
+        sleep(40).await;
+        assert_eq!(
+            world.assignment().misses.iter().map(|miss| miss.host).collect::<Vec<_>>(),
+            [all[0].address]
+        );
+        assert_eq!((status(&all[0]).await, status(&all[1]).await.len()), (vec!["host_missed".to_owned()], 0));
+        world.until("its return", 1_300, has_workers).await?;
+        sleep(40).await;
+        assert_eq!((status(&all[0]).await.len(), running(world)), (0, 4));
+        Ok(())
+    });
+}
+
+#[test]
+fn a_host_behind_a_lagging_endpoint_runs_the_workers_of_each_new_epoch() {
+    scenario(async |world| {
+        let manager = world.application(2, 3).await?;
+        let ada = hosts(world, &manager, &["ada"], 2).await.remove(0);
+        let ben = world.provider("ben", &manager.hosting(4)).await?.node;
+        ada.host.state().rpc_lag = 2;
+        for epoch in 2..10 {
+            if epoch % 2 == 0 {
+                manager.join(&ben).await?
+            } else {
+                manager.leave(&ben).await?
+            }
+            manager.import(2).await?;
+            sleep(65).await;
+            let (assignment, machines) =
+                (world.assignment(), world.workers().iter().cloned().collect::<Vec<_>>());
+            let own = assignment
+                .workers
+                .iter()
+                .filter(|(_, host)| **host == ada.address)
+                .map(|(name, _)| name.as_str());
+            let runs =
+                machines.iter().filter(|it| &*it.host.name == "ada" && it.answers()).map(|it| it.name());
+            assert_eq!((assignment.epoch, runs.collect::<BTreeSet<_>>()), (epoch, own.collect()));
+            if epoch % 2 == 1 {
+                manager.withdraw(&ben).await?;
+            }
+        }
+        Ok(())
+    });
+}
