@@ -26,7 +26,7 @@ use crate::{http::leases::Records, notices, state::ApiState, text::time};
 /// A chain that has shown no new block for so long is down, seconds.
 const CHAIN_DOWN_AFTER: u64 = 120;
 /// Kinds that come and go by themselves, or that the owner has caused: they are shown, and raise no alert.
-pub(crate) const QUIET: [&str; 14] = [
+pub(crate) const QUIET: [&str; 15] = [
     "copies_changing",
     "deployment_changing",
     "draining",
@@ -39,6 +39,7 @@ pub(crate) const QUIET: [&str; 14] = [
     "machine_remade",
     "machine_stopped",
     "offer_waiting",
+    "stake_held",
     TRIAL_BOOT,
     "volume_moving",
 ];
@@ -67,7 +68,9 @@ pub(crate) fn of_node(state: &ApiState) -> Result<Vec<Condition>, EngineError> {
         let remedy = format!("start those nodes, or replace them: sublet lease key-holders {lease} PEER…");
         all.push(condition(Severity::Warning, ("key_holder_absent", lease), what, remedy));
     }
-    all.extend(application_host::of_application_host(&state.services.applications));
+    if let Some(section) = &state.config.orchestrator {
+        all.extend(application_host::of_application_host(&state.services.applications, section.application));
+    }
     all.extend(state.services.uptime.validator_trouble().map(|what| {
         condition(
             Severity::Warning,

@@ -1,11 +1,12 @@
 //! The conditions of a node that runs an application's workers.
 
+use alloy_primitives::Address;
 use sublet_api::types::{Condition, Severity};
 use sublet_engine::services::applications::{Applications, Exclusion};
 
 use super::condition;
 
-pub(super) fn of_application_host(host: &Applications) -> Vec<Condition> {
+pub(super) fn of_application_host(host: &Applications, application: Address) -> Vec<Condition> {
     let mut all = Vec::new();
     all.extend(host.unfit_host().map(|what| {
         let remedy = "have the document corrected, or correct this host and restart its node";
@@ -24,13 +25,13 @@ pub(super) fn of_application_host(host: &Applications) -> Vec<Condition> {
     if all.is_empty() && exclusion != Some(Exclusion::Expelled) {
         all.extend(of_host_work(host));
     }
-    all.extend(exclusion.map(of_exclusion));
+    all.extend(exclusion.map(|it| of_exclusion(it, application)));
     all.extend(host.host_notice().map(|what| {
         condition(
             Severity::Warning,
             ("host_notice", ""),
             what,
-            "to leave before that: sublet infra leave APPLICATION",
+            format!("to leave before that: sublet infra leave {application}"),
         )
     }));
     all
@@ -47,14 +48,17 @@ fn of_host_work(host: &Applications) -> impl Iterator<Item = Condition> {
     down.into_iter().chain(failure)
 }
 
-fn of_exclusion(exclusion: Exclusion) -> Condition {
-    match exclusion {
-        Exclusion::Expelled => condition(
-            Severity::Problem,
-            ("host_expelled", ""),
-            "this host is expelled from its application, and gets no more workers",
-            "to recover the rest of its stake: sublet infra leave APPLICATION, later sublet infra withdraw APPLICATION",
-        ),
+fn of_exclusion(exclusion: Exclusion, application: Address) -> Condition {
+    let (severity, kind, what, verb) = match exclusion {
+        Exclusion::Expelled => {
+            let what = "this host is expelled from its application: it is in no epoch that is drawn from now on, and must leave \
+                        to recover its stake";
+            (Severity::Problem, "host_expelled", what.to_owned(), "leave")
+        }
+        Exclusion::Left => {
+            let what = "this host has left its application, and can withdraw its stake after the notice and its last epoch";
+            (Severity::Note, "stake_held", what.to_owned(), "withdraw")
+        }
         Exclusion::Missed { misses, limit } => {
             let risk = if limit == 0 {
                 String::new()
@@ -62,10 +66,10 @@ fn of_exclusion(exclusion: Exclusion) -> Condition {
                 format!(" (miss {misses} of the {limit} that burn a slot's stake)")
             };
             let what = format!(
-                "validators have missed a worker of this host{risk}, and it is left out of this epoch"
+                "validators have missed a worker of this host{risk}: it is left out of this epoch, and returns if its node keeps running"
             );
-            let remedy = "keep this host and its node running, and it returns by itself: sublet infra status APPLICATION";
-            condition(Severity::Warning, ("host_missed", ""), what, remedy)
+            (Severity::Warning, "host_missed", what, "status")
         }
-    }
+    };
+    condition(severity, (kind, ""), what, format!("sublet infra {verb} {application}"))
 }

@@ -85,7 +85,7 @@ impl Join {
         let done = order(context, &self.target.passphrase, joining).await?;
         let text = format!(
             "staked; workers are assigned to the slots from the next epoch on: restart the node with this in \
-             node.toml\n[orchestrator]\napplication = \"{}\"",
+             node.toml\n[orchestrator]\napplication = \"{}\"\ncapacity = {{ vcpus = 4, memory_mib = 8192, disk_gib = 80 }}  # for all its workers",
             application.address
         );
         said(context, &application, &done, &text)

@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use alloy_primitives::B256;
-use sublet_market::amount::format_duration;
+use sublet_market::{amount::format_duration, text::clean};
 use tokio::time::Instant;
 
 /// Most workers boot within this time.
@@ -11,7 +11,7 @@ const REPORT_DOWN_AFTER: Duration = Duration::from_secs(120);
 /// Two of the longest pauses between attempts.
 const REPORT_FAILURE_AFTER: Duration = Duration::from_secs(60);
 
-/// Why an application assigns no workers to a host that has not left.
+/// Why a host that has a stake gets no workers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Exclusion {
     /// Validators have missed its workers.
@@ -23,6 +23,8 @@ pub enum Exclusion {
     },
     /// It is expelled or blocked.
     Expelled,
+    /// It has left, and has not withdrawn its stake.
+    Left,
 }
 
 /// A task of the orchestrator that can fail.
@@ -40,6 +42,8 @@ pub(super) struct Health {
     down: BTreeMap<B256, (Instant, String)>,
     /// Since when each task has failed, and its last error.
     failures: BTreeMap<Task, (Instant, String)>,
+    /// The test that each of the workers that are down has failed last.
+    tests: BTreeMap<B256, String>,
     pub(super) exclusion: Option<Exclusion>,
 }
 
@@ -51,6 +55,7 @@ impl Health {
             (id, before.remove(&id).unwrap_or_else(|| (Instant::now(), name.to_owned())))
         };
         self.down = down.map(entry).collect();
+        self.tests.retain(|id, _| self.down.contains_key(id));
         self.failures.retain(|task, _| match task {
             Task::Pass => true,
             Task::Job(id) => jobs.contains(id),
@@ -66,11 +71,27 @@ impl Health {
         is_new
     }
 
+    /// Records which test a running worker fails, if any.
+    pub(super) fn note_test(&mut self, machine: B256, failing: Option<String>) {
+        match failing {
+            Some(test) => self.tests.insert(machine, test),
+            None => self.tests.remove(&machine),
+        };
+    }
+
+    pub(super) fn fails_a_test(&self, machine: B256) -> bool {
+        self.tests.contains_key(&machine)
+    }
+
     /// The worker that has been down longest, once it has had time to start.
     pub(super) fn down_worker(&self) -> Option<String> {
         let late = self.down.iter().filter(|(_, (since, _))| since.elapsed() >= REPORT_DOWN_AFTER);
         let (id, (since, name)) = late.min_by_key(|(_, (since, _))| *since)?;
-        let why = self.failures.get(&Task::Job(*id)).map_or("it does not pass its tests", |(_, error)| error);
+        let why = match (self.failures.get(&Task::Job(*id)), self.tests.get(id)) {
+            (Some((_, error)), _) => error.clone(),
+            (None, Some(test)) => format!("it fails the test `{}`", clean(test)),
+            (None, None) => "it is still starting".to_owned(),
+        };
         let minutes = format_duration(since.elapsed().as_secs() / 60 * 60);
         Some(format!(
             "the worker {name} has been down for {minutes}, which can cost this host's pay and stake: {why}"
@@ -111,6 +132,9 @@ mod tests {
             "{text}"
         );
         assert_eq!(health.failure(), None);
+        health.note(Task::Job(WORKER), None);
+        health.note_test(WORKER, Some("tcp 80".to_owned()));
+        assert!(health.down_worker().unwrap().ends_with("it fails the test `tcp 80`"));
         health.observe([].into_iter(), &[]);
         assert_eq!((health.down_worker(), health.failure()), (None, None));
     }

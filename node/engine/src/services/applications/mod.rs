@@ -37,6 +37,7 @@ use sublet_adapter::{Instance, backend::Backend};
 use sublet_base::home::Home;
 use sublet_chain::{Application, SlotFinding, Version, WorkerPlace};
 use sublet_contracts::{Application as Contract, IApplication};
+use sublet_infra::specification::Probe;
 use sublet_market::Resources;
 use sublet_runtime::{JobEnd, Jobs, Runner};
 use tokio::{sync::OnceCell, time::Instant};
@@ -46,7 +47,7 @@ use self::{
     decide::{Sight, Step, Wanted, decide},
     health::Task,
     inside::{Inside, Own},
-    plan::Plan,
+    plan::{Plan, Seat},
 };
 use super::{
     confidential::{SealScope, WorkerHost},
@@ -323,24 +324,31 @@ impl Orchestrator {
             {
                 return None;
             }
-            for test in &seat.tests {
-                let passes = match test.port() {
-                    Some(port) => {
-                        let mut connection = self.adapter.connect(seat.id, port).await.ok()?;
-                        probe::passes(test, &mut connection).await
-                    }
-                    None => self.inside.passes(seat.id, test).await,
-                };
-                if !passes {
-                    return None;
-                }
-            }
-            Some(seat.id)
+            let failing = self.failing_test(seat).await;
+            self.workers.health().note_test(seat.id, failing.map(ToString::to_string));
+            failing.is_none().then_some(seat.id)
         });
         let up: BTreeSet<B256> = futures::future::join_all(tried).await.into_iter().flatten().collect();
         let mut state = self.lock();
         state.no_room.retain(|id| !up.contains(id));
         state.up = up;
+    }
+
+    /// The first test that a running worker does not pass.
+    async fn failing_test<'a>(&self, seat: &'a Seat) -> Option<&'a Probe> {
+        for test in &seat.tests {
+            let passes = match test.port() {
+                Some(port) => match self.adapter.connect(seat.id, port).await {
+                    Ok(mut connection) => probe::passes(test, &mut connection).await,
+                    Err(_) => false,
+                },
+                None => self.inside.passes(seat.id, test).await,
+            };
+            if !passes {
+                return Some(test);
+            }
+        }
+        None
     }
 
     fn start(

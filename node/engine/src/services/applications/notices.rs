@@ -43,7 +43,7 @@ impl Orchestrator {
                 until(due_at)
             ));
         }
-        let exclusion = if is_host { exclusion(application, own).await? } else { None };
+        let exclusion = exclusion(application, own).await?;
         *self.workers.notices() = notices;
         self.workers.health().exclusion = exclusion;
         self.lock().noticed_at = Some(Instant::now());
@@ -52,6 +52,9 @@ impl Orchestrator {
 }
 
 async fn exclusion(application: &Application, own: &HostView) -> Result<Option<Exclusion>, EngineError> {
+    if own.seats == 0 || own.freeAt > 0 {
+        return Ok((own.seats > 0).then_some(Exclusion::Left));
+    }
     if application.is_blocked(own.host).await? {
         return Ok(Some(Exclusion::Expelled));
     }

@@ -116,7 +116,10 @@ impl Orchestrator {
         failpoint::reach(&["infra.run"]);
         match self.adapter.provision(&seat.order).await {
             Ok(_) => {
-                tracing::info!(worker = seat.name, id = %seat.id, "a worker's machine runs");
+                // This step is repeated while a test fails.
+                if !self.workers.health().fails_a_test(seat.id) {
+                    tracing::info!(worker = seat.name, id = %seat.id, "a worker's machine runs");
+                }
                 Ok(())
             }
             Err(error) => {
