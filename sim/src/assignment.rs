@@ -23,12 +23,14 @@ pub struct Miss {
     pub host: Address,
     /// When the first epoch of its round began.
     pub round_began: u64,
+    /// The host left or was expelled before its first report, so validators cannot learn its node.
+    pub could_not_report: bool,
 }
 
 /// The present epoch of an application, and all findings.
 #[derive(Debug, Clone, Default)]
 pub struct Assignment {
-    pub(crate) application: Address,
+    application: Address,
     factory: Address,
     /// Its number; 0 before the first.
     pub epoch: u32,
@@ -57,12 +59,17 @@ impl Assignment {
         self.hosts.iter().any(|it| it.host == host && it.freeAt == 0)
     }
 
+    pub(crate) fn is_expelled(&self, chain: &FakeChain, block: &Block, host: Address) -> bool {
+        chain.ask(block, self.application, &Application::isBlockedCall { what: host.into_word() })
+            == Some(true)
+    }
+
     pub(crate) fn follow(&mut self, chain: &FakeChain, block: &Block) {
         let application = self.application;
         if block.logs.iter().any(|log| log.address() == application) && self.read(chain, block).is_none() {
             violate("script", "the application cannot be read".to_owned());
         }
-        block.logs.iter().for_each(|log| self.apply(log));
+        block.logs.iter().for_each(|log| self.apply(chain, block, log));
     }
 
     fn read(&mut self, chain: &FakeChain, block: &Block) -> Option<()> {
@@ -83,14 +90,18 @@ impl Assignment {
         self.workers.iter().map(|(name, host)| format!("{name} at {host:#}")).collect::<Vec<_>>().join(", ")
     }
 
-    fn apply(&mut self, log: &Log) {
+    fn apply(&mut self, chain: &FakeChain, block: &Block, log: &Log) {
         let (what, detail) = if EpochOpened::decode_log(&log.inner).is_ok() {
             ("epoch", format!("{}, version {}: {}", self.epoch, self.version, self.describe()))
         } else if let Ok(found) = Found::decode_log(&log.inner) {
             self.paid += 1;
             ("found", format!("{:#} seat {}", found.host, found.seat))
         } else if let Ok(missed) = Missed::decode_log(&log.inner) {
-            self.misses.push(Miss { host: missed.host, round_began: self.rounds_began[&missed.round] });
+            let (host, round_began) = (missed.host, self.rounds_began[&missed.round]);
+            let has_reported = self.hosts.iter().any(|it| it.host == host && it.reportedIn > 0);
+            let could_not_report =
+                !has_reported && (!self.is_staying(host) || self.is_expelled(chain, block, host));
+            self.misses.push(Miss { host, round_began, could_not_report });
             ("missed", format!("{:#} seat {}", missed.host, missed.seat))
         } else {
             return;

@@ -1,7 +1,6 @@
 //! An application's workers run where the chain has put them, and a host that works is never missed.
 
 use sublet_api::types::Condition;
-use sublet_contracts::Application::isBlockedCall;
 
 use crate::{
     assignment::Assignment,
@@ -36,7 +35,9 @@ impl Workers {
         for miss in &assignment.misses[std::mem::replace(&mut self.misses, assignment.misses.len())..] {
             let model = world.model();
             let host = &model.accounts[&miss.host];
-            if host.impaired_at.max(host.worker_hung_at) + AFTERMATH < miss.round_began {
+            if host.impaired_at.max(host.worker_hung_at) + AFTERMATH < miss.round_began
+                && !miss.could_not_report
+            {
                 let name = world.name_of(miss.host);
                 violate(
                     "no_honest_forfeit",
@@ -98,8 +99,8 @@ pub(super) fn concealed(world: &World, node: &Node, conditions: &[Condition]) ->
     if own.present || !is_due(account.impaired_at) || shows(&["host_missed", "host_expelled"]) {
         return None;
     }
-    let (chain, call) = (world.outside.chain.lock(), isBlockedCall { what: node.address.into_word() });
-    let is_expelled = chain.ask(&chain.blocks[&chain.head()], assignment.application, &call)?;
+    let chain = world.outside.chain.lock();
+    let is_expelled = assignment.is_expelled(&chain, &chain.blocks[&chain.head()], node.address);
     (is_expelled || assignment.misses.iter().any(|miss| miss.host == node.address))
         .then(|| "its application leaves it out".to_owned())
 }

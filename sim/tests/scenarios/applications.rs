@@ -53,7 +53,11 @@ fn a_host_that_leaves_gets_its_stake_back_although_the_only_other_one_is_dead() 
         sleep(EPOCH + 60).await;
         assert_eq!(running(world), 2, "a host that joins now would be in the next epoch");
         world.until("the removal", EPOCH, || running(world) == 0).await?;
-        manager.withdraw(&all[0]).await
+        assert_eq!(status(&all[0]).await, ["stake_held"]);
+        manager.withdraw(&all[0]).await?;
+        sleep(40).await;
+        assert_eq!(status(&all[0]).await, [""; 0]);
+        Ok(())
     });
 }
 
