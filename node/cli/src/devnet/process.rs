@@ -1,6 +1,8 @@
 //! A node as a child process: started with its own home, watched, stopped, and cleaned up after.
 
 use std::{
+    fs::File,
+    io::{self, Write as _},
     os::unix::process::CommandExt as _,
     path::{Path, PathBuf},
     process::{Command, Stdio},
@@ -29,6 +31,8 @@ const START_LIMIT: Duration = Duration::from_secs(30);
 const POLL: Duration = Duration::from_millis(50);
 /// Lines of a dead node's log that go into the error.
 const LOG_LINES: usize = 12;
+/// Lines of each node's log that a failed test prints.
+const LOG_LINES_AFTER_PANIC: usize = 60;
 
 /// What can go wrong with a node's process.
 #[derive(Debug, thiserror::Error)]
@@ -65,15 +69,30 @@ pub struct NodeProcess {
     child: Arc<Child>,
 }
 
-struct Child(Mutex<std::process::Child>);
+struct Child {
+    process: Mutex<std::process::Child>,
+    name: String,
+    /// Open, because a test that fails may remove the home first.
+    log: File,
+}
 
 impl Drop for Child {
     fn drop(&mut self) {
-        let mut child = self.0.lock();
+        let child = self.process.get_mut();
         // Nothing more can be done about a child that cannot be killed; one that has ended is fine.
         let _ = child.kill();
         let _ = child.wait();
+        if std::thread::panicking() {
+            let log = io::read_to_string(&self.log).unwrap_or_default();
+            let tail = last_lines(&log, LOG_LINES_AFTER_PANIC);
+            let _ = writeln!(io::stderr(), "--- the end of the log of node '{}'\n{tail}", self.name);
+        }
     }
+}
+
+fn last_lines(text: &str, count: usize) -> String {
+    let lines: Vec<_> = text.lines().collect();
+    lines[lines.len().saturating_sub(count)..].join("\n")
 }
 
 impl NodeProcess {
@@ -105,8 +124,10 @@ impl NodeProcess {
         command.env("SUBLET_ALLOW_ROOT", "1");
         command.env_remove("SUBLET_FAILPOINT").envs(failpoint.map(|name| ("SUBLET_FAILPOINT", name)));
         command.process_group(0).stdin(Stdio::null()).stdout(Stdio::null()).stderr(log);
-        let child = command.spawn().map_err(spawn_error)?;
-        Ok(Self { name: name.into(), home, binary: binary.into(), child: Arc::new(Child(Mutex::new(child))) })
+        let log = File::open(&log_path).map_err(spawn_error)?;
+        let process = Mutex::new(command.spawn().map_err(spawn_error)?);
+        let child = Arc::new(Child { process, name: name.into(), log });
+        Ok(Self { name: name.into(), home, binary: binary.into(), child })
     }
 
     /// Waits until its API answers.
@@ -176,8 +197,7 @@ impl NodeProcess {
     /// The last lines of its log.
     pub fn log_tail(&self) -> String {
         let text = std::fs::read_to_string(self.home.path().join("node.log")).unwrap_or_default();
-        let lines: Vec<_> = text.lines().collect();
-        lines[lines.len().saturating_sub(LOG_LINES)..].join("\n")
+        last_lines(&text, LOG_LINES)
     }
 
     /// Asks it to end, and kills it after `limit`. No error when it has ended already.
@@ -246,7 +266,7 @@ impl NodeProcess {
     }
 
     fn lock(&self) -> parking_lot::MutexGuard<'_, std::process::Child> {
-        self.child.0.lock()
+        self.child.process.lock()
     }
 }
 
