@@ -8,7 +8,8 @@ use alloy::{
 use alloy_primitives::{Address, B256, Bytes, U256, keccak256};
 use serde::{Deserialize, Serialize};
 use sublet_contracts::{
-    Application as Contract, CloudToken, Governance, IApplication, Infra, infra::Artifact as SolArtifact,
+    Application as Contract, CloudToken, Governance, IApplication, Infra,
+    infra::{Artifact as SolArtifact, factory},
 };
 use sublet_infra::{
     allot::{Groups, Member, Worker, allot, allot_seats},
@@ -341,6 +342,51 @@ pub fn specify(specification: &Specification, from: u32, old: &str) -> Contract:
             .abi_encode()
             .into(),
     }
+}
+
+/// How an application's votes go, for good. Times are seconds.
+#[derive(Debug, Clone, Copy)]
+pub struct Voting {
+    /// From a proposal to the snapshot of the stakes.
+    pub delay: u32,
+    /// How long voting lasts.
+    pub period: u32,
+    /// From a successful vote to its execution.
+    pub execution_delay: u32,
+    /// The share of the total stake that must vote.
+    pub quorum_percent: u8,
+}
+
+/// The call that creates an application. Its document follows with [`specify`].
+#[must_use]
+pub fn create_call(
+    name: &str,
+    set: &IApplication::Settings,
+    voting: Voting,
+    manager: Address,
+) -> Infra::createCall {
+    // The factory's ABI has a type of its own for the same.
+    let settings = factory::IApplication::Settings {
+        seatStake: set.seatStake,
+        leastSeats: set.leastSeats,
+        mostHosts: set.mostHosts,
+        drawBlocks: set.drawBlocks,
+        epochSeconds: set.epochSeconds,
+        leaveSeconds: set.leaveSeconds,
+        mostMisses: set.mostMisses,
+        pay: set.pay,
+    };
+    let rules = factory::Governance::Rules {
+        votingDelay: voting.delay,
+        votingPeriod: voting.period,
+        executionDelay: voting.execution_delay,
+        // As long as the vote itself.
+        grace: voting.period.max(3_600),
+        quorumPercent: voting.quorum_percent,
+        // One slot is enough to propose.
+        proposalStake: set.seatStake,
+    };
+    Infra::createCall { name: name.to_owned(), settings, rules, manager }
 }
 
 /// What a contract is set to by a document's policies; `draw_blocks` is no part of documents.

@@ -101,7 +101,9 @@ pub use faucet::{FAUCET_GAS_WEI, faucet, gas_money};
 pub use grant::{Grant, Holding};
 pub use history::{LeaseHistory, Transfer};
 pub use hosting::is_epoch_overdue;
-pub use infra::{Application, InfraOrder, InfraPart, Proposal, artifacts_in, settings_of, specify};
+pub use infra::{
+    Application, InfraOrder, InfraPart, Proposal, Voting, artifacts_in, create_call, settings_of, specify,
+};
 pub use lease::{Balances, LeaseView};
 pub use market_v1::{bond_to_buyer, is_market_v1};
 pub use migrations::Moved;

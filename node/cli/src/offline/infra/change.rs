@@ -7,8 +7,10 @@ use alloy_primitives::{Address, keccak256};
 use clap::{Args, ValueEnum};
 use serde_json::json;
 use sublet_api::infra::Choice as Said;
-use sublet_chain::{Application, Chain, InfraOrder, InfraPart, Proposal, settings_of, specify};
-use sublet_contracts::{Application as Contract, Infra, infra::factory};
+use sublet_chain::{
+    Application, Chain, InfraOrder, InfraPart, Proposal, Voting, create_call, settings_of, specify,
+};
+use sublet_contracts::Application as Contract;
 use sublet_daemon::applications::{carry_out, shown_id, state_of, vote};
 use sublet_engine::services::confidential::SealScope;
 use sublet_infra::Specification;
@@ -109,29 +111,13 @@ impl Create {
         artifacts::check(&specification, SealScope(chain.domain(), Address::ZERO), self.rent.yes).await?;
         check_name(&chain, &specification.name, self.rent.yes).await?;
         let set = settings_of(&specification.terms, &chain.deployment().unit(), self.draw_blocks);
-        // The factory's ABI has a type of its own for the same.
-        let settings = factory::IApplication::Settings {
-            seatStake: set.seatStake,
-            leastSeats: set.leastSeats,
-            mostHosts: set.mostHosts,
-            drawBlocks: set.drawBlocks,
-            epochSeconds: set.epochSeconds,
-            leaveSeconds: set.leaveSeconds,
-            mostMisses: set.mostMisses,
-            pay: set.pay,
+        let voting = Voting {
+            delay: self.voting_delay,
+            period: self.voting_period,
+            execution_delay: self.execution_delay,
+            quorum_percent: self.quorum,
         };
-        let rules = factory::Governance::Rules {
-            votingDelay: self.voting_delay,
-            votingPeriod: self.voting_period,
-            executionDelay: self.execution_delay,
-            // As long as the vote itself.
-            grace: self.voting_period.max(3_600),
-            quorumPercent: self.quorum,
-            // Who has a seat may propose.
-            proposalStake: set.seatStake,
-        };
-        let manager = unlock::address(context).await?;
-        let call = Infra::createCall { name: specification.name.clone(), settings, rules, manager };
+        let call = create_call(&specification.name, &set, voting, unlock::address(context).await?);
         note("deploying its contracts…");
         let data = call.abi_encode().into();
         let making = InfraOrder { application: None, part: InfraPart::Factory, data, stake: 0 };
