@@ -23,8 +23,8 @@ pub struct Miss {
     pub host: Address,
     /// When the first epoch of its round began.
     pub round_began: u64,
-    /// The host left or was expelled before its first report, so validators cannot learn its node.
-    pub could_not_report: bool,
+    /// The host left or was blocked before its first report, so validators cannot learn its node, and this miss burns nothing.
+    pub is_excused: bool,
 }
 
 /// The present epoch of an application, and all findings.
@@ -47,6 +47,7 @@ pub struct Assignment {
     /// How often a worker was found up, and paid.
     pub paid: u64,
     rounds_began: BTreeMap<u32, u64>,
+    most_misses: u32,
 }
 
 impl Assignment {
@@ -77,6 +78,7 @@ impl Assignment {
         let epoch = chain.ask(block, application, &Application::epochCall {})?;
         (self.epoch, self.version, self.opened_at) = (epoch.number, epoch.version, epoch.startedAt);
         self.rounds_began.entry(epoch.round).or_insert(epoch.startedAt);
+        self.most_misses = chain.ask(block, application, &Application::settingsCall {})?.mostMisses.into();
         self.hosts = chain.ask(block, application, &Application::hostsCall {})?;
         if epoch.number > 0 {
             let workers = chain.ask(block, self.factory, &Infra::allotmentCall { application })?;
@@ -93,15 +95,19 @@ impl Assignment {
     fn apply(&mut self, chain: &FakeChain, block: &Block, log: &Log) {
         let (what, detail) = if EpochOpened::decode_log(&log.inner).is_ok() {
             ("epoch", format!("{}, version {}: {}", self.epoch, self.version, self.describe()))
-        } else if let Ok(found) = Found::decode_log(&log.inner) {
+        } else if let Ok(found) = Found::decode_log(&log.inner)
+            && found.application == self.application
+        {
             self.paid += 1;
             ("found", format!("{:#} seat {}", found.host, found.seat))
-        } else if let Ok(missed) = Missed::decode_log(&log.inner) {
+        } else if let Ok(missed) = Missed::decode_log(&log.inner)
+            && missed.application == self.application
+        {
             let (host, round_began) = (missed.host, self.rounds_began[&missed.round]);
             let has_reported = self.hosts.iter().any(|it| it.host == host && it.reportedIn > 0);
-            let could_not_report =
-                !has_reported && (!self.is_staying(host) || self.is_expelled(chain, block, host));
-            self.misses.push(Miss { host, round_began, could_not_report });
+            let is_harmless = || missed.misses < self.most_misses && self.is_expelled(chain, block, host);
+            let is_excused = !has_reported && (!self.is_staying(host) || is_harmless());
+            self.misses.push(Miss { host, round_began, is_excused });
             ("missed", format!("{:#} seat {}", missed.host, missed.seat))
         } else {
             return;

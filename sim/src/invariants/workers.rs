@@ -35,9 +35,7 @@ impl Workers {
         for miss in &assignment.misses[std::mem::replace(&mut self.misses, assignment.misses.len())..] {
             let model = world.model();
             let host = &model.accounts[&miss.host];
-            if host.impaired_at.max(host.worker_hung_at) + AFTERMATH < miss.round_began
-                && !miss.could_not_report
-            {
+            if host.impaired_at.max(host.worker_hung_at) + AFTERMATH < miss.round_began && !miss.is_excused {
                 let name = world.name_of(miss.host);
                 violate(
                     "no_honest_forfeit",

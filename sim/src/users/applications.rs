@@ -4,13 +4,13 @@ use std::rc::Rc;
 
 use alloy::{
     primitives::{Address, Bytes, U256},
-    sol_types::{SolCall, SolValue as _},
+    sol_types::SolCall,
 };
 use anyhow::Context as _;
 use serde_json::{Value, json};
 use sublet_api::infra::{ApplicationInfo, ApplicationStatus};
-use sublet_chain::{settings_of, specify};
-use sublet_contracts::{Application, Infra, Treasury, infra::factory};
+use sublet_chain::{Voting, create_call, settings_of, specify};
+use sublet_contracts::{Application, Treasury};
 use sublet_infra::Specification;
 use sublet_market::Token;
 
@@ -92,17 +92,9 @@ impl World {
     /// Adds a manager, who creates and funds an application of so many workers. A world has at most one.
     pub async fn application(&self, workers: u64, most_misses: u64) -> anyhow::Result<Manager<'_>> {
         let (node, first) = (self.node("max", "", 1).await?, specification(1, workers, most_misses)?);
-        let settings = settings_of(&first.terms, &Token::default(), 1).abi_encode();
-        let settings = factory::IApplication::Settings::abi_decode(&settings)?;
-        let rules = factory::Governance::Rules {
-            votingDelay: 60,
-            votingPeriod: 600,
-            executionDelay: 60,
-            grace: 3_600,
-            quorumPercent: 40,
-            proposalStake: settings.seatStake,
-        };
-        let create = Infra::createCall { name: first.name.clone(), settings, rules, manager: node.address };
+        let settings = settings_of(&first.terms, &Token::default(), 1);
+        let voting = Voting { delay: 60, period: 600, execution_delay: 60, quorum_percent: 40 };
+        let create = create_call(&first.name, &settings, voting, node.address);
         send(&node, (None, "factory"), &create, 0).await?;
         let all: Vec<ApplicationInfo> = node.get("applications").await?;
         let application = all.first().context("no application was made")?.application;
@@ -157,6 +149,15 @@ impl Manager<'_> {
         self.call(&self.node, &Application::expelCall { account, forfeit: Default::default() }).await
     }
 
+    /// Has the contract refuse a host's reports, or accept them again.
+    pub async fn block(&self, account: Address, is_blocked: bool) -> anyhow::Result<()> {
+        self.call(
+            &self.node,
+            &Application::setBlockedCall { what: account.into_word(), blocked_: is_blocked },
+        )
+        .await
+    }
+
     /// Imports the next version of the document, with so many workers.
     pub async fn import(&self, workers: u64) -> anyhow::Result<()> {
         let now: ApplicationStatus = self.node.get(&format!("applications/{}", self.application)).await?;
@@ -170,12 +171,13 @@ impl Manager<'_> {
             sleep(dice::between(30..=400).min(until.saturating_sub(clock::now()))).await;
             let Some(host) = dice::pick(hosts).filter(|_| clock::now() < until) else { return };
             // Refusals are expected, and are in the history.
-            let _ = match dice::between(1..=20) {
+            let _ = match dice::between(1..=21) {
                 1..=7 => self.import(dice::between(1..=4)).await,
                 8..=11 => self.collect(host).await,
                 12..=14 => self.withdraw(host).await,
                 15..=17 => self.join(host).await,
                 18..=19 => self.leave(host).await,
+                20 => self.block(host.address, true).await,
                 _ => self.expel(host.address).await,
             };
         }

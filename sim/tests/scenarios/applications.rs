@@ -86,6 +86,49 @@ fn a_host_whose_worker_hangs_is_missed_told_and_taken_back() {
 }
 
 #[test]
+fn a_host_that_is_shut_out_before_its_first_report_leaves_and_keeps_its_stake() {
+    scenario(async |world| {
+        world.validators().await?;
+        let manager = world.application(6, 1).await?;
+        let mut all = Vec::new();
+        for name in ["ada", "ben", "cleo"] {
+            all.push(world.provider(name, &manager.hosting(4)).await?.node);
+        }
+        for host in &all {
+            manager.join(host).await?;
+        }
+        sleep(20).await;
+        assert_eq!(world.assignment().epoch, 0, "the first epoch is still being drawn");
+        manager.expel(all[0].address).await?;
+        world.until("the miss", 1_300, || !world.assignment().misses.is_empty()).await?;
+        assert_eq!(status(&all[0]).await, ["stake_held"]);
+        let stake =
+            |host: &Node| world.assignment().hosts.iter().find(|it| it.host == host.address).unwrap().stake;
+        world.until("the verdict", 3_000, || world.assignment().epoch >= 5).await?;
+        // It judges the rounds that are final, and is refused if nothing is due.
+        let _ = manager.collect(&all[0]).await;
+        assert_eq!(stake(&all[0]), stake(&all[1]));
+        manager.withdraw(&all[0]).await
+    });
+}
+
+#[test]
+fn a_blocked_host_stays_if_validators_can_find_it() {
+    scenario(async |world| {
+        let manager = world.application(2, 1).await?;
+        let ada = hosts(world, &manager, &["ada"], 2).await.remove(0);
+        sleep(30).await;
+        manager.block(ada.address, true).await?;
+        sleep(EPOCH + 60).await;
+        assert_eq!((status(&ada).await, running(world)), (vec!["host_expelled".to_owned()], 2));
+        manager.block(ada.address, false).await?;
+        sleep(70).await;
+        assert_eq!((status(&ada).await.len(), running(world)), (0, 2));
+        Ok(())
+    });
+}
+
+#[test]
 fn a_host_behind_a_lagging_endpoint_runs_the_workers_of_each_new_epoch() {
     scenario(async |world| {
         let manager = world.application(2, 3).await?;

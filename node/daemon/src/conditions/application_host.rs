@@ -12,7 +12,10 @@ pub(super) fn of_application_host(host: &Applications, application: Address) -> 
         let remedy = "have the document corrected, or correct this host and restart its node";
         condition(Severity::Problem, ("host_unfit", ""), what, remedy)
     }));
-    all.extend(host.stalled_worker().map(|what| {
+    let (stall, exclusion) = (host.stalled_worker(), host.exclusion());
+    // Workers that are down and steps that fail would only be the effects of these.
+    let is_explained = !all.is_empty() || stall.is_some() || exclusion == Some(Exclusion::Expelled);
+    all.extend(stall.or_else(|| host.unsealed_group()).map(|what| {
         condition(
             Severity::Warning,
             ("worker_stalled", ""),
@@ -20,9 +23,7 @@ pub(super) fn of_application_host(host: &Applications, application: Address) -> 
             "this node keeps trying; if that lasts, tell the application's manager",
         )
     }));
-    let exclusion = host.exclusion();
-    // These are only the effects of the others.
-    if all.is_empty() && exclusion != Some(Exclusion::Expelled) {
+    if !is_explained {
         all.extend(of_host_work(host));
     }
     all.extend(exclusion.map(|it| of_exclusion(it, application)));
@@ -55,18 +56,21 @@ fn of_exclusion(exclusion: Exclusion, application: Address) -> Condition {
                         to recover its stake";
             (Severity::Problem, "host_expelled", what.to_owned(), "leave")
         }
-        Exclusion::Left => {
-            let what = "this host has left its application, and can withdraw its stake after the notice and its last epoch";
-            (Severity::Note, "stake_held", what.to_owned(), "withdraw")
+        Exclusion::Left { is_expelled } => {
+            let why = if is_expelled { ", which has expelled it" } else { "" };
+            let what = format!(
+                "this host has left its application{why}; it can withdraw its stake after the notice and its last epoch"
+            );
+            (Severity::Note, "stake_held", what, "withdraw")
         }
         Exclusion::Missed { misses, limit } => {
             let risk = if limit == 0 {
                 String::new()
             } else {
-                format!(" (miss {misses} of the {limit} that burn a slot's stake)")
+                format!(" ({misses} in a row; {limit} burn a slot's stake)")
             };
             let what = format!(
-                "validators have missed a worker of this host{risk}: it is left out of this epoch, and returns if its node keeps running"
+                "this host is out of this epoch, and has misses on record{risk}: it returns if its node keeps running"
             );
             (Severity::Warning, "host_missed", what, "status")
         }

@@ -14,7 +14,7 @@ const REPORT_FAILURE_AFTER: Duration = Duration::from_secs(60);
 /// Why a host that has a stake gets no workers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Exclusion {
-    /// Validators have missed its workers.
+    /// It is out of this epoch, and validators have missed its workers, lately or not.
     Missed {
         /// Rounds that count against it.
         misses: u32,
@@ -24,7 +24,10 @@ pub enum Exclusion {
     /// It is expelled or blocked.
     Expelled,
     /// It has left, and has not withdrawn its stake.
-    Left,
+    Left {
+        /// It is also expelled or blocked, which may be why its node has left.
+        is_expelled: bool,
+    },
 }
 
 /// A task of the orchestrator that can fail.
@@ -35,15 +38,24 @@ pub(super) enum Task {
     Job(B256),
 }
 
+/// A worker that should be up and is not.
+#[derive(Debug)]
+struct Down {
+    since: Instant,
+    name: String,
+    /// The test that it has failed last.
+    test: Option<String>,
+}
+
 /// A host's present problems.
 #[derive(Debug, Default)]
 pub(super) struct Health {
-    /// Since when each worker has been down, and its name, by machine.
-    down: BTreeMap<B256, (Instant, String)>,
+    /// By machine.
+    down: BTreeMap<B256, Down>,
+    /// When `down` was last known to be true.
+    observed_at: Option<Instant>,
     /// Since when each task has failed, and its last error.
     failures: BTreeMap<Task, (Instant, String)>,
-    /// The test that each of the workers that are down has failed last.
-    tests: BTreeMap<B256, String>,
     pub(super) exclusion: Option<Exclusion>,
 }
 
@@ -52,10 +64,11 @@ impl Health {
     pub(super) fn observe<'a>(&mut self, down: impl Iterator<Item = (B256, &'a str)>, jobs: &[B256]) {
         let mut before = std::mem::take(&mut self.down);
         let entry = |(id, name): (B256, &str)| {
-            (id, before.remove(&id).unwrap_or_else(|| (Instant::now(), name.to_owned())))
+            let new = || Down { since: Instant::now(), name: name.to_owned(), test: None };
+            (id, before.remove(&id).unwrap_or_else(new))
         };
         self.down = down.map(entry).collect();
-        self.tests.retain(|id, _| self.down.contains_key(id));
+        self.observed_at = Some(Instant::now());
         self.failures.retain(|task, _| match task {
             Task::Pass => true,
             Task::Job(id) => jobs.contains(id),
@@ -73,21 +86,24 @@ impl Health {
 
     /// Records which test a running worker fails, if any.
     pub(super) fn note_test(&mut self, machine: B256, failing: Option<String>) {
-        match failing {
-            Some(test) => self.tests.insert(machine, test),
-            None => self.tests.remove(&machine),
-        };
+        if let Some(down) = self.down.get_mut(&machine) {
+            down.test = failing;
+        }
     }
 
-    pub(super) fn fails_a_test(&self, machine: B256) -> bool {
-        self.tests.contains_key(&machine)
+    /// Whether a failure that is reported has kept the workers from being looked at.
+    fn is_blind(&self) -> bool {
+        self.failures.get(&Task::Pass).is_some_and(|(since, _)| since.elapsed() >= REPORT_FAILURE_AFTER)
+            && self.observed_at.is_none_or(|at| at.elapsed() >= REPORT_FAILURE_AFTER)
     }
 
     /// The worker that has been down longest, once it has had time to start.
     pub(super) fn down_worker(&self) -> Option<String> {
-        let late = self.down.iter().filter(|(_, (since, _))| since.elapsed() >= REPORT_DOWN_AFTER);
-        let (id, (since, name)) = late.min_by_key(|(_, (since, _))| *since)?;
-        let why = match (self.failures.get(&Task::Job(*id)), self.tests.get(id)) {
+        let (id, Down { since, name, test }) = self.down.iter().min_by_key(|(_, down)| down.since)?;
+        if since.elapsed() < REPORT_DOWN_AFTER || self.is_blind() {
+            return None;
+        }
+        let why = match (self.failures.get(&Task::Job(*id)), test) {
             (Some((_, error)), _) => error.clone(),
             (None, Some(test)) => format!("it fails the test `{}`", clean(test)),
             (None, None) => "it is still starting".to_owned(),
@@ -137,6 +153,18 @@ mod tests {
         assert!(health.down_worker().unwrap().ends_with("it fails the test `tcp 80`"));
         health.observe([].into_iter(), &[]);
         assert_eq!((health.down_worker(), health.failure()), (None, None));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_worker_that_is_no_longer_looked_at_gives_way_to_the_reason() {
+        let mut health = Health::default();
+        health.observe([(WORKER, "web-1-1")].into_iter(), &[WORKER]);
+        health.note(Task::Pass, Some("no document".to_owned()));
+        advance(REPORT_DOWN_AFTER).await;
+        assert_eq!(health.down_worker(), None);
+        assert!(health.failure().unwrap().ends_with("no document"));
+        health.observe([(WORKER, "web-1-1")].into_iter(), &[WORKER]);
+        assert!(health.down_worker().unwrap().contains("down for 2m"));
     }
 
     #[tokio::test(start_paused = true)]

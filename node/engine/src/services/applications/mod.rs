@@ -193,7 +193,7 @@ impl Orchestrator {
             (application.is_drawn(&epoch).await?, !self.ready_findings().is_empty());
         // Last, because looking at machines takes time, in which the host may leave.
         let own = application.ask(Contract::hostCall { account: self.core.chain.address() }).await?;
-        let (is_host, must_resign) = (own.seats > 0 && own.freeAt == 0, self.must_resign());
+        let (is_host, must_resign) = (is_staying(&own), self.must_resign());
         let steps = {
             let state = self.lock();
             let wanted =
@@ -224,7 +224,7 @@ impl Orchestrator {
         for step in steps {
             self.start(step, application, &plan, &epoch);
         }
-        self.read_notices(application, (&own, is_host)).await?;
+        self.read_notices(application, &own).await?;
         problem.map_or(judged, Err)
     }
 
@@ -330,6 +330,9 @@ impl Orchestrator {
         });
         let up: BTreeSet<B256> = futures::future::join_all(tried).await.into_iter().flatten().collect();
         let mut state = self.lock();
+        for seat in plan.seats.iter().filter(|seat| up.contains(&seat.id) && !state.up.contains(&seat.id)) {
+            tracing::info!(worker = seat.name, id = %seat.id, "a worker is up");
+        }
         state.no_room.retain(|id| !up.contains(id));
         state.up = up;
     }
@@ -375,6 +378,11 @@ impl Orchestrator {
     fn lock(&self) -> MutexGuard<'_, State> {
         self.state.lock()
     }
+}
+
+/// Whether an account has a stake, and has not left.
+fn is_staying(host: &IApplication::HostView) -> bool {
+    host.seats > 0 && host.freeAt == 0
 }
 
 /// One transaction at a time, and one step for each machine.

@@ -7,7 +7,7 @@ use sublet_contracts::{Application as Contract, IApplication::HostView};
 use sublet_market::amount::{format_amount, format_duration};
 use tokio::time::Instant;
 
-use super::{Applications, Orchestrator, health::Exclusion};
+use super::{Applications, Orchestrator, health::Exclusion, is_staying};
 use crate::EngineError;
 
 /// Announcements wait for a day at least.
@@ -18,7 +18,7 @@ impl Orchestrator {
     pub(super) async fn read_notices(
         &self,
         application: &Application,
-        (own, is_host): (&HostView, bool),
+        own: &HostView,
     ) -> Result<(), EngineError> {
         if self.lock().noticed_at.is_some_and(|at| at.elapsed() < LOOK_EVERY) {
             return Ok(());
@@ -26,7 +26,7 @@ impl Orchestrator {
         let token = self.core.chain.deployment().unit();
         // In whole hours, so that the text does not change with each look.
         let until = |due_at: u64| format_duration(due_at.saturating_sub(self.core.now()) / 3_600 * 3_600);
-        let mut notices = Vec::new();
+        let (mut notices, is_host) = (Vec::new(), is_staying(own));
         if is_host && let Some((settings, due_at)) = application.announced().await? {
             notices.push(format!(
                 "in {}, a worker earns {}, an epoch lasts {} s, and {} misses burn a slot's stake",
@@ -52,10 +52,14 @@ impl Orchestrator {
 }
 
 async fn exclusion(application: &Application, own: &HostView) -> Result<Option<Exclusion>, EngineError> {
-    if own.seats == 0 || own.freeAt > 0 {
-        return Ok((own.seats > 0).then_some(Exclusion::Left));
+    if own.seats == 0 {
+        return Ok(None);
     }
-    if application.is_blocked(own.host).await? {
+    let is_expelled = application.is_blocked(own.host).await?;
+    if !is_staying(own) {
+        return Ok(Some(Exclusion::Left { is_expelled }));
+    }
+    if is_expelled {
         return Ok(Some(Exclusion::Expelled));
     }
     // The treasury keeps the count of the last misses for ever, so it says nothing about a host that is in the epoch.

@@ -54,7 +54,13 @@ impl Orchestrator {
                 self.inside.forget(id);
                 Ok(())
             }
-            Step::Report => self.report(application, plan, epoch).await,
+            Step::Report => match self.report(application, plan, epoch).await {
+                Err(error) if self.is_trapped(application, &error).await? => {
+                    tracing::warn!(%error, "validators cannot find this host without a report: it leaves, to keep its stake");
+                    Ok(application.send(Contract::resignCall {}).await.map(drop)?)
+                }
+                reported => reported,
+            },
             Step::Resign => Ok(application.send(Contract::resignCall {}).await.map(drop)?),
             Step::Attest => self.attest(application, epoch.number, plan).await,
             Step::Close => {
@@ -114,21 +120,11 @@ impl Orchestrator {
             }
         }
         failpoint::reach(&["infra.run"]);
-        match self.adapter.provision(&seat.order).await {
-            Ok(_) => {
-                // This step is repeated while a test fails.
-                if !self.workers.health().fails_a_test(seat.id) {
-                    tracing::info!(worker = seat.name, id = %seat.id, "a worker's machine runs");
-                }
-                Ok(())
-            }
-            Err(error) => {
-                if error.kind() == ErrorKind::Quota {
-                    self.lock().no_room.insert(seat.id);
-                }
-                Err(error.into())
-            }
+        let done = self.adapter.provision(&seat.order).await;
+        if done.as_ref().is_err_and(|error| error.kind() == ErrorKind::Quota) {
+            self.lock().no_room.insert(seat.id);
         }
+        Ok(done.map(drop)?)
     }
 
     /// Says that the workers are up, and that this host goes on in the next epoch.

@@ -124,12 +124,29 @@ impl Orchestrator {
             return Ok(());
         }
         let (release, _) = application.artifacts().await?;
-        let settings = application.ask(Contract::settingsCall {}).await?;
-        let must_resign =
-            is_at_risk(application.misses(self.core.chain.address()).await?, settings.mostMisses);
+        let must_resign = self.is_at_risk(application).await?;
         *self.workers.unfit() =
             Some(Unfit { version: epoch.version, release, why, must_resign, until_round });
         Ok(())
+    }
+
+    async fn is_at_risk(&self, application: &Application) -> Result<bool, EngineError> {
+        let settings = application.ask(Contract::settingsCall {}).await?;
+        Ok(is_at_risk(application.misses(self.core.chain.address()).await?, settings.mostMisses))
+    }
+
+    /// Whether a refused report would cost a stake. Validators reach workers through the node that a report names, so a manager
+    /// who blocks the first one has them miss workers that run.
+    pub(super) async fn is_trapped(
+        &self,
+        application: &Application,
+        refusal: &EngineError,
+    ) -> Result<bool, EngineError> {
+        if !matches!(refusal, EngineError::Chain(error) if error.revert_name() == Some("IsBlocked")) {
+            return Ok(false);
+        }
+        let own = application.ask(Contract::hostCall { account: self.core.chain.address() }).await?;
+        Ok(own.node != self.core.node && self.is_at_risk(application).await?)
     }
 
     /// Gives another document, or other images, a new try.
@@ -147,8 +164,13 @@ impl Applications {
     /// Why a confidential worker of this node waits.
     #[must_use]
     pub fn stalled_worker(&self) -> Option<String> {
-        let failed = self.workers.stalls().values().find(|stall| stall.error.is_some()).map(Stall::why);
-        failed.or_else(|| self.workers.unsealed().clone())
+        self.workers.stalls().values().find(|stall| stall.error.is_some()).map(Stall::why)
+    }
+
+    /// Why no host can run a group of confidential workers. The other groups run.
+    #[must_use]
+    pub fn unsealed_group(&self) -> Option<String> {
+        self.workers.unsealed().clone()
     }
 
     /// Why this node does not run the workers of its application, for its owner.
