@@ -23,7 +23,7 @@ pub use self::{
 };
 
 /// Questions to the chain at a time.
-const AT_ONCE: usize = 32;
+pub const AT_ONCE: usize = 32;
 /// Calls of one proposal that are read: each may take questions to the chain.
 const MOST_EXPLAINED: usize = 8;
 

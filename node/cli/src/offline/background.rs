@@ -27,7 +27,7 @@ use sublet_daemon::{config::Config, precautions};
 use sublet_keys::passphrase::Passphrase;
 
 use super::unlock::PassphraseArgs;
-use crate::context::Context;
+use crate::{context::Context, output::note};
 
 /// What a node logs unless it is told otherwise.
 pub(crate) const LOG_FILTER: &str = "info,libp2p=warn,quinn=warn,alloy=warn";
@@ -224,6 +224,11 @@ pub(crate) async fn stop(context: &Context) -> anyhow::Result<()> {
             bail!("the node, process {pid}, is still stopping; if it hangs, end it with `kill -9 {pid}`");
         }
         tokio::time::sleep(POLL).await;
+    }
+    if Config::load(&context.home).is_ok_and(|config| config.orchestrator.is_some()) {
+        note(
+            "validators reach this host's workers only through its node: every miss costs pay, and can cost stake",
+        );
     }
     context.output.print(&json!({ "stopped": pid.as_raw() }), |_| {
         "the node has stopped; leased machines keep running and are still billed".to_owned()

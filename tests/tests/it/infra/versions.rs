@@ -85,6 +85,46 @@ async fn an_old_application_stays_as_it_is_and_a_new_one_announces_its_settings(
 }
 
 #[tokio::test]
+async fn a_host_without_a_node_ends_the_epoch_that_a_dead_host_keeps_open_and_withdraws() {
+    let (dir, mut net) = devnet().await;
+    let ada = net.add_node("ada", 10 * BASE_UNITS_PER_CTK, None).await.unwrap();
+    let ben = net.add_node("ben", 10 * BASE_UNITS_PER_CTK, None).await.unwrap();
+    let file = write(dir.path(), &document(3, "1h"));
+    let shop = told(&ada, &["infra", "create", &file]).await["application"].as_str().unwrap().to_owned();
+    for host in [&ada, &ben] {
+        told(host, &["infra", "join", &shop]).await;
+    }
+    wait(&net, 3_600).await;
+    let chain =
+        Chain::connect(net.anvil.url(), net.deployment.clone(), net.wallet().await.unwrap()).await.unwrap();
+    let application = chain.application(shop.parse().unwrap()).await.unwrap();
+    application.send(Contract::closeEpochCall {}).await.unwrap();
+    application.send(Contract::openEpochCall { header: Bytes::new() }).await.unwrap();
+
+    let left = ask(&ada, &["infra", "leave", &shop]).await;
+    assert!(left.stdout.contains("in 1m at the earliest"), "{left:?}");
+    let early = ask(&ada, &["infra", "withdraw", &shop]).await;
+    assert!(early.code == Some(1) && early.stderr.contains("the stake is locked until"), "{early:?}");
+    told(&ada, &["infra", "expel", &shop, &ada.address().unwrap().to_string()]).await;
+    let status = ask(&ada, &["infra", "status", &shop]).await;
+    assert!(
+        status.stdout.contains("expelled, has left") && status.stdout.contains("in this epoch"),
+        "{status:?}"
+    );
+    assert!(status.stderr.contains("workers without a host: 1 of 3"), "{status:?}");
+    wait(&net, 3_600).await;
+    assert_eq!(
+        ask(&ada, &["infra", "withdraw", &shop]).await.code,
+        Some(1),
+        "ben's node may still end the epoch"
+    );
+    wait(&net, 3_600).await;
+    told(&ada, &["infra", "withdraw", &shop]).await;
+    assert_eq!(told(&ada, &["wallet", "balance"]).await["wallet"], (10 * BASE_UNITS_PER_CTK).to_string());
+    net.down().await.unwrap();
+}
+
+#[tokio::test]
 async fn a_bid_that_continues_an_old_promise_asks_for_the_new_arbiter_alone() {
     let (_dir, mut net) = devnet().await;
     forget_second_versions(&mut net);

@@ -5,10 +5,10 @@ use alloy_primitives::{Address, B256, U256};
 use clap::Args;
 use sublet_chain::{Application, InfraOrder, InfraPart, Version, is_epoch_overdue};
 use sublet_contracts::{Application as Contract, Treasury};
-use sublet_market::amount::format_amount;
+use sublet_market::amount::{format_amount, format_duration};
 
 use super::{Target, find, order, said, send, values};
-use crate::{ask::despite, context::Context, errors::Refused, output::note};
+use crate::{ask::despite, context::Context, errors::Refused, offline::unlock, output::note, values::time};
 
 /// How many seats.
 #[derive(Debug, Args)]
@@ -93,12 +93,47 @@ impl Join {
 }
 
 impl Target {
+    pub(super) async fn collect(&self, context: &Context) -> anyhow::Result<()> {
+        let (_, application) = find(context, &self.application).await?;
+        self.begin_due_epoch(context, &application).await?;
+        let call = Treasury::collectCall { application: application.address };
+        let done = send(context, &self.passphrase, &application, InfraPart::Treasury, call).await?;
+        said(context, &application, &done, "it is in the wallet")
+    }
+
+    pub(super) async fn leave(&self, context: &Context) -> anyhow::Result<()> {
+        let (_, application) = find(context, &self.application).await?;
+        let notice = application.ask(Contract::settingsCall {}).await?.leaveSeconds;
+        let done =
+            send(context, &self.passphrase, &application, InfraPart::Application, Contract::resignCall {})
+                .await?;
+        let text = format!(
+            "this host has left; keep its node running until its workers are removed\nin {} at the earliest: {}",
+            format_duration(notice.into()),
+            context.command(&format!("infra withdraw {}", application.address))
+        );
+        said(context, &application, &done, &text)
+    }
+
+    pub(super) async fn withdraw(&self, context: &Context) -> anyhow::Result<()> {
+        let (chain, application) = find(context, &self.application).await?;
+        self.begin_due_epoch(context, &application).await?;
+        let own = application.ask(Contract::hostCall { account: unlock::address(context).await? }).await?;
+        let sent =
+            send(context, &self.passphrase, &application, InfraPart::Application, Contract::withdrawCall {})
+                .await;
+        if sent.is_err() && own.freeAt > chain.head().await?.timestamp {
+            return Err(Refused(format!(
+                "the stake is locked until {}: run this again then",
+                time(own.freeAt)
+            ))
+            .into());
+        }
+        said(context, &application, &sent?, "the stake is back in the wallet")
+    }
+
     /// Stake and pay wait for epochs, which the nodes of hosts begin. If none does, the command must.
-    pub(super) async fn begin_due_epoch(
-        &self,
-        context: &Context,
-        application: &Application,
-    ) -> anyhow::Result<()> {
+    async fn begin_due_epoch(&self, context: &Context, application: &Application) -> anyhow::Result<()> {
         let hosts = application.ask(Contract::hostsCall {}).await?;
         let epoch = application.ask(Contract::epochCall {}).await?;
         let (chain, part) = (context.reader().await?.1, InfraPart::Application);

@@ -20,7 +20,7 @@ use serde_json::json;
 use sublet_api::types::{Amount, InfraTransaction, Transaction};
 use sublet_base::text_file;
 use sublet_chain::{Application, Chain, InfraOrder, InfraPart};
-use sublet_contracts::{Application as Contract, Treasury};
+use sublet_contracts::Application as Contract;
 use sublet_infra::Specification;
 
 use super::unlock::PassphraseArgs;
@@ -168,7 +168,7 @@ impl InfraCommand {
             Self::Seal(command) => command.run(context).await,
             Self::Keys { application } => keys::show(context, &application).await,
             Self::Join(command) => command.run(context).await,
-            Self::Leave(target) => target.call(context, Contract::resignCall {}).await,
+            Self::Leave(target) => target.leave(context).await,
             Self::Withdraw(target) => target.withdraw(context).await,
             Self::Entrust(command) => command.run(context).await,
             Self::Fund(command) => command.run(context).await,
@@ -180,29 +180,6 @@ impl InfraCommand {
             Self::Publish(command) => command.publish(context).await,
             Self::Configure(command) => command.configure(context).await,
         }
-    }
-}
-
-impl Target {
-    async fn collect(&self, context: &Context) -> anyhow::Result<()> {
-        let (_, application) = find(context, &self.application).await?;
-        self.begin_due_epoch(context, &application).await?;
-        let call = Treasury::collectCall { application: application.address };
-        let done = send(context, &self.passphrase, &application, InfraPart::Treasury, call).await?;
-        said(context, &application, &done, "it is in the wallet")
-    }
-
-    async fn withdraw(&self, context: &Context) -> anyhow::Result<()> {
-        let (_, application) = find(context, &self.application).await?;
-        self.begin_due_epoch(context, &application).await?;
-        self.call(context, Contract::withdrawCall {}).await
-    }
-
-    /// One transaction to the application.
-    async fn call(&self, context: &Context, call: impl SolCall) -> anyhow::Result<()> {
-        let (_, application) = find(context, &self.application).await?;
-        let done = send(context, &self.passphrase, &application, InfraPart::Application, call).await?;
-        said(context, &application, &done, "done")
     }
 }
 

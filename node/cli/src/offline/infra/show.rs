@@ -1,11 +1,15 @@
 //! What the chain says of applications.
 
+use std::collections::HashSet;
+
 use alloy::sol_types::SolCall as _;
+use alloy_primitives::Address;
+use futures::{StreamExt as _, TryStreamExt as _, stream};
 use serde_json::json;
 use sublet_api::infra::{ApplicationInfo, ApplicationStatus, HostInfo, WorkerInfo};
-use sublet_chain::{Application, Chain, Version};
+use sublet_chain::{Application, Chain, ChainError, Version};
 use sublet_contracts::Application as Contract;
-use sublet_daemon::applications;
+use sublet_daemon::applications::{self, AT_ONCE};
 use sublet_infra::Specification;
 
 use super::{Module, find};
@@ -64,10 +68,21 @@ pub(super) async fn status(context: &Context, text: &str) -> anyhow::Result<()> 
     let status = applications::status(&chain, &application).await?;
     let groups = applications::confidential_groups(&chain, &application).await?;
     let confidential = groups.iter().map(super::keys::summary);
-    context
-        .output
-        .print(&status, |status| confidential.fold(told(status), |text, line| format!("{text}\n\n{line}")))?;
+    let expelled = expelled(&application, &status.hosts).await?;
+    context.output.print(&status, |status| {
+        confidential.fold(told(status, &expelled), |text, line| format!("{text}\n\n{line}"))
+    })?;
     let epoch = application.ask(Contract::epochCall {}).await?;
+    let in_force =
+        application.specification(if epoch.number == 0 { status.version } else { epoch.version }).await?;
+    let wanted = in_force.map_or(0, |document| document.workers());
+    let unassigned = wanted.saturating_sub(status.workers.len().try_into()?);
+    if unassigned > 0 {
+        note(format_args!(
+            "workers without a host: {unassigned} of {wanted}; each needs a slot: sublet infra join {}",
+            application.address
+        ));
+    }
     if epoch.drawBlock > 0 && application.version == Version::Second {
         let awaited = match application.is_drawn(&epoch).await? {
             true => "a host's node to begin it",
@@ -88,7 +103,26 @@ pub(super) async fn note_announced(chain: &Chain, application: &Application) -> 
     Ok(())
 }
 
-fn told(status: &ApplicationStatus) -> String {
+/// The hosts whose accounts are expelled or blocked.
+async fn expelled(application: &Application, hosts: &[HostInfo]) -> Result<HashSet<Address>, ChainError> {
+    let accounts: Vec<Address> = hosts.iter().map(|it| it.host).collect();
+    let look = |host| async move { Ok(application.is_blocked(host).await?.then_some(host)) };
+    let all: Result<Vec<_>, ChainError> =
+        stream::iter(accounts).map(look).buffered(AT_ONCE).try_collect().await;
+    Ok(all?.into_iter().flatten().collect())
+}
+
+fn state_of(host: &HostInfo, is_expelled: bool) -> &'static str {
+    match (is_expelled, host.leaving) {
+        (true, true) => "expelled, has left",
+        (true, false) => "expelled",
+        (false, true) => "has left",
+        (false, false) if host.present => "in this epoch",
+        (false, false) => "not in this epoch",
+    }
+}
+
+fn told(status: &ApplicationStatus, expelled: &HashSet<Address>) -> String {
     let up = status.workers.iter().filter(|worker| worker.alive).count();
     let mut text = facts(&[
         ("application", format!("{} ({})", status.application, status.name)),
@@ -120,6 +154,7 @@ fn told(status: &ApplicationStatus) -> String {
     let earned = |host: &HostInfo| {
         vec![
             host.host.to_string(),
+            state_of(host, expelled.contains(&host.host)).to_owned(),
             host.seats.to_string(),
             host.due.about(),
             host.pending.about(),
@@ -127,7 +162,7 @@ fn told(status: &ApplicationStatus) -> String {
         ]
     };
     if !status.hosts.is_empty() {
-        let heads = ["host", "slots", "can collect", "may still lose", "misses"];
+        let heads = ["host", "state", "slots", "can collect", "may still lose", "misses"];
         text = format!("{text}\n\n{}", table(&heads, status.hosts.iter().map(earned)));
     }
     for proposal in &status.proposals {
