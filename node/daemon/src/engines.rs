@@ -151,6 +151,7 @@ fn assemble(
     let deployments = Deployments::new(
         Arc::clone(&core),
         Arc::clone(&buyer),
+        Arc::clone(&services.nets),
         home.clone(),
         alarms::alarms(config),
         stop.clone(),
@@ -183,6 +184,8 @@ fn spawn(state: &ApiState, inbound: mpsc::Receiver<Inbound>) -> Result<JoinSet<(
     tasks.spawn(follower::run(Arc::clone(core), events, stop.clone()));
     tasks.spawn(dispatch::run(Arc::clone(core), Arc::clone(services), inbound, stop.clone()));
     tasks.spawn(Arc::clone(buyer).run(stop.clone()));
+    tasks.spawn(Arc::clone(&services.grants).run(stop.clone()));
+    tasks.spawn(Arc::clone(&services.nets).run(Arc::clone(buyer), stop.clone()));
     tasks.spawn(Arc::clone(deployments).run(stop.clone()));
     tasks.spawn(Arc::clone(workloads).run(stop.clone()));
     tasks.spawn(Arc::clone(functions).run(stop.clone()));

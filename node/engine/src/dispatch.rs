@@ -381,7 +381,7 @@ async fn answer(core: &Core, services: &Services, trade: Box<InboundTrade>) {
             answered.map_or_else(TradeResponse::Declined, TradeResponse::Receipt)
         }
         (_, TradeRequest::Granted { lease, voucher, action }) => {
-            buyer.take_granted(node, lease, voucher, action).await
+            services.grants.take_granted(node, lease, voucher, action).await
         }
         (None, _) => declined(DeclineCode::UnknownOffer, "this node sells nothing: it is not a provider"),
         (Some(provider), TradeRequest::Ask { bid, spec, offer, manifest }) => {

@@ -168,6 +168,8 @@ fn the_core_names_no_service_and_touches_none_of_their_tables() {
         "UsageAnchor",
         "<Volume>",
         "JobMachine",
+        "<Net>",
+        "AuditNote",
     ];
     let mut found = files_with("engine", &names);
     found.retain(|file| !file.starts_with("services/"));

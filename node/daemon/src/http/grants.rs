@@ -54,7 +54,7 @@ pub(super) async fn add(
     let NewGrant { account, roles, seconds, holding } = body;
     let until = seconds.map_or(0, |seconds| state.core.now().saturating_add(u64::from(seconds)));
     let holding = holding.map(|one| Holding { token: one.token, at_least: U256::from(one.at_least.0) });
-    state.buyer.grant_roles(id, account, Grant { roles, until, holding }).await?;
+    state.services.grants.grant_roles(id, account, Grant { roles, until, holding }).await?;
     of_lease(State(state), Path(id)).await
 }
 
@@ -62,7 +62,7 @@ pub(super) async fn revoke(
     State(state): State<ApiState>,
     Path((id, address)): Path<(B256, Address)>,
 ) -> Result<Json<Vec<GrantInfo>>, ApiError> {
-    state.buyer.revoke_roles(id, address).await?;
+    state.services.grants.revoke_roles(id, address).await?;
     of_lease(State(state), Path(id)).await
 }
 
@@ -70,7 +70,7 @@ pub(super) async fn log_in(
     State(state): State<ApiState>,
     Path(id): Path<B256>,
 ) -> Result<Json<LoginInfo>, ApiError> {
-    let Login { access, certificate } = state.buyer.log_in_to_another(id).await?;
+    let Login { access, certificate } = state.services.grants.log_in_to_another(id).await?;
     Ok(Json(LoginInfo { access, certificate }))
 }
 
@@ -89,7 +89,7 @@ impl ApiState {
     }
 
     pub(super) async fn console_of_another(&self, id: B256) -> Result<Json<Console>, ApiError> {
-        Ok(Json(Console { lines: self.buyer.console_of_another(id).await? }))
+        Ok(Json(Console { lines: self.services.grants.console_of_another(id).await? }))
     }
 }
 
@@ -118,7 +118,7 @@ pub(super) async fn organisations(
 pub(super) async fn create_organisation(
     State(state): State<ApiState>,
 ) -> Result<Json<OrganisationInfo>, ApiError> {
-    let made = state.buyer.create_organisation().await?;
+    let made = state.services.grants.create_organisation().await?;
     Ok(Json(organisation(&state, made).await?))
 }
 
@@ -126,7 +126,7 @@ pub(super) async fn create_council(
     State(state): State<ApiState>,
     Json(NewCouncil { signers, needed }): Json<NewCouncil>,
 ) -> Result<Json<OrganisationInfo>, ApiError> {
-    let made = state.buyer.create_council(signers, needed).await?;
+    let made = state.services.grants.create_council(signers, needed).await?;
     Ok(Json(organisation(&state, made).await?))
 }
 
@@ -135,7 +135,7 @@ pub(super) async fn agree(
     Path(address): Path<Address>,
     Json(body): Json<SetMember>,
 ) -> Result<Json<OrganisationInfo>, ApiError> {
-    state.buyer.agree(address, body.account, body.member).await?;
+    state.services.grants.agree(address, body.account, body.member).await?;
     Ok(Json(organisation(&state, address).await?))
 }
 
@@ -151,7 +151,7 @@ pub(super) async fn set_member(
     Path(address): Path<Address>,
     Json(body): Json<SetMember>,
 ) -> Result<Json<OrganisationInfo>, ApiError> {
-    state.buyer.set_member(address, body.account, body.member).await?;
+    state.services.grants.set_member(address, body.account, body.member).await?;
     Ok(Json(organisation(&state, address).await?))
 }
 

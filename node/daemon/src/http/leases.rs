@@ -19,7 +19,7 @@ use sublet_engine::{
     EngineError,
     buyer::{Ended, fund::ending_in},
     error::LeaseError,
-    services::{Services, uptime::FoundSlot},
+    services::{Services, uptime::FoundSlot, usage::inside::counters_of},
 };
 use sublet_market::{
     LeaseState, LoggedEvent, MarketEvent, Power, REMADE, Usage, given, shard::regions_of, sla::Uptime,
@@ -193,7 +193,7 @@ pub(super) async fn usage(
     Path(id): Path<B256>,
 ) -> Result<Json<Usage>, ApiError> {
     match role(&state, id)? {
-        Role::Buyer => Ok(Json(state.buyer.counters_of(id).await?)),
+        Role::Buyer => Ok(Json(counters_of(&state.buyer, id).await?)),
         Role::Provider => Ok(Json(state.require_provider()?.usage_of(id).await?)),
     }
 }
@@ -306,7 +306,7 @@ pub(super) async fn top_up(
         return Ok(Json(transaction("topUp", &to_its_end(top_up).await?)));
     }
     if state.is_anothers(id)? {
-        let (tx, call) = (state.buyer.top_up_another(id, body.seconds).await?, "topUp".to_owned());
+        let (tx, call) = (state.services.grants.top_up_another(id, body.seconds).await?, "topUp".to_owned());
         return Ok(Json(Transaction { call, tx, gas: 0, fee: Amount(0), block: 0 }));
     }
     match role(&state, id)? {

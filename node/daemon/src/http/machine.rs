@@ -22,7 +22,7 @@ pub(super) async fn power(
     Json(body): Json<PowerOrder>,
 ) -> Result<Json<LeaseInfo>, ApiError> {
     if state.is_anothers(id)? {
-        state.buyer.set_power_of_another(id, body.power).await?;
+        state.services.grants.set_power_of_another(id, body.power).await?;
     } else {
         state.buyer.set_power(id, body.power).await?;
     }

@@ -5,14 +5,14 @@ use axum::{
     extract::{Path, State},
 };
 use sublet_api::nets::{CreateNet, DeletedNet, NetInfo, NetMachine};
-use sublet_engine::buyer::Member;
+use sublet_engine::services::nets::Member;
 use sublet_store::Net;
 
 use super::error::ApiError;
 use crate::state::ApiState;
 
 pub(super) async fn list(State(state): State<ApiState>) -> Result<Json<Vec<NetInfo>>, ApiError> {
-    let nets = state.buyer.all_nets()?;
+    let nets = state.services.nets.all()?;
     Ok(Json(nets.into_iter().map(|(net, members)| info(&net, members)).collect()))
 }
 
@@ -20,14 +20,14 @@ pub(super) async fn create(
     State(state): State<ApiState>,
     Json(body): Json<CreateNet>,
 ) -> Result<Json<NetInfo>, ApiError> {
-    Ok(Json(info(&state.buyer.create_net(&body.name)?, Vec::new())))
+    Ok(Json(info(&state.services.nets.create(&body.name)?, Vec::new())))
 }
 
 pub(super) async fn remove(
     State(state): State<ApiState>,
     Path(name): Path<String>,
 ) -> Result<Json<DeletedNet>, ApiError> {
-    state.buyer.delete_net(&name)?;
+    state.services.nets.delete(&name)?;
     Ok(Json(DeletedNet { name, deleted: true }))
 }
 

@@ -6,7 +6,7 @@ use alloy_primitives::B256;
 use async_trait::async_trait;
 use sublet_infra::BidPolicy;
 use sublet_market::{Access, Quote, Rule, TradeTerms, Traits};
-use sublet_store::{ChainLease, Decline, Ending, Purchase, Store, StoreError};
+use sublet_store::{ChainLease, Decline, Ending, NetPlace, Purchase, Store, StoreError};
 
 use super::{Buyer, NewBid, ask::Answer};
 use crate::EngineError;
@@ -76,6 +76,11 @@ pub(crate) trait BuyerHook: Send + Sync {
     /// Completes the traits that a bid requires.
     async fn bid_traits(&self, traits: Traits) -> Result<Traits, EngineError> {
         Ok(traits)
+    }
+
+    /// A free place in the private network that a bid names. The next bid is drafted only after this one is stored.
+    fn place_in_net(&self, _new: &NewBid) -> Result<Option<NetPlace>, EngineError> {
+        Ok(None)
     }
 
     /// What a bid sets aside beside its rent. A lease without a duration renews itself.

@@ -87,7 +87,7 @@ pub(crate) async fn run(
 }
 
 /// The same login at the place that leads to the machine from here.
-pub(super) fn at(named: &Access, place: SocketAddr) -> Access {
+pub(crate) fn at(named: &Access, place: SocketAddr) -> Access {
     Access { host: place.ip().to_string(), port: place.port(), ..named.clone() }
 }
 

@@ -4,7 +4,6 @@
 //! store) and starts the next step of each.
 
 mod access;
-mod admit;
 pub(crate) mod adopt;
 pub(crate) mod ask;
 mod auction;
@@ -16,10 +15,7 @@ pub(crate) mod cost;
 mod decide;
 mod end;
 pub mod fund;
-pub(crate) mod gauge;
-mod grants;
 pub(crate) mod hooks;
-mod inside;
 pub(crate) mod inspect;
 pub(crate) mod leave;
 mod losses;
@@ -27,7 +23,6 @@ mod machine_report;
 mod machines;
 mod maintenance;
 mod mandates;
-mod nets;
 mod others;
 mod partners;
 mod place;
@@ -64,10 +59,8 @@ use tokio_util::sync::CancellationToken;
 use self::{
     auction::Auctions,
     decide::{Facts, Step, decide},
-    grants::{Refusals, Uses},
     hooks::{BuyerHook, Handovers, Manager},
     machines::Machines,
-    nets::Nets,
     partners::Probes,
     tunnel::Tunnels,
 };
@@ -75,13 +68,11 @@ use crate::{
     Core, EngineError, PASS_INTERVAL, carried::Carried, ending::UnderWay, error::BidError, follower,
 };
 
-pub(crate) use self::nets::PORT as NET_PORT;
-pub(crate) use self::ports::check_open;
+pub(crate) use self::ports::{NET_PORT, check_open};
 pub(crate) use self::tunnel::GuestTunnels;
 pub use self::{
     console::fetch_console,
     end::Ended,
-    nets::Member,
     post::{BidCosts, NewBid},
     renewals::Shortfall,
     trial::{Tried, try_unit},
@@ -133,14 +124,8 @@ pub struct Buyer {
     tunnels: Arc<Tunnels>,
     /// One change of ports at a time for each machine.
     port_changes: LeaseLocks,
-    /// The private networks of machines.
-    nets: Nets,
     /// Bytes that were exchanged with machines through their providers' nodes.
     pub(crate) carried: Carried,
-    /// Refusals that were noted in the audit log.
-    refusals: Refusals,
-    /// Uses of roles that were.
-    uses: Uses,
     batches: batches::Batches,
     hooks: Vec<Arc<dyn BuyerHook>>,
     manager: Box<dyn Manager>,
@@ -176,10 +161,7 @@ impl Buyer {
             manager,
             told: Mutex::default(),
             port_changes: LeaseLocks::default(),
-            nets: Nets::default(),
             carried: Carried::default(),
-            refusals: Refusals::default(),
-            uses: Uses::default(),
             batches: batches::Batches::default(),
             handovers,
         })
@@ -209,15 +191,11 @@ impl Buyer {
 
     /// Passes until `stop`.
     pub async fn run(self: Arc<Self>, stop: CancellationToken) {
-        tokio::join!(self.keep_passing(&stop), self.keep_nets(&stop), self.keep_audit(&stop));
-    }
-
-    async fn keep_passing(self: &Arc<Self>, stop: &CancellationToken) {
         if let Err(error) = self.close_left_open() {
             tracing::warn!(%error, "cannot archive the records of ended leases; the next start tries again");
         }
         let mut adopted_at = Instant::now();
-        let mut runner = Runner::every(PASS_INTERVAL, stop)
+        let mut runner = Runner::every(PASS_INTERVAL, &stop)
             .woken_by(&self.core.wake.buyer)
             .woken_by(self.jobs.finished())
             .woken_by(self.looks.finished())

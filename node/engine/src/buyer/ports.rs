@@ -11,6 +11,8 @@ use sublet_store::{GivenTicket, Purchase};
 use super::{Buyer, power::Told};
 use crate::{EngineError, error::AccessError, node_key, random};
 
+/// The UDP port that a machine needs open to join a private network.
+pub(crate) const NET_PORT: u16 = 51_820;
 /// Tickets of one lease that hold at a time.
 const MOST_TICKETS: usize = 64;
 

@@ -12,9 +12,8 @@ use sublet_market::{
 use sublet_store::{NetPlace, Purchase, Source, Sublease};
 
 use super::{
-    Buyer,
+    Buyer, NET_PORT,
     hooks::{Claim, Draft},
-    nets,
 };
 use crate::{
     EngineError,
@@ -169,7 +168,7 @@ impl Buyer {
             traits = hook.bid_traits(traits).await?;
         }
         let spec = Spec { unit: terms.unit, units: terms.units, traits, manifest: hash };
-        let net = self.net_of(new.migrate_from, new.net.as_deref(), new.machine.name.is_some())?;
+        let net = self.net_of(new)?;
         let means = self.core.means().await?;
         let keeper = only.map(|(provider, _)| provider);
         let bid = self.draft(&terms, terms.least_bond(), keeper, &spec, means.account.epoch)?;
@@ -234,15 +233,10 @@ impl Buyer {
     }
 
     /// The machine's place in a private network. One that moves keeps its address.
-    fn net_of(
-        &self,
-        moves: Option<B256>,
-        net: Option<&str>,
-        is_named: bool,
-    ) -> Result<Option<NetPlace>, EngineError> {
-        match moves {
+    fn net_of(&self, new: &NewBid) -> Result<Option<NetPlace>, EngineError> {
+        match new.migrate_from {
             Some(old) => Ok(self.purchase_of(old)?.net),
-            None => self.place_in_net(net, is_named),
+            None => self.hooks.iter().find_map(|hook| hook.place_in_net(new).transpose()).transpose(),
         }
     }
 
@@ -370,9 +364,9 @@ fn manifest_of(new: &NewBid, source: Option<&Purchase>) -> Result<Manifest, Engi
         && new.terms.unit != sublet_market::storage::UNIT
         && ports.len().saturating_add(udp_ports.len()) < MAX_PORTS;
     if (new.net.is_some() || may_join)
-        && let Err(at) = udp_ports.binary_search(&nets::PORT)
+        && let Err(at) = udp_ports.binary_search(&NET_PORT)
     {
-        udp_ports.insert(at, nets::PORT);
+        udp_ports.insert(at, NET_PORT);
     }
     let is_stored = new.claim.is_some() || new.predecessor().is_some();
     for (at, key) in (1..).zip(&manifest.ssh_authorized_keys) {

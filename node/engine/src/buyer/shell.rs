@@ -96,7 +96,8 @@ impl Buyer {
         Ok((listener, inspect::as_root(&access, command), through))
     }
 
-    async fn ssh_listener(&self, lease: B256) -> Result<Door, EngineError> {
+    /// A local port that leads to the machine's ssh server, for a login that does not wait for other scripts.
+    pub(crate) async fn ssh_listener(&self, lease: B256) -> Result<Door, EngineError> {
         self.tunnels.door(lease, SSH_PORT).await.map_err(about_login)
     }
 

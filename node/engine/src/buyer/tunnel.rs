@@ -182,8 +182,8 @@ impl GuestTunnels {
 
 /// A port of this host's loopback that leads to a machine as long as this is held. Who else comes through it finds the
 /// machine's own ssh server, and needs a key.
-pub(super) struct Door {
-    pub(super) place: SocketAddr,
+pub(crate) struct Door {
+    pub(crate) place: SocketAddr,
     _stop: DropGuard,
 }
 
@@ -274,6 +274,15 @@ impl Buyer {
     /// No such lease, or why there is no way.
     pub async fn open(&self, lease: B256, target: TunnelTarget) -> Result<Connection, EngineError> {
         Ok(self.carried.meter(lease, self.tunnels.open(lease, target).await?))
+    }
+
+    /// The same for a service's own traffic, which is not held against the provider's usage records.
+    pub(crate) async fn open_uncounted(
+        &self,
+        lease: B256,
+        target: TunnelTarget,
+    ) -> Result<Connection, EngineError> {
+        self.tunnels.open(lease, target).await
     }
 
     /// A stream to the host of a machine that this node has sold on, for its buyer to seal. It is not counted: the host counts

@@ -1,6 +1,7 @@
 //! Features beyond the life of a lease. Each has its own state and tables. They call the buyer and the provider, which reach them
 //! only through hooks.
 
+pub mod access;
 pub mod addresses;
 pub mod allowances;
 pub mod applications;
@@ -12,6 +13,7 @@ pub mod gasless;
 pub mod interruptions;
 pub mod jobs;
 pub mod migration;
+pub mod nets;
 pub mod resale;
 pub mod reserved;
 pub mod routes;
@@ -29,6 +31,7 @@ use sublet_base::home::Home;
 use tokio_util::sync::CancellationToken;
 
 use self::{
+    access::Grants,
     addresses::Addresses,
     allowances::Allowances,
     applications::{Applications, Workers},
@@ -40,6 +43,7 @@ use self::{
     interruptions::hooks::InterruptionHook,
     jobs::{BatchJobs, hooks::JobHook},
     migration::{Migrations, host::Host, tenant::Tenant},
+    nets::Nets,
     resale::{Resale, ResaleSettings},
     reserved::Reserved,
     routes::{RouteSettings, Routes},
@@ -63,6 +67,10 @@ pub struct Services {
     pub buyer: Arc<Buyer>,
     /// Sells machines, on a node with a backend.
     pub provider: Option<Arc<Provider>>,
+    /// Roles on leases.
+    pub grants: Arc<Grants>,
+    /// Private networks.
+    pub nets: Arc<Nets>,
     /// Public addresses of rented machines.
     pub addresses: Arc<Addresses>,
     /// What the HTTP ingress serves, on a provider that has one.
@@ -117,6 +125,7 @@ impl Services {
         let backend = selling.as_ref().map(|(backend, ..)| Arc::clone(backend));
         let confidential = Confidential::new(core, home, confidential, backend);
         let applications = Applications::new(&uptime, workers, &confidential);
+        let nets = Arc::new(Nets::new(Arc::clone(core)));
         let hooks: Vec<Arc<dyn BuyerHook>> = vec![
             confidential.tenant.clone(),
             uptime.clone(),
@@ -128,6 +137,7 @@ impl Services {
             gasless.clone(),
             sponsors.clone(),
             reserved.hook(),
+            nets.clone(),
         ];
         let manager = Box::new(DeployedMachines(core.store.clone()));
         let (handovers, shared) = (Box::new(Tenant), Arc::clone(core));
@@ -148,6 +158,7 @@ impl Services {
         let routes = provider.clone().zip(ingress);
         Arc::new(Self {
             addresses: Arc::new(Addresses::new(Arc::clone(core), Arc::clone(&buyer), stop.clone())),
+            grants: Arc::new(Grants::new(Arc::clone(core), Arc::clone(&buyer))),
             allowances: Allowances::new(Arc::clone(&buyer)),
             jobs: BatchJobs::new(Arc::clone(&buyer), stop.clone()),
             volumes: Volumes::new(Arc::clone(core), Arc::clone(&buyer), stop.clone()),
@@ -156,6 +167,7 @@ impl Services {
             reserved: Arc::new(reserved.selling(core, provider.clone())),
             buyer,
             provider,
+            nets,
             applications,
             confidential,
             credentials,

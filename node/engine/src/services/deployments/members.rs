@@ -25,7 +25,7 @@ impl Deployments {
         {
             let fits = template.groups.get(&machine.group).is_some_and(|group| can_join(purchase, group));
             if fits && purchase.net.is_none() && !machine.released {
-                self.buyer.join_net(machine.lease, &template.name).await?;
+                self.nets.join(&self.buyer, machine.lease, &template.name).await?;
             }
         }
         Ok(())

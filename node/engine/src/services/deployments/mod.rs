@@ -18,6 +18,7 @@ mod buy;
 mod decide;
 mod error;
 mod fund;
+mod gauge;
 mod import;
 pub(super) mod manager;
 mod members;
@@ -50,7 +51,7 @@ use crate::{
     Core, EngineError, PASS_INTERVAL,
     buyer::Buyer,
     incidents::MACHINE_LOST,
-    services::{deployments::error::DeploymentError, volumes},
+    services::{deployments::error::DeploymentError, nets::Nets, volumes},
 };
 
 pub use self::alarms::Alarms;
@@ -67,6 +68,7 @@ const RETRY_AFTER: Duration = Duration::from_secs(2);
 pub struct Deployments {
     core: Arc<Core>,
     buyer: Arc<Buyer>,
+    nets: Arc<Nets>,
     /// Where the key is that machines are logged in to with.
     home: Home,
     jobs: Arc<Jobs>,
@@ -90,6 +92,7 @@ impl Deployments {
     pub fn new(
         core: Arc<Core>,
         buyer: Arc<Buyer>,
+        nets: Arc<Nets>,
         home: Home,
         alarms: Option<Arc<dyn Alarms>>,
         stop: CancellationToken,
@@ -97,6 +100,7 @@ impl Deployments {
         Arc::new(Self {
             core,
             buyer,
+            nets,
             home,
             jobs: Jobs::new(stop),
             wake: Notify::new(),
@@ -256,7 +260,7 @@ impl Deployments {
         let name = &deployment.template.name;
         if deployment.owns_net && self.core.store.get::<Net>(name.as_bytes())?.is_some() {
             // Its owner may have put other machines into it: then it stays.
-            if let Err(error) = self.buyer.delete_net(name) {
+            if let Err(error) = self.nets.delete(name) {
                 tracing::info!(deployment = name, %error, "its network stays");
             }
         }
@@ -310,7 +314,7 @@ impl Deployments {
         volumes::admit_deployment(&self.core, &name, &extras)?;
         let lacks_net = !is_pool && has_net(&template) && store.get::<Net>(name.as_bytes())?.is_none();
         if lacks_net {
-            self.buyer.create_net(&name)?;
+            self.nets.create(&name)?;
         }
         let changes = before
             .as_ref()

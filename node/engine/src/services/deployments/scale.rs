@@ -18,7 +18,13 @@ use super::{
     Deployments,
     decide::{Seen, State, wanted},
 };
-use crate::{EngineError, buyer::gauge::Reading, services::deployments::error::DeploymentError};
+use crate::{
+    EngineError,
+    services::deployments::{
+        error::DeploymentError,
+        gauge::{Reading, gauge},
+    },
+};
 
 /// Before a machine that tells nothing of its load is asked again.
 const PAUSE: Duration = Duration::from_secs(10);
@@ -127,7 +133,7 @@ impl Deployments {
         let said = Arc::clone(&load);
         let task = tokio::spawn(async move {
             loop {
-                if let Err(error) = buyer.gauge(lease, |reading| said.lock().now = Some(reading)).await {
+                if let Err(error) = gauge(&buyer, lease, |reading| said.lock().now = Some(reading)).await {
                     tracing::debug!(%lease, %error, "not known how much a machine does");
                 }
                 // A new session may be of a machine that has started anew.

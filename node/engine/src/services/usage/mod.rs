@@ -4,6 +4,7 @@
 
 pub mod anchors;
 mod error;
+pub mod inside;
 pub(crate) mod receipts;
 pub(super) mod recorder;
 

@@ -14,8 +14,8 @@ use sublet_market::{Access, Decline, DeclineCode, Login, limits::SSH_PORT};
 use sublet_store::Purchase;
 use tokio::sync::Semaphore;
 
-use super::{Buyer, inspect};
-use crate::{EngineError, random};
+use super::Grants;
+use crate::{EngineError, buyer::inspect, random};
 
 /// Logins that are prepared at a time: each is a process of ssh.
 const MOST: usize = 8;
@@ -26,7 +26,7 @@ const HOST: &str = "machine.sublet";
 
 static LOGINS: Semaphore = Semaphore::const_new(MOST);
 
-impl Buyer {
+impl Grants {
     /// Lets the ssh key of `account` in to the machine of a lease, and says how it logs in.
     pub(super) async fn admit(
         &self,
@@ -35,7 +35,7 @@ impl Buyer {
         key: &str,
     ) -> Result<Login, Decline> {
         let unable = |why: String| Decline::new(DeclineCode::Unable, why);
-        if !ssh::may_log_in(&self.home, &purchase.manifest) {
+        if !ssh::may_log_in(self.buyer.home(), &purchase.manifest) {
             return Err(unable(
                 "its buyer's node cannot log in to the machine: it was rented without the node's ssh key"
                     .into(),
@@ -46,7 +46,7 @@ impl Buyer {
         let malformed = |error: CertificateError| Decline::new(DeclineCode::Malformed, error.to_string());
         let key = without_comment(key).map_err(malformed)?;
         let (lease, user) = (purchase.id, &access.user);
-        let authority = Authority::of(&self.home, lease).map_err(|error| unable(error.to_string()))?;
+        let authority = Authority::of(self.buyer.home(), lease).map_err(|error| unable(error.to_string()))?;
         let name = account.to_string();
         let certificate = authority.certify(&key, user, &name, wall::unix_seconds()).map_err(malformed)?;
         let script = script(
@@ -64,7 +64,7 @@ impl Buyer {
     }
 
     async fn tell_machine(&self, lease: B256, access: &Access, script: &str) -> Result<(), String> {
-        let door = self.tunnels.door(lease, SSH_PORT).await.map_err(|error| error.to_string())?;
+        let door = self.buyer.ssh_listener(lease).await.map_err(|error| error.to_string())?;
         inspect::run(&*self.core.ssh, lease, access, door.place, script).await.map(drop)
     }
 }

@@ -4,11 +4,13 @@
 
 use alloy_primitives::B256;
 use sublet_base::ssh;
-use sublet_market::limits::SSH_PORT;
 use tokio::io::{AsyncReadExt as _, DuplexStream, duplex};
 
-use super::Buyer;
-use crate::{EngineError, error::AccessError};
+use crate::{
+    EngineError,
+    buyer::{Buyer, inspect},
+    error::AccessError,
+};
 
 /// What runs in the machine: the kernel's counters every few seconds, each time with a dot behind them. Any user may read
 /// them, on the smallest Linux too.
@@ -21,15 +23,15 @@ const BUFFER: usize = 4_096;
 
 /// The counters of a machine at one moment.
 #[derive(Debug, Clone, Copy, Default, PartialEq)]
-pub(crate) struct Reading {
+pub(super) struct Reading {
     /// Time of its processors in which they worked, in ticks of the kernel.
-    pub(crate) busy: u64,
+    pub(super) busy: u64,
     /// All of their time.
-    pub(crate) total: u64,
+    pub(super) total: u64,
     /// Memory in use, %.
-    pub(crate) memory: f64,
+    pub(super) memory: f64,
     /// Bytes that its network has carried, both ways.
-    pub(crate) network: u64,
+    pub(super) network: u64,
 }
 
 impl Reading {
@@ -64,23 +66,21 @@ impl Reading {
     }
 }
 
-impl Buyer {
-    /// Hands over the counters of a machine as they come, until the session ends.
-    ///
-    /// # Errors
-    /// It cannot be logged in to, or says something else.
-    pub(crate) async fn gauge(&self, lease: B256, take: impl FnMut(Reading)) -> Result<(), EngineError> {
-        let access = self.purchase_of(lease)?.access;
-        let access = access.ok_or_else(|| unavailable("it cannot be logged in to yet"))?;
-        let door = self.tunnels.door(lease, SSH_PORT).await?;
-        let (way, known_hosts) = (super::inspect::at(&access, door.place), ssh::known_hosts(lease));
-        let (output, session) = duplex(BUFFER);
-        tokio::select! {
-            ended = self.core.ssh.run_piped(&known_hosts, &way, SCRIPT, Box::new(session)) => {
-                ended.map(drop).map_err(unavailable)
-            }
-            read = read_counters(output, take) => read,
+/// Hands over the counters of a machine as they come, until the session ends.
+///
+/// # Errors
+/// It cannot be logged in to, or says something else.
+pub(super) async fn gauge(buyer: &Buyer, lease: B256, take: impl FnMut(Reading)) -> Result<(), EngineError> {
+    let access = buyer.purchase_of(lease)?.access;
+    let access = access.ok_or_else(|| unavailable("it cannot be logged in to yet"))?;
+    let door = buyer.ssh_listener(lease).await?;
+    let (way, known_hosts) = (inspect::at(&access, door.place), ssh::known_hosts(lease));
+    let (output, session) = duplex(BUFFER);
+    tokio::select! {
+        ended = buyer.core().ssh.run_piped(&known_hosts, &way, SCRIPT, Box::new(session)) => {
+            ended.map(drop).map_err(unavailable)
         }
+        read = read_counters(output, take) => read,
     }
 }
 

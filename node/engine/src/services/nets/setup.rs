@@ -3,7 +3,8 @@
 
 use std::{fmt::Write as _, net::Ipv4Addr};
 
-use super::{PORT, switch::KEEPALIVE};
+use super::switch::KEEPALIVE;
+use crate::buyer::NET_PORT;
 
 /// A machine as others of its network know it.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -30,7 +31,7 @@ pub(super) fn script(net: &str, address: Ipv4Addr, known: &[Known]) -> String {
         if let Some(key) = key.as_ref().filter(|_| *other != address) {
             let _ = writeln!(
                 peers,
-                "wg set $card peer {key} allowed-ips {other}/32 endpoint $way:{PORT} persistent-keepalive {KEEPALIVE}"
+                "wg set $card peer {key} allowed-ips {other}/32 endpoint $way:{NET_PORT} persistent-keepalive {KEEPALIVE}"
             );
             let _ = write!(keys, " {key}");
         }
@@ -46,7 +47,7 @@ modprobe wireguard 2>/dev/null || true
 ip link show dev $card >/dev/null 2>&1 || ip link add dev $card type wireguard ||
   fail 'the kernel of the machine has no WireGuard: choose another image'
 [ -s $secret ] || (umask 077; wg genkey >$secret)
-wg set $card private-key $secret listen-port {PORT}
+wg set $card private-key $secret listen-port {NET_PORT}
 way=$(ip route | sed -n 's/^default via \\([0-9.]*\\).*/\\1/p' | head -n 1)
 [ -n \"$way\" ] || fail 'the machine has no gateway: give it back its route'
 for peer in $(wg show $card peers); do

@@ -4,8 +4,7 @@
 use alloy_primitives::B256;
 use sublet_market::Usage;
 
-use super::Buyer;
-use crate::{EngineError, error::AccessError};
+use crate::{EngineError, buyer::Buyer, error::AccessError};
 
 /// What runs in the machine. All of it works for any user and on the smallest Linux.
 const QUESTION: &str = "grep '^cpu ' /proc/stat; grep -E '^Mem(Total|Available):' /proc/meminfo; \
@@ -17,14 +16,12 @@ const SECTOR_BYTES: u64 = 512;
 /// Disks that are parts of others, or none.
 const NO_DISKS: [&str; 6] = ["loop", "ram", "zram", "sr", "fd", "dm-"];
 
-impl Buyer {
-    /// What the machine of a lease of ours has used since it was started last.
-    ///
-    /// # Errors
-    /// When this node cannot log in to the machine, or it says nothing that makes sense.
-    pub async fn counters_of(&self, lease: B256) -> Result<Usage, EngineError> {
-        read(&self.run_script(lease, QUESTION).await?).ok_or_else(|| EngineError::from(AccessError::NoUsage))
-    }
+/// What the machine of a lease of ours has used since it was started last.
+///
+/// # Errors
+/// When this node cannot log in to the machine, or it says nothing that makes sense.
+pub async fn counters_of(buyer: &Buyer, lease: B256) -> Result<Usage, EngineError> {
+    read(&buyer.run_script(lease, QUESTION).await?).ok_or_else(|| EngineError::from(AccessError::NoUsage))
 }
 
 /// The kernel's counters. They are the tenant's word to itself: nothing is paid by them.
