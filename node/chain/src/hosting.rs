@@ -88,6 +88,21 @@ impl Application {
         self.ask(Contract::isBlockedCall { what: host.into_word() }).await
     }
 
+    /// Whether a host's reports are refused for its account, its certificate or its DID.
+    ///
+    /// # Errors
+    /// The RPC does not answer.
+    pub async fn shuts_out(&self, host: &IApplication::HostView) -> Result<bool, ChainError> {
+        let did = (!host.did.is_empty()).then(|| keccak256(&host.did));
+        let certificate = (!host.certificate.is_zero()).then_some(host.certificate);
+        for what in [Some(host.host.into_word()), certificate, did].into_iter().flatten() {
+            if self.ask(Contract::isBlockedCall { what }).await? {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
     /// What a manager wants burned of a host's stake, base units, unless the stake is free by a moment.
     ///
     /// # Errors

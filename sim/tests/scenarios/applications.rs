@@ -100,8 +100,9 @@ fn a_host_that_is_shut_out_before_its_first_report_leaves_and_keeps_its_stake() 
         sleep(20).await;
         assert_eq!(world.assignment().epoch, 0, "the first epoch is still being drawn");
         manager.expel(all[0].address).await?;
-        world.until("the miss", 1_300, || !world.assignment().misses.is_empty()).await?;
+        sleep(15).await;
         assert_eq!(status(&all[0]).await, ["stake_held"]);
+        world.until("the miss", 1_300, || !world.assignment().misses.is_empty()).await?;
         let stake =
             |host: &Node| world.assignment().hosts.iter().find(|it| it.host == host.address).unwrap().stake;
         world.until("the verdict", 3_000, || world.assignment().epoch >= 5).await?;

@@ -59,7 +59,7 @@ fn of_exclusion(exclusion: Exclusion, application: Address) -> Condition {
         Exclusion::Left { is_expelled } => {
             let why = if is_expelled { ", which has expelled it" } else { "" };
             let what = format!(
-                "this host has left its application{why}; it can withdraw its stake after the notice and its last epoch"
+                "this host has left its application{why}; it can withdraw its stake after the notice, its last epoch and any verdict on a miss"
             );
             (Severity::Note, "stake_held", what, "withdraw")
         }

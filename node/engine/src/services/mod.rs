@@ -139,9 +139,8 @@ impl Services {
             reserved.hook(),
             nets.clone(),
         ];
-        let manager = Box::new(DeployedMachines(core.store.clone()));
-        let (handovers, shared) = (Box::new(Tenant), Arc::clone(core));
-        let buyer = Buyer::new(shared, home.clone(), buying, hooks, manager, handovers, stop.clone());
+        let (manager, shared) = (Box::new(DeployedMachines(core.store.clone())), Arc::clone(core));
+        let buyer = Buyer::new(shared, home.clone(), buying, hooks, manager, Box::new(Tenant), stop.clone());
         let host = Host::default();
         let migrations = Migrations::new(Arc::clone(core), Arc::clone(&buyer), host.clone());
         let provider = selling.map(|(backend, settings, resale)| {
@@ -153,17 +152,16 @@ impl Services {
             let hooks = Hooks { hooks, transfers: Box::new(host), reseller: resale.clone() };
             Provider::new(Arc::clone(core), home.clone(), resale.backend(), settings, hooks, stop.clone())
         });
-        let (anchors, receipts) =
-            (Arc::new(Anchors::new(Arc::clone(core))), Receipts::new(Arc::clone(core), Arc::clone(&buyer)));
-        let routes = provider.clone().zip(ingress);
+        let routes = |(provider, settings)| Arc::new(Routes::new(Arc::clone(core), provider, settings));
         Arc::new(Self {
             addresses: Arc::new(Addresses::new(Arc::clone(core), Arc::clone(&buyer), stop.clone())),
             grants: Arc::new(Grants::new(Arc::clone(core), Arc::clone(&buyer))),
             allowances: Allowances::new(Arc::clone(&buyer)),
             jobs: BatchJobs::new(Arc::clone(&buyer), stop.clone()),
             volumes: Volumes::new(Arc::clone(core), Arc::clone(&buyer), stop.clone()),
-            routes: routes
-                .map(|(provider, settings)| Arc::new(Routes::new(Arc::clone(core), provider, settings))),
+            routes: provider.clone().zip(ingress).map(routes),
+            anchors: Arc::new(Anchors::new(Arc::clone(core))),
+            receipts: Receipts::new(Arc::clone(core), Arc::clone(&buyer)),
             reserved: Arc::new(reserved.selling(core, provider.clone())),
             buyer,
             provider,
@@ -175,8 +173,6 @@ impl Services {
             sponsors,
             migrations,
             uptime,
-            anchors,
-            receipts,
             recorder,
         })
     }

@@ -43,7 +43,7 @@ pub(super) struct Sight<'a> {
     pub(super) is_host: bool,
     /// It has left, and its workers and stake wait for the end of this epoch.
     pub(super) is_leaving: bool,
-    /// It cannot run its workers, and staying would cost its stake.
+    /// Its workers would be missed, and staying would cost its stake.
     pub(super) must_resign: bool,
     /// Whether its workers were reported in this epoch, or are not to be.
     pub(super) is_reported: bool,
@@ -57,6 +57,11 @@ pub(super) struct Sight<'a> {
     pub(super) is_drawn: bool,
     /// Whether that takes minutes, in which workers are reported as at other times.
     pub(super) is_draw_slow: bool,
+}
+
+/// Whether an account has a stake, and has not left.
+pub(super) fn is_staying(host: &IApplication::HostView) -> bool {
+    host.seats > 0 && host.freeAt == 0
 }
 
 pub(super) fn decide(sight: &Sight<'_>) -> Vec<Step> {

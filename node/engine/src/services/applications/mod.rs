@@ -44,7 +44,7 @@ use tokio::{sync::OnceCell, time::Instant};
 use tokio_util::sync::CancellationToken;
 
 use self::{
-    decide::{Sight, Step, Wanted, decide},
+    decide::{Sight, Step, Wanted, decide, is_staying},
     health::Task,
     inside::{Inside, Own},
     plan::{Plan, Seat},
@@ -114,8 +114,10 @@ struct State {
     /// What committees agree on, by worker and round, and what of it the treasury knows.
     findings: BTreeMap<B256, (WorkerPlace, SlotFinding)>,
     said: HashSet<B256>,
-    /// When announcements were last read.
-    noticed_at: Option<Instant>,
+    /// The last report named something that the application blocks.
+    is_report_blocked: bool,
+    /// When announcements were last read, and how the host stood then.
+    noticed: Option<(Instant, notices::Standing)>,
 }
 
 impl Orchestrator {
@@ -194,6 +196,7 @@ impl Orchestrator {
         // Last, because looking at machines takes time, in which the host may leave.
         let own = application.ask(Contract::hostCall { account: self.core.chain.address() }).await?;
         let (is_host, must_resign) = (is_staying(&own), self.must_resign());
+        let is_trapped = self.is_trapped(application, &own).await?;
         let steps = {
             let state = self.lock();
             let wanted =
@@ -207,7 +210,7 @@ impl Orchestrator {
                 is_host,
                 is_leaving: own.present && !is_host,
                 is_reported: known.is_some() || problem.is_some() || must_resign.is_some(),
-                must_resign: must_resign == Some(true),
+                must_resign: must_resign == Some(true) || is_trapped,
                 has_findings,
                 epoch: &epoch,
                 epoch_seconds: plan.epoch_seconds,
@@ -224,7 +227,7 @@ impl Orchestrator {
         for step in steps {
             self.start(step, application, &plan, &epoch);
         }
-        self.read_notices(application, &own).await?;
+        self.read_notices(application, &own, &epoch).await?;
         problem.map_or(judged, Err)
     }
 
@@ -378,11 +381,6 @@ impl Orchestrator {
     fn lock(&self) -> MutexGuard<'_, State> {
         self.state.lock()
     }
-}
-
-/// Whether an account has a stake, and has not left.
-fn is_staying(host: &IApplication::HostView) -> bool {
-    host.seats > 0 && host.freeAt == 0
 }
 
 /// One transaction at a time, and one step for each machine.

@@ -3,24 +3,40 @@
 use std::time::Duration;
 
 use sublet_chain::Application;
-use sublet_contracts::{Application as Contract, IApplication::HostView};
+use sublet_contracts::{
+    Application as Contract,
+    IApplication::{Epoch, HostView},
+};
 use sublet_market::amount::{format_amount, format_duration};
 use tokio::time::Instant;
 
-use super::{Applications, Orchestrator, health::Exclusion, is_staying};
+use super::{Applications, Orchestrator, decide::is_staying, health::Exclusion};
 use crate::EngineError;
 
 /// Announcements wait for a day at least.
 const LOOK_EVERY: Duration = Duration::from_secs(30);
 
+/// What changes when a host joins, leaves, withdraws, is expelled or is left out.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct Standing {
+    seats: u16,
+    free_at: u64,
+    is_present: bool,
+    is_epoch_ending: bool,
+}
+
 impl Orchestrator {
-    /// Reads the announcements and verdicts, unless that was done a moment ago.
+    /// Reads the announcements and verdicts, unless that was done a moment ago and nothing has changed.
     pub(super) async fn read_notices(
         &self,
         application: &Application,
         own: &HostView,
+        epoch: &Epoch,
     ) -> Result<(), EngineError> {
-        if self.lock().noticed_at.is_some_and(|at| at.elapsed() < LOOK_EVERY) {
+        let is_epoch_ending = epoch.stale || epoch.drawBlock > 0;
+        let standing =
+            Standing { seats: own.seats, free_at: own.freeAt, is_present: own.present, is_epoch_ending };
+        if self.lock().noticed.is_some_and(|(at, then)| then == standing && at.elapsed() < LOOK_EVERY) {
             return Ok(());
         }
         let token = self.core.chain.deployment().unit();
@@ -46,7 +62,7 @@ impl Orchestrator {
         let exclusion = exclusion(application, own).await?;
         *self.workers.notices() = notices;
         self.workers.health().exclusion = exclusion;
-        self.lock().noticed_at = Some(Instant::now());
+        self.lock().noticed = Some((Instant::now(), standing));
         Ok(())
     }
 }
@@ -55,7 +71,7 @@ async fn exclusion(application: &Application, own: &HostView) -> Result<Option<E
     if own.seats == 0 {
         return Ok(None);
     }
-    let is_expelled = application.is_blocked(own.host).await?;
+    let is_expelled = application.shuts_out(own).await?;
     if !is_staying(own) {
         return Ok(Some(Exclusion::Left { is_expelled }));
     }

@@ -54,14 +54,15 @@ impl Orchestrator {
                 self.inside.forget(id);
                 Ok(())
             }
-            Step::Report => match self.report(application, plan, epoch).await {
-                Err(error) if self.is_trapped(application, &error).await? => {
-                    tracing::warn!(%error, "validators cannot find this host without a report: it leaves, to keep its stake");
-                    Ok(application.send(Contract::resignCall {}).await.map(drop)?)
-                }
-                reported => reported,
-            },
-            Step::Resign => Ok(application.send(Contract::resignCall {}).await.map(drop)?),
+            Step::Report => {
+                let done = self.report(application, plan, epoch).await;
+                self.lock().is_report_blocked = matches!(&done, Err(EngineError::Chain(error)) if error.revert_name() == Some("IsBlocked"));
+                done
+            }
+            Step::Resign => {
+                tracing::warn!("validators would miss this host's workers: it leaves, to keep its stake");
+                Ok(application.send(Contract::resignCall {}).await.map(drop)?)
+            }
             Step::Attest => self.attest(application, epoch.number, plan).await,
             Step::Close => {
                 self.wait_for_turn(epoch.number, plan).await;

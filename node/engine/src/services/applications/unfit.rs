@@ -7,6 +7,7 @@ use sublet_contracts::{Application as Contract, IApplication};
 
 use super::{
     Applications, Orchestrator,
+    decide::is_staying,
     plan::{Plan, Seat},
 };
 use crate::{EngineError, error::Kind};
@@ -135,18 +136,20 @@ impl Orchestrator {
         Ok(is_at_risk(application.misses(self.core.chain.address()).await?, settings.mostMisses))
     }
 
-    /// Whether a refused report would cost a stake. Validators reach workers through the node that a report names, so a manager
-    /// who blocks the first one has them miss workers that run.
+    /// Whether staying would cost a stake. Validators reach workers through the node that a report names, so a manager who
+    /// blocks the first one has them miss workers that run.
     pub(super) async fn is_trapped(
         &self,
         application: &Application,
-        refusal: &EngineError,
+        own: &IApplication::HostView,
     ) -> Result<bool, EngineError> {
-        if !matches!(refusal, EngineError::Chain(error) if error.revert_name() == Some("IsBlocked")) {
+        if !is_staying(own) || own.node == self.core.node {
+            self.lock().is_report_blocked = false;
             return Ok(false);
         }
-        let own = application.ask(Contract::hostCall { account: self.core.chain.address() }).await?;
-        Ok(own.node != self.core.node && self.is_at_risk(application).await?)
+        // Only the report shows that a worker's address is blocked.
+        let is_refused = self.lock().is_report_blocked;
+        Ok((is_refused || application.shuts_out(own).await?) && self.is_at_risk(application).await?)
     }
 
     /// Gives another document, or other images, a new try.
