@@ -72,7 +72,10 @@ const EXAMPLES: &[(&[&str], &[Example])] = &[
                 "sublet infra create examples/infrastructure/shards.yaml",
                 "deploy its contracts, with the document on chain",
             ),
-            ("sublet infra join shards --seats 5", "stake for slots; workers are assigned at random"),
+            (
+                "sublet infra join 0x5FbDB2315678afecb367f032d93F642f64180aa3 --seats 5",
+                "stake for slots; workers are assigned at random",
+            ),
             (
                 "sublet infra propose shards shards.yaml --why \"more visitors\"",
                 "let the hosts vote on a change",

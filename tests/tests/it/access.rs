@@ -69,6 +69,8 @@ async fn is_let_in_and_shut_out(buyer: &NodeProcess, colleague: &NodeProcess, le
     let out = ask(colleague, &["ssh", lease, "--", "hostname"]).await;
     assert_eq!(out.stdout, "web1\n", "{}", out.stderr);
     assert!(!ask(colleague, &["logs", lease]).await.stdout.is_empty());
+    let close = refused(colleague, &["close", lease]).await;
+    assert!(close.contains("ask its buyer to end it") && !close.contains("bond"), "{close}");
     let stop = refused(colleague, &["stop", lease]).await;
     assert!(stop.contains("does not have the role operate"), "{stop}");
     assert_eq!(told(colleague, &["grant", "list"]).await[0]["roles"], "view,ssh");

@@ -224,6 +224,8 @@ async fn a_worker_runs_where_the_lot_puts_it_and_is_gone_when_its_host_leaves() 
         || fs::read_dir(&machines).unwrap().filter(|entry| entry.as_ref().unwrap().path().is_dir()).count();
     assert_eq!(count(), 1);
     told(&founder, &["infra", "verify", "shop"]).await;
+    let status = ask(&ada, &["status"]).await;
+    assert!(!status.stdout.contains("has no offer"), "{status:?}");
     told(&ada, &["infra", "leave", "shop"]).await;
     wait(&net, 3_700).await;
     // Nobody is left to begin the next epoch: the next host does, and has the worker.

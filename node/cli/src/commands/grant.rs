@@ -26,7 +26,7 @@ pub(crate) enum GrantCommand {
         to: Address,
         /// Comma-separated roles: view, ssh, operate, pay.
         ///
-        /// view reads the console; ssh logs in and reaches ports; operate stops, starts and reboots; pay extends the
+        /// view reads the logs; ssh logs in and reaches ports; operate stops, starts and reboots; pay extends the
         /// lease with your money.
         #[arg(long, value_name = "ROLES", default_value = "view,ssh")]
         role: Roles,
@@ -75,7 +75,10 @@ impl GrantCommand {
                 let all: Vec<GrantInfo> = client.add_grant(context.lease_id(&lease).await?, &body).await?;
                 context.output.print(&all, |all| {
                     let id = all.first().map(|one| one.lease.to_string()).unwrap_or_default();
-                    format!("{account} has the roles {roles} on this lease; there, `sublet ssh {id}` logs in")
+                    let command = if roles.has(Roles::SSH) { "ssh" } else { "lease show" };
+                    format!(
+                        "{account} has the roles {roles} on this lease; there, try `sublet {command} {id}`"
+                    )
                 })
             }
             Self::List { lease: Some(lease) } => {
@@ -111,5 +114,5 @@ fn list(all: &[GrantInfo], name: impl Fn(&GrantInfo) -> String, heading: &str) -
         let condition = one.holding.map(|held| format!("has {} of {}", held.at_least.0, held.token));
         vec![name(one), one.roles.to_string(), until, condition.unwrap_or_default()]
     };
-    table(&[heading, "roles", "until", "while whoever uses it"], all.iter().map(row))
+    table(&[heading, "roles", "until", "only while holding"], all.iter().map(row))
 }

@@ -185,7 +185,7 @@ pub(crate) async fn look(context: &Context) -> anyhow::Result<Standing> {
             let mine: Vec<OfferInfo> = client.offers(&OffersWanted::default()).await?;
             let mine: Vec<OfferInfo> = mine.into_iter().filter(|offer| offer.mine).collect();
             offers = mine.len();
-            needs.extend(of_selling(client, &mine).await?);
+            needs.extend(of_selling(context, client, &mine).await?);
         }
     }
     needs.sort_by_key(|need| std::cmp::Reverse(need.severity));
@@ -277,9 +277,14 @@ fn of_wallet(wallet: &Wallet, running: usize) -> Vec<Condition> {
     needs
 }
 
-async fn of_selling(client: &ApiClient, mine: &[OfferInfo]) -> anyhow::Result<Vec<Condition>> {
+async fn of_selling(
+    context: &Context,
+    client: &ApiClient,
+    mine: &[OfferInfo],
+) -> anyhow::Result<Vec<Condition>> {
     let mut needs = Vec::new();
-    if mine.is_empty() {
+    // An application's host needs a backend, but need not sell.
+    if mine.is_empty() && !context.hosts_workers() {
         needs.push(warning(
             "no_offer",
             "this node sells, and has no offer",

@@ -225,9 +225,9 @@ pub(crate) async fn stop(context: &Context) -> anyhow::Result<()> {
         }
         tokio::time::sleep(POLL).await;
     }
-    if Config::load(&context.home).is_ok_and(|config| config.orchestrator.is_some()) {
+    if context.hosts_workers() {
         note(
-            "validators reach this host's workers only through its node: every miss costs pay, and can cost stake",
+            "validators reach a host's workers only through its node: if it has any, they are missed, which costs pay or stake",
         );
     }
     context.output.print(&json!({ "stopped": pid.as_raw() }), |_| {

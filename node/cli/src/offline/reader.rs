@@ -59,6 +59,11 @@ impl Context {
         Ok(Deployment::read(&Config::load(&self.home)?.chain.deployment)?)
     }
 
+    /// Whether this home is set up to run an application's workers.
+    pub(crate) fn hosts_workers(&self) -> bool {
+        Config::load(&self.home).is_ok_and(|config| config.orchestrator.is_some())
+    }
+
     /// Who trades with this home: its own address, or that of the account whose operator it is.
     pub(crate) async fn maker(&self) -> anyhow::Result<Address> {
         match Config::load(&self.home)?.wallet.maker {

@@ -32,6 +32,11 @@ async fn look(state: &ApiState, id: B256, ending: Ending) -> Result<Json<EndCost
     if ending == Ending::Close && view.state != LeaseState::Active && state.buyer.is_taken(id)? {
         return Ok(Json(EndCost { call: "close".into(), ..EndCost::default() }));
     }
+    if view.state != LeaseState::None && ![view.buyer, view.provider].contains(&core.account.maker()) {
+        return Err(ApiError::not_found(&format!(
+            "the lease {id} is another account's: ask its buyer to end it"
+        )));
+    }
     let role = if view.buyer == core.account.maker() { Role::Buyer } else { Role::Provider };
     Ok(Json(cost(&view, role, ending, core.now(), core.chain.params())?))
 }

@@ -103,8 +103,12 @@ async fn a_host_without_a_node_ends_the_epoch_that_a_dead_host_keeps_open_and_wi
 
     let left = ask(&ada, &["infra", "leave", &shop]).await;
     assert!(left.stdout.contains("in 1m at the earliest"), "{left:?}");
+    assert!(ask(&ada, &["infra", "leave", &shop]).await.stderr.contains("has left already"));
     let early = ask(&ada, &["infra", "withdraw", &shop]).await;
-    assert!(early.code == Some(1) && early.stderr.contains("the stake is locked until"), "{early:?}");
+    assert!(
+        early.code == Some(1) && early.stderr.contains("Z, and until this host's last epoch"),
+        "{early:?}"
+    );
     told(&ada, &["infra", "expel", &shop, &ada.address().unwrap().to_string()]).await;
     let status = ask(&ada, &["infra", "status", &shop]).await;
     assert!(

@@ -4,7 +4,7 @@ use alloy::sol_types::SolCall as _;
 use alloy_primitives::{Address, B256, U256};
 use clap::Args;
 use sublet_chain::{Application, InfraOrder, InfraPart, Version, is_epoch_overdue};
-use sublet_contracts::{Application as Contract, Treasury};
+use sublet_contracts::{Application as Contract, IApplication::HostView, Treasury};
 use sublet_market::amount::{format_amount, format_duration};
 
 use super::{Target, find, order, said, send, values};
@@ -42,6 +42,9 @@ pub(crate) struct Fund {
     yes: bool,
 }
 
+/// Seconds after its notice at which the contracts release a stake, whatever it waits for.
+const LONGEST_HOLD: u64 = 30 * 86_400;
+
 const UNSAFE_POT: &str = "this application has the first Treasury contract, which is not safe for real money: validators, \
     also former ones, can pay a whole reward pool to any account, and the application's manager can take it. Give no more than \
     you can lose";
@@ -73,7 +76,7 @@ impl Join {
             .into());
         }
         let stake = seat.saturating_mul(self.seats.into());
-        note(format_args!("staking {} for {} slots…", format_amount(stake), self.seats));
+        note(format_args!("staking {}…", format_amount(stake)));
         let call = Contract::joinCall {
             seats: self.seats,
             did: self.did,
@@ -92,6 +95,20 @@ impl Join {
     }
 }
 
+async fn own_standing(context: &Context, application: &Application) -> anyhow::Result<HostView> {
+    Ok(application.ask(Contract::hostCall { account: unlock::address(context).await? }).await?)
+}
+
+/// Why a host that has left cannot have its stake yet.
+fn why_held(free_at: u64, now: u64) -> String {
+    let notice = if now < free_at { format!("until {}, and ", time(free_at)) } else { String::new() };
+    format!(
+        "the stake is locked {notice}until this host's last epoch has ended and any miss is judged, which takes two more epochs: \
+         run this again then. It is free from {} on in any case",
+        time(free_at.saturating_add(LONGEST_HOLD))
+    )
+}
+
 impl Target {
     pub(super) async fn collect(&self, context: &Context) -> anyhow::Result<()> {
         let (_, application) = find(context, &self.application).await?;
@@ -103,14 +120,19 @@ impl Target {
 
     pub(super) async fn leave(&self, context: &Context) -> anyhow::Result<()> {
         let (_, application) = find(context, &self.application).await?;
+        let withdraw = context.command(&format!("infra withdraw {}", application.address));
+        if own_standing(context, &application).await?.freeAt > 0 {
+            return Err(
+                Refused(format!("this host has left already: recover its stake with `{withdraw}`")).into()
+            );
+        }
         let notice = application.ask(Contract::settingsCall {}).await?.leaveSeconds;
         let done =
             send(context, &self.passphrase, &application, InfraPart::Application, Contract::resignCall {})
                 .await?;
         let text = format!(
-            "this host has left; keep its node running until its workers are removed\nin {} at the earliest: {}",
-            format_duration(notice.into()),
-            context.command(&format!("infra withdraw {}", application.address))
+            "this host has left; keep its node running until its workers are removed\nin {} at the earliest: {withdraw}",
+            format_duration(notice.into())
         );
         said(context, &application, &done, &text)
     }
@@ -118,18 +140,15 @@ impl Target {
     pub(super) async fn withdraw(&self, context: &Context) -> anyhow::Result<()> {
         let (chain, application) = find(context, &self.application).await?;
         self.begin_due_epoch(context, &application).await?;
-        let own = application.ask(Contract::hostCall { account: unlock::address(context).await? }).await?;
-        let sent =
-            send(context, &self.passphrase, &application, InfraPart::Application, Contract::withdrawCall {})
-                .await;
-        if sent.is_err() && own.freeAt > chain.head().await?.timestamp {
-            return Err(Refused(format!(
-                "the stake is locked until {}: run this again then",
-                time(own.freeAt)
-            ))
-            .into());
+        let free_at = own_standing(context, &application).await?.freeAt;
+        let call = Contract::withdrawCall {};
+        match send(context, &self.passphrase, &application, InfraPart::Application, call).await {
+            // A running node passes the contract's refusal on as text.
+            Err(error) if free_at > 0 && format!("{error:#}").contains("(StakeHeld)") => {
+                Err(Refused(why_held(free_at, chain.head().await?.timestamp)).into())
+            }
+            done => said(context, &application, &done?, "the stake is back in the wallet"),
         }
-        said(context, &application, &sent?, "the stake is back in the wallet")
     }
 
     /// Stake and pay wait for epochs, which the nodes of hosts begin. If none does, the command must.
@@ -155,7 +174,7 @@ impl Target {
             }
         } else if epoch.drawBlock > 0 && (closes || !has_hosts) {
             note(format_args!(
-                "the next epoch is being drawn, and no host is left to begin it: run this again in 20 minutes"
+                "the next epoch is being drawn, which takes up to 20 minutes: run this again then"
             ));
         }
         Ok(())

@@ -11,7 +11,7 @@ use std::{sync::Arc, time::Duration};
 
 use alloy_primitives::{Address, B256};
 use sublet_market::{Decline, DeclineCode, GrantedAction, TradeResponse, Voucher, clean_lines, given};
-use sublet_store::Purchase;
+use sublet_store::{ChainLease, Purchase};
 
 use self::audit::{Refusals, Uses};
 use crate::{Core, EngineError, buyer::Buyer, vouchers::NoRole};
@@ -41,6 +41,10 @@ impl Grants {
         action: GrantedAction,
     ) -> TradeResponse {
         let Ok((purchase, _)) = self.buyer.running(lease) else {
+            if self.is_starting(lease) {
+                let why = "it has not seen the lease begin yet: try again in a moment";
+                return TradeResponse::Declined(Decline::new(DeclineCode::Busy, why));
+            }
             let why = "this node has not bought a lease with this id, or it is over";
             return TradeResponse::Declined(Decline::new(DeclineCode::NotYours, why));
         };
@@ -53,6 +57,13 @@ impl Grants {
             Err(error @ NoRole::Unknown(_)) => Err(Decline::new(DeclineCode::Busy, error.to_string())),
         };
         done.unwrap_or_else(TradeResponse::Declined)
+    }
+
+    /// Whether a purchase is open, and its lease's start is not confirmed here yet.
+    fn is_starting(&self, lease: B256) -> bool {
+        let known = self.core.store.find::<ChainLease>(lease.as_slice());
+        self.buyer.purchase_of(lease).is_ok_and(|purchase| purchase.is_open())
+            && known.is_ok_and(|known| known.is_none_or(|lease| lease.started_at().is_none()))
     }
 
     async fn use_role(
