@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use sublet_api::jobs::{JobInfo, JobState, TaskInfo};
 use sublet_sim::{Buyer, Conduct, Provider, RATE, World, sleep};
 
-use crate::{answering, scenario, status};
+use crate::{answering, payments::relayer, scenario, status};
 
 /// The first provider has the conduct.
 async fn market(
@@ -66,6 +66,26 @@ fn tasks_leave_a_dead_provider_and_one_that_drains() {
             .until("an empty host", 60, || answering(world).iter().all(|it| &*it.host.name == "cleo"))
             .await?;
         assert_eq!(buyer.wait_for_job("work", 300).await?.state, JobState::Done);
+        Ok(())
+    });
+}
+
+#[test]
+fn a_job_says_that_it_waits_while_the_lease_of_its_lost_machine_cannot_be_closed() {
+    scenario(async |world| {
+        let (provider, relayer) = (world.provider("ada", "").await?, relayer(world, "rex", 10).await?);
+        let buyer = world.buyer_without_gas("kim", "", 20).await?;
+        sleep(10).await;
+        buyer.node.post("wallet/deposit", json!({ "amount": (10 * 10_u128.pow(18)).to_string() })).await?;
+        buyer.start_job("work", &[(10, 0); 60], 3_000, json!({ "machines": 1 })).await?;
+        world.until("its first tasks", 90, || runs(world) >= 2).await?;
+        world.cut_power(&relayer);
+        world.cut_power(&provider.node);
+        sleep(200).await;
+        let waiting = job(&buyer).await;
+        assert_eq!((waiting.state, waiting.running), (JobState::Running, 0));
+        assert!(waiting.problem.as_ref().is_some_and(|it| it.contains("has not ended")), "{waiting:?}");
+        assert!(status(&buyer.node).await.contains(&"job_waiting".to_owned()));
         Ok(())
     });
 }

@@ -75,8 +75,19 @@ impl Pool {
         // A new bid does not end the wait.
         let has_no_machine = leases.iter().all(|it| matches!(it.stage, Stage::Bidding | Stage::Closing));
         let declined = || self.setbacks.decline(time).filter(|_| has_no_machine);
-        *loaded.problem.lock() = problem.unwrap_or_else(|error| Some(error.to_string())).or_else(declined);
+        let problem = problem.unwrap_or_else(|error| Some(error.to_string())).or_else(declined);
+        *loaded.problem.lock() = problem.or_else(|| self.stranded(&leases));
         Ok(true)
+    }
+
+    /// Why a job waits whose only leases are closing. Without gas or a provider, that can last until their funds end.
+    fn stranded(&self, leases: &[Lease]) -> Option<String> {
+        let is_idle = leases.iter().all(|it| it.stage == Stage::Closing)
+            && self.loaded.with(|scheduler| scheduler.workers().is_empty());
+        let lease = leases.first().filter(|_| is_idle)?.machine.lease;
+        Some(format!(
+            "it gets no new machine at the moment, and its last lease has not ended: see `sublet lease show {lease}`"
+        ))
     }
 
     /// Takes the cost of leases out of the job's record again, if a reorganisation has reverted their end.
