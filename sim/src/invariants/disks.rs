@@ -70,7 +70,9 @@ impl Disks {
 fn remember(world: &World, machine: &Machine) {
     let mut model = world.model();
     let wishes = model.lease(machine.order.lease);
-    if wishes.data.is_none() {
+    // A provider removes a machine that seems too late to start, and makes another if a halted chain still allows it.
+    let is_unused = || machine.data().is_some() && world.lease(machine.order.lease).started_at.is_none();
+    if wishes.data.is_none() || (wishes.data != machine.data() && is_unused()) {
         (wishes.name, wishes.data, wishes.source) =
             (machine.name().to_owned(), machine.data(), machine.order.manifest.migrate_from);
     } else if machine.data().is_some() && wishes.data != machine.data() {

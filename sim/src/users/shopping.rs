@@ -7,7 +7,7 @@ use sublet_api::{
     addresses::AddressInfo,
     deployments::DeploymentInfo,
     jobs::{JobInfo, JobState},
-    types::{BidInfo, LeaseInfo},
+    types::{BidInfo, Condition, LeaseInfo},
 };
 
 use super::{act, buyer::Buyer, deployments::random_topology};
@@ -134,7 +134,7 @@ impl<'a> Shopper<'a> {
             Action::Job => return self.buyer.use_jobs().await,
             Action::Function => return self.buyer.use_function().await,
             Action::Anchor => return self.post("usage/anchor", Value::Null).await,
-            Action::Acknowledge => return self.post("conditions/acknowledge", json!({})).await,
+            Action::Acknowledge => return self.acknowledge().await,
             Action::Withdraw => return self.move_money().await,
             Action::Deploy => return self.deploy().await,
             Action::Cancel => {
@@ -148,6 +148,16 @@ impl<'a> Shopper<'a> {
 
     async fn post(&self, path: &str, body: Value) -> anyhow::Result<()> {
         act(&self.buyer.node, path, body.to_string(), self.buyer.node.post(path, body)).await.map(drop)
+    }
+
+    /// Acknowledges all incidents, and so learns of those that `status` has not shown yet.
+    async fn acknowledge(&self) -> anyhow::Result<()> {
+        let (node, path) = (&self.buyer.node, "conditions/acknowledge");
+        let shown: Vec<Condition> =
+            serde_json::from_value(act(node, path, "", node.post(path, json!({}))).await?)?;
+        let subjects = shown.into_iter().map(|it| (it.subject, clock::now()));
+        self.buyer.world.model().account(node.address).told.extend(subjects.filter(|(it, _)| !it.is_empty()));
+        Ok(())
     }
 
     /// Backs a volume up, or rents a machine for one that has none.
