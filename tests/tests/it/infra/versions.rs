@@ -106,7 +106,7 @@ async fn a_host_without_a_node_ends_the_epoch_that_a_dead_host_keeps_open_and_wi
     assert!(ask(&ada, &["infra", "leave", &shop]).await.stderr.contains("has left already"));
     let early = ask(&ada, &["infra", "withdraw", &shop]).await;
     assert!(
-        early.code == Some(1) && early.stderr.contains("Z, and until this host's last epoch"),
+        early.code == Some(4) && early.stderr.contains("Z, and until this host's last epoch"),
         "{early:?}"
     );
     told(&ada, &["infra", "expel", &shop, &ada.address().unwrap().to_string()]).await;
@@ -119,7 +119,7 @@ async fn a_host_without_a_node_ends_the_epoch_that_a_dead_host_keeps_open_and_wi
     wait(&net, 3_600).await;
     assert_eq!(
         ask(&ada, &["infra", "withdraw", &shop]).await.code,
-        Some(1),
+        Some(4),
         "ben's node may still end the epoch"
     );
     wait(&net, 3_600).await;

@@ -122,9 +122,7 @@ impl Target {
         let (_, application) = find(context, &self.application).await?;
         let withdraw = context.command(&format!("infra withdraw {}", application.address));
         if own_standing(context, &application).await?.freeAt > 0 {
-            return Err(
-                Refused(format!("this host has left already: recover its stake with `{withdraw}`")).into()
-            );
+            note(format_args!("this host has left already: recover its stake with `{withdraw}`"));
         }
         let notice = application.ask(Contract::settingsCall {}).await?.leaveSeconds;
         let done =
@@ -142,13 +140,12 @@ impl Target {
         self.begin_due_epoch(context, &application).await?;
         let free_at = own_standing(context, &application).await?.freeAt;
         let call = Contract::withdrawCall {};
-        match send(context, &self.passphrase, &application, InfraPart::Application, call).await {
-            // A running node passes the contract's refusal on as text.
-            Err(error) if free_at > 0 && format!("{error:#}").contains("(StakeHeld)") => {
-                Err(Refused(why_held(free_at, chain.head().await?.timestamp)).into())
-            }
-            done => said(context, &application, &done?, "the stake is back in the wallet"),
+        let done = send(context, &self.passphrase, &application, InfraPart::Application, call).await;
+        // A running node passes the contract's refusal on as text. It stays the error, whose code programs rely on.
+        if free_at > 0 && done.as_ref().is_err_and(|error| format!("{error:#}").contains("(StakeHeld)")) {
+            note(why_held(free_at, chain.head().await?.timestamp));
         }
+        said(context, &application, &done?, "the stake is back in the wallet")
     }
 
     /// Stake and pay wait for epochs, which the nodes of hosts begin. If none does, the command must.
