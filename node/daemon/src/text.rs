@@ -1,5 +1,7 @@
 //! Sizes and times as messages and bills write them.
 
+use std::time::{Duration, UNIX_EPOCH};
+
 use sublet_market::{
     Resources,
     amount::{format_gib, format_mib},
@@ -26,8 +28,25 @@ pub fn is_storage(lease: &sublet_api::types::LeaseInfo) -> bool {
     lease.instance.as_ref().or(name).is_some_and(|name| name.starts_with("storage-"))
 }
 
-/// Writes seconds of chain time as time of day, UTC.
+/// Writes seconds of chain time as time of day, UTC. A counterparty can name any time, and RFC 3339 ends with the year 9999:
+/// later ones are written as Unix time.
 pub fn time(seconds: u64) -> String {
-    let since_epoch = std::time::UNIX_EPOCH.checked_add(std::time::Duration::from_secs(seconds));
-    since_epoch.map_or_else(|| seconds.to_string(), |at| humantime::format_rfc3339_seconds(at).to_string())
+    const END_OF_9999: u64 = 253_402_300_799;
+    if seconds > END_OF_9999 {
+        return seconds.to_string();
+    }
+    humantime::format_rfc3339_seconds(UNIX_EPOCH + Duration::from_secs(seconds)).to_string()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn any_time_can_be_written() {
+        assert_eq!(time(0), "1970-01-01T00:00:00Z");
+        assert_eq!(time(253_402_300_799), "9999-12-31T23:59:59Z");
+        assert_eq!(time(253_402_300_800), "253402300800");
+        assert_eq!(time(u64::MAX), "18446744073709551615");
+    }
 }
