@@ -1,6 +1,6 @@
 //! Why the contracts of an application refused a call, in words.
 
-use alloy::sol_types::SolInterface;
+use alloy::{primitives::Address, sol_types::SolInterface};
 
 use crate::{
     Application::ApplicationErrors, Governance::GovernanceErrors, Treasury::TreasuryErrors,
@@ -35,13 +35,19 @@ fn application_text(error: &ApplicationErrors) -> Option<String> {
             let module = MODULES.get(usize::from(e.module)).copied().unwrap_or("this");
             format!("{} changes {module}, not {}: put it to the vote, or ask there", e.manager, e.caller)
         }
-        E::SeatsOutOfRange(e) => format!("{} seats: take {} to {}", e.seats, e.least, e.most),
+        E::SeatsOutOfRange(e) => format!("{} slots: take {} to {}", e.seats, e.least, e.most),
         E::AlreadyJoined(e) => {
-            format!("{} has seats here already: leave first to take another number", e.host)
+            format!("{} has slots here already: leave first to take another number", e.host)
         }
-        E::NotJoined(e) => format!("{} has no seats here: join first", e.host),
+        E::NotJoined(e) => {
+            format!("{} is no host of this application, or has left: see `sublet infra status`", e.host)
+        }
         E::NoRoom(e) => format!("there are {} hosts, which is the most: wait until one leaves", e.hosts),
-        E::IsBlocked(e) => format!("{} is kept out: ask who manages the application's security", e.what),
+        E::IsBlocked(e) => {
+            let account = Address::from_word(e.what);
+            let what = if account.into_word() == e.what { account.to_string() } else { e.what.to_string() };
+            format!("{what} is blocked: ask who manages the application's security")
+        }
         E::StakeHeld(e) if e.freeAt == 0 => {
             "the stake is held as long as its host has not left: leave first".to_owned()
         }
@@ -66,7 +72,7 @@ fn application_text(error: &ApplicationErrors) -> Option<String> {
         E::DocumentTooLong(e) => format!("{} bytes: at most {} fit", e.bytes_, e.most),
         E::BadGroups(e) => format!("{} workers: give from 1 to {}", e.workers, e.most),
         E::NotDue(e) if e.dueAt == 0 => "the epoch is being dealt already".to_owned(),
-        E::NotDue(e) => format!("the epoch lasts until {} (Unix time), or there are too few seats", e.dueAt),
+        E::NotDue(e) => format!("the epoch lasts until {} (Unix time), or there are too few slots", e.dueAt),
         E::BadSettings(_) => "the settings are out of bounds: see docs/workloads/applications.md".to_owned(),
         _ => return None,
     };
@@ -109,4 +115,19 @@ fn governance_text(error: &GovernanceErrors) -> Option<String> {
         _ => return None,
     };
     Some(text)
+}
+
+#[cfg(test)]
+mod tests {
+    use alloy::{primitives::B256, sol_types::SolError as _};
+
+    use super::*;
+
+    #[test]
+    fn a_block_names_an_account_by_its_address_and_anything_else_by_its_hash() {
+        let text = |what| decode(&crate::Application::IsBlocked { what }.abi_encode()).unwrap().text;
+        let (account, hash) = (Address::repeat_byte(0x11), B256::repeat_byte(0x22));
+        assert!(text(account.into_word()).starts_with(&format!("{account} is blocked")));
+        assert!(text(hash).starts_with(&format!("{hash} is blocked")));
+    }
 }

@@ -18,7 +18,7 @@ pub enum NetError {
         "the machine {machine} is in the network {name}: end its lease first, `sublet lease close {lease}`"
     )]
     InUse { machine: String, name: String, lease: B256 },
-    #[error("there is no network {name}: make it with `sublet net create {name}`")]
+    #[error("there is no network {name}: see `sublet net list`, or make it with `sublet net create {name}`")]
     Unknown { name: String },
     #[error("a machine in the network {name} needs a name, by which the others reach it: add --name web1")]
     MachineNeedsName { name: String },
