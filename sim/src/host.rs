@@ -72,7 +72,7 @@ impl Host {
     }
 
     /// Only a label: no socket is ever opened.
-    pub(crate) fn ip(&self) -> Ipv4Addr {
+    pub fn ip(&self) -> Ipv4Addr {
         Ipv4Addr::new(127, 1, 0, self.number)
     }
 

@@ -3,7 +3,7 @@
 use std::rc::Rc;
 
 use alloy::{
-    primitives::{Address, Bytes, U256},
+    primitives::{Address, B256, Bytes, U256, keccak256},
     sol_types::SolCall,
 };
 use anyhow::Context as _;
@@ -120,11 +120,24 @@ impl Manager<'_> {
         send(node, (Some(self.application), "application"), call, 0).await
     }
 
+    /// The DID with which a host joins.
+    pub fn did(host: &Node) -> String {
+        format!("did:web:{}.example", host.host.name)
+    }
+
+    /// The hash of the certificate with which a host joins.
+    pub fn certificate(host: &Node) -> B256 {
+        keccak256(host.address)
+    }
+
     /// Has a host stake for two seats.
     pub async fn join(&self, host: &Node) -> anyhow::Result<()> {
         crate::history::note(&host.host.name, format!("is the host {:#}", host.address));
-        let join =
-            Application::joinCall { seats: SEATS, did: String::new(), certificate: Default::default() };
+        let join = Application::joinCall {
+            seats: SEATS,
+            did: Self::did(host),
+            certificate: Self::certificate(host),
+        };
         send(host, (Some(self.application), "application"), &join, SEATS.into()).await
     }
 
@@ -149,13 +162,10 @@ impl Manager<'_> {
         self.call(&self.node, &Application::expelCall { account, forfeit: Default::default() }).await
     }
 
-    /// Has the contract refuse a host's reports, or accept them again.
-    pub async fn block(&self, account: Address, is_blocked: bool) -> anyhow::Result<()> {
-        self.call(
-            &self.node,
-            &Application::setBlockedCall { what: account.into_word(), blocked_: is_blocked },
-        )
-        .await
+    /// Has the contract refuse reports, or accept them again. `what` is an account as a word, or the hash of a DID, a
+    /// certificate or a worker's address.
+    pub async fn block(&self, what: B256, is_blocked: bool) -> anyhow::Result<()> {
+        self.call(&self.node, &Application::setBlockedCall { what, blocked_: is_blocked }).await
     }
 
     /// Imports the next version of the document, with so many workers.
@@ -177,7 +187,7 @@ impl Manager<'_> {
                 12..=14 => self.withdraw(host).await,
                 15..=17 => self.join(host).await,
                 18..=19 => self.leave(host).await,
-                20 => self.block(host.address, true).await,
+                20 => self.block(host.address.into_word(), true).await,
                 _ => self.expel(host.address).await,
             };
         }

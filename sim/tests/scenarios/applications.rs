@@ -2,6 +2,7 @@
 
 use std::{collections::BTreeSet, rc::Rc};
 
+use alloy::primitives::keccak256;
 use sublet_sim::{EPOCH, Manager, Node, World, sleep};
 
 use crate::{scenario, status};
@@ -85,31 +86,74 @@ fn a_host_whose_worker_hangs_is_missed_told_and_taken_back() {
     });
 }
 
+/// `shut_out` acts while the first epoch is drawn. One miss would burn a slot's stake.
+async fn keeps_its_stake(
+    world: &World,
+    shut_out: impl AsyncFnOnce(&Manager<'_>, &Node) -> anyhow::Result<()>,
+) -> anyhow::Result<()> {
+    world.validators().await?;
+    let manager = world.application(6, 1).await?;
+    let mut all = Vec::new();
+    for name in ["ada", "ben", "cleo"] {
+        all.push(world.provider(name, &manager.hosting(4)).await?.node);
+    }
+    for host in &all {
+        manager.join(host).await?;
+    }
+    sleep(20).await;
+    assert_eq!(world.assignment().epoch, 0, "the first epoch is still being drawn");
+    shut_out(&manager, &all[0]).await?;
+    world.until("the miss", 1_300, || !world.assignment().misses.is_empty()).await?;
+    let stake =
+        |host: &Node| world.assignment().hosts.iter().find(|it| it.host == host.address).unwrap().stake;
+    world.until("the verdict", 3_000, || world.assignment().epoch >= 5).await?;
+    // It judges the rounds that are final, and is refused if nothing is due.
+    let _ = manager.collect(&all[0]).await;
+    assert_eq!(stake(&all[0]), stake(&all[1]));
+    assert_eq!(status(&all[0]).await, ["stake_held"]);
+    manager.withdraw(&all[0]).await
+}
+
 #[test]
-fn a_host_that_is_shut_out_before_its_first_report_leaves_and_keeps_its_stake() {
+fn a_host_that_is_expelled_before_its_first_report_leaves_and_keeps_its_stake() {
     scenario(async |world| {
-        world.validators().await?;
-        let manager = world.application(6, 1).await?;
-        let mut all = Vec::new();
-        for name in ["ada", "ben", "cleo"] {
-            all.push(world.provider(name, &manager.hosting(4)).await?.node);
-        }
-        for host in &all {
-            manager.join(host).await?;
-        }
-        sleep(20).await;
-        assert_eq!(world.assignment().epoch, 0, "the first epoch is still being drawn");
-        manager.expel(all[0].address).await?;
-        sleep(15).await;
-        assert_eq!(status(&all[0]).await, ["stake_held"]);
-        world.until("the miss", 1_300, || !world.assignment().misses.is_empty()).await?;
-        let stake =
-            |host: &Node| world.assignment().hosts.iter().find(|it| it.host == host.address).unwrap().stake;
-        world.until("the verdict", 3_000, || world.assignment().epoch >= 5).await?;
-        // It judges the rounds that are final, and is refused if nothing is due.
-        let _ = manager.collect(&all[0]).await;
-        assert_eq!(stake(&all[0]), stake(&all[1]));
-        manager.withdraw(&all[0]).await
+        keeps_its_stake(world, async |manager, host| {
+            manager.expel(host.address).await?;
+            sleep(15).await;
+            assert_eq!(status(host).await, ["stake_held"]);
+            Ok(())
+        })
+        .await
+    });
+}
+
+#[test]
+fn a_host_whose_did_is_blocked_before_its_first_report_keeps_its_stake() {
+    scenario(async |world| {
+        keeps_its_stake(world, async |manager, host| manager.block(keccak256(Manager::did(host)), true).await)
+            .await
+    });
+}
+
+#[test]
+fn a_host_whose_certificate_is_blocked_before_its_first_report_keeps_its_stake() {
+    scenario(async |world| {
+        keeps_its_stake(world, async |manager, host| manager.block(Manager::certificate(host), true).await)
+            .await
+    });
+}
+
+#[test]
+fn a_host_whose_worker_address_is_blocked_before_its_first_report_keeps_its_stake() {
+    scenario(async |world| {
+        keeps_its_stake(world, async |manager, host| {
+            // The ports of the world's first six machines.
+            for port in 1_001..=1_006 {
+                manager.block(keccak256(format!("{}:{port}", host.host.ip())), true).await?;
+            }
+            Ok(())
+        })
+        .await
     });
 }
 
@@ -119,10 +163,10 @@ fn a_blocked_host_stays_if_validators_can_find_it() {
         let manager = world.application(2, 1).await?;
         let ada = hosts(world, &manager, &["ada"], 2).await.remove(0);
         sleep(30).await;
-        manager.block(ada.address, true).await?;
+        manager.block(ada.address.into_word(), true).await?;
         sleep(EPOCH + 60).await;
         assert_eq!((status(&ada).await, running(world)), (vec!["host_expelled".to_owned()], 2));
-        manager.block(ada.address, false).await?;
+        manager.block(ada.address.into_word(), false).await?;
         sleep(70).await;
         assert_eq!((status(&ada).await.len(), running(world)), (0, 2));
         Ok(())
