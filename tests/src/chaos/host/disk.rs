@@ -8,6 +8,7 @@ use std::{
 };
 
 use anyhow::{Context as _, ensure};
+use nix::sys::statvfs::statvfs;
 use sublet_base::phase::BuyerPhase;
 use sublet_market::LeaseState;
 use tokio::process::Command;
@@ -20,6 +21,8 @@ use crate::{
 
 /// Room for a home and two machines, with their copies of the image.
 const SIZE: &str = "240m";
+/// With fewer bytes free, a provider declines every ask and removes kept disks.
+const LEAST_FREE: u64 = 32 << 20;
 /// How long the disk is full before anything else happens: many passes of the engine.
 const LASTS: Duration = Duration::from_secs(6);
 /// For so long a machine may run on unseen by the chain, and the disk is full for longer: that is no being offline.
@@ -44,6 +47,12 @@ impl SmallDisk {
     pub(super) async fn unmount(&mut self) -> anyhow::Result<()> {
         // What was just killed may hold it for a moment yet.
         privileged(&["umount", "-l"], &self.0).await
+    }
+
+    /// Whether the provider has the space to accept a bid.
+    pub(super) fn has_room(&self) -> anyhow::Result<bool> {
+        let space = statvfs(&self.0)?;
+        Ok(space.blocks_available() * space.fragment_size() >= LEAST_FREE)
     }
 
     fn filler(&self) -> PathBuf {

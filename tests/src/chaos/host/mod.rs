@@ -263,7 +263,7 @@ impl<'a> Scene<'a> {
         own_offers(&self.stage, &self.series).await
     }
 
-    /// Nothing runs, both machines are for sale, and every token is accounted for.
+    /// Nothing runs, both machines are for sale and have space, and every token is accounted for.
     async fn until_at_rest(&mut self) -> anyhow::Result<()> {
         self.stage
             .until("both machines are for sale again", SOON, async |stage| {
@@ -272,6 +272,8 @@ impl<'a> Scene<'a> {
                 Ok(stage.machines().await? == 0 && free == 2)
             })
             .await?;
+        // The disks kept of earlier cases fill the small file system, and the provider removes one in each sweep.
+        self.stage.until("kept disks give way", SOON, async |_| self.disk.has_room()).await?;
         self.stage.check_money().await
     }
 
