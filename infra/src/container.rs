@@ -12,7 +12,7 @@ mod reference;
 use std::collections::{BTreeMap, BTreeSet};
 
 pub use self::{
-    demands::{Demands, is_on_every_machine},
+    demands::{Demands, is_on_every_machine, round_up},
     dialect::{bind_subpaths, translate},
     inline::{Container, Contents, Project},
     ports::{Mapping, Ports, spans},

@@ -98,12 +98,13 @@ impl Demands {
     /// `containers` are the names that the project gives its own.
     fn add_service(&mut self, name: &str, service: &Value, containers: &BTreeSet<&str>) {
         // `all` is a count of -1.
-        let gpus = devices(service).map(|device| whole(number(&device["count"]).unwrap_or(1.0)).max(1));
+        let gpus = devices(service).map(|device| round_up(number(&device["count"]).unwrap_or(1.0)).max(1));
         self.gpus = gpus.fold(self.gpus, u32::max);
         let limits = [&service["cpus"], &service["deploy"]["resources"]["limits"]["cpus"]];
         let set = service["cpuset"].as_str().unwrap_or_default().split([',', '-']);
         let set = set.filter_map(|cpu| cpu.trim().parse::<u32>().ok()).map(|cpu| cpu.saturating_add(1));
-        self.vcpus = limits.into_iter().filter_map(number).map(whole).chain(set).fold(self.vcpus, u32::max);
+        self.vcpus =
+            limits.into_iter().filter_map(number).map(round_up).chain(set).fold(self.vcpus, u32::max);
         self.has_host_network |= service["network_mode"] == "host";
 
         let joined = ["network_mode", "pid", "ipc"].map(|key| &service[key]);
@@ -205,8 +206,10 @@ fn usual_platform(text: &str) -> String {
     }
 }
 
+/// A count for one of Docker's fractional numbers, such as CPUs.
+#[must_use]
 #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "the cast saturates")]
-fn whole(number: f64) -> u32 {
+pub fn round_up(number: f64) -> u32 {
     number.ceil() as u32
 }
 

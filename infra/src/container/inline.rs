@@ -74,7 +74,11 @@ impl Container<'_> {
             }
             all.push(format!("--env={name}={value}"));
         }
-        let mappings = self.ports.iter().map(|text| mappings(text)).collect::<Result<Vec<_>, _>>()?.concat();
+        let mut counter = PortCounter::default();
+        let mut mappings = Vec::new();
+        for text in self.ports {
+            mappings.extend(counter.expand(text)?);
+        }
         let (ports, assigned) = Ports::assign(&mappings)?;
         all.extend(mappings.iter().zip(assigned).map(|(one, port)| format!("--publish={}", one.flag(port))));
         let (mut volumes, mut targets) = (Mounts::new(), BTreeSet::new());
@@ -137,10 +141,11 @@ impl Project {
         check_sections(&project)?;
         name_volumes(&mut project, name)?;
         let mut images = BTreeSet::new();
+        let mut counter = PortCounter::default();
         for (key, service) in &mut services {
             images.insert(check_service(key, service, &project["volumes"])?);
             fill_environment(service, &mut values)?;
-            lengthen_ports(key, service)?;
+            lengthen_ports(key, service, &mut counter)?;
             lengthen_gpus(key, service)?;
         }
         project["name"] = name.into();
@@ -162,8 +167,19 @@ fn is_path(source: &str) -> bool {
     source.starts_with(['.', '~']) || source.contains('/')
 }
 
-fn mappings(text: &str) -> Result<Vec<Mapping>, ContainerError> {
-    Mapping::parse_range(text).map_err(|_| ContainerError::Port(text.to_owned()))
+/// Counts a workload's ports while their ranges are expanded, so that a short request cannot unfold into a large one.
+#[derive(Default)]
+struct PortCounter(usize);
+
+impl PortCounter {
+    fn expand(&mut self, text: &str) -> Result<Vec<Mapping>, ContainerError> {
+        let mappings = Mapping::parse_range(text).map_err(|_| ContainerError::Port(text.to_owned()))?;
+        self.0 = self.0.saturating_add(mappings.len());
+        if self.0 > MAX_MAPPINGS {
+            return Err(ContainerError::TooManyMappings(MAX_MAPPINGS));
+        }
+        Ok(mappings)
+    }
 }
 
 fn pullable(image: &str) -> Result<String, ContainerError> {
@@ -341,17 +357,14 @@ fn fill_environment(service: &mut Value, values: &mut Values<'_>) -> Result<(), 
 }
 
 /// Writes a service's ports in the long syntax.
-fn lengthen_ports(name: &str, service: &mut Value) -> Result<(), ContainerError> {
+fn lengthen_ports(name: &str, service: &mut Value, counter: &mut PortCounter) -> Result<(), ContainerError> {
     let Some(ports) = service.get_mut("ports").filter(|ports| !ports.is_null()) else { return Ok(()) };
     let ports = ports.as_array_mut().ok_or_else(|| form(&format!("services.{name}.ports"), "a list"))?;
     for port in std::mem::take(ports) {
         if port.is_object() {
             ports.push(port);
         } else {
-            ports.extend(mappings(&plain(&port))?.iter().map(model::long_port));
-        }
-        if ports.len() > MAX_MAPPINGS {
-            return Err(ContainerError::TooManyMappings(MAX_MAPPINGS));
+            ports.extend(counter.expand(&plain(&port))?.iter().map(model::long_port));
         }
     }
     for port in ports {
@@ -494,5 +507,25 @@ volumes:
             let error = Project::read(&text, "shop", &variables()).unwrap_err().to_string();
             assert!(error.contains(remedy), "{text}: {error}");
         }
+    }
+
+    #[test]
+    fn port_ranges_are_counted_over_the_workload_before_the_next_one_is_read() {
+        let too_many = ContainerError::TooManyMappings(MAX_MAPPINGS);
+        let ports = ["2000-2999", "3000-3999", "unread"].map(str::to_owned);
+        let container = Container {
+            image: "a",
+            command: &[],
+            variables: &Variables::new(),
+            ports: &ports,
+            volumes: &[],
+            restart: None,
+            has_gpus: false,
+        };
+        assert_eq!(container.arguments().unwrap_err(), too_many);
+        let services =
+            ports.iter().enumerate().map(|(n, port)| format!("s{n}: {{ image: a, ports: [{port}] }}"));
+        let text = format!("services: {{ {} }}", services.collect::<Vec<_>>().join(", "));
+        assert_eq!(Project::read(&text, "shop", &variables()).unwrap_err(), too_many);
     }
 }

@@ -40,7 +40,7 @@ const POLL: Duration = Duration::from_millis(200);
 
 /// Leaves only the offers in play that a policy accepts, as far as they show it. The others get their reason in `refused`, so that
 /// a refusal can name it.
-pub(super) fn retain_acceptable(offers: &mut [OfferInfo], policy: &BidPolicy) {
+pub(super) fn mark_unacceptable(offers: &mut [OfferInfo], policy: &BidPolicy) {
     for offer in offers.iter_mut().filter(|offer| offer.refused.is_none()) {
         offer.refused = why_unacceptable(offer, policy).map(str::to_owned);
     }
@@ -304,7 +304,7 @@ mod tests {
         let refusal = |image: &str| {
             let mut offers =
                 [offer(1, 10, 1, &[image, "interruptible=120s"]), offer(2, 10, 1, &["image=tiny"])];
-            retain_acceptable(&mut offers, &BidPolicy::default());
+            mark_unacceptable(&mut offers, &BidPolicy::default());
             estimate(&wish(), &offers, 1, None).unwrap_err().0
         };
         assert!(refusal("image=debian-12").contains("--interruptible takes it"));

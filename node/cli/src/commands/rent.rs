@@ -226,7 +226,7 @@ impl Rent {
             .into());
         }
         offers.retain(|offer| self.provider.is_none_or(|provider| provider == offer.provider));
-        quote::retain_acceptable(&mut offers, policy);
+        quote::mark_unacceptable(&mut offers, policy);
         Ok((offers, peers))
     }
 

@@ -74,7 +74,7 @@ impl Revive {
         let mut policy = BidPolicy::default();
         policy.interruptible = lease.extras.notice.is_some();
         offers.retain(|offer| offer.provider == lease.provider);
-        quote::retain_acceptable(&mut offers, &policy);
+        quote::mark_unacceptable(&mut offers, &policy);
         let terms = TradeTerms {
             unit: old.unit,
             units: old.units,

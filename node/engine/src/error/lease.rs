@@ -1,7 +1,7 @@
 //! [`LeaseError`]. Amounts are base units.
 
 use alloy_primitives::B256;
-use sublet_market::amount::{format_about, format_at_least};
+use sublet_market::amount::{format_about, format_at_least, format_duration};
 
 use super::{kind::Kind, wallet::to_deposit};
 
@@ -38,19 +38,21 @@ pub enum LeaseError {
     #[error("the lease {id} is not running: only a running lease can be topped up")]
     TopUpNotRunning { id: B256 },
     #[error(
-        "{secs} s are more than the {max} s that the provider's terms still allow: top up by less, or rent again later"
+        "{} is more than the {} that the provider's terms still allow: top up by less, or rent again later",
+        format_duration((*.secs).into()), format_duration((*.max).into())
     )]
     TopUpTooLong { secs: u32, max: u32 },
     #[error(
-        "{secs} s are more than the {max} s that its reservation has left: top up by less, or move the machine with `sublet migrate \
-         --max-rate PRICE`"
+        "{} is more than the {} that its reservation has left: top up by less, or move the machine with `sublet migrate \
+         --max-rate PRICE`",
+        format_duration((*.secs).into()), format_duration((*.max).into())
     )]
     BeyondReservation { secs: u32, max: u32 },
     #[error("a reservation has paid for this machine, so it has no price to go by: give one with --max-rate")]
     NoRate,
     #[error(
-        "{secs} s cost {}, and {} is free in the Market{beside}: run `sublet wallet deposit {}` first",
-        format_at_least(*.cost), format_about(*.free), to_deposit(*.missing)
+        "{} costs {}, and {} is free in the Market{beside}: run `sublet wallet deposit {}` first",
+        format_duration((*.secs).into()), format_at_least(*.cost), format_about(*.free), to_deposit(*.missing)
     )]
     TopUpUnfunded { secs: u32, cost: u128, free: u128, beside: String, missing: u128 },
     #[error(

@@ -238,7 +238,7 @@ impl Launch {
         let group = group(reading)?;
         group.lease_seconds = self.market.duration.unwrap_or(group.lease_seconds);
         let (mut offers, peers) = quote::heard(client).await?;
-        quote::retain_acceptable(&mut offers, &policy);
+        quote::mark_unacceptable(&mut offers, &policy);
         let wants_ingress = !self.needs.ports.http.is_empty() && addresses.via.is_none();
         let ingress = wants_ingress.then(|| addresses.ingress_trait());
         let (wish, estimate) = self.choose((&offers, peers), &group.machine, ingress, group.lease_seconds)?;

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use clap::Args;
 use sublet_api::types::OfferInfo;
-pub(super) use sublet_infra::container::{DOCKER, DOCKER_GPU, template};
+pub(super) use sublet_infra::container::{DOCKER, DOCKER_GPU, round_up, template};
 use sublet_infra::{
     BidPolicy, Budget, Reading,
     confidential::SEV_SNP,
@@ -330,11 +330,6 @@ pub(super) fn gpus(text: &str) -> Result<u32, String> {
     let count =
         if text == "all" { Some(1) } else { text.strip_prefix("count=").unwrap_or(text).parse().ok() };
     count.filter(|count| *count > 0).ok_or_else(|| "expected a number of GPUs, or all for one".to_owned())
-}
-
-#[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "the cast saturates")]
-pub(super) fn round_up(number: f64) -> u32 {
-    number.ceil() as u32
 }
 
 #[cfg(test)]

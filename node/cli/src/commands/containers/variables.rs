@@ -22,11 +22,7 @@ impl Variables {
     pub(super) fn resolve(&self, base: &Path) -> anyhow::Result<Vec<String>> {
         let mut given = Vec::new();
         for file in &self.env_file {
-            let text = text_file::read(&base.join(file), text_file::USUAL_LIMIT);
-            let text = text.with_context(|| format!("cannot read {}", file.display()))?;
-            let lines =
-                text.lines().map(str::trim_start).filter(|line| !line.is_empty() && !line.starts_with('#'));
-            given.extend(lines.map(str::to_owned));
+            given.extend(read_list(&base.join(file))?);
         }
         let mut all = Vec::new();
         for variable in given.iter().chain(&self.env) {
@@ -40,4 +36,12 @@ impl Variables {
         }
         Ok(all)
     }
+}
+
+/// The entries of a file for `--env-file` or `--label-file`: its lines, without blank ones and comments.
+pub(super) fn read_list(file: &Path) -> anyhow::Result<Vec<String>> {
+    let text = text_file::read(file, text_file::USUAL_LIMIT)
+        .with_context(|| format!("cannot read {}", file.display()))?;
+    let lines = text.lines().map(str::trim_start).filter(|line| !line.is_empty() && !line.starts_with('#'));
+    Ok(lines.map(str::to_owned).collect())
 }

@@ -26,7 +26,7 @@ impl Criteria {
                 && offer.terms.unit.covers(&self.unit)
                 && !(1..self.units).contains(&offer.terms.units)
         });
-        quote::retain_acceptable(offers, policy);
+        quote::mark_unacceptable(offers, policy);
     }
 }
 

@@ -115,7 +115,7 @@ impl Machines {
             duration: size.minutes.saturating_mul(60),
         };
         let (mut offers, peers) = quote::heard(&self.client).await?;
-        quote::retain_acceptable(&mut offers, &BidPolicy::default());
+        quote::mark_unacceptable(&mut offers, &BidPolicy::default());
         let terms = quote::terms(&wish, &quote::estimate(&wish, &offers, peers, None)?)?;
         let machine =
             MachineSpec::new(wish.image, self.client.status().await?.ssh_public_key.into_iter().collect());

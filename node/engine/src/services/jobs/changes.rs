@@ -9,6 +9,7 @@ use sublet_market::{
 use sublet_store::Job;
 
 use super::status::JobStatus;
+use crate::buyer::units;
 
 /// One line for each change. The client names the shared files that differ.
 pub(super) fn describe(old: &JobStatus, new: &Job, changed_inputs: &[PathBuf]) -> Vec<String> {
@@ -48,8 +49,7 @@ pub(super) fn describe(old: &JobStatus, new: &Job, changed_inputs: &[PathBuf]) -
 fn settings(job: &Job) -> [(&'static str, String); 10] {
     let Job { command, limits, terms, .. } = job;
     let or_none = |value: u32, text: String| if value == 0 { "none".to_owned() } else { text };
-    let Resources { vcpus, memory_mib, disk_gib, .. } =
-        terms.unit.checked_mul(terms.units).unwrap_or(terms.unit);
+    let Resources { vcpus, memory_mib, disk_gib, .. } = units::whole(terms);
     [
         ("budget", format_about(limits.budget)),
         ("machines", limits.machines.to_string()),

@@ -5,7 +5,10 @@ use sublet_market::{Resources, TradeTerms, limits::MIN_DURATION_SECONDS};
 use sublet_store::{Job, JobCommand, JobLimits, JobShare, JobTask, Store, TaskInput, TaskState};
 
 use super::{changes, error::JobError, inputs, order, status::JobStatus, tally::Tally};
-use crate::{EngineError, buyer::Buyer};
+use crate::{
+    EngineError,
+    buyer::{Buyer, units},
+};
 
 /// How a job goes on. What is not given stays as it is.
 #[derive(Debug, Clone, Default)]
@@ -101,7 +104,8 @@ impl Retry {
             ..Resources::default()
         };
         let mut terms = old.terms.clone();
-        if let Some(whole) = terms.unit.checked_mul(terms.units).filter(|whole| !whole.covers(&needed)) {
+        let whole = units::whole(&terms);
+        if !whole.covers(&needed) {
             terms.unit = whole.at_least(&needed);
             terms.units = 1;
         }

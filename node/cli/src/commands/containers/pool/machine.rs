@@ -98,7 +98,7 @@ impl MachineArgs {
             ..Estimate::default()
         });
         let (mut offers, peers) = quote::heard(client).await?;
-        quote::retain_acceptable(&mut offers, &policy);
+        quote::mark_unacceptable(&mut offers, &policy);
         let estimate = quote::estimate(&wish, &offers, peers, max_rate)
             .or_else(|Refused(why)| kept.ok_or_else(|| needs.refusal(why, &offers)))?;
         let machine =

@@ -2,12 +2,10 @@
 
 use std::{net::IpAddr, path::Path};
 
-use anyhow::Context as _;
 use clap::{Arg, ArgAction, ArgMatches, Args, Command, FromArgMatches};
-use sublet_base::text_file;
 
 use self::Kind::{Ignored, Refused, Switch, Value};
-use crate::errors;
+use crate::{commands::containers::variables::read_list, errors};
 
 /// A pattern that Docker accepts for a value, and an example. It is checked here because Docker would do so only after the machine
 /// is paid for.
@@ -187,10 +185,7 @@ impl DockerFlags {
 }
 
 fn labels(file: &Path) -> anyhow::Result<Vec<(&'static str, String)>> {
-    let text = text_file::read(file, text_file::USUAL_LIMIT)
-        .with_context(|| format!("cannot read {}", file.display()))?;
-    let lines = text.lines().map(str::trim_start).filter(|line| !line.is_empty() && !line.starts_with('#'));
-    Ok(lines.map(|line| ("label", line.to_owned())).collect())
+    Ok(read_list(file)?.into_iter().map(|line| ("label", line)).collect())
 }
 
 fn argument(name: &'static str, kind: Kind) -> Arg {
