@@ -123,7 +123,7 @@ impl Which {
     }
 }
 
-const COLUMNS: [Column; 15] = [
+const COLUMNS: [Column; 14] = [
     ("series", 3),
     ("provider", 2),
     ("size", 0),
@@ -138,26 +138,16 @@ const COLUMNS: [Column; 15] = [
     ("failed", 5),
     ("region", 9),
     ("traits", 11),
-    ("", 1),
 ];
 
 /// Offers of providers without a record have no paid time and no failures.
 pub(crate) fn list(room: Room, offers: &[FullOffer], records: &[ProviderProfile]) -> String {
     let rows = offers.iter().map(|offer| {
-        let state = match &offer.refused {
-            Some(reason) => format!("{reason}: buyers do not see it"),
-            None if offer.digest.is_none() => "all units leased, or announced in a moment".into(),
-            None => String::new(),
-        };
         let record = records.iter().find(|record| record.address == offer.provider);
         let price = offer.terms.price_per_second;
         let monthly = format_monthly(price);
         vec![
-            if room.is_wide() {
-                offer.series.clone()
-            } else {
-                offer.series.get(..8).unwrap_or_default().to_owned()
-            },
+            series(offer, room).to_owned(),
             if offer.mine { "me".into() } else { provider::label(offer.provider, room) },
             values::size(&offer.terms.unit, room),
             if offer.terms.unit == sublet_market::storage::UNIT {
@@ -181,17 +171,31 @@ pub(crate) fn list(room: Room, offers: &[FullOffer], records: &[ProviderProfile]
             record.map(|record| format!("{}/{}", record.failures(), record.leases)).unwrap_or_default(),
             regions_of(&offer.terms.traits).next().unwrap_or_default().to_owned(),
             offer.terms.traits.iter().collect::<Vec<_>>().join(" "),
-            state,
         ]
     });
-    // Beside a remark the size gives way, and not the series that `offer cancel` needs.
-    let has_remarks = offers.iter().any(|offer| offer.digest.is_none());
+    // Below the table, where they take no column's place. They name their offers by the series.
+    let remarks: String = offers
+        .iter()
+        .filter_map(|offer| Some(format!("\n{}: {}", series(offer, room), remark(offer)?)))
+        .collect();
     let columns = COLUMNS.map(|column| match column {
-        ("series", _) if has_remarks => ("series", 0),
-        ("size", _) if has_remarks => ("size", 2),
+        ("series", _) if !remarks.is_empty() => ("series", 0),
         other => other,
     });
-    fitted_sparse(room, &columns, rows.collect())
+    let separator = if remarks.is_empty() { "" } else { "\n" };
+    format!("{}{separator}{remarks}", fitted_sparse(room, &columns, rows.collect()))
+}
+
+fn series(offer: &OfferInfo, room: Room) -> &str {
+    if room.is_wide() { &offer.series } else { offer.series.get(..8).unwrap_or_default() }
+}
+
+/// Why an offer of this node is not on the market.
+fn remark(offer: &OfferInfo) -> Option<String> {
+    match &offer.refused {
+        Some(reason) => Some(format!("{reason}: buyers do not see it")),
+        None => offer.digest.is_none().then(|| "all units leased, or announced in a moment".to_owned()),
+    }
 }
 
 fn in_dollars(offer: &OfferInfo) -> Option<String> {
@@ -224,4 +228,27 @@ pub(super) async fn whole(client: &ApiClient, series: String, only_mine: bool) -
     let found = ids::pick(&series, &choices)?.and_then(|found| offers.get(found));
     // What this list does not show, the node may know all the same.
     Ok(found.map_or(series, |offer| offer.series.clone()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{super::fitting::tests::offer, *};
+
+    #[test]
+    fn a_remark_stands_below_the_table_and_displaces_no_column() {
+        let listed = |offer: OfferInfo| list(Room::of(80), &[FullOffer::from(offer)], &[]);
+        let series = "0123456789abcdef".to_owned();
+        let live = OfferInfo { mine: true, series, ..offer(1, 10_u64.pow(15), 1, &["image=tiny"]) };
+        let table = listed(live.clone());
+        assert!(table.contains("SIZE") && table.contains("IMAGES"), "{table}");
+        let leased = OfferInfo { digest: None, ..live };
+        assert_eq!(
+            listed(leased.clone()),
+            format!("{table}\n\n01234567: all units leased, or announced in a moment")
+        );
+        assert_eq!(
+            listed(OfferInfo { refused: Some("trial_boot_failed".into()), ..leased }),
+            format!("{table}\n\n01234567: trial_boot_failed: buyers do not see it")
+        );
+    }
 }
