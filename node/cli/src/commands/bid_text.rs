@@ -70,6 +70,10 @@ pub(crate) fn decline(no: &DeclineInfo) -> String {
     format!("{} declined: {} ({})", short(&no.provider), no.detail, no.code)
 }
 
+fn wanted(bid: &BidInfo) -> String {
+    format!("{} × ({})", bid.units, describe(&bid.unit))
+}
+
 pub(super) fn list(room: Room, bids: &[FullBid]) -> String {
     if bids.is_empty() {
         return "no bids: post one with `sublet bid post`, or rent in one step with `sublet rent`".into();
@@ -79,7 +83,7 @@ pub(super) fn list(room: Room, bids: &[FullBid]) -> String {
         vec![
             id,
             bid.phase.as_str().into(),
-            describe(&bid.unit),
+            if bid.units == 1 { describe(&bid.unit) } else { wanted(bid) },
             crate::output::hourly(bid.rate.unwrap_or(bid.max_rate), bid.is_reserved()),
             format_duration(u64::from(bid.duration)),
             bid.provider.map(|address| provider::label(address, room)).unwrap_or_default(),
@@ -93,7 +97,7 @@ pub(super) fn show(bid: &FullBid) -> String {
     let mut rows = vec![
         ("id", bid.id.to_string()),
         ("phase", bid.phase.as_str().to_owned()),
-        ("wanted", format!("{} × ({})", bid.units, describe(&bid.unit))),
+        ("wanted", wanted(bid)),
         ("maximum price", price(bid.max_rate)),
         ("for", format_duration(u64::from(bid.duration))),
         ("budget", bid.budget.about()),
@@ -110,4 +114,26 @@ pub(super) fn show(bid: &FullBid) -> String {
         text = format!("{text}\n\n{}", explain(bid, "\n"));
     }
     text
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn the_list_shows_how_many_units_a_bid_is_for() {
+        let listed = |units: u32| {
+            let bid = json!({
+                "id": B256::repeat_byte(1), "phase": "seeking", "unit": {"vcpus": 1, "memory_mib": 512, "disk_gib": 2},
+                "units": units, "max_rate": "5000000000000000", "duration": 600, "budget": "0", "valid_until": 0,
+                "provider": null, "rate": null, "declines": [], "on_failure": "end", "avoid": []
+            });
+            let bid: BidInfo = serde_json::from_value(bid).unwrap();
+            list(Room::of(80), &[FullBid::from(bid)])
+        };
+        assert!(listed(3).contains("3 × (1 vCPU, 512MiB, 2GiB disk)"), "{}", listed(3));
+        assert!(listed(1).contains(" 1 vCPU, 512MiB, 2GiB disk") && !listed(1).contains('×'));
+    }
 }
