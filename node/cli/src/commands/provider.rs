@@ -4,14 +4,14 @@ use std::time::{Duration, Instant};
 
 use alloy_primitives::Address;
 use clap::Subcommand;
-use sublet_api::{extras::FullDrain, providers::short_name};
+use sublet_api::{extras::FullDrain, providers::short_name, types::RemainingMachine};
 
 use super::provider_record;
 use crate::{
     context::Context,
     errors::Shown,
     offline::host,
-    output::{Column, Room, fitted, short},
+    output::{Column, Room, fitted, note, short},
     values::time,
 };
 
@@ -89,7 +89,12 @@ async fn drain(context: &Context, wait: bool) -> anyhow::Result<()> {
             |lease| !drain.extras.waits_until.contains_key(lease) && Instant::now() < deadline;
         drain.machines.iter().any(|machine| machine.leaves && (wait || awaits_answer(&machine.lease)))
     };
+    let mut shown = Vec::new();
     while is_pending(&drain) {
+        if wait {
+            progress(&shown, &drain.machines).iter().for_each(note);
+            shown.clone_from(&drain.machines);
+        }
         tokio::time::sleep(POLL).await;
         drain = client.drain().await?;
     }
@@ -101,6 +106,22 @@ async fn drain(context: &Context, wait: bool) -> anyhow::Result<()> {
         0 => Ok(()),
         left => Err(Shown(format!("machines that are still here: {left}")).into()),
     }
+}
+
+/// The lines that say what has changed since the machines were last `shown`. The first of all says what is waited for.
+fn progress(shown: &[RemainingMachine], now: &[RemainingMachine]) -> Vec<String> {
+    let first = shown.is_empty().then(|| {
+        let count = now.iter().filter(|one| one.leaves).count();
+        format!("waiting for {count} machine(s) to leave; draining goes on after Ctrl-C")
+    });
+    let gone = shown.iter().filter(|old| now.iter().all(|one| one.lease != old.lease));
+    let changed =
+        now.iter().filter(|one| !shown.iter().any(|old| old.lease == one.lease && old.state == one.state));
+    first
+        .into_iter()
+        .chain(gone.map(|old| format!("{}: it is gone", short(&old.lease))))
+        .chain(changed.map(|one| format!("{}: {}", short(&one.lease), one.state)))
+        .collect()
 }
 
 const COLUMNS: [Column; 4] = [("lease", 0), ("paid until", 1), ("buyer waits until", 0), ("state", 2)];
@@ -152,6 +173,7 @@ fn left(room: Room, drain: &FullDrain) -> String {
 
 #[cfg(test)]
 mod tests {
+    use alloy_primitives::B256;
     use serde_json::json;
 
     use super::*;
@@ -167,5 +189,23 @@ mod tests {
         };
         assert!(!said(true).contains("can be restarted") && said(true).contains("series 3"));
         assert!(said(false).contains("can be restarted") && said(false).contains("reserve retire"));
+    }
+
+    #[test]
+    fn a_drain_that_waits_says_each_change_once() {
+        let machine = |byte: u8, leaves: bool, state: &str| RemainingMachine {
+            lease: B256::repeat_byte(byte),
+            paid_until: 0,
+            leaves,
+            state: state.to_owned(),
+        };
+        let first = [machine(1, true, "asked"), machine(2, true, "asked"), machine(3, false, "it stays")];
+        let said = progress(&[], &first);
+        assert!(said.len() == 4 && said[0].starts_with("waiting for 2 machine(s) to leave"), "{said:?}");
+        assert!(progress(&first, &first).is_empty());
+        assert_eq!(
+            progress(&first, &[machine(2, true, "it is leaving"), machine(3, false, "it stays")]),
+            ["0x01010101…0101: it is gone", "0x02020202…0202: it is leaving"]
+        );
     }
 }
