@@ -19,7 +19,6 @@ use super::{
 use crate::{
     ask::confirm_at_terminal,
     context::Context,
-    formats::units,
     output::note,
     values::{self, UnitArgs},
 };
@@ -192,13 +191,7 @@ async fn post(context: &Context, args: Post) -> anyhow::Result<()> {
 
 /// Prints what a bid would get now, if anything. Returns whether its limit is far from the market's price.
 fn print_quote(terms: &TradeTerms, image: &str, offers: &[OfferInfo]) -> bool {
-    let wish = Wish {
-        unit: units::whole(terms),
-        traits: terms.traits.clone(),
-        image: image.to_owned(),
-        image_hint: "",
-        duration: terms.duration,
-    };
+    let wish = Wish::of_bid(terms, image);
     // The default bond of such a limit is more than offers can lock.
     let unbonded = wish.estimate_bid(offers, &TradeTerms { min_bond: Some(0), ..terms.clone() });
     let far = unbonded.and_then(|estimate| market_price::of_limit(estimate.top, estimate.usual));

@@ -42,6 +42,17 @@ pub(crate) struct Wish {
 }
 
 impl Wish {
+    /// The whole machine that a bid on these terms asks for.
+    pub(crate) fn of_bid(terms: &TradeTerms, image: &str) -> Self {
+        Self {
+            unit: units::whole(terms),
+            traits: terms.traits.clone(),
+            image: image.to_owned(),
+            image_hint: "",
+            duration: terms.duration,
+        }
+    }
+
     /// The free machines that fit, the cheapest first: of `count` units each, or of as few as will do.
     fn machines(&self, offers: &[OfferInfo], count: Option<u32>, without: Option<Demand>) -> Vec<Machine> {
         let machine = |OfferInfo { provider, terms, .. }: &OfferInfo| {
@@ -319,6 +330,26 @@ pub(super) mod tests {
         assert_eq!(quote(&at(&[10, 10]), None), None, "one machine has one provider");
         let three = Wish { unit: Resources { vcpus: 3, ..wish().unit }, ..wish() };
         assert!(three.why_none(&[small], 1).contains("the largest has 2 vCPU"));
+    }
+
+    #[test]
+    fn the_wish_of_a_bid_is_for_all_of_its_units() {
+        let terms = TradeTerms {
+            unit: wish().unit,
+            units: 2,
+            traits: Traits::new(["region=eu"]).unwrap(),
+            max_rate: 20,
+            min_bond: Some(0),
+            min_points: 0,
+            duration: 600,
+            max_activate_within: 600,
+            provider: None,
+            valid_for: 60,
+        };
+        let whole = Wish::of_bid(&terms, "tiny");
+        assert_eq!((whole.unit.vcpus, whole.unit.memory_mib, whole.duration), (2, 1_024, 600));
+        let offers = [offer(1, 5, 2, &["image=tiny"]), offer(2, 10, 2, &["image=tiny", "region=eu"])];
+        assert_eq!(whole.estimate_bid(&offers, &terms).map(|it| (it.providers, it.cheapest)), Some((1, 20)));
     }
 
     #[test]

@@ -19,7 +19,6 @@ use super::{
 use crate::{
     ask::confirm_at_terminal,
     context::{Context, optional},
-    formats::units,
     output::note,
     values,
 };
@@ -87,15 +86,7 @@ impl Revive {
             provider: Some(lease.provider),
             valid_for: 0,
         };
-        let image = lease.extras.image.clone()?;
-        let wish = Wish {
-            unit: units::whole(&terms),
-            traits: Traits::default(),
-            image,
-            image_hint: "",
-            duration: self.duration,
-        };
-        wish.estimate_bid(&offers, &terms)
+        Wish::of_bid(&terms, lease.extras.image.as_deref()?).estimate_bid(&offers, &terms)
     }
 
     /// What it may cost. There is no `limit` if a reservation pays; `notice` is in seconds.
