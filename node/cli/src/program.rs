@@ -2,7 +2,10 @@
 
 use std::{ffi::OsString, path::PathBuf};
 
-use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
+use clap::{
+    CommandFactory as _, FromArgMatches as _, Parser, Subcommand,
+    error::{ContextKind, ErrorKind},
+};
 use sublet_aws_settings::Sdk;
 use sublet_base::home::Home;
 
@@ -188,7 +191,8 @@ pub fn parse(arguments: &[OsString]) -> Result<Cli, clap::Error> {
         help::full(definition()).try_get_matches_from(["sublet", "--help"])?
     } else {
         let arguments = with_hostname(crate::pasted::unmarked(arguments));
-        help::short(definition()).try_get_matches_from(arguments).map_err(without_escape_tip)?
+        let matches = help::short(definition()).try_get_matches_from(&arguments);
+        matches.map_err(|error| without_escape_tip(error, &arguments))?
     };
     Cli::from_arg_matches(&matches).map_err(|error| error.format(&mut definition()))
 }
@@ -199,25 +203,26 @@ fn with_hostname(mut arguments: Vec<OsString>) -> Vec<OsString> {
     let Some(at) = arguments.windows(3).position(|words| words[0] == "-h" && is_name(&words[1])) else {
         return arguments;
     };
-    let help = definition().try_get_matches_from(&arguments).err();
-    let help = help.filter(|error| error.kind() == clap::error::ErrorKind::DisplayHelp);
-    if help
-        .map(|help| help.to_string())
-        .is_some_and(|help| help.contains("--hostname <NAME>") && help.contains("<IMAGE>"))
-    {
+    // After the image, `-h` belongs to the container's command and asks for no help.
+    let asks_for_help = |error: clap::Error| error.kind() == ErrorKind::DisplayHelp;
+    if is_run(&arguments[..at]) && definition().try_get_matches_from(&arguments).is_err_and(asks_for_help) {
         arguments[at] = "--hostname".into();
     }
     arguments
 }
 
-/// For a flag that is unknown, clap advises to put `--` before it. That would make it the name of a container's image.
-fn without_escape_tip(mut error: clap::Error) -> clap::Error {
-    use clap::error::{ContextKind, ErrorKind};
-    let usage = error.get(ContextKind::Usage).map(ToString::to_string).unwrap_or_default();
-    if error.kind() == ErrorKind::UnknownArgument && usage.contains("<IMAGE>") {
+/// For a flag that is unknown, clap advises to put `--` before it. In `sublet run` that would make it the name of the image.
+fn without_escape_tip(mut error: clap::Error, arguments: &[OsString]) -> clap::Error {
+    if error.kind() == ErrorKind::UnknownArgument && is_run(arguments) {
         error.remove(ContextKind::Suggested);
     }
     error
+}
+
+/// Whether the command is `sublet run`, even if its own arguments are incomplete or wrong.
+fn is_run(arguments: &[OsString]) -> bool {
+    let matches = definition().ignore_errors(true).try_get_matches_from(arguments);
+    matches.is_ok_and(|matches| matches.subcommand_name() == Some("run"))
 }
 
 /// All commands, with examples in their help.
@@ -302,8 +307,22 @@ mod tests {
         let read =
             |line: &str| with_hostname(line.split(' ').map(OsString::from).collect()).join(" ".as_ref());
         assert_eq!(read("sublet run -h sql1 -d img"), "sublet run --hostname sql1 -d img");
-        for line in ["sublet run -h", "sublet run -h img", "sublet run img ls -h a b", "sublet rent -h a b"] {
+        assert_eq!(read("sublet --home h run -d -h a img"), "sublet --home h run -d --hostname a img");
+        for line in [
+            "sublet run -h",
+            "sublet run -h img",
+            "sublet run img ls -h a b",
+            "sublet rent -h a b",
+            "sublet job run -h a b",
+            "sublet --home run -h a b",
+        ] {
             assert_eq!(read(line), line);
         }
+    }
+
+    #[test]
+    fn an_unknown_flag_of_run_is_not_advised_as_its_image() {
+        let said = parse(&["sublet", "run", "--zzzz", "img"].map(OsString::from)).unwrap_err().to_string();
+        assert!(said.contains("--zzzz") && !said.contains("-- --zzzz"), "{said}");
     }
 }
