@@ -5,6 +5,7 @@ use crate::token::Token;
 
 use super::{
     BASE_UNITS_PER_CTK, DECIMALS, SECONDS_PER_MONTH, format_about, format_duration, format_gib, format_mib,
+    plain,
     problem::{
         AMBIGUOUS, COMMA, DOLLARS, NEGATIVE, NO_NUMBER, NO_TIME, NO_UNIT, NOT_TOKENS, PART_OF_UNIT,
         ParseError, SPELLING, TOO_LARGE, TOO_PRECISE, TOO_SMALL, UNKNOWN_SIZE, UNKNOWN_TIME,
@@ -132,6 +133,10 @@ fn respell_rate(number: &str, unit: &str) -> Option<String> {
 }
 
 fn respell_duration(number: &str, unit: &str) -> Option<String> {
+    // A year is no unit, because it has 365 or 366 days. The advice shows which is meant.
+    if ["y", "yr", "yrs", "year", "years"].contains(&unit.to_ascii_lowercase().as_str()) {
+        return Some(format!("{}d", plain(parse_tokens(number).ok()?.checked_mul(365)?)));
+    }
     // Nobody means 90 hours, 2 minutes, or 3600 minutes.
     let added = match unit {
         "" if is_at_most(number, 24.0) => "h",

@@ -138,7 +138,10 @@ fn an_error_of_a_time_or_a_size_offers_no_other_value_in_its_place() {
             ("1d30", UNKNOWN_TIME, ""),
             ("1:30", UNKNOWN_TIME, ""),
             ("500ms", UNKNOWN_TIME, ""),
-            ("2 years", UNKNOWN_TIME, ""),
+            ("1y", SPELLING, "365d"),
+            ("2 Years", SPELLING, "730d"),
+            ("0,5yr", SPELLING, "182.5d"),
+            ("1y6mo", UNKNOWN_TIME, ""),
             ("1M", AMBIGUOUS, ""),
             ("0.5s 1h", PART_OF_UNIT, "1h1s"),
             ("50000d", TOO_LARGE, "49710d6h28m15s"),
@@ -212,7 +215,7 @@ fn forms() -> Vec<(Parse, &'static str, Option<&'static str>)> {
     let other = [
         (amount, &["$N", "N USD", "N€", "Nk", "N ETH", "N CTK/h"][..]),
         (price, &["$N/h", "NUSD/h", "N/m", "N/M", "N/year", "N/2h", "Nk/h", "N cents per hour"][..]),
-        (time, &["NM", "Nms", "Ny", "N:30", "Nd30", "N months ago"][..]),
+        (time, &["NM", "Nms", "Ny6mo", "N:30", "Nd30", "N months ago"][..]),
         (size, &["NPB", "N Gbit", "NGB/s", "2xNG"][..]),
     ];
     let other = other.into_iter().flat_map(|(parse, all)| all.iter().map(move |typed| (parse, *typed, None)));
