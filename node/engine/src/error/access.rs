@@ -1,7 +1,7 @@
 //! [`AccessError`].
 
 use alloy_primitives::{Address, B256};
-use sublet_market::{Decline, Power, TunnelRefusal};
+use sublet_market::{Decline, Power, TunnelRefusal, amount::format_duration};
 use sublet_p2p::RequestError;
 
 use super::kind::Kind;
@@ -75,7 +75,10 @@ pub enum AccessError {
     PowerDeferred { power: Power, why: String, then: &'static str },
     #[error("a later command has overridden the {power}")]
     PowerOverridden { power: Power },
-    #[error("the provider has not done it after {after} s: {why}; it goes on, see `sublet lease show {id}`")]
+    #[error(
+        "the provider has not done it after {}: {why}; it goes on, see `sublet lease show {id}`",
+        format_duration(*.after)
+    )]
     PowerTimedOut { after: u64, why: String, id: B256 },
     #[error("the machine is sublet, and its provider {how}")]
     DishonestReseller { how: String },
@@ -103,7 +106,7 @@ pub enum AccessError {
     CannotListen { error: std::io::Error },
     #[error("the provider's answer is invalid: it may run another version")]
     TunnelAnswerInvalid,
-    #[error("no answer within {seconds} s")]
+    #[error("no answer within {}", format_duration(*.seconds))]
     TunnelTimedOut { seconds: u64 },
 }
 
@@ -154,5 +157,17 @@ impl AccessError {
             | Self::GrantIsForTcp
             | Self::TunnelRefused(_) => Kind::Invalid,
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_time_limit_is_written_as_a_duration() {
+        let late = AccessError::PowerTimedOut { after: 300, why: "it boots".into(), id: B256::ZERO };
+        assert!(late.to_string().starts_with("the provider has not done it after 5m: it boots;"), "{late}");
+        assert_eq!(AccessError::TunnelTimedOut { seconds: 90 }.to_string(), "no answer within 1m30s");
     }
 }

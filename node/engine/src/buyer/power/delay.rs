@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use sublet_market::{DeclineCode, SnapshotAction, TradeResponse};
+use sublet_market::{DeclineCode, SnapshotAction, TradeResponse, amount::format_duration};
 use sublet_p2p::RequestError;
 
 use crate::error::{Kind, ServiceError};
@@ -19,17 +19,20 @@ pub(super) enum Delay {
     )]
     NotStarted { called: String, why: String },
     #[error(
-        "the restore is not confirmed after {seconds} s, and may still complete, as a large disk or a busy host takes longer: \
-         check the machine's files once `sublet ssh {called}` works, and repeat it only if they are unchanged"
+        "the restore is not confirmed after {}, and may still complete, as a large disk or a busy host takes longer: \
+         check the machine's files once `sublet ssh {called}` works, and repeat it only if they are unchanged",
+        format_duration(*.seconds)
     )]
     RestoreUnconfirmed { called: String, seconds: u64 },
     #[error(
-        "the change is not confirmed after {seconds} s, and may still complete, as a large disk or a busy host takes longer: see \
-         `sublet snapshot list {called}`"
+        "the change is not confirmed after {}, and may still complete, as a large disk or a busy host takes longer: see \
+         `sublet snapshot list {called}`",
+        format_duration(*.seconds)
     )]
     SnapshotUnconfirmed { called: String, seconds: u64 },
     #[error(
-        "the disk is restored, but {called} does not run after {seconds} s ({why}): see `sublet logs {called}`"
+        "the disk is restored, but {called} does not run after {} ({why}): see `sublet logs {called}`",
+        format_duration(*.seconds)
     )]
     RestoredNotRunning { called: String, seconds: u64, why: String },
 }
@@ -85,7 +88,10 @@ mod tests {
         let late = || Err(RequestError::TimedOut(Duration::from_secs(20)));
         for answer in [busy(), late()] {
             let text = said(&restore, answer, 20).unwrap();
-            assert!(text.contains("may still complete") && !text.contains("provider"), "{text}");
+            assert!(
+                text.contains("after 20s, and may still complete") && !text.contains("provider"),
+                "{text}"
+            );
         }
         assert!(said(&SnapshotAction::Take("x".into()), late(), 20).unwrap().contains("snapshot list web1"));
         assert_eq!(said(&restore, busy(), 0), None);

@@ -1,6 +1,7 @@
 //! [`MigrationError`].
 
 use alloy_primitives::B256;
+use sublet_market::amount::format_duration;
 
 use crate::error::{Kind, ServiceError};
 
@@ -22,7 +23,8 @@ pub(crate) enum MigrationError {
     #[error("the machine is stopped: run `sublet lease start {id}` first")]
     Stopped { id: B256 },
     #[error(
-        "the lease is paid for {left} s more, and the shortest one has {min} s: run `sublet lease top-up {id} --for 1h` first"
+        "the lease is paid for {} more, and the shortest one has {}: run `sublet lease top-up {id} --for 1h` first",
+        format_duration((*.left).into()), format_duration((*.min).into())
     )]
     TooLittleTime { left: u32, min: u32, id: B256 },
     #[error("the machine is with this provider already")]
@@ -75,5 +77,16 @@ impl ServiceError for MigrationError {
             | Self::SignatureDeferred { .. }
             | Self::SourceBusy { .. } => Kind::Unavailable,
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_time_that_is_left_is_written_as_a_duration() {
+        let said = MigrationError::TooLittleTime { left: 250, min: 300, id: B256::ZERO }.to_string();
+        assert!(said.contains("paid for 4m10s more, and the shortest one has 5m:"), "{said}");
     }
 }
