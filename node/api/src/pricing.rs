@@ -111,3 +111,48 @@ impl ApiClient {
         self.post(&format!("/v1/offers/{series:016x}"), body).await
     }
 }
+
+/// Reads something that may have prices in dollars, such as a deployment's document. The price feed's `rate` is awaited only if
+/// `read` fails without one, so that prices in tokens cost no request to the chain.
+///
+/// # Errors
+/// That of `read`: with the rate, if there is one.
+pub async fn with_rate_if_needed<T, E, F: Future<Output = Result<T, E>>>(
+    read: impl Fn(Option<DollarRate>) -> F,
+    rate: impl Future<Output = Option<DollarRate>>,
+) -> Result<T, E> {
+    let error = match read(None).await {
+        Ok(value) => return Ok(value),
+        Err(error) => error,
+    };
+    let rate = rate.await.ok_or(error)?;
+    read(Some(rate)).await
+}
+
+#[cfg(test)]
+mod tests {
+    use std::{cell::Cell, future::ready};
+
+    use sublet_market::pricing::Price;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn the_price_feed_is_asked_only_for_dollars() {
+        let five_cents = DollarRate::new("0.05".parse().unwrap());
+        for (text, rate, expected, asks) in [
+            ("3.6 CTK/h", five_cents, Ok(10_u64.pow(15)), false),
+            ("$0.18/h", five_cents, Ok(10_u64.pow(15)), true),
+            ("$0.18/h", None, Err("no rate"), true),
+        ] {
+            let price: Price = text.parse().unwrap();
+            let has_asked = Cell::new(false);
+            let feed = async {
+                has_asked.set(true);
+                rate
+            };
+            let read = with_rate_if_needed(|rate| ready(price.per_second(rate).ok_or("no rate")), feed).await;
+            assert_eq!((read, has_asked.get()), (expected, asks), "{text}");
+        }
+    }
+}

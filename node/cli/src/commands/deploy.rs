@@ -1,6 +1,6 @@
 //! `sublet deploy …`: machines that a file describes, and the node keeps so.
 
-use std::{collections::BTreeMap, path::PathBuf, time::Duration};
+use std::{collections::BTreeMap, future::ready, path::PathBuf, time::Duration};
 
 use anyhow::Context as _;
 use clap::{Args, Subcommand};
@@ -8,15 +8,16 @@ use sublet_api::{
     client::ApiClient,
     deployments::{DeployedMachineInfo, DeployedMachineState, DeploymentState, Document, TakeOver},
     extras::{FullDeployment, FullPlan},
+    pricing::with_rate_if_needed,
 };
 use sublet_base::{text_file, wall};
 use sublet_infra::{MAX_DOCUMENT_BYTES, ReadOptions, Reading};
 use sublet_market::{
     amount::{format_about, format_duration, format_hourly},
-    pricing::Price,
+    pricing::{DollarRate, Price},
 };
 
-use super::{dollars, market_price, price_limit};
+use super::{market_price, price_limit};
 use crate::{
     ask::{confirm, confirm_at_terminal},
     context::{Context, optional},
@@ -122,11 +123,17 @@ impl Source {
         let mut options = ReadOptions::new(name.as_deref(), &inputs);
         options.file_stem = file.file_stem().map(|stem| stem.to_string_lossy().into_owned());
         options.max_rate = price_limit::resolve(context, max_price).await?;
-        if let Ok(client) = context.client() {
-            dollars::learn(&client).await;
-        }
-        options.usd_per_token = dollars::rate();
-        let read = Reading::of(&document, &options).map_err(|errors| findings::refusal(&file, &errors))?;
+        let read_at = |rate: Option<DollarRate>| {
+            let mut options = options.clone();
+            options.usd_per_token = rate;
+            ready(Reading::of(&document, &options))
+        };
+        let rate = async {
+            let client = context.client().ok()?;
+            optional(client.price_feed()).await?.usd_per_token
+        };
+        let read = with_rate_if_needed(read_at, Box::pin(rate)).await;
+        let read = read.map_err(|errors| findings::refusal(&file, &errors))?;
         if max_price.is_none() {
             // The plan has its warnings.
             return Ok(Document { document, name: Some(read.template.name), inputs });
@@ -166,13 +173,7 @@ impl Deploy {
             Self::Destroy { name, yes, watch } => {
                 let client = context.client()?;
                 let found: FullDeployment = client.deployment(&name).await?;
-                let all = found.groups.iter().flat_map(|group| &group.machines);
-                let (machines, disks) =
-                    match all.filter(|one| one.state != DeployedMachineState::Looking).count() {
-                        1 => ("the machine".to_owned(), "its disk"),
-                        count => (format!("{count} machines"), "their disks"),
-                    };
-                note(format!("ends {machines} of {name}, and deletes all data on {disks} outside volumes"));
+                note(destroyed(&name, found.groups.iter().flat_map(|group| &group.machines)));
                 confirm(yes)?;
                 let ending: FullDeployment = client.destroy_deployment(&name).await?;
                 let ending = if watch { follow(&client, ending, |_| false).await? } else { ending };
@@ -184,6 +185,15 @@ impl Deploy {
             Self::Types => context.output.print(&sublet_infra::TYPES, |types| (*types).to_owned()),
         }
     }
+}
+
+/// What `destroy` is about to do. A bid that still looks for a provider has no machine and no disk.
+fn destroyed<'a>(name: &str, all: impl Iterator<Item = &'a DeployedMachineInfo>) -> String {
+    let (machines, disks) = match all.filter(|one| one.state != DeployedMachineState::Looking).count() {
+        1 => ("the machine".to_owned(), "its disk"),
+        count => (format!("{count} machines"), "their disks"),
+    };
+    format!("ends {machines} of {name}, and deletes all data on {disks} outside volumes")
 }
 
 /// A deployment pays for its machines without an end, so that is quoted.
@@ -391,4 +401,27 @@ fn shown(deployment: &FullDeployment) -> String {
         deployment.events.iter().skip(skipped).map(|event| format!("{}  {}", time(event.at), event.text));
     let machines = table(&["machine", "state", "provider", "price", "lease"], machines);
     format!("{}\n\n{machines}\n\n{}", facts(&rows), events.collect::<Vec<_>>().join("\n"))
+}
+
+#[cfg(test)]
+mod tests {
+    use alloy_primitives::B256;
+
+    use super::*;
+
+    #[test]
+    fn destroy_counts_no_bid_as_a_machine() {
+        use DeployedMachineState::{Leaving, Looking, Starting, Up};
+        let all = [Looking, Up, Starting, Leaving].map(|state| DeployedMachineInfo {
+            host_name: "web-1".into(),
+            lease: B256::ZERO,
+            state,
+            current: true,
+            provider: None,
+            rate: 0,
+            trouble: None,
+        });
+        assert!(destroyed("shop", all.iter().take(2)).starts_with("ends the machine of shop"));
+        assert!(destroyed("shop", all.iter()).starts_with("ends 3 machines of shop"));
+    }
 }

@@ -12,6 +12,7 @@ use sublet_api::{
         Document, GroupInfo, PlanInfo, PlannedGroup, TakeOver,
     },
     extras::{FullDeployment, FullPlan, LostDisk},
+    pricing::with_rate_if_needed,
     types::{Amount, Scope},
 };
 use sublet_engine::services::deployments::{MachineState, Plan, Planned, ShownMachine, Status};
@@ -125,8 +126,9 @@ pub(super) async fn read(body: Document) -> Result<Reading, ApiError> {
 
 /// Converts prices in dollars at the price feed's present rate.
 async fn read_with_dollars(state: &ApiState, body: Document) -> Result<Reading, ApiError> {
-    let feed = crate::price_feed::read(&state.core.chain, &state.config.price_feed).await;
-    read_at(body, feed.usd_per_token).await
+    let rate =
+        async { crate::price_feed::read(&state.core.chain, &state.config.price_feed).await.usd_per_token };
+    with_rate_if_needed(|rate| read_at(body.clone(), rate), Box::pin(rate)).await
 }
 
 /// Off the threads that serve others: a document may take a part of a second.
