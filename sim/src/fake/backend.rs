@@ -236,6 +236,10 @@ impl Backend for FakeBackend {
     }
 
     async fn list(&self) -> Result<Vec<Instance>, AdapterError> {
+        let seconds = self.machines.lock().slow_lists.get(&self.host.number).copied();
+        if let Some(seconds) = seconds {
+            self.host.delay(seconds * 1_000).await;
+        }
         Ok(self.own(false, instance))
     }
 

@@ -144,6 +144,8 @@ pub struct Machines {
     pub(crate) made: u16,
     /// The numbers of hosts on which no machine boots. The first node has the number 1.
     pub broken: BTreeSet<u8>,
+    /// The seconds that hosts take to list their machines, by their numbers. The others answer at once.
+    pub slow_lists: BTreeMap<u8, u64>,
     /// The free disk space of hosts that are short of it, by their numbers.
     pub free_gib: BTreeMap<u8, u32>,
     /// The numbers of hosts that boot confidential machines under a debug policy.

@@ -101,9 +101,13 @@ fn a_plan_tells_missing_funds_from_a_missing_offer() {
         let free = buyer.node.get::<serde_json::Value>("wallet").await?["free"].take();
         buyer.node.post("wallet/withdraw", json!({ "amount": free })).await?;
         sleep(10).await;
-        for (price, warning, has_price) in
-            [("3.6 CTK/h", "sublet wallet deposit", true), ("1 CTK/h", "no offer fits now", false)]
-        {
+        for (price, total, warning, has_price) in [
+            ("3.6 CTK/h", "100 CTK", "sublet wallet deposit 3.6`", true),
+            // This budget pays for half of the hour, and no bid would need more.
+            ("3.6 CTK/h", "3 CTK", "sublet wallet deposit 1.8`", true),
+            ("1 CTK/h", "100 CTK", "no offer fits now", false),
+        ] {
+            let budget = json!({ "type": "sublet.policies.Budget", "properties": { "total": total } });
             let host = json!({ "num_cpus": 1, "mem_size": "512 MiB", "disk_size": "2 GiB" });
             let web = json!({
                 "type": "sublet.nodes.Machine", "properties": { "max_price": price },
@@ -111,7 +115,7 @@ fn a_plan_tells_missing_funds_from_a_missing_offer() {
             });
             let document = json!({
                 "tosca_definitions_version": "tosca_simple_yaml_1_3", "imports": ["sublet_types.yaml"],
-                "topology_template": { "node_templates": { "web": web } },
+                "topology_template": { "node_templates": { "web": web }, "policies": [{ "budget": budget }] },
             });
             let body = json!({ "name": "shop", "document": document.to_string() });
             let plan = buyer.node.post("plans", body).await?;

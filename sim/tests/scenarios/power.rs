@@ -30,6 +30,29 @@ fn a_reboot_returns_when_another_command_overtakes_it() {
 }
 
 #[test]
+fn a_stop_that_a_start_has_overtaken_does_not_switch_the_machine_off() {
+    scenario(async |world| {
+        world.provider("ada", "").await?;
+        let (buyer, lease) = rented(world, json!({})).await?;
+        // A pass reads the orders and then lists the machines. The second pass reads the stop after 10 s, and acts after 20 s.
+        world.machines().slow_lists.insert(1, 10);
+        sleep(2).await;
+        let (stopped, started) = join(buyer.order(lease, "power", json!({ "power": "stop" })), async {
+            sleep(13).await;
+            buyer.order(lease, "power", json!({ "power": "start" })).await
+        })
+        .await;
+        started?;
+        assert!(stopped.unwrap_err().to_string().contains("overridden"));
+        for _ in 0..20 {
+            assert_eq!(answering(world).len(), 1);
+            sleep(1).await;
+        }
+        Ok(())
+    });
+}
+
+#[test]
 fn a_stopped_machine_stays_stopped_across_restarts_and_keeps_its_lease_and_disk() {
     scenario(async |world| {
         let provider = world.provider("ada", "").await?;
