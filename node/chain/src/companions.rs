@@ -6,25 +6,28 @@
 use alloy::sol_types::SolValue as _;
 use alloy_primitives::{Address, Bytes};
 
-use super::deployment::Deployment;
+use super::{deployment::Deployment, released::Released};
 
 /// A contract whose constructor takes the Market's address, and maybe those of companions before it.
 pub(crate) struct Companion {
     /// Its name in `deployment.json`.
     pub(crate) name: &'static str,
+    /// Its name in Solidity.
+    pub(crate) contract: &'static str,
     /// What its deployment is called in reports.
     pub(crate) deploying: &'static str,
     /// What is compared when it is verified.
     pub(crate) compared: &'static str,
     pub(crate) creation: &'static Bytes,
     /// The companions whose addresses it takes, in this order.
-    takes: &'static [&'static str],
+    pub(crate) takes: &'static [&'static str],
 }
 
 macro_rules! companion {
     ($name:literal, $contract:ident $(, $takes:literal)*) => {
         Companion {
             name: $name,
+            contract: stringify!($contract),
             deploying: concat!("deploy ", stringify!($contract)),
             compared: concat!("the code of ", stringify!($contract), " by this binary"),
             creation: &sublet_contracts::$contract::BYTECODE,
@@ -60,10 +63,16 @@ pub(crate) static COMPANIONS: &[Companion] = &[
 impl Companion {
     /// The code with its arguments. Where a file does not name what it takes, it is compared with another contract.
     pub(crate) fn creation(&self, deployment: &Deployment) -> Bytes {
+        self.creation_by(None, deployment)
+    }
+
+    /// The same with a release's bytecode in the place of this binary's.
+    pub(crate) fn creation_by(&self, released: Option<&Released>, deployment: &Deployment) -> Bytes {
+        let code = released.map_or_else(|| self.creation.to_vec(), Released::creation);
         let named = |name: &&str| deployment.companions.get(*name).copied().unwrap_or_default();
         let taken = self.takes.iter().map(named);
         let arguments =
             std::iter::once(deployment.market).chain(taken).flat_map(|one: Address| one.abi_encode());
-        self.creation.iter().copied().chain(arguments).collect()
+        code.into_iter().chain(arguments).collect()
     }
 }

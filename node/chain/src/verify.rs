@@ -24,7 +24,11 @@ use super::{
     market_v1,
     rpc::{Refusal, Rpc},
 };
-use crate::{companions::COMPANIONS, market_v1_code};
+use crate::{
+    companions::COMPANIONS,
+    market_v1_code,
+    released::{ContractFault, Released},
+};
 
 /// One comparison of what should be with what is.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
@@ -37,6 +41,9 @@ pub struct Check {
     pub seen: String,
     /// Whether they agree.
     pub verdict: CheckResult,
+    /// The known faults of a contract that has a release's bytecode. They do not change the verdict.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub faults: Vec<ContractFault>,
 }
 
 /// What came of a comparison.
@@ -58,12 +65,12 @@ impl Check {
     fn new(what: &'static str, expected: impl ToString, seen: impl ToString) -> Self {
         let (expected, seen) = (expected.to_string(), seen.to_string());
         let verdict = if expected == seen { CheckResult::Ok } else { CheckResult::Differs };
-        Self { what, expected, seen, verdict }
+        Self { what, expected, seen, verdict, faults: Vec::new() }
     }
 
     fn unchecked(what: &'static str, expected: impl ToString, reason: impl ToString) -> Self {
         let (expected, seen) = (expected.to_string(), reason.to_string());
-        Self { what, expected, seen, verdict: CheckResult::Unchecked }
+        Self { what, expected, seen, verdict: CheckResult::Unchecked, faults: Vec::new() }
     }
 
     /// Whether nothing that matters differs or could not be compared.
@@ -129,7 +136,7 @@ pub(crate) async fn verify(rpc: &Rpc, deployment: &Deployment) -> Result<(), Cha
     let mut checks = answers(rpc, deployment).await?;
     checks.push(first_block(rpc, deployment).await?);
     checks.extend(code(rpc, deployment).await?);
-    for Check { what, expected, seen, verdict } in checks {
+    for Check { what, expected, seen, verdict, .. } in checks {
         match verdict {
             CheckResult::Ok => {}
             CheckResult::Differs => {
@@ -313,13 +320,16 @@ fn describe(params: &Params) -> String {
     )
 }
 
-/// Compares the code of the companions that a deployment names with what this binary would deploy.
+/// Compares the code of the companions that a deployment names with what this binary or a release would deploy.
 pub(crate) async fn companion_checks(rpc: &Rpc, deployment: &Deployment) -> Result<Vec<Check>, ChainError> {
     let mut checks = Vec::new();
     for companion in COMPANIONS {
         if let Some(address) = deployment.companions.get(companion.name) {
-            let creation = companion.creation(deployment);
-            checks.push(same_code(rpc, companion.compared, *address, creation).await?);
+            let code = rpc.code(*address).await?;
+            let released = Released::of(companion, &code);
+            let creation = companion.creation_by(released, deployment);
+            let check = compare(rpc, companion.compared, *address, creation, keccak256(&code)).await?;
+            checks.push(Check { faults: released.map(Released::faults).unwrap_or_default(), ..check });
         }
     }
     Ok(checks)
