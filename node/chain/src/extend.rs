@@ -20,13 +20,23 @@ pub async fn extend(
     options: ChainOptions,
     deployment: &mut Deployment,
 ) -> Result<Vec<TxReport>, ChainError> {
+    let mut creator = creator_for(rpc_url, signer.into(), options, deployment).await?;
+    deploy_missing(&mut creator, deployment).await?;
+    Ok(creator.into_reports())
+}
+
+/// What sends the creations of the companions that a deployment lacks.
+pub(crate) async fn creator_for(
+    rpc_url: &str,
+    signer: WalletSigner,
+    options: ChainOptions,
+    deployment: &Deployment,
+) -> Result<Creator, ChainError> {
     deployment.require_current()?;
     let rpc = Rpc::several(&[rpc_url], options.request_timeout, options.transport.as_ref())?;
     serves(&rpc, deployment).await?;
-    let sender = Sender::new(rpc.clone(), signer.into(), deployment.chain_id, options.send, options.journal);
-    let mut creator = Creator::new(rpc, sender, deployment.chain_id, missing_sizes(&deployment.companions));
-    deploy_missing(&mut creator, deployment).await?;
-    Ok(creator.into_reports())
+    let sender = Sender::new(rpc.clone(), signer, deployment.chain_id, options.send, options.journal);
+    Ok(Creator::new(rpc, sender, deployment.chain_id, missing_sizes(&deployment.companions)))
 }
 
 /// The bytes of creation code of those that are not among `present`, in the order of their deployment.
