@@ -11,14 +11,14 @@ use clap::{Args, Subcommand};
 use serde_json::json;
 use sublet_base::wall;
 use sublet_chain::{
-    ChainOptions, Check, CheckResult, DeployOptions, Deployment, PRESETS, Preset, TxReport, check_deployment,
-    deploy, extend, read_price_feed,
+    ChainOptions, Check, CheckResult, ContractFault, DeployOptions, Deployment, PRESETS, Preset, TxReport,
+    check_deployment, deploy, read_price_feed,
 };
 use sublet_daemon::config::Config;
 use sublet_keys::{WalletSigner, read_wallet_key};
 use sublet_market::lease::Params;
 
-use super::unlock::PassphraseArgs;
+use super::{chain_extend::Extend, unlock::PassphraseArgs};
 use crate::{
     context::Context,
     errors::Refused,
@@ -34,8 +34,10 @@ pub(crate) enum Chain {
     /// Uses an existing token, or deploys a new CloudToken.
     Deploy(Deploy),
     /// Deploy the auxiliary contracts that a deployment lacks, and add them to its file.
+    ///
+    /// With --replace, it also replaces those that have known faults.
     Extend(Extend),
-    /// Verify that a deployment's contracts match this binary.
+    /// Verify that a deployment's contracts match this binary or a release, and name their known faults.
     Verify(Verify),
     /// List the `[chain]` presets for well-known chains.
     Presets,
@@ -48,25 +50,6 @@ pub(crate) struct Verify {
     #[arg(long, default_value = "http://127.0.0.1:8545", value_name = "URL", help_heading = "Chain")]
     rpc_url: String,
     /// Deployment file to check.
-    #[arg(long, default_value = "deployment.json", value_name = "FILE", help_heading = "Chain")]
-    deployment: PathBuf,
-}
-
-/// What to extend.
-#[derive(Debug, Args)]
-pub(crate) struct Extend {
-    /// JSON-RPC endpoint of the chain.
-    #[arg(long, default_value = "http://127.0.0.1:8545", value_name = "URL", help_heading = "Chain")]
-    rpc_url: String,
-    /// Key file (mode 0600) that pays for gas; by default the home's wallet.
-    #[arg(long, value_name = "FILE", help_heading = "Wallet")]
-    key: Option<PathBuf>,
-    #[command(flatten)]
-    passphrase: PassphraseArgs,
-    /// Contract that gives the token's price in US dollars, with Chainlink's AggregatorV3Interface.
-    #[arg(long, value_name = "ADDRESS", help_heading = "Chain")]
-    price_feed: Option<Address>,
-    /// Deployment file to extend.
     #[arg(long, default_value = "deployment.json", value_name = "FILE", help_heading = "Chain")]
     deployment: PathBuf,
 }
@@ -144,6 +127,7 @@ impl Verify {
             });
             table(&["what", "verdict", "expected", "on chain"], rows)
         })?;
+        note_faults(&checks);
         let wrong = checks.iter().filter(|check| check.verdict == CheckResult::Differs).count();
         if wrong > 0 {
             return Err(Refused(format!(
@@ -166,35 +150,19 @@ impl Verify {
     }
 }
 
-impl Extend {
-    async fn run(self, context: &Context) -> anyhow::Result<()> {
-        let mut deployment = Deployment::read(&self.deployment)?;
-        if let Some(feed) = self.price_feed {
-            check_feed(&self.rpc_url, feed).await?;
-            deployment.require_current()?;
-            deployment.set_price_feed(feed);
-        }
-        let signer = signer(context, self.key.as_deref(), self.passphrase).await?;
-        let extended = extend(&self.rpc_url, signer, ChainOptions::default(), &mut deployment).await;
-        // What is deployed is named, also when the next one has failed.
-        deployment.write(&self.deployment)?;
-        let reports = extended?;
-        let data = json!({ "deployment": deployment, "transactions": reports, "file": self.deployment });
-        context.output.print(&data, |_| {
-            let file = self.deployment.display();
-            if reports.is_empty() && self.price_feed.is_some() {
-                return format!("{file} names the price feed: give it to every node");
-            }
-            if reports.is_empty() {
-                return format!("{file} names all contracts that this binary knows");
-            }
-            format!("{file} names {} more contracts: give it to every node", reports.len())
-        })
+/// Warns of the known faults of verified contracts.
+pub(super) fn note_faults(checks: &[Check]) {
+    let faults: Vec<_> = checks.iter().flat_map(|check| &check.faults).collect();
+    for fault in &faults {
+        note(format_args!("warning: {fault}"));
+    }
+    if !faults.is_empty() {
+        note(ContractFault::REMEDY);
     }
 }
 
 /// Fails unless a feed gives a price, and shows that: nobody but its user can tell whether it is of the right token.
-async fn check_feed(rpc_url: &str, feed: Address) -> anyhow::Result<()> {
+pub(super) async fn check_feed(rpc_url: &str, feed: Address) -> anyhow::Result<()> {
     let round = read_price_feed(rpc_url, feed, ChainOptions::default().request_timeout).await?;
     // A development chain's time may be far ahead of this host's.
     let rate = round.rate(wall::unix_seconds().max(round.updated_at), u64::MAX).ok();
@@ -205,7 +173,7 @@ async fn check_feed(rpc_url: &str, feed: Address) -> anyhow::Result<()> {
 }
 
 /// The key of a file, or the home's wallet.
-async fn signer(
+pub(super) async fn signer(
     context: &Context,
     key: Option<&Path>,
     passphrase: PassphraseArgs,

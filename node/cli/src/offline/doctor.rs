@@ -11,7 +11,9 @@ use sublet_adapter_hypervisor::try_boot;
 use sublet_api::{client::ApiClient, reach::ReachReport, types::Status};
 use sublet_aws_settings::Sdk;
 use sublet_base::wall;
-use sublet_chain::{ChainError, Deployment, EndpointSight, look_at_endpoint, probe_endpoint};
+use sublet_chain::{
+    ChainError, ContractFault, Deployment, EndpointSight, ReplacedContracts, look_at_endpoint, probe_endpoint,
+};
 use sublet_daemon::{
     backend,
     config::{Config, ProviderConfig},
@@ -20,6 +22,7 @@ use sublet_daemon::{
 };
 use sublet_keys::WalletConfig;
 
+use super::unlock;
 use crate::{
     context::Context,
     errors::Refused,
@@ -28,6 +31,7 @@ use crate::{
 
 /// An endpoint that takes longer is no use for a trade.
 const ANSWER_WITHIN: Duration = Duration::from_secs(10);
+const CONTRACTS: &str = "contracts";
 
 /// Look for what keeps this node from its work: clock, chain, money, ports, disk, machines (by a real boot). Exit code 4 if
 /// something does.
@@ -70,6 +74,11 @@ async fn network_and_money(context: &Context, config: &Config) -> anyhow::Result
         let probe = Box::pin(probe_endpoint(url, &deployment, ANSWER_WITHIN)).await;
         found.push(doctor::endpoint(&probe, &config.chain, deployment.chain_id));
     }
+    if best.is_some() && !deployment.is_market_v1() {
+        found.extend(Box::pin(contracts(context)).await.unwrap_or_else(|error| {
+            vec![Finding::of(CONTRACTS, Verdict::Warning, one_line(&error), "see `sublet chain verify`")]
+        }));
+    }
     let node = context.running().await.ok();
     if let Some(best) = &best {
         found.push(doctor::clock(best.head.timestamp, wall::unix_seconds()));
@@ -107,6 +116,26 @@ async fn network_and_money(context: &Context, config: &Config) -> anyhow::Result
                 "start the node, and ask again in a minute",
             ),
         ]),
+    }
+    Ok(found)
+}
+
+/// A warning for each known fault, and for each thing that the account has left in replaced contracts.
+async fn contracts(context: &Context) -> anyhow::Result<Vec<Finding>> {
+    let (_, chain) = context.reader().await?;
+    let warning = |detail: String, remedy: &str| Finding::of(CONTRACTS, Verdict::Warning, detail, remedy);
+    let faults = chain.contract_faults().await?;
+    let mut found: Vec<_> =
+        faults.iter().map(|fault| warning(fault.to_string(), ContractFault::REMEDY)).collect();
+    let replaced = ReplacedContracts::new(&chain, &chain.deployment().before_replacement().companions);
+    if !replaced.is_empty() {
+        let left = replaced.leftovers(context.maker().await?, unlock::address(context).await?).await?;
+        let remedy =
+            "`sublet network update --back` returns to the replaced contracts, where you can end that";
+        found.extend(left.iter().map(|one| warning(format!("in a replaced contract, {one}"), remedy)));
+    }
+    if found.is_empty() {
+        found.push(Finding::ok(CONTRACTS, "none needs replacing"));
     }
     Ok(found)
 }
@@ -221,7 +250,9 @@ fn list(found: &[Finding]) -> String {
     };
     let rows =
         found.iter().map(|one| vec![label(one).to_owned(), word(one.verdict).to_owned(), one.detail.clone()]);
-    let remedies = found.iter().filter_map(|one| Some(format!("\n{}: {}", label(one), one.remedy.as_ref()?)));
+    let mut remedies: Vec<_> =
+        found.iter().filter_map(|one| Some(format!("\n{}: {}", label(one), one.remedy.as_ref()?))).collect();
+    remedies.dedup();
     std::iter::once(table(&["part", "", "seen"], rows)).chain(remedies).collect::<Vec<_>>().join("\n")
 }
 

@@ -16,10 +16,11 @@ use sublet_keys::{Stored, passphrase::Passphrase};
 
 use super::{
     background::{self, NodeArgs},
-    chain::deploy_into,
+    chain::{deploy_into, note_faults},
     join::{WalletArgs, free_listen, make_home, passphrase_of},
     network_file::{self, Network, NetworkFile},
     network_source::{load, read},
+    network_update::Update,
     public_faucet::PublicFaucet,
     setup::Setup,
 };
@@ -46,8 +47,12 @@ pub(crate) enum NetworkCommand {
     Show(Source),
     /// Verify a network file against the chain.
     ///
-    /// Every endpoint must serve the file's contracts, with code that matches this binary.
+    /// Every endpoint must serve the file's contracts, with code that matches this binary or a release.
     Verify(Source),
+    /// Switch this home to a newer file of its market, with added or replaced contracts.
+    ///
+    /// The node must be stopped. If it would leave something in replaced contracts, this lists it and changes nothing.
+    Update(Update),
     /// Export the network file that this home joined with, to invite others.
     Export {
         /// The file to write.
@@ -110,6 +115,7 @@ impl NetworkCommand {
                 context.output.print(&file, describe)
             }
             Self::Verify(source) => verify(context, &source).await,
+            Self::Update(command) => Box::pin(command.run(context)).await,
             Self::Export { out } => {
                 context.home.require()?;
                 let kept = NetworkFile::of_home(&context.home);
@@ -269,6 +275,9 @@ async fn verify(context: &Context, source: &Source) -> anyhow::Result<()> {
         let lines: Vec<String> = endpoints.iter().map(line).collect();
         format!("signed by {}\n{}", file.publisher, lines.join("\n"))
     })?;
+    if let Some(endpoint) = endpoints.iter().max_by_key(|endpoint| endpoint.checks.len()) {
+        note_faults(&endpoint.checks);
+    }
     if bad == 0 {
         return Ok(());
     }
