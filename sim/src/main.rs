@@ -7,7 +7,7 @@ use std::{
 };
 
 use clap::Parser;
-use sublet_sim::{Settings, large_job, random_market, simulate};
+use sublet_sim::{Bytecode, Settings, large_job, random_market, simulate_on};
 use tracing_subscriber::{EnvFilter, fmt::format::Writer};
 
 /// Simulates a market, prints its history, and fails if an invariant was broken
@@ -17,6 +17,9 @@ struct Arguments {
     seed: u64,
     #[command(flatten)]
     settings: Settings,
+    /// What the contracts are deployed from
+    #[arg(long, value_enum, default_value = "current")]
+    bytecode: Bytecode,
     /// Run one job of this size in place of a random market
     #[arg(long, num_args = 2, value_names = ["TASKS", "MACHINES"])]
     job: Vec<u32>,
@@ -29,7 +32,7 @@ struct Arguments {
 }
 
 fn main() -> anyhow::Result<ExitCode> {
-    let Arguments { seed, settings, job, json, log } = Arguments::parse();
+    let Arguments { seed, settings, bytecode, job, json, log } = Arguments::parse();
     let timer: fn(&mut Writer<'_>) -> fmt::Result =
         |line| write!(line, "{:7.1}", sublet_sim::elapsed().as_secs_f64());
     tracing_subscriber::fmt()
@@ -38,7 +41,7 @@ fn main() -> anyhow::Result<ExitCode> {
         .with_ansi(false)
         .with_writer(io::stderr)
         .init();
-    let history = simulate(seed, async move |world| match job[..] {
+    let history = simulate_on(bytecode, seed, async move |world| match job[..] {
         [tasks, machines] => large_job(world, tasks, machines).await,
         _ => random_market(world, settings).await,
     });

@@ -18,8 +18,26 @@ use crate::{
 /// Unoptimised futures are large.
 const STACK_BYTES: usize = 64 << 20;
 
+/// What the market's contracts are deployed from.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
+pub enum Bytecode {
+    /// That of this build
+    Current,
+    /// That of release 0.2.0, with its known faults
+    Released,
+}
+
 /// Runs a script in a new world until it ends or an invariant is broken. An error of the script breaks the invariant `script`.
 pub fn simulate(seed: u64, script: impl AsyncFnOnce(&World) -> anyhow::Result<()> + Send) -> History {
+    simulate_on(Bytecode::Current, seed, script)
+}
+
+/// As [`simulate`], with a choice of contracts.
+pub fn simulate_on(
+    bytecode: Bytecode,
+    seed: u64,
+    script: impl AsyncFnOnce(&World) -> anyhow::Result<()> + Send,
+) -> History {
     let print = panic::take_hook();
     panic::set_hook(Box::new(move |panic| {
         print(panic);
@@ -29,7 +47,7 @@ pub fn simulate(seed: u64, script: impl AsyncFnOnce(&World) -> anyhow::Result<()
     let seeded = || {
         dice::seed(seed);
         // The hook has recorded a panic, such as a failed assertion.
-        if let Ok(Err(error)) = panic::catch_unwind(panic::AssertUnwindSafe(|| run(script))) {
+        if let Ok(Err(error)) = panic::catch_unwind(panic::AssertUnwindSafe(|| run(bytecode, script))) {
             history::violate("script", format!("{error:#}"));
         }
         history::take()
@@ -41,11 +59,11 @@ pub fn simulate(seed: u64, script: impl AsyncFnOnce(&World) -> anyhow::Result<()
     finished.unwrap_or_else(|panic| panic::resume_unwind(panic))
 }
 
-fn run(script: impl AsyncFnOnce(&World) -> anyhow::Result<()>) -> anyhow::Result<()> {
+fn run(bytecode: Bytecode, script: impl AsyncFnOnce(&World) -> anyhow::Result<()>) -> anyhow::Result<()> {
     ensure!(cfg!(debug_assertions), "release builds have no failpoints: run `make sim` or `make sim-long`");
     let (world, mut checker) = (World::new()?, Checker::default());
     let mut script = pin!(async {
-        world.deploy_contracts().await?;
+        world.deploy_contracts(bytecode == Bytecode::Released).await?;
         script(&world).await
     });
     let mut statuses = pin!(invariants::watch_statuses(&world));
