@@ -8,7 +8,7 @@ use sublet_chain::{Call, ChainError, LeaseView, TxReport};
 use sublet_market::{LeaseState, amount::format_amount, budget::Spending};
 use sublet_store::{ChainLease, Purchase};
 
-use super::{Buyer, unsent::unsent_top_up};
+use super::{Buyer, renewals, unsent::unsent_top_up};
 use crate::{EngineError, errands::is_worth_sending, error::LeaseError, follower};
 
 /// The buyer is warned at a tenth of the time that was paid for, and at so many seconds at the latest.
@@ -51,6 +51,25 @@ impl Told {
     }
 }
 
+/// The seconds of one renewal.
+fn period(purchase: &Purchase) -> u32 {
+    // The prepaid time of storage may have been raised since its bid.
+    if purchase.is_storage() { purchase.paid_ahead } else { purchase.bid.order.duration }
+}
+
+/// The seconds of as many periods as a lease with `left` seconds needs to be paid `ahead`, and of one at least.
+pub(crate) fn periods_to_reach(ahead: u32, left: u64, period: u32) -> u32 {
+    let missing = ahead.saturating_sub(u32::try_from(left).unwrap_or(u32::MAX));
+    missing.div_ceil(period.max(1)).max(1).saturating_mul(period)
+}
+
+/// The top-ups of more than one period that are tried for `wanted` seconds: all of them, then half as many periods each time.
+pub(crate) fn long_top_ups(wanted: u32, period: u32) -> Vec<u32> {
+    let period = period.max(1);
+    let halves = std::iter::successors(Some(wanted), |secs| Some(secs / period / 2 * period));
+    halves.take_while(|secs| *secs > period).collect()
+}
+
 /// How many seconds the engine should buy now; 0 if it should not, or may not.
 pub(super) fn due_top_up(purchase: &Purchase, lease: &LeaseView, now: u64) -> u32 {
     let duration = purchase.bid.order.duration;
@@ -62,9 +81,8 @@ pub(super) fn due_top_up(purchase: &Purchase, lease: &LeaseView, now: u64) -> u3
     }
     let affordable = purchase.policy.top_up_budget.checked_div(u128::from(lease.rate)).unwrap_or(0);
     let affordable = u32::try_from(affordable).unwrap_or(u32::MAX);
-    // The prepaid time of storage may have been raised since its bid.
-    let step = if purchase.is_storage() { purchase.paid_ahead } else { duration };
-    let secs = step.min(affordable).min(lease.max_end.saturating_sub(lease.funded_until));
+    let wanted = periods_to_reach(purchase.paid_ahead, left, period(purchase));
+    let secs = wanted.min(affordable).min(lease.max_end.saturating_sub(lease.funded_until));
     sendable(purchase, lease, secs, now)
 }
 
@@ -165,6 +183,38 @@ impl Buyer {
         Ok(())
     }
 
+    /// How many of the `due` seconds the budgets and the `free` base units allow in one top-up. More than one period must leave
+    /// enough to pay the other renewing leases equally far, so that scarce money is shared.
+    async fn affordable_top_up(
+        &self,
+        purchase: &Purchase,
+        lease: &LeaseView,
+        due: u32,
+        free: u128,
+    ) -> Result<u32, EngineError> {
+        let now = self.core.now();
+        let from = u64::from(lease.funded_until);
+        for secs in long_top_ups(due, period(purchase)) {
+            let own = Spending::between(lease.rate, from, from.saturating_add(secs.into()));
+            let others = self.renewals_until(purchase.id, own.until)?;
+            let cost = others.iter().map(renewals::cost).fold(renewals::cost(&own), u128::saturating_add);
+            let rate = others.iter().map(|time| time.rate).fold(own.rate, u64::saturating_add);
+            let fits = cost <= free
+                && sendable(purchase, lease, secs, now) > 0
+                && self.check_budget(&Spending { rate, ..own }).is_ok();
+            if fits && self.check_voucher(lease, secs).await.is_ok() {
+                return Ok(secs);
+            }
+        }
+        let wanted = due.min(period(purchase));
+        let is_urgent = ending_in(lease, purchase.bid.order.duration, now).is_some();
+        // Paying ahead leaves what other machines need now, and is worth no transaction for a part.
+        let free = free.saturating_sub(if is_urgent { 0 } else { self.renewal_reserve()? });
+        let affordable = u32::try_from(free / u128::from(lease.rate.max(1))).unwrap_or(u32::MAX);
+        let secs = if is_urgent || affordable >= wanted { wanted.min(affordable) } else { 0 };
+        Ok(sendable(purchase, lease, secs, now))
+    }
+
     /// The step of the engine: on disk first that the budget is spent, then the transaction. A crash in between costs
     /// budget, never more money than the budget.
     pub(super) async fn top_up_by_itself(&self, id: B256) -> Result<(), EngineError> {
@@ -176,12 +226,7 @@ impl Buyer {
         let means = self.core.means().await?;
         let purchase = self.purchase_of(id)?;
         let wanted = due_top_up(&purchase, &lease, self.core.now());
-        let is_urgent = ending_in(&lease, purchase.bid.order.duration, self.core.now()).is_some();
-        // Paying ahead leaves what other machines need now, and is worth no transaction for a part.
-        let free = means.left().saturating_sub(if is_urgent { 0 } else { self.renewal_reserve()? });
-        let affordable = u32::try_from(free / u128::from(lease.rate.max(1))).unwrap_or(u32::MAX);
-        let secs = if is_urgent || affordable >= wanted { wanted.min(affordable) } else { 0 };
-        let secs = sendable(&purchase, &lease, secs, self.core.now());
+        let secs = Box::pin(self.affordable_top_up(&purchase, &lease, wanted, means.left())).await?;
         if secs == 0 {
             // The store was behind the chain, or there is nothing left to pay with: then the warning stands.
             follower::refresh_lease(&self.core, id).await?;
@@ -288,9 +333,18 @@ mod tests {
         assert_eq!(due_top_up(&bought, &lease, 1_000_500), 0, "too early");
         let near_the_end = LeaseView { max_end: FUNDED_UNTIL + 7, ..lease.clone() };
         assert_eq!(due_top_up(&bought, &near_the_end, END - 30), 7);
-        let ahead = Purchase { paid_ahead: FUNDED_UNTIL, ..bought.clone() };
-        assert_eq!(due_top_up(&ahead, &lease, 1_000_500), duration, "it is to be paid further ahead");
+        let ahead = Purchase { paid_ahead: 43_200, ..bought.clone() };
+        assert_eq!(due_top_up(&ahead, &lease, END - 3_590), 12 * duration, "all that is missing at once");
+        assert_eq!(due_top_up(&ahead, &lease, END - 43_199), duration, "and then period by period");
+        assert_eq!(due_top_up(&ahead, &lease, END - 43_200), 0);
         bought.policy.top_up_budget = u128::from(lease.rate) * 9 + 1;
         assert_eq!(due_top_up(&bought, &lease, END - 30), 9);
+    }
+
+    #[test]
+    fn a_long_top_up_is_halved_in_whole_periods() {
+        assert_eq!(long_top_ups(1_200, 100), [1_200, 600, 300]);
+        assert_eq!(long_top_ups(450, 100), [450, 200]);
+        assert!(long_top_ups(100, 100).is_empty() && long_top_ups(0, 0).is_empty());
     }
 }

@@ -84,6 +84,12 @@ impl Buyer {
         Ok(due.map(first_part).collect())
     }
 
+    /// The time that the renewing leases other than `without` lack to be paid up to `until`, chain time.
+    pub(super) fn renewals_until(&self, without: B256, until: u64) -> Result<Vec<Spending>, EngineError> {
+        let short = self.renewals()?.into_iter().filter(|one| one.lease != without && one.time.from < until);
+        Ok(short.map(|one| Spending::between(one.time.rate, one.time.from, until)).collect())
+    }
+
     /// What [`Buyer::kept_for_renewals`] costs, base units.
     pub(super) fn renewal_reserve(&self) -> Result<u128, EngineError> {
         Ok(self.kept_for_renewals()?.iter().map(cost).fold(0, u128::saturating_add))
