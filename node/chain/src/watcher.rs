@@ -49,8 +49,8 @@ pub use self::config::{Finality, WatchConfig};
 const CHANNEL: usize = 64;
 /// Heads that are kept until they are confirmed.
 const KEPT_HEADS: usize = 256;
-/// How often a resting node compares its endpoints.
-const COMPARE_AT_REST: Duration = Duration::from_secs(900);
+/// How often a resting node compares its endpoints. For so long, one of them can hide the end of a lease.
+const COMPARE_AT_REST: Duration = Duration::from_secs(300);
 /// A poll that takes longer has left new blocks unread.
 const LONG_ROUND: Duration = Duration::from_secs(5);
 /// Seconds before a node's creation from which it reads, in case the host's clock was set in between.
@@ -179,8 +179,13 @@ impl Watcher {
         let mut backoff = self.config.poll;
         loop {
             let is_idle = self.is_idle();
-            let polled = Box::pin(self.round(is_idle)).await;
-            if !is_idle || polled.is_err() {
+            let is_brief = is_idle && !self.chain.tempo().has_extra_poll();
+            let started = Instant::now();
+            let polled = Box::pin(self.round(is_brief)).await;
+            if polled.is_ok() && (is_idle || started.elapsed() < LONG_ROUND) {
+                self.chain.tempo().note_backlog(0);
+            }
+            if !is_brief || polled.is_err() {
                 self.chain.tempo().polled();
             }
             let is_news = match polled {
@@ -224,10 +229,6 @@ impl Watcher {
 
     /// Holds the endpoint in use against the others, when that is due.
     async fn compare(&mut self, is_idle: bool) -> Result<(), Halt> {
-        if is_idle {
-            // No event of these blocks is about an open trade of this node.
-            self.second = SecondLook::starting_at(self.cursor.next());
-        }
         let is_calm = is_idle && self.chain.silence() < self.config.compare_every;
         if self.compared.elapsed() < if is_calm { COMPARE_AT_REST } else { self.config.compare_every } {
             return Ok(());
@@ -264,19 +265,19 @@ impl Watcher {
         self.events.send(event).await.map_err(|_| Halt::Deaf)
     }
 
-    /// One look at the head, and everything that it confirms. Says whether the head is new.
-    async fn round(&mut self, is_idle: bool) -> Result<bool, Halt> {
-        let started = Instant::now();
+    /// One look at the head, and everything that it confirms. Says whether the head is new. A brief one reads only up to the
+    /// last poll's head, which takes half as many requests.
+    async fn round(&mut self, is_brief: bool) -> Result<bool, Halt> {
         let (mut head, mut reorganised) = (self.chain.credible_head().await?, false);
         self.skip_to_creation(head).await?;
         let mut last = head.number.saturating_sub(self.config.confirmations);
         // At rest the depth is enough, unless it takes longer than the rest.
-        if !(is_idle && self.told.is_some_and(|told| told.number <= last)) {
+        if !(is_brief && self.told.is_some_and(|told| told.number <= last)) {
             last = self.confirmed(head).await?;
         }
         let is_read = self.told == Some(head) && self.cursor.next() > last;
         self.note_backlog(last);
-        if !is_read && !self.read_to_known_head(last, is_idle).await? {
+        if !is_read && !self.read_to_known_head(last, is_brief).await? {
             (head, reorganised) = self.check_cursor(head).await?;
             if reorganised {
                 last = self.confirmed(head).await?;
@@ -285,9 +286,6 @@ impl Watcher {
                 self.read_up_to(last, head).await?;
                 self.note_backlog(last);
             }
-        }
-        if started.elapsed() < LONG_ROUND || is_idle {
-            self.chain.tempo().note_backlog(0);
         }
         self.ahead.retain(|known| (self.cursor.next()..head.number).contains(&known.number));
         self.ahead.truncate(KEPT_HEADS);
@@ -338,10 +336,10 @@ impl Watcher {
     }
 
     /// Reads up to `last`, or at rest nearly so, if that block was a head before and is still on the chain. Says whether it was.
-    async fn read_to_known_head(&mut self, last: u64, is_idle: bool) -> Result<bool, Halt> {
+    async fn read_to_known_head(&mut self, last: u64, is_brief: bool) -> Result<bool, Halt> {
         let reach = self.cursor.next()..=last.min(self.batch_end());
         let end = self.ahead.iter().rev().find(|known| reach.contains(&known.number)).copied();
-        let Some(end) = end.filter(|end| end.number == last || (is_idle && self.told == Some(*end))) else {
+        let Some(end) = end.filter(|end| end.number == last || (is_brief && self.told == Some(*end))) else {
             return Ok(false);
         };
         match self.read_batch(end).await {

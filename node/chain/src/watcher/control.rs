@@ -4,13 +4,16 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::tempo::{BEHIND_AFTER, FEW_BLOCKS, PATIENCE};
+use super::tempo::{Asker, BEHIND_AFTER, FEW_BLOCKS, LINGER, PATIENCE};
 use crate::client::Chain;
+
+/// A poll that is younger is good enough for a reader.
+const FRESH_FOR: Duration = Duration::from_secs(2);
 
 impl Chain {
     /// Has the watcher follow every block for the next ten seconds.
     pub fn follow_closely(&self) {
-        self.tempo().0.send_modify(|state| state.wanted_at = Instant::now());
+        self.tempo().want();
     }
 
     /// The same, and waits a few seconds at most until a resting watcher has polled. Chain time is then current, also on a host
@@ -18,6 +21,31 @@ impl Chain {
     pub async fn wake(&self) {
         self.follow_closely();
         self.tempo().wait(PATIENCE, |state| !state.is_stale).await;
+    }
+
+    /// Has a resting watcher read all confirmed blocks once, and waits a few seconds at most for that. Who calls this again and
+    /// again uses up an allowance, and then gets the state of the last regular poll.
+    pub async fn refresh(&self) {
+        if self.has_rested(FRESH_FOR) {
+            self.tempo().ask(Asker::Reader);
+        }
+        self.tempo().wait(PATIENCE, |state| !state.is_stale || !state.is_awake()).await;
+    }
+
+    /// The same for a peer's hint that something has changed, with an allowance of its own and without waiting.
+    pub fn take_hint(&self) {
+        self.tempo().ask(Asker::Peer);
+    }
+
+    /// Whether the watcher has polled only seldom for the last ten seconds. Other periodic reads can then wait too.
+    #[must_use]
+    pub fn is_resting(&self) -> bool {
+        self.has_rested(LINGER)
+    }
+
+    fn has_rested(&self, at_least: Duration) -> bool {
+        let state = self.tempo().0.borrow();
+        state.is_stale && state.polled_at.elapsed() >= at_least
     }
 
     /// Whether an event of the next block would be seen in time. Waits a few seconds at most for that.
