@@ -17,20 +17,25 @@ use sublet_base::{
 };
 use sublet_chain::{ChainError, ChainEvent, Cursor, LeaseView, SeenHead};
 use sublet_market::{LeaseState, LoggedEvent, MarketEvent, book::CLOCK_SLACK_SECONDS};
+use sublet_runtime::Jobs;
 use sublet_store::{ChainLease, LeaseEnd, Promise, Purchase};
 use tokio::{sync::mpsc, time::Instant};
 use tokio_util::sync::CancellationToken;
 
-use super::{Core, EngineError, gap, twin};
+use super::{Core, EngineError, gap, hints, twin};
 
-/// How often the open leases are read whatever the events say.
-const LOOK_AGAIN: Duration = Duration::from_secs(60);
+/// How often the open leases are read whatever the events say: at each poll of a resting watcher, whose events are a poll late.
+const LOOK_AGAIN: Duration = Duration::from_secs(55);
+/// The same for a resting node that provides none of them. It loses nothing by an end that it sees late.
+const LOOK_AGAIN_AS_BUYER: Duration = Duration::from_secs(600);
 
 /// How often it is noted that the chain was seen.
 const NOTE_SIGHT: Duration = Duration::from_secs(15);
 
 /// Leases read in one call.
 const LEASES_AT_ONCE: usize = 100;
+/// Accounts read in one call.
+const MAKERS_AT_ONCE: usize = 256;
 
 /// The store's key of the time of a new block, noted every few seconds: a node that starts while no RPC
 /// answers counts its being offline from it.
@@ -48,6 +53,7 @@ pub async fn run(core: Arc<Core>, mut events: mpsc::Receiver<ChainEvent>, stop: 
     let mut looked = Instant::now();
     let mut noted: Option<Instant> = None;
     let mut last_head = core.chain.newest();
+    let hinting = Jobs::new(stop.clone());
     loop {
         let event = tokio::select! {
             biased;
@@ -64,7 +70,9 @@ pub async fn run(core: Arc<Core>, mut events: mpsc::Receiver<ChainEvent>, stop: 
                 note_sight(&core, head.timestamp);
                 core.prices.write();
             }
-            if looked.elapsed() >= LOOK_AGAIN {
+            if looked.elapsed() >= LOOK_AGAIN
+                && (looked.elapsed() >= LOOK_AGAIN_AS_BUYER || !only_buys_at_rest(&core))
+            {
                 looked = Instant::now();
                 look_again(&core).await;
             }
@@ -79,6 +87,9 @@ pub async fn run(core: Arc<Core>, mut events: mpsc::Receiver<ChainEvent>, stop: 
                 () = tokio::time::sleep(pause) => {}
             }
             pause = (pause * 2).min(Duration::from_secs(10));
+        }
+        if let ChainEvent::Batch { events, .. } = &event {
+            hints::send(&core, &hinting, events);
         }
         core.wake.all();
     }
@@ -113,11 +124,31 @@ fn note_sight(core: &Core, timestamp: u64) {
     }
 }
 
+fn only_buys_at_rest(core: &Core) -> bool {
+    let is_bought = |lease: &ChainLease| lease.view.provider != core.account.maker();
+    core.chain.is_resting() && core.store.all::<ChainLease>().is_ok_and(|all| all.iter().all(is_bought))
+}
+
 /// Reads every open lease: of several endpoints behind one address, one that was behind may have left out an event.
 async fn look_again(core: &Core) {
-    if let Err(error) = refresh_open_leases(core).await {
-        tracing::debug!(%error, "cannot read the open leases again; trying again in a minute");
+    if let Err(error) = refresh_changed_leases(core).await {
+        tracing::debug!(%error, "cannot read the open leases again; trying again later");
     }
+}
+
+/// The answer for many leases at once may be of an old block, so it only tells which of them to read.
+async fn refresh_changed_leases(core: &Core) -> Result<(), EngineError> {
+    let open = core.store.all::<ChainLease>()?;
+    for some in open.chunks(LEASES_AT_ONCE) {
+        let ids: Vec<B256> = some.iter().map(|lease| lease.id).collect();
+        let views = core.chain.leases(ids).await?;
+        for (lease, view) in some.iter().zip(views) {
+            if view != lease.view {
+                refresh_lease(core, lease.id).await?;
+            }
+        }
+    }
+    Ok(())
 }
 
 async fn refresh_open_leases(core: &Core) -> Result<(), EngineError> {
@@ -386,10 +417,18 @@ async fn confirm_leases(core: &Core, read: u64) -> Result<(), EngineError> {
 }
 
 async fn refresh_makers(core: &Core, changed: BTreeSet<Address>) -> Result<(), EngineError> {
-    for maker in changed {
-        let known = core.market.book().maker(&maker).is_some();
-        if known || maker == core.account.maker() {
-            core.refresh_maker(maker).await?;
+    let followed: Vec<Address> = {
+        let book = core.market.book();
+        changed
+            .into_iter()
+            .filter(|maker| *maker == core.account.maker() || book.maker(maker).is_some())
+            .collect()
+    };
+    for some in followed.chunks(MAKERS_AT_ONCE) {
+        let accounts = core.chain.makers(some.to_vec()).await?;
+        let mut book = core.market.book();
+        for (maker, account) in some.iter().zip(accounts) {
+            book.set_maker(*maker, account);
         }
     }
     Ok(())

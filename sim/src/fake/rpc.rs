@@ -43,6 +43,9 @@ impl RpcTransport for FakeRpc {
         request: &RequestPacket,
     ) -> TransportResult<(StatusCode, Option<Duration>, String)> {
         self.host.delay(dice::between(1..=20)).await;
+        for method in request.method_names() {
+            *self.host.state().requests.entry(method.to_owned()).or_default() += 1;
+        }
         let (faults, mut chain) = (self.host.state(), self.chain.lock());
         if faults.rpc_down {
             return Err(TransportErrorKind::custom_str("connection refused"));
