@@ -32,7 +32,7 @@ use tokio::sync::Mutex;
 use tracing::{debug, warn};
 
 use super::{error::ChainError, receipt::Receipt, rpc::Rpc};
-use crate::error::clip;
+use crate::{error::clip, gas::GasSchedule, measured::Measured};
 
 pub(crate) use self::flight::Unwritten;
 pub use self::flight::{Fees, Flight, Journal};
@@ -110,6 +110,7 @@ pub(crate) struct Sender {
     options: SendOptions,
     journal: Arc<dyn Journal>,
     turn: Mutex<()>,
+    schedule: Measured<GasSchedule>,
 }
 
 impl Sender {
@@ -122,11 +123,25 @@ impl Sender {
     ) -> Self {
         let address = signer.address();
         let wallet = EthereumWallet::new(signer);
-        Self { rpc, wallet, address, chain_id, options, journal, turn: Mutex::new(()) }
+        Self {
+            rpc,
+            wallet,
+            address,
+            chain_id,
+            options,
+            journal,
+            turn: Mutex::new(()),
+            schedule: Measured::default(),
+        }
     }
 
     pub(crate) fn address(&self) -> Address {
         self.address
+    }
+
+    /// The chain's prices for operations, measured at most `life` ago.
+    pub(crate) async fn gas_schedule(&self, life: Duration) -> Result<GasSchedule, ChainError> {
+        self.schedule.get(life, Box::pin(self.rpc.gas_schedule(self.address))).await
     }
 
     /// Carries out one call and returns the receipt of its success.
