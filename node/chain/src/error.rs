@@ -5,6 +5,8 @@ use std::path::PathBuf;
 use alloy_primitives::{Address, B256};
 use sublet_market::text;
 
+use crate::gate::Denial;
+
 /// The most of a server's error text that goes into a message of ours, in characters.
 pub(crate) const MAX_REASON: usize = 300;
 
@@ -179,6 +181,9 @@ pub enum ChainError {
         /// It may be sent all the same.
         may_come: bool,
     },
+    /// A transaction for someone else is not sent.
+    #[error(transparent)]
+    Denied(#[from] Denial),
     /// A wallet without gas asks for less time than a provider sends a transaction for.
     #[error("this wallet has no gas, and its provider sends only {rule}: ask for more time")]
     ShortTopUp {

@@ -13,6 +13,7 @@ use crate::{
     call::TxReport,
     client::Chain,
     error::ChainError,
+    gate::work_of_relay,
     payment_call::{DEPOSITS, relay_name, withdrawal},
     stake::WEI,
 };
@@ -29,14 +30,6 @@ sol! {
     }
 
     function authorizationState(address authorizer, bytes32 nonce) external view returns (bool);
-}
-
-/// The gas limit and bytes of call data that a fee is quoted for: the dearest case, with a token behind a proxy.
-const fn size_of_relay(direction: Direction) -> (u64, usize) {
-    match direction {
-        Direction::Deposit => (330_000, 500),
-        Direction::Withdrawal => (260_000, 700),
-    }
 }
 
 /// The digests that the owner signs for a deposit.
@@ -94,8 +87,7 @@ impl Chain {
             Direction::Deposit => self.deployment().companion(DEPOSITS).map(drop)?,
             Direction::Withdrawal => self.deployment().require_current()?,
         }
-        let (gas, bytes) = size_of_relay(direction);
-        let wei = self.price_of(gas, bytes).await?;
+        let wei = self.price_of_work(work_of_relay(direction)).await?;
         let cost: u128 = (U256::from(wei) * U256::from(native_price) / U256::from(WEI)).saturating_to();
         Ok(self.deployment().unit().coins(cost).saturating_add(1))
     }

@@ -13,6 +13,7 @@ mod earlier;
 mod fees;
 mod flight;
 mod land;
+mod relayed;
 mod simulate;
 
 use std::{sync::Arc, time::Duration};
@@ -32,15 +33,25 @@ use tokio::sync::Mutex;
 use tracing::{debug, warn};
 
 use super::{error::ChainError, receipt::Receipt, rpc::Rpc};
-use crate::{error::clip, gas::GasSchedule, measured::Measured};
+use crate::{
+    error::clip,
+    gas::GasSchedule,
+    gate::{Denial, Gate},
+    measured::Measured,
+};
 
 pub(crate) use self::flight::Unwritten;
 pub use self::flight::{Fees, Flight, Journal};
+pub(crate) use self::relayed::Pass;
+pub use self::relayed::Relayed;
+use self::simulate::Trial;
 
 /// The name of a revert that carries no error of ours.
 const UNKNOWN: &str = "unknown";
 /// How often a transaction is set up at most, because somebody else took the nonce in between.
 const NONCE_ATTEMPTS: usize = 3;
+/// The highest gas limit of a transaction (EIP-7825). A chain without that rule shows it by a higher estimate.
+const MAX_TRANSACTION_GAS: u64 = 1 << 24;
 
 /// How transactions are sent.
 #[derive(Debug, Clone)]
@@ -111,6 +122,7 @@ pub(crate) struct Sender {
     journal: Arc<dyn Journal>,
     turn: Mutex<()>,
     schedule: Measured<GasSchedule>,
+    gate: Gate,
 }
 
 impl Sender {
@@ -132,6 +144,7 @@ impl Sender {
             journal,
             turn: Mutex::new(()),
             schedule: Measured::default(),
+            gate: Gate::default(),
         }
     }
 
@@ -146,12 +159,21 @@ impl Sender {
 
     /// Carries out one call and returns the receipt of its success.
     pub(crate) async fn send(&self, order: &TxRequest) -> Result<Receipt, ChainError> {
+        Box::pin(self.send_with(order, None)).await
+    }
+
+    /// The same; with a `pass`, for someone else.
+    pub(crate) async fn send_with(
+        &self,
+        order: &TxRequest,
+        pass: Option<&Pass<'_>>,
+    ) -> Result<Receipt, ChainError> {
         let _turn = self.turn.lock().await;
-        if let Some(receipt) = self.clear_the_way(order).await? {
+        if let Some(receipt) = Box::pin(self.clear_the_way(order, pass.is_some())).await? {
             return Ok(receipt);
         }
         for attempt in 1..=NONCE_ATTEMPTS {
-            let mut flight = Box::pin(self.prepare(order)).await?;
+            let mut flight = Box::pin(self.prepare(order, pass)).await?;
             self.journal.note(&flight).map_err(ChainError::Journal)?;
             failpoint::reach(&["sender", order.call, "signed"]);
             let mut gone = false;
@@ -183,7 +205,11 @@ impl Sender {
                 landed => landed?,
             };
             failpoint::reach(&["sender", order.call, "mined"]);
-            return if receipt.status() { Ok(receipt) } else { Err(self.failure(order, &receipt).await) };
+            return if receipt.status() {
+                Ok(receipt)
+            } else {
+                Err(self.failure(order.call, &flight, &receipt).await)
+            };
         }
         // The last attempt of the loop returns.
         Err(self.superseded(order.call, 0))
@@ -191,11 +217,17 @@ impl Sender {
 
     /// Waits for the receipt. While none is known the transaction stays in the journal.
     async fn finish(&self, call: &'static str, flight: &mut Flight) -> Result<Receipt, ChainError> {
-        let landed = self.land(call, flight).await;
+        let landed = Box::pin(self.land(call, flight)).await;
+        if let Ok(receipt) = &landed {
+            Box::pin(self.book(flight, receipt)).await?;
+        }
         if !matches!(landed, Err(ChainError::Unconfirmed { .. })) {
             self.forget(flight);
         }
-        landed
+        match landed {
+            Ok(receipt) if self.is_cancelled(flight, &receipt) => Err(Denial::Expired.into()),
+            landed => landed,
+        }
     }
 
     /// What stays in the journal by mistake is forgotten when its nonce is found used.
@@ -226,35 +258,39 @@ impl Sender {
     }
 
     /// Simulates, reads nonce and fees, checks the money and signs.
-    async fn prepare(&self, order: &TxRequest) -> Result<Flight, ChainError> {
+    async fn prepare(&self, order: &TxRequest, pass: Option<&Pass<'_>>) -> Result<Flight, ChainError> {
+        if let Some(pass) = pass {
+            self.admit(pass)?;
+        }
+        let max_gas = pass.map(|pass| pass.max_gas);
         let block = self.rpc.write_block().await?;
-        let estimate = self.simulate(order, block).await?;
-        let (nonce, have, fees, l1_fee) = tokio::try_join!(
+        let estimate = Box::pin(self.simulate(order, Trial::Estimate { max_gas }, block)).await?;
+        let (nonce, have, fees, l1_fee, block_gas) = tokio::try_join!(
             self.next_nonce(block),
             self.rpc.balance(self.address),
             self.fees(),
             self.rpc.l1_fee(order.input.len()),
+            Box::pin(self.block_gas_limit()),
         )?;
-        // A quarter more: the state may have changed until the transaction is mined.
-        let gas = estimate.map_or(21_000, |gas| gas.saturating_add(gas / 4));
+        let least = self.schedule.within(Duration::MAX).unwrap_or(GasSchedule::PRAGUE).transaction;
+        let gas = estimate.map_or(max_gas.unwrap_or(least), |gas| gas_limit(gas, block_gas));
+        let gas = gas.min(max_gas.unwrap_or(u64::MAX));
         let need =
             fees.max.saturating_mul(u128::from(gas)).saturating_add(l1_fee).saturating_add(order.value);
-        if estimate.is_none() || have < need {
+        if have < need || (estimate.is_none() && pass.is_none()) {
             return Err(ChainError::GasMoney { call: order.call, address: self.address, have, need });
         }
-        let worth =
-            order.at_stake.map_or(u128::MAX, |wei| wei.saturating_sub(l1_fee) / u128::from(gas.max(1)));
-        // Half of what is allowed beyond the tip is the base fee as it is now.
-        let now = fees.priority.saturating_add((fees.max - fees.priority) / 2);
-        if now > worth {
-            let (call, fee) = (order.call, now.saturating_mul(u128::from(gas)).saturating_add(l1_fee));
-            return Err(ChainError::FeeAboveStake {
-                call,
-                fee,
-                at_stake: order.at_stake.unwrap_or_default(),
-            });
-        }
+        let worth = worth(order, fees, gas, l1_fee)?;
         let fees = Fees { max: fees.max.min(worth), ..fees };
+        if let Some(max_gas) = max_gas {
+            let fits = estimate.is_some_and(|estimate| estimate <= gas)
+                && Box::pin(self.simulate(order, Trial::AsInBlock { gas, fees }, block)).await?.is_some();
+            if !fits {
+                return Err(Denial::TooMuchGas { max_gas }.into());
+            }
+        }
+        // Once more: a simulation may wait for a block.
+        let relayed = pass.map(|pass| self.admit(pass)).transpose()?;
         let mut flight = Flight {
             chain_id: self.chain_id,
             from: self.address,
@@ -268,9 +304,16 @@ impl Sender {
             fees,
             raw: Bytes::new(),
             hashes: Vec::new(),
+            relayed,
         };
         self.sign(&mut flight).await?;
         Ok(flight)
+    }
+
+    async fn block_gas_limit(&self) -> Result<u64, ChainError> {
+        let newest = self.rpc.provider().get_block_by_number(BlockNumberOrTag::Latest);
+        let newest = self.rpc.ask("eth_getBlockByNumber", newest).await?;
+        Ok(newest.map_or(u64::MAX, |block| block.header.gas_limit))
     }
 
     async fn sign(&self, flight: &mut Flight) -> Result<(), ChainError> {
@@ -325,19 +368,41 @@ impl Sender {
         }
     }
 
-    /// Why a mined transaction failed: the call is run again on its block.
-    async fn failure(&self, order: &TxRequest, receipt: &Receipt) -> ChainError {
-        let block = receipt.block_number.map_or(BlockNumberOrTag::Latest, BlockNumberOrTag::Number);
-        let replay =
-            self.rpc.provider().call(self.request(order.to, &order.input, order.value)).block(block.into());
-        let why = match self.rpc.ask_raw(replay).await {
-            Ok(Err(e)) => revert(&e),
-            _ => None,
-        };
+    async fn failure(&self, call: &'static str, flight: &Flight, receipt: &Receipt) -> ChainError {
+        let why = self.reason_of(flight, receipt).await;
         let (name, text) =
             why.unwrap_or_else(|| (UNKNOWN.into(), "the reason cannot be reproduced now".into()));
-        ChainError::Failed { call: order.call, hash: receipt.transaction_hash, name, text }
+        ChainError::Failed { call, hash: receipt.transaction_hash, name, text }
     }
+
+    /// Why a mined transaction failed: the call is run again on its block.
+    async fn reason_of(&self, flight: &Flight, receipt: &Receipt) -> Option<(String, String)> {
+        let block = receipt.block_number.map_or(BlockNumberOrTag::Latest, BlockNumberOrTag::Number);
+        let request = self.request(flight.to, &flight.input, flight.value);
+        match self.rpc.ask_raw(self.rpc.provider().call(request).block(block.into())).await {
+            Ok(Err(e)) => revert(&e),
+            _ => None,
+        }
+    }
+}
+
+/// A quarter more than the estimate, as far as the chain allows: the state may change until the transaction is mined.
+fn gas_limit(estimate: u64, block_gas: u64) -> u64 {
+    let cap = if estimate <= MAX_TRANSACTION_GAS { block_gas.min(MAX_TRANSACTION_GAS) } else { block_gas };
+    estimate.saturating_add(estimate / 4).min(cap).max(estimate)
+}
+
+/// What a unit of gas is worth at most for a transaction, in wei, unless it costs more now.
+fn worth(order: &TxRequest, fees: Fees, gas: u64, l1_fee: u128) -> Result<u128, ChainError> {
+    let Some(at_stake) = order.at_stake else { return Ok(u128::MAX) };
+    let worth = at_stake.saturating_sub(l1_fee) / u128::from(gas.max(1));
+    // Half of what is allowed beyond the tip is the base fee as it is now.
+    let now = fees.priority.saturating_add((fees.max - fees.priority) / 2);
+    if now > worth {
+        let fee = now.saturating_mul(u128::from(gas)).saturating_add(l1_fee);
+        return Err(ChainError::FeeAboveStake { call: order.call, fee, at_stake });
+    }
+    Ok(worth)
 }
 
 /// The contract's error in an RPC error, by name and in words.
@@ -354,5 +419,21 @@ pub(super) fn revert(error: &TransportError) -> Option<(String, String)> {
             )
         }
         None => payload.message.contains("revert").then(|| (UNKNOWN.into(), clip(&payload.message))),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_margin_never_lifts_an_estimate_that_fits_above_the_chains_cap() {
+        assert_eq!(gas_limit(100_000, 60_000_000), 125_000);
+        assert_eq!(gas_limit(16_507_759, 60_000_000), MAX_TRANSACTION_GAS);
+        assert_eq!(gas_limit(MAX_TRANSACTION_GAS, 60_000_000), MAX_TRANSACTION_GAS);
+        assert_eq!(gas_limit(7_000_000, 8_000_000), 8_000_000);
+        assert_eq!(gas_limit(38_000_000, 60_000_000), 47_500_000, "this chain has no cap of 2^24");
+        assert_eq!(gas_limit(38_000_000, 45_000_000), 45_000_000);
+        assert_eq!(gas_limit(38_000_000, 30_000_000), 38_000_000, "the endpoint says why it refuses");
     }
 }

@@ -2,9 +2,12 @@
 
 use std::path::PathBuf;
 
-use sublet_chain::{Flight, Journal};
+use sublet_chain::{Flight, Journal, Losses};
 
 use crate::{Row, Store};
+
+/// The key of the losses on transactions for others.
+const LOSSES: &str = "relay_losses";
 
 impl Row for Flight {
     const TABLE: &'static str = "flights";
@@ -25,6 +28,14 @@ impl Journal for Store {
 
     fn forget(&self, flight: &Flight) -> Result<(), String> {
         self.remove::<Flight>(&flight.key()).map_err(|error| error.to_string())
+    }
+
+    fn losses(&self) -> Result<Losses, String> {
+        self.meta::<Losses>(LOSSES).map(Option::unwrap_or_default).map_err(|error| error.to_string())
+    }
+
+    fn note_losses(&self, losses: &Losses) -> Result<(), String> {
+        self.put_meta(LOSSES, losses).map_err(|error| error.to_string())
     }
 }
 
@@ -56,5 +67,13 @@ impl Journal for ClosedStore {
 
     fn forget(&self, flight: &Flight) -> Result<(), String> {
         self.store()?.forget(flight)
+    }
+
+    fn losses(&self) -> Result<Losses, String> {
+        Journal::losses(&self.store()?)
+    }
+
+    fn note_losses(&self, losses: &Losses) -> Result<(), String> {
+        self.store()?.note_losses(losses)
     }
 }

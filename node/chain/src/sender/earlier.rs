@@ -17,7 +17,11 @@ impl Sender {
     ///
     /// Gives the receipt of one that is this very call. After another one of the same function whoever asks has to look
     /// again: it may have been the same wish.
-    pub(super) async fn clear_the_way(&self, order: &TxRequest) -> Result<Option<Receipt>, ChainError> {
+    pub(super) async fn clear_the_way(
+        &self,
+        order: &TxRequest,
+        is_for_other: bool,
+    ) -> Result<Option<Receipt>, ChainError> {
         let mut open = self.journal.flights().map_err(ChainError::Journal)?;
         open.retain(|flight| (flight.chain_id, flight.from) == (self.chain_id, self.address));
         if open.is_empty() {
@@ -26,7 +30,14 @@ impl Sender {
         open.sort_by_key(|flight| flight.nonce);
         let mut mined = self.count(self.rpc.read_block().await?.into()).await?;
         for mut flight in open {
-            if flight.nonce < mined || !self.is_known(&flight).await? {
+            if flight.nonce < mined {
+                match Box::pin(self.book_unattended(&flight)).await {
+                    Ok(()) => self.forget(&flight),
+                    Err(error) if is_for_other => return Err(error),
+                    // The node's own transactions do not wait for that.
+                    Err(error) => warn!(%error, "cannot tell yet whether an earlier transaction has failed"),
+                }
+            } else if !self.is_known(&flight).await? {
                 self.forget(&flight);
             } else if flight.nonce == mined {
                 warn!(
@@ -36,7 +47,7 @@ impl Sender {
                 );
                 let landed = match self.finish(EARLIER, &mut flight).await {
                     Ok(receipt) => receipt.status().then_some(receipt),
-                    Err(ChainError::Superseded { .. }) => None,
+                    Err(ChainError::Superseded { .. } | ChainError::Denied(_)) => None,
                     Err(ChainError::Unconfirmed { hash, nonce, .. }) => {
                         let (call, earlier) = (order.call, flight.call);
                         return Err(ChainError::Blocked { call, earlier, hash, nonce });

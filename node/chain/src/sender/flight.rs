@@ -6,6 +6,9 @@ use alloy_primitives::{Address, B256, Bytes, TxKind};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
+use super::Relayed;
+use crate::gate::Losses;
+
 /// Fees in wei per gas (EIP-1559).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Fees {
@@ -47,6 +50,9 @@ pub struct Flight {
     pub raw: Bytes,
     /// The hash of each version, the newest last.
     pub hashes: Vec<B256>,
+    /// If it is sent for someone else.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub relayed: Option<Relayed>,
 }
 
 fn no_limit() -> u128 {
@@ -62,15 +68,22 @@ pub trait Journal: std::fmt::Debug + Send + Sync {
     fn note(&self, flight: &Flight) -> Result<(), String>;
     /// Forgets one whose nonce is used, or that is given up.
     fn forget(&self, flight: &Flight) -> Result<(), String>;
+    /// What transactions for others have lost.
+    fn losses(&self) -> Result<Losses, String>;
+    /// Replaces that, durably.
+    fn note_losses(&self, losses: &Losses) -> Result<(), String>;
 }
 
 /// A journal that ends with the process: for commands whose user sees how their transaction ends.
 #[derive(Debug, Default)]
-pub(crate) struct Unwritten(Mutex<BTreeMap<(Address, u64), Flight>>);
+pub(crate) struct Unwritten {
+    flights: Mutex<BTreeMap<(Address, u64), Flight>>,
+    losses: Mutex<Losses>,
+}
 
 impl Unwritten {
     fn with<T>(&self, work: impl FnOnce(&mut BTreeMap<(Address, u64), Flight>) -> T) -> Result<T, String> {
-        Ok(work(&mut self.0.lock()))
+        Ok(work(&mut self.flights.lock()))
     }
 }
 
@@ -85,5 +98,14 @@ impl Journal for Unwritten {
 
     fn forget(&self, flight: &Flight) -> Result<(), String> {
         self.with(|flights| drop(flights.remove(&(flight.from, flight.nonce))))
+    }
+
+    fn losses(&self) -> Result<Losses, String> {
+        Ok(self.losses.lock().clone())
+    }
+
+    fn note_losses(&self, losses: &Losses) -> Result<(), String> {
+        self.losses.lock().clone_from(losses);
+        Ok(())
     }
 }

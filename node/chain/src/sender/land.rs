@@ -8,7 +8,7 @@ use tokio::time::Instant;
 use tracing::warn;
 
 use super::{Broadcast, Fees, Flight, Sender};
-use crate::{error::ChainError, receipt::Receipt};
+use crate::{error::ChainError, gate::Denial, receipt::Receipt};
 
 /// A replacement must pay at least 10 % more (geth and its kin); 12.5 % leaves room for rounding.
 const BUMP_NUMERATOR: u128 = 9;
@@ -64,10 +64,10 @@ impl Sender {
                 });
             }
             if taken.is_none() && sent.elapsed() > self.options.resend_after {
-                self.push(call, flight).await;
+                Box::pin(self.push(call, flight)).await;
                 sent = Instant::now();
             } else if taken.is_none() && sought.elapsed() > LOST_AFTER {
-                self.repeat_if_lost(call, flight).await;
+                Box::pin(self.repeat_if_lost(call, flight)).await?;
                 sought = Instant::now();
             }
             tokio::time::sleep(self.options.receipt_poll).await;
@@ -75,7 +75,7 @@ impl Sender {
     }
 
     /// The receipt of any version of the transaction.
-    async fn receipt(&self, flight: &Flight) -> Result<Option<Receipt>, ChainError> {
+    pub(super) async fn receipt(&self, flight: &Flight) -> Result<Option<Receipt>, ChainError> {
         for hash in flight.hashes.iter().rev() {
             if let Some(receipt) = self.rpc.own_receipt(*hash).await? {
                 return Ok(Some(receipt));
@@ -85,14 +85,19 @@ impl Sender {
     }
 
     /// Broadcasts the same bytes again where the endpoint has none of them: a reorganisation or a full pool has dropped them.
-    async fn repeat_if_lost(&self, call: &'static str, flight: &Flight) {
+    async fn repeat_if_lost(&self, call: &'static str, flight: &Flight) -> Result<(), ChainError> {
         if matches!(self.is_known(flight).await, Ok(false)) {
+            if self.is_hopeless(flight).await {
+                return Err(Denial::Expired.into());
+            }
             self.broadcast_again(call, flight).await;
         }
+        Ok(())
     }
 
-    /// Broadcasts a stuck transaction again, dearer if the cap and the balance allow.
+    /// Broadcasts a stuck transaction again, dearer if the cap and the balance allow. A hopeless one is cancelled instead.
     async fn push(&self, call: &'static str, flight: &mut Flight) {
+        let next = if self.is_hopeless(flight).await { self.cancellation(flight) } else { flight.clone() };
         let bump = |fee: u128| fee.saturating_mul(BUMP_NUMERATOR) / BUMP_DENOMINATOR + 1;
         let wanted = Fees { max: bump(flight.fees.max), priority: bump(flight.fees.priority) };
         let market = self.fees().await.map_or(wanted, |now| Fees {
@@ -104,10 +109,10 @@ impl Sender {
             .balance(self.address)
             .await
             .is_ok_and(|have| have >= market.max.saturating_mul(u128::from(flight.gas)));
-        if affordable && market.max <= self.options.max_fee_per_gas.min(flight.worth) {
+        if affordable && market.max <= self.options.max_fee_per_gas.min(next.worth) {
             let tip = market.priority.min(self.options.max_tip_per_gas).min(market.max);
             let fees = Fees { max: market.max, priority: tip };
-            match self.dearer(flight, fees).await {
+            match self.dearer(&next, fees).await {
                 Ok(dearer) => *flight = dearer,
                 // A key that is elsewhere may not answer. The version that is out there may be mined all the same.
                 Err(error) => warn!(call, %error, "cannot raise the fee; sending the same transaction again"),

@@ -5,28 +5,51 @@
 
 use std::time::Duration;
 
-use alloy::{eips::BlockId, providers::Provider as _, transports::TransportError};
+use alloy::{
+    eips::BlockId, network::TransactionBuilder as _, providers::Provider as _, transports::TransportError,
+};
 use tokio::time::Instant;
 
-use super::{Sender, TxRequest, UNKNOWN, revert};
+use super::{Fees, Sender, TxRequest, UNKNOWN, revert};
 use crate::{error::ChainError, transport::mentions};
 
 /// How long the next block is waited for: longer than those of any supported chain take.
 const NEXT_BLOCK_WITHIN: Duration = Duration::from_secs(15);
+/// How clients say that the sender cannot pay, and that a call has used up its gas limit.
+const LACKS_MONEY: [&str; 2] = ["insufficient funds", "gas required exceeds allowance"];
+const LACKS_GAS: [&str; 2] = ["out of gas", "outofgas"];
 
-/// The gas that a call takes; `None` if the endpoint does not say because the sender cannot pay.
+/// The gas that a call takes; `None` if the endpoint does not say because the sender cannot pay, or because it is more than
+/// the trial allows.
 type Gas = Option<u64>;
+
+/// How a call is run.
+#[derive(Clone, Copy)]
+pub(super) enum Trial {
+    /// To find the gas that it takes.
+    Estimate { max_gas: Option<u64> },
+    /// With the transaction's own limit and fees, by which foreign code could tell an estimate from a block.
+    AsInBlock { gas: u64, fees: Fees },
+}
 
 impl Sender {
     /// A refusal by the contract comes back decoded.
-    pub(super) async fn simulate(&self, order: &TxRequest, block: Option<u64>) -> Result<Gas, ChainError> {
-        let pending = self.run(order, BlockId::pending());
+    pub(super) async fn simulate(
+        &self,
+        order: &TxRequest,
+        trial: Trial,
+        block: Option<u64>,
+    ) -> Result<Gas, ChainError> {
+        let pending = self.run(order, trial, BlockId::pending());
         let Some(block) = block else { return pending.await? };
-        match tokio::try_join!(pending, self.run(order, block.into()))? {
-            (Ok(one), Ok(other)) => Ok(one.max(other)),
+        match tokio::try_join!(pending, self.run(order, trial, block.into()))? {
+            (Ok(one), Ok(other)) => Ok(match trial {
+                Trial::Estimate { .. } => one.max(other),
+                Trial::AsInBlock { .. } => one.and(other),
+            }),
             (Err(_), Err(refusal)) => Err(refusal),
             (pending, _) => match self.block_after(block).await? {
-                Some(next) => self.run(order, next.into()).await?,
+                Some(next) => self.run(order, trial, next.into()).await?,
                 None => pending,
             },
         }
@@ -41,13 +64,34 @@ impl Sender {
     }
 
     /// The outer error is the endpoint's, the inner one the contract's.
-    async fn run(&self, order: &TxRequest, block: BlockId) -> Result<Result<Gas, ChainError>, ChainError> {
-        let (provider, request) = (self.rpc.provider(), self.request(order.to, &order.input, order.value));
-        let error =
-            match Box::pin(self.rpc.ask_raw(provider.estimate_gas(request.clone()).block(block))).await? {
-                Ok(gas) => return Ok(Ok(Some(gas))),
-                Err(error) => error,
-            };
+    async fn run(
+        &self,
+        order: &TxRequest,
+        trial: Trial,
+        block: BlockId,
+    ) -> Result<Result<Gas, ChainError>, ChainError> {
+        let (provider, mut request) =
+            (self.rpc.provider(), self.request(order.to, &order.input, order.value));
+        let (method, answer) = match trial {
+            Trial::Estimate { max_gas } => {
+                request.gas = max_gas;
+                let asked = provider.estimate_gas(request.clone()).block(block);
+                ("eth_estimateGas", Box::pin(self.rpc.ask_raw(asked)).await?)
+            }
+            Trial::AsInBlock { gas, fees } => {
+                request = request
+                    .with_gas_limit(gas)
+                    .with_max_fee_per_gas(fees.max)
+                    .with_max_priority_fee_per_gas(fees.priority);
+                let asked = provider.call(request.clone()).block(block);
+                ("eth_call", Box::pin(self.rpc.ask_raw(asked)).await?.map(|_| gas))
+            }
+        };
+        let is_limited = request.gas.is_some();
+        let error = match answer {
+            Ok(gas) => return Ok(Ok(Some(gas))),
+            Err(error) => error,
+        };
         let mut reason = revert(&error);
         if error.is_error_resp() && reason.as_ref().is_none_or(|(name, _)| name == UNKNOWN) {
             // Some clients give the contract's error only for a call.
@@ -56,8 +100,8 @@ impl Sender {
         }
         match reason {
             Some((name, text)) => Ok(Err(ChainError::Reverted { call: order.call, name, text })),
-            None if lacks_money(&error) => Ok(Ok(None)),
-            None => Err(self.rpc.error("eth_estimateGas", &error)),
+            None if says(&error, &LACKS_MONEY) || (is_limited && says(&error, &LACKS_GAS)) => Ok(Ok(None)),
+            None => Err(self.rpc.error(method, &error)),
         }
     }
 
@@ -75,7 +119,6 @@ impl Sender {
     }
 }
 
-fn lacks_money(error: &TransportError) -> bool {
-    let phrases = ["insufficient funds", "gas required exceeds allowance"];
-    error.as_error_resp().is_some_and(|payload| mentions(&payload.message, &phrases))
+fn says(error: &TransportError, phrases: &[&str]) -> bool {
+    error.as_error_resp().is_some_and(|payload| mentions(&payload.message, phrases))
 }

@@ -256,6 +256,7 @@ async fn a_transaction_that_was_written_down_and_never_sent_is_forgotten() {
         fees: Fees { max: 1, priority: 1 },
         raw: Bytes::new(),
         hashes: vec![B256::repeat_byte(9)],
+        relayed: None,
     };
     let of_another_key = Flight { from: Address::repeat_byte(9), ..never_sent.clone() };
     journal.note(&never_sent).unwrap();
