@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use alloy_primitives::B256;
 use async_trait::async_trait;
-use sublet_chain::{Call, ChainError, LeaseView, TxReport};
+use sublet_chain::{Call, ChainError, LeaseView, Requester, TxReport};
 use sublet_market::{
     LeaseState, SignedCall, TradeRequest, TradeResponse, amount::format_duration, relay::LeaseEnd,
 };
@@ -62,6 +62,16 @@ pub(crate) trait Courier: Send + Sync {
 }
 
 impl Core {
+    /// Sends a call for someone else, through the gate, and counts how that ended. [`Account::execute`] refuses such calls.
+    ///
+    /// [`Account::execute`]: crate::account::Account::execute
+    pub(crate) async fn send_for(&self, call: Call, requester: Requester) -> Result<TxReport, ChainError> {
+        let name = call.name();
+        let sent = Box::pin(self.chain.send_for(call, requester)).await;
+        self.counters.transaction(name, &sent);
+        sent
+    }
+
     /// Makes a call about a lease: by a transaction of this node, or where it has no gas money and is the buyer, by one of
     /// its provider's. The report's fee is what this wallet has paid.
     pub(super) async fn execute_about(&self, call: Call, id: B256) -> Result<TxReport, ChainError> {

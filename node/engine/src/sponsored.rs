@@ -1,7 +1,7 @@
 //! Trades that a voucher pays for. Their calls go through the contract `Vouchers`, whichever side sends them.
 
 use alloy_primitives::Address;
-use sublet_chain::{Call, ChainError, TxReport};
+use sublet_chain::{Call, ChainError, Requester, TxReport};
 use sublet_market::{SignedCall, sponsor::VoucherState};
 
 use crate::{Core, EngineError, error::WalletError};
@@ -19,15 +19,15 @@ impl Core {
     /// Sends a provider's settlement of a bid.
     pub(crate) async fn settle_bid(
         &self,
-        buyer: Address,
+        buyer: Requester,
         signer: Address,
         call: Call,
     ) -> Result<TxReport, ChainError> {
-        let call = match self.voucher_behind(buyer, signer).await? {
+        let call = match self.voucher_behind(buyer.account, signer).await? {
             Some(voucher) => self.account.through_voucher(voucher.account, call).await?,
             None => call,
         };
-        self.account.execute(call).await
+        self.send_for(call, buyer).await
     }
 
     /// The transaction that makes `inner`, which `call` is, for a lease of `buyer`.

@@ -3,6 +3,7 @@
 
 use alloy_primitives::{Address, B256};
 use sublet_base::{failpoint, phase::ProviderPhase};
+use sublet_chain::Work;
 use sublet_market::{
     Accept, AccessState, Bid, Decline, DeclineCode, LeaseState, Maker, Manifest, MatchContext, Order as _,
     Power, REMADE, Resources, Rule, Signed, Spec, check_accept, clean_text, first_miss,
@@ -22,11 +23,10 @@ use crate::{
     reservations::{LockedTrades, Reservations},
 };
 
-/// Gas that a provider's side of a lease may take: settle, activate, a claim, the end, and some to spare. Who has accepted
-/// and cannot pay it loses the bond.
-const GAS_OF_A_LEASE: u64 = 320_000;
-/// The call data of those transactions, for which a rollup charges apart.
-const BYTES_OF_A_LEASE: usize = 1_600;
+/// What a provider's side of a lease may take: settle, activate, a claim and the end. Who has accepted and cannot pay for it
+/// loses the bond.
+const WORK_OF_A_LEASE: Work =
+    Work { transactions: 4, data_bytes: 1_600, new_slots: 4, execution: 85_000, ..Work::TRANSACTION };
 
 /// A request that passed every check which needs no money and no capacity.
 pub(crate) struct Request {
@@ -98,12 +98,15 @@ impl Provider {
     }
 
     /// Declines what [`Self::take_bid`] would decline of a resale now, and holds nothing.
-    pub(crate) async fn check_resale(&self, request: &Request) -> Result<(), Decline> {
+    pub(crate) async fn check_resale(&self, request: &Request, settle_by: u64) -> Result<(), Decline> {
         self.reseller.check_share(self, request, &self.commitments()?).await?;
         let mut locked = self.reserved()?.locked();
         let (buyer, ours) = Box::pin(self.check_chain(request)).await?;
         locked.see_all(&self.core.chain).await.map_err(|e| busy(&e))?;
-        self.check_money(request, &self.commitments()?, &locked, &buyer, &ours)
+        let commitments = self.commitments()?;
+        self.check_money(request, &commitments, &locked, &buyer, &ours)?;
+        let unknown = self.is_unknown(&request.bid.order, &buyer, &commitments);
+        self.check_gate(&request.bid.order, unknown, settle_by).await
     }
 
     /// The part of an answer that needs money and capacity.
@@ -136,8 +139,11 @@ impl Provider {
             self.check_settler(&request.bid.order, unknown, mandate.as_ref())?;
         }
         let accept = self.accept_for(&request, mandate.as_ref()).await?;
-        self.keep_consent(&request, &accept.order)?;
         let mandate = self.mandate_of(&request.bid.order, &accept, mandate);
+        if mandate.is_some() {
+            self.check_gate(&request.bid.order, unknown, accept.order.settle_by).await?;
+        }
+        self.keep_consent(&request, &accept.order)?;
         self.promise(request, accept, unknown, mandate)
     }
 
@@ -284,7 +290,7 @@ impl Provider {
     pub(super) async fn lacks_gas(&self) -> Result<bool, EngineError> {
         let chain = &self.core.chain;
         let (have, price) =
-            tokio::try_join!(chain.gas_balance(), chain.price_of(GAS_OF_A_LEASE, BYTES_OF_A_LEASE))?;
+            tokio::try_join!(chain.gas_balance(), Box::pin(chain.price_of_work(WORK_OF_A_LEASE)))?;
         let open = self.core.store.all::<Promise>()?.len() as u128;
         Ok(have < price.saturating_mul(open + 1))
     }

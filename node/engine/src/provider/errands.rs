@@ -1,7 +1,7 @@
 //! Calls that buyers without gas money have this node send.
 
 use alloy_primitives::B256;
-use sublet_chain::{Call, read_errand};
+use sublet_chain::{Call, Requester, read_errand};
 use sublet_market::{Decline, DeclineCode, LeaseState, SignedCall};
 use sublet_store::Promise;
 
@@ -33,10 +33,10 @@ impl Provider {
             return Err(decline(DeclineCode::Unable, &text));
         };
         let call = self.core.for_buyer(view.buyer, signed, errand).await.map_err(|e| busy(&e))?;
-        let sending = self.core.account.execute(call);
+        let sending = self.core.send_for(call, Requester { account: view.buyer, node, is_known: true });
         let report = match tokio::time::timeout(BLOCK_LIMIT, sending).await {
             Ok(sent) => sent.map_err(|error| decline(DeclineCode::Unable, &error.to_string()))?,
-            Err(_) => return Err(decline(DeclineCode::Busy, "the call is sent, and in no block yet")),
+            Err(_) => return Err(decline(DeclineCode::Busy, "the call is in no block yet")),
         };
         tracing::info!(%lease, tx = %report.hash, gas = report.gas_used, "sent a call for the buyer of a lease");
         follower::refresh_lease(&self.core, lease).await.map_err(|e| busy(&e))?;

@@ -8,7 +8,7 @@
 
 use alloy_primitives::{Address, B256};
 use sublet_base::failpoint;
-use sublet_chain::Call;
+use sublet_chain::{Call, ChainError, Denial, Purpose, Requester};
 use sublet_market::{Accept, Bid, Decline, DeclineCode, LeaseState, Signed};
 use sublet_store::Promise;
 
@@ -16,10 +16,14 @@ use super::{
     Provider,
     declines::{busy, decline},
 };
-use crate::{EngineError, pace::SETTLE_MARGIN};
+use crate::EngineError;
 
 /// What the contract says where it is the buyer who has not kept its word.
 const OF_BUYERS: [&str; 4] = ["BuyerFunds", "EpochMismatch", "DailyLimitReached", "BeyondVoucherEnd"];
+
+fn requester_of(bid: &Bid, unknown: bool) -> Requester {
+    Requester { account: bid.buyer, node: bid.node, is_known: !unknown }
+}
 
 impl Provider {
     /// Whether a bid lets this node settle with its own word.
@@ -27,7 +31,7 @@ impl Provider {
         settler.is_zero() || [self.core.account.key(), self.core.account.maker()].contains(&settler)
     }
 
-    /// Buyers that nothing speaks for get no option.
+    /// Buyers that nothing speaks for get no option, unless this node has lost too much gas on their mandates to take more.
     pub(super) fn check_settler(
         &self,
         bid: &Bid,
@@ -35,7 +39,7 @@ impl Provider {
         mandate: Option<&Signed<Accept>>,
     ) -> Result<(), Decline> {
         let text = match (self.config.settle_for_unknown, mandate) {
-            (true, None) if unknown && !self.may_settle(bid.settler) => {
+            (true, None) if unknown && !self.may_settle(bid.settler) && self.pays_for_strangers()? => {
                 "this provider settles itself what buyers without points or a lease here ask for"
             }
             (false, Some(_)) => {
@@ -44,6 +48,22 @@ impl Provider {
             _ => return Ok(()),
         };
         Err(decline(DeclineCode::Mandate, text))
+    }
+
+    fn pays_for_strangers(&self) -> Result<bool, Decline> {
+        let losses = self.core.chain.relay_losses().map_err(|e| busy(&e))?;
+        Ok(losses.until_room(false, self.core.now()) == 0)
+    }
+
+    /// Whether the gate lets this node settle a bid by the second `settle_by`, chain time.
+    pub(super) async fn check_gate(&self, bid: &Bid, unknown: bool, settle_by: u64) -> Result<(), Decline> {
+        let (buyer, expires_at) = (requester_of(bid, unknown), settle_by.min(bid.valid_until));
+        let checked = Box::pin(self.core.chain.check_request(buyer, Purpose::Settlement, expires_at)).await;
+        checked.map_err(|error| match &error {
+            ChainError::Denied(Denial::TooLate { .. }) => decline(DeclineCode::Malformed, &error.to_string()),
+            ChainError::Denied(_) => decline(DeclineCode::Backoff, &error.to_string()),
+            _ => busy(&error),
+        })
     }
 
     /// Whether the contract will take a mandate for `accept`, which is what this node would sign.
@@ -56,9 +76,6 @@ impl Provider {
         let refused = |text: &str| Err(decline(DeclineCode::Malformed, text));
         if mandate.order != *accept {
             return refused("the mandate is for other terms than this offer's");
-        }
-        if accept.settle_by <= self.core.now().saturating_add(SETTLE_MARGIN) {
-            return refused("the mandate leaves too little time to settle");
         }
         let signer = mandate.signer(&self.core.chain.domain());
         let signer = signer.map_err(|e| decline(DeclineCode::Malformed, &e.to_string()))?;
@@ -95,7 +112,8 @@ impl Provider {
             LeaseState::Opened | LeaseState::Active | LeaseState::Ended => return self.note_settled(id),
         }
         let is_sublet = promise.is_sublet();
-        let (buyer, signer) = (promise.bid.order.buyer, promise.bid.named_signer());
+        let buyer = requester_of(&promise.bid.order, promise.unknown_buyer);
+        let signer = promise.bid.named_signer();
         let call = if is_sublet {
             self.reseller.settlement_of(promise, mandate)?
         } else {

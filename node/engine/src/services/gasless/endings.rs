@@ -4,7 +4,7 @@
 
 use alloy_primitives::{Address, B256};
 use async_trait::async_trait;
-use sublet_chain::{Call, TxReport, read_end};
+use sublet_chain::{Call, ChainError, Requester, TxReport, read_end};
 use sublet_market::{
     SignedCall,
     inquiry::{Inquiry, Reply},
@@ -58,8 +58,16 @@ impl Gasless {
     }
 
     /// Sends the end of a lease that a voucher of this account pays for. The contract checks who has signed a close or reject.
-    pub(super) async fn end_sponsored(&self, account: Address, call: SignedCall) -> Result<Reply, Reply> {
-        let not_now = |error: sublet_chain::ChainError| {
+    pub(super) async fn end_sponsored(
+        &self,
+        node: B256,
+        account: Address,
+        call: SignedCall,
+    ) -> Result<Reply, Reply> {
+        let not_now = |error: ChainError| {
+            if let ChainError::Denied(denial) = error {
+                return Reply::NotNow(denial.to_string());
+            }
             tracing::warn!(voucher = %account, %error, "cannot end a lease for a voucher's holder");
             Reply::NotNow("the sponsor's node cannot send it now".to_owned())
         };
@@ -84,6 +92,7 @@ impl Gasless {
             }
             _ => Call::Sponsored { account, call, inner: Box::new(inner) },
         };
-        Ok(Reply::Sent(self.core.account.execute(call).await.map_err(not_now)?.hash))
+        let holder = Requester { account, node, is_known: true };
+        Ok(Reply::Sent(self.core.send_for(call, holder).await.map_err(not_now)?.hash))
     }
 }

@@ -129,12 +129,12 @@ impl Gasless {
         Ok((best.relayer, self.core.chain.deployment().unit().base_units(best.fee)))
     }
 
-    /// Answers a peer that wants an order relayed, or the fee for that.
-    pub(crate) async fn answer(&self, inquiry: Inquiry) -> Reply {
+    /// Answers the peer `node`, which wants an order relayed, or the fee for that.
+    pub(crate) async fn answer(&self, node: B256, inquiry: Inquiry) -> Reply {
         let (Ok(reply) | Err(reply)) = match (&self.relayer, inquiry) {
-            (Some(relayer), Inquiry::RelayQuote(direction)) => relayer.quote(direction).await,
-            (Some(relayer), Inquiry::Relay(signed)) => relayer.send(*signed).await,
-            (_, Inquiry::EndSponsored { account, call }) => self.end_sponsored(account, call).await,
+            (Some(relayer), Inquiry::RelayQuote(direction)) => relayer.quote(node, direction).await,
+            (Some(relayer), Inquiry::Relay(signed)) => relayer.send(node, *signed).await,
+            (_, Inquiry::EndSponsored { account, call }) => self.end_sponsored(node, account, call).await,
             _ => Err(Reply::Refused("this node relays nothing".to_owned())),
         };
         reply

@@ -120,7 +120,7 @@ impl Reseller for Resale {
             return no(DeclineCode::Busy, "the provider is leasing another machine: ask again");
         };
         // Before a partner is asked: one whose accept is not settled refuses this node for minutes.
-        Box::pin(provider.check_resale(&request)).await?;
+        Box::pin(provider.check_resale(&request, accept.order.settle_by)).await?;
         let bought = match self.reserve(bid, ACCEPTED_WITHIN).await {
             Ok(Some(purchase)) => purchase.id,
             Ok(None) => {
