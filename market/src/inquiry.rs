@@ -10,6 +10,7 @@
 //!                 ── Route ──────▶ an ingress      serve this name for my machine; RemoveRoute ends that
 //!                 ── Function ───▶                 the same for a function; Replicas and AwaitRequest follow
 //!   a destination ── ImageFiles ─▶ the source      that build, if the destination has another
+//!   either party  ── LeaseChanged ▶ the other      a top-up or the end is on chain
 //!   a validator   ── StopNotice ─▶ both parties
 //!   the buyer     ── Consent ────▶ a provider      before an ask for an interruptible offer
 //!   a wallet      ── RelayQuote ─▶ any peer        the fee for sending its deposit or withdrawal; Relay follows
@@ -118,6 +119,11 @@ pub enum Inquiry {
         lease: B256,
         /// Whether it is cut off now.
         isolated: bool,
+    },
+    /// To either party, by the other: the lease has changed on chain, so poll it now. A node of 0.2.0 closes the stream.
+    LeaseChanged {
+        /// The lease.
+        lease: B256,
     },
 }
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 use anyhow::{Context as _, bail};
 use axum::{
     body::{Body, to_bytes},
-    http::Request,
+    http::{Request, request::Builder},
 };
 use serde::de::DeserializeOwned;
 use serde_json::Value;
@@ -22,6 +22,12 @@ impl Node {
         Ok(serde_json::from_value(self.call("GET", path, Value::Null).await?)?)
     }
 
+    /// The same as the console does in a browser, which does not wake the chain watcher.
+    pub async fn poll<T: DeserializeOwned>(&self, path: &str) -> anyhow::Result<T> {
+        let request = Request::builder().header("sec-fetch-dest", "empty");
+        Ok(serde_json::from_value(self.send(request, "GET", path, Value::Null).await?)?)
+    }
+
     /// Posts to `/v1/PATH`. After an error, the request may have taken effect all the same.
     pub async fn post(&self, path: &str, body: Value) -> anyhow::Result<Value> {
         self.call("POST", path, body).await
@@ -33,8 +39,12 @@ impl Node {
     }
 
     async fn call(&self, method: &str, path: &str, body: Value) -> anyhow::Result<Value> {
+        self.send(Request::builder(), method, path, body).await
+    }
+
+    async fn send(&self, request: Builder, method: &str, path: &str, body: Value) -> anyhow::Result<Value> {
         let (runtime, router) = self.api().context("the node is not running")?;
-        let request = Request::builder()
+        let request = request
             .method(method)
             .uri(format!("/v1/{path}"))
             .header("authorization", format!("Bearer {}", self.token))

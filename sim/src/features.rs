@@ -124,6 +124,7 @@ pub(crate) async fn payments<'a>(
     sleep(10).await;
     owner.node.post("wallet/deposit", json!({ "amount": (200 * TOKEN).to_string() })).await?;
     buyers.extend([holder, owner]);
+    world.add_freeloaders().await?;
     provider
         .offer(json!({ "price_per_second": (RATE / 2).to_string(), "traits": [format!("interruptible={NOTICE}s")] }))
         .await?;

@@ -1,6 +1,7 @@
 //! The computer that a node runs on, and what is wrong with it.
 
 use std::{
+    collections::BTreeMap,
     future::pending,
     net::Ipv4Addr,
     panic::resume_unwind,
@@ -46,6 +47,8 @@ pub struct State {
     pub crash_at: Option<(String, u64)>,
     /// The processor load of the host's owner, in percent. It counts from the last reading on.
     pub load_percent: u64,
+    /// The RPC requests since the last random fault, by method.
+    pub requests: BTreeMap<String, u64>,
     /// The last reading.
     pub(crate) cpu: CpuTimes,
     /// How often the node has been started.

@@ -51,10 +51,11 @@ pub use self::{
     market::{Settings, random_market},
     node::Node,
     price_feed::PRICE_FEED,
-    run::simulate,
+    run::{Bytecode, simulate, simulate_on},
     users::{
         applications::{EPOCH, Manager},
         buyer::Buyer,
+        freeloader::{Cheat, Freeloader},
         pool_machine,
         provider::Provider,
     },

@@ -25,6 +25,8 @@ const CALM: u64 = 480;
 const WIND_UP: u64 = 5_400;
 /// The share of markets with many features, in which these meet each other. They take much longer.
 const CROWDED_PERCENT: u64 = 20;
+/// The share of nodes whose chain watcher may rest.
+const RESTING_PERCENT: u64 = 70;
 
 /// What a seed does not choose.
 #[derive(Debug, clap::Args)]
@@ -130,6 +132,7 @@ pub async fn random_market(world: &World, settings: Settings) -> anyhow::Result<
         "seed",
         format!("--actions {} --faults {} --features {}", names(&actions), names(&faults), names(&features)),
     );
+    world.resting_percent.set(RESTING_PERCENT);
     let has_application = features.contains(&Feature::Application);
     if has_application || features.contains(&Feature::Uptime) {
         world.validators().await?;
@@ -144,6 +147,7 @@ pub async fn random_market(world: &World, settings: Settings) -> anyhow::Result<
     let hosts: Vec<_> = nodes.iter().filter(|node| PROVIDERS.contains(&&*node.host.name)).cloned().collect();
     let operating = OptionFuture::from(manager.as_ref().map(|manager| manager.operate(&hosts, until)));
     let shopping = join_all(shoppers.iter_mut().map(|shopper| shopper.shop(&actions, until)));
+    let shopping = futures::future::join(shopping, Box::pin(world.freeload(until)));
     join3(try_join_all(torments), shopping, operating).await.0?;
     history::note("seed", "the faults are over");
     if settings.footprint {

@@ -38,6 +38,8 @@ pub struct World {
     pub(crate) outside: Outside,
     /// No blocks are made.
     pub halted: Cell<bool>,
+    /// The share of new nodes whose chain watcher may rest, as it does by default. The others follow every block.
+    pub resting_percent: Cell<u64>,
     /// The account of a node that never returns.
     pub(crate) departed: Cell<Option<Address>>,
     nodes: RefCell<Vec<Rc<Node>>>,
@@ -55,6 +57,7 @@ impl World {
         Ok(Self {
             outside: Outside::default(),
             halted: Cell::default(),
+            resting_percent: Cell::new(0),
             departed: Cell::default(),
             nodes: RefCell::default(),
             ledger: RefCell::default(),
@@ -65,7 +68,7 @@ impl World {
         })
     }
 
-    pub(crate) async fn deploy_contracts(&self) -> anyhow::Result<()> {
+    pub(crate) async fn deploy_contracts(&self, as_released: bool) -> anyhow::Result<()> {
         let ((host, process, client), key) =
             (&self.founder, PrivateKeySigner::from_bytes(&keccak256("founder"))?);
         self.outside.chain.lock().fund(key.address());
@@ -74,7 +77,12 @@ impl World {
         let options =
             DeployOptions { salt: Some(B256::ZERO), chain: chain.clone(), ..DeployOptions::default() };
         let deployed = process.handle().spawn(async move {
-            let (deployment, _) = Box::pin(sublet_chain::deploy(RPC_URL, key.clone(), options)).await?;
+            let (mut deployment, _) = Box::pin(sublet_chain::deploy(RPC_URL, key.clone(), options)).await?;
+            if as_released {
+                let options = chain.clone();
+                Box::pin(sublet_chain::deploy_released(RPC_URL, key.clone(), options, &mut deployment))
+                    .await?;
+            }
             Box::pin(Chain::connect_with(&[RPC_URL], deployment, key, chain)).await
         });
         let connected = deployed.await??;
@@ -101,7 +109,9 @@ impl World {
         account: Option<Address>,
     ) -> anyhow::Result<Rc<Node>> {
         let host = Host::new(name, u8::try_from(self.nodes.borrow().len() + 1)?);
-        let install = || Node::install(host.clone(), self.folder.path(), settings, &self.outside);
+        let tempo = if crate::dice::chance(self.resting_percent.get()) { "" } else { "idle_poll = '0s'\n" };
+        let settings = format!("{tempo}{settings}");
+        let install = || Node::install(host.clone(), self.folder.path(), &settings, &self.outside);
         let mut node = sublet_base::simulation::on(Rc::new(host.clone()), install)?;
         node.address = account.unwrap_or(node.address);
         let node = Rc::new(node);

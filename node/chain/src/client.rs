@@ -2,7 +2,7 @@
 
 use std::{path::PathBuf, sync::Arc, time::Duration};
 
-use alloy_primitives::{Address, B256, Bytes, TxKind, U256};
+use alloy_primitives::{Address, B256, TxKind, U256};
 use sublet_contracts::{CloudToken, IMarket, Market};
 use sublet_keys::WalletSigner;
 use sublet_market::{Domain, Maker, lease::Params};
@@ -146,8 +146,16 @@ impl Chain {
         &self.0.rpc
     }
 
+    pub(crate) fn sender(&self) -> &Sender {
+        &self.0.sender
+    }
+
     pub(crate) fn tempo(&self) -> &Tempo {
         &self.0.tempo
+    }
+
+    pub(crate) fn native_price(&self) -> u128 {
+        self.0.native_price
     }
 
     pub(crate) fn cache(&self) -> &Cache {
@@ -299,18 +307,6 @@ impl Chain {
         let (to, input) = call.encode(&self.0.deployment)?;
         let at_stake = self.at_stake(&call, self.0.native_price).await?;
         self.send(TxRequest { call: call.name(), to: TxKind::Call(to), input, value: 0, at_stake }).await
-    }
-
-    /// Sends `value` wei of the native currency, as [`Chain::execute`] sends a call.
-    pub async fn send_native(&self, to: Address, value: u128) -> Result<TxReport, ChainError> {
-        self.send(TxRequest {
-            call: "a transfer of gas",
-            to: TxKind::Call(to),
-            input: Bytes::new(),
-            value,
-            at_stake: None,
-        })
-        .await
     }
 
     async fn send(&self, order: TxRequest) -> Result<TxReport, ChainError> {

@@ -197,6 +197,7 @@ const EXAMPLES: &[(&[&str], &[Example])] = &[
                 "a new market, or a file for this one",
             ),
             ("sublet network verify network.json", "check its signature and contracts"),
+            ("sublet network update network.json", "switch to its newer contracts"),
         ],
     ),
     (

@@ -1,6 +1,7 @@
 //! Compares what is wanted with what is observed. `status`, alerts and the console all read the result.
 
 mod application_host;
+mod relaying;
 mod selling;
 
 use alloy_primitives::B256;
@@ -108,6 +109,7 @@ pub(crate) fn of_node(state: &ApiState) -> Result<Vec<Condition>, EngineError> {
             of_volume(&status, state.core.now()).into_iter().chain(of_storage(&status, state.core.now())),
         );
     }
+    all.extend(relaying::of_losses(&state.core.chain.relay_losses()?, state.core.now()));
     all.extend(state.buyer.shortfalls()?.into_iter().map(of_shortfall));
     if let Some(provider) = &state.provider {
         all.extend(selling::of_provider(provider)?);

@@ -177,8 +177,8 @@ pub struct ChainConfig {
     #[schemars(extend("format" = "URL"))]
     pub rpc_url: String,
     /// More endpoints for the same chain, best first, each from a different operator. The node uses the first endpoint
-    /// that serves the chain, does not lag the others and reports a plausible time. It compares them every 20 s (15
-    /// minutes while idle), and immediately when the current one fails. With a fallback, two must agree before a
+    /// that serves the chain, does not lag the others and reports a plausible time. It compares them every 20 s (5
+    /// minutes at rest), and immediately when the current one fails. With a fallback, two must agree before a
     /// machine is removed. With three endpoints, one that lies has no effect. See
     /// `docs/design/chain-client.md#endpoint-agreement`.
     #[serde(default)]
@@ -201,7 +201,7 @@ pub struct ChainConfig {
     #[serde(default)]
     #[schemars(with = "String", extend("enum" = ["depth", "safe", "finalized"]))]
     pub finality: sublet_chain::Finality,
-    /// How often an idle node polls; a provider does so three times as often. At most `90s`. With `"0s"`, the node
+    /// How often the node polls while its leases merely run, or it has none. At most `90s`. With `"0s"`, the node
     /// always uses `poll`. See `docs/operating/rpc-endpoints.md`.
     ///
     /// [`Config::idle_poll`] gives the effective value.
@@ -483,8 +483,9 @@ impl Config {
         if is_on_duty || self.chain.poll < default_poll() {
             return Duration::ZERO;
         }
-        // A provider must catch up within a buyer's request.
-        if self.provider.is_some() { self.chain.idle_poll / 3 } else { self.chain.idle_poll }
+        // An outage counts only from the end of a rest.
+        let longest = self.provider.as_ref().map_or(Duration::MAX, |provider| provider.max_offline / 2);
+        self.chain.idle_poll.min(longest)
     }
 }
 

@@ -77,6 +77,7 @@ pub async fn start<F: Future<Output = Result<(P2p, mpsc::Receiver<Inbound>), P2p
 ) -> Result<(ApiState, JoinSet<()>), NodeError> {
     let confidential = confidential::settings(config, chain.domain().chain_id, outside)?;
     store.bind_market(chain.domain().separator())?;
+    Box::pin(crate::switch::at_start(&chain, &store, config.wallet.maker.unwrap_or(chain.address()))).await?;
     if let Err(notice) = chain.deployment().require_current() {
         tracing::warn!("{notice}");
     }

@@ -49,6 +49,12 @@ pub enum NodeError {
         "{key} allows emulated reports, which prove nothing, and chain {chain_id} is no development chain: remove it"
     )]
     Emulated { key: &'static str, chain_id: u64 },
+    /// The deployment file replaces contracts in which the node has something.
+    #[error(
+        "the deployment file replaces contracts in which something is left: {0}. Return to them with `sublet network update \
+         --back` and end that, or give it up with `sublet network update --abandon`"
+    )]
+    Leftovers(String),
     /// A copied home.
     #[error(
         "another node with the same identity (node key {node}) runs on this host, so one of the two homes is a copy: stop \

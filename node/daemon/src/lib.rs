@@ -44,6 +44,7 @@ pub mod precautions;
 pub mod price_feed;
 pub mod spot_host;
 mod state;
+pub mod switch;
 pub mod text;
 mod tls;
 mod waiting;

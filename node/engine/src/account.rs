@@ -7,7 +7,7 @@
 use std::{sync::Arc, time::Duration};
 
 use alloy_primitives::{Address, B256};
-use sublet_chain::{Balances, Call, Chain, ChainError, TxReport};
+use sublet_chain::{Balances, Call, Chain, ChainError, Denial, TxReport};
 use sublet_keys::WalletSigner;
 use sublet_market::{Order, OrderSignature, Signed, SignedCall, Token, sponsor::VoucherTerms};
 use tokio::sync::{Mutex, OnceCell};
@@ -302,8 +302,11 @@ impl Account {
     /// Sends a call, through the voucher if it spends one, and counts how that ended.
     ///
     /// # Errors
-    /// As [`Chain::execute`].
+    /// As [`Chain::execute`]. A call for someone else is refused: it must pass [`Chain::send_for`].
     pub async fn execute(&self, mut call: Call) -> Result<TxReport, ChainError> {
+        if call.is_for_other(self.key(), self.maker) {
+            return Err(Denial::Bypassed.into());
+        }
         let name = call.name();
         if call.is_buyers() && self.voucher_terms().await?.is_some() {
             call = Box::pin(self.through_voucher(self.maker, call)).await?;
@@ -343,5 +346,10 @@ mod tests {
         }
         assert_eq!(one.chain.maker(key.address()).await.unwrap().free, 15);
         assert_eq!(one.chain.allowance(key.address()).await.unwrap(), 0);
+
+        // On the same chain: nothing is sent for someone else past the gate.
+        let promise = crate::samples::promise(sublet_base::phase::ProviderPhase::Held);
+        let sent = one.execute(Call::Settle { bid: promise.bid, accept: promise.accept }).await;
+        assert!(matches!(sent, Err(ChainError::Denied(Denial::Bypassed))), "{sent:?}");
     }
 }

@@ -68,7 +68,7 @@ pub struct Counters {
 }
 
 const TRANSACTIONS_HELP: &str = "Transaction outcomes, by the contract's function. `mined`: succeeded. `refused`: the contract would \
-    have refused it, so nothing was sent. `failed`: mined and failed, so the gas is spent. \
+    have refused it, or it was for someone else and beyond the limits for that, so it was not made. `failed`: mined and failed, so the gas is spent. \
     `unconfirmed`: sent, and may still be mined. `superseded`: another program used the key. \
     `gas_money`: the wallet cannot pay the gas. `gas_price`: gas costs more than `chain.max_fee_gwei`, \
     or more than the lease holds at `chain.native_price`. `error`: anything else, mainly an unresponsive \
@@ -273,7 +273,7 @@ fn step_result(end: JobEnd) -> &'static str {
 fn transaction_result(sent: &Result<TxReport, ChainError>) -> &'static str {
     match sent {
         Ok(_) => "mined",
-        Err(ChainError::Reverted { .. }) => "refused",
+        Err(ChainError::Reverted { .. } | ChainError::Denied(_)) => "refused",
         Err(ChainError::Failed { .. }) => "failed",
         Err(ChainError::Unconfirmed { .. }) => "unconfirmed",
         Err(ChainError::Superseded { .. }) => "superseded",

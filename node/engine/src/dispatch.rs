@@ -133,7 +133,7 @@ fn take_request(lanes: &Lanes, services: Arc<Services>, inbound: InboundTunnel, 
                 inquiry @ (Inquiry::RelayQuote(_) | Inquiry::Relay(_) | Inquiry::EndSponsored { .. }),
             )) => {
                 relays.spawn(node, &going, async move {
-                    let reply = Box::pin(services.gasless.answer(inquiry)).await;
+                    let reply = Box::pin(services.gasless.answer(node, inquiry)).await;
                     moves::answer_with(&mut stream, &reply).await;
                 });
             }

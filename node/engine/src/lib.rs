@@ -33,6 +33,7 @@
 
 pub mod account;
 pub mod admit;
+mod attention;
 pub mod buyer;
 mod carried;
 pub mod chain_view;
@@ -44,6 +45,7 @@ mod errands;
 pub mod error;
 pub mod follower;
 mod gap;
+mod hints;
 pub mod incidents;
 mod key_exchange;
 mod local_ssh;

@@ -337,6 +337,15 @@ impl Store {
         })
     }
 
+    /// Removes a single value, durably, if it is there.
+    pub fn remove_meta(&self, key: &str) -> Result<(), StoreError> {
+        self.0.write(|database| {
+            let tx = database.begin_write()?;
+            tx.open_table(META)?.remove(key)?;
+            Ok(tx.commit()?)
+        })
+    }
+
     fn decode_row<R: Row>(
         &self,
         table: &'static str,

@@ -4,7 +4,7 @@ pub(crate) mod backend;
 pub(crate) mod chain;
 pub(crate) mod disk;
 pub(crate) mod enclave;
-mod evm;
+pub(crate) mod evm;
 mod function;
 mod guest;
 pub(crate) mod job;

@@ -51,6 +51,13 @@ impl FakeNetwork {
         Ok((P2p::over(peer.clone(), &peer.config, peer.shown.clone(), peer.said.clone())?, receiver))
     }
 
+    /// Hands a message to the node on a host, from a peer that no node runs. It is dropped if none listens.
+    pub(crate) fn deliver(&self, host: &Host, message: Inbound) {
+        if let Some(peer) = self.0.lock().values().find(|peer| peer.host.number == host.number) {
+            let _ = peer.inbound.try_send(message);
+        }
+    }
+
     /// Forgets a process that has ended, which closes its store.
     pub(crate) fn leave(&self, host: &Host) {
         self.0.lock().retain(|_, peer| peer.host.number != host.number);

@@ -161,12 +161,15 @@ impl Server<'_> {
             let code = Bytecode::new_raw(account.code.ok_or_else(|| refusal("only code can be overridden"))?);
             state.to_mut().insert_account_info(address, AccountInfo::default().with_code(code));
         }
+        let caller = request.from.unwrap_or_default();
         let tx = TxEnv {
-            caller: request.from.unwrap_or_default(),
+            caller,
+            nonce: evm::account(&state, caller).nonce,
+            gas_price: request.max_fee_per_gas.unwrap_or_default(),
             kind: request.to.unwrap_or_default(),
             value: request.value.unwrap_or_default(),
             data: request.input.into_input().unwrap_or_default(),
-            gas_limit,
+            gas_limit: request.gas.map_or(gas_limit, |allowed| allowed.min(gas_limit)),
             ..TxEnv::default()
         };
         let view =

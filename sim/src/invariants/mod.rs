@@ -5,6 +5,7 @@ mod copies;
 mod disks;
 mod end;
 mod functions;
+mod gas;
 mod jobs;
 mod money;
 mod service;
@@ -58,6 +59,7 @@ impl Checker {
         }
         observe(world);
         money::check_spending(world);
+        gas::check_losses(world);
         service::check_machines(world);
         self.workers.check(world);
         for (id, lease) in &world.ledger().leases {

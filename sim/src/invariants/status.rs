@@ -52,7 +52,7 @@ struct Watch {
 
 impl Watch {
     async fn look(&mut self, world: &World, node: &Node) {
-        let Ok(conditions) = node.get::<Vec<Condition>>("conditions").await else { return };
+        let Ok(conditions) = node.poll::<Vec<Condition>>("conditions").await else { return };
         let before = std::mem::take(&mut self.shown);
         for Condition { kind, subject, what, .. } in &conditions {
             let key = (kind.clone(), subject.clone());

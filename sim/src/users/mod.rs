@@ -3,6 +3,7 @@
 pub(crate) mod applications;
 pub(crate) mod buyer;
 pub(crate) mod deployments;
+pub(crate) mod freeloader;
 mod functions;
 mod jobs;
 mod payers;

@@ -1,6 +1,7 @@
 //! Infrastructure on chain: what a document says is staked for, dealt, run, and changed by a vote.
 
 mod managers;
+mod replacing;
 mod versions;
 
 use std::{fs, path::Path};

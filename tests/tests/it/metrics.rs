@@ -114,6 +114,7 @@ async fn a_running_node_shows_its_metrics_and_that_it_is_ready() {
     for (name, value) in [
         (concat!("sublet_build_info{version=\"", env!("CARGO_PKG_VERSION"), "\"}"), 1.0),
         ("sublet_chain_healthy", 1.0),
+        ("sublet_wallet_relay_losses", 0.0),
         ("sublet_book_orders{kind=\"offer\"}", 0.0),
         ("sublet_transactions_total{call=\"depositWithPermit\",result=\"mined\"}", 1.0),
         ("sublet_asks_total{result=\"accepted\"}", 0.0),

@@ -143,10 +143,15 @@ impl Up {
             return Ok(());
         }
         let asked = self.market.setup().await?.deployment;
-        if asked == Some(Deployment::read(&config.chain.deployment)?) {
+        let own = Deployment::read(&config.chain.deployment)?;
+        if asked.as_ref() == Some(&own) {
             return Ok(());
         }
         let home = context.home.path().display();
+        if asked.is_some_and(|asked| asked.is_same_market(&own)) {
+            let problem = format!("{home} has other contracts of this market: see `sublet network update`");
+            return Err(Refused(problem).into());
+        }
         Err(Refused(format!("{home} is on another market: choose a new directory with --home")).into())
     }
 

@@ -97,7 +97,7 @@ impl Faucet {
         // Counted first: a transaction whose fate is unclear may still be mined.
         store.put_meta(QUOTA_KEY, &quota)?;
         if wei > 0 {
-            chain.send_native(to, wei).await?;
+            chain.give_gas(to, wei).await?;
         }
         let sent = chain.execute(Call::Transfer { to, amount: self.tokens }).await?;
         tracing::info!(%to, tx = %sent.hash, "gave tokens");

@@ -157,9 +157,14 @@ fn engine_routes(state: ApiState) -> Routes {
     handlers::all().with_state(state).layer(only_own).layer(awake)
 }
 
-/// An idle node polls the chain rarely, and its user is to see the present.
+/// A resting node polls the chain rarely, and its user is to see the present. A browser's reads are left out: the console repeats
+/// them all day. Only browsers send `Sec-Fetch-Dest`.
 async fn wake_watcher(State(state): State<ApiState>, request: Request, next: Next) -> Response {
-    state.core.chain.wake().await;
+    if !request.method().is_safe() {
+        state.core.chain.wake().await;
+    } else if !request.headers().contains_key("sec-fetch-dest") {
+        state.core.chain.refresh().await;
+    }
     next.run(request).await
 }
 

@@ -16,6 +16,8 @@ use super::values::float;
 pub(super) const PREFIX: &str = "sublet_wallet_";
 /// The chain is asked for the gas money this often at most: its RPC may cost money, too.
 const ASK_EVERY: Duration = Duration::from_secs(60);
+/// The same while the chain watcher rests, and so no transaction is sent.
+const ASK_AT_REST: Duration = Duration::from_secs(600);
 /// A page must not wait for a chain that hangs.
 const ASK_LIMIT: Duration = Duration::from_secs(2);
 
@@ -25,6 +27,8 @@ pub(super) struct MoneyMetrics {
     reserved: Gauge,
     locked: Gauge,
     gas: Gauge,
+    relay_losses: Gauge,
+    relay_lost: Gauge,
     asked: Mutex<Option<Instant>>,
 }
 
@@ -50,6 +54,11 @@ impl MoneyMetrics {
                 "The native balance of the key that sends transactions, in units of 10^18 wei. It is queried at most \
                  once a minute.",
             )?,
+            relay_losses: gauge(
+                "relay_losses",
+                "Transactions for others that have failed at this node's cost within the last day.",
+            )?,
+            relay_lost: gauge("relay_lost_native", "The gas that these have cost, in units of 10^18 wei.")?,
             asked: Mutex::default(),
         })
     }
@@ -68,19 +77,23 @@ impl MoneyMetrics {
             as_buyer.saturating_add(if lease.provider == us { lease.bond() } else { 0 })
         });
         self.locked.set(to_ctk(locked.fold(0, u128::saturating_add)));
-        if self.may_ask() {
-            match tokio::time::timeout(ASK_LIMIT, core.account.holdings()).await {
+        let lost: Vec<u128> =
+            core.chain.relay_losses()?.of_last_day(core.now()).map(|loss| loss.wei).collect();
+        self.relay_losses.set(u32::try_from(lost.len()).unwrap_or(u32::MAX).into());
+        self.relay_lost.set(to_ctk(lost.into_iter().fold(0, u128::saturating_add)));
+        if self.may_ask(if core.chain.is_resting() { ASK_AT_REST } else { ASK_EVERY }) {
+            match tokio::time::timeout(ASK_LIMIT, core.chain.gas_balance()).await {
                 // Wei are to the native currency what base units are to CTK.
-                Ok(holdings) => self.gas.set(to_ctk(holdings?.gas)),
+                Ok(wei) => self.gas.set(to_ctk(wei?)),
                 Err(_) => tracing::debug!("the chain does not say what gas money there is; asking later"),
             }
         }
         Ok(())
     }
 
-    fn may_ask(&self) -> bool {
+    fn may_ask(&self, every: Duration) -> bool {
         let mut asked = self.asked.lock();
-        let is_due = asked.is_none_or(|at| at.elapsed() >= ASK_EVERY);
+        let is_due = asked.is_none_or(|at| at.elapsed() >= every);
         if is_due {
             *asked = Some(Instant::now());
         }

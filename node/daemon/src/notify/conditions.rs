@@ -17,6 +17,8 @@ use crate::{
 
 /// Money is looked at less often: it takes questions to the chain.
 const MONEY_EVERY: Duration = Duration::from_secs(120);
+/// The same while the chain watcher rests, and so no transaction is sent.
+const MONEY_AT_REST: Duration = Duration::from_secs(900);
 const ANSWER_WITHIN: Duration = Duration::from_secs(10);
 /// Fewer peers say nothing of a release.
 const SOME_PEERS: usize = 3;
@@ -38,7 +40,8 @@ impl Watcher {
     pub(super) async fn look(&mut self, state: &ApiState) -> Vec<Alert> {
         let mut alerts = alerts(state);
         alerts.extend(update(state).await);
-        if self.looked.is_none_or(|at| at.elapsed() >= MONEY_EVERY) {
+        let every = if state.core.chain.is_resting() { MONEY_AT_REST } else { MONEY_EVERY };
+        if self.looked.is_none_or(|at| at.elapsed() >= every) {
             self.looked = Some(Instant::now());
             if let Some(money) = money(state, &self.rpc_url).await {
                 self.money = money;

@@ -126,6 +126,10 @@ impl Buyer {
         let text = trouble.as_ref().map(|trouble| trouble.text().to_owned());
         let booted_by = lease.started_at().unwrap_or(now).saturating_add(self.machines.first_boot());
         self.machines.note_look(id, known(purchase, trouble.as_ref(), now, booted_by), trouble);
+        if !well && purchase.trouble.is_none() {
+            // Its provider may have ended the lease.
+            self.core.chain.take_hint();
+        }
         let remade = text.as_ref().is_some_and(|text| text.contains(REMADE));
         if remade {
             tracing::warn!(lease = %id, "{REMADE}");

@@ -235,7 +235,10 @@ impl Buyer {
             }
             open.push((purchase, lease));
         }
-        if !open.is_empty() {
+        if open.iter().any(|(purchase, lease)| {
+            let is_lost = self.machines.verdict(purchase, Duration::ZERO).is_some();
+            crate::attention::for_purchase(purchase, lease.as_ref(), is_lost, self.core.now())
+        }) {
             self.core.chain.follow_closely();
         }
         self.warn_of_ends(&open);

@@ -16,6 +16,8 @@ pub(super) const CONSOLE_LINES: usize = 40;
 impl Provider {
     /// The last console lines of a lease, for the peer that the bid names and nobody else.
     pub async fn console_for(&self, node: B256, lease: B256) -> Result<Vec<String>, Decline> {
+        // A buyer of 0.2.0 sends no other message after it has ended a lease.
+        crate::hints::take(&self.core, node, lease);
         let promise = self.core.store.find::<Promise>(lease.as_slice()).map_err(|e| busy(&e))?;
         match promise {
             Some(promise) if promise.bid.order.node == node => Ok(self.console_of(&promise).await),

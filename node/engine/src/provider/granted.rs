@@ -98,6 +98,9 @@ impl Provider {
         let mut runner = Runner::every(LOOK_AGAIN, stop).woken_by(&self.granted.came).delayed();
         while runner.next_or(changed(&mut heads)).await {
             let open = self.tunnels.granted();
+            if !open.is_empty() {
+                self.core.chain.follow_closely();
+            }
             sure.retain(|visitor, _| open.contains(visitor));
             let over = self.without_role(open, &mut sure).await;
             if !over.is_empty() {

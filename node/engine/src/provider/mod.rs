@@ -360,7 +360,7 @@ impl Provider {
         if whole {
             self.note_unexplained(&machines)?;
         }
-        if !open.is_empty() || !machines.is_empty() {
+        if crate::attention::for_provider(&self.core, &open, &machines).unwrap_or(true) {
             self.core.chain.follow_closely();
         }
         let offline = self.core.chain.silence() > self.config.max_offline;

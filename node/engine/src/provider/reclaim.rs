@@ -124,6 +124,8 @@ impl Provider {
         let mut result = Ok(());
         for (one, stage) in self.staged(|one, state| one.is_wanted && state == LeaseState::Active).await? {
             let lease = one.signed.consent.lease;
+            // A notice ends by the time of the newest block.
+            self.core.chain.follow_closely();
             let call = match stage {
                 Stage::Unnoticed => PaymentCall::GiveNotice { lease },
                 Stage::Noticed(_) => continue,

@@ -157,14 +157,14 @@ async fn first_day(name: &str, buyers_calls: u64) -> String {
     let mut market = Market::aged(name, Duration::from_secs(2)).await;
     let ([buyers, sellers], seconds) = Box::pin(market.trade()).await;
     if name == "narrow_logs" {
-        // A buyer that was never behind learns the cap in its first three idle polls.
+        // A node that was never behind learns the cap in its first three idle polls.
         tokio::time::sleep(Duration::from_secs(210)).await;
     }
     let (buyer, seller) = tokio::join!(requests_a_day(&buyers), requests_a_day(&sellers));
     let got =
         format!("rented in {seconds} s; idle [requests, calls] a day: buyer {buyer:?}, provider {seller:?}");
     assert!((RARE + 1..=5_000).contains(&buyer[0]) && buyer[1] <= buyers_calls, "{got}");
-    assert!((RARE + 1..=20_000).contains(&seller[1]), "{got}");
+    assert!((RARE + 1..=10_000).contains(&seller[1]), "{got}");
     market.net.down().await.unwrap();
     got
 }

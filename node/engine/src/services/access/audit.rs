@@ -10,6 +10,7 @@ use sublet_chain::GrantLog;
 use sublet_market::{GrantedAction, Voucher, clean_text};
 use sublet_runtime::Runner;
 use sublet_store::{AuditEvent, AuditNote, ChainLease, Purchase, StoreError};
+use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use super::Grants;
@@ -17,6 +18,8 @@ use crate::{EngineError, follower::applied_block};
 
 /// How often the chain is read for the audit log.
 const READ_EVERY: Duration = Duration::from_secs(5);
+/// The same while the chain watcher rests.
+const READ_AT_REST: Duration = Duration::from_secs(600);
 /// Leases that one question names.
 const LEASES: usize = 100;
 /// Blocks after which the position in the chain is stored, also without news.
@@ -117,17 +120,32 @@ impl Grants {
             return stop.cancelled().await;
         }
         let mut read = None;
+        let mut caught_up_at = Instant::now();
+        let mut watched = HashMap::new();
         let mut runner = Runner::every(READ_EVERY, &stop);
         while runner.next().await {
-            match self.read_grants(read).await {
-                Ok(until) => read = Some(until),
+            if self.core.chain.is_resting() && caught_up_at.elapsed() < READ_AT_REST {
+                continue;
+            }
+            match self.read_grants(read, &mut watched).await {
+                Ok(until) => {
+                    read = Some(until);
+                    if applied_block(&self.core).is_ok_and(|last| until >= last) {
+                        caught_up_at = Instant::now();
+                    }
+                }
                 Err(error) => tracing::debug!(%error, "cannot read grants for the audit log; trying again"),
             }
         }
     }
 
-    /// Reads on behind the block `read`, as far as the chain is sure, and says how far that is.
-    async fn read_grants(&self, read: Option<u64>) -> Result<u64, EngineError> {
+    /// Reads on behind the block `read`, as far as the chain is sure, and says how far that is. `watched` has the leases that
+    /// were open at the last read, with their first blocks: one that has ended since may have unread grants.
+    async fn read_grants(
+        &self,
+        read: Option<u64>,
+        watched: &mut HashMap<B256, u64>,
+    ) -> Result<u64, EngineError> {
         let store = &self.core.store;
         let noted = if read.is_none() { store.audit_read_until()? } else { None };
         let read = read.or(noted).unwrap_or(self.core.chain.deployment().block);
@@ -135,13 +153,15 @@ impl Grants {
         if sure <= read {
             return Ok(read);
         }
-        let (mut leases, mut first) = (Vec::new(), sure);
+        let mut open = HashMap::new();
         for purchase in store.all::<Purchase>()? {
             if let Some(lease) = store.get::<ChainLease>(purchase.id.as_slice())? {
-                leases.push(lease.id);
-                first = first.min(lease.opening().map_or(0, |opened| opened.block));
+                open.insert(lease.id, lease.opening().map_or(0, |opened| opened.block));
             }
         }
+        watched.extend(open.clone());
+        let leases: Vec<B256> = watched.keys().copied().collect();
+        let first = watched.values().copied().fold(sure, u64::min);
         let mut logs = Vec::new();
         for leases in leases.chunks(LEASES) {
             let (found, until) =
@@ -153,6 +173,7 @@ impl Grants {
         if !notes.is_empty() || read / NOTED_EVERY < sure / NOTED_EVERY {
             store.add_to_audit(notes, Some(sure))?;
         }
+        *watched = open;
         Ok(sure)
     }
 }

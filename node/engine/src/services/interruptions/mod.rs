@@ -13,13 +13,17 @@ use sublet_market::{
 };
 use sublet_runtime::{JobEnd, Jobs, Runner};
 use sublet_store::{ChainLease, Purchase};
+use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use super::{Services, migration::evacuate::Evacuation};
-use crate::{EngineError, incidents::MACHINE_INTERRUPTED};
+use crate::{Core, EngineError, incidents::MACHINE_INTERRUPTED};
 
 /// How often the notices are read while there is an interruptible lease: a small part of the shortest notice.
 const READ_EVERY: Duration = Duration::from_secs(4);
+/// A resting node reads them so often within the shortest notice of its leases, and at least once a minute.
+const READS_IN_A_NOTICE: u32 = 15;
+const LONGEST_PAUSE: Duration = Duration::from_secs(60);
 
 /// A lease whose provider has given notice.
 struct Noticed {
@@ -33,11 +37,23 @@ struct Noticed {
 pub async fn run(services: Arc<Services>, stop: CancellationToken) {
     let (jobs, mut handled) = (Jobs::new(stop.clone()), HashSet::new());
     let mut runner = Runner::every(READ_EVERY, &stop).draining(&jobs);
+    let mut read_at = Instant::now();
     while runner.next().await {
+        let core = services.buyer.core();
+        if core.chain.is_resting() && handled.is_empty() && read_at.elapsed() < pause_at_rest(core) {
+            continue;
+        }
+        read_at = Instant::now();
         if let Err(error) = pass(&services, &jobs, &mut handled).await {
             tracing::warn!(%error, "cannot read the notices of interruptible leases; trying again");
         }
     }
+}
+
+fn pause_at_rest(core: &Core) -> Duration {
+    let leases = core.store.all_where(|one: &Purchase| one.policy.interruptible).unwrap_or_default();
+    let shortest = leases.iter().filter_map(Purchase::notice).min().unwrap_or(0);
+    Duration::from_secs((shortest / READS_IN_A_NOTICE).into()).min(LONGEST_PAUSE)
 }
 
 /// `handled` has the leases and ends of the notices that the services were told of.

@@ -53,6 +53,10 @@ impl Migrations {
             Inquiry::Isolation { lease, isolated } => {
                 Some(self.buyer.take_isolation(node, *lease, *isolated))
             }
+            Inquiry::LeaseChanged { lease } => {
+                crate::hints::take(&self.core, node, *lease);
+                Some(Reply::Noted)
+            }
             Inquiry::StopNotice { lease } => {
                 self.buyer.stop_notice(*lease).ok().flatten().map(Reply::Stopped)
             }
