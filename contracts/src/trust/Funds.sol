@@ -24,12 +24,12 @@ abstract contract Funds is IFunds, ReentrancyGuardTransient {
     /// @inheritdoc IFunds
     uint256 public constant RELEASE_DELAY = 1 days;
     /// @dev Whoever brings the votes has one part in so many of what they earn, for the gas.
-    uint256 private constant BRINGERS_PART = 4;
+    uint256 internal constant BRINGERS_PART = 4;
 
     IMarket internal immutable MARKET;
     IERC20 private immutable TOKEN;
 
-    mapping(address account => Balance) private _balances;
+    mapping(address account => Balance) internal _balances;
 
     constructor(IMarket market) {
         MARKET = market;
@@ -96,7 +96,7 @@ abstract contract Funds is IFunds, ReentrancyGuardTransient {
         _earn(msg.sender, bringers * earners.length);
     }
 
-    function _earn(address account, uint256 coins) private {
+    function _earn(address account, uint256 coins) internal {
         Balance storage balance = _balances[account];
         uint256 coinsNow = balance.coins;
         coinsNow += coins;

@@ -41,7 +41,7 @@ contract Sla is ISla, Funds {
 
     uint256 private constant MOST_SLOTS = 256;
     uint256 private constant LEAST_SLOT = 10;
-    uint256 private constant ALL = 10_000;
+    uint256 internal constant ALL = 10_000;
     /// @dev Seconds after its slot for which a word counts: less than a validator needs to get its stake back.
     uint256 private constant LATEST = 6 days;
 
@@ -120,7 +120,7 @@ contract Sla is ISla, Funds {
     }
 
     /// @inheritdoc ISla
-    function pay(bytes32 lease, Finding calldata finding) external {
+    function pay(bytes32 lease, Finding calldata finding) external virtual {
         IMarket.LeaseView memory leased = MARKET.lease(lease);
         Terms memory terms = _termsOf(lease, leased.arbiter);
         uint64 slot = finding.slot;
@@ -184,12 +184,12 @@ contract Sla is ISla, Funds {
         }
     }
 
-    function _isKept(Terms memory terms, IValidators.Vote calldata vote) private pure returns (bool) {
+    function _isKept(Terms memory terms, IValidators.Vote calldata vote) internal pure returns (bool) {
         return vote.up && vote.latencyMs <= terms.latencyMs;
     }
 
     /// @dev Whether the lot has fallen on a slot.
-    function _isDrawn(bytes32 lease, Terms memory terms, uint64 slot) private view returns (bool) {
+    function _isDrawn(bytes32 lease, Terms memory terms, uint64 slot) internal view returns (bool) {
         if (terms.lot == 1) return true;
         uint256 epoch = Math.ceilDiv(uint256(slot) + terms.slot, terms.validators.EPOCH());
         bytes32 seed = terms.validators.seeds(epoch);

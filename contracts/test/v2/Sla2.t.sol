@@ -24,16 +24,68 @@ abstract contract Sla2Fixture is ValidatorsFixture {
         fund(buyer, 100_000 ether);
     }
 
-    function leaseUnder(address attesting, uint32 bond) internal returns (bytes32 id) {
+    /// @dev The default terms, but each slot is paid.
+    function usualTerms() internal view returns (ISla.Terms memory) {
+        return ISla.Terms(IValidators(address(validators)), 9950, 86_400, 600, 48, 71, 5000, 100, 1);
+    }
+
+    /// @dev A running lease of sixty days between the accounts of two keys.
+    function leaseOf(uint256 buyerKey, uint256 providerKey, ISla.Terms memory terms, uint64 rate, uint32 bond)
+        internal
+        returns (bytes32 id)
+    {
         Trade memory t = goodTrade();
-        address arbiter = sla.offer(ISla.Terms(IValidators(attesting), 9950, 86_400, 600, 48, 71, 5000, 100, 1));
+        address arbiter = sla.offer(terms);
         (t.bid.arbiter, t.accept.arbiter, t.bid.salt) = (arbiter, arbiter, ++salt);
+        (t.bid.buyer, t.bid.settler, t.accept.provider) = (VM.addr(buyerKey), VM.addr(buyerKey), VM.addr(providerKey));
+        (t.bid.maxRate, t.accept.rate, t.bid.minBond) = (rate, rate, 0);
         (t.bid.validUntil, t.accept.settleBy) = (uint64(block.timestamp + 600), uint64(block.timestamp + 300));
         (t.bid.duration, t.accept.maxDuration, t.accept.bondSeconds) = (60 days, 60 days, bond);
-        resign(t);
+        t.accept.bid = market.bidDigest(t.bid);
+        t.bidSignature = sign(buyerKey, t.accept.bid);
+        t.acceptSignature = sign(providerKey, market.acceptDigest(t.accept));
         id = settle(t);
-        VM.prank(provider);
+        VM.prank(t.accept.provider);
         market.activate(id);
+    }
+
+    function leaseUnder(address attesting, uint32 bond) internal returns (bytes32) {
+        ISla.Terms memory terms = usualTerms();
+        terms.validators = IValidators(attesting);
+        return leaseOf(BUYER_KEY, PROVIDER_KEY, terms, RATE, bond);
+    }
+
+    function watchedUnder(uint256 buyerKey, ISla.Terms memory terms, uint64 rate) internal returns (bytes32 id) {
+        id = leaseOf(buyerKey, PROVIDER_KEY, terms, rate, 3600);
+        sla.begin(id);
+        pass(2 * EPOCH);
+    }
+
+    /// @dev Adds to what an account has for validators.
+    function setAside(address account, uint256 coins) internal {
+        token.transfer(account, coins);
+        VM.startPrank(account);
+        token.approve(address(sla), coins);
+        sla.fund(account, coins);
+        VM.stopPrank();
+    }
+
+    function fundsOf(address account) internal view returns (uint256 coins) {
+        (coins,) = sla.fundsOf(account);
+    }
+
+    /// @dev The seats from `first` to before `end` say the same. No validator has left.
+    function findingOf(bytes32 id, uint64 slot, uint8 committee, uint8 first, uint8 end, bool up)
+        internal
+        view
+        returns (ISla.Finding memory found)
+    {
+        found = ISla.Finding(slot, new IValidators.Vote[](end - first));
+        bool isSample = validators.count(slot / EPOCH) > committee;
+        for (uint8 seat = first; seat < end; ++seat) {
+            address account = isSample ? seated(id, slot, committee, seat) : validator(seat);
+            found.votes[seat - first] = vote(account, seat, id, slot, up);
+        }
     }
 
     function watched(uint32 bond) internal returns (bytes32 id) {
@@ -99,6 +151,66 @@ contract Sla2Test is Sla2Fixture {
         assertRecord(BACKING + RATE + SLOT_RENT, 2 * SLOT_RENT - BACKING - RATE);
     }
 
+    function test_a_provider_cannot_use_up_a_buyers_allowance_on_its_own_accounts() public {
+        bytes32[3] memory own;
+        for (uint256 i = 0; i < 3; ++i) {
+            fund(VM.addr(STRANGER_KEY + i), 100_000 ether);
+            own[i] = watchedUnder(STRANGER_KEY + i, usualTerms(), 2 * RATE);
+        }
+        bytes32 id = watched(3600);
+        ISla.Finding[] memory found = outage(id);
+        for (uint256 i = 0; i < 3; ++i) {
+            sla.credit(own[i], outage(own[i]));
+        }
+        uint256 free = freeOf(buyer);
+        sla.credit(id, found);
+        assertEq(freeOf(buyer) - free, SLOT_RENT, "the rent of the slot");
+        assertRecord(3 * BACKING + SLOT_RENT, 3 * (2 * SLOT_RENT - BACKING));
+    }
+
+    function test_one_providers_credits_leave_the_allowance_at_another() public {
+        fund(stranger, DEPOSIT);
+        bytes32 other = leaseOf(BUYER_KEY, STRANGER_KEY, usualTerms(), 2 * RATE, 3600);
+        sla.begin(other);
+        bytes32 id = watched(3600);
+        sla.credit(other, outage(other));
+        sla.credit(id, outage(id));
+        assertRecord(SLOT_RENT, 0);
+    }
+
+    function test_what_stayed_unpaid_takes_nothing_of_the_bond() public {
+        bytes32 id = watched(1500);
+        for (uint256 i = 0; i < 3; ++i) {
+            sla.credit(id, outage(id));
+        }
+        assertRecord(BACKING + 2 * RATE, uint256(RATE) * 398);
+        pass(7 days);
+        uint256 free = freeOf(buyer);
+        sla.credit(id, outage(id));
+        assertEq(freeOf(buyer) - free, uint256(RATE) * 398, "the rest of the bond");
+        assertRecord(uint256(RATE) * 1500, uint256(RATE) * 398);
+    }
+
+    function test_a_slot_counts_from_the_second_in_which_a_close_bills_all_of_it() public {
+        bytes32 id = watched(3600);
+        setAside(buyer, 1 ether);
+        ISla.Finding[] memory found = outage(id);
+        uint64 slot = found[0].slot;
+        VM.warp(slot + 600 - NOTICE - 1);
+        VM.expectRevert(abi.encodeWithSelector(ISla.OutsideLease.selector, slot));
+        sla.credit(id, found);
+        VM.prank(validator(0));
+        VM.expectRevert(abi.encodeWithSelector(ISla.OutsideLease.selector, slot));
+        sla.pay(id, found[0]);
+        pass(1);
+        sla.credit(id, found);
+        VM.prank(validator(0));
+        sla.pay(id, found[0]);
+        VM.prank(buyer);
+        market.close(id);
+        assertEq(market.lease(id).paidUntil, slot + 600, "billed");
+    }
+
     function test_two_validators_back_nothing_and_three_do() public {
         for (uint256 i = 0; i < 14; ++i) {
             VM.prank(validator(i));
@@ -149,11 +261,7 @@ contract Sla2Test is Sla2Fixture {
     }
 
     function test_funds_pay_no_other_validators() public {
-        token.transfer(buyer, 1 ether);
-        VM.startPrank(buyer);
-        token.approve(address(sla), 1 ether);
-        sla.fund(buyer, 1 ether);
-        VM.stopPrank();
+        setAside(buyer, 1 ether);
         bytes32 side = leaseUnder(firstValidators, 600);
         VM.expectRevert(abi.encodeWithSelector(ISla.NoTerms.selector, side));
         sla.begin(side);
