@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 
 use alloy_primitives::{Address, B256};
 use parking_lot::Mutex;
-use sublet_market::sla::SignedAttestation;
+use sublet_market::sla::{EPOCH, SignedAttestation};
 use sublet_p2p::{GossipVerdict, InboundGossip};
 use sublet_store::{Attested, ChainLease};
 
@@ -18,16 +18,17 @@ pub(super) const NEWS: u64 = 3_600;
 /// What one validator may say in an epoch: it is drawn for no more, and floods nobody.
 const MOST_OF_ONE: u32 = 4_096;
 
-/// How often each validator was heard, by epoch.
+/// How often each validator was heard, by epoch. Slots that begin with their epoch, as the usual ones do, count apart: a few
+/// dozen leases with short slots would silence a validator for all others.
 #[derive(Debug, Default)]
-pub(crate) struct Counts(Mutex<BTreeMap<(u64, Address), u32>>);
+pub(crate) struct Counts(Mutex<BTreeMap<(u64, bool, Address), u32>>);
 
 impl Counts {
-    /// Whether a validator may say more in this epoch.
-    fn count(&self, epoch: u64, validator: Address) -> bool {
-        let mut counts = self.0.lock();
-        counts.retain(|(other, _), _| other.saturating_add(8) > epoch);
-        let count = counts.entry((epoch, validator)).or_default();
+    /// Whether a validator may say more of slots like this one.
+    fn count(&self, slot: u64, validator: Address) -> bool {
+        let (epoch, mut counts) = (epoch_of(slot), self.0.lock());
+        counts.retain(|(other, _, _), _| other.saturating_add(8) > epoch);
+        let count = counts.entry((epoch, slot.is_multiple_of(EPOCH), validator)).or_default();
         *count = count.saturating_add(1);
         *count <= MOST_OF_ONE
     }
@@ -74,7 +75,9 @@ impl UptimeService {
         if is_ours && !self.has_seat(lease, slot, validator).await? {
             return Ok(None);
         }
-        if !self.state.counts.count(epoch_of(slot), validator) || !said.add(validator, *signed) {
+        // Others' leases must not use up what is heard of ours, which the seats bound.
+        let is_heard = is_ours || self.state.counts.count(slot, validator);
+        if !is_heard || !said.add(validator, *signed) {
             return Ok(None);
         }
         if is_ours {
@@ -109,5 +112,18 @@ impl UptimeService {
         self.core.store.put(&attested)?;
         self.outage.notify_one();
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn leases_with_short_slots_do_not_silence_a_validator_for_the_usual_ones() {
+        let (counts, validator) = (Counts::default(), Address::repeat_byte(1));
+        assert!((0..MOST_OF_ONE).all(|_| counts.count(EPOCH + 10, validator)));
+        assert!(!counts.count(EPOCH + 20, validator));
+        assert!(counts.count(EPOCH, validator));
     }
 }
