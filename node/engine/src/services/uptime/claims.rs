@@ -155,6 +155,11 @@ impl UptimeService {
         window: u64,
         mut findings: Vec<SlotFinding>,
     ) -> Result<(), EngineError> {
+        if terms.version == Version::Second {
+            // A slot counts once a close would bill all of it. The others come with a later pass.
+            let billed = self.core.now().saturating_add(self.core.chain.params().notice.into());
+            findings.retain(|finding| finding.slot.saturating_add(terms.slot.into()) <= billed);
+        }
         let Decided { missed, confirmed, .. } =
             self.core.chain.decided(terms.version, lease.id, window).await?;
         findings.retain(|finding| (terms.bit_of(finding.slot) & (missed | confirmed)).is_zero());

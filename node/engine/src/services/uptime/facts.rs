@@ -20,6 +20,7 @@ const NO_LASTS: u64 = 600;
 /// A lease whose machine committees look at.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Facts {
+    pub(super) buyer: Address,
     pub(super) provider: Address,
     /// Base units a second.
     pub(super) rate: u64,
@@ -63,6 +64,7 @@ impl UptimeService {
                     None => None,
                 };
                 let facts = from.filter(|(_, from)| *from > 0).map(|(terms, from)| Facts {
+                    buyer: view.buyer,
                     provider: view.provider,
                     rate: view.rate,
                     terms,

@@ -6,7 +6,7 @@ use alloy_primitives::{Address, B256};
 use async_trait::async_trait;
 use sublet_infra::BidPolicy;
 use sublet_market::{
-    Rule, Traits, TunnelRefusal, Voucher,
+    Bid, Decline, Offer, Rule, Traits, TunnelRefusal, Voucher,
     sla::{EPOCH, Percent},
 };
 
@@ -63,6 +63,11 @@ impl BuyerHook for UptimeService {
 impl ProviderHook for UptimeService {
     async fn offer_traits(&self, traits: Traits) -> Result<Traits, EngineError> {
         self.offer_service_levels(&traits).await
+    }
+
+    async fn admit_to(&self, offer: &Offer, bid: &Bid) -> Result<(), Decline> {
+        // A bid without an arbiter takes the offer without its promise.
+        if bid.arbiter.is_zero() { Ok(()) } else { self.check_exposure(offer).await }
     }
 
     async fn inspector(

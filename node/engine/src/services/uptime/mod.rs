@@ -9,6 +9,7 @@ mod claims;
 mod deposit;
 mod error;
 mod excuse;
+mod exposure;
 mod facts;
 mod hooks;
 mod judge;
@@ -86,6 +87,7 @@ struct State {
     counted: totals::Counted,
     asked: missed::Asked,
     earnings: pay::Earnings,
+    pause: exposure::Pause,
     stake_trouble: Mutex<Option<String>>,
     /// Why this buyer's deposit for validators could not be made.
     deposit_trouble: Mutex<Option<String>>,

@@ -2,20 +2,24 @@
 //! committees paid on whose slots the lot has fallen, and takes its earnings.
 
 use std::{
-    collections::{BTreeMap, BTreeSet},
+    collections::BTreeMap,
     sync::atomic::{AtomicBool, Ordering},
 };
 
 use alloy_primitives::{B256, U256};
 use parking_lot::Mutex;
-use sublet_chain::{Funds, TrustCall, Version};
-use sublet_market::{amount::format_amount, sla::EPOCH};
+use sublet_chain::{Funds, SlotFinding, TrustCall, Version};
+use sublet_market::{
+    amount::format_amount,
+    sla::{EPOCH, SlaTerms},
+};
 use sublet_store::{Attested, Purchase};
 
 use super::{
     UptimeService, contain, epoch_of,
     facts::Facts,
     quorum::{finding, majority},
+    totals::LATE,
 };
 use crate::{EngineError, services::uptime::error::UptimeError};
 
@@ -23,13 +27,49 @@ use crate::{EngineError, services::uptime::error::UptimeError};
 const TURN: u64 = 30;
 /// How long after its slot a committee can be paid, seconds: less than the contract takes.
 const LONGEST: u64 = 5 * 86_400;
+/// Seats by which a quorum must exceed the rest of a drawn committee to earn more than the Market's fee, as in `Sla2`.
+const SAFE_LEAD: u16 = 25;
 
-/// Slots of this validator about whose pay there is nothing left to do.
+/// What is left to do about the pay of a slot.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Claim {
+    /// It is looked at again in the next round.
+    Open,
+    /// The same at this chain time.
+    Deferred(u64),
+    Settled,
+}
+
+/// This validator's claims.
 #[derive(Debug, Default)]
 pub(super) struct Earnings {
     /// Whether this node attests at all.
     pub(super) is_validator: AtomicBool,
-    settled: Mutex<BTreeSet<(u64, B256)>>,
+    claims: Mutex<BTreeMap<(u64, B256), Claim>>,
+}
+
+impl Claim {
+    fn is_due(self, now: u64) -> bool {
+        match self {
+            Self::Open => true,
+            Self::Deferred(until) => until <= now,
+            Self::Settled => false,
+        }
+    }
+
+    /// Waits for the buyer to refill its deposit. The pauses grow with the slot's age, as most never do once their leases end.
+    fn until_refilled(slot: u64, now: u64) -> Self {
+        Self::Deferred(now.saturating_add(EPOCH.max(now.saturating_sub(slot) / 4)))
+    }
+}
+
+/// What one seat earns in a paid slot among so many `validators`, base units. The first contracts may pay more.
+fn share_of(terms: SlaTerms, rate: u64, validators: usize, fee_bps: u16) -> u128 {
+    let is_sample = validators > usize::from(terms.committee);
+    let is_weak = is_sample && 2 * u16::from(terms.quorum) < u16::from(terms.committee) + SAFE_LEAD;
+    let pay_bps = if is_weak { terms.pay_bps.min(fee_bps) } else { terms.pay_bps };
+    let seats = u8::try_from(validators).unwrap_or(u8::MAX).min(terms.committee);
+    SlaTerms { pay_bps, ..terms }.pay(rate).checked_div(seats.into()).unwrap_or_default()
 }
 
 impl UptimeService {
@@ -147,40 +187,42 @@ impl UptimeService {
             return Ok(());
         }
         let (now, key, said) = (self.core.now(), self.core.account.key(), self.core.p2p.said());
-        let settled = || self.state.earnings.settled.lock();
-        settled().retain(|(slot, _)| slot.saturating_add(LONGEST) > now);
+        let claims = || self.state.earnings.claims.lock();
+        claims().retain(|(slot, _), _| slot.saturating_add(LONGEST) > now);
         let is_open = |(slot, lease): &(u64, B256)| {
             slot.saturating_add(LONGEST) > now
-                && !settled().contains(&(*slot, *lease))
+                && claims().get(&(*slot, *lease)).is_none_or(|claim| claim.is_due(now))
                 && said.of_slot(*lease, *slot).iter().any(|(validator, _)| *validator == key)
         };
         let slots: Vec<_> = said.before(now).into_iter().filter(is_open).collect();
         let facts = self.facts_of(&slots.iter().map(|(_, lease)| *lease).collect()).await?;
         for (slot, lease) in slots {
             let Some(facts) = facts.get(&lease) else { continue };
-            if contain(lease, "have a committee paid", self.claim_pay_of(lease, slot, facts).await)
-                == Some(true)
-            {
-                settled().insert((slot, lease));
+            let claim = self.claim_pay_of(lease, slot, facts).await;
+            if let Some(claim) = contain(lease, "have a committee paid", claim) {
+                claims().insert((slot, lease), claim);
             }
         }
         Ok(())
     }
 
-    /// Whether there is nothing left to do about a slot.
-    async fn claim_pay_of(&self, lease: B256, slot: u64, facts: &Facts) -> Result<bool, EngineError> {
+    /// Has a slot paid if the lot has fallen on it, and it is this validator's turn.
+    async fn claim_pay_of(&self, lease: B256, slot: u64, facts: &Facts) -> Result<Claim, EngineError> {
         let Facts { terms, rate, .. } = facts;
         let (version, drawn_by) = (terms.version, terms.drawn_by(slot));
         let end = slot.saturating_add(terms.slot.into());
         let due = if terms.lot == 1 { end } else { drawn_by.saturating_mul(EPOCH) };
         let now = self.core.now();
-        if terms.pay_bps == 0 || now < due {
-            return Ok(terms.pay_bps == 0);
+        if terms.pay_bps == 0 {
+            return Ok(Claim::Settled);
+        }
+        if now < due {
+            return Ok(Claim::Open);
         }
         if terms.lot > 1 {
-            let Some(seed) = self.lot_of(version, drawn_by).await? else { return Ok(false) };
+            let Some(seed) = self.lot_of(version, drawn_by).await? else { return Ok(Claim::Open) };
             if !terms.is_paid(seed, lease, slot) {
-                return Ok(true);
+                return Ok(Claim::Settled);
             }
         }
         let (mut votes, slashed) =
@@ -190,39 +232,59 @@ impl UptimeService {
         let committees = self.committees(version, epoch_of(slot)).await?;
         let is = |up| majority(&committees, terms, &attested, up);
         // Others may have heard more.
-        let Some(votes) = is(true).or_else(|| is(false)) else { return Ok(false) };
+        let Some(votes) = is(true).or_else(|| is(false)) else { return Ok(Claim::Open) };
         let key = self.core.account.key();
         let Some(place) = votes.iter().position(|(_, validator, _)| *validator == key) else {
-            return Ok(true);
+            return Ok(Claim::Settled);
         };
         if now < due.saturating_add(u64::try_from(place).unwrap_or(u64::MAX).saturating_mul(TURN)) {
-            return Ok(false);
+            return Ok(Claim::Open);
         }
-        if !(self.core.chain.decided(version, lease, terms.window_of(slot)).await?.paid & terms.bit_of(slot))
-            .is_zero()
-        {
-            return Ok(true);
+        let share = share_of(terms.terms, *rate, committees.row.len(), self.core.chain.params().fee_bps);
+        self.submit_votes(lease, facts, finding(slot, votes), share).await
+    }
+
+    /// Sends the votes of a slot whose seats earn `share` base units each. A slot that was paid may have seats that were left
+    /// out, or that the deposit did not cover. If it has none, the simulation reverts, which costs nothing.
+    async fn submit_votes(
+        &self,
+        lease: B256,
+        facts: &Facts,
+        finding: SlotFinding,
+        share: u128,
+    ) -> Result<Claim, EngineError> {
+        let Facts { terms, buyer, .. } = facts;
+        let (version, slot, now) = (terms.version, finding.slot, self.core.now());
+        let paid = self.core.chain.decided(version, lease, terms.window_of(slot)).await?.paid;
+        let was_paid = !(paid & terms.bit_of(slot)).is_zero();
+        if was_paid && version == Version::First {
+            return Ok(Claim::Settled);
+        }
+        let deposit = self.core.chain.funds_of(version, *buyer).await?.amount;
+        let voters = u128::try_from(finding.votes.len()).unwrap_or(u128::MAX);
+        let earners = deposit.checked_div(share).unwrap_or(voters).min(voters);
+        if earners == 0 {
+            return Ok(Claim::until_refilled(slot, now));
         }
         self.draw(version, slot).await?;
         if terms.lot > 1 {
-            self.draw(version, drawn_by.saturating_add(1).saturating_mul(EPOCH)).await?;
+            self.draw(version, terms.drawn_by(slot).saturating_add(1).saturating_mul(EPOCH)).await?;
         }
-        let earners = u128::try_from(votes.len()).unwrap_or(u128::MAX);
-        // Its own part, and a quarter of the others'.
-        let part = terms.pay(*rate) / u128::from(terms.committee).max(1);
-        let worth = (part / 4).saturating_mul(earners.saturating_add(3));
-        let call = TrustCall::Pay { lease, finding: finding(slot, votes), worth };
-        match self.core.account.execute(version.call(call)).await {
+        // Its own share, and a quarter of the others' if none of them is paid yet.
+        let worth = if was_paid { share } else { (share / 4).saturating_mul(earners.saturating_add(3)) };
+        match self.core.account.execute(version.call(TrustCall::Pay { lease, finding, worth })).await {
             Ok(done) => {
-                tracing::info!(%lease, slot, earners, tx = %done.hash, gas = done.gas_used, "a committee was paid")
+                tracing::info!(%lease, slot, earners, tx = %done.hash, gas = done.gas_used, "a committee was paid");
+                Ok(if earners < voters { Claim::until_refilled(slot, now) } else { Claim::Settled })
             }
-            // Somebody was faster, or the lease was over.
+            // Somebody was faster, or the lease was over. Just after the slot, the newest block may still lie in it.
             Err(error) if error.revert_name().is_some() => {
                 tracing::debug!(%lease, slot, %error, "a committee is not paid");
+                let sure = slot.saturating_add(terms.slot.into()).saturating_add(LATE);
+                Ok(if now < sure { Claim::Deferred(sure) } else { Claim::Settled })
             }
-            Err(error) => return Err(error.into()),
+            Err(error) => Err(error.into()),
         }
-        Ok(true)
     }
 
     /// The random number by which the lot is drawn, once it is there.
@@ -238,5 +300,33 @@ impl UptimeService {
             lots.pop_first();
         }
         Ok(Some(seed))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_small_sample_of_validators_earns_the_fee_at_most() {
+        let share = |quorum, committee, validators| {
+            let terms = SlaTerms { quorum, committee, pay_bps: 10_000, lot: 1, ..SlaTerms::default() };
+            share_of(terms, 1_000, validators, 100)
+        };
+        assert_eq!([share(2, 3, 4), share(2, 3, 3)], [6_000 / 3, 600_000 / 3]);
+        assert_eq!([share(25, 26, 1_000), share(26, 27, 1_000)], [6_000 / 26, 600_000 / 27]);
+        assert_eq!([share(48, 71, 16), share(48, 71, 0)], [600_000 / 16, 0]);
+    }
+
+    #[test]
+    fn a_claim_on_an_empty_deposit_is_tried_a_few_dozen_times() {
+        let (mut now, mut tries) = (EPOCH, 0);
+        while now < LONGEST {
+            let claim = Claim::until_refilled(0, now);
+            let Claim::Deferred(until) = claim else { panic!("{claim:?}") };
+            assert!(!claim.is_due(until - 1) && claim.is_due(until));
+            (now, tries) = (until, tries + 1);
+        }
+        assert!((20..40).contains(&tries), "{tries}");
     }
 }
