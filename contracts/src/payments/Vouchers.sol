@@ -4,6 +4,7 @@ pragma solidity 0.8.37;
 import { SafeERC20, IERC20 } from "@openzeppelin/contracts/token/ERC20/utils/SafeERC20.sol";
 import { Bytes } from "@openzeppelin/contracts/utils/Bytes.sol";
 import { Create2 } from "@openzeppelin/contracts/utils/Create2.sol";
+import { LowLevelCall } from "@openzeppelin/contracts/utils/LowLevelCall.sol";
 import { Multicall } from "@openzeppelin/contracts/utils/Multicall.sol";
 import { ReentrancyGuardTransient } from "@openzeppelin/contracts/utils/ReentrancyGuardTransient.sol";
 import { Math } from "@openzeppelin/contracts/utils/math/Math.sol";
@@ -79,25 +80,26 @@ contract Vouchers is IVouchers, ReentrancyGuardTransient {
         if (left < before) _count(v, before, before - left);
     }
 
+    // slither-disable-start reentrancy-no-eth
     /// @inheritdoc IVouchers
     function refund(address account) external nonReentrant {
         Voucher storage v = _existing(account);
-        if (block.timestamp < v.end) {
-            if (msg.sender != v.sponsor) revert NotSponsor(msg.sender, v.sponsor);
-            v.end = block.timestamp.toUint64();
-        }
-        uint256 free = _free(account);
-        uint256 amount = free - free % UNIT;
-        v.refunded += amount.toUint96();
-        emit VoucherRefunded(account, v.sponsor, amount);
-        // Tokens that were sent to the account as if it were a wallet would be lost otherwise.
+        bool isEnding = block.timestamp < v.end;
+        if (isEnding && msg.sender != v.sponsor) revert NotSponsor(msg.sender, v.sponsor);
+        // Tokens that were sent to the account as if it were a wallet would be lost otherwise. They hold nothing else up.
         uint256 stray = TOKEN.balanceOf(account);
         if (stray != 0) {
-            VoucherAccount(account).act(address(TOKEN), abi.encodeCall(IERC20.transfer, (v.sponsor, stray)));
+            try VoucherAccount(account).act(address(TOKEN), abi.encodeCall(IERC20.transfer, (v.sponsor, stray))) { }
+                catch { }
         }
-        if (amount == 0) return;
-        VoucherAccount(account).act(address(MARKET), abi.encodeCall(IMarket.withdrawTo, (v.sponsor, amount)));
+        uint256 amount = _withdraw(account, v.sponsor, isEnding);
+        // Last, so that a gas limit which starves the withdrawal does not cover the rest either.
+        if (isEnding) v.end = block.timestamp.toUint64();
+        v.refunded += amount.toUint96();
+        emit VoucherRefunded(account, v.sponsor, amount);
     }
+
+    // slither-disable-end reentrancy-no-eth
 
     /// @inheritdoc IVouchers
     function isOperator(address maker, address key) external view returns (bool) {
@@ -136,6 +138,19 @@ contract Vouchers is IVouchers, ReentrancyGuardTransient {
         TOKEN.forceApprove(address(MARKET), arrived);
         MARKET.depositFor(account, arrived);
         return _free(account) - free;
+    }
+
+    /// @param mayFail whether a token that refuses leaves the balance in the account, instead of reverting the call
+    /// @return amount the whole coins of the free balance, if they were paid
+    function _withdraw(address account, address to, bool mayFail) private returns (uint256 amount) {
+        uint256 free = _free(account);
+        amount = free - free % UNIT;
+        if (amount == 0) return 0;
+        try VoucherAccount(account).act(address(MARKET), abi.encodeCall(IMarket.withdrawTo, (to, amount))) { }
+        catch (bytes memory reason) {
+            if (!mayFail) LowLevelCall.bubbleRevert(reason);
+            return 0;
+        }
     }
 
     function _setOperator(address account, address holder, bool approved) private {

@@ -76,7 +76,8 @@ interface IVouchers {
     function callFor(address account, IMarket.Call calldata request, bytes calldata signature) external;
 
     /// @notice Ends a voucher and pays its free balance to the sponsor's wallet. Running leases keep their funds, and a later
-    /// call collects what they refund, and tokens that were transferred to the account.
+    /// call collects what they refund, and tokens that were transferred to the account. The call that ends the voucher succeeds
+    /// even if the token refuses to pay, as one does that is paused or blocks the sponsor; a later one then reverts.
     /// Caller: the sponsor, or anyone after the end.
     function refund(address account) external;
 
