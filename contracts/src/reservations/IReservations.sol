@@ -75,7 +75,7 @@ interface IReservations is IERC1155 {
         uint64 madeAt;
         /// Last second in which the bid may be settled.
         uint64 validUntil;
-        /// Whether the provider has called answer.
+        /// Whether the provider has called answer, or need not: less than the shortest lease was left of its hours.
         bool answered;
     }
 
@@ -151,7 +151,7 @@ interface IReservations is IERC1155 {
     /// @notice No tokens stand behind this bid.
     error NoRedemption(bytes32 bid);
 
-    /// @notice The bid has a lease that has not ended, or can still get one.
+    /// @notice The bid has a lease that has not ended or can still get one, or its refund is still to be paid.
     error InUse(bytes32 bid);
 
     /// @notice The provider has answered or served, or has time until `deadline`.
@@ -184,7 +184,8 @@ interface IReservations is IERC1155 {
     /// @notice Puts a series on sale, and takes the bond for all of it from the caller.
     function issue(Terms calldata terms) external returns (uint32 series);
 
-    /// @notice Withdraws unsold tokens, and pays their bond back. Caller: their provider.
+    /// @notice Withdraws unsold tokens, and pays their bond back; with the next claim if the ERC-20 refuses now.
+    /// Caller: their provider.
     function retire(uint256 id, uint32 units) external;
 
     /// @notice Buys hours of unsold tokens at the series' price. The current hour is paid in full; earlier ones are left out.
@@ -210,12 +211,15 @@ interface IReservations is IERC1155 {
     function release(bytes32 bid) external;
 
     /// @notice Where the provider has neither activated the lease nor answered in time: pays the holder the price of all hours
-    /// from that of the redemption on, as far as they are not claimed, and burns their bond. Caller: anyone.
+    /// from that of the redemption on, as far as they are not claimed, and burns their bond. If the ERC-20 refuses to
+    /// pay the holder, the first call only secures those hours against claims, and the redemption stays open for a later one.
+    /// Caller: anyone.
     function refund(bytes32 bid) external;
 
     /// @notice Gives the hours after the current one back, for `returnBps` of their price. The rest is burned, and the provider
     /// gets their bond. This is the remedy for a provider that answers and does not deliver, which the chain cannot see.
-    /// The tokens' hours must have begun; the current hour stays the caller's.
+    /// The tokens' hours must have begun; the current hour stays the caller's. A bond that the ERC-20 refuses to pay now comes
+    /// with the next claim.
     function giveBack(uint256 id, uint32 units) external;
 
     /// @notice Pays the provider for up to 744 hours that ended CLAIM_AFTER ago, less the Market's fee, and returns their bond.

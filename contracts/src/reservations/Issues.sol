@@ -31,6 +31,8 @@ abstract contract Issues is Hours, ReentrancyGuardTransient {
         uint32 voided;
         /// Of the hour before `claimed`.
         Level level;
+        /// Coins of freed bonds that the token has refused to pay the provider. The next claim has them.
+        uint256 withheld;
         Terms terms;
         /// By hour, so that a range of any length costs two writes.
         mapping(uint256 hour => Level) steps;
@@ -81,8 +83,7 @@ abstract contract Issues is Hours, ReentrancyGuardTransient {
         if (msg.sender != s.provider) revert NotIssuer(msg.sender, s.provider);
         _burn(address(this), id, units);
         uint256 bond = _void(s, id, _from(id), units, false) * s.terms.bond;
-        emit Retired(msg.sender, id, units, bond);
-        _pay(msg.sender, bond);
+        emit Retired(msg.sender, id, units, _returnBond(s, bond));
     }
 
     /// @inheritdoc IReservations
@@ -113,6 +114,8 @@ abstract contract Issues is Hours, ReentrancyGuardTransient {
         }
         (s.level, s.claimed) = (level, due.toUint16());
         (uint256 gross, uint256 bond) = (sold.toUint256() * s.terms.price, bonded.toUint256() * s.terms.bond);
+        bond += s.withheld;
+        delete s.withheld;
         uint256 fee = Math.ceilDiv(gross * FEE_BPS, BPS);
         emit Claimed(s.provider, number, gross - fee, fee, bond);
         _pay(DEAD, fee);
@@ -170,6 +173,21 @@ abstract contract Issues is Hours, ReentrancyGuardTransient {
     function _pay(address to, uint256 coins) internal {
         if (coins != 0) TOKEN.safeTransfer(to, coins);
     }
+
+    function _tryPay(address to, uint256 coins) internal returns (bool) {
+        return coins == 0 || TOKEN.trySafeTransfer(to, coins);
+    }
+
+    // slither-disable-start reentrancy-no-eth
+    /// @dev A token that blocks the provider keeps neither it from retiring nor a holder from giving hours back. The bond is of
+    /// hours that are not claimed, so a claim is still to come.
+    /// @return paid what the provider has got now
+    function _returnBond(Series storage s, uint256 bond) internal returns (uint256 paid) {
+        if (_tryPay(s.provider, bond)) return bond;
+        s.withheld += bond;
+    }
+
+    // slither-disable-end reentrancy-no-eth
 
     function _of(uint256 id) internal view returns (Series storage) {
         return _series[id >> 32];

@@ -19,8 +19,13 @@ contract Reservations is Sales {
     /// @inheritdoc IReservations
     uint32 public constant ANSWER_WITHIN = 1 hours;
 
+    /// @dev The Market's, in seconds.
+    uint256 private constant SHORTEST_LEASE = 300;
+
     mapping(bytes32 bid => Redemption) private _redemptions;
     mapping(address party => EnumerableSet.Bytes32Set) private _open;
+    /// @dev Of refunds that the token has refused to pay.
+    mapping(bytes32 bid => uint256 unitHours) private _unpaid;
 
     constructor(IMarket market) Issues(market) { }
 
@@ -36,6 +41,8 @@ contract Reservations is Sales {
         _cut(msg.sender, id, current, _until(id), units, current);
         _redemptions[digest] =
             Redemption(digest, msg.sender, id.toUint64(), units, block.timestamp.toUint64(), bid.validUntil, false);
+        // No lease fits, so no provider can fail to serve it.
+        if (_hourAt(s, block.timestamp + SHORTEST_LEASE - 1) >= _until(id)) _redemptions[digest].answered = true;
         // slither-disable-start unused-return
         _open[msg.sender].add(digest);
         _open[s.provider].add(digest);
@@ -60,23 +67,39 @@ contract Reservations is Sales {
         IMarket.LeaseState state = MARKET.lease(bid).state;
         bool hasExpired = state == IMarket.LeaseState.None && block.timestamp > r.validUntil;
         if (state != IMarket.LeaseState.Ended && !hasExpired) revert InUse(bid);
+        if (_unpaid[bid] != 0) revert InUse(bid);
         Series storage s = _close(r);
         if (_hourAt(s, block.timestamp) < _until(r.id)) _give(r.holder, r.id, r.units);
         emit Released(bid);
     }
 
+    // slither-disable-start reentrancy-no-eth
     /// @inheritdoc IReservations
     function refund(bytes32 bid) external nonReentrant {
         Redemption memory r = _existing(bid);
-        uint256 deadline = r.madeAt + ANSWER_WITHIN;
-        if (block.timestamp <= deadline || r.answered || _wasActivated(bid)) revert NoDefault(bid, deadline);
-        Series storage s = _close(r);
-        uint256 unitHours = _void(s, r.id, _hourAt(s, r.madeAt), r.units, true);
-        (uint256 coins, uint256 bond) = (unitHours * s.terms.price, unitHours * s.terms.bond);
-        emit Refunded(r.holder, bid, r.id, r.units, coins, bond);
+        Series storage s = _of(r.id);
+        uint256 unitHours = _unpaid[bid];
+        // slither-disable-next-line incorrect-equality
+        if (unitHours == 0) {
+            uint256 deadline = r.madeAt + ANSWER_WITHIN;
+            if (block.timestamp <= deadline || r.answered || _wasActivated(bid)) revert NoDefault(bid, deadline);
+            unitHours = _void(s, r.id, _hourAt(s, r.madeAt), r.units, true);
+            // With a revert, the provider could claim these hours as soon as the token works again.
+            if (!_tryPay(r.holder, unitHours * s.terms.price)) {
+                _unpaid[bid] = unitHours;
+                return;
+            }
+        } else {
+            delete _unpaid[bid];
+            _pay(r.holder, unitHours * s.terms.price);
+        }
+        _close(r);
+        uint256 bond = unitHours * s.terms.bond;
+        emit Refunded(r.holder, bid, r.id, r.units, unitHours * s.terms.price, bond);
         _pay(DEAD, bond);
-        _pay(r.holder, coins);
     }
+
+    // slither-disable-end reentrancy-no-eth
 
     /// @inheritdoc IReservations
     function giveBack(uint256 id, uint32 units) external nonReentrant {
@@ -86,10 +109,9 @@ contract Reservations is Sales {
         uint256 unitHours = _void(s, id, current + 1, units, true);
         uint256 price = unitHours * s.terms.price;
         uint256 coins = price * s.terms.returnBps / BPS;
-        uint256 bond = unitHours * s.terms.bond;
+        uint256 bond = _returnBond(s, unitHours * s.terms.bond);
         emit Returned(msg.sender, s.provider, piece, units, coins, bond);
         _pay(DEAD, price - coins);
-        _pay(s.provider, bond);
         _pay(msg.sender, coins);
     }
 

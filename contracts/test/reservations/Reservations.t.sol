@@ -269,6 +269,33 @@ contract ReservationsRedemptionTest is ReservationsFixture {
         assertEq(token.balanceOf(provider), WALLET - 10 * UNIT_BOND + 2 * PRICE - 20_001, "paid for hour 2 only");
     }
 
+    function test_a_redemption_with_time_for_the_shortest_lease_needs_an_answer() public {
+        VM.warp(hourStart(8) - SHORTEST_LEASE);
+        redeemed();
+        assertRefundsAt(block.timestamp + ANSWER_WITHIN + 1, 2);
+    }
+
+    function test_a_served_hour_is_not_refunded_for_a_redemption_in_which_no_lease_fits() public {
+        serve(redeemed());
+        VM.warp(hourStart(8) - SHORTEST_LEASE + 1);
+        VM.prank(buyer);
+        market.close(bid);
+        assertReleases();
+        redeemed();
+        uint256 deadline = block.timestamp + ANSWER_WITHIN;
+        VM.warp(deadline + 1);
+        refuse(buyer, refunding(), abi.encodeWithSelector(IReservations.NoDefault.selector, bid, deadline));
+        send(buyer, releasing());
+        assertClosed();
+        assertPaysOut();
+    }
+
+    function test_the_last_second_of_an_hour_is_refunded_if_later_hours_follow() public {
+        VM.warp(hourStart(7) - 1);
+        redeemed();
+        assertRefundsAt(block.timestamp + ANSWER_WITHIN + 1, 4);
+    }
+
     function test_settling_is_no_answer() public {
         settle(redeemed());
         assertRefundsAt(DEADLINE + 1, 10);

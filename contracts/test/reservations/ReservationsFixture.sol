@@ -23,6 +23,7 @@ abstract contract ReservationsFixture is MarketFixture {
     uint256 internal constant WALLET = 10_000e6;
     uint256 internal constant ANSWER_WITHIN = 1 hours;
     uint256 internal constant CLAIM_AFTER = 1 days;
+    uint256 internal constant SHORTEST_LEASE = 300;
 
     IReservations internal reservations;
     uint64 private salts;

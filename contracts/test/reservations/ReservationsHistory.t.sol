@@ -301,7 +301,8 @@ contract ReservationsHistoryTest is ReservationsFixture, History {
         remove(holder, lot);
         uint256 fate = roll(4);
         (r.lot, r.bid, r.holder, r.madeAt) = (lot, t.accept.bid, holder, block.timestamp);
-        (r.answered, r.ended, r.activated) = (false, fate == 1 || fate == 2, fate == 3);
+        r.answered = block.timestamp + SHORTEST_LEASE > series[lot.series].start + lot.until * uint256(1 hours);
+        (r.ended, r.activated) = (fate == 1 || fate == 2, fate == 3);
         if (fate == 1) cancel(t.bid);
         if (fate == 3) serve(t);
         if (fate != 2) return;

@@ -8,7 +8,7 @@ import { Address } from "@openzeppelin/contracts/utils/Address.sol";
 import { ReentrancyGuardTransient } from "@openzeppelin/contracts/utils/ReentrancyGuardTransient.sol";
 
 import { IReservations } from "../../src/reservations/IReservations.sol";
-import { CallbackToken, PickyToken, SilentToken } from "../market/Tokens.sol";
+import { CallbackToken, SilentToken } from "../market/Tokens.sol";
 import { ReservationsFixture } from "./ReservationsFixture.sol";
 
 /// @title An ERC-1155 receiver that can be told to refuse, or to call back once
@@ -229,20 +229,6 @@ contract ReservationsTokensTest is ReservationsFixture {
         begin();
         calling.arm(buying());
         refuse(buyer, buying(), reentered());
-    }
-
-    function test_a_provider_that_the_token_blocks_stops_returns_but_no_refund() public {
-        PickyToken picky = new PickyToken();
-        useToken(address(picky));
-        begin();
-        picky.dislike(provider, true);
-        VM.warp(BEGIN);
-        bytes memory call = abi.encodeCall(IReservations.giveBack, (id, 1));
-        refuse(buyer, call, abi.encodeWithSelector(PickyToken.Disliked.selector, provider));
-        bytes32 bid = redeem(id, 3, reservedTrade());
-        VM.warp(BEGIN + ANSWER_WITHIN + 1);
-        reservations.refund(bid);
-        assertEq(token.balanceOf(buyer), WALLET, "refunded");
     }
 }
 
