@@ -171,8 +171,8 @@ impl Buyer {
         }
         let maker = self.quoting_maker(&purchase, node, provider, signer).await?;
         let buyer = self.core.market.book().maker(&purchase.bid.order.buyer).copied().unwrap_or_default();
-        let context =
-            MatchContext { now: self.core.now(), provider: &maker, buyer: &buyer, floor: self.floor };
+        let floor = self.floor_for(&purchase);
+        let context = MatchContext { now: self.core.now(), provider: &maker, buyer: &buyer, floor };
         if let Some(rule) = first_miss(&offer.order, &purchase.bid.order, &purchase.spec, &context) {
             return no(DeclineCode::Rule(rule), "the offer does not fit the bid");
         }
@@ -186,6 +186,11 @@ impl Buyer {
         Ok(())
     }
 
+    /// What a provider must have free for its quote to count. One that has been paid in advance needs nothing.
+    fn floor_for(&self, purchase: &Purchase) -> u128 {
+        if purchase.policy.reservation.is_some() { 0 } else { self.floor }
+    }
+
     /// What the chain says of who quotes: from the book, or read for a bounded number of strangers.
     async fn quoting_maker(
         &self,
@@ -195,7 +200,8 @@ impl Buyer {
         signer: Address,
     ) -> Result<Maker, Decline> {
         let core = &self.core;
-        let known = core.market.book().maker(&provider).copied().filter(|maker| maker.free >= self.floor);
+        let floor = self.floor_for(purchase);
+        let known = core.market.book().maker(&provider).copied().filter(|maker| maker.free >= floor);
         let mut sure = signer == provider || core.market.book().is_operator(provider, signer);
         if let (Some(maker), true) = (known, sure) {
             return Ok(maker);
@@ -208,7 +214,7 @@ impl Buyer {
             None => core.strangers.account(node, provider).await.map_err(|e| busy(&e))?,
         };
         // Without the money the quote does not fit, whoever has signed it.
-        sure |= maker.free < self.floor;
+        sure |= maker.free < floor;
         if !sure && !core.strangers.is_operator(node, provider, signer).await.map_err(|e| busy(&e))? {
             let text = "the offer is not signed by its provider or an operator of it";
             return Err(Decline::new(DeclineCode::Malformed, text));

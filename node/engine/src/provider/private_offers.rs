@@ -5,8 +5,7 @@ use std::collections::HashMap;
 use alloy_primitives::B256;
 use parking_lot::Mutex;
 use sublet_market::{
-    DEFAULT_ACTIVATE_WITHIN, DEFAULT_BOND_SECONDS, Offer, OfferTerms, OfferVersion, Order as _, Resources,
-    Signed, Traits,
+    DEFAULT_ACTIVATE_WITHIN, Offer, OfferTerms, OfferVersion, Order as _, Resources, Signed, Traits,
     limits::{MAX_DURATION_SECONDS, MIN_DURATION_SECONDS},
     reserved::{NOMINAL_RATE, PRIVATE_SERIES},
 };
@@ -40,7 +39,8 @@ fn terms_of(unit: Resources, units: u32, traits: Traits, longest: u64) -> OfferT
         unit,
         units,
         price_per_second: NOMINAL_RATE,
-        bond_seconds: DEFAULT_BOND_SECONDS,
+        // The series has the bond. This one would be worth nothing, and would need a free balance.
+        bond_seconds: 0,
         min_duration: MIN_DURATION_SECONDS,
         max_duration: u32::try_from(longest)
             .unwrap_or(u32::MAX)

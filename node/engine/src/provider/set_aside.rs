@@ -9,8 +9,8 @@ use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use sublet_market::{
     Resources,
-    limits::MAX_SETTLE_AHEAD_SECONDS,
-    reserved::{HOUR, Owed, Series, SeriesTerms, peak},
+    limits::{MAX_RAISED_BOND_SECONDS, MAX_SETTLE_AHEAD_SECONDS},
+    reserved::{HOUR, Owed, Series, SeriesTerms, nominal_rate, peak},
 };
 
 use super::{
@@ -66,6 +66,11 @@ fn owed_by(terms: &SeriesTerms, units: u32) -> Owed {
     Owed { resources, start: terms.start, end: terms.end() }
 }
 
+/// Whether a host of `capacity` has all that is `promised` for this second, and is large enough for a machine of `size`.
+fn keeps_promises(capacity: Resources, promised: &[Owed], size: &Resources, now: u64) -> bool {
+    peak(promised, now, now.saturating_add(1)).is_some_and(|needed| capacity.covers(&needed.at_least(size)))
+}
+
 impl Provider {
     /// This node's series as they were read last, the oldest first.
     pub(crate) async fn issued(&self) -> Result<Vec<Issued>, EngineError> {
@@ -92,7 +97,14 @@ impl Provider {
                 _ if now >= series.terms.end() => (0, now),
                 _ if series.voided == 0 => (series.terms.units, now),
                 Some(old) => (old.units_owed, old.read_at),
-                None => (chain.units_owed(series.number).await?, now),
+                // It takes much gas for a long series, and any holder can make it necessary. Answers must not depend on it.
+                None => match chain.units_owed(series.number).await {
+                    Ok(units) => (units, now),
+                    Err(error) => {
+                        tracing::warn!(series = series.number, %error, "cannot read what a series owes; trying again");
+                        (series.terms.units, 0)
+                    }
+                },
             };
             issued.push(Issued { series, units_owed, read_at });
         }
@@ -182,10 +194,51 @@ impl Provider {
         self.put_sent(&sent)
     }
 
-    /// Whether a holder could have a machine of this size now.
+    /// Whether a holder could have a machine of this size now, or only holders keep it from that.
+    ///
+    /// A holder can fill the host with a lease that outlasts its hours, or with one of the next hour, and can lock the free
+    /// balance in bonds. So neither counts.
     pub(crate) async fn can_serve(&self, size: &Resources) -> Result<bool, EngineError> {
-        let (capacity, commitments) = (self.adapter.capacity().await?, Commitments::read(&self.core.store)?);
-        let has_room = commitments::free(capacity, &commitments, &self.unexplained()).covers(size);
-        Ok(has_room && self.core.refresh_maker(self.core.account.maker()).await?.free >= self.config.floor)
+        let (capacity, mut promised) = (self.adapter.capacity().await?, self.owed().await?);
+        let (commitments, unexplained) = (Commitments::read(&self.core.store)?, self.unexplained());
+        promised.extend(commitments.on_demand());
+        let own = capacity.checked_sub(&unexplained).unwrap_or_default();
+        Ok(commitments::free(capacity, &commitments, &unexplained).covers(size)
+            || keeps_promises(own, &promised, size, self.core.now()))
+    }
+
+    /// What of the free balance the bonds of other leases must leave, base units. Holders of release 0.2.0 ask for a nominal
+    /// bond, and take no offer from a provider below the floor.
+    pub(super) fn kept_for_holders(&self) -> u128 {
+        let owing = self.set_aside.owing();
+        let rate: u128 = owing.iter().map(|one| u128::from(nominal_rate(one.units_owed))).sum();
+        let bonds = rate.saturating_mul(MAX_RAISED_BOND_SECONDS.into());
+        if owing.is_empty() { 0 } else { self.config.floor.saturating_add(bonds) }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_host_that_has_promised_too_much_withholds_its_answer() {
+        let size = |vcpus| Resources { vcpus, ..Resources::default() };
+        let series = Owed { resources: size(3), start: 100, end: 200 };
+        let lease = |vcpus, end| Owed { resources: size(vcpus), start: 0, end };
+        for (capacity, other, now, keeps) in [
+            (4, lease(1, 999), 150, true),
+            (3, lease(1, 999), 150, false),
+            // A lease that has ended and still holds its place, and one that takes the host after the series.
+            (4, lease(4, 100), 100, true),
+            (4, lease(4, 999), 200, true),
+            (1, lease(0, 0), 200, false),
+        ] {
+            assert_eq!(
+                keeps_promises(size(capacity), &[series, other], &size(2), now),
+                keeps,
+                "{capacity} at {now}"
+            );
+        }
     }
 }

@@ -97,16 +97,33 @@ impl Board {
         // The reading may have taken the wish's first hour away.
         let hours_of = |lot: &Lot| lot.hours_for(wish, self.core.now().min(wish.start));
         let fitting = self.offered(|lot| hours_of(lot).is_ok()).await?.into_iter();
-        let fitting = fitting.filter_map(|(lot, _)| hours_of(&lot).ok().map(|hours| (lot, hours)));
-        if let Some(best) = fitting.min_by_key(|(lot, hours)| hours.cost(wish.units, lot.price)) {
-            return Ok(best);
+        let mut fitting: Vec<_> =
+            fitting.filter_map(|(lot, _)| hours_of(&lot).ok().map(|hours| (lot, hours))).collect();
+        fitting.sort_by_key(|(lot, hours)| hours.cost(wish.units, lot.price));
+        let (mut misses, mut blocked) = (BTreeMap::<&str, usize>::new(), BTreeSet::new());
+        for (lot, hours) in fitting {
+            if !parties(&lot).iter().any(|party| blocked.contains(party)) {
+                let Some(party) = self.blocked_party(&lot).await? else { return Ok((lot, hours)) };
+                blocked.insert(party);
+            }
+            *misses.entry("of an account that the token blocks").or_default() += 1;
         }
-        let mut misses = BTreeMap::<_, usize>::new();
         for miss in self.lots().await?.iter().filter_map(|lot| hours_of(lot).err()) {
             *misses.entry(miss).or_default() += 1;
         }
         let why = misses.iter().map(|(miss, count)| format!("; {count} {miss}")).collect::<Vec<_>>().concat();
         Err(ReservationError::NoneFits { why }.into())
+    }
+
+    /// The provider or the seller, if the token blocks it. Such a seller cannot be paid, and the contract of release 0.2.0 takes
+    /// no hours of such a provider back.
+    pub(super) async fn blocked_party(&self, lot: &Lot) -> Result<Option<Address>, ChainError> {
+        for party in parties(lot) {
+            if self.core.chain.token_blocks(party).await? {
+                return Ok(Some(party));
+            }
+        }
+        Ok(None)
     }
 
     /// The lots of others that are `wanted`, the cheapest first. A holder's lot is judged with the units that its order claims.
@@ -160,6 +177,10 @@ impl Board {
         };
         Ok(orders.into_iter().filter_map(lot_of).collect())
     }
+}
+
+fn parties(lot: &Lot) -> Vec<Address> {
+    std::iter::once(lot.series.provider).chain(lot.seller).collect()
 }
 
 /// The cheapest sales that tokens stand behind, with the units that are `fillable`. An order costs nothing to sign, so the others

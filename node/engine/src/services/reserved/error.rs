@@ -1,11 +1,15 @@
 //! Why something cannot be done with reservations.
 
+use alloy_primitives::Address;
 use sublet_market::{
     amount::{format_amount, format_duration},
     reserved::{MAX_HOURS, ReservationId},
 };
 
-use crate::error::{Kind, ServiceError};
+use crate::{
+    EngineError,
+    error::{Kind, ServiceError},
+};
 
 /// Each message ends with the remedy.
 #[derive(Debug, thiserror::Error)]
@@ -72,13 +76,29 @@ pub enum ReservationError {
     NotShown,
     #[error("an account cannot trade with itself, or send to this contract or to nobody: name another one")]
     OwnAccount,
+    #[error("the token blocks {account}, which provides or sells these hours: buy others")]
+    Blocked { account: Address },
+    #[error(
+        "the token refuses the payment ({reason}), as it does while it is paused or blocks one of the parties: try again when that is over"
+    )]
+    TokenRefuses { reason: String },
+}
+
+impl ReservationError {
+    /// Explains the failure of an order if the token has caused it.
+    pub(super) fn of_payment(error: impl Into<EngineError>) -> EngineError {
+        let error: EngineError = error.into();
+        error.token_refusal().map_or(error, |reason| Self::TokenRefuses { reason }.into())
+    }
 }
 
 impl ServiceError for ReservationError {
     fn kind(&self) -> Kind {
         match self {
             Self::NotHeld { .. } | Self::NotListed { .. } | Self::NoSeries { .. } => Kind::NotFound,
-            Self::NoneFits { .. } | Self::Gone => Kind::Refused,
+            Self::NoneFits { .. } | Self::Gone | Self::Blocked { .. } | Self::TokenRefuses { .. } => {
+                Kind::Refused
+            }
             Self::BelowFloor { .. } => Kind::Funds,
             Self::NotShown => Kind::Chain,
             _ => Kind::Invalid,

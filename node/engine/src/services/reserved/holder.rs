@@ -87,15 +87,18 @@ impl Holder {
             let fits = has_them == Some(wanted) && (1..=lot.units).contains(&units);
             // The next block may still be of the hour before.
             let allowed = hours.cost(units, lot.price).min(max_cost);
-            (fits && cost <= max_cost).then_some((lot.source, wanted, order, allowed))
+            (fits && cost <= max_cost).then_some((lot, wanted, order, allowed))
         });
-        let (source, hours, order, cost) = found.ok_or(ReservationError::Gone)?;
+        let (lot, hours, order, cost) = found.ok_or(ReservationError::Gone)?;
         self.check_purchase(cost).await?;
-        let call = order.map_or(ReservationCall::Buy { source, hours, units }, |order| {
+        if let Some(account) = self.board.blocked_party(&lot).await? {
+            return Err(ReservationError::Blocked { account }.into());
+        }
+        let call = order.map_or(ReservationCall::Buy { source: lot.source, hours, units }, |order| {
             ReservationCall::Fill { order, units }
         });
         choose(&self.core, hours.series)?;
-        self.wallet.pay(cost, call).await?;
+        self.wallet.pay(cost, call).await.map_err(ReservationError::of_payment)?;
         Ok(())
     }
 
@@ -137,7 +140,10 @@ impl Holder {
         } else if terms.hour_at(now).saturating_add(1) >= id.until {
             return Err(ReservationError::LastHour { id }.into());
         }
-        self.wallet.send(ReservationCall::GiveBack { id, units }).await?;
+        self.wallet
+            .send(ReservationCall::GiveBack { id, units })
+            .await
+            .map_err(ReservationError::of_payment)?;
         Ok(())
     }
 

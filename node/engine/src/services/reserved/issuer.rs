@@ -19,7 +19,7 @@ use tokio_util::sync::CancellationToken;
 use super::{ReservationError, losses, wallet::Wallet};
 use crate::{
     Core, EngineError,
-    incidents::RESERVATION_UNSERVED,
+    incidents::{PAYMENT_BLOCKED, RESERVATION_UNSERVED},
     provider::{Issued, Provider},
 };
 
@@ -32,6 +32,8 @@ const ANSWER_STARTING_AFTER: u64 = 600;
 const CLAIM_HOURS: u16 = 24;
 /// Leases read in one call.
 const LEASES_AT_ONCE: usize = 100;
+/// Pieces of an ended series that one pass retires. Buyers can make thousands, and no answer is sent meanwhile.
+const RETIRED_AT_ONCE: usize = 10;
 
 /// What an operator wants to issue. Amounts are base units.
 #[derive(Debug, Clone)]
@@ -114,7 +116,7 @@ impl Issuer {
             if !error.is_unclear() {
                 self.provider.forget_series(&sent)?;
             }
-            return Err(error.into());
+            return Err(ReservationError::of_payment(error));
         }
         let made = self.provider.read_issued().await?.into_iter().rfind(|one| one.series.terms == terms);
         Ok(made.ok_or(ReservationError::NotShown)?.series.number)
@@ -135,7 +137,7 @@ impl Issuer {
         if self.provider.read_issued().await?.iter().all(|one| one.series.number != number) {
             return Err(ReservationError::NoSeries { number }.into());
         }
-        self.retire_unsold(number).await?;
+        self.retire_unsold(number, usize::MAX).await.map_err(ReservationError::of_payment)?;
         self.provider.read_issued().await.map(drop)
     }
 
@@ -143,12 +145,16 @@ impl Issuer {
         Ok(self.core.chain.reservations_of(self.core.chain.deployment().reservations()?).await?)
     }
 
-    async fn retire_unsold(&self, number: u32) -> Result<(), EngineError> {
-        for Holding { id, units, .. } in self.unsold().await?.into_iter().filter(|it| it.id.series == number)
-        {
+    /// Retires at most `limit` pieces, and returns whether those were all.
+    async fn retire_unsold(&self, number: u32, limit: usize) -> Result<bool, EngineError> {
+        let mut unsold = self.unsold().await?;
+        unsold.retain(|it| it.id.series == number);
+        let is_all = unsold.len() <= limit;
+        unsold.truncate(limit);
+        for Holding { id, units, .. } in unsold {
             self.wallet.send(ReservationCall::Retire { id, units }).await?;
         }
-        Ok(())
+        Ok(is_all)
     }
 
     /// The offer for a bid behind which tokens of this node stand.
@@ -174,7 +180,7 @@ impl Issuer {
             return Ok(Reply::NotNow("the provider has not answered this redemption on chain".to_owned()));
         }
         let end = terms.time_of(redemption.id.until);
-        if end < self.core.now() + u64::from(MIN_DURATION_SECONDS) {
+        if !fits_lease(self.core.now(), end) {
             return Ok(Reply::NotNow("the reservation has no time left for the shortest lease".to_owned()));
         }
         let what = (terms.unit, redemption.units, terms.traits.clone());
@@ -210,16 +216,18 @@ impl Issuer {
         for Issued { series, .. } in &issued {
             if let Err(error) = self.claim(series).await {
                 tracing::warn!(series = series.number, %error, "cannot claim the pay for reservations; trying again");
+                self.warn_unpaid(series.number, &error)?;
             }
         }
         losses::find(&self.core, &issued).await
     }
 
-    /// The redemptions of this node's series that have neither an answer nor a lease that became active.
+    /// The redemptions of this node's series that have neither an answer nor a lease that became active, the oldest first.
     async fn unserved(&self, issued: &[Issued]) -> Result<Vec<Redemption>, EngineError> {
         let (chain, now) = (&self.core.chain, self.core.now());
         let mut open = chain.redemptions_of(self.core.account.maker()).await?;
         open.retain(|it| !it.answered && now >= it.made_at + ANSWER_AFTER && series_of(issued, it).is_some());
+        open.sort_by_key(|it| it.made_at);
         let mut unserved = Vec::new();
         for some in open.chunks(LEASES_AT_ONCE) {
             let leases = chain.leases(some.iter().map(|it| it.bid).collect()).await?;
@@ -237,27 +245,42 @@ impl Issuer {
             return Ok(());
         }
         let size = series.terms.unit.checked_mul(redemption.units).unwrap_or(series.terms.unit);
+        // The contract of release 0.2.0 wants an answer even then.
+        let owes_nothing = !fits_lease(redemption.made_at, series.terms.time_of(id.until));
         if now > redemption.deadline() {
-            self.wallet.send(ReservationCall::Refund { bid }).await?;
-            losses::report_refund(core, bid, id)?;
-        } else if is_starting || self.provider.can_serve(&size).await? {
+            if !owes_nothing && self.wallet.refund(bid).await? {
+                losses::report_refund(core, bid, id)?;
+            }
+        } else if is_starting || owes_nothing || self.provider.can_serve(&size).await? {
             self.wallet.send(ReservationCall::Answer { bid }).await?;
         } else {
-            self.warn_unserved(redemption, "free its capacity, and keep a deposit in the Market".to_owned())?;
+            self.warn_unserved(redemption, "give the host the capacity that it has issued".to_owned())?;
         }
         Ok(())
     }
 
-    /// Raises an incident while there is still time to answer.
+    /// Raises an incident while there is still time to answer, or if the refund cannot be sent after that.
     fn warn_unserved(&self, redemption: &Redemption, remedy: String) -> Result<(), EngineError> {
-        let Redemption { bid, id, made_at, .. } = *redemption;
-        // Until then, the machine of the lease before may still be there.
-        if self.core.now() > made_at + ANSWER_STARTING_AFTER {
+        let (Redemption { bid, id, made_at, .. }, now) = (*redemption, self.core.now());
+        if now > redemption.deadline() {
+            let what = format!("the reservation {id} was not honoured, and its refund cannot be sent yet");
+            let remedy = "keep the node running while a series lasts; its log has the reason".to_owned();
+            self.core.raise(RESERVATION_UNSERVED, bid, what, remedy)?;
+        } else if now > made_at + ANSWER_STARTING_AFTER {
+            // Until then, the machine of the lease before may still be there.
             let what =
                 format!("the reservation {id} cannot be honoured, and its bond is burned within the hour");
             self.core.raise(RESERVATION_UNSERVED, bid, what, remedy)?;
         }
         Ok(())
+    }
+
+    /// Raises an incident, once for each series, if the token has refused its claim.
+    fn warn_unpaid(&self, number: u32, error: &EngineError) -> Result<(), EngineError> {
+        let Some(reason) = error.token_refusal() else { return Ok(()) };
+        let what = format!("the token refuses to pay out the hours of series {number} ({reason})");
+        let remedy = "keep this node running: it collects them once the token pays".to_owned();
+        Ok(self.core.raise(PAYMENT_BLOCKED, B256::left_padding_from(&number.to_be_bytes()), what, remedy)?)
     }
 
     async fn claim(&self, series: &Series) -> Result<(), EngineError> {
@@ -266,13 +289,18 @@ impl Issuer {
         if due <= series.claimed || (!is_last && due - series.claimed < CLAIM_HOURS) {
             return Ok(());
         }
-        if is_last {
-            // Or every buyer would read them for ever.
-            self.retire_unsold(series.number).await?;
+        // Or every buyer would read them for ever.
+        if is_last && !self.retire_unsold(series.number, RETIRED_AT_ONCE).await? {
+            return Ok(());
         }
         self.wallet.send(ReservationCall::Claim { series: series.number }).await?;
         Ok(())
     }
+}
+
+/// Whether the shortest lease fits between two times.
+fn fits_lease(from: u64, end: u64) -> bool {
+    from.saturating_add(MIN_DURATION_SECONDS.into()) <= end
 }
 
 fn series_of<'a>(issued: &'a [Issued], redemption: &Redemption) -> Option<&'a Series> {

@@ -13,7 +13,7 @@ use sublet_chain::{Call, ReservationCall};
 use sublet_market::{
     DEFAULT_ACTIVATE_WITHIN, TradeTerms,
     inquiry::{Inquiry, Reply},
-    reserved::nominal_rate,
+    reserved::{Redemption, nominal_rate},
 };
 use sublet_runtime::Runner;
 use sublet_store::Purchase;
@@ -133,10 +133,7 @@ impl Redeemer {
         let bid = one.redemption.bid;
         match one.step {
             Step::Wait => return Ok(()),
-            Step::Refund => {
-                self.wallet.send(ReservationCall::Refund { bid }).await?;
-                return refunds::report(&self.core, bid, one.redemption.id);
-            }
+            Step::Refund => return self.refund(one.redemption).await,
             Step::Cancel => {
                 // Another node of this account may have made it.
                 let Some(purchase) = self.core.store.find::<Purchase>(bid.as_slice())? else { return Ok(()) };
@@ -146,6 +143,17 @@ impl Redeemer {
         }
         self.wallet.send(ReservationCall::Release { bid }).await?;
         Ok(())
+    }
+
+    async fn refund(&self, Redemption { bid, id, .. }: Redemption) -> Result<(), EngineError> {
+        match self.wallet.refund(bid).await {
+            Ok(true) => refunds::report(&self.core, bid, id),
+            Ok(false) => Ok(()),
+            Err(error) => match error.token_refusal() {
+                Some(reason) => refunds::report_blocked(&self.core, bid, id, reason),
+                None => Err(error.into()),
+            },
+        }
     }
 
     async fn redeem(&self, purchase: &Purchase, uses: &[Use]) -> Result<(), EngineError> {
@@ -217,7 +225,7 @@ impl BuyerHook for Redeemer {
         self.wake.notify_one();
         Ok(TradeTerms {
             max_rate: nominal_rate(terms.units),
-            min_bond: None,
+            min_bond: Some(0),
             min_points: 0,
             duration: terms.duration.min(left),
             max_activate_within: terms.max_activate_within.max(DEFAULT_ACTIVATE_WITHIN),

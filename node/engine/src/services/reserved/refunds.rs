@@ -8,7 +8,10 @@ use serde::{Deserialize, Serialize};
 use sublet_market::reserved::{ANSWER_WITHIN, Redemption, ReservationId};
 
 use super::holdings::Use;
-use crate::{Core, EngineError, incidents::RESERVATION_REFUNDED};
+use crate::{
+    Core, EngineError,
+    incidents::{PAYMENT_BLOCKED, RESERVATION_REFUNDED},
+};
 
 /// The store's key of the redemptions that were unanswered when last seen, by bid.
 const UNANSWERED: &str = "unanswered_redemptions";
@@ -63,6 +66,19 @@ pub(super) fn report(core: &Core, bid: B256, id: ReservationId) -> Result<(), En
     let what = format!("the reservation {id} was not honoured, and its price is back in the wallet");
     core.raise(RESERVATION_REFUNDED, bid, what, "rent another machine".to_owned())?;
     change(core, |all| _ = all.remove(&bid))
+}
+
+/// Raises the incident of a refund that the token holds up, once.
+pub(super) fn report_blocked(
+    core: &Core,
+    bid: B256,
+    id: ReservationId,
+    reason: &str,
+) -> Result<(), EngineError> {
+    let what =
+        format!("the reservation {id} was not honoured, and the token refuses to pay its refund ({reason})");
+    let remedy = "keep this node running: it collects the refund once the token pays".to_owned();
+    Ok(core.raise(PAYMENT_BLOCKED, bid, what, remedy)?)
 }
 
 /// Reports the refunds of redemptions that are not among `uses` any more. Returns whether any may still be refunded.

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use alloy_primitives::B256;
 use sublet_chain::{Call, ChainError, ReservationCall, TxReport};
 use tokio::sync::{Mutex, MutexGuard};
 
@@ -55,6 +56,12 @@ impl Wallet {
 
     pub(super) async fn send(&self, call: ReservationCall) -> Result<TxReport, ChainError> {
         self.core.account.execute(Call::Reservation(call)).await
+    }
+
+    /// Sends a refund, and returns whether it is paid. The first one succeeds without that if the token refuses.
+    pub(super) async fn refund(&self, bid: B256) -> Result<bool, ChainError> {
+        self.send(ReservationCall::Refund { bid }).await?;
+        Ok(self.core.chain.redemption(bid).await?.is_none())
     }
 
     /// Sends a call that can take `amount` and no more.
