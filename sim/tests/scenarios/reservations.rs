@@ -1,5 +1,8 @@
 //! Reserved capacity, with providers and holders that fail or help themselves.
 
+mod blocked;
+mod selfish;
+
 use alloy::primitives::B256;
 use serde_json::{Value, json};
 use sublet_api::{
@@ -7,11 +10,16 @@ use sublet_api::{
     types::{OfferInfo, Wallet},
 };
 use sublet_market::EndReason;
-use sublet_sim::{Buyer, Node, World, credentials, sleep};
+use sublet_sim::{Buyer, Bytecode, Node, World, credentials, simulate_on, sleep};
 
 use crate::{scenario, status};
 
 const TOKEN: u128 = 10_u128.pow(18);
+
+fn scenario_on(bytecode: Bytecode, script: impl AsyncFnOnce(&World) -> anyhow::Result<()> + Send) {
+    let history = simulate_on(bytecode, 1, script);
+    assert!(history.violation.is_none(), "{}\n{:?}", history.lines.join("\n"), history.violation);
+}
 
 async fn wallet(node: &Node) -> u128 {
     node.get::<Wallet>("wallet").await.unwrap().wallet.0
