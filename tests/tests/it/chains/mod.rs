@@ -1,5 +1,6 @@
 //! Endpoints as they are outside a lab: pruned, capped, metered and load-balanced.
 
+mod amsterdam;
 mod client;
 mod deploying;
 mod faucet;

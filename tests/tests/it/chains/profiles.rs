@@ -128,7 +128,7 @@ impl Market {
 }
 
 /// The profiles wait side by side, in processes of their own. Nine emulated guests at once would not boot in time.
-async fn turn_to_boot() -> std::fs::File {
+pub(super) async fn turn_to_boot() -> std::fs::File {
     let file = std::fs::File::create(concat!(env!("CARGO_TARGET_TMPDIR"), "/profiles.lock")).unwrap();
     tokio::task::spawn_blocking(|| file.lock().map(|()| file)).await.unwrap().unwrap()
 }
