@@ -13,12 +13,10 @@ use super::{
     sender::{Sender, TxRequest},
     verify::{CheckResult, same_code},
 };
-use crate::call::report;
-
-/// Gas for a creation beside its code: the transaction and the constructor's storage.
-const GAS_A_CONTRACT: u64 = 200_000;
-/// Gas for a byte of creation code: 200 to store it and 16 to send it.
-const GAS_A_BYTE: u64 = 216;
+use crate::{
+    call::report,
+    creation_gas::{check_fits, creation},
+};
 
 /// A contract on the chain.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
@@ -76,7 +74,7 @@ impl Creator {
         *self.progress.salt.get_or_insert(fresh)
     }
 
-    /// The next of the planned contracts. Nothing is sent unless the balance covers all that are left.
+    /// The next of the planned contracts. Nothing is sent unless the chain takes, and the balance covers, all that are left.
     pub(crate) async fn create(&mut self, call: &'static str, code: Bytes) -> Result<Created, ChainError> {
         let key = keccak256([&self.chain_id.to_be_bytes(), self.sender.address().as_slice(), &code].concat());
         let created = match self.progress.created.get(&key).copied() {
@@ -121,10 +119,15 @@ impl Creator {
 
     async fn check_total(&self) -> Result<(), ChainError> {
         let (address, bytes) = (self.sender.address(), self.planned.iter().sum::<usize>());
-        let gas = self.planned.len() as u64 * GAS_A_CONTRACT + bytes as u64 * GAS_A_BYTE;
+        let largest = self.planned.iter().copied().max().unwrap_or_default();
+        let schedule = Box::pin(self.rpc.gas_schedule(address)).await?;
+        Box::pin(check_fits(&self.rpc, address, largest, schedule)).await?;
+        let gas = self.planned.iter().map(|size| schedule.gas(creation(*size))).fold(0, u64::saturating_add);
         // The sender offers a quarter more than a transaction takes.
-        let (need, have) =
-            tokio::try_join!(self.sender.price(gas + gas / 4, bytes), self.rpc.balance(address))?;
+        let (need, have) = tokio::try_join!(
+            self.sender.price(gas.saturating_add(gas / 4), bytes),
+            self.rpc.balance(address)
+        )?;
         if have < need {
             return Err(ChainError::GasMoney { call: "deploying the contracts", address, have, need });
         }
