@@ -2,10 +2,14 @@
 //!
 //! Only anvil and Hardhat's node let a client act for any account; on every other chain the faucet refuses
 //! before it does anything. Both know the calls by Hardhat's names.
+//!
+//! Faucets on any number of hosts send from that one holder, and share nothing but the chain. So each names its nonce: the chain
+//! gives a nonce to one transaction, and the others go on to the next.
 
 use std::time::Duration;
 
 use alloy::{
+    eips::BlockId,
     primitives::TxHash,
     providers::Provider as _,
     rpc::types::{Filter, TransactionRequest},
@@ -14,6 +18,7 @@ use alloy::{
 use alloy_primitives::{Address, B256, U256};
 use serde_json::{Value, json};
 use sublet_contracts::CloudToken;
+use tokio::time::Instant;
 
 use super::{deployment::Deployment, error::ChainError, rpc::Rpc};
 
@@ -47,12 +52,34 @@ pub async fn faucet(
     top_up(&rpc, to, wei).await?;
     let holder = supply_holder(&rpc, deployment.token).await?;
     let coins = deployment.unit().coins(ctk);
+    // It is never undone, because another faucet may rely on it.
     decree(&rpc, "hardhat_impersonateAccount", json!([holder])).await?;
-    let sent = send(&rpc, deployment.token, holder, to, coins).await;
-    decree(&rpc, "hardhat_stopImpersonatingAccount", json!([holder])).await?;
-    let hash = sent?;
-    mined(&rpc, hash, to).await?;
-    Ok(hash)
+    let call = CloudToken::transferCall { to, value: U256::from(coins) };
+    let request =
+        TransactionRequest::default().from(holder).to(deployment.token).input(call.abi_encode().into());
+    let deadline = Instant::now() + MINED_WITHIN;
+    loop {
+        let nonce = count(&rpc, holder, BlockId::pending()).await?;
+        let sending = rpc
+            .provider()
+            .raw_request::<_, TxHash>("eth_sendTransaction".into(), (request.clone().nonce(nonce),));
+        match rpc.ask("eth_sendTransaction", sending).await {
+            Ok(hash) => {
+                if is_mined(&rpc, hash, holder, nonce, deadline).await? {
+                    return Ok(hash);
+                }
+            }
+            Err(refusal @ ChainError::Rpc { .. }) => {
+                if count(&rpc, holder, BlockId::pending()).await? <= nonce {
+                    return Err(refusal);
+                }
+            }
+            Err(error) => return Err(error),
+        }
+        if Instant::now() > deadline {
+            return Err(ChainError::Superseded { call: "faucet", address: holder, nonce });
+        }
+    }
 }
 
 /// Sees to it that `to` has at least `wei` of gas money, on a chain that has no market yet.
@@ -96,34 +123,34 @@ async fn supply_holder(rpc: &Rpc, token: Address) -> Result<Address, ChainError>
     holder.ok_or(ChainError::Decode { what: "the token's first transfer", reason: "there is none".into() })
 }
 
-async fn send(
-    rpc: &Rpc,
-    token: Address,
-    holder: Address,
-    to: Address,
-    coins: u128,
-) -> Result<TxHash, ChainError> {
-    let call = CloudToken::transferCall { to, value: U256::from(coins) };
-    let request = TransactionRequest::default().from(holder).to(token).input(call.abi_encode().into());
-    let question = rpc.provider().raw_request::<_, TxHash>("eth_sendTransaction".into(), (request,));
-    rpc.ask("eth_sendTransaction", question).await
+/// How many transactions of an account a block has behind it.
+async fn count(rpc: &Rpc, account: Address, block: BlockId) -> Result<u64, ChainError> {
+    rpc.ask("eth_getTransactionCount", rpc.provider().get_transaction_count(account).block_id(block)).await
 }
 
-async fn mined(rpc: &Rpc, hash: TxHash, to: Address) -> Result<(), ChainError> {
-    let deadline = tokio::time::Instant::now() + MINED_WITHIN;
+/// Waits for a transfer. `false` if another transaction has replaced it.
+async fn is_mined(
+    rpc: &Rpc,
+    hash: TxHash,
+    holder: Address,
+    nonce: u64,
+    deadline: Instant,
+) -> Result<bool, ChainError> {
+    let mut is_nonce_used = false;
     loop {
         match rpc.receipt(hash).await? {
-            Some(receipt) if receipt.status() => return Ok(()),
+            Some(receipt) if receipt.status() => return Ok(true),
             Some(_) => {
                 let text = "the holder of the supply does not have enough left".to_owned();
                 return Err(ChainError::Failed { call: "faucet", hash, name: "transfer".into(), text });
             }
-            None if tokio::time::Instant::now() > deadline => {
+            None if is_nonce_used => return Ok(false),
+            None if Instant::now() > deadline => {
                 let seconds = MINED_WITHIN.as_secs();
-                tracing::debug!(%to, "the faucet's transfer is not mined");
-                return Err(ChainError::Unconfirmed { call: "faucet", hash, nonce: 0, seconds });
+                return Err(ChainError::Unconfirmed { call: "faucet", hash, nonce, seconds });
             }
-            None => tokio::time::sleep(POLL).await,
+            None => is_nonce_used = count(rpc, holder, BlockId::latest()).await? > nonce,
         }
+        tokio::time::sleep(POLL).await;
     }
 }
