@@ -2,11 +2,11 @@
 
 use std::{net::SocketAddr, sync::Arc};
 
-use alloy_primitives::utils::parse_ether;
+use alloy_primitives::utils::{format_ether, parse_ether};
 use anyhow::Context as _;
 use clap::{Args, value_parser};
 use serde_json::json;
-use sublet_chain::ChainOptions;
+use sublet_chain::{ChainOptions, Work};
 use sublet_daemon::{
     config::Config,
     faucet::{Faucet, Limits},
@@ -20,7 +20,7 @@ use tokio_util::sync::CancellationToken;
 use tracing_subscriber::EnvFilter;
 
 use super::{network_source, unlock::PassphraseArgs};
-use crate::{context::Context, devnet::stop_signal, values};
+use crate::{context::Context, devnet::stop_signal, output::note, values};
 
 /// What the faucet gives, and where.
 #[derive(Debug, Args)]
@@ -65,6 +65,13 @@ impl PublicFaucet {
         sublet_daemon::log::start(EnvFilter::new("info"));
         let options = ChainOptions { journal: Arc::new(store.clone()), ..ChainOptions::default() };
         let chain = connect_chain(&context.home, &config, wallet, options).await?;
+        let trade = Box::pin(chain.price_of_work(Work::TRADE)).await.unwrap_or_default();
+        if (1..trade).contains(&self.gas) {
+            let cost = format_ether(alloy_primitives::U256::from(trade));
+            note(format_args!(
+                "warning: one trade may cost {cost} in gas now, which is more than a gift: raise --gas"
+            ));
+        }
         let socket = TcpListener::bind(self.listen).await;
         let socket =
             socket.with_context(|| format!("cannot listen on {}; choose another --listen", self.listen))?;

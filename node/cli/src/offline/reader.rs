@@ -1,6 +1,6 @@
 //! Reads the home's configuration and the chain. Nothing here needs a key or a passphrase.
 
-use std::{ffi::OsString, path::PathBuf};
+use std::{ffi::OsString, path::PathBuf, time::Duration};
 
 use alloy_primitives::Address;
 use sublet_api::{
@@ -8,7 +8,7 @@ use sublet_api::{
     types::{Amount, Operator, Wallet},
 };
 use sublet_base::home::Home;
-use sublet_chain::{Chain, ChainOptions, Deployment, look_at_endpoint};
+use sublet_chain::{Chain, ChainOptions, Deployment, GasSchedule, look_at_endpoint, read_gas_prices};
 use sublet_daemon::{config::Config, http::wallet::reputation, node::connect_chain};
 
 use super::unlock;
@@ -16,6 +16,9 @@ use crate::{
     context::{Context, default_home},
     output::note,
 };
+
+/// The prices of gas serve only warnings, so an endpoint gets little time for them.
+const PRICES_WITHIN: Duration = Duration::from_secs(3);
 
 /// Lets amounts among `arguments` be read in the token of the market that their home belongs to: to be called before
 /// they are parsed.
@@ -52,6 +55,17 @@ impl Context {
             }
         }
         false
+    }
+
+    /// What gas costs on the home's chain now in wei, and what operations take there, if an endpoint tells.
+    pub(crate) async fn gas_prices(&self) -> Option<(u128, GasSchedule)> {
+        let config = Config::load(&self.home).ok()?;
+        for url in config.chain.rpc_urls() {
+            if let Ok(prices) = Box::pin(read_gas_prices(url, PRICES_WITHIN)).await {
+                return Some(prices);
+            }
+        }
+        None
     }
 
     /// The home's deployment file.

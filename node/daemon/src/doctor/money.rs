@@ -1,24 +1,23 @@
 //! Whether the wallet can pay for what the node is about to do.
 
 use sublet_api::types::{Amount, Wallet};
+use sublet_chain::{GasSchedule, Work};
 
 use super::{Finding, Verdict};
 
-/// What all transactions of one trade take together: `life` in contracts/snapshots/gas.json, and some.
-const TRADE_GAS: u128 = 250_000;
 /// Fewer trades than this, and it is time for more.
 const FEW_TRADES: u128 = 10;
 
 /// Gas money, at what gas costs now, in wei.
 #[must_use]
-pub fn gas(wallet: &Wallet, price_wei: u128) -> Finding {
+pub fn gas(wallet: &Wallet, price_wei: u128, schedule: GasSchedule) -> Finding {
     const PART: &str = "gas money";
     if price_wei == 0 {
         return Finding::ok(PART, "gas is free on this chain");
     }
     let have = wallet.gas_wei.0;
     let key = wallet.operator.as_ref().map_or(wallet.address, |operator| operator.key);
-    let trades = have / price_wei.saturating_mul(TRADE_GAS);
+    let trades = have / price_wei.saturating_mul(schedule.gas(Work::TRADE).max(1).into());
     let remedy = format!("send some of the chain's native currency to {key}");
     match trades {
         0 => Finding::of(PART, Verdict::Failed, format!("{have} wei do not pay for one trade"), remedy),
@@ -71,12 +70,17 @@ mod tests {
 
     #[test]
     fn gas_money_is_counted_in_trades() {
-        let at_price = |trades: u128| gas(&wallet(trades * TRADE_GAS * 7, 0), 7);
+        let usual = GasSchedule::PRAGUE;
+        let trade_wei = u128::from(usual.gas(Work::TRADE)) * 7;
+        let at_price = |trades: u128| gas(&wallet(trades * trade_wei, 0), 7, usual);
         assert_eq!(at_price(0).verdict, Verdict::Failed);
         let few = at_price(3);
         assert!(few.verdict == Verdict::Warning && few.detail.contains("3 more"), "{few:?}");
         assert_eq!(at_price(10).verdict, Verdict::Ok);
-        assert_eq!(gas(&wallet(0, 0), 0).verdict, Verdict::Ok, "a chain without fees");
+        assert_eq!(gas(&wallet(0, 0), 0, usual).verdict, Verdict::Ok, "a chain without fees");
+        let mut dearer = usual;
+        dearer.new_slot *= 5;
+        assert_eq!(gas(&wallet(trade_wei, 0), 7, dearer).verdict, Verdict::Failed);
     }
 
     #[test]

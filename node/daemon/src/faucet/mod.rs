@@ -14,7 +14,7 @@ use axum::{
     routing::get,
 };
 use sublet_base::wall;
-use sublet_chain::{Call, Chain};
+use sublet_chain::{Call, Chain, Work};
 use sublet_market::amount::format_amount;
 use sublet_store::Store;
 
@@ -27,9 +27,15 @@ const QUOTA_KEY: &str = "faucet_quota";
 /// A request is one address.
 const MAX_BODY_BYTES: usize = 256;
 const BODY_WITHIN: Duration = Duration::from_secs(5);
-/// The gas and the call data of both transfers of a gift, with some to spare.
-const GAS_OF_A_GIFT: u64 = 150_000;
-const BYTES_OF_A_GIFT: usize = 200;
+/// Both transfers of a gift to a new account, with some to spare.
+const GIFT: Work = Work {
+    transactions: 2,
+    data_bytes: 200,
+    new_slots: 1,
+    new_accounts: 1,
+    code_bytes: 0,
+    execution: 50_000,
+};
 
 const PAGE: &str = r#"<!doctype html>
 <html lang="en">
@@ -86,8 +92,7 @@ impl Faucet {
             ));
         }
         let wei = self.gas_wei.saturating_sub(chain.balances(to).await?.eth);
-        let (own, fee) =
-            (chain.balances(chain.address()).await?, chain.price_of(GAS_OF_A_GIFT, BYTES_OF_A_GIFT).await?);
+        let (own, fee) = (chain.balances(chain.address()).await?, Box::pin(chain.price_of_work(GIFT)).await?);
         if own.wallet < self.tokens || own.eth < wei.saturating_add(fee) {
             let text =
                 format!("the faucet is empty: its operator must send tokens and gas to {}", chain.address());

@@ -5,7 +5,7 @@ use std::{path::Path, time::Duration};
 use axum::{Json, extract::State};
 use futures::future::join_all;
 use sublet_base::wall;
-use sublet_chain::{Deployment, look_at_endpoint};
+use sublet_chain::{Deployment, GasSchedule, look_at_endpoint};
 
 use super::{error::ApiError, reach, status, wallet};
 use crate::{
@@ -27,7 +27,8 @@ pub(super) async fn show(State(state): State<ApiState>) -> Result<Json<Vec<Findi
     if let Some(best) = looks.iter().flatten().max_by_key(|sight| sight.head.number) {
         let Json(money) = wallet::show(State(state.clone())).await?;
         found.push(doctor::clock(best.head.timestamp, wall::unix_seconds()));
-        found.extend([doctor::gas(&money, best.gas_price_wei), doctor::funds(&money, sells)]);
+        let schedule = Box::pin(state.core.chain.gas_schedule()).await.unwrap_or(GasSchedule::PRAGUE);
+        found.extend([doctor::gas(&money, best.gas_price_wei, schedule), doctor::funds(&money, sells)]);
     }
     let Json(status) = status(State(state.clone())).await?;
     let Json(reach) = reach::show(State(state.clone())).await?;

@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use sublet_api::types::Wallet;
 use sublet_base::phase::BuyerPhase;
-use sublet_chain::{EndpointSight, look_at_endpoint};
+use sublet_chain::{EndpointSight, GasSchedule, look_at_endpoint};
 use sublet_store::Purchase;
 
 use super::Alert;
@@ -102,11 +102,12 @@ async fn money(state: &ApiState, rpc_url: &str) -> Option<Vec<Alert>> {
     if core.account.voucher_terms().await.ok()?.is_some() {
         return Some(Vec::new());
     }
-    Some(judge_money(&wallet, &sight, state.provider.is_some()))
+    let schedule = Box::pin(core.chain.gas_schedule()).await.ok()?;
+    Some(judge_money(&wallet, &sight, schedule, state.provider.is_some()))
 }
 
-fn judge_money(wallet: &Wallet, sight: &EndpointSight, sells: bool) -> Vec<Alert> {
-    let found = [doctor::gas(wallet, sight.gas_price_wei), doctor::funds(wallet, sells)];
+fn judge_money(wallet: &Wallet, sight: &EndpointSight, schedule: GasSchedule, sells: bool) -> Vec<Alert> {
+    let found = [doctor::gas(wallet, sight.gas_price_wei, schedule), doctor::funds(wallet, sells)];
     let is_low = |finding: &Finding| matches!(finding.verdict, Verdict::Warning | Verdict::Failed);
     let tell = |finding: Finding| {
         let text =
