@@ -27,10 +27,11 @@ pub struct PriceFeedConfig {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(with = "Option<String>", extend("format" = "address"))]
     pub address: Option<Address>,
-    /// Offers in dollars pause while the feed's last update is older; `1m` to `7d`. Set it above the feed's heartbeat.
-    #[serde(with = "human")]
-    #[schemars(with = "String", extend("format" = "duration"))]
-    pub max_age: Duration,
+    /// Offers in dollars pause while the feed's last update is older; `1m` to `7d`. Without it, the age follows the
+    /// heartbeat that the feed's earlier rounds show: two hours for an hourly feed, and 25 for a daily one.
+    #[serde(with = "human::optional", skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "Option<String>", extend("format" = "duration"))]
+    pub max_age: Option<Duration>,
     /// Offers in dollars pause when the rate changes by more than this within `jump_window`; 1 to 100.
     pub max_jump_percent: u8,
     /// The time over which changes add up to a jump, and for which a new rate must hold after one; `1m` to `1d`.
@@ -44,11 +45,11 @@ pub struct PriceFeedConfig {
 }
 
 impl Default for PriceFeedConfig {
-    /// Two heartbeats of an hourly feed, and a window that outlasts every quote.
+    /// The window outlasts every quote.
     fn default() -> Self {
         Self {
             address: None,
-            max_age: 2 * HOUR,
+            max_age: None,
             max_jump_percent: 10,
             jump_window: 15 * MINUTE,
             poll: 30 * SECOND,
@@ -61,7 +62,7 @@ impl PriceFeedConfig {
         if self.address == Some(Address::ZERO) {
             return wrong("price_feed.address", "is zero: give the feed's contract, or leave the key out");
         }
-        time("price_feed.max_age", self.max_age, MINUTE, 7 * DAY, 2 * HOUR)?;
+        time("price_feed.max_age", self.max_age.unwrap_or(HOUR), MINUTE, 7 * DAY, 2 * HOUR)?;
         number("price_feed.max_jump_percent", self.max_jump_percent, 1, 100, 10)?;
         time("price_feed.jump_window", self.jump_window, MINUTE, DAY, 15 * MINUTE)?;
         time("price_feed.poll", self.poll, SECOND, 10 * MINUTE, 30 * SECOND)

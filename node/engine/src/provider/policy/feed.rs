@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use alloy_primitives::Address;
 use parking_lot::Mutex;
-use sublet_chain::ChainError;
+use sublet_chain::FeedHistory;
 use sublet_market::pricing::{
     DollarRate,
     feed::{JumpGuard, JumpLimits, Round},
@@ -26,8 +26,8 @@ pub struct FeedSettings {
     pub address: Option<Address>,
     /// The time between two reads.
     pub poll: Duration,
-    /// An older answer is stale.
-    pub max_age: Duration,
+    /// An older answer is stale. Without it, the feed's heartbeat decides.
+    pub max_age: Option<Duration>,
     /// What counts as a jump.
     pub jumps: JumpLimits,
 }
@@ -48,11 +48,14 @@ struct State {
     /// Why the newest read has failed.
     failure: Option<String>,
     last: Option<Reading>,
+    history: FeedHistory,
 }
 
 struct Reading {
     at: Instant,
     round: Round,
+    /// Seconds.
+    max_age: u64,
     verdict: Result<DollarRate, Pause>,
 }
 
@@ -66,7 +69,7 @@ impl FeedWatch {
             return Err(state.failure.clone().map_or(Pause::FeedPending, Pause::FeedUnreadable));
         };
         // It may have become stale since it was read.
-        last.round.rate(core.now(), settings.max_age.as_secs()).map_err(Pause::Feed)?;
+        last.round.rate(core.now(), last.max_age).map_err(Pause::Feed)?;
         last.verdict.clone()
     }
 
@@ -78,15 +81,21 @@ impl FeedWatch {
     pub(super) async fn refresh(&self, core: &Core, settings: &FeedSettings) {
         let Some(feed) = settings.feed(core) else { return };
         let at = Instant::now();
-        let read: Result<Round, ChainError> = core.chain.price_round(feed).await;
+        let mut history = self.0.lock().history.clone();
+        let read = match settings.max_age {
+            Some(_) => core.chain.price_round(feed).await,
+            None => Box::pin(core.chain.follow_price(feed, &mut history)).await,
+        };
+        let max_age = settings.max_age.unwrap_or_else(|| history.max_age()).as_secs();
         let mut state = self.0.lock();
         state.tried_at = Some(at);
+        state.history = history;
         match read
             .map_err(EngineError::from)
-            .and_then(|round| Ok((round, judge(core, settings, feed, round)?)))
+            .and_then(|round| Ok((round, judge(core, settings, feed, round, max_age)?)))
         {
             Ok((round, verdict)) => {
-                (state.last, state.failure) = (Some(Reading { at, round, verdict }), None)
+                (state.last, state.failure) = (Some(Reading { at, round, max_age, verdict }), None)
             }
             Err(error) => state.failure = Some(error.to_string()),
         }
@@ -99,9 +108,10 @@ fn judge(
     settings: &FeedSettings,
     feed: Address,
     round: Round,
+    max_age: u64,
 ) -> Result<Result<DollarRate, Pause>, EngineError> {
     let now = core.now();
-    let rate = match round.rate(now, settings.max_age.as_secs()) {
+    let rate = match round.rate(now, max_age) {
         Ok(rate) => rate,
         Err(fault) => return Ok(Err(Pause::Feed(fault))),
     };

@@ -62,7 +62,7 @@ impl Pause {
                 "check price_feed.address in node.toml, and the endpoint with `sublet doctor`"
             }
             Self::Feed(FeedFault::Stale { .. }) => {
-                "wait, raise price_feed.max_age above the feed's heartbeat, or give a price in tokens"
+                "wait, set price_feed.max_age above the feed's heartbeat, or give a price in tokens"
             }
             Self::Feed(FeedFault::Jumped { .. }) => {
                 "wait until the feed returns or confirms the new rate, or give a price in tokens"
