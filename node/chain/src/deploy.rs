@@ -42,7 +42,8 @@ pub struct DeployOptions {
 /// Deploys a Market for a token that exists, or for a new CloudToken, whose whole supply goes to the signer.
 ///
 /// # Errors
-/// The token is none that a Market can trade in; the Market's constructor refuses constants that are out of bounds ([`ChainError::Reverted`]).
+/// The token is none that a Market can trade in; the Market's constructor refuses constants that are out of bounds ([`ChainError::Reverted`]);
+/// a contract exceeds the chain's gas limits ([`ChainError::ContractTooLarge`]).
 pub async fn deploy(
     rpc_url: &str,
     signer: impl Into<WalletSigner>,
@@ -50,7 +51,8 @@ pub async fn deploy(
 ) -> Result<(Deployment, Vec<TxReport>), ChainError> {
     let rpc = Rpc::several(&[rpc_url], options.chain.request_timeout, options.chain.transport.as_ref())?;
     let chain_id = rpc.chain_id().await?;
-    let sender = Sender::new(rpc.clone(), signer.into(), chain_id, options.chain.send, options.chain.journal);
+    let send = options.chain.send.on_chain(chain_id);
+    let sender = Sender::new(rpc.clone(), signer.into(), chain_id, send, options.chain.journal);
     let own_token = options.token.is_none().then(|| CloudToken::BYTECODE.len());
     let planned =
         own_token.into_iter().chain([Market::BYTECODE.len()]).chain(missing_sizes(&BTreeMap::new()));

@@ -1,7 +1,7 @@
 //! Compares what is wanted with what is observed. `status`, alerts and the console all read the result.
 
 mod application_host;
-mod relaying;
+mod fees;
 mod selling;
 
 use alloy_primitives::B256;
@@ -137,7 +137,9 @@ fn of_chain(state: &ApiState) -> impl Iterator<Item = Condition> {
             "ask again, or check the endpoint: sublet doctor",
         )
     });
-    [down, behind, cut].into_iter().flatten()
+    // No fee gets a transaction into a chain that stands still.
+    let capped = chain.held_back().filter(|_| down.is_none()).as_ref().map(fees::of_held_back);
+    [down, behind, cut, capped].into_iter().flatten()
 }
 
 /// The conditions that the store shows, also without a running node.

@@ -39,6 +39,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use sublet_base::home::{Home, HomeError};
 use sublet_base::text_file;
+use sublet_chain::Preset;
 use sublet_keys::WalletConfig;
 use sublet_market::{BookLimits, Shard, amount::ctk};
 
@@ -196,6 +197,14 @@ pub struct ChainConfig {
     /// Blocks required on top of an event before the node acts on it. Raise it for chains with deep reorganisations.
     #[serde(default = "default_confirmations")]
     pub confirmations: u64,
+    /// The time that those blocks must span; at most `10m`. The node measures the block time, and waits for more blocks
+    /// where they come faster. The default is that of the chain's preset, or `4s` if it has none. It is `0s` on a
+    /// development chain, and where `confirmations` is below the preset's. See `docs/operating/chains.md`.
+    ///
+    /// [`ChainConfig::confirmation_time_on`] gives the effective value.
+    #[serde(default, with = "human::optional", skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "Option<String>", extend("format" = "duration"))]
+    pub confirmation_time: Option<Duration>,
     /// With `"safe"` or `"finalized"`, blocks up to that tag count as confirmed before they have `confirmations`. See
     /// `docs/operating/rpc-endpoints.md`.
     #[serde(default)]
@@ -212,13 +221,14 @@ pub struct ChainConfig {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(extend("format" = "URL"))]
     pub ws_url: Option<String>,
-    /// Maximum gas price, in gwei (10^9 wei). Above it, transactions wait and report an error.
-    #[serde(default = "default_max_fee_gwei")]
-    pub max_fee_gwei: u64,
+    /// Maximum gas price, in gwei (10^9 wei). Above it, transactions wait and `sublet status` says so. The default is
+    /// that of the chain's preset: 10000 on Polygon, and 500 elsewhere.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub max_fee_gwei: Option<u64>,
     /// Maximum priority fee (tip) within that price, in gwei. The RPC endpoint suggests the tip, so this caps what a
-    /// dishonest endpoint can take.
-    #[serde(default = "default_max_tip_gwei")]
-    pub max_tip_gwei: u64,
+    /// dishonest endpoint can take. The default is that of the chain's preset: 1000 on Polygon, and 50 elsewhere.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub max_tip_gwei: Option<u64>,
     /// What one unit of the chain's native currency (such as ether) is worth to you. If set, a lease transaction that
     /// would cost more than the lease's escrow and bond waits and reports an error. Zero means unknown and disables
     /// this limit.
@@ -233,6 +243,27 @@ impl ChainConfig {
     /// All endpoints, the preferred one first.
     pub fn rpc_urls(&self) -> Vec<&str> {
         std::iter::once(&self.rpc_url).chain(&self.fallback_rpc_urls).map(String::as_str).collect()
+    }
+
+    /// The time that an event's confirmations must span on a chain.
+    #[must_use]
+    pub fn confirmation_time_on(&self, chain_id: u64) -> Duration {
+        let preset = Preset::or_default(chain_id);
+        // Whoever has lowered the number of blocks wants to wait less.
+        let seconds = if self.confirmations < preset.confirmations { 0 } else { preset.confirmation_seconds };
+        self.confirmation_time.unwrap_or(Duration::from_secs(seconds))
+    }
+
+    /// The cap on the gas price on a chain, in gwei.
+    #[must_use]
+    pub fn max_fee_gwei_on(&self, chain_id: u64) -> u64 {
+        self.max_fee_gwei.unwrap_or(Preset::or_default(chain_id).max_fee_gwei)
+    }
+
+    /// The cap on the tip on a chain, in gwei.
+    #[must_use]
+    pub fn max_tip_gwei_on(&self, chain_id: u64) -> u64 {
+        self.max_tip_gwei.unwrap_or(Preset::or_default(chain_id).max_tip_gwei)
     }
 }
 
@@ -509,16 +540,6 @@ fn default_idle_poll() -> Duration {
 /// Two blocks: deep enough for proof-of-stake chains without a reorg, raise it where money is at stake.
 fn default_confirmations() -> u64 {
     2
-}
-
-/// Some chains take no less than 30.
-fn default_max_tip_gwei() -> u64 {
-    50
-}
-
-/// Several times what the dearest public chains ask in a rush.
-fn default_max_fee_gwei() -> u64 {
-    500
 }
 
 /// Everywhere: literal, and covered by the test below.

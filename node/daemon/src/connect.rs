@@ -20,8 +20,8 @@ pub async fn connect_chain(
 ) -> Result<Chain, ChainError> {
     let deployment = Deployment::read(&config.chain.deployment)?;
     let send = SendOptions {
-        max_fee_per_gas: u128::from(config.chain.max_fee_gwei) * WEI_PER_GWEI,
-        max_tip_per_gas: u128::from(config.chain.max_tip_gwei) * WEI_PER_GWEI,
+        max_fee_per_gas: u128::from(config.chain.max_fee_gwei_on(deployment.chain_id)) * WEI_PER_GWEI,
+        max_tip_per_gas: u128::from(config.chain.max_tip_gwei_on(deployment.chain_id)) * WEI_PER_GWEI,
         ..SendOptions::default()
     };
     let native_price = config.chain.native_price;

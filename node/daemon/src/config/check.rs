@@ -52,8 +52,10 @@ impl ChainConfig {
             return wrong("chain.ws_url", "must be a WebSocket URL, for example \"wss://rpc.example.org\"");
         }
         number("chain.confirmations", self.confirmations, 0, 10_000, 2)?;
-        number("chain.max_tip_gwei", self.max_tip_gwei, 0, 1_000_000_000, 50)?;
-        number("chain.max_fee_gwei", self.max_fee_gwei, 1, 1_000_000_000, 500)
+        let confirmation_time = self.confirmation_time.unwrap_or_default();
+        time("chain.confirmation_time", confirmation_time, Duration::ZERO, 600 * SECOND, 4 * SECOND)?;
+        number("chain.max_tip_gwei", self.max_tip_gwei.unwrap_or(0), 0, 1_000_000_000, 50)?;
+        number("chain.max_fee_gwei", self.max_fee_gwei.unwrap_or(1), 1, 1_000_000_000, 500)
     }
 }
 

@@ -19,6 +19,25 @@ fn the_least_configuration_has_sane_defaults() {
 }
 
 #[test]
+fn a_chains_preset_gives_what_is_not_configured() {
+    for (chain_id, lines, expected) in [
+        (1, "", (24, 500, 50)),
+        (137, "confirmations = 24", (48, 10_000, 1_000)),
+        (137, "confirmations = 2\nmax_fee_gwei = 500\nmax_tip_gwei = 40", (0, 500, 40)),
+        (8_453, "confirmations = 3", (4, 500, 50)),
+        (8_453, "confirmation_time = '0s'", (0, 500, 50)),
+        (4_242, "", (4, 500, 50)),
+        (31_337, "", (0, 500, 50)),
+        (31_337, "confirmations = 0\nconfirmation_time = '9s'", (9, 500, 50)),
+    ] {
+        let chain = parse(&format!("{LEAST}{lines}\n")).unwrap().chain;
+        let seconds = chain.confirmation_time_on(chain_id).as_secs();
+        let got = (seconds, chain.max_fee_gwei_on(chain_id), chain.max_tip_gwei_on(chain_id));
+        assert_eq!(got, expected, "{chain_id}: {lines}");
+    }
+}
+
+#[test]
 fn errors_name_the_file_the_key_and_an_example() {
     for (extra, expected) in [
         ("[api]\nlisten = \"0.0.0.0:80\"\n", "api.listen must be a loopback address"),
@@ -69,6 +88,7 @@ fn errors_name_the_file_the_key_and_an_example() {
         ("[notify]\nwebhook = \"example.org\"\n", "notify.webhook must be an HTTP URL"),
         ("[notify]\ncommand = [\"a\"]\nevery = \"1ms\"\n", "notify.every is \"1ms\""),
         ("[provider]\nclaim_every = \"1h\"\n", "provider needs one backend"),
+        ("confirmation_time = '11m'\n", "chain.confirmation_time is \"11m\""),
         ("max_fee_gwei = 0\n", "chain.max_fee_gwei is 0"),
         ("confirmations = 1000000\n", "chain.confirmations is 1000000"),
     ] {

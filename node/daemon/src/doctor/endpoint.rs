@@ -56,12 +56,16 @@ fn remedies(probe: &EndpointProbe, config: &ChainConfig, chain_id: u64) -> Vec<S
     if config.finality != Finality::Depth && tagged.is_none() {
         remedies.push(format!("it has no {} block: remove chain.finality", config.finality.as_str()));
     }
-    let wait_ms = config.confirmations.min(tagged.unwrap_or(u64::MAX)).saturating_mul(probe.block_ms);
+    let blocks_ms = config.confirmations.saturating_mul(probe.block_ms);
+    let time_ms = config.confirmation_time_on(chain_id).as_secs().saturating_mul(1_000);
+    let tag_ms = tagged.map_or(u64::MAX, |blocks| blocks.saturating_mul(probe.block_ms));
+    let wait_ms = blocks_ms.max(time_ms).min(tag_ms);
     if wait_ms > SLOW_CONFIRMATION_MS {
-        remedies.push(format!("lower chain.confirmations: a lease waits {} s for them", wait_ms / 1_000));
+        let key = if time_ms > blocks_ms { "confirmation_time" } else { "confirmations" };
+        remedies.push(format!("lower chain.{key}: a lease waits {} s for them", wait_ms / 1_000));
     }
     let tip = probe.tip_wei.div_ceil(WEI_PER_GWEI);
-    if tip > config.max_tip_gwei.into() {
+    if tip > u128::from(config.max_tip_gwei_on(chain_id)) {
         remedies.push(format!(
             "it suggests a tip of {tip} gwei: raise chain.max_tip_gwei if transactions are refused"
         ));
@@ -87,6 +91,12 @@ mod tests {
                 "confirmations = 100",
                 1,
                 Some("lower chain.confirmations: a lease waits 200 s for them"),
+            ),
+            (
+                plain(),
+                "confirmation_time = '3m'",
+                1,
+                Some("lower chain.confirmation_time: a lease waits 180 s for them"),
             ),
             (quick, "confirmations = 100\nfinality = 'finalized'", 1, None),
         ] {
