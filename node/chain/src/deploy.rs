@@ -42,8 +42,8 @@ pub struct DeployOptions {
 /// Deploys a Market for a token that exists, or for a new CloudToken, whose whole supply goes to the signer.
 ///
 /// # Errors
-/// The token is none that a Market can trade in; the Market's constructor refuses constants that are out of bounds ([`ChainError::Reverted`]);
-/// a contract exceeds the chain's gas limits ([`ChainError::ContractTooLarge`]).
+/// The token is none that a Market can trade in; the Market's constructor refuses constants that are out of bounds
+/// ([`ChainError::Reverted`]); a contract exceeds the chain's gas limits ([`ChainError::ContractTooLarge`]).
 pub async fn deploy(
     rpc_url: &str,
     signer: impl Into<WalletSigner>,
