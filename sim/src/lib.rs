@@ -32,6 +32,7 @@ mod node;
 mod price_feed;
 mod process;
 mod run;
+mod token;
 mod users;
 mod world;
 
@@ -52,12 +53,14 @@ pub use self::{
     node::Node,
     price_feed::PRICE_FEED,
     run::{Bytecode, simulate, simulate_on},
+    token::Blocked,
     users::{
         applications::{EPOCH, Manager},
         buyer::Buyer,
         freeloader::{Cheat, Freeloader},
         pool_machine,
         provider::Provider,
+        selfish_holder::SelfishHolder,
     },
     world::{RATE, World},
 };

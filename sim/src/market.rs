@@ -12,6 +12,7 @@ use crate::{
     users::{
         applications::Manager,
         provider::{KEEP_DISKS, Provider},
+        second_account,
         shopping::{Action, Shopper},
     },
     world::World,
@@ -98,7 +99,7 @@ async fn populate<'a>(
     for feature in wanted {
         history::count(format!("feature.{feature:?}"));
         bids.push(match feature {
-            Feature::Uptime => features::uptime(&providers[..2], "99.5/1h/2m/3of5/5000ms/1%/10").await?,
+            Feature::Uptime => features::uptime(&providers[..2], second_account::TERMS).await?,
             Feature::Credentials => features::credentials(&buyers[0], &providers[..2]).await?,
             Feature::PrivateNetwork => features::private_network(&buyers).await?,
             Feature::Ingress => serde_json::json!({ "ports": [80] }),
@@ -141,12 +142,20 @@ pub async fn random_market(world: &World, settings: Settings) -> anyhow::Result<
     let manager = OptionFuture::from(manager).await.transpose()?;
     let (providers, mut shoppers) = populate(world, &features, settings.more, manager.as_ref()).await?;
     let (until, nodes) = (clock::now() + 60 * settings.minutes, world.nodes());
+    // It joins after that list is taken, so only faults of the chain reach it and its provider.
+    let holder = features.contains(&Feature::Reservations).then(|| world.selfish_holder(560));
+    let holder = OptionFuture::from(holder).await.transpose()?;
     let torments = nodes.iter().map(|node| {
         torment(world, node, providers.iter().find(|it| it.node.address == node.address), &faults, until)
     });
     let hosts: Vec<_> = nodes.iter().filter(|node| PROVIDERS.contains(&&*node.host.name)).cloned().collect();
     let operating = OptionFuture::from(manager.as_ref().map(|manager| manager.operate(&hosts, until)));
     let shopping = join_all(shoppers.iter_mut().map(|shopper| shopper.shop(&actions, until)));
+    let cheating = OptionFuture::from(holder.as_ref().map(|holder| Box::pin(holder.play())));
+    let shopping = futures::future::join(shopping, cheating);
+    let second = second_account::add(world, &features).await?;
+    let cheating = second_account::cheat(second, providers[0].node.address, &faults, until);
+    let shopping = futures::future::join(shopping, Box::pin(cheating));
     let shopping = futures::future::join(shopping, Box::pin(world.freeload(until)));
     join3(try_join_all(torments), shopping, operating).await.0?;
     history::note("seed", "the faults are over");

@@ -377,6 +377,21 @@ pub enum ChainError {
         /// Where it was expected.
         address: Address,
     },
+    /// A contract needs more gas than the chain or its endpoint allows a transaction.
+    #[error(
+        "cannot deploy the contracts, and no gas was spent: the largest ({bytes} bytes) needs about {gas} gas, this chain's \
+         blocks hold {block_limit}, and {reason}; use a chain with higher gas limits, or an endpoint that estimates so much gas"
+    )]
+    ContractTooLarge {
+        /// The size of its creation code.
+        bytes: usize,
+        /// What creating it takes.
+        gas: u64,
+        /// The gas limit of the newest block.
+        block_limit: u64,
+        /// How it showed.
+        reason: String,
+    },
     /// Signing failed, or the system gave no randomness.
     #[error("cannot sign: {0}; check the wallet's key")]
     Signing(String),

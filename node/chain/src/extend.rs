@@ -35,7 +35,8 @@ pub(crate) async fn creator_for(
     deployment.require_current()?;
     let rpc = Rpc::several(&[rpc_url], options.request_timeout, options.transport.as_ref())?;
     serves(&rpc, deployment).await?;
-    let sender = Sender::new(rpc.clone(), signer, deployment.chain_id, options.send, options.journal);
+    let send = options.send.on_chain(deployment.chain_id);
+    let sender = Sender::new(rpc.clone(), signer, deployment.chain_id, send, options.journal);
     Ok(Creator::new(rpc, sender, deployment.chain_id, missing_sizes(&deployment.companions)))
 }
 

@@ -5,7 +5,7 @@ use alloy_primitives::{Address, B256, Bytes, keccak256};
 use sublet_contracts::{Application as Contract, Application2, IApplication};
 
 use super::{Application, ChainError, TxReport, Version};
-use crate::error::unreadable_log;
+use crate::{error::unreadable_log, parts::Parts};
 
 /// Whether an epoch has lasted twice its time. Its hosts' nodes would have closed it, so they are gone or have left.
 #[must_use]
@@ -14,11 +14,26 @@ pub fn is_epoch_overdue(epoch: &IApplication::Epoch, epoch_seconds: u64, now: u6
 }
 
 impl Application {
-    /// Says which workers are up in an epoch.
+    /// Says which workers are up in an epoch, in several transactions if one would need too much gas.
     ///
     /// # Errors
     /// As [`super::Chain::execute`]; the second version refuses it once that epoch is over.
     pub async fn report(
+        &self,
+        number: u32,
+        node: B256,
+        reports: Vec<IApplication::Report>,
+    ) -> Result<TxReport, ChainError> {
+        let mut parts = Parts::of(&reports);
+        loop {
+            let sent = Box::pin(self.report_part(number, node, parts.current().to_vec())).await;
+            if let Some(last) = parts.advance(sent)? {
+                return Ok(last);
+            }
+        }
+    }
+
+    async fn report_part(
         &self,
         number: u32,
         node: B256,

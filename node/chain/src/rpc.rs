@@ -31,7 +31,9 @@ use super::{
     throttle::Throttle,
     transport::{self, RpcTransport},
 };
-use crate::{agreement::Agreement, error::clip, last_receipt::LastReceipt, span_limit::SpanLimit};
+use crate::{
+    agreement::Agreement, error::clip, fee_cap::FeeCap, last_receipt::LastReceipt, span_limit::SpanLimit,
+};
 
 /// A block, as far as the node needs it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -58,6 +60,7 @@ pub(crate) struct Rpc {
     pub(super) timeout: Duration,
     pub(super) agreement: Arc<Agreement>,
     pub(super) last_receipt: Arc<LastReceipt>,
+    pub(super) fee_cap: Arc<FeeCap>,
     /// Whether the chain charges an L1 fee beside the gas.
     pub(super) is_rollup: Arc<OnceCell<bool>>,
 }
@@ -127,6 +130,7 @@ impl Rpc {
             timeout,
             agreement: Arc::default(),
             last_receipt: Arc::default(),
+            fee_cap: Arc::default(),
             is_rollup: Arc::default(),
         })
     }

@@ -168,6 +168,7 @@ impl Sender {
         order: &TxRequest,
         pass: Option<&Pass<'_>>,
     ) -> Result<Receipt, ChainError> {
+        let _sending = self.rpc.fee_cap.sending(order.call);
         let _turn = self.turn.lock().await;
         if let Some(receipt) = Box::pin(self.clear_the_way(order, pass.is_some())).await? {
             return Ok(receipt);
@@ -232,6 +233,7 @@ impl Sender {
 
     /// What stays in the journal by mistake is forgotten when its nonce is found used.
     fn forget(&self, flight: &Flight) {
+        self.rpc.fee_cap.clear();
         if let Err(error) = self.journal.forget(flight) {
             warn!(
                 call = flight.call, nonce = flight.nonce, %error,
@@ -270,7 +272,7 @@ impl Sender {
             self.rpc.balance(self.address),
             self.fees(),
             self.rpc.l1_fee(order.input.len()),
-            Box::pin(self.block_gas_limit()),
+            Box::pin(self.rpc.block_gas_limit()),
         )?;
         let least = self.schedule.within(Duration::MAX).unwrap_or(GasSchedule::PRAGUE).transaction;
         let gas = estimate.map_or(max_gas.unwrap_or(least), |gas| gas_limit(gas, block_gas));
@@ -308,12 +310,6 @@ impl Sender {
         };
         self.sign(&mut flight).await?;
         Ok(flight)
-    }
-
-    async fn block_gas_limit(&self) -> Result<u64, ChainError> {
-        let newest = self.rpc.provider().get_block_by_number(BlockNumberOrTag::Latest);
-        let newest = self.rpc.ask("eth_getBlockByNumber", newest).await?;
-        Ok(newest.map_or(u64::MAX, |block| block.header.gas_limit))
     }
 
     async fn sign(&self, flight: &mut Flight) -> Result<(), ChainError> {

@@ -7,6 +7,7 @@ use alloy_primitives::{Address, B256, U256, keccak256};
 use sublet_contracts::{Application as Contract, IApplication, ITreasury, Treasury, TreasuryVotes};
 
 use super::{Application, Call, ChainError, SlotFinding, TxReport};
+use crate::parts::Parts;
 
 /// How long a second endpoint has for its answer.
 const SECOND_LIMIT: Duration = Duration::from_secs(10);
@@ -84,11 +85,21 @@ impl Application {
         })
     }
 
-    /// Shows the treasury what committees have found of workers.
+    /// Shows the treasury what committees have found of workers, in several transactions if one would need too much gas.
     ///
     /// # Errors
     /// As [`super::Chain::execute`].
     pub async fn attest(&self, findings: &[(WorkerPlace, SlotFinding)]) -> Result<TxReport, ChainError> {
+        let mut parts = Parts::of(findings);
+        loop {
+            let sent = Box::pin(self.attest_part(parts.current())).await;
+            if let Some(last) = parts.advance(sent)? {
+                return Ok(last);
+            }
+        }
+    }
+
+    async fn attest_part(&self, findings: &[(WorkerPlace, SlotFinding)]) -> Result<TxReport, ChainError> {
         let finding = |(place, found): &(WorkerPlace, SlotFinding)| ITreasury::Finding {
             host: place.host,
             seat: place.seat,

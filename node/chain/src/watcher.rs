@@ -35,6 +35,7 @@ use tracing::{debug, info, warn};
 use self::heads::Heads;
 use super::{
     client::Chain,
+    confirmations::Confirmations,
     cursor::{BlockMark, Cursor},
     error::ChainError,
     event,
@@ -114,6 +115,7 @@ pub fn watch(
     let cursor = start.unwrap_or_else(|| Cursor::starting_at(chain.deployment().block));
     let watcher = Watcher {
         skips_to,
+        confirmations: Confirmations::new(config.confirmations, config.confirmation_time),
         ahead: VecDeque::new(),
         heads: Heads::new(config.ws_url.clone()),
         second: SecondLook::starting_at(cursor.next()),
@@ -153,6 +155,8 @@ impl From<ChainError> for Halt {
 struct Watcher {
     chain: Chain,
     config: WatchConfig,
+    /// Sets `config.confirmations` at each poll.
+    confirmations: Confirmations,
     /// Everything below its next block was handed on.
     cursor: Cursor,
     /// The creation time of a new node, until the cursor is moved there.
@@ -269,6 +273,7 @@ impl Watcher {
     /// last poll's head, which takes half as many requests.
     async fn round(&mut self, is_brief: bool) -> Result<bool, Halt> {
         let (mut head, mut reorganised) = (self.chain.credible_head().await?, false);
+        self.config.confirmations = Box::pin(self.confirmations.at(&self.chain, head)).await?;
         self.skip_to_creation(head).await?;
         let mut last = head.number.saturating_sub(self.config.confirmations);
         // At rest the depth is enough, unless it takes longer than the rest.

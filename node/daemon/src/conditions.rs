@@ -86,6 +86,10 @@ pub(crate) fn of_node(state: &ApiState) -> Result<Vec<Condition>, EngineError> {
             "see docs/trust/uptime.md, \"Being a validator\"",
         )
     }));
+    all.extend(state.services.uptime.promise_trouble().map(|what| {
+        let remedy = "wait, or raise provider.min_buyer_points; leases without a promise still sell";
+        condition(Severity::Warning, ("promises_paused", ""), what, remedy)
+    }));
     all.extend(state.services.uptime.deposit_trouble().map(|why| {
         let what = format!("no uptime promise is checked: {why}");
         condition(

@@ -183,7 +183,12 @@ fn spawn(state: &ApiState, inbound: mpsc::Receiver<Inbound>) -> Result<JoinSet<(
     let ApiState { core, buyer, deployments, workloads, functions, provider, .. } = state;
     let ApiState { services, home, config, stop, .. } = state;
     let cursor = core.store.cursor()?;
-    let events = chain::watch(core.chain.clone(), cursor, watch_config(home, config), stop.clone());
+    let events = chain::watch(
+        core.chain.clone(),
+        cursor,
+        watch_config(home, config, core.chain.deployment().chain_id),
+        stop.clone(),
+    );
     let mut tasks = JoinSet::new();
     tasks.spawn(follower::run(Arc::clone(core), events, stop.clone()));
     tasks.spawn(dispatch::run(Arc::clone(core), Arc::clone(services), inbound, stop.clone()));
@@ -268,10 +273,11 @@ fn p2p_config(
     })
 }
 
-fn watch_config(home: &Home, config: &Config) -> WatchConfig {
+fn watch_config(home: &Home, config: &Config, chain_id: u64) -> WatchConfig {
     WatchConfig {
         poll: config.chain.poll,
         confirmations: config.chain.confirmations,
+        confirmation_time: config.chain.confirmation_time_on(chain_id),
         finality: config.chain.finality,
         idle_poll: config.idle_poll(),
         ws_url: config.chain.ws_url.clone(),

@@ -37,6 +37,8 @@ pub const RESERVATION_REFUNDED: &str = "reservation_refunded";
 pub const RESERVATION_UNSERVED: &str = "reservation_unserved";
 /// A holder has given hours of this node back, so they are not paid.
 pub const RESERVATION_RETURNED: &str = "reservation_returned";
+/// The token refuses a refund or pay that is due to this account.
+pub const PAYMENT_BLOCKED: &str = "payment_blocked";
 /// The endpoint had pruned the logs of blocks that this node had not read.
 pub const EVENTS_MISSED: &str = "events_missed";
 

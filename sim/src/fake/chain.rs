@@ -47,6 +47,8 @@ pub(crate) struct Mined {
 pub(crate) struct FakeChain {
     pub(crate) blocks: BTreeMap<u64, Block>,
     pub(crate) mined: BTreeMap<B256, Mined>,
+    /// Wei that the next blocks add to [`BASE_FEE`].
+    pub(crate) extra_base_fee: u64,
     /// By nonce and sender.
     pub(crate) pool: BTreeMap<(u64, Address), TxEnvelope>,
     /// After the newest block.
@@ -141,7 +143,7 @@ impl FakeChain {
             parent_hash: self.hash_of(self.head()),
             timestamp,
             gas_limit: GAS_LIMIT,
-            base_fee_per_gas: Some(BASE_FEE),
+            base_fee_per_gas: Some(BASE_FEE + self.extra_base_fee),
             mix_hash: keccak256(dice::between(0..=u64::MAX).to_be_bytes()),
             ..Header::default()
         };
@@ -156,7 +158,7 @@ impl FakeChain {
 
     /// The receipt; `None` for an invalid transaction, which is dropped.
     fn include(&self, block: &mut Block, from: Address, tx: &TxEnvelope) -> Option<Value> {
-        let gas_price = tx.effective_gas_price(Some(BASE_FEE));
+        let gas_price = tx.effective_gas_price(block.header.base_fee_per_gas);
         let env = TxEnv {
             caller: from,
             kind: tx.kind(),

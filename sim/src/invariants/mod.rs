@@ -2,12 +2,14 @@
 
 mod addresses;
 mod copies;
+mod credits;
 mod disks;
 mod end;
 mod functions;
 mod gas;
 mod jobs;
 mod money;
+mod reservations;
 mod service;
 mod status;
 mod workers;
@@ -44,7 +46,9 @@ async fn lasting(suspects: impl AsyncFn() -> anyhow::Result<Vec<String>>) -> any
 
 #[derive(Default)]
 pub(crate) struct Checker {
+    credits: credits::Credits,
     disks: disks::Disks,
+    redemptions: reservations::Redemptions,
     /// Leases whose end has been checked.
     ended: BTreeSet<B256>,
     workers: workers::Workers,
@@ -59,6 +63,8 @@ impl Checker {
         }
         observe(world);
         money::check_spending(world);
+        self.redemptions.check(world);
+        self.credits.check(world);
         gas::check_losses(world);
         service::check_machines(world);
         self.workers.check(world);

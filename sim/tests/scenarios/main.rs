@@ -3,6 +3,7 @@
 
 mod addresses;
 mod applications;
+mod chain_facts;
 mod confidential;
 mod credentials;
 mod freeloaders;

@@ -104,6 +104,7 @@ impl Sender {
             max: now.max.max(wanted.max),
             priority: now.priority.max(wanted.priority),
         });
+        self.note_if_capped(flight, market);
         let affordable = self
             .rpc
             .balance(self.address)

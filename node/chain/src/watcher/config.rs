@@ -53,6 +53,8 @@ pub struct WatchConfig {
     pub poll: Duration,
     /// How many blocks must lie on top of an event before it is handed on.
     pub confirmations: u64,
+    /// The time that those blocks must span. More are waited for where they come faster.
+    pub confirmation_time: Duration,
     /// Which blocks are handed on sooner.
     pub finality: Finality,
     /// How often the head is asked for while nobody calls [`crate::Chain::follow_closely`]; no effect unless it is above `poll`.
@@ -74,6 +76,7 @@ impl Default for WatchConfig {
         Self {
             poll: Duration::from_secs(1),
             confirmations: 2,
+            confirmation_time: Duration::ZERO,
             finality: Finality::Depth,
             idle_poll: Duration::ZERO,
             ws_url: None,

@@ -4,6 +4,7 @@
 
 mod calls;
 mod connect;
+mod limits;
 mod replacing;
 mod sending;
 mod support;

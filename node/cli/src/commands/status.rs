@@ -10,6 +10,7 @@ use sublet_api::{
     volumes::VolumeInfo,
 };
 use sublet_base::wall;
+use sublet_chain::Work;
 use sublet_market::amount::format_about;
 
 use super::{leases::is_open, money, volumes};
@@ -23,8 +24,8 @@ use crate::{
     values::{self, time},
 };
 
-/// Below this, some more transactions can be paid, and not many: 0.001 of the chain's currency.
-const LITTLE_GAS_WEI: u128 = 1_000_000_000_000_000;
+/// A wallet that can pay the gas of fewer trades is low on gas.
+const FEW_TRADES: u128 = 3;
 /// A chain that has made no block for so long is no use for a trade.
 const STALE_SECONDS: u64 = 300;
 
@@ -157,8 +158,9 @@ pub(crate) async fn look(context: &Context) -> anyhow::Result<Standing> {
         needs.push(node_stopped(context, running));
     }
     let wallet = read_wallet(context, client.is_some(), node.is_some(), &mut needs).await;
-    needs.extend(wallet.iter().flat_map(|wallet| of_wallet(wallet, running)));
-    excuse_free_gas(context, &mut needs).await;
+    if let Some(wallet) = &wallet {
+        needs.extend(of_wallet(wallet, running, trade_price(context).await));
+    }
     if let Some((client, wallet)) = client.as_ref().zip(wallet.as_ref()) {
         excuse_other_payers(client, wallet, &mut needs).await;
     }
@@ -205,10 +207,10 @@ async fn read_wallet(
     wallet.ok()
 }
 
-async fn excuse_free_gas(context: &Context, needs: &mut Vec<Condition>) {
-    if needs.iter().any(|need| need.kind == "gas_low") && context.is_gas_free().await {
-        needs.retain(|need| need.kind != "gas_low");
-    }
+/// What the gas of a trade costs now, in wei, if an endpoint tells.
+async fn trade_price(context: &Context) -> Option<u128> {
+    let (gas_price, schedule) = context.gas_prices().await?;
+    Some(gas_price.saturating_mul(schedule.gas(Work::TRADE).into()))
 }
 
 fn problem(kind: &str, what: impl Into<String>, remedy: impl Into<String>) -> Condition {
@@ -257,10 +259,10 @@ async fn excuse_other_payers(client: &ApiClient, wallet: &Wallet, needs: &mut Ve
     needs.retain(|need| need.kind != "gas_low");
 }
 
-fn of_wallet(wallet: &Wallet, running: usize) -> Vec<Condition> {
+fn of_wallet(wallet: &Wallet, running: usize, trade_wei: Option<u128>) -> Vec<Condition> {
     let mut needs = Vec::new();
     let gas = wallet.gas_wei.0;
-    if gas < LITTLE_GAS_WEI {
+    if gas < trade_wei.map_or(1, |wei| wei.saturating_mul(FEW_TRADES)) {
         let key = wallet.operator.as_ref().map_or(wallet.address, |operator| operator.key);
         let what = if gas == 0 { "the wallet has no gas" } else { "the wallet is low on gas" };
         let remedy = format!("send some of the chain's currency to {key}");
@@ -441,9 +443,10 @@ mod tests {
             floor: Amount(TOKEN),
             points: 0,
         };
-        assert_eq!(of_wallet(&wallet(TOKEN, TOKEN), 0), []);
-        assert_eq!(of_wallet(&wallet(0, TOKEN), 1)[0].severity, Severity::Problem);
-        assert_eq!(of_wallet(&wallet(1, TOKEN), 1)[0].severity, Severity::Warning);
-        assert_eq!(of_wallet(&wallet(TOKEN, 0), 0)[0].severity, Severity::Note);
+        assert_eq!(of_wallet(&wallet(30, TOKEN), 0, Some(10)), []);
+        assert_eq!(of_wallet(&wallet(0, TOKEN), 0, Some(0)), [], "gas is free");
+        assert_eq!(of_wallet(&wallet(0, TOKEN), 1, None)[0].severity, Severity::Problem);
+        assert_eq!(of_wallet(&wallet(29, TOKEN), 1, Some(10))[0].severity, Severity::Warning);
+        assert_eq!(of_wallet(&wallet(TOKEN, 0), 0, None)[0].severity, Severity::Note);
     }
 }

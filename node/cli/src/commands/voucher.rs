@@ -8,7 +8,7 @@ use sublet_api::{
     payments::{NewVoucher, VoucherInfo},
     types::Amount,
 };
-use sublet_market::amount::format_duration;
+use sublet_market::{Token, amount::format_duration};
 
 use crate::{
     ask::confirm,
@@ -100,10 +100,9 @@ impl Voucher {
                     before.account
                 ));
                 confirm(yes)?;
-                context.output.print(&client.revoke_voucher(before.account).await?, |after| {
-                    let back = Amount(after.refunded.0.saturating_sub(before.refunded.0));
-                    format!("the voucher has ended, and {} is back in the wallet", back.about())
-                })
+                context
+                    .output
+                    .print(&client.revoke_voucher(before.account).await?, |after| revoked(&before, after))
             }
         }
     }
@@ -144,6 +143,18 @@ async fn find(client: &ApiClient, text: &str) -> anyhow::Result<VoucherInfo> {
     let problem = if all.is_empty() { "is no voucher of this account" } else { "fits several vouchers" };
     let found = all.pop().filter(|_| all.is_empty());
     Ok(found.ok_or_else(|| Refused(format!("{text:?} {problem}: see `sublet voucher list`")))?)
+}
+
+fn revoked(before: &VoucherInfo, after: &VoucherInfo) -> String {
+    let back = Amount(after.refunded.0.saturating_sub(before.refunded.0));
+    if back.0 == 0 && after.free.0 >= Token::adopted().coin() {
+        return format!(
+            "the voucher has ended, but the token has not paid out its {}: revoke it again when the token is not paused and does \
+             not block this account",
+            after.free.about()
+        );
+    }
+    format!("the voucher has ended, and {} is back in the wallet", back.about())
 }
 
 /// What leases have taken or still hold.

@@ -246,12 +246,13 @@ fn presets(presets: &[Preset]) -> String {
             preset.chain_id.map_or_else(|| "any".to_owned(), |id| id.to_string()),
             format!("{:?}", Duration::from_millis(preset.block_ms)),
             format!("{}s", preset.poll_seconds),
-            preset.confirmations.to_string(),
+            format!("{}, {}s", preset.confirmations, preset.confirmation_seconds),
             preset.finality.as_str().to_owned(),
+            format!("{} gwei", preset.max_fee_gwei),
             preset.note.to_owned(),
         ]
     });
-    table(&["preset", "chain", "block", "poll", "confirmations", "finality", "note"], rows)
+    table(&["preset", "chain", "block", "poll", "confirmations", "finality", "fee cap", "note"], rows)
 }
 
 fn text(deployment: &Deployment, file: &str) -> String {

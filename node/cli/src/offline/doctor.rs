@@ -12,7 +12,8 @@ use sublet_api::{client::ApiClient, reach::ReachReport, types::Status};
 use sublet_aws_settings::Sdk;
 use sublet_base::wall;
 use sublet_chain::{
-    ChainError, ContractFault, Deployment, EndpointSight, ReplacedContracts, look_at_endpoint, probe_endpoint,
+    ChainError, ContractFault, Deployment, EndpointSight, GasSchedule, ReplacedContracts, look_at_endpoint,
+    probe_endpoint,
 };
 use sublet_daemon::{
     backend,
@@ -88,7 +89,9 @@ async fn network_and_money(context: &Context, config: &Config) -> anyhow::Result
                 found.push(Finding::ok("funds", format!("a voucher with {} left", wallet.free.about())));
             }
             Ok(wallet) => {
-                let mut gas = doctor::gas(&wallet, best.gas_price_wei);
+                let schedule =
+                    context.gas_prices().await.map_or(GasSchedule::PRAGUE, |(_, schedule)| schedule);
+                let mut gas = doctor::gas(&wallet, best.gas_price_wei, schedule);
                 if let Ok(client) = context.client()
                     && crate::commands::money::is_relayed_for(&client, &wallet).await
                 {

@@ -96,6 +96,14 @@ impl EngineError {
         }
     }
 
+    /// The token's reason, if it has refused a payment.
+    pub(crate) fn token_refusal(&self) -> Option<String> {
+        match self {
+            Self::Chain(error) => error.token_refusal().map(str::to_owned),
+            _ => None,
+        }
+    }
+
     /// Its class.
     #[must_use]
     pub fn kind(&self) -> Kind {

@@ -86,6 +86,7 @@ impl Provider {
         request.is_signer_fixed |= self.check_sponsor(&request).await?;
         for hook in self.hooks.iter().filter(|_| !request.is_reserved()) {
             hook.admit(request.bid.order.buyer).await?;
+            hook.admit_to(&request.offer.signed.order, &request.bid.order).await?;
         }
         // A lease that is seen too late does not start, and costs the bond.
         if !self.core.chain.keeps_up().await {
@@ -313,7 +314,9 @@ impl Provider {
     ) -> Result<(), Decline> {
         let bid = &request.bid.order;
         let now = self.core.now();
-        let context = MatchContext { now, provider: ours, buyer, floor: self.config.floor };
+        let (floor, kept) =
+            if request.is_reserved() { (0, 0) } else { (self.config.floor, self.kept_for_holders()) };
+        let context = MatchContext { now, provider: ours, buyer, floor };
         if let Some(rule) = first_miss(&request.offer.signed.order, bid, &request.spec, &context) {
             return Err(decline(DeclineCode::Rule(rule), &format!("the offer does not fit the bid: {rule}")));
         }
@@ -325,7 +328,7 @@ impl Provider {
         let bond = u128::from(rate) * u128::from(bid.bond_seconds(rate, offer.bond_seconds));
         let want = Want { buyer: bid.buyer, budget: bid.budget(), bond };
         let our_left = ours.free.saturating_sub(self.reserved()?.total(locked));
-        commitments.check_money(locked, &want, buyer.free, our_left)
+        commitments.check_money(locked, &want, buyer.free, our_left.saturating_sub(kept))
     }
 
     async fn check_capacity(

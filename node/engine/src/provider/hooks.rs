@@ -7,8 +7,8 @@ use async_trait::async_trait;
 use sublet_adapter::{Connection, InstanceState, LeaseOrder};
 use sublet_chain::Call;
 use sublet_market::{
-    Accept, Decline, Manifest, MoveProgress, Pass, Signed, Traits, TunnelRefusal, TunnelRequest, Usage,
-    Voucher,
+    Accept, Bid, Decline, Manifest, MoveProgress, Offer, Pass, Signed, Traits, TunnelRefusal, TunnelRequest,
+    Usage, Voucher,
 };
 use sublet_p2p::TunnelStream;
 use sublet_store::Promise;
@@ -63,6 +63,11 @@ pub(crate) trait ProviderHook: Send + Sync {
 
     /// May decline a buyer.
     async fn admit(&self, _buyer: Address) -> Result<(), Decline> {
+        Ok(())
+    }
+
+    /// May decline a bid for an offer.
+    async fn admit_to(&self, _offer: &Offer, _bid: &Bid) -> Result<(), Decline> {
         Ok(())
     }
 

@@ -51,6 +51,16 @@ pub enum SponsorError {
         "the voucher is made, and the endpoint does not show it yet: take it back with `sublet voucher revoke`"
     )]
     NotShown,
+    #[error(
+        "the voucher has not ended, and its holder can still spend it, because the token refuses the refund ({reason}): revoke it \
+         again when the token is not paused and does not block this account"
+    )]
+    NotEnded { reason: String },
+    #[error(
+        "the voucher has ended, and the token refuses to pay what is left ({reason}): revoke it again when the token is not paused \
+         and does not block this account"
+    )]
+    NotPaid { reason: String },
 }
 
 impl ServiceError for SponsorError {
@@ -58,6 +68,7 @@ impl ServiceError for SponsorError {
         match self {
             Self::NotOurs { .. } => Kind::NotFound,
             Self::NotShown => Kind::Chain,
+            Self::NotEnded { .. } | Self::NotPaid { .. } => Kind::Refused,
             _ => Kind::Invalid,
         }
     }
@@ -116,7 +127,7 @@ impl Sponsors {
         Ok(all)
     }
 
-    /// Ends a voucher now, and takes its free balance back into the wallet.
+    /// Ends a voucher now, and takes its free balance back into the wallet, unless the token refuses that.
     ///
     /// # Errors
     /// It is not this account's, or the chain refuses.
@@ -127,9 +138,17 @@ impl Sponsors {
                 .filter(|it| it.sponsor == self.core.account.maker())
                 .ok_or(SponsorError::NotOurs { account })?)
         };
-        own().await?;
+        let end = own().await?.terms.end;
         self.core.account.require_own_key("voucher revoke")?;
-        self.refund(account).await?;
+        if let Err(error) = self.refund(account).await {
+            let Some(reason) = error.token_refusal() else { return Err(error) };
+            // The contract of release 0.2.0 ends a voucher only together with the payment.
+            return Err(if self.core.chain.head().await?.timestamp < end {
+                SponsorError::NotEnded { reason }.into()
+            } else {
+                SponsorError::NotPaid { reason }.into()
+            });
+        }
         own().await
     }
 
