@@ -2,11 +2,15 @@
 pragma solidity 0.8.37;
 
 import { EIP712 } from "@openzeppelin/contracts/utils/cryptography/EIP712.sol";
+import { Math } from "@openzeppelin/contracts/utils/math/Math.sol";
 
+import { ITreasury } from "../infra/ITreasury.sol";
 import { Identity } from "../infra/base/Identity.sol";
 import { Topology } from "../infra/base/Topology.sol";
 import { Lot } from "../infra/libraries/Lot.sol";
 import { IMarket } from "../market/interfaces/IMarket.sol";
+import { Beacon } from "./Beacon.sol";
+import { LONGEST_DRAW } from "./Deals.sol";
 import { Forfeits } from "./Forfeits.sol";
 import { Treasury2 } from "./Treasury2.sol";
 import { Validators2 } from "./Validators2.sol";
@@ -14,7 +18,7 @@ import { Validators2 } from "./Validators2.sol";
 /// @title The infrastructure of one application, second version
 /// @notice As `IApplication`, but new settings wait until every host could have left, the validators' random number deals the
 /// seats, and reports name their epoch. `Epoch.drawBlock` is the validators' epoch whose number is waited for, and
-/// `Settings.drawBlocks` has no effect.
+/// `Settings.drawBlocks` has no effect. A round lasts `Settings.epochSeconds`, however many epochs begin early in it.
 contract Application2 is Forfeits, Topology {
     uint256 private constant MOST_NAME_BYTES = 64;
 
@@ -22,11 +26,13 @@ contract Application2 is Forfeits, Topology {
 
     Settings private _announced;
     uint64 private _announcedFor;
+    /// @dev From when the round's time counts: from its first epoch, or from the end of the last round's time if that is later.
+    uint256 private _roundFrom;
     // Written by reference, which slither does not see.
     // slither-disable-next-line uninitialized-state
     mapping(address account => mapping(uint16 seat => Worker)) private _workers;
 
-    /// @notice The settings that `announced` gives come into force with the first epoch that begins from `dueAt` on.
+    /// @notice The settings that `announced` gives come into force with the first round that begins from `dueAt` on.
     event SettingsAnnounced(uint64 dueAt);
 
     /// @notice A report counts only in the epoch that it names.
@@ -67,7 +73,7 @@ contract Application2 is Forfeits, Topology {
     function change(Settings calldata settings_) external override {
         _only(Module.Core);
         _announce(settings_, _afterNotice());
-        if (_places.length == 0 && Treasury2(TREASURY).pot(address(this)) == 0) _enforce();
+        if (_places.length == 0 && _call(TREASURY, ITreasury.pot.selector, uint160(address(this)), 0) == 0) _enforce();
     }
 
     /// @notice The settings that wait, and from when on they may hold; 0 if none wait.
@@ -75,35 +81,52 @@ contract Application2 is Forfeits, Topology {
         return (_announced, _announcedFor);
     }
 
-    /// @notice As `IApplication.closeEpoch`. The number of the validators' next epoch deals the seats: nobody knows it yet.
+    /// @notice As `IApplication.closeEpoch`, and also at the end of the round. The number of the validators' next epoch deals the
+    /// seats: nobody knows it yet.
     function closeEpoch() external {
         if (_epoch.drawBlock != 0) revert NotDue(0);
-        uint64 end = _epoch.startedAt + _settings.epochSeconds;
         uint32 number = _epoch.number;
         // The first begins as soon as all workers have a seat.
         bool isEarly = number == 0 ? _seats >= Lot.workersOf(groups(version)) : _epoch.stale;
-        if (version == 0 || (block.timestamp < end && !isEarly)) revert NotDue(end);
-        _epoch.nextRound = _epoch.round + (number == 0 || block.timestamp >= end ? 1 : 0);
-        _epoch.drawBlock = VALIDATORS.nextDraw();
-        _epoch.nextVersion = version;
-        _epoch.stale = false;
-        emit EpochClosed(number + 1, _epoch.drawBlock);
+        // Times and counts of epochs stay far below their types' limits.
+        // forge-lint: disable-start(unsafe-typecast)
+        unchecked {
+            uint256 lasts = _settings.epochSeconds;
+            uint256 roundEnd = _roundFrom + lasts;
+            uint256 end = _epoch.startedAt + lasts;
+            if (number != 0) end = Math.min(end, roundEnd);
+            if (version == 0 || (block.timestamp < end && !isEarly)) revert NotDue(uint64(end));
+            // The round decides who is in the next epoch, so it is fixed before the seed can be known. An epoch whose draw can
+            // reach the round's end begins the next one, provided that hosts have had half of this one to report.
+            bool isLast = block.timestamp + Math.min(LONGEST_DRAW, lasts / 2) >= roundEnd;
+            _epoch.nextRound = _epoch.round + (isLast ? 1 : 0);
+            _epoch.drawBlock = uint64(_call(address(VALIDATORS), Beacon.nextDraw.selector, 0, 0));
+            _epoch.nextVersion = version;
+            _epoch.stale = false;
+            emit EpochClosed(number + 1, _epoch.drawBlock);
+        }
+        // forge-lint: disable-end(unsafe-typecast)
     }
 
-    /// @notice Begins the next epoch, whoever calls and when. The argument is not read.
+    /// @notice Begins the next epoch, whoever calls. The argument is not read. The treasury refuses until validators have had one
+    /// slot to probe the workers of this epoch.
     function openEpoch(bytes calldata) external {
         uint64 drawn = _epoch.drawBlock;
         if (drawn == 0) revert NotDrawing();
-        bytes32 random = VALIDATORS.seeds(drawn);
+        uint256 random = _call(address(VALIDATORS), Beacon.seeds.selector, drawn, 0);
         if (random == 0) revert NotRevealed(drawn);
+        if (_epoch.nextRound != _epoch.round) {
+            // A round that begins early lasts longer by as much, so that rounds come no faster than their time.
+            _roundFrom = Math.max(block.timestamp, _roundFrom + _settings.epochSeconds);
+            if (_announcedFor != 0 && block.timestamp >= _announcedFor) _enforce();
+        }
         uint32 number = _epoch.number + 1;
         (_epoch.number, _epoch.version, _epoch.round) = (number, _epoch.nextVersion, _epoch.nextRound);
         (_epoch.nextVersion, _epoch.nextRound, _epoch.drawBlock) = (0, 0, 0);
         _epoch.startedAt = uint64(block.timestamp);
         _epoch.seed = keccak256(abi.encode(random, address(this), number));
-        if (_announcedFor != 0 && block.timestamp >= _announcedFor) _enforce();
         emit EpochOpened(number, _epoch.version, _epoch.seed);
-        Treasury2(TREASURY).opened();
+        _call(TREASURY, Treasury2.opened.selector, 0, 0);
     }
 
     /// @notice Always refused: see `reportIn`.

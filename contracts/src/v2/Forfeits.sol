@@ -15,7 +15,7 @@ abstract contract Forfeits is Security, IHosts {
 
     struct Forfeit {
         uint96 coins;
-        /// It is burned if the stake is not free by then.
+        /// Nothing is burned of a stake that is free by then, or would have been without a later change of the notice.
         uint64 dueAt;
     }
 
@@ -27,17 +27,20 @@ abstract contract Forfeits is Security, IHosts {
     mapping(address host => uint64) public resignedAt;
     /// @notice What a manager wants burned of a host's stake.
     mapping(address host => Forfeit) public forfeits;
+    /// @dev Until when resigning voids that.
+    mapping(address host => uint256) private _leaveBy;
 
     event ForfeitAnnounced(address indexed host, uint96 coins, uint64 dueAt);
     event Forfeited(address indexed host, uint96 coins);
 
     /// @notice Gives up votes at once, the seats at the next epoch whose joins are open, and the stake's lock after a while. Slots
-    /// that begin from now on cost the host no stake.
+    /// that begin from now on cost the host no stake, and a forfeit is void if the host resigns in time.
     function resign() external override {
         Host storage own = _present(msg.sender);
         _transferVotingUnits(msg.sender, address(0), own.stake);
         resignedAt[msg.sender] = uint64(block.timestamp);
         own.freeAt = resignedAt[msg.sender] + _settings.leaveSeconds;
+        if (block.timestamp <= _leaveBy[msg.sender]) delete forfeits[msg.sender];
         _seats -= own.seats;
         _end(msg.sender, own.place);
         emit Left(msg.sender, own.freeAt);
@@ -46,7 +49,7 @@ abstract contract Forfeits is Security, IHosts {
     /// @notice Takes the stake back once it is free, no epoch needs the host and no verdict is open; 30 days later at the latest.
     function withdraw() external override {
         // Outside the lock: the treasury may call sanction.
-        _payOut(Treasury2(TREASURY).settle(address(this), msg.sender));
+        _payOut(_call(TREASURY, Treasury2.settle.selector, uint160(address(this)), uint160(msg.sender)) != 0);
     }
 
     /// @notice Blocks a host, and announces a forfeit of a tenth of its stake at most.
@@ -58,6 +61,9 @@ abstract contract Forfeits is Security, IHosts {
         uint96 most = own.stake / FORFEIT_PART;
         Forfeit memory announced = Forfeit(forfeit < most ? forfeit : most, _afterNotice());
         forfeits[account] = announced;
+        unchecked {
+            _leaveBy[account] = announced.dueAt - _settings.leaveSeconds;
+        }
         emit ForfeitAnnounced(account, announced.coins, announced.dueAt);
     }
 
@@ -82,6 +88,22 @@ abstract contract Forfeits is Security, IHosts {
         // Times of 32 bits cannot overflow this.
         unchecked {
             return uint64(block.timestamp) + TIME_TO_ACT + _settings.leaveSeconds + 2 * uint64(_settings.epochSeconds);
+        }
+    }
+
+    /// @dev Calls a function of the treasury or the validators that takes two words at most, and returns one or none. With the
+    /// compiler's own code for each such call, the contract would be too large (EIP-170).
+    function _call(address target, bytes4 selector, uint256 first, uint256 second) internal returns (uint256 answer) {
+        assembly ("memory-safe") {
+            let data := mload(64)
+            mstore(data, selector)
+            mstore(add(data, 4), first)
+            mstore(add(data, 36), second)
+            if iszero(call(gas(), target, 0, data, 68, 0, 32)) {
+                returndatacopy(data, 0, returndatasize())
+                revert(data, returndatasize())
+            }
+            answer := mload(0)
         }
     }
 

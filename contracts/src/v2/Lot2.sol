@@ -25,16 +25,23 @@ library Lot2 {
     function turnOf(uint256 seat, uint256 seats, bytes32 seed) internal pure returns (uint256 turn) {
         uint256 side = _side(seats);
         turn = (seat + seats - uint256(seed) % seats) % seats;
-        do {
-            // The remainder is kept, so the division loses nothing.
-            // slither-disable-next-line divide-before-multiply
-            (uint256 left, uint256 right) = (turn / side, turn % side);
-            for (uint256 round = ROUNDS; round != 0; --round) {
-                uint256 added = uint256(keccak256(abi.encode(seed, ((round - 1) << 32) | left))) % side;
-                (left, right) = ((right + side - added) % side, left);
+        // In assembly, because the walk has up to 256 steps where seats are few.
+        assembly ("memory-safe") {
+            mstore(0, seed)
+            for { } 1 { } {
+                let left := div(turn, side)
+                let right := mod(turn, side)
+                for { let round := ROUNDS } round { } {
+                    round := sub(round, 1)
+                    mstore(32, or(shl(32, round), left))
+                    let unmixed := addmod(right, sub(side, mod(keccak256(0, 64), side)), side)
+                    right := left
+                    left := unmixed
+                }
+                turn := add(mul(left, side), right)
+                if lt(turn, seats) { break }
             }
-            turn = left * side + right;
-        } while (turn >= seats);
+        }
     }
 
     /// @dev The entry of the specification whose worker a turn gets; the turn is below the number of workers.

@@ -16,11 +16,16 @@ import { Validators2 } from "./Validators2.sol";
 
 /// @title Pays the hosts of applications of the second version
 /// @notice As `ITreasury`, without `contradict`. A finding counts only for a seat that was dealt, in a slot of its epoch. A miss
-/// counts towards a burn only once its round is final, and only if the others have run that group's workers.
+/// counts towards a burn only once its round is final, and only if the others have run that group's workers in its epoch.
+/// Findings count for each epoch. A round pays each turn of the lot and each seat once at most: a seat that is found gets what is
+/// left of its turn's pay, and gives back the part for the rest of the round when a later epoch has a finding for it or its turn.
 /// @dev An application may lie: it can harm nobody but its own hosts, as money only ever goes from its pot to them.
 contract Treasury2 is Deals, ReentrancyGuardTransient {
     using SafeCast for uint256;
     using SafeERC20 for IERC20;
+
+    /// @dev Tallies that are kept for a host's verdict: as many as a specification has groups. It bounds the gas of a verdict.
+    uint256 private constant MOST_NOTED = 64;
 
     /// @dev Rounds that follow each other soon.
     struct Streak {
@@ -31,8 +36,8 @@ contract Treasury2 is Deals, ReentrancyGuardTransient {
     /// @dev What a round that can still be attested holds for a host.
     struct Open {
         uint128 earned;
-        /// The tally of a worker that it has missed; zero for none.
-        bytes32 missed;
+        /// In how many tallies it was missed.
+        uint32 missed;
     }
 
     struct Account {
@@ -43,19 +48,49 @@ contract Treasury2 is Deals, ReentrancyGuardTransient {
         Streak faults;
         /// `round`, and the one before it.
         Open[2] open;
+        /// Those tallies, in a ring.
+        mapping(uint32 round => bytes32[MOST_NOTED]) noted;
+        mapping(bytes32 tally => bool) isNoted;
     }
 
-    /// @dev The workers of one group of the specification, in one version and round.
+    /// @dev The workers of one group of the specification, in one epoch.
     struct Tally {
         uint32 found;
         uint32 missed;
         uint32 size;
     }
 
+    /// @dev A seat in one epoch.
     struct Record {
         ITreasury.Standing standing;
+        /// Its pay includes that for the rest of the round.
+        bool holdsRest;
+        uint32 turn;
         uint96 pay;
-        bytes32 tally;
+    }
+
+    /// @dev A seat in one round.
+    struct Seat {
+        /// The last one with a finding.
+        uint32 epoch;
+        uint96 paid;
+    }
+
+    /// @dev A turn of the lot in one round, and who was last found in it.
+    struct Turn {
+        address host;
+        uint16 seat;
+        uint32 epoch;
+        uint96 paid;
+    }
+
+    /// @dev What a finding is about.
+    struct Place {
+        address application;
+        uint32 round;
+        uint32 epoch;
+        address host;
+        uint16 seat;
     }
 
     /// @notice How many validators are drawn, and how many of them have to agree; as many of fewer, in proportion.
@@ -70,19 +105,34 @@ contract Treasury2 is Deals, ReentrancyGuardTransient {
     /// @notice What is left to pay the hosts of an application.
     mapping(address application => uint256) public pot;
     mapping(address application => mapping(address host => Account)) private _accounts;
-    mapping(bytes32 worker => Record) private _records;
+    mapping(bytes32 worker => mapping(uint32 epoch => Record)) private _records;
+    mapping(bytes32 worker => Seat) private _seats;
+    mapping(address application => mapping(uint32 round => mapping(uint32 turn => Turn))) private _turns;
     mapping(bytes32 => Tally) private _tallies;
 
     /// @notice The finding at `index` of a batch was passed over; `reason` is an error as a call would revert with it.
     event Refused(address indexed application, uint256 index, bytes reason);
 
-    /// @notice The slot is not one of an epoch of that round; or the worker was missed in a slot that the next epoch has cut short.
+    /// @notice The slot is not one of an epoch of that round; or the worker was missed in a slot that the next epoch has cut short;
+    /// or the next epoch would cut short this first slot of the present one.
     error NoSuchSlot(uint64 slot);
     /// @notice The seat had no worker in that epoch.
     error NotDealt(address host, uint16 seat);
 
     constructor(address market, address validators) {
         (TOKEN, VALIDATORS) = (IMarket(market).token(), Validators2(validators));
+    }
+
+    /// @notice Called by an application when an epoch begins. Whoever else calls it keeps records only about itself.
+    function opened() external {
+        Deal memory last = _newest(msg.sender);
+        if (last.startedAt != 0) {
+            // Or a manager could end every epoch before validators have found its workers.
+            uint256 slot = Math.ceilDiv(last.startedAt, last.slotSeconds) * last.slotSeconds;
+            bool isProbed = VALIDATORS.count(block.timestamp / VALIDATORS.EPOCH()) != 0;
+            if (isProbed && block.timestamp < slot + last.slotSeconds) revert NoSuchSlot(slot.toUint64());
+        }
+        _keepDeal();
     }
 
     /// @notice Adds to what the hosts of an application are paid from. It never comes back to whoever has given it.
@@ -102,8 +152,7 @@ contract Treasury2 is Deals, ReentrancyGuardTransient {
         uint256 refused = 0;
         for (uint256 i = 0; i < findings.length; ++i) {
             try this.examine(application, findings[i]) returns (bytes32 tally, uint32 size, bool isExcused) {
-                _tallies[tally].size = size;
-                _take(application, findings[i], tally, isExcused);
+                _take(application, findings[i], tally, size, isExcused);
             } catch (bytes memory reason) {
                 // Without a reason it ran out of gas, which is the sender's fault and not the finding's.
                 if (reason.length == 0 || ++refused == findings.length) {
@@ -132,13 +181,16 @@ contract Treasury2 is Deals, ReentrancyGuardTransient {
     /// @return isOpen Whether a miss that could still burn a stake waits for the end of its round.
     function settle(address application, address host) external nonReentrant returns (bool isOpen) {
         Account storage own = _rolled(application, host);
-        bool isMissed = own.open[0].missed != 0 || own.open[1].missed != 0;
+        // If every open round with a miss were its fault.
+        Streak memory faults = own.faults;
+        if (own.open[1].missed != 0) faults = _extended(faults, own.round - 1);
+        if (own.open[0].missed != 0) faults = _extended(faults, own.round);
         uint8 most = IApplication(application).settings().mostMisses;
-        return isMissed && most != 0 && own.misses.length >= most;
+        return faults.last != own.faults.last && most != 0 && faults.length >= most;
     }
 
     /// @notice Reverts unless a finding holds.
-    /// @return tally Where it is counted.
+    /// @return tally Where it is counted: application 160 bits | group 32 | epoch 32 | the seat's turn 32, the highest first.
     /// @return size How many workers are counted there.
     /// @return isExcused Whether the host had resigned when the slot began.
     function examine(address application, ITreasury.Finding calldata f)
@@ -152,7 +204,7 @@ contract Treasury2 is Deals, ReentrancyGuardTransient {
         if (epoch == 0) revert NoSuchSlot(f.slot);
         Deal memory deal = _deals[application][epoch - 1];
         if (deal.round != f.round || f.slot % deal.slotSeconds != 0) revert NoSuchSlot(f.slot);
-        (tally, size) = _tallyOf(application, deal, f);
+        (tally, size) = _tallyOf(application, epoch, deal, f);
         _checkVotes(workerOf(application, f.round, f.host, f.seat), f);
         // Hosts rightly remove their workers once the next epoch has begun.
         if (!f.votes[0].up && _epochAt(application, f.slot + deal.slotSeconds - 1) != epoch) revert NoSuchSlot(f.slot);
@@ -178,13 +230,16 @@ contract Treasury2 is Deals, ReentrancyGuardTransient {
         misses = own.misses.length;
     }
 
-    /// @notice What was attested of a worker in a round.
+    /// @notice What was last attested of a worker in a round. `Unknown` while the present epoch has dealt it and has no finding.
     function standing(address application, uint32 round, address host, uint16 seat)
         external
         view
         returns (ITreasury.Standing)
     {
-        return _records[workerOf(application, round, host, seat)].standing;
+        bytes32 worker = workerOf(application, round, host, seat);
+        Deal memory deal = _newest(application);
+        bool isDealt = deal.round == round && _turnOf(deal, host, seat) < deal.workers;
+        return _records[worker][isDealt ? _deals[application].length.toUint32() : _seats[worker].epoch].standing;
     }
 
     /// @notice What validators attest it by, in the place of a lease.
@@ -192,12 +247,7 @@ contract Treasury2 is Deals, ReentrancyGuardTransient {
         return keccak256(abi.encode(application, round, host, seat));
     }
 
-    function _round(address application) private view returns (uint32) {
-        Deal[] storage deals = _deals[application];
-        return deals.length == 0 ? 0 : deals[deals.length - 1].round;
-    }
-
-    function _tallyOf(address application, Deal memory deal, ITreasury.Finding calldata f)
+    function _tallyOf(address application, uint256 epoch, Deal memory deal, ITreasury.Finding calldata f)
         private
         view
         returns (bytes32 tally, uint32 size)
@@ -206,7 +256,7 @@ contract Treasury2 is Deals, ReentrancyGuardTransient {
         if (turn >= deal.workers) revert NotDealt(f.host, f.seat);
         IApplication.Group[] memory groups = IApplication(application).groups(deal.version);
         uint256 group = Lot2.groupAt(turn, groups);
-        tally = keccak256(abi.encode(application, deal.round, deal.version, group));
+        tally = bytes32(bytes20(application)) | bytes32((group << 64) | (epoch << 32) | turn);
         size = Math.min(deal.workers, uint256(groups[group].count) * groups[group].workers).toUint32();
     }
 
@@ -221,42 +271,108 @@ contract Treasury2 is Deals, ReentrancyGuardTransient {
         }
     }
 
-    function _take(address application, ITreasury.Finding calldata f, bytes32 tally, bool isExcused) private {
-        Account storage own = _rolled(application, f.host);
-        Open storage open = own.open[own.round - f.round];
-        Record storage record = _records[workerOf(application, f.round, f.host, f.seat)];
+    function _take(address application, ITreasury.Finding calldata f, bytes32 where, uint32 size, bool isExcused)
+        private
+    {
+        // Fields of the packed word.
+        // forge-lint: disable-start(unsafe-typecast)
+        Place memory place = Place(application, f.round, uint32(uint256(where >> 32)), f.host, f.seat);
+        Record storage record = _recordOf(place);
+        record.turn = uint32(uint256(where));
+        // forge-lint: disable-end(unsafe-typecast)
+        bytes32 tally = where >> 32;
+        _tallies[tally].size = size;
+        _rolled(application, f.host);
         if (f.votes[0].up) {
-            if (record.standing == ITreasury.Standing.Unknown) _pay(application, f, open, record, tally);
-            return;
+            if (record.standing == ITreasury.Standing.Unknown) _pay(place, record, tally);
+        } else if (record.standing != ITreasury.Standing.Missing) {
+            _miss(place, record, tally, isExcused);
         }
-        if (record.standing == ITreasury.Standing.Missing) return;
-        uint96 pay = record.pay;
-        if (record.standing == ITreasury.Standing.Found) --_tallies[record.tally].found;
-        ++_tallies[tally].missed;
-        open.earned -= pay;
-        pot[application] += pay;
-        (record.standing, record.pay) = (ITreasury.Standing.Missing, 0);
-        if (!isExcused) {
-            if (open.missed == 0) open.missed = tally;
-            _extend(own.misses, f.round);
-        }
-        emit ITreasury.Missed(application, f.host, f.seat, f.round, pay, own.misses.length);
-        IApplication(application).sanction(f.host, 0, false);
     }
 
-    function _pay(
-        address application,
-        ITreasury.Finding calldata f,
-        Open storage open,
-        Record storage record,
-        bytes32 tally
-    ) private {
-        uint96 pay = Math.min(pot[application], IApplication(application).settings().pay).toUint96();
-        pot[application] -= pay;
-        open.earned += pay;
+    function _pay(Place memory place, Record storage record, bytes32 tally) private {
         ++_tallies[tally].found;
-        (record.standing, record.pay, record.tally) = (ITreasury.Standing.Found, pay, tally);
-        emit ITreasury.Found(application, f.host, f.seat, f.round, pay);
+        record.standing = ITreasury.Standing.Found;
+        Turn storage turn = _turns[place.application][place.round][record.turn];
+        _advance(place);
+        // A finding that comes after that of a later epoch is too late for a share.
+        if (turn.epoch < place.epoch) {
+            Deal storage deal = _deals[place.application][place.epoch - 1];
+            _handOver(Place(place.application, place.round, turn.epoch, turn.host, turn.seat), deal.rest);
+            Seat storage seat = _seats[_workerOf(place)];
+            uint96 pay = Math.min(pot[place.application], deal.pay - Math.max(turn.paid, seat.paid)).toUint96();
+            pot[place.application] -= pay;
+            _openOf(place).earned += pay;
+            seat.paid += pay;
+            turn.paid += pay;
+            (turn.host, turn.seat, turn.epoch) = (place.host, place.seat, place.epoch);
+            (record.holdsRest, record.pay) = (true, pay);
+        }
+        emit ITreasury.Found(place.application, place.host, place.seat, place.round, record.pay);
+    }
+
+    function _miss(Place memory place, Record storage record, bytes32 tally, bool isExcused) private {
+        if (record.standing == ITreasury.Standing.Found) --_tallies[tally].found;
+        ++_tallies[tally].missed;
+        record.standing = ITreasury.Standing.Missing;
+        uint96 pay = record.pay;
+        _takeBack(place, pay);
+        _advance(place);
+        Account storage own = _accounts[place.application][place.host];
+        if (!isExcused) {
+            _note(own, place, tally);
+            own.misses = _extended(own.misses, place.round);
+        }
+        emit ITreasury.Missed(place.application, place.host, place.seat, place.round, pay, own.misses.length);
+        IApplication(place.application).sanction(place.host, 0, false);
+    }
+
+    /// @dev Ends what a seat holds from an earlier epoch.
+    function _advance(Place memory place) private {
+        Seat storage seat = _seats[_workerOf(place)];
+        if (seat.epoch >= place.epoch) return;
+        uint96 rest = _deals[place.application][place.epoch - 1].rest;
+        _handOver(Place(place.application, place.round, seat.epoch, place.host, place.seat), rest);
+        seat.epoch = place.epoch;
+    }
+
+    /// @dev Returns the pay for the rest of the round to the pot, if a seat still holds it.
+    function _handOver(Place memory place, uint96 rest) private {
+        Record storage record = _recordOf(place);
+        if (!record.holdsRest) return;
+        record.holdsRest = false;
+        _takeBack(place, Math.min(record.pay, rest).toUint96());
+    }
+
+    function _takeBack(Place memory place, uint96 pay) private {
+        Record storage record = _recordOf(place);
+        record.pay -= pay;
+        _seats[_workerOf(place)].paid -= pay;
+        _turns[place.application][place.round][record.turn].paid -= pay;
+        _openOf(place).earned -= pay;
+        pot[place.application] += pay;
+    }
+
+    /// @dev Keeps a tally for the verdict. In a full ring it replaces one of an earlier epoch, unless that proves a fault.
+    function _note(Account storage own, Place memory place, bytes32 tally) private {
+        if (own.isNoted[tally]) return;
+        own.isNoted[tally] = true;
+        uint256 index = _openOf(place).missed++ % MOST_NOTED;
+        if (!_isFault(own.noted[place.round][index])) own.noted[place.round][index] = tally;
+    }
+
+    /// @dev The account must have been rolled in that round or since.
+    function _openOf(Place memory place) private view returns (Open storage) {
+        Account storage own = _accounts[place.application][place.host];
+        return own.open[own.round - place.round];
+    }
+
+    function _recordOf(Place memory place) private view returns (Record storage) {
+        return _records[_workerOf(place)][place.epoch];
+    }
+
+    function _workerOf(Place memory place) private pure returns (bytes32) {
+        return workerOf(place.application, place.round, place.host, place.seat);
     }
 
     /// @dev A host's account, after closing the rounds that cannot be attested any more.
@@ -275,20 +391,30 @@ contract Treasury2 is Deals, ReentrancyGuardTransient {
         own.round = round;
     }
 
-    function _judge(address application, address host, Account storage own, bytes32 missed, uint32 round) private {
-        Tally memory tally = _tallies[missed];
-        // Where most miss a group's workers, the document is at fault.
-        if (tally.found < tally.missed || tally.found * 2 < tally.size) return;
-        _extend(own.faults, round);
+    function _judge(address application, address host, Account storage own, uint256 missed, uint32 round) private {
+        if (!_hasFault(own.noted[round], Math.min(missed, MOST_NOTED))) return;
+        own.faults = _extended(own.faults, round);
         uint8 most = IApplication(application).settings().mostMisses;
         if (most == 0 || own.faults.length < most) return;
         own.faults.length = 0;
         IApplication(application).sanction(host, 0, true);
     }
 
-    function _extend(Streak storage streak, uint32 round) private {
-        if (round <= streak.last) return;
-        streak.length = round <= streak.last + SOON ? streak.length + 1 : 1;
-        streak.last = round;
+    function _hasFault(bytes32[MOST_NOTED] storage noted, uint256 count) private view returns (bool) {
+        for (uint256 i = 0; i < count; ++i) {
+            if (_isFault(noted[i])) return true;
+        }
+        return false;
+    }
+
+    /// @dev Where most miss a group's workers, the document is at fault and not the host.
+    function _isFault(bytes32 key) private view returns (bool) {
+        Tally memory tally = _tallies[key];
+        return tally.missed != 0 && tally.found >= tally.missed && tally.found * 2 >= tally.size;
+    }
+
+    function _extended(Streak memory streak, uint32 round) private pure returns (Streak memory) {
+        if (round <= streak.last) return streak;
+        return Streak(round <= streak.last + SOON ? streak.length + 1 : 1, round);
     }
 }

@@ -205,6 +205,134 @@ contract Application2Test is HostsFixture {
     }
 }
 
+contract Application2RoundsTest is HostsFixture {
+    uint256 private constant DRAW = 2 * EPOCH;
+
+    /// @dev Returns when the first round began.
+    function started(uint32 lasts) private returns (uint256) {
+        IApplication.Settings memory settings = usual();
+        settings.epochSeconds = lasts;
+        app.change(settings);
+        specify(2, 0);
+        addHosts(2, 1);
+        deal();
+        return app.epoch().startedAt;
+    }
+
+    function closeEarly(uint256 moment) private returns (uint256 nextRound_) {
+        VM.warp(moment);
+        specify(2, 0);
+        app.closeEpoch();
+        return app.epoch().nextRound;
+    }
+
+    function assertLastsUntil(uint256 end) private {
+        VM.warp(end - 1);
+        VM.expectRevert(abi.encodeWithSelector(IApplication.NotDue.selector, end));
+        app.closeEpoch();
+        pass(1);
+        app.closeEpoch();
+        assertEq(app.epoch().nextRound, app.epoch().round + 1, "the next round");
+    }
+
+    function assertNextRoundFrom(uint256 moment) private {
+        (uint256 before, uint256 round) = (VM.snapshotState(), app.epoch().round);
+        assertEq(closeEarly(moment - 1), round, "the same round");
+        VM.revertToState(before);
+        assertEq(closeEarly(moment), round + 1, "the next round");
+    }
+
+    function test_an_early_epoch_whose_draw_can_reach_the_rounds_end_begins_the_next_round() public {
+        assertNextRoundFrom(started(LASTS) + LASTS - DRAW);
+    }
+
+    function test_hosts_have_half_of_a_short_round_to_report() public {
+        assertNextRoundFrom(started(1800) + 900);
+    }
+
+    function test_an_early_epoch_ends_with_its_round() public {
+        uint256 began = started(LASTS);
+        closeEarly(began + 1000);
+        pass(DRAW);
+        app.openEpoch("");
+        assertLastsUntil(began + LASTS);
+    }
+
+    function test_a_round_that_begins_early_lasts_longer_by_as_much() public {
+        uint256 began = started(LASTS);
+        closeEarly(began + LASTS - DRAW);
+        pass(EPOCH);
+        allReveal();
+        app.openEpoch("");
+        uint256 before = VM.snapshotState();
+        assertNextRoundFrom(began + 2 * LASTS - DRAW);
+        VM.revertToState(before);
+        assertLastsUntil(app.epoch().startedAt + LASTS);
+    }
+
+    function test_new_settings_wait_for_a_new_round() public {
+        started(30 days);
+        IApplication.Settings memory settings = usual();
+        settings.pay = 2 * PAY;
+        app.change(settings);
+        pass(60 days);
+        deal();
+        (, uint256 dueAt) = app.announced();
+        closeEarly(dueAt);
+        pass(DRAW);
+        app.openEpoch("");
+        assertEq(app.settings().pay, PAY, "in the same round");
+        pass(30 days);
+        deal();
+        assertEq(app.settings().pay, 2 * PAY, "in the next");
+    }
+}
+
+contract Application2ForfeitsTest is HostsFixture {
+    /// @dev Expels the first host in the last moment of the old notice, and returns its forfeit's time.
+    function expelBefore(uint32 notice) private returns (uint256 dueAt) {
+        specify(2, 0);
+        addHosts(2, 1);
+        deal();
+        IApplication.Settings memory settings = usual();
+        settings.leaveSeconds = notice;
+        app.change(settings);
+        (, dueAt) = app.announced();
+        VM.warp(dueAt);
+        app.closeEpoch();
+        pass(2 * EPOCH);
+        app.expel(nth(0), SEAT);
+        app.openEpoch("");
+        assertEq(app.settings().leaveSeconds, notice, "the new notice");
+        (, dueAt) = app.forfeits(nth(0));
+    }
+
+    function assertFreeToLeaveUntil(uint256 moment) private {
+        uint256 before = VM.snapshotState();
+        assertEq(stakeAfterLeaving(moment), SEAT, "in time");
+        VM.revertToState(before);
+        assertEq(stakeAfterLeaving(moment + 1), SEAT - SEAT / 10, "too late");
+    }
+
+    function stakeAfterLeaving(uint256 moment) private returns (uint256) {
+        VM.warp(moment);
+        VM.startPrank(nth(0));
+        app.resign();
+        pass(400 days);
+        app.withdraw();
+        VM.stopPrank();
+        return token.balanceOf(nth(0));
+    }
+
+    function test_a_longer_notice_takes_no_time_from_an_expelled_host() public {
+        assertFreeToLeaveUntil(expelBefore(366 days) - LEAVE);
+    }
+
+    function test_a_shorter_notice_gives_an_expelled_host_more_time() public {
+        assertFreeToLeaveUntil(expelBefore(60) - 60);
+    }
+}
+
 contract Application2SizeTest is HostsFixture {
     function test_the_released_code_fits_a_chain() public view {
         assertTrue(fromSource() || infra.APPLICATION().code.length <= 24_576, "EIP-170");

@@ -67,3 +67,72 @@ contract Hosts2GasTest is HostsFixture {
         VM.snapshotGasLastCall("second", "open an epoch of 10 hosts");
     }
 }
+
+interface VmCool {
+    function cool(address target) external;
+}
+
+/// @title What loops over hosts, seats or groups fits a transaction at the largest sizes
+/// @dev With cold storage, but not in transactions of their own: 2,000 joins would take half a minute.
+contract Hosts2LimitsTest is HostsFixture {
+    /// @dev EIP-7825's cap, less the quarter that a node adds to its estimate.
+    uint256 private constant MOST_GAS = uint256(2 ** 24) * 4 / 5;
+
+    function assertFits(string memory what, address sender, address target, bytes memory call) private {
+        VmCool(address(VM)).cool(address(app));
+        VmCool(address(VM)).cool(address(treasury));
+        VmCool(address(VM)).cool(address(validators));
+        VM.prank(sender);
+        (bool ok,) = target.call(call);
+        uint256 gas = VM.lastCallGas().gasTotalUsed + 21_000 + 16 * call.length;
+        assertTrue(ok && (gas <= MOST_GAS || fromSource()), string.concat(what, ": ", VM.toString(gas)));
+    }
+
+    function specifyTheMost() private {
+        bytes memory document = new bytes(24_575);
+        IApplication.Group[] memory groups = new IApplication.Group[](64);
+        for (uint256 i = 0; i < groups.length; ++i) {
+            groups[i] = IApplication.Group(bytes32(i), 1, i == 0 ? 172 : 156);
+        }
+        IApplication.Splice memory splice = IApplication.Splice(0, 0, document);
+        bytes memory call = abi.encodeCall(app.specify, (0, splice, keccak256(document), groups, document));
+        assertFits("specify", address(this), address(app), call);
+    }
+
+    function openNext() private {
+        app.closeEpoch();
+        pass(2 * EPOCH);
+        assertFits("openEpoch", stranger, address(app), abi.encodeCall(app.openEpoch, ("")));
+    }
+
+    /// @dev As many findings as a node sends at once, about the last hosts of the list.
+    function attestTheMost() private {
+        ITreasury.Finding[] memory found = new ITreasury.Finding[](8);
+        for (uint256 i = 0; i < found.length; ++i) {
+            found[i] = findingNow(nth(1999 - i), 4, true)[0];
+            found[i].votes = votes(treasury.workerOf(address(app), 1, nth(1999 - i), 4), found[i].slot, 48, true);
+        }
+        assertFits("attest", stranger, address(treasury), abi.encodeCall(treasury.attest, (address(app), found)));
+        assertEq(treasury.pot(address(app)), POT - found.length * PAY, "all are paid");
+    }
+
+    function test_the_most_hosts_and_workers_fit_transactions() public {
+        addValidators(97);
+        specifyTheMost();
+        addHosts(2000, 5);
+        fill();
+        openNext();
+        pass(SLOT);
+        attestTheMost();
+        // The search for a free place ends with the first host's.
+        app.expel(nth(0), 0);
+        openNext();
+        token.approve(address(app), 100 * SEAT);
+        assertFits("join", address(this), address(app), abi.encodeCall(app.join, (100, string(new bytes(256)), 0)));
+        IApplication.Report[] memory reports = new IApplication.Report[](100);
+        for (uint16 i = 0; i < reports.length; ++i) {
+            reports[i] = IApplication.Report(i, keccak256(abi.encode(i)), keccak256("tiny"));
+        }
+        assertFits("reportIn", address(this), address(app), abi.encodeCall(app.reportIn, (2, "node", reports)));
+    }
+}
