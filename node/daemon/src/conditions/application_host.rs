@@ -27,6 +27,12 @@ pub(super) fn of_application_host(host: &Applications, application: Address) -> 
         all.extend(of_host_work(host));
     }
     all.extend(exclusion.map(|it| of_exclusion(it, application)));
+    all.extend(host.is_host_unpaid().then(|| {
+        let what = "epochs of this node's application keep ending early, and its contracts pay nothing more until one lasts its \
+                    whole time";
+        let remedy = format!("tell the application's manager, or leave: sublet infra leave {application}");
+        condition(Severity::Warning, ("host_unpaid", ""), what.to_owned(), remedy)
+    }));
     all.extend(host.host_notice().map(|what| {
         condition(
             Severity::Warning,

@@ -43,7 +43,7 @@ pub(super) struct Sight<'a> {
     pub(super) is_host: bool,
     /// It has left, and its workers and stake wait for the end of this epoch.
     pub(super) is_leaving: bool,
-    /// Its workers would be missed, and staying would cost its stake.
+    /// Staying would cost stake: its workers would be missed, or a forfeit is announced.
     pub(super) must_resign: bool,
     /// Whether its workers were reported in this epoch, or are not to be.
     pub(super) is_reported: bool,
@@ -51,6 +51,8 @@ pub(super) struct Sight<'a> {
     pub(super) has_findings: bool,
     pub(super) epoch: &'a IApplication::Epoch,
     pub(super) epoch_seconds: u64,
+    /// When the epoch's round is over, chain time.
+    pub(super) round_ends_at: u64,
     /// Chain time.
     pub(super) now: u64,
     /// Whether the number that deals the next epoch is there.
@@ -76,6 +78,9 @@ pub(super) fn decide(sight: &Sight<'_>) -> Vec<Step> {
     let epoch = sight.epoch;
     let is_drawing = epoch.drawBlock > 0;
     if !sight.is_host {
+        if sight.is_leaving && sight.has_findings {
+            steps.push(Step::Attest);
+        }
         if sight.is_leaving && sight.is_drawn {
             steps.push(Step::Open(epoch.drawBlock));
         } else if sight.is_leaving && !is_drawing && is_epoch_overdue(epoch, sight.epoch_seconds, sight.now) {
@@ -98,7 +103,7 @@ pub(super) fn decide(sight: &Sight<'_>) -> Vec<Step> {
     } else if !is_drawing
         && (epoch.number == 0
             || epoch.stale
-            || sight.now >= epoch.startedAt.saturating_add(sight.epoch_seconds))
+            || sight.now >= epoch.startedAt.saturating_add(sight.epoch_seconds).min(sight.round_ends_at))
     {
         // The first epoch waits for seats: the contract knows.
         steps.push(Step::Close);
@@ -140,6 +145,7 @@ mod tests {
             has_findings: false,
             epoch,
             epoch_seconds: 100,
+            round_ends_at: 1_200,
             now: 1_050,
             is_drawn: false,
             is_draw_slow: false,
@@ -201,7 +207,16 @@ mod tests {
         let epoch = epoch();
         let news = Sight { has_findings: true, ..sight(&epoch, &[(1, false)], &[]) };
         assert_eq!(decide(&news), [Step::Run(id(1)), Step::Attest]);
-        assert_eq!(decide(&Sight { is_host: false, ..news }), [Step::Run(id(1))]);
+        let left = Sight { is_host: false, is_leaving: true, ..news };
+        assert_eq!(decide(&left), [Step::Run(id(1)), Step::Attest], "its last epoch is paid too");
+        assert_eq!(decide(&Sight { is_leaving: false, ..left }), [Step::Run(id(1))]);
+    }
+
+    #[test]
+    fn an_epoch_that_began_early_ends_with_its_round() {
+        let epoch = epoch();
+        let at = |round_ends_at| decide(&Sight { round_ends_at, ..sight(&epoch, &[], &[]) });
+        assert_eq!([1_051, 1_050].map(at), [vec![], vec![Step::Close]]);
     }
 
     #[test]

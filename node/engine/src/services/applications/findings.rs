@@ -3,6 +3,7 @@
 
 use alloy_primitives::B256;
 use sublet_chain::{Application, SlotFinding, Standing, Version, WorkerPlace};
+use sublet_contracts::IApplication::Epoch;
 
 use super::{Orchestrator, known::terms, plan::Plan};
 use crate::{
@@ -10,34 +11,41 @@ use crate::{
     services::uptime::{agreed, epoch_of},
 };
 
-/// Findings of one transaction: 48 signatures each at most, of some 22,000 gas.
-const MOST_AT_ONCE: usize = 10;
+/// Findings of one transaction. With 48 signatures each and 2,000 hosts, so many stay within the gas cap of EIP-7825.
+const MOST_AT_ONCE: usize = 8;
+
+/// An epoch's number and a worker's id. That id is the same throughout a round, but each epoch is paid by a finding of its own.
+pub(super) type Key = (u32, B256);
 
 impl Orchestrator {
     /// Notes what committees agree on by now.
-    pub(super) async fn judge(&self, version: Version, round: u32) -> Result<(), EngineError> {
+    pub(super) async fn judge(&self, version: Version, epoch: &Epoch) -> Result<(), EngineError> {
         let (own, news) = (self.core.chain.address(), self.workers.news(self.core.p2p.said()));
         let slashed = if news.is_empty() { Vec::new() } else { self.core.chain.slashed(version).await? };
         for (place, mut attested) in news {
             self.uptime.slash(&attested).await;
+            if attested.slot < epoch.startedAt {
+                continue;
+            }
             attested.votes.retain(|(validator, _)| !slashed.contains(validator));
             let committees = self.uptime.committees(version, epoch_of(attested.slot)).await?;
             // A host shows what speaks for it, and others what speaks against it.
             if let Some(finding) = agreed(&committees, &terms(version), &attested, place.host == own) {
                 let mut state = self.lock();
-                if !state.said.contains(&attested.lease) {
-                    state.findings.entry(attested.lease).or_insert((place, finding));
+                let key = (epoch.number, attested.lease);
+                if !state.said.contains(&key) {
+                    state.findings.entry(key).or_insert((place, finding));
                 }
             }
         }
         let mut state = self.lock();
         // The treasury hears of a round until the next is over.
-        state.findings.retain(|_, (place, _)| place.round.saturating_add(1) >= round);
+        state.findings.retain(|_, (place, _)| place.round.saturating_add(1) >= epoch.round);
         Ok(())
     }
 
     /// Findings whose slots have begun by the chain's newest block, which this node's clock may be ahead of.
-    pub(super) fn ready_findings(&self) -> Vec<(B256, (WorkerPlace, SlotFinding))> {
+    pub(super) fn ready_findings(&self) -> Vec<(Key, (WorkerPlace, SlotFinding))> {
         let (state, now) = (self.lock(), self.core.chain.newest().head.timestamp);
         let ready = state.findings.iter().filter(|(_, (_, finding))| finding.slot <= now);
         ready.take(MOST_AT_ONCE).map(|(id, finding)| (*id, finding.clone())).collect()

@@ -57,6 +57,8 @@ pub(super) struct Health {
     /// Since when each task has failed, and its last error.
     failures: BTreeMap<Task, (Instant, String)>,
     pub(super) exclusion: Option<Exclusion>,
+    /// Early epochs keep the round from ending.
+    pub(super) is_unpaid: bool,
 }
 
 impl Health {

@@ -20,6 +20,7 @@ mod known;
 mod notices;
 mod plan;
 mod probe;
+mod round;
 mod steps;
 mod unfit;
 mod visits;
@@ -48,6 +49,7 @@ use self::{
     health::Task,
     inside::{Inside, Own},
     plan::{Plan, Seat},
+    round::Round,
 };
 use super::{
     confidential::{SealScope, WorkerHost},
@@ -111,9 +113,12 @@ struct State {
     reported: Option<(u32, BTreeSet<B256>)>,
     /// The newest epoch that was seen: an endpoint that is behind would have us remove its workers.
     newest: u32,
-    /// What committees agree on, by worker and round, and what of it the treasury knows.
-    findings: BTreeMap<B256, (WorkerPlace, SlotFinding)>,
-    said: HashSet<B256>,
+    round: Round,
+    /// What committees agree on, and what of it the treasury knows.
+    findings: BTreeMap<findings::Key, (WorkerPlace, SlotFinding)>,
+    said: HashSet<findings::Key>,
+    /// A manager has announced a forfeit, which leaving can still avoid.
+    has_forfeit: bool,
     /// The last report named something that the application blocks.
     is_report_blocked: bool,
     /// When announcements were last read, and how the host stood then.
@@ -190,7 +195,7 @@ impl Orchestrator {
         let machines = if problem.is_none() { self.adapter.list().await? } else { Vec::new() };
         self.look_at(&plan, &machines).await;
         self.review_stalls(application, &epoch, &plan).await?;
-        let judged = self.judge(application.version, epoch.round).await;
+        let judged = self.judge(application.version, &epoch).await;
         let (is_drawn, has_findings) =
             (application.is_drawn(&epoch).await?, !self.ready_findings().is_empty());
         // Last, because looking at machines takes time, in which the host may leave.
@@ -210,25 +215,33 @@ impl Orchestrator {
                 is_host,
                 is_leaving: own.present && !is_host,
                 is_reported: known.is_some() || problem.is_some() || must_resign.is_some(),
-                must_resign: must_resign == Some(true) || is_trapped,
+                must_resign: must_resign == Some(true) || is_trapped || state.has_forfeit,
                 has_findings,
                 epoch: &epoch,
                 epoch_seconds: plan.epoch_seconds,
+                round_ends_at: state.round.ends_at(plan.epoch_seconds),
                 now: self.core.now(),
                 is_drawn,
                 is_draw_slow: application.version == Version::Second,
             })
         };
         if problem.is_none() {
-            let down = plan.seats.iter().filter(|seat| steps.contains(&Step::Run(seat.id)));
-            let jobs: Vec<B256> = steps.iter().map(|step| job_of(*step)).collect();
-            self.workers.health().observe(down.map(|seat| (seat.id, seat.name.as_str())), &jobs);
+            self.note_health(&plan, &epoch, &steps, is_host);
         }
         for step in steps {
             self.start(step, application, &plan, &epoch);
         }
         self.read_notices(application, &own, &epoch).await?;
         problem.map_or(judged, Err)
+    }
+
+    fn note_health(&self, plan: &Plan, epoch: &IApplication::Epoch, steps: &[Step], is_host: bool) {
+        let is_unpaid = is_host && self.lock().round.is_stalled(epoch, plan.epoch_seconds);
+        let down = plan.seats.iter().filter(|seat| steps.contains(&Step::Run(seat.id)));
+        let jobs: Vec<B256> = steps.iter().map(|step| job_of(*step)).collect();
+        let mut health = self.workers.health();
+        health.observe(down.map(|seat| (seat.id, seat.name.as_str())), &jobs);
+        health.is_unpaid = is_unpaid;
     }
 
     /// Epochs only count up.
@@ -238,6 +251,7 @@ impl Orchestrator {
             return Err(ApplicationError::EndpointBehind { epoch: epoch.number, newest: state.newest }.into());
         }
         state.newest = epoch.number;
+        state.round.follow(epoch);
         Ok(())
     }
 
@@ -398,7 +412,7 @@ fn job_end(step: Step, result: Result<(), EngineError>) -> Result<JobEnd, Engine
         // Its tests may not pass yet.
         Ok(()) if matches!(step, Step::Run(_)) => Ok(JobEnd::Later(PASS_INTERVAL)),
         Ok(()) => Ok(JobEnd::Done),
-        // Another host has done it: nothing is wrong.
+        // Another host has done it, or it is too early: nothing is wrong.
         Err(EngineError::Chain(error))
             if matches!(step, Step::Close | Step::Open(_)) && error.revert_name().is_some() =>
         {

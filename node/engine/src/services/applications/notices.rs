@@ -45,14 +45,19 @@ impl Orchestrator {
         let (mut notices, is_host) = (Vec::new(), is_staying(own));
         if is_host && let Some((settings, due_at)) = application.announced().await? {
             notices.push(format!(
-                "in {}, a worker earns {}, an epoch lasts {} s, and {} misses burn a slot's stake",
+                "in {}, a worker earns {}, an epoch lasts {} s, leaving takes {}, and {} misses burn a slot's stake",
                 until(due_at),
                 format_amount(token.base_units(settings.pay.to())),
                 settings.epochSeconds,
+                format_duration(settings.leaveSeconds.into()),
                 settings.mostMisses
             ));
         }
-        if is_host && let Some((amount, due_at)) = application.forfeit(self.core.chain.address()).await? {
+        let forfeit = if is_host { application.forfeit(self.core.chain.address()).await? } else { None };
+        // It does not wait for its owner: in the contracts of 0.2.0, a longer notice can take the time to leave away.
+        let has_forfeit = forfeit.is_some_and(|(_, due_at)| due_at >= self.core.now());
+        self.lock().has_forfeit = has_forfeit;
+        if let Some((amount, due_at)) = forfeit {
             notices.insert(0, format!(
                 "this host is expelled, and {} of its stake are burned unless the stake is free within {}",
                 format_amount(amount),

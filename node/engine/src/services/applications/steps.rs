@@ -60,14 +60,17 @@ impl Orchestrator {
                 done
             }
             Step::Resign => {
-                tracing::warn!("validators would miss this host's workers: it leaves, to keep its stake");
+                tracing::warn!("misses or a forfeit would cost this host stake: it leaves, to keep it");
                 Ok(application.send(Contract::resignCall {}).await.map(drop)?)
             }
             Step::Attest => self.attest(application, epoch.number, plan).await,
             Step::Close => {
                 self.wait_for_turn(epoch.number, plan).await;
-                application.send(Contract::closeEpochCall {}).await?;
-                Ok(())
+                let done = application.send(Contract::closeEpochCall {}).await;
+                if done.as_ref().is_err_and(|error| error.revert_name() == Some("NotDue")) {
+                    self.lock().round.note_refusal(self.core.now());
+                }
+                Ok(done.map(drop)?)
             }
             Step::Open(block) => {
                 self.wait_for_turn(epoch.number, plan).await;

@@ -70,6 +70,12 @@ impl Applications {
         self.workers.health().exclusion
     }
 
+    /// Whether early epochs keep this host from being paid, which the contracts of releases up to 0.2.0 allow.
+    #[must_use]
+    pub fn is_host_unpaid(&self) -> bool {
+        self.workers.health().is_unpaid
+    }
+
     /// The way to a worker of an application, if the request names one: anybody may try it while there is room, and a validator
     /// of its committee always.
     async fn visit_to_worker(&self, node: B256, request: &TunnelRequest, shown: &Shown) -> Option<Visit> {
