@@ -2,18 +2,24 @@
 
 use std::collections::BTreeMap;
 
-use alloy::{primitives::Address, rpc::types::Log, sol_types::SolEvent as _};
+use alloy::{
+    primitives::{Address, U256},
+    rpc::types::Log,
+    sol_types::SolEvent as _,
+};
 use sublet_contracts::{
-    Application::{self, EpochOpened},
+    Application::{self, EpochClosed, EpochOpened},
+    Application2,
     IApplication::HostView,
     Infra,
-    Treasury::{Found, Missed},
+    Treasury::{self, Found, Funded, Missed},
 };
 use sublet_infra::allot::Worker;
 
 use crate::{
     fake::chain::{Block, FakeChain},
     history::{self, violate},
+    users::applications::{EPOCH, PAY},
 };
 
 /// A finding against a host.
@@ -34,6 +40,8 @@ pub struct Assignment {
     factory: Address,
     /// Its number; 0 before the first.
     pub epoch: u32,
+    /// Hosts are paid once in each.
+    pub round: u32,
     /// Of its document.
     pub version: u32,
     /// When it began.
@@ -44,9 +52,16 @@ pub struct Assignment {
     pub hosts: Vec<HostView>,
     /// The oldest first.
     pub misses: Vec<Miss>,
-    /// How often a worker was found up, and paid.
+    /// How often a worker was found up in an epoch.
     pub paid: u64,
+    /// What each host has earned and not collected, as of the last finding. Base units.
+    pub earned: BTreeMap<Address, u128>,
+    /// Hosts that have not left and have a forfeit against them, with the time of its announcement.
+    pub(crate) forfeits: BTreeMap<Address, u64>,
     rounds_began: BTreeMap<u32, u64>,
+    /// The most workers that an epoch of each round has had.
+    most_workers: BTreeMap<u32, u128>,
+    funded: U256,
     most_misses: u32,
 }
 
@@ -71,12 +86,18 @@ impl Assignment {
             violate("script", "the application cannot be read".to_owned());
         }
         block.logs.iter().for_each(|log| self.apply(chain, block, log));
+        if let Some(log) = block.logs.iter().find(|log| is_finding(log))
+            && self.read_pay(chain, block, log.address()).is_none()
+        {
+            violate("script", "the treasury cannot be read".to_owned());
+        }
     }
 
     fn read(&mut self, chain: &FakeChain, block: &Block) -> Option<()> {
         let application = self.application;
         let epoch = chain.ask(block, application, &Application::epochCall {})?;
         (self.epoch, self.version, self.opened_at) = (epoch.number, epoch.version, epoch.startedAt);
+        self.round = epoch.round;
         self.rounds_began.entry(epoch.round).or_insert(epoch.startedAt);
         self.most_misses = chain.ask(block, application, &Application::settingsCall {})?.mostMisses.into();
         self.hosts = chain.ask(block, application, &Application::hostsCall {})?;
@@ -84,8 +105,47 @@ impl Assignment {
             let workers = chain.ask(block, self.factory, &Infra::allotmentCall { application })?;
             let named = |it: Worker| (format!("node-{}-{}", it.instance + 1, it.worker + 1), it.host);
             self.workers = workers.into_iter().map(Worker::unpack).map(named).collect();
+            let most = self.most_workers.entry(epoch.round).or_default();
+            *most = (*most).max(self.workers.len() as u128);
+        }
+        let before = std::mem::take(&mut self.forfeits);
+        for host in self.hosts.iter().filter(|it| it.freeAt == 0).map(|it| it.host) {
+            if !chain.ask(block, application, &Application2::forfeitsCall { host })?.coins.is_zero() {
+                self.forfeits.insert(host, before.get(&host).copied().unwrap_or(block.header.timestamp));
+            }
         }
         Some(())
+    }
+
+    /// Reads the hosts' pay after a finding, and checks that no round has cost more than its workers' pay.
+    fn read_pay(&mut self, chain: &FakeChain, block: &Block, treasury: Address) -> Option<()> {
+        let application = self.application;
+        for host in self.hosts.iter().map(|it| it.host) {
+            let account = chain.ask(block, treasury, &Treasury::accountCall { application, host })?;
+            self.earned.insert(host, (account.due + account.pending).to());
+        }
+        let spent =
+            self.funded.saturating_sub(chain.ask(block, treasury, &Treasury::potCall { application })?);
+        let most = self.most_workers.values().sum::<u128>() * PAY;
+        if spent > U256::from(most) {
+            violate(
+                "rounds_pay_once",
+                format!("the pool has paid {spent} for workers that are worth {most}"),
+            );
+        }
+        Some(())
+    }
+
+    /// An epoch that is closed after its round's time must be followed by a new round.
+    fn check_close(&self, chain: &FakeChain, block: &Block) {
+        let Some(epoch) = chain.ask(block, self.application, &Application::epochCall {}) else { return };
+        let is_over = block.header.timestamp >= self.rounds_began[&epoch.round] + EPOCH;
+        if is_over && epoch.drawBlock > 0 && epoch.nextRound == epoch.round {
+            violate(
+                "rounds_pay_once",
+                format!("round {} is over, and its next epoch is unpaid", epoch.round),
+            );
+        }
     }
 
     fn describe(&self) -> String {
@@ -110,9 +170,20 @@ impl Assignment {
             self.misses.push(Miss { host, round_began, is_excused });
             ("missed", format!("{:#} seat {}", missed.host, missed.seat))
         } else {
+            if let Ok(funded) = Funded::decode_log(&log.inner)
+                && funded.application == self.application
+            {
+                self.funded += funded.amount;
+            } else if EpochClosed::decode_log(&log.inner).is_ok() {
+                self.check_close(chain, block);
+            }
             return;
         };
         history::note("chain", format!("application: {what} {detail}"));
         history::count(format!("application.{what}"));
     }
+}
+
+fn is_finding(log: &Log) -> bool {
+    Found::decode_log(&log.inner).is_ok() || Missed::decode_log(&log.inner).is_ok()
 }

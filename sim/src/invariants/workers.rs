@@ -1,4 +1,4 @@
-//! An application's workers run where the chain has put them, and a host that works is never missed.
+//! An application's workers run where the chain has put them, and a host that works is never missed and forfeits nothing.
 
 use sublet_api::types::Condition;
 
@@ -75,6 +75,9 @@ fn check_host(world: &World, assignment: &Assignment, node: &Node) {
     let is_late = |since: u64| now > since.max(account.impaired_at).max(assignment.opened_at) + REACTION;
     if let Some(name) = down.filter(|_| is_late(account.workers_fine_at.max(account.worker_hung_at))) {
         violate("workers_run", format!("{} does not run its worker {name}", node.host.name));
+    }
+    if assignment.forfeits.get(&node.address).is_some_and(|since| is_late(*since)) {
+        violate("no_honest_forfeit", format!("{} stays, although that forfeits stake", node.host.name));
     }
     if let Some(machine) = surplus.filter(|_| is_late(account.no_surplus_at)) {
         violate(

@@ -3,7 +3,7 @@
 use std::rc::Rc;
 
 use alloy::{
-    primitives::{Address, B256, Bytes, U256, keccak256},
+    primitives::{Address, B256, Bytes, U256, aliases::U96, keccak256},
     sol_types::SolCall,
 };
 use anyhow::Context as _;
@@ -24,6 +24,8 @@ use crate::{
 
 /// Seconds.
 pub const EPOCH: u64 = 300;
+/// Of a worker for a round, base units.
+pub(crate) const PAY: u128 = TOKEN / 10;
 /// Of each host.
 const SEATS: u16 = 2;
 
@@ -162,6 +164,30 @@ impl Manager<'_> {
         self.call(&self.node, &Application::expelCall { account, forfeit: Default::default() }).await
     }
 
+    /// Removes a host, and announces the largest forfeit.
+    pub async fn expel_and_burn(&self, account: Address) -> anyhow::Result<()> {
+        self.call(&self.node, &Application::expelCall { account, forfeit: U96::MAX }).await
+    }
+
+    /// Ends the present epoch with a new document, so many seconds before its time if that is still to come.
+    pub async fn cut_short(&self, seconds: u64) -> anyhow::Result<()> {
+        let assignment = self.world.assignment();
+        sleep((assignment.opened_at + EPOCH - seconds).saturating_sub(clock::now())).await;
+        self.import(u64::try_from(assignment.workers.len())?.max(1)).await?;
+        // A host's node may be quicker.
+        let _ = self.call(&self.node, &Application::closeEpochCall {}).await;
+        Ok(())
+    }
+
+    /// Has a host let one worker hang, so that its miss forces a new assignment.
+    fn force_miss(&self, host: &Node) {
+        let mut workers = self.world.workers();
+        let own = workers.iter().filter(|it| it.host.number == host.host.number && it.answers());
+        if let Some(worker) = dice::pick(own.map(|it| it.order.lease)) {
+            workers.hang(worker);
+        }
+    }
+
     /// Has the contract refuse reports, or accept them again. `what` is an account as a word, or the hash of a DID, a
     /// certificate or a worker's address.
     pub async fn block(&self, what: B256, is_blocked: bool) -> anyhow::Result<()> {
@@ -175,20 +201,26 @@ impl Manager<'_> {
         self.call(&self.node, &specify(&next, now.version, &now.document)).await
     }
 
-    /// The manager and the hosts do random things.
+    /// The manager and the hosts do random things, selfish ones among them.
     pub(crate) async fn operate(&self, hosts: &[Rc<Node>], until: u64) {
         loop {
             sleep(dice::between(30..=400).min(until.saturating_sub(clock::now()))).await;
             let Some(host) = dice::pick(hosts).filter(|_| clock::now() < until) else { return };
             // Refusals are expected, and are in the history.
-            let _ = match dice::between(1..=21) {
+            let _ = match dice::between(1..=29) {
                 1..=7 => self.import(dice::between(1..=4)).await,
                 8..=11 => self.collect(host).await,
                 12..=14 => self.withdraw(host).await,
                 15..=17 => self.join(host).await,
                 18..=19 => self.leave(host).await,
                 20 => self.block(host.address.into_word(), true).await,
-                _ => self.expel(host.address).await,
+                21 => self.expel(host.address).await,
+                22 => self.expel_and_burn(host.address).await,
+                23..=27 => self.cut_short(dice::pick([6, 20, EPOCH / 2, EPOCH]).unwrap_or(EPOCH)).await,
+                _ => {
+                    self.force_miss(host);
+                    Ok(())
+                }
             };
         }
     }

@@ -15,7 +15,10 @@ async fn hosts(world: &World, manager: &Manager<'_>, names: &[&str], workers: us
         manager.join(&host).await.unwrap();
         hosts.push(host);
     }
-    world.until("the workers", 1_300, || running(world) == workers).await.unwrap();
+    world
+        .until("the workers", 1_300, || running(world) == workers && world.assignment().epoch > 0)
+        .await
+        .unwrap();
     hosts
 }
 
@@ -176,8 +179,81 @@ fn a_host_behind_a_lagging_endpoint_runs_the_workers_of_each_new_epoch() {
     });
 }
 
+#[test]
+fn hosts_end_an_early_epoch_with_its_round_and_leave_before_a_forfeit() {
+    scenario(async |world| {
+        let manager = world.application(2, 3).await?;
+        let ada = hosts(world, &manager, &["ada"], 2).await.remove(0);
+        let began = world.assignment().opened_at;
+        manager.cut_short(EPOCH - 100).await?;
+        world.until("the early epoch", 40, || world.assignment().epoch == 2).await?;
+        assert_eq!(world.assignment().round, 1);
+        world.until("the next round", EPOCH, || world.assignment().round == 2).await?;
+        assert!((EPOCH..EPOCH + 80).contains(&(world.assignment().opened_at - began)));
+
+        manager.expel_and_burn(ada.address).await?;
+        world.until("its resignation", 60, || world.assignment().hosts[0].freeAt > 0).await?;
+        Ok(())
+    });
+}
+
 mod long_suite {
     use super::*;
+
+    /// A tenth of a token.
+    const PAY: u128 = 10_u128.pow(17);
+
+    #[test]
+    fn a_manager_who_cuts_epochs_short_does_not_stop_the_pay() {
+        scenario(async |world| {
+            world.validators().await?;
+            let manager = world.application(4, 3).await?;
+            let all = hosts(world, &manager, &["ada", "ben"], 4).await;
+            for round in 1..=3_u32 {
+                world.until("the pay", 800, || world.assignment().paid == u64::from(4 * round)).await?;
+                assert_eq!(world.assignment().earned[&all[0].address], u128::from(2 * round) * PAY);
+                manager.cut_short(10).await?;
+            }
+            Ok(())
+        });
+    }
+
+    #[test]
+    fn hosts_that_follow_each_other_in_a_round_share_one_pay() {
+        scenario(async |world| {
+            world.validators().await?;
+            let manager = world.application(2, 3).await?;
+            let ben = world.provider("ben", &manager.hosting(4)).await?.node;
+            let ada = hosts(world, &manager, &["ada"], 2).await.remove(0);
+            let began = world.assignment().opened_at;
+            world.until("its report", 60, || world.assignment().hosts[0].reportedIn == 1).await?;
+            manager.join(&ben).await?;
+            manager.expel(ada.address).await?;
+            world.until("the pay of both", 1_000, || world.assignment().paid == 4).await?;
+            let assignment = world.assignment();
+            assert_eq!((assignment.epoch, assignment.round), (2, 1));
+            let rest =
+                PAY * u128::from(EPOCH + 1_200 - (assignment.opened_at - began)) / u128::from(EPOCH + 1_200);
+            let earned = [&ada, &ben].map(|host| assignment.earned[&host.address]);
+            assert_eq!(earned, [2 * (PAY - rest), 2 * rest]);
+            Ok(())
+        });
+    }
+
+    #[test]
+    fn a_host_is_found_again_after_an_early_epoch_and_keeps_its_whole_pay() {
+        scenario(async |world| {
+            world.validators().await?;
+            let manager = world.application(4, 3).await?;
+            let all = hosts(world, &manager, &["ada", "ben"], 4).await;
+            manager.cut_short(EPOCH).await?;
+            world.until("the second findings", 1_000, || world.assignment().paid == 8).await?;
+            let assignment = world.assignment();
+            assert_eq!((assignment.epoch, assignment.round), (2, 1));
+            assert!(all.iter().all(|host| assignment.earned[&host.address] == 2 * PAY));
+            Ok(())
+        });
+    }
 
     #[test]
     fn a_host_whose_did_is_blocked_before_its_first_report_keeps_its_stake() {
