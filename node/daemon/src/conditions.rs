@@ -2,6 +2,7 @@
 
 mod application_host;
 mod fees;
+mod relaying;
 mod selling;
 
 use alloy_primitives::B256;

@@ -197,6 +197,22 @@ fn hosts_end_an_early_epoch_with_its_round_and_leave_before_a_forfeit() {
     });
 }
 
+#[test]
+fn on_the_released_contracts_early_epochs_keep_a_round_from_ending() {
+    let history = sublet_sim::simulate_on(sublet_sim::Bytecode::Released, 1, async |world| {
+        let manager = world.application(2, 3).await?;
+        let ada = hosts(world, &manager, &["ada"], 2).await.remove(0);
+        manager.cut_short(EPOCH - 100).await?;
+        sleep(EPOCH - 60).await;
+        assert_eq!((world.assignment().epoch, running(world), status(&ada).await.len()), (2, 2, 0));
+        manager.cut_short(EPOCH).await?;
+        sleep(30).await;
+        Ok(())
+    });
+    let invariant = history.violation.as_ref().map(|it| it.invariant);
+    assert_eq!(invariant, Some("rounds_pay_once"), "{}", history.lines.join("\n"));
+}
+
 mod long_suite {
     use super::*;
 
