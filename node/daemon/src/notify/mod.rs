@@ -73,7 +73,7 @@ pub async fn run(state: ApiState, channels: Channels, stop: CancellationToken) {
             }
             memory.write(&state.core.store)
         };
-        if let Some(Err(error)) = stop.run_until_cancelled(round).await {
+        if let Some(Err(error)) = Box::pin(stop.run_until_cancelled(round)).await {
             tracing::warn!(%error, "cannot record which notifications were sent");
         }
     }
