@@ -27,7 +27,7 @@ use crate::{
 
 /// In a random market: the node that relays and sponsors, and the names of its selfish holder and of a selfish stranger.
 const PAYER: &str = "rel";
-const HOLDER: &str = "max";
+const HOLDER: &str = "hob";
 const STRANGER: &str = "mia";
 /// Seconds after which a bid has been settled, or never will be.
 const BID_ENDS: u64 = 150;
