@@ -13,6 +13,7 @@ mod interruptions;
 mod jobs;
 mod losses;
 mod migration;
+mod paying_ahead;
 mod payments;
 mod ports;
 mod power;

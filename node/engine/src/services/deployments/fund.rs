@@ -2,7 +2,7 @@
 
 use alloy_primitives::B256;
 use sublet_base::phase::BuyerPhase;
-use sublet_infra::budget::Promised;
+use sublet_infra::budget::{Promised, Spending};
 use sublet_store::Deployment;
 
 use super::{
@@ -12,7 +12,9 @@ use super::{
     time_limit::seconds_to_pay,
 };
 use crate::{
-    EngineError, buyer::fund::MIN_TOP_UP, errands::least_top_up,
+    EngineError,
+    buyer::fund::{MIN_TOP_UP, long_top_ups, periods_to_reach},
+    errands::least_top_up,
     services::deployments::error::DeploymentError,
 };
 
@@ -40,7 +42,10 @@ impl Deployments {
         let least = MIN_TOP_UP.max(sendable.into()).min(more);
         let mut fitting = parts.into_iter().filter(|more| *more >= least);
         let budget = &deployment.template.budget;
-        let Some(secs) = fitting.find(|more| budget.check(&spending, &extended(*more)).is_ok()) else {
+        let long = self.long_top_up(deployment, known, one, &spending);
+        let Some(secs) =
+            long.or_else(|| fitting.find(|more| budget.check(&spending, &extended(*more)).is_ok()))
+        else {
             let why =
                 budget.check(&spending, &extended(least)).err().map(|error| over_budget(deployment, &error));
             return Err(DeploymentError::RenewalOverBudget {
@@ -52,6 +57,36 @@ impl Deployments {
         };
         let ahead = deployment.extras.paid_ahead_of(&one.machine.group);
         self.buyer.grant(lease, u128::from(view.rate).saturating_mul(u128::from(secs)), ahead)
+    }
+
+    /// The seconds of several periods that pay a machine as far ahead as its group says. They are halved until the budget could
+    /// pay the other machines equally far, so that scarce money is shared. `spending` is that of the other machines.
+    fn long_top_up(
+        &self,
+        deployment: &Deployment,
+        known: &[Known],
+        one: &Known,
+        spending: &Spending,
+    ) -> Option<u64> {
+        let view = &one.lease.as_ref()?.view;
+        let now = self.core.now();
+        let params = self.core.chain.params();
+        let period = one.purchase.bid.order.duration;
+        let funded_until = u64::from(view.funded_until);
+        let ahead = deployment.extras.paid_ahead_of(&one.machine.group);
+        let wanted = periods_to_reach(ahead, funded_until.saturating_sub(now), period)
+            .min(view.max_end.saturating_sub(view.funded_until))
+            .min(seconds_to_pay(deployment, funded_until));
+        let own = promised(one, params, now);
+        long_top_ups(wanted, period).into_iter().map(u64::from).find(|secs| {
+            let mut spending = spending.clone();
+            for other in known.iter().filter(|other| other.machine.lease != one.machine.lease) {
+                spending
+                    .add(&missing_until(&promised(other, params, now), funded_until.saturating_add(*secs)));
+            }
+            let extended = Promised { seconds: own.seconds.saturating_add(*secs), ..own };
+            deployment.template.budget.check(&spending, &extended).is_ok()
+        })
     }
 
     /// Revokes the top-ups that are not sent yet and that the document no longer allows. What it does allow is granted anew.
@@ -87,6 +122,12 @@ impl Deployments {
         let own = promised(one, self.core.chain.params(), self.core.now());
         Ok(deployment.template.budget.check(&others, &own).is_ok())
     }
+}
+
+/// The time that a lease lacks to be paid up to `until`, chain time.
+fn missing_until(lease: &Promised, until: u64) -> Promised {
+    let end = lease.earliest.saturating_add(lease.seconds);
+    Promised { rate: lease.rate, earliest: end, latest: end, seconds: until.saturating_sub(end), extra: 0 }
 }
 
 /// Whether a bid still looks for a provider at a price or by criteria that its document no longer has.
