@@ -197,13 +197,13 @@ pub struct ChainConfig {
     /// Blocks required on top of an event before the node acts on it. Raise it for chains with deep reorganisations.
     #[serde(default = "default_confirmations")]
     pub confirmations: u64,
-    /// The time that those blocks must span; at most `10m`. The node measures the block time, and waits for more blocks
-    /// where they come faster. The default is that of the chain's preset, or `4s` if it has none. It is `0s` on a
-    /// development chain, and where `confirmations` is below the preset's. See `docs/operating/chains.md`.
+    /// The time that the blocks on top of an event must span; at most `10m`. The node measures the block time, and waits for
+    /// more than `confirmations` where blocks come faster. The default is that of the chain's preset, or `4s` if it has none.
+    /// It is `0s` on a development chain, and where `confirmations` is below the preset's. See `docs/operating/chains.md`.
     ///
     /// [`ChainConfig::confirmation_time_on`] gives the effective value.
     #[serde(default, with = "human::optional", skip_serializing_if = "Option::is_none")]
-    #[schemars(with = "Option<String>", extend("format" = "duration"))]
+    #[schemars(with = "Option<String>", extend("format" = "duration", "x-preset" = true))]
     pub confirmation_time: Option<Duration>,
     /// With `"safe"` or `"finalized"`, blocks up to that tag count as confirmed before they have `confirmations`. See
     /// `docs/operating/rpc-endpoints.md`.
@@ -221,13 +221,15 @@ pub struct ChainConfig {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(extend("format" = "URL"))]
     pub ws_url: Option<String>,
-    /// Maximum gas price, in gwei (10^9 wei). Above it, transactions wait and `sublet status` says so. The default is
-    /// that of the chain's preset: 10000 on Polygon, and 500 elsewhere.
+    /// Maximum gas price, in gwei (10^9 wei); at least 1. Above it, transactions wait and `sublet status` says so. The
+    /// default is that of the chain's preset: 10000 on Polygon, and 500 elsewhere.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(extend("x-preset" = true))]
     pub max_fee_gwei: Option<u64>,
     /// Maximum priority fee (tip) within that price, in gwei. The RPC endpoint suggests the tip, so this caps what a
     /// dishonest endpoint can take. The default is that of the chain's preset: 1000 on Polygon, and 50 elsewhere.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(extend("x-preset" = true))]
     pub max_tip_gwei: Option<u64>,
     /// What one unit of the chain's native currency (such as ether) is worth to you. If set, a lease transaction that
     /// would cost more than the lease's escrow and bond waits and reports an error. Zero means unknown and disables

@@ -248,11 +248,14 @@ fn presets(presets: &[Preset]) -> String {
             format!("{}s", preset.poll_seconds),
             format!("{}, {}s", preset.confirmations, preset.confirmation_seconds),
             preset.finality.as_str().to_owned(),
-            format!("{} gwei", preset.max_fee_gwei),
+            format!("{}, {} gwei", preset.max_fee_gwei, preset.max_tip_gwei),
             preset.note.to_owned(),
         ]
     });
-    table(&["preset", "chain", "block", "poll", "confirmations", "finality", "fee cap", "note"], rows)
+    table(
+        &["preset", "chain", "block", "poll", "confirmations", "finality", "fee and tip caps", "note"],
+        rows,
+    )
 }
 
 fn text(deployment: &Deployment, file: &str) -> String {

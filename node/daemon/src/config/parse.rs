@@ -100,5 +100,20 @@ fn at_offset(path: &Path, text: &str, at: usize, error: &Error) -> ConfigError {
         (None, _) => String::new(),
     };
     let reason = error.message().split_whitespace().collect::<Vec<_>>().join(" ");
+    let reason = match remedy(&reason) {
+        Some(remedy) => format!("{reason}; {remedy}"),
+        None => reason,
+    };
     ConfigError::Parse { path: path.into(), line, key, reason }
+}
+
+/// How to write a value whose type is wrong. `serde` names only the Rust type that it expected.
+fn remedy(reason: &str) -> Option<&'static str> {
+    match reason.strip_prefix("invalid ")?.rsplit_once(", expected ")?.1 {
+        "a string" => Some("write it in quotes, with its unit if it has one, such as \"90s\" or \"2 CTK\""),
+        "u8" | "u16" | "u32" | "u64" | "usize" => Some("write a whole number without quotes, such as 1"),
+        "a boolean" => Some("write true or false without quotes"),
+        "a sequence" => Some("write a list in square brackets"),
+        _ => None,
+    }
 }

@@ -1,7 +1,8 @@
 //! Generates `docs/reference/configuration.md` from the JSON Schema of [`Config`].
 //!
 //! A field that is a struct, or a list or map of structs, becomes a section. Any other field becomes a row. Its `format`
-//! names its type, or that of its items, and `x-default` stands in for a default that depends on the host.
+//! names its type, or that of its items, and `x-default` stands in for a default that depends on the host. `x-preset`
+//! marks a default that depends on the chain.
 
 use schemars::generate::SchemaSettings;
 use serde_json::Value;
@@ -56,6 +57,7 @@ impl<'a> Field<'a> {
         let schema = self.schema;
         match schema.get("x-default").unwrap_or(&schema["default"]) {
             _ if self.is_required => "*required*".to_owned(),
+            _ if schema["x-preset"] == true => "the preset's".to_owned(),
             // The schema leaves out the defaults that serialisation skips.
             Value::Null if schema["type"] == "boolean" => "`false`".to_owned(),
             Value::Null if schema["type"] == "array" => "`[]`".to_owned(),

@@ -89,7 +89,11 @@ fn errors_name_the_file_the_key_and_an_example() {
         ("[notify]\ncommand = [\"a\"]\nevery = \"1ms\"\n", "notify.every is \"1ms\""),
         ("[provider]\nclaim_every = \"1h\"\n", "provider needs one backend"),
         ("confirmation_time = '11m'\n", "chain.confirmation_time is \"11m\""),
+        ("confirmation_time = 4\n", "expected a string; write it in quotes, with its unit"),
         ("max_fee_gwei = 0\n", "chain.max_fee_gwei is 0"),
+        ("max_fee_gwei = 0.5\n", "write a whole number"),
+        ("max_fee_gwei = -1\n", "write a whole number"),
+        ("fallback_rpc_urls = 'https://rpc.example.org'\n", "write a list in square brackets"),
         ("confirmations = 1000000\n", "chain.confirmations is 1000000"),
     ] {
         let said = parse(&format!("{LEAST}{extra}")).unwrap_err().to_string();
