@@ -9,7 +9,8 @@ use alloy_primitives::B256;
 use async_trait::async_trait;
 use sublet_chain::{Call, ChainError, LeaseView, Requester, TxReport};
 use sublet_market::{
-    LeaseState, SignedCall, TradeRequest, TradeResponse, amount::format_duration, relay::LeaseEnd,
+    LeaseState, MarketEvent, SignedCall, TradeRequest, TradeResponse, amount::format_duration,
+    relay::LeaseEnd,
 };
 use sublet_store::{ChainLease, Purchase};
 
@@ -55,6 +56,21 @@ pub(crate) fn valid_until(call: &Call, lease: &LeaseView, now: u64) -> u64 {
     }
 }
 
+fn is_end_of(lease: B256, event: &MarketEvent) -> bool {
+    matches!(event, MarketEvent::LeaseEnded { id, .. } if *id == lease)
+}
+
+/// Whether an event proves a call that was signed in the state `before`. A provider could name any earlier transaction of the lease.
+fn is_effect_of(call: &Call, lease: B256, before: &LeaseView, event: &MarketEvent) -> bool {
+    match (call, event) {
+        (Call::TopUp { .. }, MarketEvent::LeaseToppedUp { id, funded_until, .. }) => {
+            *id == lease && *funded_until > before.funded_until
+        }
+        (Call::TopUp { .. }, _) => false,
+        _ => is_end_of(lease, event),
+    }
+}
+
 /// The service that has somebody other than the provider send the end of a lease.
 #[async_trait]
 pub(crate) trait Courier: Send + Sync {
@@ -94,7 +110,7 @@ impl Core {
         let courier = self.courier.get().and_then(std::sync::Weak::upgrade).filter(|_| is_unsent);
         let Some((courier, end)) = courier.zip(call.lease_end()) else { return sent };
         match courier.end_lease(end).await {
-            Ok(report) if report.events.iter().any(|event| event.lease() == Some(id)) => {
+            Ok(report) if report.events.iter().any(|event| is_end_of(id, event)) => {
                 Ok(TxReport { call: call.name().to_owned(), ..report })
             }
             Ok(_) => sent,
@@ -131,18 +147,23 @@ impl Core {
         if matches!(*call, Call::TopUp { secs, .. } if !is_worth_sending(&view, secs, self.now())) {
             return Err(ChainError::ShortTopUp { rule: top_ups_sent() });
         }
-        let call = self.chain.to_sign(call, valid_until(call, &view, self.now()));
-        let signature = self.account.sign_digest(call.digest(&self.chain.domain())).await?;
-        let request = TradeRequest::Send { lease: id, call: SignedCall { call, signature } };
+        let unsigned = self.chain.to_sign(call, valid_until(call, &view, self.now()));
+        let signature = self.account.sign_digest(unsigned.digest(&self.chain.domain())).await?;
+        let request = TradeRequest::Send { lease: id, call: SignedCall { call: unsigned, signature } };
         let hash = match self.p2p.request(node, Vec::new(), request).await {
             Ok(TradeResponse::Sent(hash)) => hash,
             Ok(TradeResponse::Declined(no)) => return failed(&no.detail, true),
             Ok(_) => return failed("unexpected response from provider", false),
             Err(error) => return failed(&error.to_string(), true),
         };
-        let report = self.chain.report_of(name, hash).await?;
-        if !report.events.iter().any(|event| event.lease() == Some(id)) {
-            return failed("the transaction that it names does nothing for this lease", true);
+        let report = match self.chain.report_of(name, hash).await {
+            Ok(report) => report,
+            Err(error) => {
+                return failed(&format!("the transaction that it names is not confirmed: {error}"), true);
+            }
+        };
+        if !report.events.iter().any(|event| is_effect_of(call, id, &view, event)) {
+            return failed("the transaction that it names is not this call", true);
         }
         tracing::info!(lease = %id, tx = %hash, call = name, "sent by the provider's node: this one has no gas");
         Ok(report)
@@ -153,6 +174,30 @@ impl Core {
 mod tests {
     use super::*;
     use crate::samples::{FUNDED_UNTIL, view};
+
+    #[test]
+    fn an_earlier_transaction_of_a_lease_proves_no_later_call() {
+        let id = B256::repeat_byte(1);
+        let before = view(LeaseState::Active);
+        let topped_up = |funded_until| MarketEvent::LeaseToppedUp { id, funded_until, amount: 1 };
+        let ended = MarketEvent::LeaseEnded {
+            id,
+            provider: alloy_primitives::Address::ZERO,
+            reason: sublet_market::EndReason::Closed,
+            ended_at: 0,
+            paid_to_provider: 0,
+            fee: 0,
+            burned: 0,
+            refunded: 0,
+            bond_to_provider: 0,
+            penalty: 0,
+        };
+        let events = [topped_up(FUNDED_UNTIL), topped_up(FUNDED_UNTIL + 300), ended];
+        let proofs = |call, lease| events.each_ref().map(|event| is_effect_of(&call, lease, &before, event));
+        assert_eq!(proofs(Call::TopUp { id, secs: 300 }, id), [false, true, false]);
+        assert_eq!(proofs(Call::Close { id }, id), [false, false, true]);
+        assert_eq!(proofs(Call::Close { id: B256::ZERO }, B256::ZERO), [false; 3]);
+    }
 
     #[test]
     fn top_ups_that_cost_more_gas_than_they_bring_are_the_buyers_own_business() {
