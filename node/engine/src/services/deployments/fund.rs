@@ -18,14 +18,23 @@ use crate::{
     services::deployments::error::DeploymentError,
 };
 
+/// Why a machine gets more time.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Funding {
+    /// It would end otherwise. It gets one period, because an empty place may still need money.
+    Due,
+    /// Its group has `paid_ahead`, and nothing else is pending.
+    Ahead,
+}
+
 impl Deployments {
-    /// Lets the buyer's engine pay for more time, as far as the budget goes. The error says that the machine `otherwise`.
+    /// Lets the buyer's engine pay for more time, as far as the budget goes.
     pub(super) fn fund(
         &self,
         deployment: &Deployment,
         known: &[Known],
         lease: B256,
-        otherwise: &str,
+        funding: Funding,
     ) -> Result<(), EngineError> {
         let Some(one) = known.iter().find(|one| one.machine.lease == lease) else { return Ok(()) };
         let Some(view) = one.lease.as_ref().map(|lease| &lease.view) else { return Ok(()) };
@@ -42,7 +51,13 @@ impl Deployments {
         let least = MIN_TOP_UP.max(sendable.into()).min(more);
         let mut fitting = parts.into_iter().filter(|more| *more >= least);
         let budget = &deployment.template.budget;
-        let long = self.long_top_up(deployment, known, one, &spending);
+        let (long, otherwise) = match funding {
+            Funding::Due => (None, "ends with its funds"),
+            Funding::Ahead => (
+                self.long_top_up(deployment, known, one, &spending),
+                "is not paid as far ahead as its file says",
+            ),
+        };
         let Some(secs) =
             long.or_else(|| fitting.find(|more| budget.check(&spending, &extended(*more)).is_ok()))
         else {

@@ -211,13 +211,11 @@ impl Deployments {
                     self.buy(deployment, &known, &wish).await
                 }
                 Step::Fund(lease) => {
-                    let funded = self.fund(deployment, &known, lease, "ends with its funds");
+                    let funded = self.fund(deployment, &known, lease, fund::Funding::Due);
                     is_short |= funded.is_err();
                     funded
                 }
-                Step::PayAhead(lease) => {
-                    self.fund(deployment, &known, lease, "is not paid as far ahead as its file says")
-                }
+                Step::PayAhead(lease) => self.fund(deployment, &known, lease, fund::Funding::Ahead),
                 Step::Release(lease) => self.release(deployment, &known, lease),
             };
             failed = failed.and(done);
