@@ -10,6 +10,8 @@ const DAY: u64 = 24 * HOUR;
 pub const MAX_LOSSES_TO_STRANGERS: usize = 8;
 /// The same for known accounts. Each has had to pay to become known, and is a stranger again after one loss.
 pub const MAX_LOSSES_TO_KNOWN: usize = 24;
+/// After so many of those, known accounts get no more settlements. The rest is kept for the calls of running leases.
+const MAX_LOSSES_BEFORE_SETTLING: usize = MAX_LOSSES_TO_KNOWN / 2;
 /// The pause after a requester's second loss; each further one makes it four times as long. The first has none, because
 /// honest parties also race each other.
 const FIRST_PAUSE: u64 = 900;
@@ -144,7 +146,10 @@ impl Losses {
     /// Seconds until the limit for known accounts, or for strangers, has room again; 0 if it has now.
     #[must_use]
     pub fn until_room(&self, is_known: bool, now: u64) -> u64 {
-        let limit = if is_known { MAX_LOSSES_TO_KNOWN } else { MAX_LOSSES_TO_STRANGERS };
+        self.until_below(if is_known { MAX_LOSSES_TO_KNOWN } else { MAX_LOSSES_TO_STRANGERS }, is_known, now)
+    }
+
+    fn until_below(&self, limit: usize, is_known: bool, now: u64) -> u64 {
         let oldest = self.0.iter().rev().filter(|loss| loss.requester.is_known == is_known).nth(limit - 1);
         oldest.map_or(0, |loss| loss.at.saturating_add(HOUR).saturating_sub(now))
     }
@@ -161,7 +166,11 @@ impl Losses {
             return Err(Denial::Paused { seconds });
         }
         let is_known = requester.is_known && self.caused_by(requester, now).next().is_none();
-        let as_known = if is_known { self.until_room(true, now) } else { u64::MAX };
+        let as_known = match purpose {
+            _ if !is_known => u64::MAX,
+            Purpose::Settlement => self.until_below(MAX_LOSSES_BEFORE_SETTLING, true, now),
+            _ => self.until_room(true, now),
+        };
         match as_known.min(self.until_room(false, now)) {
             0 => Ok(Requester { is_known: as_known == 0, ..requester }),
             seconds => Err(Denial::LimitReached { seconds }),
@@ -265,6 +274,19 @@ mod tests {
         let sent =
             (1..=100).filter(|number| cheat(&mut losses, requester(*number, true), NOW).is_ok()).count();
         assert_eq!(sent, MAX_LOSSES_TO_KNOWN + MAX_LOSSES_TO_STRANGERS);
+    }
+
+    #[test]
+    fn failed_settlements_leave_room_for_running_leases() {
+        let mut losses = Losses::default();
+        for number in 1..=100 {
+            if let Ok(admitted) = losses.admit(requester(number, true), Purpose::Settlement, NOW) {
+                losses.add(Loss { purpose: Purpose::Settlement, ..loss(&losses, admitted, NOW) });
+            }
+        }
+        assert_eq!(losses.of_last_day(NOW).count(), 20);
+        let tenant = requester(101, true);
+        assert_eq!(losses.admit(tenant, Purpose::Lease, NOW), Ok(tenant));
     }
 
     #[test]
