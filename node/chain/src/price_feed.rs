@@ -59,7 +59,8 @@ impl Chain {
     /// The same. A feed that does not tell its earlier rounds is no error.
     pub async fn follow_price(&self, feed: Address, history: &mut FeedHistory) -> Result<Round, ChainError> {
         let (newest, latest) = round(self.rpc(), feed).await?;
-        if history.updated_at(newest).is_none() {
+        // An endpoint's error may have cut the last reading short.
+        if [newest, newest.saturating_sub(1)].into_iter().any(|id| history.updated_at(id).is_none()) {
             let mut later = latest.updated_at;
             for id in (1..newest).rev().take(ROUNDS_READ) {
                 let updated_at = match history.updated_at(id) {

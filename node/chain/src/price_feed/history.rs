@@ -40,7 +40,15 @@ impl FeedHistory {
         };
         let on_time = gaps.iter().filter(|gap| gap.abs_diff(heartbeat) <= heartbeat / 10).count();
         let is_regular = gaps.len() >= REGULAR_AFTER && on_time * 4 >= gaps.len() * 3;
-        let least = if is_regular { MIN_AGE } else { UNKNOWN_AGE };
+        let repeats = gaps.iter().filter(|gap| gap.abs_diff(heartbeat) <= heartbeat / 100).count() >= 2;
+        let least = if is_regular {
+            MIN_AGE
+        } else if repeats || gaps.len() < REGULAR_AFTER {
+            UNKNOWN_AGE
+        } else {
+            // Every round may have followed a move of the price, and the heartbeat may be a day.
+            DAY + HOUR
+        };
         Duration::from_secs(heartbeat.saturating_add(heartbeat.min(HOUR)).clamp(least, MAX_AGE))
     }
 
@@ -83,7 +91,8 @@ mod tests {
     #[test]
     fn updates_for_a_moving_price_do_not_shorten_it() {
         assert_eq!(max_age(&[600, DAY + 24, 90, 7_000, 300]), 25 * HOUR + 24);
-        assert_eq!(max_age(&[60, 200, 90, 400, 30]), 2 * HOUR);
+        assert_eq!(max_age(&[60, 200, 90, 400, 30]), 25 * HOUR, "no round has waited for the heartbeat");
+        assert_eq!(max_age(&[60, HOUR, 90, HOUR + 12, 30]), 2 * HOUR);
     }
 
     #[test]
