@@ -199,7 +199,7 @@ pub struct ChainConfig {
     pub confirmations: u64,
     /// The time that the blocks on top of an event must span; at most `10m`. The node measures the block time, and waits for
     /// more than `confirmations` where blocks come faster. The default is that of the chain's preset, or `4s` if it has none.
-    /// It is `0s` on a development chain, and where `confirmations` is below the preset's. See `docs/operating/chains.md`.
+    /// It is `0s` on a development chain, and where `confirmations` is below 2. See `docs/operating/chains.md`.
     ///
     /// [`ChainConfig::confirmation_time_on`] gives the effective value.
     #[serde(default, with = "human::optional", skip_serializing_if = "Option::is_none")]
@@ -252,7 +252,8 @@ impl ChainConfig {
     pub fn confirmation_time_on(&self, chain_id: u64) -> Duration {
         let preset = Preset::or_default(chain_id);
         // Whoever has lowered the number of blocks wants to wait less.
-        let seconds = if self.confirmations < preset.confirmations { 0 } else { preset.confirmation_seconds };
+        let is_lowered = self.confirmations < preset.confirmations.min(default_confirmations());
+        let seconds = if is_lowered { 0 } else { preset.confirmation_seconds };
         self.confirmation_time.unwrap_or(Duration::from_secs(seconds))
     }
 

@@ -23,7 +23,8 @@ fn a_chains_preset_gives_what_is_not_configured() {
     for (chain_id, lines, expected) in [
         (1, "", (24, 500, 50)),
         (137, "confirmations = 24", (48, 10_000, 1_000)),
-        (137, "confirmations = 2\nmax_fee_gwei = 500\nmax_tip_gwei = 40", (0, 500, 40)),
+        (42_161, "", (2, 500, 50)),
+        (137, "confirmations = 1\nmax_fee_gwei = 500\nmax_tip_gwei = 40", (0, 500, 40)),
         (8_453, "confirmations = 3", (4, 500, 50)),
         (8_453, "confirmation_time = '0s'", (0, 500, 50)),
         (4_242, "", (4, 500, 50)),
