@@ -12,7 +12,7 @@ use crate::Core;
 
 /// How long a call waits for others.
 const WINDOW: Duration = Duration::from_millis(500);
-/// About 5 million gas at most.
+/// A batch that needs more gas than the chain allows is halved.
 const MAX_CALLS: usize = 64;
 
 type Outcome = Result<TxReport, ChainError>;
@@ -67,8 +67,10 @@ impl Batches {
                 .execute(Call::Batch { calls: part.iter().map(|it| it.0.clone()).collect() })
                 .await
             {
-                // One call reverts all, which the simulation shows for free.
-                Err(ChainError::Reverted { .. }) => parts.extend([part.split_off(part.len() / 2), part]),
+                // One call reverts all, or the batch needs too much gas. The simulation shows both for free.
+                Err(ChainError::Reverted { .. } | ChainError::GasMoney { .. } | ChainError::Rpc { .. }) => {
+                    parts.extend([part.split_off(part.len() / 2), part])
+                }
                 Err(error) if !error.is_unclear() => {}
                 outcome => part.into_iter().for_each(|(_, sender)| _ = sender.send(outcome.clone())),
             }
