@@ -81,7 +81,8 @@ contract Sla2HistoryTest is Sla2Fixture, UptimeHistory {
         else if (move < 7) payWithoutHonestVotes(lease);
         else if (move < 9) drain(leases[LEASES - 1]);
         else if (move < 10) tendDeposit(lease);
-        else if (move < 11) end(place, lease.buyer == buyer);
+        else if (move < 11 && lease.buyer == buyer) closeDuringOutage(place);
+        else if (move < 11) end(place, false);
         else if (lease.buyer != buyer && tryCredit(lease)) end(place, false);
         // Its own claims come first.
         for (uint256 i = LEASES; i > 0; --i) {
@@ -144,6 +145,14 @@ contract Sla2HistoryTest is Sla2Fixture, UptimeHistory {
             note(RECORDED);
         }
         open(place);
+    }
+
+    /// @dev The adversary closes the honest buyer's lease, often after an outage and before the buyer can claim for it.
+    function closeDuringOutage(uint256 place) private {
+        Watched storage lease = leases[place];
+        fail(lease);
+        if (lease.down != 0 && oneIn(2)) waitUntil(lease.down + 600 + roll(1200));
+        end(place, true);
     }
 
     /// @dev The present slot, if it counts and nothing was said of it.
