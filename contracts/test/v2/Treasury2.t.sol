@@ -271,6 +271,23 @@ contract Treasury2Test is HostsFixture {
         assertEq(token.balanceOf(nth(1)), SEAT, "it had not");
     }
 
+    function test_a_resignation_in_an_epochs_first_second_excuses_the_next_epoch() public {
+        started();
+        pass(LASTS);
+        app.closeEpoch();
+        pass(2 * EPOCH);
+        app.openEpoch("");
+        specify(8, 0);
+        app.closeEpoch();
+        VM.prank(nth(0));
+        app.resign();
+        pass(2 * EPOCH);
+        app.openEpoch("");
+        VM.warp((block.timestamp / SLOT + 1) * SLOT);
+        (,, bool isExcused) = treasury.examine(address(app), findingNow(nth(0), 0, false)[0]);
+        assertTrue(isExcused, "it resigned after the joins were closed");
+    }
+
     function test_an_old_resignation_excuses_nothing() public {
         started();
         VM.prank(nth(0));
