@@ -52,7 +52,7 @@ pub enum FeeHold {
 pub struct HeldBack {
     /// Why.
     pub hold: FeeHold,
-    /// Their functions, each once and in alphabetical order.
+    /// Their functions, each once and in alphabetical order. There are none if the node has only declined work.
     pub calls: Vec<String>,
 }
 
@@ -146,7 +146,7 @@ impl FeeCap {
         let mut calls: Vec<String> = sending.chain(state.delayed.keys().cloned()).collect();
         calls.sort();
         calls.dedup();
-        (!calls.is_empty()).then_some(HeldBack { hold, calls })
+        Some(HeldBack { hold, calls })
     }
 }
 
@@ -159,7 +159,7 @@ mod tests {
         let cap = FeeCap::default();
         drop(cap.sending("claim"));
         cap.note_base_fee(9, 5);
-        assert_eq!(cap.held_back(), None);
+        assert!(cap.held_back().unwrap().calls.is_empty());
         drop(cap.sending("activate"));
         assert_eq!(cap.held_back().unwrap().calls, ["activate"]);
         cap.note_base_fee(5, 5);

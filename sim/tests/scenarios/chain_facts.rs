@@ -52,3 +52,17 @@ fn status_says_when_the_fee_cap_holds_back_an_activation() {
         Ok(())
     });
 }
+
+#[test]
+fn a_provider_that_declines_because_of_its_fee_cap_says_so() {
+    scenario(async |world| {
+        let provider = world.provider("ada", "").await?;
+        let buyer = world.buyer("kim", "max_fee_gwei = 5000").await?;
+        world.raise_base_fee(1_499);
+        sleep(30).await;
+        buyer.rent("web", json!({})).await?;
+        sleep(30).await;
+        assert!(status(&provider.node).await.iter().any(|kind| kind == "fee_cap_reached"));
+        Ok(())
+    });
+}

@@ -26,7 +26,11 @@ pub(super) fn of_held_back(held: &HeldBack) -> Condition {
     let raise = format!("raise chain.{key} in node.toml, for example to {wanted}, and restart the node");
     let guarding = held.guarding();
     if guarding.is_empty() {
-        let what = format!("{why}; waiting: {}", held.calls.join(", "));
+        let what = if held.calls.is_empty() {
+            format!("{why}, so this node buys, sells and relays nothing")
+        } else {
+            format!("{why}; waiting: {}", held.calls.join(", "))
+        };
         return condition(Severity::Warning, ("fee_cap_reached", ""), what, format!("wait, or {raise}"));
     }
     let what = format!("{why}; a bond or stake is at risk while these wait: {}", guarding.join(", "));
