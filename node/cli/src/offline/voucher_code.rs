@@ -49,8 +49,8 @@ impl Market {
         if theirs.domain() != ours.domain()
             || theirs.companion("vouchers").ok() != Some(ours.companion("vouchers")?)
         {
-            let problem =
-                "the network file does not name this market's vouchers: get a current one from its publisher";
+            let problem = "the network file does not name this market's vouchers: get a current one from its publisher, \
+                           and run `sublet network update` with it";
             return Err(Refused(problem.into()).into());
         }
         let url = network.filter(|source| source.starts_with("http://") || source.starts_with("https://"));

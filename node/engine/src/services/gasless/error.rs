@@ -18,7 +18,7 @@ pub enum RelayError {
     NoRelayer { address: Address, direction: Direction },
     #[error(
         "the wallet has no gas, and the lowest fee for relaying a {direction} is {}, above the limit of {}: raise \
-         gasless.max_fee in node.toml, or send the wallet some of the chain's native currency",
+         gasless.max_fee in node.toml and restart the node, or send the wallet some of the chain's native currency",
         format_about(*.fee), format_amount(*.limit)
     )]
     TooDear { direction: Direction, fee: u128, limit: u128 },
