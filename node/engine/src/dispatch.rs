@@ -126,7 +126,10 @@ fn take_request(lanes: &Lanes, services: Arc<Services>, inbound: InboundTunnel, 
             None => {}
             // It costs nothing, and an ask waits for it.
             Some(Request::Inquiry(Inquiry::Consent(signed))) => {
-                services.provider.iter().for_each(|provider| provider.take_consent(node, signed.clone()));
+                services
+                    .provider
+                    .iter()
+                    .for_each(|provider| provider.admission().take_consent(node, signed.clone()));
                 moves::answer_with(&mut stream, &Reply::Noted).await;
             }
             Some(Request::Inquiry(
@@ -426,7 +429,7 @@ async fn answer(core: &Core, services: &Services, trade: Box<InboundTrade>) {
 
 async fn answer_about_access(services: &Services, node: B256, inquiry: Inquiry) -> Reply {
     if let (Some(provider), Inquiry::Ports { lease, change }) = (&services.provider, &inquiry) {
-        return match provider.change_ports(node, *lease, change).await {
+        return match provider.ingress().change_ports(node, *lease, change).await {
             Ok(()) => Reply::Noted,
             Err(no) if no.code == DeclineCode::Busy => Reply::NotNow(no.detail),
             Err(no) => Reply::Refused(no.detail),

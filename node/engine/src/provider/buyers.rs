@@ -8,49 +8,46 @@ use sublet_base::{
 use sublet_market::EndReason;
 use sublet_store::{ChainLease, Promise};
 
-use super::Provider;
-use crate::EngineError;
+use super::promises;
+use crate::{Core, EngineError};
 
-impl Provider {
-    /// What was accepted is not on chain, and cannot be any more: what it held is free. That counts against the buyer if it
-    /// is its doing.
-    pub(super) fn lapse(&self, id: B256) -> Result<(), EngineError> {
-        let Some(promise) = self.core.store.get::<Promise>(id.as_slice())? else { return Ok(()) };
-        let settle_by = promise.accept.order.settle_by;
-        let is_to_blame =
-            has_not_settled(&promise) && !self.core.pace.stood_still(promise.accepted_at, settle_by);
-        if is_to_blame {
-            self.note(&promise, Outcome::NotSettled, settle_by);
+/// What was accepted is not on chain, and cannot be any more: what it held is free. That counts against the buyer if it
+/// is its doing.
+pub(super) fn lapse(core: &Core, id: B256) -> Result<(), EngineError> {
+    let Some(promise) = core.store.get::<Promise>(id.as_slice())? else { return Ok(()) };
+    let settle_by = promise.accept.order.settle_by;
+    let is_to_blame = has_not_settled(&promise) && !core.pace.stood_still(promise.accepted_at, settle_by);
+    if is_to_blame {
+        note(core, &promise, Outcome::NotSettled, settle_by);
+    }
+    let lapsed_at = if is_to_blame { core.now() } else { 0 };
+    promises::update(&core.store, id, |p| {
+        p.phase = ProviderPhase::Lapsed;
+        p.lapsed_at = lapsed_at;
+    })
+}
+
+/// The lease is over: its buyer has paid, or rejected it.
+pub(super) fn note_buyer(core: &Core, id: B256) -> Result<(), EngineError> {
+    let promise = core.store.get::<Promise>(id.as_slice())?;
+    let lease = core.store.get::<ChainLease>(id.as_slice())?;
+    let Some((promise, end)) = promise.zip(lease.and_then(|lease| lease.end)) else { return Ok(()) };
+    match end.reason {
+        EndReason::Closed | EndReason::Finished => note(core, &promise, Outcome::Worked, end.at),
+        EndReason::Rejected => note(core, &promise, Outcome::Rejected, end.at),
+        // Its buyer has never said from where the machine was to come.
+        EndReason::Aborted if promise.manifest.migrate_from.is_some() && promise.arrival.is_none() => {
+            note(core, &promise, Outcome::NeverCame, end.at);
         }
-        let lapsed_at = if is_to_blame { self.core.now() } else { 0 };
-        self.update_if_there(id, |p| {
-            p.phase = ProviderPhase::Lapsed;
-            p.lapsed_at = lapsed_at;
-        })
+        // Nobody but this node has ended these.
+        EndReason::Aborted | EndReason::ProviderClosed | EndReason::Cancelled => {}
     }
+    Ok(())
+}
 
-    /// The lease is over: its buyer has paid, or rejected it.
-    pub(super) fn note_buyer(&self, id: B256) -> Result<(), EngineError> {
-        let promise = self.core.store.get::<Promise>(id.as_slice())?;
-        let lease = self.core.store.get::<ChainLease>(id.as_slice())?;
-        let Some((promise, end)) = promise.zip(lease.and_then(|lease| lease.end)) else { return Ok(()) };
-        match end.reason {
-            EndReason::Closed | EndReason::Finished => self.note(&promise, Outcome::Worked, end.at),
-            EndReason::Rejected => self.note(&promise, Outcome::Rejected, end.at),
-            // Its buyer has never said from where the machine was to come.
-            EndReason::Aborted if promise.manifest.migrate_from.is_some() && promise.arrival.is_none() => {
-                self.note(&promise, Outcome::NeverCame, end.at);
-            }
-            // Nobody but this node has ended these.
-            EndReason::Aborted | EndReason::ProviderClosed | EndReason::Cancelled => {}
-        }
-        Ok(())
-    }
-
-    fn note(&self, promise: &Promise, outcome: Outcome, at: u64) {
-        let bid = &promise.bid.order;
-        self.core.partners.note(Role::Buyer, bid.buyer, bid.node, outcome, at);
-    }
+fn note(core: &Core, promise: &Promise, outcome: Outcome, at: u64) {
+    let bid = &promise.bid.order;
+    core.partners.note(Role::Buyer, bid.buyer, bid.node, outcome, at);
 }
 
 /// Whether the buyer has not done its part. What this node was to send, and could not, is not the buyer's; nor is a

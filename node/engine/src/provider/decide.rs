@@ -16,7 +16,7 @@
 //!
 //!                    Active ── not running ── Provision      (the disk is there)
 //!                      │    ── worth its gas ── Claim
-//!                      │    ── chain out of sight for max_offline ── Pause
+//!                      │    ── chain unreachable for max_offline ── Pause
 //!                      │    ── its buyer wants it stopped, or started anew ── SwitchOff, Reboot
 //!                      │    ── closing, or never to run again ── GiveUp ──▶ Ended
 //!                      └─ funded_until passed ── Remove, after HOLD Finish ──▶ Ended
@@ -47,7 +47,7 @@ pub(super) struct Facts<'a> {
     /// What the adapter says of the machine.
     pub(super) instance: Option<&'a InstanceState>,
     /// The newest block shows the settlement, and nothing was made of it yet.
-    pub(super) young: bool,
+    pub(super) unconfirmed: bool,
     /// Now.
     pub(super) now: u64,
     /// All blocks up to this time have been read.
@@ -114,7 +114,7 @@ fn before_settlement(facts: &Facts<'_>) -> Step {
         // A machine that moves here has another one's disk to wait for.
         let begins_anew = facts.promise.manifest.migrate_from.is_none();
         let is_held = facts.promise.phase == ProviderPhase::Held;
-        let prepares = facts.young && facts.instance.is_none() && is_held && begins_anew;
+        let prepares = facts.unconfirmed && facts.instance.is_none() && is_held && begins_anew;
         return if prepares { Step::Prepare } else { Step::Wait };
     }
     if facts.instance.is_some() {

@@ -9,8 +9,6 @@ use parking_lot::Mutex;
 use sublet_market::{DeclineCode, Rule};
 use tokio::time::Instant;
 
-use super::Provider;
-
 /// Fewer declines are chance.
 const MIN_COUNT: u32 = 3;
 /// A reason that has not come up for so long is forgotten.
@@ -86,19 +84,12 @@ impl Declined {
         all.insert(code, (count.saturating_add(1), Instant::now()));
     }
 
-    fn notable(&self) -> Vec<DeclinedAsks> {
+    pub(super) fn notable(&self) -> Vec<DeclinedAsks> {
         let all = self.0.lock();
         let often = all.iter().filter(|(_, (count, at))| *count >= MIN_COUNT && at.elapsed() < FORGET_AFTER);
         often
             .filter_map(|(&code, &(count, _))| Some(DeclinedAsks { code, count, remedy: remedy(code)? }))
             .collect()
-    }
-}
-
-impl Provider {
-    /// The reasons for which buyers were declined again and again since the last accept.
-    pub fn declined_asks(&self) -> Vec<DeclinedAsks> {
-        self.declined.notable()
     }
 }
 

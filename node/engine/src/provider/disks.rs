@@ -15,13 +15,11 @@ use std::{
 use alloy_primitives::{Address, B256};
 use sublet_adapter::{KeptDisk, LeaseOrder, backend::Backend};
 use sublet_market::{Decline, DeclineCode, Manifest, Spec, manifest::image_id, traits::DISK_KEPT};
-use sublet_store::{ChainLease, Store};
+use sublet_store::{ChainLease, Promise, Store, StoreError};
 
 use super::{
-    Provider,
     commitments::Commitments,
     declines::{busy, decline},
-    isolation,
 };
 use crate::EngineError;
 
@@ -83,7 +81,7 @@ impl Disks {
     }
 
     /// The leases whose disks have been kept for long enough at `now`, in seconds of chain time.
-    async fn overdue(&self, now: u64) -> Result<Vec<B256>, EngineError> {
+    pub(super) async fn overdue(&self, now: u64) -> Result<Vec<B256>, EngineError> {
         let Some(kept_disks) = self.adapter.capabilities().kept_disks else { return Ok(Vec::new()) };
         let kept = kept_disks.kept().await?;
         let commitments = Commitments::read(&self.store)?;
@@ -104,7 +102,7 @@ impl Disks {
     }
 
     /// The disk to remove where the host has no space left for anything new.
-    async fn first_to_go(&self) -> Result<Option<B256>, EngineError> {
+    pub(super) async fn first_to_go(&self) -> Result<Option<B256>, EngineError> {
         let can = self.adapter.capabilities();
         let Some((kept_disks, space)) = can.kept_disks.zip(can.free_space) else { return Ok(None) };
         if !space.is_out_of_space().await? {
@@ -143,7 +141,7 @@ impl Disks {
         if lease.is_none_or(|lease| (lease.view.buyer, lease.view.provider) != (buyer, provider)) {
             return no("the disk that the manifest names belongs to no lease of this buyer here");
         }
-        if isolation::is_barred(&self.store, old).map_err(|e| busy(&e))? {
+        if is_barred(&self.store, old).map_err(|e| busy(&e))? {
             return no(
                 "the provider has isolated that lease, and does not rent its disk out again unless it lifts that",
             );
@@ -203,26 +201,16 @@ impl Disks {
     }
 }
 
-impl Provider {
-    /// Removes the disks whose time is over.
-    pub(super) async fn tend_disks(self: &Arc<Self>) -> Result<(), EngineError> {
-        // Before the newest blocks are read, a lease may seem unknown.
-        if self.is_reading() {
-            return Ok(());
-        }
-        let first = self.disks.first_to_go().await?;
-        if let Some(lease) = first {
-            tracing::warn!(%lease, "the host has no space left: removing a kept disk");
-        }
-        let overdue = self.disks.overdue(self.core.now()).await?;
-        for lease in overdue.into_iter().filter(|lease| Some(*lease) != first).chain(first) {
-            tracing::info!(%lease, "removing a disk that was kept");
-            let adapter = Arc::clone(&self.adapter);
-            self.try_for(lease, "cannot remove the disk; trying again", async move {
-                Ok(adapter.deprovision(lease).await?)
-            });
-        }
-        Ok(())
+/// The store's key of what the operator has decided after a lease's end, when its promise can no longer be changed.
+pub(super) fn key_after_end(lease: B256) -> String {
+    format!("isolated_after_end_{lease}")
+}
+
+/// Whether the disk of an ended lease may not be rented again.
+fn is_barred(store: &Store, lease: B256) -> Result<bool, StoreError> {
+    match store.meta::<bool>(&key_after_end(lease))? {
+        Some(decided) => Ok(decided),
+        None => Ok(store.find::<Promise>(lease.as_slice())?.is_some_and(|promise| promise.ports.isolated)),
     }
 }
 

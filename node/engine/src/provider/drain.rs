@@ -3,18 +3,20 @@
 //!
 //! The buyer's node does it, not this one: it has the money, chooses whom it trusts, and pays nobody twice over.
 
+mod maintenance;
+
 use std::{collections::HashMap, sync::Arc, time::Duration};
 
 use alloy_primitives::B256;
-use parking_lot::{Mutex, MutexGuard};
-use sublet_base::phase::ProviderPhase;
+use parking_lot::Mutex;
+use sublet_base::{home::Home, phase::ProviderPhase};
 use sublet_market::{LeaseState, MoveAnswer, MoveRequest};
 use sublet_runtime::{JobEnd, Jobs};
-use sublet_store::{ChainLease, Promise};
+use sublet_store::{ChainLease, Promise, Store};
 use tokio_util::sync::CancellationToken;
 
-use super::{Issued, Provider, commitments::Commitments};
-use crate::{EngineError, moves::ask};
+use super::{promises, recheck::Recheck};
+use crate::{Core, EngineError, moves::ask};
 
 /// What the store calls it: a node that is started again goes on selling nothing.
 const DRAINING: &str = "draining";
@@ -36,40 +38,6 @@ pub struct Remaining {
     pub waits_until: u64,
 }
 
-/// What a provider has promised beside the leases that run.
-#[derive(Debug, Clone)]
-pub struct Obligations {
-    /// Its series of reservations that have hours left.
-    pub series: Vec<Issued>,
-    /// How many bids it has accepted that are not settled yet.
-    pub unsettled: usize,
-    /// How many disks of ended leases it keeps for their buyers.
-    pub kept_disks: usize,
-}
-
-/// What the buyers' nodes have said.
-pub(super) struct Drain {
-    /// Apart: a node that does not answer holds up nothing else of its lease.
-    asking: Arc<Jobs>,
-    answers: Mutex<HashMap<B256, MoveAnswer>>,
-    /// The end of the last maintenance notice that each has taken.
-    notices: Mutex<HashMap<B256, u64>>,
-}
-
-impl Drain {
-    pub(super) fn new(stop: CancellationToken) -> Self {
-        Self { asking: Jobs::new(stop), answers: Mutex::default(), notices: Mutex::default() }
-    }
-
-    fn notices(&self) -> MutexGuard<'_, HashMap<B256, u64>> {
-        self.notices.lock()
-    }
-
-    fn answers(&self) -> MutexGuard<'_, HashMap<B256, MoveAnswer>> {
-        self.answers.lock()
-    }
-}
-
 /// Whether a machine is expected to go, and how it stands.
 fn prospect(promise: &Promise, answer: Option<&MoveAnswer>) -> (bool, String) {
     let (leaves, state) = match (promise.phase, answer) {
@@ -87,44 +55,54 @@ fn answer_text(answer: Option<&MoveAnswer>) -> String {
     answer.map(ToString::to_string).unwrap_or_default()
 }
 
-impl Provider {
-    /// Whether this host is to be empty.
-    ///
-    /// # Errors
-    /// The store cannot be read.
-    pub fn is_draining(&self) -> Result<bool, EngineError> {
-        Ok(self.core.store.meta(DRAINING)?.unwrap_or_default())
+/// Whether this host is to be empty.
+pub(super) fn is_draining(store: &Store) -> Result<bool, EngineError> {
+    Ok(store.meta(DRAINING)?.unwrap_or_default())
+}
+
+/// Asks the buyers' nodes to leave, and keeps their answers.
+pub(super) struct Drain {
+    core: Arc<Core>,
+    home: Home,
+    /// Apart: a node that does not answer holds up nothing else of its lease.
+    asking: Arc<Jobs>,
+    answers: Mutex<HashMap<B256, MoveAnswer>>,
+    /// The end of the last maintenance notice that each has taken.
+    notices: Mutex<HashMap<B256, u64>>,
+}
+
+impl Drain {
+    pub(super) fn new(core: &Arc<Core>, home: &Home, stop: CancellationToken) -> Arc<Self> {
+        Arc::new(Self {
+            core: Arc::clone(core),
+            home: home.clone(),
+            asking: Jobs::new(stop),
+            answers: Mutex::default(),
+            notices: Mutex::default(),
+        })
     }
 
-    /// Sells nothing from now on, and asks the buyers to go; or sells again.
-    ///
-    /// # Errors
-    /// The store cannot be written.
-    pub fn set_draining(&self, draining: bool) -> Result<(), EngineError> {
+    pub(super) fn set(&self, draining: bool, recheck: &Recheck) -> Result<(), EngineError> {
         self.core.store.put_meta(DRAINING, &draining)?;
-        self.drain.answers().clear();
+        self.answers.lock().clear();
         // The buyers still wait when the order to drain is only repeated.
-        self.drain.notices().retain(|_, _| draining);
-        self.obstacles.check_soon();
+        self.notices.lock().retain(|_, _| draining);
+        recheck.check_soon();
         tracing::info!(draining, "the operator has decided whether this host sells");
         self.core.wake.provider.notify_one();
         Ok(())
     }
 
-    /// The leases whose machines are here still.
-    ///
-    /// # Errors
-    /// The store cannot be read.
-    pub fn remaining(&self) -> Result<Vec<Remaining>, EngineError> {
+    pub(super) fn remaining(&self) -> Result<Vec<Remaining>, EngineError> {
         let mut remaining = Vec::new();
         for promise in self.core.store.all::<Promise>()?.iter().filter(|promise| promise.holds_capacity()) {
             let lease = self.core.store.get::<ChainLease>(promise.id.as_slice())?;
             if lease.as_ref().is_some_and(|lease| lease.view.state == LeaseState::Ended) {
                 continue;
             }
-            let (leaves, state) = prospect(promise, self.drain.answers().get(&promise.id));
+            let (leaves, state) = prospect(promise, self.answers.lock().get(&promise.id));
             let paid_until = lease.map_or(0, |lease| lease.view.funded_until.into());
-            let notice = self.drain.notices().get(&promise.id).copied();
+            let notice = self.notices.lock().get(&promise.id).copied();
             let waits_until = notice.filter(|until| *until > self.core.now()).unwrap_or_default();
             remaining.push(Remaining { lease: promise.id, paid_until, leaves, state, waits_until });
         }
@@ -134,7 +112,7 @@ impl Provider {
             .store
             .all_where(|one: &ChainLease| one.view.state == LeaseState::Active && is_ours(one))?
         {
-            if !self.is_promised(lease.id)? {
+            if !promises::exists(&self.core.store, lease.id)? {
                 let state = "it stays: this node has lost its order".to_owned();
                 let paid_until = lease.view.funded_until.into();
                 remaining.push(Remaining {
@@ -149,20 +127,9 @@ impl Provider {
         Ok(remaining)
     }
 
-    /// What this node has promised beside those leases.
-    ///
-    /// # Errors
-    /// The store cannot be read.
-    pub fn obligations(&self) -> Result<Obligations, EngineError> {
-        let mut series = self.set_aside.owing();
-        series.retain(|one| self.core.now() < one.series.terms.end());
-        let unsettled = Commitments::read(&self.core.store)?.unsettled().count();
-        Ok(Obligations { series, unsettled, kept_disks: self.disks.count() })
-    }
-
     /// Asks for the machines to be moved. `open` are the open promises.
-    pub(super) fn tend_drain(self: &Arc<Self>, open: &[Promise]) -> Result<(), EngineError> {
-        if !self.is_draining()? {
+    pub(super) fn ask_buyers(self: &Arc<Self>, open: &[Promise]) -> Result<(), EngineError> {
+        if !is_draining(&self.core.store)? {
             return Ok(());
         }
         for promise in open {
@@ -173,20 +140,22 @@ impl Provider {
             if lease.is_none_or(|lease| lease.view.state != LeaseState::Active) {
                 continue;
             }
-            let (engine, id, node) = (Arc::clone(self), promise.id, promise.bid.order.node);
+            let drain = Arc::clone(self);
+            let id = promise.id;
+            let node = promise.bid.order.node;
             let promise = promise.clone();
-            self.drain.asking.start(id, async move {
-                match engine.send_notice(&promise).await {
-                    Ok(until) => engine.drain.notices().extend(until.map(|until| (id, until))),
+            self.asking.start(id, async move {
+                match drain.send_notice(&promise).await {
+                    Ok(until) => drain.notices.lock().extend(until.map(|until| (id, until))),
                     Err(error) => {
                         tracing::warn!(lease = %id, %error, "the buyer has not taken the maintenance notice")
                     }
                 }
-                let answer = match ask(&engine.core, node, id, &MoveRequest::Evacuate { lease: id }).await {
+                let answer = match ask(&drain.core, node, id, &MoveRequest::Evacuate { lease: id }).await {
                     Ok((answer, _)) => answer,
                     Err(error) => MoveAnswer::NotNow(error.to_string()),
                 };
-                engine.drain.answers().insert(id, answer);
+                drain.answers.lock().insert(id, answer);
                 JobEnd::Later(ASK_EVERY)
             });
         }
@@ -202,7 +171,8 @@ mod tests {
     #[test]
     fn a_machine_stays_whose_buyer_says_no_or_nothing() {
         let leased = promise(ProviderPhase::Leased);
-        let (refused, silent) = (MoveAnswer::Refused("no".into()), MoveAnswer::NotNow("away".into()));
+        let refused = MoveAnswer::Refused("no".into());
+        let silent = MoveAnswer::NotNow("away".into());
         let leaves = |answer| prospect(&leased, answer).0;
         assert!(leaves(None) && leaves(Some(&MoveAnswer::Noted)));
         assert!(!leaves(Some(&refused)) && !leaves(Some(&silent)));

@@ -1,19 +1,13 @@
 //! How services take part in the provider's decisions. The provider names no service.
 
-use std::sync::Arc;
-
 use alloy_primitives::{Address, B256};
 use async_trait::async_trait;
-use sublet_adapter::{Connection, InstanceState, LeaseOrder};
-use sublet_chain::Call;
+use sublet_adapter::LeaseOrder;
 use sublet_market::{
-    Accept, Bid, Decline, Manifest, MoveProgress, Offer, Pass, Signed, Traits, TunnelRefusal, TunnelRequest,
-    Usage, Voucher,
+    Bid, Decline, Manifest, Offer, Pass, Traits, TunnelRefusal, TunnelRequest, Usage, Voucher,
 };
 use sublet_p2p::TunnelStream;
-use sublet_store::Promise;
 
-use super::{Provider, ask::Request, commitments::Commitments, step::Step};
 use crate::EngineError;
 
 /// By what right somebody comes who does not say that the lease is his own node's.
@@ -101,74 +95,4 @@ pub(crate) trait ProviderHook: Send + Sync {
     ) -> Result<Option<B256>, EngineError> {
         Ok(None)
     }
-}
-
-/// The service that carries machines to and from other providers.
-#[async_trait]
-pub(crate) trait Transfers: Send + Sync {
-    /// The next step for a paid machine, if it is leaving. `now` is chain time.
-    fn while_leaving(&self, promise: &Promise, instance: Option<&InstanceState>, now: u64) -> Option<Step>;
-
-    /// How far a machine's copy is.
-    fn progress(&self, lease: B256) -> Option<MoveProgress>;
-
-    /// Brings the machine here from its source.
-    async fn fetch(&self, provider: &Provider, lease: B256) -> Result<(), EngineError>;
-
-    /// Called before a machine that has arrived is started.
-    async fn ready_to_start(&self, provider: &Provider, lease: B256) -> Result<(), EngineError>;
-
-    /// Starts the billing of a machine that has arrived.
-    async fn activate(&self, provider: &Provider, lease: B256) -> Result<(), EngineError>;
-
-    /// Packs a stopped machine for its destination.
-    async fn pack(&self, provider: &Provider, lease: B256) -> Result<(), EngineError>;
-
-    /// Lets a machine run here again that has not begun at its destination.
-    async fn take_back(&self, provider: &Provider, lease: B256) -> Result<(), EngineError>;
-
-    /// Called in every pass, with the open promises.
-    fn tend(&self, provider: &Arc<Provider>, open: &[Promise]) -> Result<(), EngineError>;
-}
-
-/// The service behind offers whose machines run at another provider.
-#[async_trait]
-pub(crate) trait Reseller: Send + Sync {
-    /// Answers an ask for a resold machine.
-    async fn sell(
-        &self,
-        provider: &Provider,
-        request: Request,
-        mandate: Option<Signed<Accept>>,
-    ) -> Result<Signed<Accept>, Decline>;
-
-    /// Whether one more machine may be resold.
-    async fn check_share(
-        &self,
-        provider: &Provider,
-        request: &Request,
-        commitments: &Commitments,
-    ) -> Result<(), Decline>;
-
-    /// The call that opens both leases, unless the host's accept has lapsed.
-    fn settlement_of(&self, promise: Promise, mandate: Signed<Accept>) -> Result<Option<Call>, EngineError>;
-
-    /// Records the transaction that has opened both leases.
-    fn note_bought(&self, lease: B256, tx: B256) -> Result<(), EngineError>;
-
-    /// Gives up what was bought for a lease.
-    fn release(&self, lease: B256) -> Result<(), EngineError>;
-
-    /// A stream to the machine's host, for the lease's buyer to seal.
-    async fn open_host(&self, lease: B256) -> Result<Connection, EngineError>;
-
-    /// Called in every pass.
-    fn tend(self: Arc<Self>, provider: &Provider) -> Result<(), EngineError>;
-}
-
-/// All that services hook into a provider.
-pub(crate) struct Hooks {
-    pub(crate) hooks: Vec<Arc<dyn ProviderHook>>,
-    pub(crate) transfers: Box<dyn Transfers>,
-    pub(crate) reseller: Arc<dyn Reseller>,
 }

@@ -5,6 +5,8 @@
 //! is told; listeners are opened and closed to match it, so that a machine keeps its public ports over restarts of the node
 //! and loses them with its lease.
 
+mod ports;
+
 use std::{
     collections::{HashMap, HashSet},
     net::IpAddr,
@@ -15,6 +17,7 @@ use std::{
 
 use alloy_primitives::B256;
 use parking_lot::Mutex;
+use sublet_adapter::{backend::Backend, support::LeaseLocks};
 use sublet_base::{phase::ProviderPhase, reach::customer};
 use sublet_market::{TunnelRefusal, TunnelRequest, TunnelTarget};
 use sublet_runtime::Runner;
@@ -27,15 +30,15 @@ use tokio::{
 };
 use tokio_util::sync::{CancellationToken, DropGuard};
 
-use super::{Provider, tunnel::Visitor};
-use crate::{EngineError, streams::BUFFER_BYTES};
+use super::tunnel::{Client, Tunnels};
+use crate::{Core, EngineError, streams::BUFFER_BYTES};
 
 /// How often the listeners are compared with what is published, without being woken.
-const LOOK_EVERY: Duration = Duration::from_secs(5);
+const POLL_EVERY: Duration = Duration::from_secs(5);
 /// Connections of one customer to one public port at a time: a quarter of all that it may have.
-const MOST_FROM_ONE: usize = 64;
+const MAX_FROM_ONE: usize = 64;
 /// Connections to one public port at a time, those included that wait for the machine.
-const MOST_TO_PORT: usize = 256;
+const MAX_TO_PORT: usize = 256;
 /// Without descriptors, accepting fails at once, again and again.
 const ACCEPT_PAUSE: Duration = Duration::from_secs(1);
 
@@ -56,34 +59,52 @@ pub struct IngressSettings {
     pub traits: Vec<String>,
 }
 
-/// What is open now.
-pub(super) struct Ingress {
-    pub(super) settings: Option<IngressSettings>,
-    /// What is published is changed by one request at a time.
-    pub(super) turn: tokio::sync::Mutex<()>,
-    /// Bound when they were published, and not served yet: connections wait in the kernel.
-    fresh: Mutex<Vec<(Key, TcpListener)>>,
-    names: Mutex<HashMap<String, (B256, u16)>>,
-    pub(super) changed: Notify,
-}
-
 /// A lease, the machine's port, and the public one.
 type Key = (B256, u16, u16);
 
+/// The ports of machines: which are open, and which are published.
+pub(crate) struct Ingress {
+    core: Arc<Core>,
+    adapter: Arc<dyn Backend>,
+    tunnels: Arc<Tunnels>,
+    settings: Option<IngressSettings>,
+    /// What is published is changed by one request at a time.
+    turn: tokio::sync::Mutex<()>,
+    /// One change of ports at a time for each machine.
+    port_changes: LeaseLocks,
+    /// Bound when they were published, and not served yet: connections wait in the kernel.
+    fresh: Mutex<Vec<(Key, TcpListener)>>,
+    names: Mutex<HashMap<String, (B256, u16)>>,
+    changed: Notify,
+}
+
 impl Ingress {
-    pub(super) fn new(settings: Option<IngressSettings>) -> Self {
-        let (fresh, names) = (Mutex::default(), Mutex::default());
-        Self { settings, turn: tokio::sync::Mutex::default(), fresh, names, changed: Notify::new() }
+    pub(super) fn new(
+        core: &Arc<Core>,
+        adapter: &Arc<dyn Backend>,
+        tunnels: &Arc<Tunnels>,
+        settings: Option<IngressSettings>,
+    ) -> Arc<Self> {
+        Arc::new(Self {
+            core: Arc::clone(core),
+            adapter: Arc::clone(adapter),
+            tunnels: Arc::clone(tunnels),
+            settings,
+            turn: tokio::sync::Mutex::default(),
+            port_changes: LeaseLocks::default(),
+            fresh: Mutex::default(),
+            names: Mutex::default(),
+            changed: Notify::new(),
+        })
     }
 
-    /// The traits by which offers say so.
-    pub(super) fn offered(&self) -> Vec<String> {
-        let Some(settings) = &self.settings else { return Vec::new() };
-        settings.traits.iter().cloned().chain(["ingress=tcp".to_owned()]).collect()
+    /// Has the listeners compared with what is published.
+    pub(super) fn wake(&self) {
+        self.changed.notify_one();
     }
 
     /// Where others reach what is published.
-    pub(super) fn place(&self, way: &PublicWay) -> String {
+    fn place(&self, way: &PublicWay) -> String {
         let Some(settings) = &self.settings else { return String::new() };
         match way {
             PublicWay::Port(port) if settings.host.contains(':') => format!("[{}]:{port}", settings.host),
@@ -95,7 +116,7 @@ impl Ingress {
     }
 
     /// Opens the first public port that is free.
-    pub(super) async fn open_free(&self, taken: &HashSet<u16>) -> Option<(u16, TcpListener)> {
+    async fn open_free(&self, taken: &HashSet<u16>) -> Option<(u16, TcpListener)> {
         let settings = self.settings.as_ref()?;
         for port in settings.ports.clone().filter(|port| !taken.contains(port)) {
             // Another program may have it.
@@ -107,40 +128,37 @@ impl Ingress {
     }
 
     /// Leaves a listener to those who serve.
-    pub(super) fn hand_over(&self, key: Key, listener: TcpListener) {
+    fn hand_over(&self, key: Key, listener: TcpListener) {
         self.fresh.lock().push((key, listener));
     }
 
-    pub(super) fn take_over(&self, key: Key) -> Option<TcpListener> {
+    fn take_over(&self, key: Key) -> Option<TcpListener> {
         let mut fresh = self.fresh.lock();
         let index = fresh.iter().position(|(other, _)| *other == key)?;
         Some(fresh.swap_remove(index).1)
     }
-}
 
-/// Whether anybody is to be led to a machine.
-fn is_open(promise: &Promise) -> bool {
-    promise.phase == ProviderPhase::Leased && !promise.ports.isolated
-}
-
-impl Provider {
     /// Serves what is published, until `stop`.
-    pub(super) async fn keep_ingress(self: &Arc<Self>, stop: &CancellationToken) {
-        if self.ingress.settings.is_none() {
+    pub(super) async fn run(self: &Arc<Self>, stop: &CancellationToken) {
+        if self.settings.is_none() {
             return;
         }
         let mut open: HashMap<Key, DropGuard> = HashMap::new();
-        let mut runner = Runner::every(LOOK_EVERY, stop).woken_by(&self.ingress.changed);
+        let mut runner = Runner::every(POLL_EVERY, stop).woken_by(&self.changed);
         while runner.next().await {
-            if let Err(error) = self.match_ingress(&mut open).await {
+            if let Err(error) = self.match_listeners(&mut open).await {
                 tracing::warn!(%error, "cannot tell which ports are published; trying again");
             }
         }
     }
 
     /// Opens and closes listeners so that they are those of the open promises.
-    async fn match_ingress(self: &Arc<Self>, open: &mut HashMap<Key, DropGuard>) -> Result<(), EngineError> {
-        let (mut wanted, mut names) = (HashSet::new(), HashMap::new());
+    async fn match_listeners(
+        self: &Arc<Self>,
+        open: &mut HashMap<Key, DropGuard>,
+    ) -> Result<(), EngineError> {
+        let mut wanted = HashSet::new();
+        let mut names = HashMap::new();
         for promise in self.core.store.all::<Promise>()?.into_iter().filter(is_open) {
             for Publication { port, way } in promise.ports.published {
                 match way {
@@ -153,15 +171,15 @@ impl Provider {
                 }
             }
         }
-        *self.ingress.names.lock() = names;
+        *self.names.lock() = names;
         open.retain(|key, _| wanted.contains(key));
         for key in wanted {
             if open.contains_key(&key) {
                 continue;
             }
             let (lease, port, public) = key;
-            let listen = self.ingress.settings.as_ref().map(|settings| (settings.listen, public));
-            let listener = match (self.ingress.take_over(key), listen) {
+            let listen = self.settings.as_ref().map(|settings| (settings.listen, public));
+            let listener = match (self.take_over(key), listen) {
                 (Some(listener), _) => Ok(listener),
                 (None, Some(listen)) => TcpListener::bind(listen).await,
                 (None, None) => return Ok(()),
@@ -200,40 +218,40 @@ impl Provider {
                 }
                 accepted = listener.accept() => accepted,
             };
-            let Ok((visitor, from)) = accepted else {
+            let Ok((client, from)) = accepted else {
                 tokio::time::sleep(ACCEPT_PAUSE).await;
                 continue;
             };
             let source = customer(from.ip());
             let from_there = sources.get(&source).copied().unwrap_or_default();
             // Who finds no place is closed at once.
-            if from_there < MOST_FROM_ONE && visits.len() < MOST_TO_PORT {
+            if from_there < MAX_FROM_ONE && visits.len() < MAX_TO_PORT {
                 sources.insert(source, from_there + 1);
-                let provider = Arc::clone(&self);
+                let ingress = Arc::clone(&self);
                 visits.spawn(async move {
-                    provider.admit(lease, port, visitor).await;
+                    ingress.admit(lease, port, client).await;
                     source
                 });
             }
         }
     }
 
-    async fn admit(&self, lease: B256, port: u16, visitor: TcpStream) {
+    async fn admit(&self, lease: B256, port: u16, client: TcpStream) {
         let request = TunnelRequest { lease, target: TunnelTarget::Port(port) };
-        if let Ok((machine, place)) = self.lead(Visitor::Public(port), &request).await {
-            self.carry(visitor, machine, place).await;
+        if let Ok((machine, place)) = self.tunnels.lead(Client::Public(port), &request).await {
+            self.tunnels.carry(client, machine, place).await;
         }
     }
 
     /// The lease and port that are published under a name of this provider's domain.
     pub(crate) fn named(&self, name: &str) -> Option<(B256, u16)> {
-        self.ingress.names.lock().get(name).copied()
+        self.names.lock().get(name).copied()
     }
 
     /// Connects to the port that is published under a name of this provider's domain.
     pub(crate) async fn connect_by_name(&self, name: &str) -> Result<DuplexStream, TunnelRefusal> {
         let (lease, port) = self.named(name).ok_or(TunnelRefusal::Closed)?;
-        self.connect_for(Visitor::Public(port), lease, port, CancellationToken::new()).await
+        self.connect_for(Client::Public(port), lease, port, CancellationToken::new()).await
     }
 
     /// Connects to a port for which the lease's buyer has set a route, until `ended`.
@@ -243,20 +261,25 @@ impl Provider {
         port: u16,
         ended: CancellationToken,
     ) -> Result<DuplexStream, TunnelRefusal> {
-        self.connect_for(Visitor::Routed, lease, port, ended).await
+        self.connect_for(Client::Routed, lease, port, ended).await
     }
 
     async fn connect_for(
         &self,
-        visitor: Visitor,
+        client: Client,
         lease: B256,
         port: u16,
         ended: CancellationToken,
     ) -> Result<DuplexStream, TunnelRefusal> {
         let request = TunnelRequest { lease, target: TunnelTarget::Port(port) };
-        let (machine, place) = self.lead(visitor, &request).await?;
+        let (machine, place) = self.tunnels.lead(client, &request).await?;
         let (near, far) = tokio::io::duplex(BUFFER_BYTES);
-        tokio::spawn(ended.run_until_cancelled_owned(self.carry(far, machine, place)));
+        tokio::spawn(ended.run_until_cancelled_owned(self.tunnels.carry(far, machine, place)));
         Ok(near)
     }
+}
+
+/// Whether anybody is to be led to a machine.
+fn is_open(promise: &Promise) -> bool {
+    promise.phase == ProviderPhase::Leased && !promise.ports.isolated
 }

@@ -8,9 +8,8 @@ use sublet_runtime::Runner;
 use sublet_store::{ChainLease, Promise};
 use tokio_util::sync::CancellationToken;
 
-use super::Provider;
 use crate::{
-    EngineError,
+    Core, EngineError,
     incidents::{BOND_LOST, BOND_PENALIZED},
 };
 
@@ -32,65 +31,62 @@ fn cost_of_end(reason: EndReason, bond: u128, returned: u128, burned: u128) -> O
     (!parts.is_empty()).then(|| parts.join(" and "))
 }
 
-impl Provider {
-    /// Reports what a lease that has ended has cost.
-    pub(super) fn report_losses(&self, id: B256) -> Result<(), EngineError> {
-        let Some(lease) = self.core.store.get::<ChainLease>(id.as_slice())? else { return Ok(()) };
-        self.report_penalties(&lease, lease.view.bond_seconds)?;
-        let bond = u128::from(lease.view.rate).saturating_mul(lease.view.bond_seconds.into());
-        for logged in &lease.events {
-            if let MarketEvent::LeaseEnded { reason, bond_to_provider, burned, .. } = logged.event
-                && let Some(cost) = cost_of_end(reason, bond, bond_to_provider, burned)
+/// Reports what a lease that has ended has cost.
+pub(super) fn report(core: &Core, id: B256) -> Result<(), EngineError> {
+    let Some(lease) = core.store.get::<ChainLease>(id.as_slice())? else { return Ok(()) };
+    report_penalties(core, &lease, lease.view.bond_seconds)?;
+    let bond = u128::from(lease.view.rate).saturating_mul(lease.view.bond_seconds.into());
+    for logged in &lease.events {
+        if let MarketEvent::LeaseEnded { reason, bond_to_provider, burned, .. } = logged.event
+            && let Some(cost) = cost_of_end(reason, bond, bond_to_provider, burned)
+        {
+            let what = format!("lease {id} ended ({reason}) and cost {cost}");
+            core.raise(BOND_LOST, id, what, format!("sublet lease show {id}"))?;
+        }
+    }
+    Ok(())
+}
+
+/// Reports what an arbiter has taken of a bond of which `left` seconds remain. Nothing else lowers it before the end.
+fn report_penalties(core: &Core, lease: &ChainLease, left: u32) -> Result<(), EngineError> {
+    let Some(MarketEvent::LeaseOpened { bond_seconds, .. }) = lease.opening().map(|logged| &logged.event)
+    else {
+        return Ok(());
+    };
+    let taken = u128::from(lease.view.rate).saturating_mul(bond_seconds.saturating_sub(left).into());
+    if taken > 0 {
+        let id = lease.id;
+        let taken = format_about(taken);
+        let what = format!("lease {id} has missed its uptime promise: {taken} of its bond went to its buyer");
+        core.raise_if_changed(BOND_PENALIZED, id, what, format!("sublet lease uptime {id}"))?;
+    }
+    Ok(())
+}
+
+pub(super) async fn watch_bonds(core: &Core, stop: &CancellationToken) {
+    let mut runner = Runner::every(READ_EVERY, stop);
+    while runner.next().await {
+        if let Some(Err(error)) = stop.run_until_cancelled(Box::pin(read_bonds(core))).await {
+            tracing::debug!(%error, "cannot read the bonds of leases with an arbiter; trying again");
+        }
+    }
+}
+
+async fn read_bonds(core: &Core) -> Result<(), EngineError> {
+    let has_arbiter = |one: &Promise| one.holds_capacity() && !arbiter_of(&one.offer.order.traits).is_zero();
+    let ids: Vec<B256> = core.store.all_where(has_arbiter)?.iter().map(|one| one.id).collect();
+    for some in ids.chunks(LEASES_AT_ONCE) {
+        let views = core.chain.leases(some.to_vec()).await?;
+        for (id, view) in some.iter().zip(views) {
+            // An endpoint that lags knows nothing of a recent lease.
+            if let Some(lease) = core.store.get::<ChainLease>(id.as_slice())?
+                && view.rate == lease.view.rate
             {
-                let what = format!("lease {id} ended ({reason}) and cost {cost}");
-                self.core.raise(BOND_LOST, id, what, format!("sublet lease show {id}"))?;
-            }
-        }
-        Ok(())
-    }
-
-    /// Reports what an arbiter has taken of a bond of which `left` seconds remain. Nothing else lowers it before the end.
-    fn report_penalties(&self, lease: &ChainLease, left: u32) -> Result<(), EngineError> {
-        let Some(MarketEvent::LeaseOpened { bond_seconds, .. }) = lease.opening().map(|logged| &logged.event)
-        else {
-            return Ok(());
-        };
-        let taken = u128::from(lease.view.rate).saturating_mul(bond_seconds.saturating_sub(left).into());
-        if taken > 0 {
-            let (id, taken) = (lease.id, format_about(taken));
-            let what =
-                format!("lease {id} has missed its uptime promise: {taken} of its bond went to its buyer");
-            self.core.raise_if_changed(BOND_PENALIZED, id, what, format!("sublet lease uptime {id}"))?;
-        }
-        Ok(())
-    }
-
-    pub(super) async fn keep_watching_bonds(&self, stop: &CancellationToken) {
-        let mut runner = Runner::every(READ_EVERY, stop);
-        while runner.next().await {
-            if let Some(Err(error)) = stop.run_until_cancelled(Box::pin(self.read_bonds())).await {
-                tracing::debug!(%error, "cannot read the bonds of leases with an arbiter; trying again");
+                report_penalties(core, &lease, view.bond_seconds)?;
             }
         }
     }
-
-    async fn read_bonds(&self) -> Result<(), EngineError> {
-        let has_arbiter =
-            |one: &Promise| one.holds_capacity() && !arbiter_of(&one.offer.order.traits).is_zero();
-        let ids: Vec<B256> = self.core.store.all_where(has_arbiter)?.iter().map(|one| one.id).collect();
-        for some in ids.chunks(LEASES_AT_ONCE) {
-            let views = self.core.chain.leases(some.to_vec()).await?;
-            for (id, view) in some.iter().zip(views) {
-                // An endpoint that lags knows nothing of a young lease.
-                if let Some(lease) = self.core.store.get::<ChainLease>(id.as_slice())?
-                    && view.rate == lease.view.rate
-                {
-                    self.report_penalties(&lease, view.bond_seconds)?;
-                }
-            }
-        }
-        Ok(())
-    }
+    Ok(())
 }
 
 #[cfg(test)]

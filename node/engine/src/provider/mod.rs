@@ -4,103 +4,79 @@
 //! (adapter), and starts the next step of each. A step that fails is tried again after a pause; a restart in
 //! the middle of any step comes to the same end.
 
-pub(crate) mod ask;
+pub(crate) mod admission;
+mod api;
 mod buyers;
-mod close;
+mod capacity;
 pub(crate) mod commitments;
-mod consents;
-mod console;
 pub(crate) mod decide;
 mod declined;
 pub(crate) mod declines;
 mod disks;
 mod drain;
-mod early;
-mod errands;
-mod given;
-mod granted;
-mod holds;
 pub(crate) mod hooks;
 mod ingress;
-mod inquiries;
+pub(crate) mod inquiries;
 mod isolation;
 mod live_offer;
 mod losses;
-mod maintenance;
+pub(crate) mod machines;
 mod obstacles;
-mod offers;
+pub(crate) mod offers;
 mod offline_guard;
-mod orphans;
 mod policy;
-mod ports;
-mod power;
-mod private_offers;
+pub(crate) mod promises;
 mod quotes;
+mod recheck;
 mod reclaim;
-mod recovered;
-mod sales;
+mod relay;
 mod set_aside;
-mod snapshots;
 pub(crate) mod step;
-pub(crate) mod steps;
+mod steps;
 mod stop_times;
+mod sweep;
 mod timed;
-mod trial;
+pub(crate) mod transfers;
 mod trial_boot;
 mod tunnel;
-mod usage;
-mod wares;
+mod unconfirmed;
 
 use std::{sync::Arc, time::Duration};
 
-use alloy_primitives::B256;
-use parking_lot::Mutex;
-use sublet_adapter::{
-    LeaseOrder,
-    backend::{Backend, offer_traits},
-    support::LeaseLocks,
-};
+use sublet_adapter::backend::Backend;
 use sublet_base::home::Home;
-use sublet_market::{
-    MoveProgress, OfferTerms, Order as _, Resources, Shard, Traits, offer_policy::OfferPolicy,
-    shard::regions_of, storage,
-};
-use sublet_runtime::{JobEnd, Jobs, Runner};
-use sublet_store::{ChainLease, OfferTemplate, Promise, is_sublet};
+use sublet_runtime::{Jobs, Runner};
+use sublet_store::Promise;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use self::{
-    consents::Consents,
-    decide::{Facts, decide},
-    declined::Declined,
+    admission::{Admission, reseller::Reseller},
+    capacity::Capacity,
     disks::Disks,
     drain::Drain,
-    early::Young,
-    granted::Granted,
-    hooks::{Hooks, ProviderHook, Reseller, Transfers},
+    hooks::ProviderHook,
     ingress::Ingress,
+    isolation::Isolation,
+    machines::Machines,
     obstacles::Obstacles,
     offers::Offers,
-    orphans::Orphans,
-    policy::Policies,
-    private_offers::PrivateOffers,
     quotes::Quotes,
-    recovered::Look,
     set_aside::SetAside,
     step::Step,
+    steps::Steps,
     stop_times::StopTimes,
+    sweep::Sweeper,
     timed::Timed,
-    trial::Trials,
+    transfers::Transfers,
     trial_boot::TrialBoots,
-    tunnel::Tunnels,
+    tunnel::{Tunnels, trial::Trials},
 };
-use crate::{
-    Core, EngineError, PASS_INTERVAL, carried::Carried, ending::UnderWay, error::ProviderError, random,
-};
+use crate::{Core, EngineError, PASS_INTERVAL, carried::Carried};
 
+pub use api::Obligations;
 pub use declined::DeclinedAsks;
-pub use drain::{Obligations, Remaining};
+pub use drain::Remaining;
 pub use ingress::IngressSettings;
 pub use live_offer::LiveOffer;
 pub use obstacles::{Extent, Obstacle};
@@ -109,77 +85,43 @@ pub use offline_guard::OfflineGuard;
 pub use policy::{CatalogPricing, FeedSettings, Pause, PolicySettings};
 pub use reclaim::Interruptible;
 pub use set_aside::Issued;
-pub use trial::{PORT as TRIAL_PORT, trial_of};
 pub use trial_boot::{TRIAL_BOOT, TRIAL_BOOT_FAILED, TrialBootSettings};
+pub use tunnel::trial::{PORT as TRIAL_PORT, trial_of};
 
 /// How often machines that no promise explains are looked for.
 const ORPHAN_INTERVAL: Duration = Duration::from_secs(10);
-/// With the newest blocks older than this, in seconds, machines that nothing explains are left alone.
-const LONGEST_OFFLINE: u64 = 120;
+/// How often the backend is asked: it remembers prices, and looks at what runs.
+const BACKEND_INTERVAL: Duration = Duration::from_secs(10);
 
-/// The provider engine.
+/// The provider engine. It owns its parts and runs their loops; no part refers back to it.
 pub struct Provider {
     core: Arc<Core>,
-    home: Home,
     adapter: Arc<dyn Backend>,
-    config: ProviderSettings,
-    /// Steps that wait for the chain, and those that only write something down.
-    jobs: Arc<Jobs>,
-    /// Steps on machines: apart, so that none waits while a transaction does, and an unpaid one is stopped in time.
-    machine_jobs: Arc<Jobs>,
-    /// Tell buyers of isolations: apart, so that a node that does not answer holds up no step.
-    isolation_notices: Arc<Jobs>,
-    /// One claim at a time looks what is worth claiming.
-    claims: tokio::sync::Mutex<()>,
-    /// What this node has signed.
-    offers: Offers,
-    /// What keeps it from selling.
-    obstacles: Obstacles,
-    /// The asks that it has declined lately.
-    declined: Declined,
-    /// What decides the prices and hours of its offers.
-    policies: Policies,
-    /// The bids that it has answered.
-    quotes: Quotes,
-    /// What buyers have agreed to that are about to ask.
-    consents: Consents,
-    /// What it has issued as reservations.
-    set_aside: SetAside,
-    /// What it has signed for their holders.
-    private_offers: PrivateOffers,
-    /// What outlives machines.
-    disks: Disks,
-    /// What was settled a moment ago.
-    young: Young,
-    /// Leases that the operator is giving up at this moment.
-    closing: UnderWay,
-    /// What machines take that no promise explains.
-    unexplained: Mutex<Resources>,
-    /// Machines that nothing explains.
-    orphans: Orphans,
-    /// Until when machines run by themselves.
-    stop_times: StopTimes,
-    /// Streams of buyers to their machines.
-    tunnels: Arc<Tunnels>,
-    /// Those who are there by a grant on the chain.
-    granted: Granted,
-    /// What of machines everybody reaches.
-    ingress: Ingress,
-    /// One change of ports at a time for each machine.
-    port_changes: LeaseLocks,
-    /// Bytes of those streams, by lease.
-    carried: Carried,
-    hooks: Vec<Arc<dyn ProviderHook>>,
-    /// Machines that leave for other providers, and come from them.
-    transfers: Box<dyn Transfers>,
-    /// What buyers have said to the wish that their machines go.
-    drain: Drain,
-    /// Units that somebody tries before they are let.
-    trials: Trials,
-    /// Which images work, unless they are sold untried.
-    trial_boots: Option<TrialBoots>,
-    /// Machines of partners that this node lets.
+    config: Arc<ProviderSettings>,
+    transfers: Arc<dyn Transfers>,
     reseller: Arc<dyn Reseller>,
+    capacity: Arc<Capacity>,
+    set_aside: Arc<SetAside>,
+    disks: Arc<Disks>,
+    offers: Arc<Offers>,
+    obstacles: Obstacles,
+    quotes: Arc<Quotes>,
+    admission: Admission,
+    machines: Arc<Machines>,
+    steps: Arc<Steps>,
+    sweeper: Arc<Sweeper>,
+    stop_times: Arc<StopTimes>,
+    tunnels: Arc<Tunnels>,
+    ingress: Arc<Ingress>,
+    isolation: Arc<Isolation>,
+    drain: Arc<Drain>,
+}
+
+/// All that services hook into a provider.
+pub(crate) struct Hooks {
+    pub(crate) hooks: Vec<Arc<dyn ProviderHook>>,
+    pub(crate) transfers: Box<dyn Transfers>,
+    pub(crate) reseller: Arc<dyn Reseller>,
 }
 
 /// What the operator of a selling node has decided.
@@ -233,67 +175,67 @@ impl Provider {
     ) -> Arc<Self> {
         core.counters.expect_steps("provider", Step::ALL.map(Step::as_str));
         let adapter = Timed::over(adapter);
-        let disks = Disks::new(Arc::clone(&adapter), core.store.clone(), config.keep_disk_for);
+        let config = Arc::new(config);
+        let transfers = Arc::<dyn Transfers>::from(transfers);
+        let carried = Arc::<Carried>::default();
         // Nothing is sold on a version 1 Market.
         let trial_boot = config.trial_boot.clone().filter(|_| !core.chain.deployment().is_market_v1());
+        let trial_boots = trial_boot.map(|settings| TrialBoots::new(&core, &adapter, &hooks, settings));
+        let disks = Arc::new(Disks::new(adapter.clone(), core.store.clone(), config.keep_disk_for));
+        let capacity = Capacity::new(&core, &adapter, trial_boots);
+        let set_aside = SetAside::new(&core, &adapter, &capacity, config.floor);
+        let offers = Offers::new(&core, &adapter, &config, &hooks, &capacity, &set_aside, &disks);
+        let quotes = Quotes::new(&core, &config, &offers);
+        let admission = Admission::new(
+            &core, &adapter, &config, &hooks, &reseller, &capacity, &set_aside, &disks, &offers, &quotes,
+        );
+        let machines = Machines::new(&core, &adapter, &hooks, &capacity, &disks, &carried);
+        let steps = Steps::new(&core, &config, &machines, &transfers, &reseller, &stop);
+        let trials = Trials::new(&core, &adapter, &capacity, &disks, &offers, config.trials);
+        let tunnels = Tunnels::new(&core, &adapter, &hooks, &reseller, &trials, &carried);
+        let ingress = Ingress::new(&core, &adapter, &tunnels, config.ingress.clone());
         Arc::new(Self {
-            trial_boots: trial_boot.map(|settings| TrialBoots::new(&core, &adapter, &hooks, settings)),
+            obstacles: Obstacles::new(&core, &adapter, &home, &capacity, &set_aside, &offers),
+            sweeper: Sweeper::new(&core, &adapter, &capacity, &disks, &trials, steps.machine_jobs()),
+            stop_times: Arc::new(StopTimes::new(Jobs::new(stop.clone()))),
+            isolation: Isolation::new(&core, &adapter, &ingress, stop.clone()),
+            drain: Drain::new(&core, &home, stop),
             core,
-            home,
             adapter,
-            ingress: Ingress::new(config.ingress.clone()),
-            port_changes: LeaseLocks::default(),
             config,
-            jobs: Jobs::new(stop.clone()),
-            machine_jobs: Jobs::new(stop.clone()),
-            isolation_notices: Jobs::new(stop.clone()),
-            claims: tokio::sync::Mutex::new(()),
-            offers: Offers::default(),
-            obstacles: Obstacles::default(),
-            declined: Declined::default(),
-            policies: Policies::default(),
-            quotes: Quotes::default(),
-            consents: Consents::default(),
-            set_aside: SetAside::default(),
-            private_offers: PrivateOffers::default(),
-            disks,
-            young: Young::default(),
-            closing: UnderWay::default(),
-            unexplained: Mutex::default(),
-            orphans: Orphans::default(),
-            stop_times: StopTimes::new(Jobs::new(stop.clone())),
-            tunnels: Arc::default(),
-            granted: Granted::default(),
-            carried: Carried::default(),
-            hooks,
             transfers,
-            drain: Drain::new(stop),
-            trials: Trials::default(),
             reseller,
+            capacity,
+            set_aside,
+            disks,
+            offers,
+            quotes,
+            admission,
+            machines,
+            steps,
+            tunnels,
+            ingress,
         })
     }
 
-    pub(crate) fn core(&self) -> &Core {
-        &self.core
+    pub(crate) fn offers(&self) -> &Offers {
+        &self.offers
     }
 
-    pub(crate) fn backend(&self) -> &dyn Backend {
-        &*self.adapter
+    pub(crate) fn set_aside(&self) -> &SetAside {
+        &self.set_aside
     }
 
-    /// Starts a service's step, unless a transaction of the lease is under way.
-    pub(crate) fn start_job(&self, lease: B256, step: impl Future<Output = JobEnd> + Send + 'static) {
-        self.jobs.start(lease, step);
+    pub(crate) fn admission(&self) -> &Admission {
+        &self.admission
     }
 
-    /// Makes room among the kept disks for a machine.
-    pub(crate) async fn make_room(&self, order: &LeaseOrder) -> Result<(), EngineError> {
-        self.disks.make_room(order, self.unexplained().disk_gib).await
+    pub(crate) fn machines(&self) -> &Machines {
+        &self.machines
     }
 
-    /// How far the machine of a lease is, while it is copied from here or to here.
-    pub fn move_progress(&self, lease: B256) -> Option<MoveProgress> {
-        self.transfers.progress(lease)
+    pub(crate) fn ingress(&self) -> &Ingress {
+        &self.ingress
     }
 
     /// Passes until `stop`.
@@ -304,27 +246,27 @@ impl Provider {
         tokio::join!(
             self.keep_passing(first_sweep, &stop),
             self.keep_announcing(&stop),
-            self.keep_wares(&stop),
-            Box::pin(self.keep_policies(&stop)),
-            Box::pin(self.keep_checking_offers(&stop)),
-            Box::pin(self.keep_watching_bonds(&stop)),
-            self.keep_trial_boots(&stop),
-            self.keep_tunnels(&stop),
-            self.keep_granted(&stop),
-            self.keep_reclaiming(&stop),
-            self.keep_ingress(&stop),
-            self.keep_looking_for_settlements(&stop)
+            self.keep_polling_backend(&stop),
+            Box::pin(self.offers.policies().run(&stop)),
+            Box::pin(self.obstacles.run(&stop)),
+            Box::pin(losses::watch_bonds(&self.core, &stop)),
+            self.capacity.run_trial_boots(&stop),
+            self.tunnels.run(&stop),
+            self.tunnels.watch_grants(&stop),
+            reclaim::run(&self.core, &stop),
+            self.ingress.run(&stop),
+            self.steps.unconfirmed().watch(&self.core, &stop)
         );
     }
 
-    async fn keep_passing(self: &Arc<Self>, mut last_sweep: Instant, stop: &CancellationToken) {
+    async fn keep_passing(&self, mut last_sweep: Instant, stop: &CancellationToken) {
         let mut runner = Runner::every(PASS_INTERVAL, stop)
             .woken_by(&self.core.wake.provider)
-            .woken_by(self.jobs.finished())
-            .woken_by(self.machine_jobs.finished())
-            .draining(&self.jobs)
-            .draining(&self.machine_jobs)
-            .draining(&self.stop_times.jobs)
+            .woken_by(self.steps.jobs().finished())
+            .woken_by(self.steps.machine_jobs().finished())
+            .draining(self.steps.jobs())
+            .draining(self.steps.machine_jobs())
+            .draining(self.stop_times.jobs())
             .delayed();
         while runner.next().await {
             let sweep = last_sweep.elapsed() >= ORPHAN_INTERVAL;
@@ -338,7 +280,7 @@ impl Provider {
     async fn keep_announcing(&self, stop: &CancellationToken) {
         let mut runner = Runner::every(PASS_INTERVAL, stop);
         while runner.next().await {
-            let announced = self.announce().await;
+            let announced = self.offers.announce().await;
             self.obstacles.note_announced(announced.as_ref().err());
             if let Err(error) = announced {
                 tracing::warn!(%error, "cannot maintain the offers; trying again");
@@ -346,168 +288,56 @@ impl Provider {
         }
     }
 
+    async fn keep_polling_backend(&self, stop: &CancellationToken) {
+        let mut runner = Runner::every(BACKEND_INTERVAL, stop);
+        while runner.next().await {
+            if let Err(error) = self.steps.give_up_leaving().await {
+                tracing::warn!(%error, "cannot tell which machines the backend takes away; trying again");
+            }
+            if let Err(error) = self.offers.update_generated().await {
+                tracing::warn!(%error, "the backend's own offers stay as they are; trying again");
+            }
+        }
+    }
+
     /// Gives the time at which the pass was over.
-    async fn pass_or_warn(self: &Arc<Self>, sweep: bool) -> Instant {
+    async fn pass_or_warn(&self, sweep: bool) -> Instant {
         if let Err(error) = self.pass(sweep).await {
             tracing::warn!(%error, "a pass of the provider engine failed; the next one tries again");
         }
         Instant::now()
     }
 
-    async fn pass(self: &Arc<Self>, sweep: bool) -> Result<(), EngineError> {
+    async fn pass(&self, sweep: bool) -> Result<(), EngineError> {
         let open = self.core.store.all::<Promise>()?;
-        let Look { machines, unknown, whole } = self.look(&open, sweep).await;
-        if whole {
-            self.note_unexplained(&machines)?;
+        let observed = self.machines.observe(&open, sweep).await;
+        let machines = &observed.machines;
+        if observed.whole {
+            self.capacity.note_unexplained(machines)?;
         }
-        if crate::attention::for_provider(&self.core, &open, &machines).unwrap_or(true) {
+        if crate::attention::for_provider(&self.core, &open, machines).unwrap_or(true) {
             self.core.chain.follow_closely();
         }
         let offline = self.core.chain.silence() > self.config.max_offline;
-        for promise in open.iter().filter(|promise| !unknown.contains(&promise.id)) {
-            let lease = self.core.store.get::<ChainLease>(promise.id.as_slice())?;
-            let instance = machines.get(&promise.id).map(|machine| &machine.state);
-            let step = decide(&Facts {
-                promise,
-                lease: lease.as_ref().map(|lease| &lease.view),
-                ended: lease.as_ref().is_some_and(|lease| lease.end.is_some()),
-                instance,
-                young: self.young.wants(&promise.id),
-                now: self.core.now(),
-                watched_until: self.core.seen.watched_until(),
-                offline,
-                params: self.core.chain.params(),
-                worth: self.claim_worth(),
-                lapsed_for: holds::LAPSED_FOR,
-                leaving: self.transfers.while_leaving(promise, instance, self.core.now()),
-            });
-            if step != Step::Wait && !self.is_under_way(step, promise.id) {
-                self.start(step, promise.id);
-            }
-        }
-        self.notify_isolated(&open);
+        self.steps.advance(&open, &observed, offline)?;
+        self.isolation.notify_buyers(&open);
         // None of these may keep an unpaid machine from being stopped below.
-        let tended = self.transfers.tend(self, &open).and(self.tend_drain(&open));
-        if let Err(error) = tended.and(Arc::clone(&self.reseller).tend(self)) {
+        let jobs = self.steps.jobs();
+        let result = self.transfers.reconcile(&self.machines, jobs, &open).and(self.drain.ask_buyers(&open));
+        if let Err(error) = result.and(Arc::clone(&self.reseller).reconcile(jobs)) {
             tracing::warn!(%error, "cannot look after migrations and resold machines; trying again");
         }
         if sweep && self.core.store.check_writable().is_err() {
-            self.stop_ended(&open, &machines);
+            self.sweeper.stop_ended(&open, machines);
         }
-        if whole {
-            self.tell_stop_times(&machines)?;
-            self.tend_recovered(&machines, offline)?;
+        if observed.whole {
+            self.stop_times.update(&self.core, &self.adapter, machines)?;
+            self.steps.advance_recovered(machines, offline)?;
         }
-        if sweep && whole {
-            self.sweep(&machines)?;
-            self.tend_disks().await?;
-            self.count_usage().await;
-        }
-        Ok(())
-    }
-
-    /// Starts `work` on a lease's machine or disk in the background; says `trouble` when it fails.
-    fn try_for(
-        &self,
-        lease: B256,
-        trouble: &'static str,
-        work: impl Future<Output = Result<(), EngineError>> + Send + 'static,
-    ) {
-        self.machine_jobs.start(lease, async move {
-            match work.await {
-                Ok(()) => JobEnd::Done,
-                Err(error) => {
-                    tracing::warn!(%lease, %error, "{trouble}");
-                    JobEnd::Failed
-                }
-            }
-        });
-    }
-
-    /// Whether an open promise explains a lease or a machine, as of now.
-    fn is_promised(&self, lease: B256) -> Result<bool, EngineError> {
-        Ok(self.core.store.get::<Promise>(lease.as_slice())?.is_some())
-    }
-
-    /// Takes a new template in, with the adapter's traits beside its own; it is announced after its trial boots.
-    ///
-    /// # Errors
-    /// Terms that make no sense, or that this node cannot keep.
-    pub async fn post_offer(
-        &self,
-        terms: OfferTerms,
-        policy: OfferPolicy,
-    ) -> Result<OfferTemplate, EngineError> {
-        self.core.chain.deployment().require_current()?;
-        let mut template = OfferTemplate::new(u64::from_be_bytes(random()?), terms, policy);
-        self.adopt_policy(&mut template, None).await?;
-        let mut terms = template.terms;
-        terms.check()?;
-        if is_sublet(&terms.traits) {
-            return Err(ProviderError::ReservedTrait.into());
-        }
-        self.check_interruptible(&terms.traits)?;
-        terms.traits = self.traits_of(&terms)?;
-        for hook in &self.hooks {
-            terms.traits = hook.offer_traits(terms.traits).await?;
-        }
-        template.terms = terms;
-        self.check_template(&template).await?;
-        self.core.store.put(&template)?;
-        self.note_offers_changed();
-        Ok(template)
-    }
-
-    /// The operator's traits with those of the host.
-    fn traits_of(&self, terms: &OfferTerms) -> Result<Traits, EngineError> {
-        if terms.unit == storage::UNIT {
-            let is_of_machines = |key: &str| terms.traits.value(key).is_some();
-            return match ["image", "uptime"].into_iter().find(|key| is_of_machines(key)) {
-                Some(key) => Err(ProviderError::NotForStorage { key }.into()),
-                None => Ok(terms.traits.clone()),
-            };
-        }
-        let own = terms.traits.iter().map(ToOwned::to_owned);
-        let largest = terms.unit.checked_mul(terms.units).unwrap_or(terms.unit);
-        let traits =
-            offer_traits(self.adapter.as_ref(), Some(&largest)).into_iter().chain(self.disks.offered());
-        let traits = traits.chain(self.ingress.offered()).chain(self.maintenance_offered()).chain(own);
-        offers::within_limit(traits)
-    }
-
-    async fn check_size(&self, OfferTerms { unit, units, .. }: &OfferTerms) -> Result<(), EngineError> {
-        if *unit == storage::UNIT {
-            let max = self.adapter.capabilities().storage()?.capacity_gib().await?;
-            return if *units > max { Err(ProviderError::TooMuchStorage { max }.into()) } else { Ok(()) };
-        }
-        let capacity = self.adapter.capacity().await?;
-        match capacity.units_of(unit) {
-            max if *units <= max => Ok(()),
-            0 => Err(ProviderError::UnitTooLarge { capacity }.into()),
-            max => Err(ProviderError::TooManyUnits { units: *units, max, capacity }.into()),
-        }
-    }
-
-    pub(super) async fn check_template(&self, template: &OfferTemplate) -> Result<(), EngineError> {
-        self.core.chain.deployment().require_current()?;
-        let now = self.core.now();
-        let offer = self.offer_of(
-            template,
-            template.terms.units,
-            now.saturating_add(self.config.offer_lifetime.as_secs()),
-        );
-        offer.check().map_err(EngineError::input)?;
-        let unheard = |region: &&str| !self.core.p2p.follows(Shard::of_region(region));
-        if let Some(region) = regions_of(&template.terms.traits).find(unheard) {
-            return Err(ProviderError::RegionNotFollowed { region: region.to_owned() }.into());
-        }
-        self.core.account.require_gas().await?;
-        self.check_size(&template.terms).await?;
-        let bond = u128::from(template.terms.price_per_second) * u128::from(template.terms.bond_seconds);
-        let needed = bond.max(self.config.floor);
-        let free = self.core.refresh_maker(self.core.account.maker()).await?.free;
-        if free < needed {
-            return Err(ProviderError::BondUnfunded { needed, free }.into());
+        if sweep && observed.whole {
+            self.sweeper.end_orphans(machines)?;
+            self.sweeper.remove_disks().await?;
+            self.machines.count_usage().await;
         }
         Ok(())
     }

@@ -1,15 +1,13 @@
 //! What keeps this node from selling what it offers.
 //!
-//! The node checks each offer as it would check an ask, with an order of its own. A declined ask only makes it look sooner, so
+//! The node checks each offer as it would check an ask, with an order of its own. A declined ask only makes it check sooner, so
 //! no peer can cause a report that is not true of the host.
 
-use std::{
-    sync::atomic::{AtomicBool, Ordering},
-    time::Duration,
-};
+use std::{sync::Arc, time::Duration};
 
 use parking_lot::Mutex;
-use sublet_adapter::AdapterError;
+use sublet_adapter::{AdapterError, backend::Backend};
+use sublet_base::home::Home;
 use sublet_market::{
     Manifest, OfferTerms, Resources, Spec,
     amount::{format_about, format_at_least},
@@ -17,17 +15,14 @@ use sublet_market::{
 };
 use sublet_runtime::Runner;
 use sublet_store::{OfferTemplate, is_sublet};
-use tokio::{
-    sync::Notify,
-    time::{Instant, sleep},
-};
+use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
 use super::{
-    Provider,
-    commitments::{self, Commitments},
+    admission::lacks_gas, capacity::Capacity, commitments::Commitments, drain::is_draining, offers::Offers,
+    set_aside::SetAside,
 };
-use crate::EngineError;
+use crate::{Core, EngineError};
 
 /// How often the offers are checked. A check of storage in a bucket is a billed request.
 const CHECK_EVERY: Duration = Duration::from_secs(60);
@@ -66,25 +61,38 @@ impl Obstacle {
     }
 }
 
-/// What the last check has found.
-#[derive(Default)]
+/// Checks the offers, and keeps what the last check has found.
 pub(super) struct Obstacles {
+    core: Arc<Core>,
+    adapter: Arc<dyn Backend>,
+    home: Home,
+    capacity: Arc<Capacity>,
+    set_aside: Arc<SetAside>,
+    offers: Arc<Offers>,
     found: Mutex<Vec<Obstacle>>,
     /// Since when the offers cannot be renewed, and the last error.
     failing: Mutex<Option<(Instant, String)>>,
-    /// Whether the next check reads gas and balance. An idle node does not ask the chain for them.
-    doubts_funds: AtomicBool,
-    wake: Notify,
 }
 
 impl Obstacles {
-    pub(super) fn check_soon(&self) {
-        self.wake.notify_one();
-    }
-
-    pub(super) fn check_funds_soon(&self) {
-        self.doubts_funds.store(true, Ordering::Relaxed);
-        self.check_soon();
+    pub(super) fn new(
+        core: &Arc<Core>,
+        adapter: &Arc<dyn Backend>,
+        home: &Home,
+        capacity: &Arc<Capacity>,
+        set_aside: &Arc<SetAside>,
+        offers: &Arc<Offers>,
+    ) -> Self {
+        Self {
+            core: Arc::clone(core),
+            adapter: Arc::clone(adapter),
+            home: home.clone(),
+            capacity: Arc::clone(capacity),
+            set_aside: Arc::clone(set_aside),
+            offers: Arc::clone(offers),
+            found: Mutex::default(),
+            failing: Mutex::default(),
+        }
     }
 
     /// Notes the result of a pass over the offers.
@@ -98,13 +106,10 @@ impl Obstacles {
         let is_urgent = self.found.lock().iter().any(|one| !matches!(one.extent, Extent::Units(_)));
         if is_urgent { RECHECK_EVERY } else { CHECK_EVERY }
     }
-}
 
-impl Provider {
-    /// What keeps this node from selling now.
-    pub fn obstacles(&self) -> Vec<Obstacle> {
-        let mut all = self.obstacles.found.lock().clone();
-        let failing = self.obstacles.failing.lock().clone();
+    pub(super) fn current(&self) -> Vec<Obstacle> {
+        let mut all = self.found.lock().clone();
+        let failing = self.failing.lock().clone();
         let failing = failing.filter(|(since, _)| since.elapsed() >= FAILING_FOR);
         let error = self.core.store.check_writable().err().map(|error| error.to_string());
         let error = error.or(failing.map(|(_, error)| format!("its offers cannot be renewed: {error}")));
@@ -112,11 +117,11 @@ impl Provider {
         all
     }
 
-    pub(super) async fn keep_checking_offers(&self, stop: &CancellationToken) {
-        let mut runner = Runner::on_demand(stop).woken_by(&self.obstacles.wake);
-        while runner.next_or(sleep(self.obstacles.pause())).await {
+    pub(super) async fn run(&self, stop: &CancellationToken) {
+        let mut runner = Runner::on_demand(stop).woken_by(self.offers.recheck().wake());
+        while runner.next_or(sleep(self.pause())).await {
             match stop.run_until_cancelled(Box::pin(self.find_obstacles())).await {
-                Some(Ok(found)) => *self.obstacles.found.lock() = found,
+                Some(Ok(found)) => *self.found.lock() = found,
                 Some(Err(error)) => tracing::debug!(%error, "cannot check the offers; trying again"),
                 None => {}
             }
@@ -125,20 +130,22 @@ impl Provider {
     }
 
     async fn find_obstacles(&self) -> Result<Vec<Obstacle>, EngineError> {
-        if self.is_draining()? || self.core.chain.deployment().is_market_v1() {
+        if is_draining(&self.core.store)? || self.core.chain.deployment().is_market_v1() {
             return Ok(Vec::new());
         }
         let templates = self.core.store.all_where(|template: &OfferTemplate| !template.cancelled)?;
-        let (capacity, owed) = (self.adapter.capacity().await?, self.owed().await?);
+        let capacity = self.adapter.capacity().await?;
+        let owed = self.set_aside.owed().await?;
         let commitments = Commitments::read(&self.core.store)?;
-        let free = commitments::free(capacity, &commitments, &self.unexplained());
+        let free = self.capacity.left(capacity, &commitments);
         let mut all = Vec::new();
         // A backend sizes the offers that it generates, and a counterparty those that are resold.
         for template in templates.iter().filter(|one| !one.ware && !is_sublet(&one.terms.traits)) {
-            let (series, terms) = (template.series, &template.terms);
+            let series = template.series;
+            let terms = &template.terms;
             let unsold = terms.units.saturating_sub(commitments.units_held(series));
             let longest = terms.max_duration.saturating_add(terms.activate_within);
-            let unreserved = self.unreserved(free, &commitments, &owed, longest);
+            let unreserved = self.set_aside.unreserved(free, &commitments, &owed, longest);
             let units = if terms.unit == storage::UNIT {
                 unsold
             } else if let Some(obstacle) = lack_of_room(series, &terms.unit, [capacity, free, unreserved]) {
@@ -149,9 +156,9 @@ impl Provider {
             };
             all.extend(self.refusal_of_backend(series, terms, units).await);
         }
-        if self.obstacles.doubts_funds.load(Ordering::Relaxed) {
+        if self.offers.recheck().doubts_funds() {
             let lacking = self.lack_of_funds(&templates, &commitments).await?;
-            self.obstacles.doubts_funds.store(!lacking.is_empty(), Ordering::Relaxed);
+            self.offers.recheck().set_doubts_funds(!lacking.is_empty());
             all.extend(lacking);
         }
         Ok(all)
@@ -162,7 +169,7 @@ impl Provider {
         templates: &[OfferTemplate],
         commitments: &Commitments,
     ) -> Result<Vec<Obstacle>, EngineError> {
-        if self.lacks_gas().await? {
+        if lacks_gas(&self.core).await? {
             let remedy = format!("send some of the chain's currency to {}", self.core.account.key());
             return Ok(vec![Obstacle::new(
                 Extent::Node,
@@ -173,9 +180,10 @@ impl Provider {
         let means = Box::pin(self.core.means()).await?;
         let mut all = Vec::new();
         for template in templates {
-            let bond = self.offer_of(template, 1, self.core.now()).bond(1);
-            if means.left() < bond && self.units_left(template.series, commitments)? > 0 {
-                let (needed, left) = (format_at_least(bond), format_about(means.left()));
+            let bond = self.offers.offer_of(template, 1, self.core.now()).bond(1);
+            if means.left() < bond && self.offers.units_left(template.series, commitments)? > 0 {
+                let needed = format_at_least(bond);
+                let left = format_about(means.left());
                 let what = format!("the bond of one unit is {needed}, and {left} is free{}", means.beside());
                 all.push(Obstacle::new(Extent::Offer(template.series), what, "sublet wallet deposit 10"));
             }

@@ -4,37 +4,33 @@
 //! no peer has received yet is published again as it is; who joins later fetches it by comparing books. Older
 //! versions stay valid for asks until they expire, so a renewal never turns a buyer away.
 
-use std::{
-    collections::{BTreeSet, HashMap},
-    time::UNIX_EPOCH,
-};
+mod generated;
+mod private;
+mod templates;
+
+use std::{collections::HashMap, sync::Arc, time::UNIX_EPOCH};
 
 use alloy_primitives::B256;
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
+use sublet_adapter::backend::Backend;
 use sublet_base::{failpoint, wall};
-use sublet_market::{
-    Ignored, Offer, OfferTerms, OfferVersion, Order as _, OrderMessage, Resources, Traits,
-    limits::MAX_TRAITS,
-    offer_policy::OfferPolicy,
-    traits::{LIVE, MAINTENANCE, TAKES_BUILDS},
-};
+use sublet_market::{Ignored, Offer, OfferTerms, OfferVersion, Order as _, OrderMessage, Resources};
 use sublet_p2p::PublishError;
 use sublet_store::{OfferTemplate, Row as _, is_sublet};
 
+use self::private::PrivateOffers;
 use super::{
-    Provider,
-    commitments::{self, Commitments},
-    live_offer::LiveOffer,
+    ProviderSettings, capacity::Capacity, commitments::Commitments, disks::Disks, drain::is_draining,
+    hooks::ProviderHook, live_offer::LiveOffer, policy::Policies, recheck::Recheck, set_aside::SetAside,
     trial_boot::TrialBoots,
 };
 use crate::{
-    EngineError,
+    Core, EngineError,
     admit::{self, NotAdmitted},
-    error::ProviderError,
 };
 
 /// Versions of one offer that can be asked for; the oldest go first.
-const MOST_VERSIONS: usize = 64;
+const MAX_VERSIONS: usize = 64;
 
 /// The reason for an offer that the balance does not cover.
 const UNFUNDED: &str = Ignored::Unfunded.as_str();
@@ -42,19 +38,68 @@ const UNFUNDED: &str = Ignored::Unfunded.as_str();
 /// The reason for every offer on a version 1 Market.
 pub const MARKET_V1: &str = "market_v1";
 
-/// What this node has signed and what its own book made of it.
-#[derive(Default)]
-pub(super) struct Offers {
+/// This node's offers: their templates, the signed versions, and what its own book made of them.
+pub(crate) struct Offers {
+    core: Arc<Core>,
+    adapter: Arc<dyn Backend>,
+    config: Arc<ProviderSettings>,
+    hooks: Vec<Arc<dyn ProviderHook>>,
+    capacity: Arc<Capacity>,
+    set_aside: Arc<SetAside>,
+    disks: Arc<Disks>,
+    /// What decides the prices and hours.
+    policies: Policies,
+    recheck: Recheck,
     /// Live versions by series, oldest first.
     signed: Mutex<HashMap<u64, Vec<LiveOffer>>>,
     /// Why our own book ignores an offer, by series.
     refused: Mutex<HashMap<u64, &'static str>>,
+    /// What was signed for the holders of reservations.
+    private: PrivateOffers,
 }
 
 impl Offers {
+    pub(super) fn new(
+        core: &Arc<Core>,
+        adapter: &Arc<dyn Backend>,
+        config: &Arc<ProviderSettings>,
+        hooks: &[Arc<dyn ProviderHook>],
+        capacity: &Arc<Capacity>,
+        set_aside: &Arc<SetAside>,
+        disks: &Arc<Disks>,
+    ) -> Arc<Self> {
+        Arc::new(Self {
+            core: Arc::clone(core),
+            adapter: Arc::clone(adapter),
+            config: Arc::clone(config),
+            hooks: hooks.to_vec(),
+            capacity: Arc::clone(capacity),
+            set_aside: Arc::clone(set_aside),
+            disks: Arc::clone(disks),
+            policies: Policies::new(core, adapter, config),
+            recheck: Recheck::default(),
+            signed: Mutex::default(),
+            refused: Mutex::default(),
+            private: PrivateOffers::default(),
+        })
+    }
+
+    pub(super) fn policies(&self) -> &Policies {
+        &self.policies
+    }
+
+    pub(super) fn recheck(&self) -> &Recheck {
+        &self.recheck
+    }
+
+    /// The version that `bid` may ask for: a public one, or one that was signed for it.
+    pub(super) fn for_bid(&self, bid: B256, digest: B256, now: u64) -> Option<LiveOffer> {
+        self.by_digest(&digest, now).or_else(|| self.private.find(bid, digest, now))
+    }
+
     /// The version with this digest, while it can be asked for.
     pub(super) fn by_digest(&self, digest: &B256, now: u64) -> Option<LiveOffer> {
-        let signed = self.signed();
+        let signed = self.signed.lock();
         let found = signed.values().flatten().find(|live| live.digest == *digest)?;
         (found.signed.order.valid_until > now && found.signed.order.units > 0).then(|| found.clone())
     }
@@ -64,7 +109,7 @@ impl Offers {
         let counts = |live: &&LiveOffer| {
             live.counted && live.signed.order.units > 0 && live.signed.order.valid_until > now
         };
-        let signed = self.signed();
+        let signed = self.signed.lock();
         let newest = signed.values().filter_map(|versions| versions.last());
         let mut offers: Vec<LiveOffer> = newest.filter(counts).cloned().collect();
         offers.sort_by_key(|live| live.signed.order.price_per_second);
@@ -72,13 +117,13 @@ impl Offers {
     }
 
     fn newest(&self, series: u64) -> Option<LiveOffer> {
-        self.signed().get(&series)?.last().cloned()
+        self.signed.lock().get(&series)?.last().cloned()
     }
 
     fn add(&self, series: u64, live: LiveOffer) {
-        let mut signed = self.signed();
+        let mut signed = self.signed.lock();
         let versions = signed.entry(series).or_default();
-        if versions.len() >= MOST_VERSIONS {
+        if versions.len() >= MAX_VERSIONS {
             versions.remove(0);
         }
         versions.push(live);
@@ -86,7 +131,7 @@ impl Offers {
 
     /// Notes what has become of a version.
     fn update(&self, series: u64, live: LiveOffer) {
-        if let Some(versions) = self.signed().get_mut(&series)
+        if let Some(versions) = self.signed.lock().get_mut(&series)
             && let Some(stored) = versions.iter_mut().find(|stored| stored.digest == live.digest)
         {
             *stored = live;
@@ -94,19 +139,15 @@ impl Offers {
     }
 
     fn forget(&self, series: u64) {
-        self.signed().remove(&series);
+        self.signed.lock().remove(&series);
     }
 
     /// The newest version stays: it tells what peers may still hold.
     fn forget_expired(&self, now: u64) {
-        for versions in self.signed().values_mut() {
+        for versions in self.signed.lock().values_mut() {
             let newest = versions.last().map(|live| live.digest);
             versions.retain(|live| live.signed.order.valid_until > now || Some(live.digest) == newest);
         }
-    }
-
-    fn signed(&self) -> MutexGuard<'_, HashMap<u64, Vec<LiveOffer>>> {
-        self.signed.lock()
     }
 
     /// Says once, not at each try, that our own book does not count our offer.
@@ -132,65 +173,45 @@ impl Offers {
 
     /// The newest version of each series, live or not.
     fn all_newest(&self) -> Vec<(u64, LiveOffer)> {
-        let signed = self.signed();
+        let signed = self.signed.lock();
         signed.iter().filter_map(|(series, versions)| Some((*series, versions.last()?.clone()))).collect()
     }
-}
 
-/// The traits of an offer. Those that only help buyers give way where there are too many: one place is kept for the arbiter.
-pub(super) fn within_limit(traits: impl Iterator<Item = String>) -> Result<Traits, EngineError> {
-    let mut traits: BTreeSet<String> = traits.collect();
-    for optional in [
-        sublet_market::route::ROUTES.to_owned(),
-        TAKES_BUILDS.to_owned(),
-        format!("{LIVE}="),
-        format!("{MAINTENANCE}="),
-    ] {
-        if traits.len() >= MAX_TRAITS {
-            traits.retain(|one| !one.starts_with(&optional));
-        }
-    }
-    Traits::new(traits).map_err(EngineError::input)
-}
-
-fn no_such_offer(series: u64) -> EngineError {
-    ProviderError::UnknownSeries { series }.into()
-}
-
-impl Provider {
     /// One pass over the templates. A template that is cancelled gets one last version with no units.
     pub(super) async fn announce(&self) -> Result<(), EngineError> {
         self.hooks.iter().try_for_each(|hook| hook.announcing())?;
-        let (capacity, owed) = (self.adapter.capacity().await?, self.owed().await?);
+        let capacity = self.adapter.capacity().await?;
+        let owed = self.set_aside.owed().await?;
         let commitments = Commitments::read(&self.core.store)?;
-        let free = commitments::free(capacity, &commitments, &self.unexplained());
+        let free = self.capacity.left(capacity, &commitments);
         let now = self.core.now();
         for template in self.core.store.all::<OfferTemplate>()? {
             let series = template.series;
             if template.cancelled && now > template.live_until {
                 self.core.store.remove::<OfferTemplate>(&template.key())?;
-                self.offers.forget(series);
+                self.forget(series);
                 continue;
             }
             if self.core.chain.deployment().is_market_v1() {
                 // Never signed, so no ask finds it and no bid is quoted.
-                self.offers.note_refused(series, Some(MARKET_V1));
+                self.note_refused(series, Some(MARKET_V1));
                 continue;
             }
             let longest = template.terms.max_duration.saturating_add(template.terms.activate_within);
-            let free = self.unreserved(free, &commitments, &owed, longest);
-            let units = if template.cancelled { 0 } else { self.sellable(&template, &commitments, &free)? };
+            let free = self.set_aside.unreserved(free, &commitments, &owed, longest);
+            let units =
+                if template.cancelled { 0 } else { self.units_for_sale(&template, &commitments, &free)? };
             if self.is_due(&template, units) {
                 self.renew(series, units).await?;
             }
             self.publish_newest(series).await;
         }
-        self.offers.forget_expired(self.core.now());
+        self.forget_expired(self.core.now());
         Ok(())
     }
 
     fn is_due(&self, template: &OfferTemplate, units: u32) -> bool {
-        let Some(newest) = self.offers.newest(template.series) else {
+        let Some(newest) = self.newest(template.series) else {
             // After a restart peers may still hold a version with units: say what is left, if anything may be live.
             return units > 0 || self.core.now() <= template.live_until;
         };
@@ -221,66 +242,14 @@ impl Provider {
         failpoint::reach(&["provider.offer.numbered"]);
         let signed = self.core.account.sign(self.offer_of(&template, units, valid_until)).await?;
         let digest = signed.order.digest(&self.core.chain.domain());
-        self.offers.add(template.series, LiveOffer::unpublished(digest, signed));
+        self.add(template.series, LiveOffer::unpublished(digest, signed));
         Ok(())
-    }
-
-    /// Changes the price of an offer, how many units there are, or its policy. A price in tokens ends a rule for the price.
-    /// Without such a rule, who has been quoted the old price can have it until that version of the offer expires.
-    ///
-    /// # Errors
-    /// There is no such offer, or this node cannot keep the new terms.
-    pub async fn change_offer(
-        &self,
-        series: u64,
-        price_per_second: Option<u64>,
-        units: Option<u32>,
-        policy: Option<OfferPolicy>,
-    ) -> Result<OfferTemplate, EngineError> {
-        let key = series.to_be_bytes();
-        let known = self.core.store.get::<OfferTemplate>(&key)?.filter(|template| !template.cancelled);
-        let mut wanted = known.ok_or_else(|| no_such_offer(series))?;
-        let rule = wanted.policy.price;
-        wanted.policy = policy.unwrap_or(wanted.policy);
-        wanted.terms.units = units.unwrap_or(wanted.terms.units);
-        if let Some(price) = price_per_second {
-            (wanted.terms.price_per_second, wanted.policy.price) = (price, None);
-        }
-        self.adopt_policy(&mut wanted, rule).await?;
-        wanted.terms.check()?;
-        self.check_template(&wanted).await?;
-        let changed = self.core.store.update::<OfferTemplate>(&key, |template| {
-            template.terms.price_per_second = wanted.terms.price_per_second;
-            (template.terms.units, template.policy) = (wanted.terms.units, wanted.policy);
-        })?;
-        self.note_offers_changed();
-        changed.ok_or_else(|| no_such_offer(series))
-    }
-
-    /// Withdraws an offer. Leases that came of it go on.
-    ///
-    /// # Errors
-    /// There is no such offer.
-    pub fn cancel_offer(&self, series: u64) -> Result<(), EngineError> {
-        let key = series.to_be_bytes();
-        let cancelled =
-            self.core.store.update::<OfferTemplate>(&key, |template| template.cancelled = true)?;
-        self.note_offers_changed();
-        cancelled.map(|_| ()).ok_or_else(|| no_such_offer(series))
-    }
-
-    pub(super) fn note_offers_changed(&self) {
-        self.obstacles.check_soon();
-        self.core.wake.provider.notify_one();
-        if let Some(boots) = &self.trial_boots {
-            boots.wake.notify_one();
-        }
     }
 
     fn terms_of(&self, template: &OfferTemplate, units: u32, valid_until: u64) -> OfferTerms {
         let mut terms = OfferTerms { units, ..template.terms.clone() };
-        self.apply_policy(template, &mut terms, valid_until);
-        if let Some(boots) = &self.trial_boots {
+        self.policies.apply(template, &mut terms, valid_until);
+        if let Some(boots) = self.capacity.trial_boots() {
             terms.traits = boots.offered(template.series, &terms.traits);
         }
         terms
@@ -297,14 +266,13 @@ impl Provider {
         })
     }
 
-    /// Why buyers do not see our offers, by series: the stable names of [`sublet_market::Ignored`], or this module's reasons.
-    pub fn refusals(&self) -> HashMap<u64, &'static str> {
-        let mut refusals = self.offers.refused.lock().clone();
-        let newest = self.offers.all_newest().into_iter();
+    pub(super) fn refusals(&self) -> HashMap<u64, &'static str> {
+        let mut refusals = self.refused.lock().clone();
+        let newest = self.all_newest().into_iter();
         // A balance that has just fallen is known before the next pass.
         refusals
             .extend(newest.filter(|(_, live)| self.is_unfunded(live)).map(|(series, _)| (series, UNFUNDED)));
-        refusals.extend(self.trial_boots.iter().flat_map(TrialBoots::refusals));
+        refusals.extend(self.capacity.trial_boots().into_iter().flat_map(TrialBoots::refusals));
         refusals
     }
 
@@ -318,10 +286,10 @@ impl Provider {
 
     /// Puts the newest version into our own book and tells the peers, until both have worked once.
     async fn publish_newest(&self, series: u64) {
-        let Some(mut live) = self.offers.newest(series) else { return };
+        let Some(mut live) = self.newest(series) else { return };
         if live.counted {
             let unfunded = self.is_unfunded(&live);
-            self.offers.note_refused(series, unfunded.then_some(UNFUNDED));
+            self.note_refused(series, unfunded.then_some(UNFUNDED));
             if unfunded || live.published {
                 return;
             }
@@ -329,7 +297,7 @@ impl Provider {
         let message = OrderMessage::Offer(live.signed.clone());
         if !live.counted {
             let admitted = admit::admit(&self.core, message.clone(), self.core.account.key()).await;
-            self.offers.note_refused(series, admitted.as_ref().err().map(NotAdmitted::as_str));
+            self.note_refused(series, admitted.as_ref().err().map(NotAdmitted::as_str));
             // What our own book does not count, others would drop or hold against us.
             if admitted.is_err() {
                 return;
@@ -345,18 +313,18 @@ impl Provider {
             }
         };
         failpoint::reach(&["provider.offer.published"]);
-        self.offers.update(series, live);
+        self.update(series, live);
     }
 
     /// Units of this template that nothing holds and that the adapter has room for.
-    fn sellable(
+    fn units_for_sale(
         &self,
         template: &OfferTemplate,
         commitments: &Commitments,
         free: &Resources,
     ) -> Result<u32, EngineError> {
         let left = self.units_left(template.series, commitments)?;
-        // A partner's machine takes no room here, and storage has its own.
+        // A resold machine takes no room here, and storage has its own.
         if is_sublet(&template.terms.traits) || template.terms.unit == sublet_market::storage::UNIT {
             return Ok(left);
         }
@@ -365,19 +333,15 @@ impl Provider {
 
     /// Units of a series that no promise holds; none on a host that is to be empty, before the trial boots, or in a pause.
     pub(crate) fn units_left(&self, series: u64, commitments: &Commitments) -> Result<u32, EngineError> {
-        if self.is_draining()? || self.trial_boots.as_ref().is_some_and(|boots| !boots.sells(series)) {
+        if is_draining(&self.core.store)?
+            || self.capacity.trial_boots().is_some_and(|boots| !boots.sells(series))
+        {
             return Ok(0);
         }
         let template = self.core.store.get::<OfferTemplate>(&series.to_be_bytes())?;
-        let for_sale = template.filter(|template| !template.cancelled && self.pause_of(template).is_none());
+        let for_sale =
+            template.filter(|template| !template.cancelled && self.policies.pause_of(template).is_none());
         let units = for_sale.map_or(0, |template| template.terms.units);
         Ok(units.saturating_sub(commitments.units_held(series)))
-    }
-
-    /// What the adapter has in all, and what promises and machines that no promise explains hold of it.
-    pub async fn capacity(&self) -> Result<(Resources, Resources), EngineError> {
-        let held = Commitments::read(&self.core.store)?.held().unwrap_or_default();
-        let held = held.checked_add(&self.unexplained()).unwrap_or(held);
-        Ok((self.adapter.capacity().await?, held))
     }
 }

@@ -18,8 +18,8 @@ use tokio_util::sync::CancellationToken;
 use super::timed::Timed;
 use crate::{EngineError, follower::LAST_SEEN_KEY};
 
-/// How often the machines are looked at.
-const LOOK_EVERY: Duration = Duration::from_secs(1);
+/// How often the machines are checked.
+const POLL_EVERY: Duration = Duration::from_secs(1);
 
 /// The watch.
 pub struct OfflineGuard {
@@ -40,18 +40,18 @@ impl OfflineGuard {
         Ok(self.running().await?.next().is_some())
     }
 
-    /// Watches for ever. A look that fails is tried again.
+    /// Watches for ever. A check that fails is tried again.
     pub async fn keep(&self) {
         let never = CancellationToken::new();
-        let mut runner = Runner::every(LOOK_EVERY, &never);
+        let mut runner = Runner::every(POLL_EVERY, &never);
         while runner.next().await {
-            if let Err(error) = self.look().await {
+            if let Err(error) = self.check().await {
                 tracing::warn!(%error, "cannot check the machines; trying again");
             }
         }
     }
 
-    async fn look(&self) -> Result<(), EngineError> {
+    async fn check(&self) -> Result<(), EngineError> {
         let seen = self.store.meta::<u64>(LAST_SEEN_KEY)?;
         let now = self.now(seen, wall::unix_seconds());
         let offline =

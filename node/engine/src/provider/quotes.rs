@@ -4,7 +4,7 @@
 //! once it is; whoever the buyer then asks goes through the checks of every ask. What is kept is the rate, so that
 //! the accept is no dearer than the quote.
 //!
-//! Level-triggered: each look goes over the bids that the live offers fit. A bid is answered once, and only
+//! Level-triggered: each pass goes over the bids that the live offers fit. A bid is answered once, and only
 //! by a node that sees itself among the best few of its own book: the number of answers to one bid stays
 //! small however many providers there are.
 
@@ -16,27 +16,28 @@ use std::{
 };
 
 use alloy_primitives::{Address, B256};
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use sublet_market::{Bid, BidEntry, Offer, Quote, Spec, TradeRequest, TradeResponse};
 use sublet_runtime::Runner;
 use tokio::{sync::Semaphore, time::Instant};
 use tokio_util::sync::CancellationToken;
 
-use super::{LiveOffer, Provider, commitments::Commitments};
+use super::{ProviderSettings, commitments::Commitments, live_offer::LiveOffer, offers::Offers};
+use crate::Core;
 
-/// How often the bids are looked at when no new one came.
-const LOOK_EVERY: Duration = Duration::from_secs(2);
-/// The pause between two looks: what a flood of bids may cost.
-const LOOK_PAUSE: Duration = Duration::from_millis(100);
-/// Bids of the book that one look goes over for one offer: the best paying that were not answered yet, of one buyer no
-/// more than [`MOST_OF_ONE`], so that nobody's many bids keep us from the others.
-const MOST_BIDS: usize = 256;
-/// Bids answered in one look, and looked at for one offer.
-const MOST_IN_A_LOOK: usize = 16;
+/// How often the bids are checked when no new one came.
+const POLL_EVERY: Duration = Duration::from_secs(2);
+/// The pause between two passes: what a flood of bids may cost.
+const PASS_PAUSE: Duration = Duration::from_millis(100);
+/// Bids of the book that one pass goes over for one offer: the best paying that were not answered yet, of one buyer no
+/// more than [`MAX_OF_ONE`], so that nobody's many bids keep us from the others.
+const MAX_BIDS: usize = 256;
+/// Bids answered in one pass, and considered for one offer.
+const MAX_PER_PASS: usize = 16;
 /// With so many better offers in the own book, this node keeps silent.
-const MOST_BETTER: usize = 8;
+const MAX_BETTER: usize = 8;
 /// Quotes under way.
-const MOST_SENDING: usize = 32;
+const MAX_SENDING: usize = 32;
 /// A buyer's node that takes longer is away.
 const SEND_LIMIT: Duration = Duration::from_secs(5);
 /// A quote that was not taken is sent again so often, after this pause.
@@ -44,11 +45,11 @@ const TRIES: u32 = 3;
 const RETRY: Duration = Duration::from_secs(2);
 
 /// Bids that are remembered, for at most the ten minutes of their lives; 200 bytes each.
-const MOST_REMEMBERED: usize = 4_096;
+const MAX_REMEMBERED: usize = 4_096;
 /// And of one buyer, so that it takes sixteen to fill the memory.
-const MOST_REMEMBERED_OF_ONE: usize = MOST_REMEMBERED / 16;
+const MAX_REMEMBERED_OF_ONE: usize = MAX_REMEMBERED / 16;
 /// Bids of one buyer, and bids that name one node, that are answered within [`WINDOW`]: a bid may name whom it likes.
-const MOST_OF_ONE: usize = 16;
+const MAX_OF_ONE: usize = 16;
 const WINDOW: Duration = Duration::from_secs(60);
 
 /// What became of one bid.
@@ -66,22 +67,7 @@ struct Answered {
     done: bool,
 }
 
-/// The bids that this node has looked at, behind their lock.
-#[derive(Debug, Default)]
-pub(super) struct Quotes(Mutex<Quoted>);
-
-impl Quotes {
-    /// The rate that a bid was quoted, which an accept of it keeps.
-    pub(super) fn rate(&self, bid: &B256) -> Option<u64> {
-        self.lock().rate(bid)
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Quoted> {
-        self.0.lock()
-    }
-}
-
-/// The bids that were looked at.
+/// The bids that were considered.
 #[derive(Debug, Default)]
 struct Quoted(HashMap<B256, Answered>);
 
@@ -111,7 +97,8 @@ impl Quoted {
 
     /// Who gets no answer to a new bid now.
     fn served(&self, now: Instant) -> Served {
-        let (mut buyers, mut nodes) = (HashMap::new(), HashMap::new());
+        let mut buyers = HashMap::new();
+        let mut nodes = HashMap::new();
         let mut remembered: HashMap<Address, usize> = HashMap::new();
         for answered in self.0.values() {
             *remembered.entry(answered.buyer).or_default() += 1;
@@ -121,11 +108,11 @@ impl Quoted {
             }
         }
         let mut served = Served {
-            buyers: at_least(buyers, MOST_OF_ONE),
-            nodes: at_least(nodes, MOST_OF_ONE),
-            full: self.0.len() >= MOST_REMEMBERED,
+            buyers: at_least(buyers, MAX_OF_ONE),
+            nodes: at_least(nodes, MAX_OF_ONE),
+            full: self.0.len() >= MAX_REMEMBERED,
         };
-        served.buyers.extend(at_least(remembered, MOST_REMEMBERED_OF_ONE));
+        served.buyers.extend(at_least(remembered, MAX_REMEMBERED_OF_ONE));
         served
     }
 
@@ -182,35 +169,57 @@ struct Due {
     bid: B256,
 }
 
-impl Provider {
-    /// Answers bids until `stop`.
-    pub async fn run_quotes(self: Arc<Self>, stop: CancellationToken) {
-        let sending = Arc::new(Semaphore::new(MOST_SENDING));
-        let mut runner = Runner::every(LOOK_EVERY, &stop).woken_by(&self.core.wake.quotes).delayed();
+/// Answers bids, and remembers those that it has considered.
+pub(super) struct Quotes {
+    core: Arc<Core>,
+    config: Arc<ProviderSettings>,
+    offers: Arc<Offers>,
+    quoted: Mutex<Quoted>,
+}
+
+impl Quotes {
+    pub(super) fn new(core: &Arc<Core>, config: &Arc<ProviderSettings>, offers: &Arc<Offers>) -> Arc<Self> {
+        Arc::new(Self {
+            core: Arc::clone(core),
+            config: Arc::clone(config),
+            offers: Arc::clone(offers),
+            quoted: Mutex::default(),
+        })
+    }
+
+    /// The rate that a bid was quoted, which an accept of it keeps.
+    pub(super) fn rate(&self, bid: &B256) -> Option<u64> {
+        self.quoted.lock().rate(bid)
+    }
+
+    pub(super) async fn run(self: Arc<Self>, stop: CancellationToken) {
+        let sending = Arc::new(Semaphore::new(MAX_SENDING));
+        let mut runner = Runner::every(POLL_EVERY, &stop).woken_by(&self.core.wake.quotes).delayed();
         while runner.next().await {
-            for due in self.due_quotes(sending.available_permits().min(MOST_IN_A_LOOK)) {
+            for due in self.due_quotes(sending.available_permits().min(MAX_PER_PASS)) {
                 // Only this loop takes permits, and it counted them.
                 let Ok(permit) = Arc::clone(&sending).try_acquire_owned() else { break };
-                let engine = Arc::clone(&self);
+                let quotes = Arc::clone(&self);
                 tokio::spawn(async move {
-                    engine.send_quote(due).await;
+                    quotes.send_quote(due).await;
                     drop(permit);
                 });
             }
-            tokio::time::sleep(LOOK_PAUSE).await;
+            tokio::time::sleep(PASS_PAUSE).await;
         }
     }
 
     /// The bids that are to be answered now, at most `room`.
     fn due_quotes(&self, room: usize) -> Vec<Due> {
-        let (now, clock) = (self.core.now(), Instant::now());
-        self.quotes.lock().forget_expired(now);
+        let now = self.core.now();
+        let clock = Instant::now();
+        self.quoted.lock().forget_expired(now);
         let mut due = Vec::new();
         let commitments = Commitments::read(&self.core.store).ok();
         let left = |series| {
             commitments
                 .as_ref()
-                .and_then(|commitments| self.units_left(series, commitments).ok())
+                .and_then(|commitments| self.offers.units_left(series, commitments).ok())
                 .unwrap_or_default()
         };
         for live in self.offers.sellable(now) {
@@ -220,20 +229,20 @@ impl Provider {
                     return due;
                 }
                 // The last offer may have had a bid of the same buyer.
-                let served = self.quotes.lock().served(clock);
-                if !self.quotes.lock().may(id, &bid, &served, clock) {
+                let served = self.quoted.lock().served(clock);
+                if !self.quoted.lock().may(id, &bid, &served, clock) {
                     continue;
                 }
                 // An accept of a moment ago may have taken them, and the offer not be renewed yet.
                 if left(live.signed.order.series) < spec.units {
                     continue;
                 }
-                if looked_at == MOST_IN_A_LOOK {
+                if looked_at == MAX_PER_PASS {
                     break;
                 }
                 looked_at += 1;
                 let quote = self.quote_for(&live, id, &bid, &spec, now);
-                self.quotes.lock().begin(id, &bid, quote.as_ref().map(|quote| quote.rate), clock);
+                self.quoted.lock().begin(id, &bid, quote.as_ref().map(|quote| quote.rate), clock);
                 due.extend(quote.map(|quote| Due { node: bid.node, quote, bid: id }));
             }
         }
@@ -242,7 +251,8 @@ impl Provider {
 
     /// The bids that an offer fits and that are to be answered now, the best paying first.
     fn open_bids(&self, offer: &Offer, now: u64, clock: Instant) -> Vec<(B256, Bid, Spec)> {
-        let (book, quoted) = (self.core.market.book(), self.quotes.lock());
+        let book = self.core.market.book();
+        let quoted = self.quoted.lock();
         let served = quoted.served(clock);
         let is_open = |entry: &BidEntry| {
             let bid = &entry.bid.order;
@@ -251,7 +261,7 @@ impl Provider {
                 && points >= self.config.min_buyer_points
                 && quoted.may(entry.digest, bid, &served, clock)
         };
-        let open = book.search_bids(offer, now, (MOST_BIDS, MOST_OF_ONE), &is_open).bids;
+        let open = book.search_bids(offer, now, (MAX_BIDS, MAX_OF_ONE), &is_open).bids;
         open.into_iter().map(|entry| (entry.digest, entry.bid.order.clone(), entry.spec.clone())).collect()
     }
 
@@ -260,17 +270,17 @@ impl Provider {
         let own = self.core.account.maker();
         let (rivals, points) = {
             let book = self.core.market.book();
-            (book.best(bid, spec, now, MOST_BETTER + 1), book.maker(&own)?.points)
+            (book.best(bid, spec, now, MAX_BETTER + 1), book.maker(&own)?.points)
         };
         let rivals: Vec<Quote> = rivals.into_iter().filter(|r| r.offer.order.provider != own).collect();
         let list = live.signed.order.rate(spec.units)?;
         // What was said once is said again.
-        let rate = self.quotes.rate(&id).unwrap_or_else(|| {
+        let rate = self.rate(&id).unwrap_or_else(|| {
             rate_against(list, self.config.discount_percent, rivals.first().map(|rival| rival.rate))
         });
         let quote = Quote { digest: live.digest, offer: live.signed.clone(), points, rate };
         let better = rivals.iter().filter(|rival| rival.standing(id) < quote.standing(id)).count();
-        (better < MOST_BETTER).then_some(quote)
+        (better < MAX_BETTER).then_some(quote)
     }
 
     async fn send_quote(&self, due: Due) {
@@ -291,7 +301,7 @@ impl Provider {
             Err(_) => (false, "unreachable"),
         };
         self.core.counters.quote_sent(result);
-        self.quotes.lock().ended(&bid, taken);
+        self.quoted.lock().ended(&bid, taken);
     }
 }
 
@@ -332,7 +342,8 @@ mod tests {
 
     #[test]
     fn a_bid_is_answered_once_and_again_only_while_it_was_not_taken() {
-        let (mut quoted, now) = (Quoted::default(), Instant::now());
+        let mut quoted = Quoted::default();
+        let now = Instant::now();
         assert!(may(&quoted, id(1), &bid(), now));
         for n in 0..TRIES {
             let at = now + RETRY * n;
@@ -356,7 +367,7 @@ mod tests {
         let other = Bid { buyer: Address::repeat_byte(7), ..bid() };
         let elsewhere = Bid { node: B256::repeat_byte(7), ..other.clone() };
         let mut quoted = Quoted::default();
-        for n in 0..MOST_OF_ONE as u64 {
+        for n in 0..MAX_OF_ONE as u64 {
             assert!(may(&quoted, id(n), &bid(), now));
             quoted.begin(id(n), &bid(), Some(1), now);
         }
@@ -368,8 +379,9 @@ mod tests {
 
     #[test]
     fn one_buyer_does_not_take_all_the_memory() {
-        let (mut quoted, now) = (Quoted::default(), Instant::now());
-        for n in 0..MOST_REMEMBERED_OF_ONE as u64 {
+        let mut quoted = Quoted::default();
+        let now = Instant::now();
+        for n in 0..MAX_REMEMBERED_OF_ONE as u64 {
             assert!(may(&quoted, id(n), &bid(), now));
             quoted.begin(id(n), &bid(), None, now);
         }
@@ -380,13 +392,14 @@ mod tests {
 
     #[test]
     fn memory_is_bounded_and_freed_with_the_bids() {
-        let (mut quoted, now) = (Quoted::default(), Instant::now());
-        for n in 0..MOST_REMEMBERED as u64 {
+        let mut quoted = Quoted::default();
+        let now = Instant::now();
+        for n in 0..MAX_REMEMBERED as u64 {
             quoted.begin(id(n), &bid(), None, now);
         }
         assert!(!may(&quoted, id(99_999), &bid(), now));
         quoted.forget_expired(bid().valid_until);
-        assert_eq!(quoted.0.len(), MOST_REMEMBERED);
+        assert_eq!(quoted.0.len(), MAX_REMEMBERED);
         quoted.forget_expired(bid().valid_until + 1);
         assert!(may(&quoted, id(99_999), &bid(), now));
     }

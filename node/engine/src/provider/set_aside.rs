@@ -3,10 +3,11 @@
 //! The chain lists a provider's series, so nothing is sold before they are read, and a lost store forgets none. Only a series
 //! that is being issued is on disk.
 
-use std::collections::HashMap;
+use std::{collections::HashMap, sync::Arc};
 
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
+use sublet_adapter::backend::Backend;
 use sublet_market::{
     Resources,
     limits::{MAX_RAISED_BOND_SECONDS, MAX_SETTLE_AHEAD_SECONDS},
@@ -14,10 +15,10 @@ use sublet_market::{
 };
 
 use super::{
-    Provider,
+    capacity::Capacity,
     commitments::{self, Commitments},
 };
-use crate::EngineError;
+use crate::{Core, EngineError};
 
 /// The store's key of the series that were sent to the chain lately.
 const SENT: &str = "series_sent";
@@ -43,23 +44,6 @@ pub(crate) struct Sent {
     until: u64,
 }
 
-/// What was read last.
-#[derive(Default)]
-pub(super) struct SetAside {
-    issued: Mutex<Option<Vec<Issued>>>,
-    /// What the store has under [`SENT`], once it is read. Every pass needs it.
-    sent: Mutex<Option<Vec<Sent>>>,
-    /// So that an older answer never replaces a newer one.
-    reading: tokio::sync::Mutex<()>,
-}
-
-impl SetAside {
-    /// The series for which capacity was set aside when they were read last.
-    pub(super) fn owing(&self) -> Vec<Issued> {
-        self.issued.lock().iter().flatten().filter(|one| one.units_owed > 0).cloned().collect()
-    }
-}
-
 fn owed_by(terms: &SeriesTerms, units: u32) -> Owed {
     // Any account can be made to issue anything by its own key; too much leaves nothing to sell.
     let resources = terms.unit.checked_mul(units).unwrap_or(Resources { vcpus: u32::MAX, ..terms.unit });
@@ -71,10 +55,45 @@ fn keeps_promises(capacity: Resources, promised: &[Owed], size: &Resources, now:
     peak(promised, now, now.saturating_add(1)).is_some_and(|needed| capacity.covers(&needed.at_least(size)))
 }
 
-impl Provider {
+/// This node's series, as they were read last.
+pub(crate) struct SetAside {
+    core: Arc<Core>,
+    adapter: Arc<dyn Backend>,
+    capacity: Arc<Capacity>,
+    floor: u128,
+    issued: Mutex<Option<Vec<Issued>>>,
+    /// What the store has under [`SENT`], once it is read. Every pass needs it.
+    sent: Mutex<Option<Vec<Sent>>>,
+    /// So that an older answer never replaces a newer one.
+    reading: tokio::sync::Mutex<()>,
+}
+
+impl SetAside {
+    pub(super) fn new(
+        core: &Arc<Core>,
+        adapter: &Arc<dyn Backend>,
+        capacity: &Arc<Capacity>,
+        floor: u128,
+    ) -> Arc<Self> {
+        Arc::new(Self {
+            core: Arc::clone(core),
+            adapter: Arc::clone(adapter),
+            capacity: Arc::clone(capacity),
+            floor,
+            issued: Mutex::default(),
+            sent: Mutex::default(),
+            reading: tokio::sync::Mutex::default(),
+        })
+    }
+
+    /// The series for which capacity was set aside when they were read last.
+    pub(super) fn owing(&self) -> Vec<Issued> {
+        self.issued.lock().iter().flatten().filter(|one| one.units_owed > 0).cloned().collect()
+    }
+
     /// This node's series as they were read last, the oldest first.
     pub(crate) async fn issued(&self) -> Result<Vec<Issued>, EngineError> {
-        let known = self.set_aside.issued.lock().clone();
+        let known = self.issued.lock().clone();
         match known {
             Some(known) => Ok(known),
             None => self.read_issued().await,
@@ -83,14 +102,16 @@ impl Provider {
 
     /// This node's series as the chain has them now.
     pub(crate) async fn read_issued(&self) -> Result<Vec<Issued>, EngineError> {
-        let (_reading, chain) = (self.set_aside.reading.lock().await, &self.core.chain);
-        let known = self.set_aside.issued.lock().clone().unwrap_or_default();
+        let _reading = self.reading.lock().await;
+        let chain = &self.core.chain;
+        let known = self.issued.lock().clone().unwrap_or_default();
         let known: HashMap<u32, Issued> = known.into_iter().map(|one| (one.series.number, one)).collect();
         let all = match chain.deployment().reservations() {
             Ok(_) => chain.series_issued_by(self.core.account.maker()).await?,
             Err(_) => Vec::new(),
         };
-        let (now, mut issued) = (self.core.now(), Vec::new());
+        let now = self.core.now();
+        let mut issued = Vec::new();
         for series in all.into_iter().filter(|series| series.terms.node == self.core.node) {
             let is_fresh = |old: &&Issued| old.series.voided == series.voided && now < old.read_at + HOUR;
             let (units_owed, read_at) = match known.get(&series.number).filter(is_fresh) {
@@ -108,12 +129,12 @@ impl Provider {
             };
             issued.push(Issued { series, units_owed, read_at });
         }
-        *self.set_aside.issued.lock() = Some(issued.clone());
+        *self.issued.lock() = Some(issued.clone());
         Ok(issued)
     }
 
     fn sent(&self) -> Result<Vec<Sent>, EngineError> {
-        let mut cached = self.set_aside.sent.lock();
+        let mut cached = self.sent.lock();
         if cached.is_none() {
             *cached = Some(self.core.store.meta(SENT)?.unwrap_or_default());
         }
@@ -121,7 +142,7 @@ impl Provider {
     }
 
     fn put_sent(&self, sent: &[Sent]) -> Result<(), EngineError> {
-        let mut cached = self.set_aside.sent.lock();
+        let mut cached = self.sent.lock();
         // A write that fails may have reached the disk all the same.
         *cached = None;
         Ok(self.core.store.put_meta(SENT, &sent)?)
@@ -155,10 +176,8 @@ impl Provider {
     ) -> Resources {
         let now = self.core.now();
         let unused = || {
-            let (most, used) = (
-                peak(owed, now, now + MAX_SETTLE_AHEAD_SECONDS + u64::from(longest))?,
-                commitments.reserved()?,
-            );
+            let most = peak(owed, now, now + MAX_SETTLE_AHEAD_SECONDS + u64::from(longest))?;
+            let used = commitments.reserved()?;
             most.at_least(&used).checked_sub(&used)
         };
         unused().and_then(|unused| free.checked_sub(&unused)).unwrap_or_default()
@@ -169,12 +188,13 @@ impl Provider {
         &self,
         terms: &SeriesTerms,
     ) -> Result<Result<Sent, u32>, EngineError> {
-        let (issued, capacity) = (self.read_issued().await?, self.adapter.capacity().await?);
+        let issued = self.read_issued().await?;
+        let capacity = self.adapter.capacity().await?;
         let _turn = self.core.turns.next().await;
         let mut taken = self.owed().await?;
         taken.extend(Commitments::read(&self.core.store)?.on_demand());
         let left = peak(&taken, terms.start, terms.end())
-            .and_then(|taken| capacity.checked_sub(&taken.checked_add(&self.unexplained())?));
+            .and_then(|taken| capacity.checked_sub(&taken.checked_add(&self.capacity.unexplained())?));
         let fitting = left.map_or(0, |left| left.units_of(&terms.unit));
         if fitting < terms.units {
             return Ok(Err(fitting));
@@ -199,8 +219,10 @@ impl Provider {
     /// A holder can fill the host with a lease that outlasts its hours, or with one of the next hour, and can lock the free
     /// balance in bonds. So neither counts.
     pub(crate) async fn can_serve(&self, size: &Resources) -> Result<bool, EngineError> {
-        let (capacity, mut promised) = (self.adapter.capacity().await?, self.owed().await?);
-        let (commitments, unexplained) = (Commitments::read(&self.core.store)?, self.unexplained());
+        let capacity = self.adapter.capacity().await?;
+        let mut promised = self.owed().await?;
+        let commitments = Commitments::read(&self.core.store)?;
+        let unexplained = self.capacity.unexplained();
         promised.extend(commitments.on_demand());
         let own = capacity.checked_sub(&unexplained).unwrap_or_default();
         Ok(commitments::free(capacity, &commitments, &unexplained).covers(size)
@@ -210,10 +232,10 @@ impl Provider {
     /// What of the free balance the bonds of other leases must leave, base units. Holders of release 0.2.0 ask for a nominal
     /// bond, and take no offer from a provider below the floor.
     pub(super) fn kept_for_holders(&self) -> u128 {
-        let owing = self.set_aside.owing();
+        let owing = self.owing();
         let rate: u128 = owing.iter().map(|one| u128::from(nominal_rate(one.units_owed))).sum();
         let bonds = rate.saturating_mul(MAX_RAISED_BOND_SECONDS.into());
-        if owing.is_empty() { 0 } else { self.config.floor.saturating_add(bonds) }
+        if owing.is_empty() { 0 } else { self.floor.saturating_add(bonds) }
     }
 }
 

@@ -11,7 +11,7 @@ pub(crate) enum Step {
     Settle,
     /// Settled: remember that the machine is owed.
     NoteLeased,
-    /// Settled, not deep enough yet: let the machine boot meanwhile.
+    /// Settled, not confirmed yet: let the machine boot meanwhile.
     Prepare,
     /// Start the machine, or start it again.
     Provision,

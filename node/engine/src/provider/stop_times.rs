@@ -4,25 +4,70 @@ use std::{collections::HashMap, sync::Arc, time::Duration};
 
 use alloy_primitives::B256;
 use parking_lot::{Mutex, MutexGuard};
-use sublet_adapter::Instance;
+use sublet_adapter::{Instance, backend::Backend};
 use sublet_chain::LeaseView;
 use sublet_market::LeaseState;
 use sublet_runtime::{JobEnd, Jobs};
 use sublet_store::{ChainLease, Promise};
 
-use super::Provider;
-use crate::EngineError;
+use crate::{Core, EngineError};
 
 /// What was told of each machine since it or this node was started, in seconds of chain time.
 pub(super) struct StopTimes {
     told: Mutex<HashMap<B256, u64>>,
     /// Apart from the steps on machines: a clock that cannot be set must not hold up the end of a machine.
-    pub(super) jobs: Arc<Jobs>,
+    jobs: Arc<Jobs>,
 }
 
 impl StopTimes {
     pub(super) fn new(jobs: Arc<Jobs>) -> Self {
         Self { told: Mutex::default(), jobs }
+    }
+
+    pub(super) fn jobs(&self) -> &Arc<Jobs> {
+        &self.jobs
+    }
+
+    /// Tells the adapter how long each running machine is paid for, where that is news.
+    pub(super) fn update(
+        self: &Arc<Self>,
+        core: &Arc<Core>,
+        adapter: &Arc<dyn Backend>,
+        machines: &HashMap<B256, Instance>,
+    ) -> Result<(), EngineError> {
+        if adapter.capabilities().watchdog.is_none() {
+            return Ok(());
+        }
+        self.retain_running(machines);
+        for id in machines.values().filter(|machine| machine.is_running()).map(|machine| machine.lease) {
+            let lease = core.store.get::<ChainLease>(id.as_slice())?;
+            let promise = core.store.get::<Promise>(id.as_slice())?;
+            let has_come = promise.is_some_and(|promise| promise.arrival.is_some());
+            let Some(until) = lease.and_then(|lease| stops_at(&lease.view, has_come)) else { continue };
+            if until <= core.now() || self.told().get(&id) == Some(&until) {
+                continue;
+            }
+            let times = Arc::clone(self);
+            let core = Arc::clone(core);
+            let adapter = Arc::clone(adapter);
+            self.jobs.start(id, async move { times.set(&core, &*adapter, id, until).await });
+        }
+        Ok(())
+    }
+
+    async fn set(&self, core: &Core, adapter: &dyn Backend, id: B256, until: u64) -> JobEnd {
+        let left = Duration::from_secs(until.saturating_sub(core.now()));
+        let set = async { adapter.capabilities().watchdog()?.stop_after(id, left).await };
+        match set.await {
+            Ok(()) => {
+                self.told().insert(id, until);
+                JobEnd::Done
+            }
+            Err(error) => {
+                tracing::warn!(lease = %id, %error, "the machine would run on if this node died; trying again");
+                JobEnd::Failed
+            }
+        }
     }
 
     /// Which machines run now: one that is started again is told again.
@@ -32,46 +77,6 @@ impl StopTimes {
 
     fn told(&self) -> MutexGuard<'_, HashMap<B256, u64>> {
         self.told.lock()
-    }
-}
-
-impl Provider {
-    /// Tells the adapter how long each running machine is paid for, where that is news.
-    pub(super) fn tell_stop_times(
-        self: &Arc<Self>,
-        machines: &HashMap<B256, Instance>,
-    ) -> Result<(), EngineError> {
-        if self.adapter.capabilities().watchdog.is_none() {
-            return Ok(());
-        }
-        self.stop_times.retain_running(machines);
-        for id in machines.values().filter(|machine| machine.is_running()).map(|machine| machine.lease) {
-            let lease = self.core.store.get::<ChainLease>(id.as_slice())?;
-            let promise = self.core.store.get::<Promise>(id.as_slice())?;
-            let has_come = promise.is_some_and(|promise| promise.arrival.is_some());
-            let Some(until) = lease.and_then(|lease| stops_at(&lease.view, has_come)) else { continue };
-            if until <= self.core.now() || self.stop_times.told().get(&id) == Some(&until) {
-                continue;
-            }
-            let provider = Arc::clone(self);
-            self.stop_times.jobs.start(id, async move { provider.tell_stop_time(id, until).await });
-        }
-        Ok(())
-    }
-
-    async fn tell_stop_time(&self, id: B256, until: u64) -> JobEnd {
-        let left = Duration::from_secs(until.saturating_sub(self.core.now()));
-        let set = async { self.adapter.capabilities().watchdog()?.stop_after(id, left).await };
-        match set.await {
-            Ok(()) => {
-                self.stop_times.told().insert(id, until);
-                JobEnd::Done
-            }
-            Err(error) => {
-                tracing::warn!(lease = %id, %error, "the machine would run on if this node died; trying again");
-                JobEnd::Failed
-            }
-        }
     }
 }
 

@@ -18,7 +18,7 @@ use sublet_adapter::{
 use sublet_market::{Manifest, Resources, Snapshot, SnapshotAction, Spec, Usage, ports::PortChange};
 
 /// Looking: a slow cloud API answers within seconds.
-const LOOK_LIMIT: Duration = Duration::from_secs(20);
+const READ_LIMIT: Duration = Duration::from_secs(20);
 /// Starting, stopping, removing: one machine waits for another's boot, and a cloud's may take minutes.
 const CHANGE_LIMIT: Duration = Duration::from_secs(900);
 
@@ -78,11 +78,11 @@ impl Backend for Timed {
     }
 
     async fn capacity(&self) -> Result<Resources, AdapterError> {
-        within(LOOK_LIMIT, "tell its capacity", self.0.capacity()).await
+        within(READ_LIMIT, "tell its capacity", self.0.capacity()).await
     }
 
     async fn validate(&self, spec: &Spec, manifest: &Manifest) -> Result<(), AdapterError> {
-        within(LOOK_LIMIT, "judge an order", self.0.validate(spec, manifest)).await
+        within(READ_LIMIT, "judge an order", self.0.validate(spec, manifest)).await
     }
 
     async fn provision(&self, order: &LeaseOrder) -> Result<Instance, AdapterError> {
@@ -94,19 +94,19 @@ impl Backend for Timed {
     }
 
     async fn describe(&self, lease: B256) -> Result<Option<Instance>, AdapterError> {
-        within(LOOK_LIMIT, "describe a machine", self.0.describe(lease)).await
+        within(READ_LIMIT, "describe a machine", self.0.describe(lease)).await
     }
 
     async fn list(&self) -> Result<Vec<Instance>, AdapterError> {
-        within(LOOK_LIMIT, "list its machines", self.0.list()).await
+        within(READ_LIMIT, "list its machines", self.0.list()).await
     }
 
     async fn logs(&self, lease: B256, lines: usize) -> Result<Vec<String>, AdapterError> {
-        within(LOOK_LIMIT, "read a console", self.0.logs(lease, lines)).await
+        within(READ_LIMIT, "read a console", self.0.logs(lease, lines)).await
     }
 
     async fn connect(&self, lease: B256, port: u16) -> Result<Connection, AdapterError> {
-        within(LOOK_LIMIT, "connect to a machine", self.0.connect(lease, port)).await
+        within(READ_LIMIT, "connect to a machine", self.0.connect(lease, port)).await
     }
 
     async fn stop(&self, lease: B256) -> Result<(), AdapterError> {
@@ -133,7 +133,7 @@ impl Catalog for Timed {
 impl ImageRevisions for Timed {
     async fn image_revision(&self, image: &str) -> Result<String, AdapterError> {
         within(
-            LOOK_LIMIT,
+            READ_LIMIT,
             "describe an image",
             self.0.capabilities().image_revisions()?.image_revision(image),
         )
@@ -152,7 +152,7 @@ impl PreBoot for Timed {
 impl Watchdog for Timed {
     async fn stop_after(&self, lease: B256, left: Duration) -> Result<(), AdapterError> {
         within(
-            LOOK_LIMIT,
+            READ_LIMIT,
             "take the time at which a machine stops",
             self.0.capabilities().watchdog()?.stop_after(lease, left),
         )
@@ -164,7 +164,7 @@ impl Watchdog for Timed {
 impl Interruptions for Timed {
     async fn leaving(&self) -> Result<Vec<(B256, String)>, AdapterError> {
         within(
-            LOOK_LIMIT,
+            READ_LIMIT,
             "tell which machines it takes away",
             self.0.capabilities().interruptions()?.leaving(),
         )
@@ -175,7 +175,7 @@ impl Interruptions for Timed {
 #[async_trait]
 impl Udp for Timed {
     async fn connect_udp(&self, lease: B256, port: u16) -> Result<Connection, AdapterError> {
-        within(LOOK_LIMIT, "connect to a machine", self.0.capabilities().udp()?.connect_udp(lease, port))
+        within(READ_LIMIT, "connect to a machine", self.0.capabilities().udp()?.connect_udp(lease, port))
             .await
     }
 }
@@ -183,7 +183,7 @@ impl Udp for Timed {
 #[async_trait]
 impl SerialConsole for Timed {
     async fn console(&self, lease: B256) -> Result<Connection, AdapterError> {
-        within(LOOK_LIMIT, "open a console", self.0.capabilities().console()?.console(lease)).await
+        within(READ_LIMIT, "open a console", self.0.capabilities().console()?.console(lease)).await
     }
 }
 
@@ -191,7 +191,7 @@ impl SerialConsole for Timed {
 impl PortChanges for Timed {
     async fn change_ports(&self, lease: B256, change: &PortChange) -> Result<(), AdapterError> {
         within(
-            LOOK_LIMIT,
+            READ_LIMIT,
             "change a machine's ports",
             self.0.capabilities().port_changes()?.change_ports(lease, change),
         )
@@ -203,7 +203,7 @@ impl PortChanges for Timed {
 impl Isolation for Timed {
     async fn isolate(&self, lease: B256, isolated: bool) -> Result<(), AdapterError> {
         within(
-            LOOK_LIMIT,
+            READ_LIMIT,
             "change a machine's network",
             self.0.capabilities().isolation()?.isolate(lease, isolated),
         )
@@ -214,14 +214,14 @@ impl Isolation for Timed {
 #[async_trait]
 impl Meter for Timed {
     async fn usage(&self, lease: B256) -> Result<Usage, AdapterError> {
-        within(LOOK_LIMIT, "read a machine's counters", self.0.capabilities().meter()?.usage(lease)).await
+        within(READ_LIMIT, "read a machine's counters", self.0.capabilities().meter()?.usage(lease)).await
     }
 }
 
 #[async_trait]
 impl BulkMeter for Timed {
     async fn usages(&self) -> Result<Vec<(B256, Usage)>, AdapterError> {
-        within(LOOK_LIMIT, "read all counters", self.0.capabilities().bulk_meter()?.usages()).await
+        within(READ_LIMIT, "read all counters", self.0.capabilities().bulk_meter()?.usages()).await
     }
 }
 
@@ -234,7 +234,7 @@ impl Snapshots for Timed {
     async fn snapshots(&self, lease: B256, action: SnapshotAction) -> Result<Vec<Snapshot>, AdapterError> {
         within(
             // A restore that is cut off leaves its disk half changed.
-            if action == SnapshotAction::List { LOOK_LIMIT } else { CHANGE_LIMIT },
+            if action == SnapshotAction::List { READ_LIMIT } else { CHANGE_LIMIT },
             "tend a machine's snapshots",
             self.0.capabilities().snapshots()?.snapshots(lease, action),
         )
@@ -259,7 +259,7 @@ impl SnapshotTransfer for Timed {
 
     async fn has_room_for(&self, lease: B256, bytes: u64) -> Result<(), AdapterError> {
         within(
-            LOOK_LIMIT,
+            READ_LIMIT,
             "look for room",
             self.0.capabilities().snapshot_transfer()?.has_room_for(lease, bytes),
         )
@@ -279,14 +279,14 @@ impl KeptDisks for Timed {
     }
 
     async fn kept(&self) -> Result<Vec<KeptDisk>, AdapterError> {
-        within(LOOK_LIMIT, "list the disks that it keeps", self.0.capabilities().kept_disks()?.kept()).await
+        within(READ_LIMIT, "list the disks that it keeps", self.0.capabilities().kept_disks()?.kept()).await
     }
 }
 
 #[async_trait]
 impl FreeSpace for Timed {
     async fn is_out_of_space(&self) -> Result<bool, AdapterError> {
-        within(LOOK_LIMIT, "look for space", self.0.capabilities().free_space()?.is_out_of_space()).await
+        within(READ_LIMIT, "look for space", self.0.capabilities().free_space()?.is_out_of_space()).await
     }
 }
 
@@ -300,6 +300,6 @@ mod tests {
         let error = within(Duration::from_secs(1), "list its machines", hangs).await.unwrap_err();
         assert!(error.is_retryable());
         assert!(error.to_string().contains("did not list its machines within 1 s"), "{error}");
-        assert_eq!(within(LOOK_LIMIT, "answer", async { Ok(7) }).await, Ok(7));
+        assert_eq!(within(READ_LIMIT, "answer", async { Ok(7) }).await, Ok(7));
     }
 }

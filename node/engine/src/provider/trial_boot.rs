@@ -31,12 +31,13 @@ use tokio::{sync::Notify, time::Instant};
 use tokio_util::sync::CancellationToken;
 
 use self::{
-    machine::{TrialMachine, is_trial},
+    machine::TrialMachine,
     verdicts::{Cause, Failure, Verdict, Verdicts},
 };
-use super::{Provider, hooks::ProviderHook};
+use super::hooks::ProviderHook;
 use crate::{Core, EngineError};
 
+pub(super) use self::machine::is_trial;
 pub use self::verdicts::{TRIAL_BOOT, TRIAL_BOOT_FAILED};
 
 /// How often the images are checked for changes.
@@ -60,7 +61,7 @@ pub(super) struct TrialBoots {
     settings: TrialBootSettings,
     state: Mutex<State>,
     /// An offer is new or has changed.
-    pub(super) wake: Notify,
+    wake: Notify,
 }
 
 #[derive(Default)]
@@ -97,7 +98,8 @@ impl TrialBoots {
         hooks: &[Arc<dyn ProviderHook>],
         settings: TrialBootSettings,
     ) -> Self {
-        let (core, adapter) = (Arc::clone(core), Arc::clone(adapter));
+        let core = Arc::clone(core);
+        let adapter = Arc::clone(adapter);
         Self { core, adapter, hooks: hooks.to_vec(), settings, state: Mutex::default(), wake: Notify::new() }
     }
 
@@ -118,7 +120,8 @@ impl TrialBoots {
     /// The offers that are held back, with the reasons.
     pub(super) fn refusals(&self) -> Vec<(u64, &'static str)> {
         // A store that cannot be read stops the node elsewhere.
-        let (templates, state) = (self.templates().unwrap_or_default(), self.state());
+        let templates = self.templates().unwrap_or_default();
+        let state = self.state();
         let refusal = |series| state.by_series.get(&series).map_or(Some(TRIAL_BOOT), Verdicts::refusal);
         templates.iter().filter_map(|one| Some((one.series, refusal(one.series)?))).collect()
     }
@@ -139,13 +142,16 @@ impl TrialBoots {
 
     /// Renews the verdicts of all offers, and gives the first trial that is due and fits into `free`.
     async fn judge(&self, free: &Resources) -> Result<Option<Trial>, EngineError> {
-        let (mut by_series, mut first, mut revisions) = (HashMap::new(), None, HashMap::new());
+        let mut by_series = HashMap::new();
+        let mut first = None;
+        let mut revisions = HashMap::new();
         let backend = offer_traits(self.adapter.as_ref(), None);
         for template in self.templates()? {
-            let (series, traits) = (template.series, &template.terms.traits);
+            let series = template.series;
+            let traits = &template.terms.traits;
             let verdicts: &mut Verdicts = by_series.entry(series).or_default();
             if is_sublet(traits) {
-                // A partner tries its own images.
+                // A counterparty tries its own images.
                 continue;
             }
             let places = regions::split(&template.terms, &backend);
@@ -236,7 +242,9 @@ impl TrialBoots {
     }
 
     async fn attempt(&self, Trial { series, key, order, size }: Trial) {
-        let (image, started, machine) = (&order.manifest.image, Instant::now(), self.machine());
+        let image = &order.manifest.image;
+        let started = Instant::now();
+        let machine = self.machine();
         tracing::info!(image, machine = %order.lease, "starting a trial boot");
         let outcome = match machine.boot(&order).await {
             Ok(access) => match machine.examine(&order).await {
@@ -290,6 +298,52 @@ impl TrialBoots {
         Ok(())
     }
 
+    /// Why images are left out of offers, by series.
+    pub(super) fn faults(&self) -> HashMap<u64, String> {
+        let state = self.state();
+        let faults = state.by_series.iter().map(|(series, verdicts)| (*series, verdicts.faults().join("; ")));
+        faults.filter(|(_, faults)| !faults.is_empty()).collect()
+    }
+
+    /// Has the images checked soon: an offer is new or has changed.
+    pub(super) fn wake(&self) {
+        self.wake.notify_one();
+    }
+
+    /// Runs the trials that are due until `stop`. `room` reads the capacity that they may take.
+    pub(super) async fn run<F>(&self, room: impl Fn() -> F, stop: &CancellationToken)
+    where
+        F: Future<Output = Result<Resources, EngineError>>,
+    {
+        let mut runner = Runner::every(INTERVAL, stop).woken_by(&self.wake);
+        while runner.next().await {
+            if let Some(Err(error)) = stop.run_until_cancelled(Box::pin(self.run_due_trials(&room))).await {
+                tracing::warn!(%error, "cannot tend the trial boots; trying again");
+            }
+        }
+        if !matches!(tokio::time::timeout(DRAIN_LIMIT, self.remove_machines()).await, Ok(Ok(()))) {
+            tracing::warn!("a trial machine may be left: the node removes it at its next start");
+        }
+    }
+
+    async fn run_due_trials<F>(&self, room: impl Fn() -> F) -> Result<(), EngineError>
+    where
+        F: Future<Output = Result<Resources, EngineError>>,
+    {
+        self.tidy().await;
+        while let Some(trial) = self.judge(&room().await?).await? {
+            // In turn with the asks, which reserve the same capacity.
+            let turn = self.core.turns.next().await;
+            if !room().await?.covers(&trial.size) {
+                continue;
+            }
+            self.state().machines.insert(trial.order.lease, trial.size);
+            drop(turn);
+            self.attempt(trial).await;
+        }
+        Ok(())
+    }
+
     fn machine(&self) -> TrialMachine<'_> {
         TrialMachine { adapter: &*self.adapter, hooks: &self.hooks, home: &self.settings.home }
     }
@@ -301,51 +355,4 @@ impl TrialBoots {
 
 fn stored_as(key: B256) -> String {
     format!("trial_boot_{key}")
-}
-
-impl Provider {
-    /// Why images are left out of offers, by series.
-    pub fn image_faults(&self) -> HashMap<u64, String> {
-        let Some(boots) = &self.trial_boots else { return HashMap::new() };
-        let state = boots.state();
-        let faults = state.by_series.iter().map(|(series, verdicts)| (*series, verdicts.faults().join("; ")));
-        faults.filter(|(_, faults)| !faults.is_empty()).collect()
-    }
-
-    /// Whether the trial boots count and remove this machine.
-    pub(super) fn is_trial_boot(&self, machine: &B256) -> bool {
-        self.trial_boots.is_some() && is_trial(machine)
-    }
-
-    pub(super) async fn keep_trial_boots(&self, stop: &CancellationToken) {
-        let Some(boots) = &self.trial_boots else { return };
-        let mut runner = Runner::every(INTERVAL, stop).woken_by(&boots.wake);
-        while runner.next().await {
-            if let Some(Err(error)) = stop.run_until_cancelled(Box::pin(self.run_due_trials(boots))).await {
-                tracing::warn!(%error, "cannot tend the trial boots; trying again");
-            }
-        }
-        if !matches!(tokio::time::timeout(DRAIN_LIMIT, boots.remove_machines()).await, Ok(Ok(()))) {
-            tracing::warn!("a trial machine may be left: the node removes it at its next start");
-        }
-    }
-
-    async fn run_due_trials(&self, boots: &TrialBoots) -> Result<(), EngineError> {
-        boots.tidy().await;
-        while let Some(trial) = boots.judge(&self.room_for_trials().await?).await? {
-            // In turn with the asks, which reserve the same capacity.
-            let turn = self.core.turns.next().await;
-            if !self.room_for_trials().await?.covers(&trial.size) {
-                continue;
-            }
-            boots.state().machines.insert(trial.order.lease, trial.size);
-            drop(turn);
-            boots.attempt(trial).await;
-        }
-        Ok(())
-    }
-
-    async fn room_for_trials(&self) -> Result<Resources, EngineError> {
-        if self.is_draining()? { Ok(Resources::default()) } else { self.free_capacity().await }
-    }
 }

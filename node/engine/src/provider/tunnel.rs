@@ -5,6 +5,13 @@
 //! machine. No host can be named, so none but the lease's machine is ever reached. What is judged when a stream opens is
 //! judged again twice a second while it lasts, so that it ends with its lease.
 
+mod client;
+mod granted;
+mod sealed;
+#[cfg(test)]
+mod tests;
+pub(super) mod trial;
+
 use std::{
     collections::{HashMap, HashSet},
     io,
@@ -32,30 +39,35 @@ use tokio::{
 };
 use tokio_util::sync::CancellationToken;
 
-use super::{Provider, hooks::Shown, stop_times::stops_at};
-use crate::{key_exchange, streams::tell, transfer};
+use self::{granted::Granted, trial::Trials};
+use super::{
+    admission::reseller::Reseller,
+    hooks::{ProviderHook, Shown},
+    stop_times::stops_at,
+};
+use crate::{Core, carried::Carried, key_exchange, streams::tell, transfer};
 
-pub(super) use self::visitor::Visitor;
+pub(super) use self::client::Client;
 
 /// From the stream to the end of its request: one round trip.
-const WORD_LIMIT: Duration = Duration::from_secs(10);
-/// How often the leases of open streams are looked at.
-const LOOK_AGAIN: Duration = Duration::from_millis(500);
+const REQUEST_LIMIT: Duration = Duration::from_secs(10);
+/// How often the leases of open streams are checked.
+const RECHECK_EVERY: Duration = Duration::from_millis(500);
 /// A stream on which nothing is said for so long is closed.
 const IDLE_LIMIT: Duration = Duration::from_secs(3_600);
 /// The same for datagrams, which nobody ends (RFC 4787, 4.3).
 const UDP_IDLE_LIMIT: Duration = Duration::from_secs(300);
 
-/// Streams that every lease has for itself of each kind of visitors: others' leases cannot take all places.
+/// Streams that every lease has for itself of each kind of clients: others' leases cannot take all places.
 const OWN: usize = 8;
 
-/// The streams that lead to machines now, by lease, visitor and target.
+/// The streams that lead to machines now, by lease, client and target.
 #[derive(Default)]
-pub(super) struct Tunnels(Mutex<HashMap<Key, Open>>);
+struct Places(Mutex<HashMap<Key, Open>>);
 
-type Key = (B256, Visitor, TunnelTarget);
+type Key = (B256, Client, TunnelTarget);
 
-/// Those of one visitor to one target of a machine.
+/// Those of one client to one target of a machine.
 #[derive(Default)]
 struct Open {
     streams: usize,
@@ -64,40 +76,41 @@ struct Open {
 
 /// One stream's place, free again when this is dropped.
 pub(super) struct Place {
-    tunnels: Arc<Tunnels>,
+    places: Arc<Places>,
     key: Key,
-    pub(super) ended: CancellationToken,
+    ended: CancellationToken,
     /// How long nothing may be said on it.
     idle: Duration,
 }
 
-impl Tunnels {
-    fn enter(self: &Arc<Self>, lease: B256, visitor: Visitor, target: TunnelTarget) -> Option<Place> {
+impl Places {
+    fn enter(self: &Arc<Self>, lease: B256, client: Client, target: TunnelTarget) -> Option<Place> {
         let mut all = self.lock();
-        let (mut of_lease, mut of_all) = (0, 0);
-        for ((other, ..), open) in all.iter().filter(|((_, other, _), _)| other.is_like(&visitor)) {
+        let mut of_lease = 0;
+        let mut of_all = 0;
+        for ((other, ..), open) in all.iter().filter(|((_, other, _), _)| other.is_like(&client)) {
             of_all += open.streams;
             of_lease += if *other == lease { open.streams } else { 0 };
         }
-        let most = visitor.most();
-        if of_lease >= most.of_lease || (of_all >= most.of_all && of_lease >= OWN) {
+        let limits = client.limits();
+        if of_lease >= limits.of_lease || (of_all >= limits.of_all && of_lease >= OWN) {
             return None;
         }
-        let key = (lease, visitor, target);
-        // A validator looks once at a time.
-        if matches!(visitor, Visitor::Prober(_)) && all.contains_key(&key) {
+        let key = (lease, client, target);
+        // A validator has one probe at a time.
+        if matches!(client, Client::Prober(_)) && all.contains_key(&key) {
             return None;
         }
         let open = all.entry(key).or_default();
         open.streams += 1;
-        Some(Place { tunnels: Arc::clone(self), key, ended: open.ended.clone(), idle: IDLE_LIMIT })
+        Some(Place { places: Arc::clone(self), key, ended: open.ended.clone(), idle: IDLE_LIMIT })
     }
 
     /// Ends the streams of those for whom `lasts` says no.
-    pub(super) fn retain(&self, lasts: impl Fn(B256, &Visitor, TunnelTarget) -> bool) {
+    fn retain(&self, lasts: impl Fn(B256, &Client, TunnelTarget) -> bool) {
         // Judged without the lock: it reads the disk.
         let open: Vec<Key> = self.lock().keys().copied().collect();
-        for key in open.into_iter().filter(|(lease, visitor, target)| !lasts(*lease, visitor, *target)) {
+        for key in open.into_iter().filter(|(lease, client, target)| !lasts(*lease, client, *target)) {
             if let Some(open) = self.lock().get(&key) {
                 tracing::debug!(lease = %key.0, streams = open.streams, "streams to a machine are closed: it is over");
                 open.ended.cancel();
@@ -106,10 +119,10 @@ impl Tunnels {
     }
 
     /// The leases and accounts of those who are here by a grant.
-    pub(super) fn granted(&self) -> HashSet<(B256, Address)> {
+    fn granted(&self) -> HashSet<(B256, Address)> {
         let all = self.lock();
-        let granted = all.keys().filter_map(|(lease, visitor, _)| match visitor {
-            Visitor::Granted { account, .. } => Some((*lease, *account)),
+        let granted = all.keys().filter_map(|(lease, client, _)| match client {
+            Client::Granted { account, .. } => Some((*lease, *account)),
             _ => None,
         });
         granted.collect()
@@ -122,7 +135,7 @@ impl Tunnels {
 
 impl Drop for Place {
     fn drop(&mut self) {
-        let mut all = self.tunnels.lock();
+        let mut all = self.places.lock();
         if let Some(open) = all.get_mut(&self.key) {
             open.streams -= 1;
             if open.streams == 0 {
@@ -133,7 +146,7 @@ impl Drop for Place {
 }
 
 /// Who may connect to what.
-pub(super) struct Gate<'a> {
+struct Gate<'a> {
     store: &'a Store,
     /// The account that leases out.
     maker: Address,
@@ -141,9 +154,13 @@ pub(super) struct Gate<'a> {
     now: u64,
 }
 
-impl Gate<'_> {
-    /// Whether `visitor` may connect to what it names, now.
-    pub(super) fn judge(&self, visitor: &Visitor, request: &TunnelRequest) -> Result<(), TunnelRefusal> {
+impl<'a> Gate<'a> {
+    fn of(core: &'a Core) -> Self {
+        Self { store: &core.store, maker: core.account.maker(), now: core.now() }
+    }
+
+    /// Whether `client` may connect to what it names, now.
+    fn judge(&self, client: &Client, request: &TunnelRequest) -> Result<(), TunnelRefusal> {
         // Without an answer of the disk, nobody is let in, and nobody is told that a lease is over.
         let busy = |error| {
             tracing::warn!(%error, "cannot judge a stream to a machine");
@@ -158,7 +175,7 @@ impl Gate<'_> {
             (None, Some(lease)) => lease.buyer_node(),
             (None, None) => None,
         };
-        visitor.check(buyer, promise.as_ref(), self.now)?;
+        client.check(buyer, promise.as_ref(), self.now)?;
         if lease.as_ref().is_some_and(|lease| lease.view.provider != self.maker) {
             return Err(TunnelRefusal::NotYours);
         }
@@ -186,18 +203,19 @@ impl Gate<'_> {
         if is_open { Ok(()) } else { Err(TunnelRefusal::Closed) }
     }
 
-    /// Connects `visitor` to what it names, if it may. The connection lasts no longer than the place.
+    /// Connects `client` to what it names, if it may. The connection lasts no longer than the place.
     async fn lead(
         &self,
-        tunnels: &Arc<Tunnels>,
+        places: &Arc<Places>,
         adapter: &Arc<dyn Backend>,
-        visitor: Visitor,
+        client: Client,
         request: &TunnelRequest,
     ) -> Result<(Connection, Place), TunnelRefusal> {
-        // Before a place is taken, or strangers could take them all.
-        self.judge(&visitor, request)?;
-        let mut place = tunnels.enter(request.lease, visitor, request.target).ok_or(TunnelRefusal::Busy)?;
-        let (lease, target) = (request.lease, request.target);
+        // Before a place is taken, or untrusted peers could take them all.
+        self.judge(&client, request)?;
+        let mut place = places.enter(request.lease, client, request.target).ok_or(TunnelRefusal::Busy)?;
+        let lease = request.lease;
+        let target = request.target;
         if matches!(target, TunnelTarget::UdpPort(_)) {
             place.idle = UDP_IDLE_LIMIT;
         }
@@ -232,15 +250,41 @@ impl Gate<'_> {
     }
 }
 
-impl Provider {
-    pub(super) fn gate(&self) -> Gate<'_> {
-        Gate { store: &self.core.store, maker: self.core.account.maker(), now: self.core.now() }
+/// Connects clients to machines, and ends their streams with their rights.
+pub(super) struct Tunnels {
+    core: Arc<Core>,
+    adapter: Arc<dyn Backend>,
+    hooks: Vec<Arc<dyn ProviderHook>>,
+    reseller: Arc<dyn Reseller>,
+    trials: Arc<Trials>,
+    carried: Arc<Carried>,
+    granted: Granted,
+    places: Arc<Places>,
+}
+
+impl Tunnels {
+    pub(super) fn new(
+        core: &Arc<Core>,
+        adapter: &Arc<dyn Backend>,
+        hooks: &[Arc<dyn ProviderHook>],
+        reseller: &Arc<dyn Reseller>,
+        trials: &Arc<Trials>,
+        carried: &Arc<Carried>,
+    ) -> Arc<Self> {
+        Arc::new(Self {
+            core: Arc::clone(core),
+            adapter: Arc::clone(adapter),
+            hooks: hooks.to_vec(),
+            reseller: Arc::clone(reseller),
+            trials: Arc::clone(trials),
+            carried: Arc::clone(carried),
+            granted: Granted::new(core, hooks),
+            places: Arc::default(),
+        })
     }
 
-    /// Takes in a stream that the peer `node` has opened: hears what it wants, and connects it or says why not. What
-    /// follows goes on by itself.
-    pub async fn take_stream(self: &Arc<Self>, node: B256, mut stream: TunnelStream) {
-        let Ok(Ok((request, shown))) = timeout(WORD_LIMIT, read_request(&mut stream)).await else {
+    pub(super) async fn take_stream(self: &Arc<Self>, node: B256, mut stream: TunnelStream) {
+        let Ok(Ok((request, shown))) = timeout(REQUEST_LIMIT, read_request(&mut stream)).await else {
             self.core.counters.tunnels.began::<()>(&Err(TunnelRefusal::Malformed));
             return;
         };
@@ -253,31 +297,32 @@ impl Provider {
         if let (Some(TunnelRequest { lease, target: TunnelTarget::Trial }), Shown::Voucher(voucher)) =
             (&request, &shown)
         {
-            return self.serve_trial(node, voucher, *lease, stream).await;
+            return self.trials.serve(&self.granted, node, voucher, *lease, stream).await;
         }
-        let visitor = match (request, shown) {
+        let client = match (request, shown) {
             (Some(request @ TunnelRequest { target: TunnelTarget::Probe, .. }), Shown::Voucher(voucher)) => {
-                self.inspector(node, &voucher, Some(request.lease))
+                self.granted
+                    .inspector(node, &voucher, Some(request.lease))
                     .await
-                    .map(|account| (Visitor::Prober(account), request))
+                    .map(|account| (Client::Prober(account), request))
             }
             (Some(TunnelRequest { target: TunnelTarget::Probe, .. }), _) => Err(TunnelRefusal::NotGranted),
             (Some(TunnelRequest { lease, target: TunnelTarget::Sealed }), Shown::Nothing) => {
                 return Box::pin(self.take_sealed(node, lease, stream)).await;
             }
-            (Some(request), Shown::Nothing) => Ok((Visitor::Buyer(node), request)),
+            (Some(request), Shown::Nothing) => Ok((Client::Buyer(node), request)),
             // A ticket is for a port, and so is a grant.
             (Some(request @ TunnelRequest { target: TunnelTarget::Port(port), .. }), Shown::Pass(pass)) => {
-                Ok((Visitor::Guest { node, port, pass }, request))
+                Ok((Client::Guest { node, port, pass }, request))
             }
             (
                 Some(request @ TunnelRequest { target: TunnelTarget::Port(_), .. }),
                 Shown::Voucher(voucher),
-            ) => self.granted_visitor(node, &voucher, &request).await.map(|visitor| (visitor, request)),
+            ) => self.granted.client(node, &voucher, &request).await.map(|client| (client, request)),
             _ => Err(TunnelRefusal::Malformed),
         };
-        let led = match visitor {
-            Ok((visitor, request)) => self.lead(visitor, &request).await,
+        let led = match client {
+            Ok((client, request)) => self.lead(client, &request).await,
             Err(refusal) => {
                 self.core.counters.tunnels.began::<()>(&Err(refusal));
                 Err(refusal)
@@ -288,24 +333,24 @@ impl Provider {
         }
     }
 
-    /// Connects a visitor to what it names, if it may, and counts how that went.
+    /// Connects a client to what it names, if it may, and counts how that went.
     pub(super) async fn lead(
         &self,
-        visitor: Visitor,
+        client: Client,
         request: &TunnelRequest,
     ) -> Result<(Connection, Place), TunnelRefusal> {
-        let led = self.gate().lead(&self.tunnels, &self.adapter, visitor, request).await;
+        let led = Gate::of(&self.core).lead(&self.places, &self.adapter, client, request).await;
         self.core.counters.tunnels.began(&led);
-        if let (Ok(_), Visitor::Granted { .. }) = (&led, visitor) {
-            self.look_at_granted();
+        if let (Ok(_), Client::Granted { .. }) = (&led, client) {
+            self.granted.check_soon();
         }
         led.map(|(machine, place)| (self.carried.meter(request.lease, machine), place))
     }
 
-    /// Carries bytes between a visitor and a machine, no longer than the visitor's place lasts.
+    /// Carries bytes between a client and a machine, no longer than the client's place lasts.
     pub(super) fn carry<S: AsyncRead + AsyncWrite + Unpin>(
         &self,
-        visitor: S,
+        client: S,
         machine: Connection,
         place: Place,
     ) -> impl Future<Output = ()> + use<S> {
@@ -313,23 +358,28 @@ impl Provider {
         async move {
             tokio::select! {
                 () = place.ended.cancelled() => {}
-                () = counters.tunnels.carry(visitor, machine, place.idle) => {}
+                () = counters.tunnels.carry(client, machine, place.idle) => {}
             }
         }
     }
 
+    /// Ends the streams of clients whose grants are revoked, until `stop`.
+    pub(super) async fn watch_grants(&self, stop: &CancellationToken) {
+        self.granted.run(&self.places, stop).await;
+    }
+
     /// Closes the streams of ended leases and to closed ports until `stop`, and then all.
-    pub(super) async fn keep_tunnels(&self, stop: &CancellationToken) {
-        let mut runner = Runner::every(LOOK_AGAIN, stop);
+    pub(super) async fn run(&self, stop: &CancellationToken) {
+        let mut runner = Runner::every(RECHECK_EVERY, stop);
         while runner.next().await {
-            let gate = self.gate();
-            self.tunnels.retain(|lease, visitor, target| {
+            let gate = Gate::of(&self.core);
+            self.places.retain(|lease, client, target| {
                 let request = TunnelRequest { lease, target };
                 // A disk that does not answer ends nothing.
-                matches!(gate.judge(visitor, &request), Ok(()) | Err(TunnelRefusal::Busy))
+                matches!(gate.judge(client, &request), Ok(()) | Err(TunnelRefusal::Busy))
             });
         }
-        self.tunnels.retain(|_, _, _| false);
+        self.places.retain(|_, _, _| false);
     }
 }
 
@@ -350,8 +400,3 @@ async fn read_request(stream: &mut (impl AsyncRead + Unpin)) -> io::Result<(Opti
     }
     Ok((TunnelRequest::from_bytes(&request), shown))
 }
-
-mod sealed;
-#[cfg(test)]
-mod tests;
-mod visitor;

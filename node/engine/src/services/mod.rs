@@ -55,10 +55,7 @@ use self::{
 use crate::{
     Core,
     buyer::{Buyer, BuyerSettings, hooks::BuyerHook},
-    provider::{
-        Provider, ProviderSettings,
-        hooks::{Hooks, ProviderHook},
-    },
+    provider::{Hooks, Provider, ProviderSettings, hooks::ProviderHook},
 };
 
 /// A node's buyer and provider, and the services that are hooked into them.
@@ -181,7 +178,7 @@ impl Services {
     pub async fn run_usage(self: Arc<Self>, stop: CancellationToken) {
         self.receipts.forget_old_usage();
         match &self.provider {
-            Some(provider) => self.recorder.run(&**provider, &stop).await,
+            Some(provider) => self.recorder.run(provider.machines(), &stop).await,
             None => stop.cancelled().await,
         }
     }

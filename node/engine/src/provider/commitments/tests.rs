@@ -264,7 +264,7 @@ impl World {
             promise,
             lease: lease.as_ref().map(|lease| &lease.view),
             instance: self.machines.contains(&promise.id).then_some(&InstanceState::Running),
-            young: self.chain.view(promise.id).state == LeaseState::Opened,
+            unconfirmed: self.chain.view(promise.id).state == LeaseState::Opened,
             now: self.chain.now(),
             watched_until: self.watched_until,
             offline: false,

@@ -12,7 +12,7 @@ struct Case {
     phase: ProviderPhase,
     state: Option<LeaseState>,
     instance: Option<InstanceState>,
-    young: bool,
+    unconfirmed: bool,
     now: u64,
     give_up: bool,
     closing: bool,
@@ -28,7 +28,7 @@ impl Default for Case {
             phase: ProviderPhase::Leased,
             state: None,
             instance: None,
-            young: false,
+            unconfirmed: false,
             now: SETTLE_BY,
             give_up: false,
             closing: false,
@@ -46,7 +46,7 @@ fn facts<'a>(promise: &'a Promise, lease: Option<&'a LeaseView>, now: u64) -> Fa
         promise,
         lease,
         instance: None,
-        young: false,
+        unconfirmed: false,
         now,
         watched_until: now,
         offline: false,
@@ -69,7 +69,7 @@ fn step(case: Case) -> Step {
     let lease = case.state.map(view);
     decide(&Facts {
         instance: case.instance.as_ref(),
-        young: case.young,
+        unconfirmed: case.unconfirmed,
         offline: case.offline,
         ended: case.ended,
         ..facts(&promise, lease.as_ref(), case.now)
@@ -105,15 +105,15 @@ fn what_its_buyer_has_ordered_is_settled_here_until_the_chain_shows_it() {
 
 #[test]
 fn a_machine_boots_while_its_settlement_gets_deep_and_goes_if_that_is_undone() {
-    let held = |young, instance, now| {
-        step(Case { phase: ProviderPhase::Held, young, instance, now, ..Case::default() })
+    let held = |unconfirmed, instance, now| {
+        step(Case { phase: ProviderPhase::Held, unconfirmed, instance, now, ..Case::default() })
     };
     assert_eq!(held(false, None, SETTLE_BY), Step::Wait);
     assert_eq!(held(true, None, SETTLE_BY), Step::Prepare);
     assert_eq!(held(true, Some(InstanceState::Starting), SETTLE_BY), Step::Wait);
     assert_eq!(held(false, Some(InstanceState::Starting), SETTLE_BY), Step::Wait, "it may come back");
     assert_eq!(held(false, Some(InstanceState::Starting), SETTLE_BY + 1), Step::Remove);
-    let lapsed = Case { phase: ProviderPhase::Lapsed, young: true, ..Case::default() };
+    let lapsed = Case { phase: ProviderPhase::Lapsed, unconfirmed: true, ..Case::default() };
     assert_eq!(step(lapsed), Step::Wait, "its capacity may be another's");
 }
 

@@ -9,8 +9,8 @@ use sublet_runtime::Runner;
 use sublet_store::OfferTemplate;
 use tokio_util::sync::CancellationToken;
 
-use super::{Pause, PolicyError};
-use crate::{EngineError, provider::Provider};
+use super::{Pause, Policies, PolicyError};
+use crate::{EngineError, provider::reclaim};
 
 /// How often offers are checked for machines to reclaim.
 const INTERVAL: Duration = Duration::from_secs(5);
@@ -22,11 +22,12 @@ fn start_within(template: &OfferTemplate) -> u64 {
     MAX_SETTLE_AHEAD_SECONDS.saturating_add(template.terms.activate_within.into())
 }
 
-impl Provider {
+impl Policies {
     /// When the present window closes; `None` if it never does.
     fn closes_at(&self, template: &OfferTemplate) -> Result<Option<u64>, Pause> {
         let Some(timetable) = &template.policy.timetable else { return Ok(None) };
-        let (zone, now) = (self.policies.zones.get(template.policy.time_zone.as_deref())?, self.core.now());
+        let zone = self.zones.get(template.policy.time_zone.as_deref())?;
+        let now = self.core.now();
         let change = timetable.next_change(now, |at| zone.offset(at));
         if timetable.is_open(now, |at| zone.offset(at)) {
             return Ok(change);
@@ -47,7 +48,7 @@ impl Provider {
         let Some(timetable) = &template.policy.timetable else {
             return zone.map_or(Ok(()), |_| Err(PolicyError::ZoneWithoutTimetable));
         };
-        self.policies.zones.get(zone).map_err(PolicyError::Unusable)?;
+        self.zones.get(zone).map_err(PolicyError::Unusable)?;
         let needed = self.needed(template);
         match timetable.longest() {
             Some(longest) if longest <= needed => Err(PolicyError::WindowsTooShort { longest, needed }),
@@ -83,7 +84,7 @@ impl Provider {
     }
 
     fn reclaim_due(&self) -> Result<(), EngineError> {
-        let is_busy = matches!(self.policies.load.activity(), Activity::Busy { .. });
+        let is_busy = matches!(self.load.activity(), Activity::Busy { .. });
         for template in self.with_policies()? {
             let Some(notice) = notice_of(&template.terms.traits) else { continue };
             let gone_by = self.core.now().saturating_add(notice.into()).saturating_add(EARLY_SECONDS);
@@ -92,7 +93,7 @@ impl Provider {
                 Err(pause) => matches!(pause, Pause::Closed { .. }),
             };
             if closes || (is_busy && template.policy.when_idle) {
-                self.reclaim_series(template.series)?;
+                reclaim::all_where(&self.core, |promise| promise.series == template.series)?;
             }
         }
         Ok(())

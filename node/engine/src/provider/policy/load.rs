@@ -10,8 +10,7 @@ use sublet_runtime::Runner;
 use sublet_store::OfferTemplate;
 use tokio_util::sync::CancellationToken;
 
-use super::Pause;
-use crate::provider::Provider;
+use super::{Pause, Policies};
 
 /// What the samples so far come to.
 #[derive(Default)]
@@ -42,9 +41,9 @@ impl Sample {
     }
 }
 
-impl Provider {
+impl Policies {
     pub(super) fn not_idle(&self, template: &OfferTemplate) -> Option<Pause> {
-        match template.policy.when_idle.then(|| self.policies.load.activity())? {
+        match template.policy.when_idle.then(|| self.load.activity())? {
             Activity::Idle => None,
             Activity::Undecided => Some(Pause::NotIdleYet),
             Activity::Busy { load_percent } => Some(Pause::Busy { load_percent }),
@@ -54,11 +53,12 @@ impl Provider {
     /// Samples only while an offer needs it. A host that cannot be measured is neither idle nor busy.
     pub(super) async fn keep_measuring(&self, stop: &CancellationToken) {
         let Some(limits) = self.config.policies.idle else { return };
-        let (mut runner, mut last) = (Runner::every(Duration::from_secs(SAMPLE_SECONDS), stop), None);
+        let mut runner = Runner::every(Duration::from_secs(SAMPLE_SECONDS), stop);
+        let mut last = None;
         while runner.next().await {
             let is_needed = self.with_policies().is_ok_and(|all| all.iter().any(|one| one.policy.when_idle));
             let sample = if is_needed { self.sample().await } else { None };
-            let mut watch = self.policies.load.0.lock();
+            let mut watch = self.load.0.lock();
             match sample.as_ref().zip(last.as_ref()).and_then(|(sample, last)| sample.load_since(last)) {
                 Some(load_percent) => watch.observe(load_percent, self.core.now(), limits),
                 None => *watch = IdleWatch::default(),
@@ -74,7 +74,8 @@ impl Provider {
         if let Some(meter) = self.adapter.capabilities().bulk_meter {
             for (lease, noted) in meter.usages().await.inspect_err(|error| warn(error)).ok()? {
                 // What is noted lags by seconds, which would count as the owner's load.
-                machines.insert(lease, self.usage_of(lease).await.unwrap_or(noted).cpu_ms);
+                let usage = async { self.adapter.capabilities().meter()?.usage(lease).await };
+                machines.insert(lease, usage.await.unwrap_or(noted).cpu_ms);
             }
         }
         Some(Sample { host: cpu::times().inspect_err(|error| warn(error)).ok()?, machines })

@@ -11,8 +11,9 @@ mod pause;
 mod prices;
 mod zones;
 
-use std::collections::HashMap;
+use std::{collections::HashMap, sync::Arc};
 
+use sublet_adapter::backend::Backend;
 use sublet_market::{
     Decline, DeclineCode, Offer, OfferTerms,
     availability::idle::IdleLimits,
@@ -24,12 +25,13 @@ use sublet_store::OfferTemplate;
 use tokio_util::sync::CancellationToken;
 
 use self::{error::PolicyError, feed::FeedWatch, load::HostLoad, zones::Zones};
-pub use self::{feed::FeedSettings, pause::Pause};
 use super::{
-    Provider,
+    ProviderSettings,
     declines::{busy, decline},
 };
-use crate::EngineError;
+use crate::{Core, EngineError};
+
+pub use self::{feed::FeedSettings, pause::Pause};
 
 /// What the configuration says about policies.
 #[derive(Debug, Clone)]
@@ -67,16 +69,29 @@ impl CatalogPricing {
 }
 
 /// The inputs of all policies.
-#[derive(Default)]
 pub(super) struct Policies {
+    core: Arc<Core>,
+    adapter: Arc<dyn Backend>,
+    config: Arc<ProviderSettings>,
     feed: FeedWatch,
     load: HostLoad,
     zones: Zones,
 }
 
-impl Provider {
+impl Policies {
+    pub(super) fn new(core: &Arc<Core>, adapter: &Arc<dyn Backend>, config: &Arc<ProviderSettings>) -> Self {
+        Self {
+            core: Arc::clone(core),
+            adapter: Arc::clone(adapter),
+            config: Arc::clone(config),
+            feed: FeedWatch::default(),
+            load: HostLoad::default(),
+            zones: Zones::default(),
+        }
+    }
+
     /// Apart, so that an endpoint or a backend that hangs delays no notice.
-    pub(super) async fn keep_policies(&self, stop: &CancellationToken) {
+    pub(super) async fn run(&self, stop: &CancellationToken) {
         tokio::join!(self.keep_prices(stop), self.keep_measuring(stop), self.keep_hours(stop));
     }
 
@@ -86,7 +101,7 @@ impl Provider {
     }
 
     /// Checks a template's policy. Under another rule than `earlier`, the template gets a new price.
-    pub(super) async fn adopt_policy(
+    pub(super) async fn adopt(
         &self,
         template: &mut OfferTemplate,
         earlier: Option<PriceRule>,
@@ -113,16 +128,12 @@ impl Provider {
             .or_else(|| self.not_idle(template))
     }
 
-    /// The offers that their policies hold back, by series.
-    ///
-    /// # Errors
-    /// The store cannot be read.
-    pub fn pauses(&self) -> Result<HashMap<u64, Pause>, EngineError> {
+    pub(super) fn pauses(&self) -> Result<HashMap<u64, Pause>, EngineError> {
         Ok(self.with_policies()?.iter().filter_map(|one| Some((one.series, self.pause_of(one)?))).collect())
     }
 
     /// Sets the price and the longest lease of a version that can be asked for until `valid_until`.
-    pub(super) fn apply_policy(&self, template: &OfferTemplate, terms: &mut OfferTerms, valid_until: u64) {
+    pub(super) fn apply(&self, template: &OfferTemplate, terms: &mut OfferTerms, valid_until: u64) {
         // A paused offer has no units, so its price does not matter.
         terms.price_per_second = self.price_of(template).unwrap_or(terms.price_per_second);
         if let Ok(Some(longest)) = self.longest_lease(template, valid_until) {

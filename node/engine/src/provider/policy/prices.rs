@@ -11,16 +11,13 @@ use sublet_store::{OfferTemplate, Row as _};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use super::{Pause, PolicyError};
-use crate::{
-    EngineError,
-    provider::{Provider, commitments::Commitments},
-};
+use super::{Pause, Policies, PolicyError};
+use crate::{EngineError, provider::commitments::Commitments};
 
-/// How often the rules are looked at, unless the feed is polled more often.
+/// How often the rules are checked, unless the feed is polled more often.
 const INTERVAL: Duration = Duration::from_secs(5);
 
-impl Provider {
+impl Policies {
     pub(super) async fn keep_prices(&self, stop: &CancellationToken) {
         let mut runner = Runner::every(INTERVAL.min(self.config.policies.feed.poll), stop);
         let mut stepped_at = Instant::now();
@@ -37,9 +34,10 @@ impl Provider {
 
     /// Reads the feed if an offer needs it, and stores each price. With `steps`, automatic ones move.
     async fn reprice(&self, steps: bool) -> Result<(), EngineError> {
-        let (templates, settings) = (self.with_policies()?, &self.config.policies.feed);
-        if templates.iter().any(|one| one.policy.is_in_dollars()) && self.policies.feed.is_due(settings) {
-            self.policies.feed.refresh(&self.core, settings).await;
+        let templates = self.with_policies()?;
+        let settings = &self.config.policies.feed;
+        if templates.iter().any(|one| one.policy.is_in_dollars()) && self.feed.is_due(settings) {
+            self.feed.refresh(&self.core, settings).await;
         }
         for template in templates {
             let Some(bounds) = template.policy.price.and_then(|rule| self.bounds(rule).ok()) else {
@@ -75,19 +73,19 @@ impl Provider {
     ) -> Result<u64, EngineError> {
         rule.check().map_err(EngineError::input)?;
         if rule.is_in_dollars() {
-            self.policies.feed.refresh(&self.core, &self.config.policies.feed).await;
+            self.feed.refresh(&self.core, &self.config.policies.feed).await;
         }
         self.target(template, self.bounds(rule).map_err(PolicyError::Unusable)?)
     }
 
     fn bounds(&self, rule: PriceRule) -> Result<Bounds, Pause> {
-        let rate =
-            rule.is_in_dollars().then(|| self.policies.feed.rate(&self.core, &self.config.policies.feed));
+        let rate = rule.is_in_dollars().then(|| self.feed.rate(&self.core, &self.config.policies.feed));
         rule.bounds(rate.transpose()?).ok_or(Pause::PriceTooLarge)
     }
 
     fn target(&self, template: &OfferTemplate, bounds: Bounds) -> Result<u64, EngineError> {
-        let (core, terms) = (&self.core, &template.terms);
+        let core = &self.core;
+        let terms = &template.terms;
         let commitments = Commitments::read(&core.store)?;
         // A hold costs its buyer nothing, so it must not move the price.
         let holds = commitments.unsettled().filter(|promise| promise.series == template.series);

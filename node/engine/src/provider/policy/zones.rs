@@ -29,7 +29,8 @@ pub(super) struct Zones(Mutex<HashMap<Option<String>, Zone>>);
 impl Zones {
     /// The zone of this name, or the host's.
     pub(super) fn get(&self, name: Option<&str>) -> Result<Zone, Pause> {
-        let (mut known, key) = (self.0.lock(), name.map(str::to_owned));
+        let mut known = self.0.lock();
+        let key = name.map(str::to_owned);
         if let Some(zone) = known.get(&key) {
             return Ok(zone.clone());
         }
@@ -65,7 +66,8 @@ mod tests {
     fn a_zone_has_summer_time_and_a_name_is_no_path() {
         let zones = Zones::default();
         // 2027-03-28 01:00 UTC.
-        let (berlin, change) = (zones.get(Some("Europe/Berlin")).unwrap(), 1_806_195_600);
+        let berlin = zones.get(Some("Europe/Berlin")).unwrap();
+        let change = 1_806_195_600;
         assert_eq!((berlin.offset(change - 1), berlin.offset(change)), (3_600, 7_200));
         assert!(zones.get(None).is_ok());
         for wrong in ["", "Europe", "Europe/Atlantis", "Europe/../UTC", "/UTC"] {

@@ -26,7 +26,7 @@ const LIFETIME: Duration = Duration::from_secs(900);
 /// An ssh server may greet before cloud-init has installed the keys.
 const LOGIN_WITHIN: Duration = Duration::from_secs(60);
 
-pub(super) fn is_trial(machine: &B256) -> bool {
+pub(in crate::provider) fn is_trial(machine: &B256) -> bool {
     machine.ends_with(MARK)
 }
 

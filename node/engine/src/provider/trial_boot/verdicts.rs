@@ -177,8 +177,8 @@ mod tests {
 
     #[test]
     fn an_outage_of_the_backend_keeps_results_and_refuses_nothing() {
-        let (outage, gone) =
-            (AdapterError::retryable("no answer", "wait"), AdapterError::permanent("gone", "add it"));
+        let outage = AdapterError::retryable("no answer", "wait");
+        let gone = AdapterError::permanent("gone", "add it");
         for result in
             [Verdict::Passed, Verdict::Failed(Failure::after(None, B256::ZERO, Cause::fault("no ssh")))]
         {

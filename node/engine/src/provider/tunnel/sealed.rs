@@ -9,28 +9,26 @@ use sublet_p2p::TunnelStream;
 use sublet_store::Promise;
 use tokio::{io::AsyncWriteExt as _, time::timeout};
 
-use super::{Place, Shown, Visitor, WORD_LIMIT, read_request};
-use crate::{EngineError, provider::Provider, streams::tell};
+use super::{Client, Gate, Place, REQUEST_LIMIT, Tunnels, read_request};
+use crate::{EngineError, provider::hooks::Shown, streams::tell};
 
-impl Provider {
+impl Tunnels {
     /// Takes in a stream to [`TunnelTarget::Sealed`] of a lease, which the peer `node` has opened.
     pub(super) async fn take_sealed(self: &Arc<Self>, node: B256, lease: B256, mut stream: TunnelStream) {
-        let visitor = Visitor::Buyer(node);
-        let judged = self.gate().judge(&visitor, &TunnelRequest { lease, target: TunnelTarget::Sealed });
+        let client = Client::Buyer(node);
+        let judged =
+            Gate::of(&self.core).judge(&client, &TunnelRequest { lease, target: TunnelTarget::Sealed });
         let entered = judged.and_then(|()| {
             let promise =
                 self.core.store.get::<Promise>(lease.as_slice()).map_err(|_| TunnelRefusal::Busy)?;
-            Ok((
-                promise,
-                self.tunnels.enter(lease, visitor, TunnelTarget::Sealed).ok_or(TunnelRefusal::Busy)?,
-            ))
+            Ok((promise, self.places.enter(lease, client, TunnelTarget::Sealed).ok_or(TunnelRefusal::Busy)?))
         });
         match entered {
             Ok((Some(promise), place)) if promise.is_sublet() => self.pass_on(lease, stream, place).await,
             // Apart, on a place of its lease: a tenant that keeps silent holds up no other one of the same peer.
             Ok((promise, place)) => {
-                let engine = Arc::clone(self);
-                tokio::spawn(async move { engine.unseal(lease, promise, stream, place).await });
+                let tunnels = Arc::clone(self);
+                tokio::spawn(async move { tunnels.unseal(lease, promise, stream, place).await });
             }
             Err(refusal) => {
                 self.core.counters.tunnels.began::<()>(&Err(refusal));
@@ -39,7 +37,7 @@ impl Provider {
         }
     }
 
-    /// Joins a stream of a lease's buyer with one to the partner who hosts its machine.
+    /// Joins a stream of a lease's buyer with one to the counterparty that hosts its machine.
     async fn pass_on(&self, lease: B256, mut stream: TunnelStream, place: Place) {
         let host = self.reseller.open_host(lease).await.map_err(|error| {
             tracing::debug!(%lease, %error, "cannot reach the host of a machine that is sublet");
@@ -62,13 +60,13 @@ impl Provider {
             Ok::<_, io::Error>((read_request(&mut stream).await?, stream))
         };
         // A buyer may want no more than it has heard.
-        let Ok(Ok((asked, mut stream))) = timeout(WORD_LIMIT, asked).await else { return };
-        let (_, visitor, _) = place.key;
+        let Ok(Ok((asked, mut stream))) = timeout(REQUEST_LIMIT, asked).await else { return };
+        let (_, client, _) = place.key;
         drop(place);
         let is_allowed =
             |request: &TunnelRequest| request.lease == lease && request.target != TunnelTarget::Probe;
         let led = match asked {
-            (Some(request), Shown::Nothing) if is_allowed(&request) => self.lead(visitor, &request).await,
+            (Some(request), Shown::Nothing) if is_allowed(&request) => self.lead(client, &request).await,
             _ => Err(TunnelRefusal::Malformed),
         };
         if let Some((machine, place)) = tell(&mut stream, led).await {

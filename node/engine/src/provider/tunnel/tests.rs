@@ -202,7 +202,7 @@ proptest! {
         let maker = view(LeaseState::Active).provider;
         let machines: Arc<dyn Backend> = Arc::new(Machines);
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
-        let tunnels = Arc::new(Tunnels::default());
+        let tunnels = Arc::new(Places::default());
         for event in events {
             let (node, lease, target, now) = match event {
                 Event::Becomes(at, lease) => {
@@ -215,7 +215,7 @@ proptest! {
             let request = TunnelRequest { lease: id(lease), target };
             let gate = Gate { store: &store, maker, now };
             let reached = runtime.block_on(async {
-                let (mut machine, _place) = gate.lead(&tunnels, &machines, Visitor::Buyer(B256::repeat_byte(node)), &request).await?;
+                let (mut machine, _place) = gate.lead(&tunnels, &machines, Client::Buyer(B256::repeat_byte(node)), &request).await?;
                 let mut said = Vec::new();
                 machine.read_to_end(&mut said).await.unwrap();
                 Ok::<_, TunnelRefusal>(said)
@@ -232,12 +232,12 @@ proptest! {
 
 #[test]
 fn one_lease_takes_its_part_of_the_places_and_ends_alone() {
-    let tunnels = Arc::new(Tunnels::default());
-    let (one, other, buyer) = (B256::repeat_byte(1), B256::repeat_byte(2), Visitor::Buyer(B256::ZERO));
-    let most = buyer.most().of_lease;
+    let tunnels = Arc::new(Places::default());
+    let (one, other, buyer) = (B256::repeat_byte(1), B256::repeat_byte(2), Client::Buyer(B256::ZERO));
+    let most = buyer.limits().of_lease;
     let crowd: Vec<Place> =
-        (0..2_000).filter_map(|_| tunnels.enter(one, Visitor::Public(80), TunnelTarget::Port(80))).collect();
-    assert_eq!(crowd.len(), Visitor::Public(80).most().of_lease);
+        (0..2_000).filter_map(|_| tunnels.enter(one, Client::Public(80), TunnelTarget::Port(80))).collect();
+    assert_eq!(crowd.len(), Client::Public(80).limits().of_lease);
     let places: Vec<Place> =
         (0..most * 2).filter_map(|_| tunnels.enter(one, buyer, TunnelTarget::Port(80))).collect();
     assert_eq!(places.len(), most, "the public takes none of its buyer's");
@@ -250,8 +250,8 @@ fn one_lease_takes_its_part_of_the_places_and_ends_alone() {
 
 #[test]
 fn one_validator_takes_one_place_at_the_door_for_probes() {
-    let (tunnels, lease) = (Arc::new(Tunnels::default()), B256::repeat_byte(1));
-    let prober = |n: u8| Visitor::Prober(Address::repeat_byte(n));
+    let (tunnels, lease) = (Arc::new(Places::default()), B256::repeat_byte(1));
+    let prober = |n: u8| Client::Prober(Address::repeat_byte(n));
     let first: Vec<Place> =
         (0..100).filter_map(|_| tunnels.enter(lease, prober(1), TunnelTarget::Probe)).collect();
     assert_eq!(first.len(), 1);
@@ -264,15 +264,15 @@ fn one_validator_takes_one_place_at_the_door_for_probes() {
 
 #[test]
 fn others_leases_do_not_shut_a_buyer_out() {
-    let (tunnels, buyer) = (Arc::new(Tunnels::default()), Visitor::Buyer(B256::ZERO));
+    let (tunnels, buyer) = (Arc::new(Places::default()), Client::Buyer(B256::ZERO));
     let asked = (0..4_000_u16).map(|n| B256::repeat_byte(n.to_be_bytes()[1] % 20));
     let crowd: Vec<Place> =
         asked.filter_map(|lease| tunnels.enter(lease, buyer, TunnelTarget::Port(80))).collect();
-    let most = buyer.most();
+    let most = buyer.limits();
     assert!((most.of_all..most.of_all + 20 * OWN).contains(&crowd.len()), "{}", crowd.len());
     assert!(
         tunnels
-            .enter(B256::repeat_byte(99), Visitor::Buyer(B256::repeat_byte(1)), TunnelTarget::Console)
+            .enter(B256::repeat_byte(99), Client::Buyer(B256::repeat_byte(1)), TunnelTarget::Console)
             .is_some()
     );
 }
@@ -299,7 +299,7 @@ fn a_ticket_lets_one_node_to_one_port_until_it_is_withdrawn() {
     store.put(&ChainLease { id, view, changed_at: None, events: Vec::new(), end: None }).unwrap();
     let asks = |node, port, pass| {
         let request = TunnelRequest { lease: id, target: TunnelTarget::Port(port) };
-        gate.judge(&Visitor::Guest { node, port, pass }, &request)
+        gate.judge(&Client::Guest { node, port, pass }, &request)
     };
     assert_eq!(asks(friend, 80, pass(1, 0, 80)), Ok(()));
     assert_eq!(asks(friend, 80, pass(1, now + 1, 80)), Ok(()));

@@ -7,7 +7,7 @@ use async_trait::async_trait;
 use sublet_adapter::InstanceState;
 use sublet_market::{LeaseState, MoveAnswer, MoveProgress, MoveRequest, inquiry::Inquiry};
 use sublet_p2p::TunnelStream;
-use sublet_runtime::JobEnd;
+use sublet_runtime::{JobEnd, Jobs};
 use sublet_store::{ChainLease, Promise};
 
 use super::{
@@ -19,7 +19,7 @@ use super::{
 use crate::{
     EngineError,
     moves::{answer_with, never},
-    provider::{Provider, hooks::Transfers, step::Step},
+    provider::{inquiries, machines::Machines, step::Step, transfers::Transfers},
 };
 
 /// The provider's side of migrations. Clones share their state.
@@ -30,12 +30,12 @@ impl Host {
     /// Answers what the peer `node` asks for because a machine moves.
     pub(crate) async fn take_migration(
         &self,
-        provider: &Provider,
+        machines: &Machines,
         node: B256,
         request: MoveRequest,
         mut stream: TunnelStream,
     ) {
-        let (source, destination) = (Source::new(provider, &self.0), Destination::new(provider, &self.0));
+        let (source, destination) = (Source::new(machines, &self.0), Destination::new(machines, &self.0));
         let answer = match request {
             MoveRequest::Order(order) => destination.note_order(node, order, false, false),
             MoveRequest::OrderLive { order, or_cold } => destination.note_order(node, order, true, or_cold),
@@ -50,7 +50,7 @@ impl Host {
             }
             MoveRequest::Release { order, sha256 } => source.release(node, &order, sha256).await,
             MoveRequest::Sign { order, migration } => {
-                Records { core: provider.core() }.sign_record(node, &order, &migration).await
+                Records { core: machines.core() }.sign_record(node, &order, &migration).await
             }
             MoveRequest::Fetch { order, have } => match source.packed_for(node, &order, have).await {
                 Ok(parcel) => return source.send_machine(&order, parcel, stream).await,
@@ -66,19 +66,19 @@ impl Host {
     /// Answers inquiries about images, and leaves the others to the provider.
     pub(super) async fn take_inquiry(
         &self,
-        provider: &Provider,
+        machines: &Machines,
         node: B256,
         inquiry: Inquiry,
         mut stream: TunnelStream,
     ) {
-        let source = Source::new(provider, &self.0);
+        let source = Source::new(machines, &self.0);
         match inquiry {
             Inquiry::ImageFiles { order, digest } => source.serve_image(node, &order, &digest, stream).await,
             Inquiry::Image { lease } => match source.image_of(node, lease).await {
                 Ok(reply) => answer_with(&mut stream, &reply).await,
                 Err(no) => answer_with(&mut stream, &no).await,
             },
-            other => provider.take_inquiry(node, other, stream).await,
+            other => inquiries::answer(&machines.core().store, node, other, stream).await,
         }
     }
 }
@@ -93,29 +93,34 @@ impl Transfers for Host {
         self.0.progress.of(lease)
     }
 
-    async fn fetch(&self, provider: &Provider, lease: B256) -> Result<(), EngineError> {
-        Destination::new(provider, &self.0).fetch(lease).await
+    async fn fetch(&self, machines: &Machines, lease: B256) -> Result<(), EngineError> {
+        Destination::new(machines, &self.0).fetch(lease).await
     }
 
-    async fn ready_to_start(&self, provider: &Provider, lease: B256) -> Result<(), EngineError> {
-        Destination::new(provider, &self.0).ready_to_start(lease).await
+    async fn ready_to_start(&self, machines: &Machines, lease: B256) -> Result<(), EngineError> {
+        Destination::new(machines, &self.0).ready_to_start(lease).await
     }
 
-    async fn activate(&self, provider: &Provider, lease: B256) -> Result<(), EngineError> {
-        Destination::new(provider, &self.0).activate(lease).await
+    async fn activate(&self, machines: &Machines, lease: B256) -> Result<(), EngineError> {
+        Destination::new(machines, &self.0).activate(lease).await
     }
 
-    async fn pack(&self, provider: &Provider, lease: B256) -> Result<(), EngineError> {
-        Source::new(provider, &self.0).pack(lease).await
+    async fn pack(&self, machines: &Machines, lease: B256) -> Result<(), EngineError> {
+        Source::new(machines, &self.0).pack(lease).await
     }
 
-    async fn take_back(&self, provider: &Provider, lease: B256) -> Result<(), EngineError> {
-        Source::new(provider, &self.0).take_back(lease).await
+    async fn take_back(&self, machines: &Machines, lease: B256) -> Result<(), EngineError> {
+        Source::new(machines, &self.0).take_back(lease).await
     }
 
     /// Records the migrations that were activated without their record.
-    fn tend(&self, provider: &Arc<Provider>, open: &[Promise]) -> Result<(), EngineError> {
-        let core = provider.core();
+    fn reconcile(
+        &self,
+        machines: &Arc<Machines>,
+        jobs: &Arc<Jobs>,
+        open: &[Promise],
+    ) -> Result<(), EngineError> {
+        let core = machines.core();
         for promise in open.iter().filter(|promise| is_unrecorded(promise) && core.chain.records_moves()) {
             let lease = core.store.get::<ChainLease>(promise.id.as_slice())?;
             let lease = lease.filter(|lease| lease.view.state == LeaseState::Active);
@@ -123,9 +128,11 @@ impl Transfers for Host {
             // Its activation need not be deep: the record has a later nonce, so it stands and falls with that. Until a claim, a
             // lease is paid up to its start.
             let activated_at = lease.started_at().unwrap_or(lease.view.paid_until.into());
-            let (engine, state, id) = (Arc::clone(provider), Arc::clone(&self.0), promise.id);
-            provider.start_job(id, async move {
-                match Destination::new(&engine, &state).record_move(id, activated_at).await {
+            let machines = Arc::clone(machines);
+            let state = Arc::clone(&self.0);
+            let id = promise.id;
+            jobs.start(id, async move {
+                match Destination::new(&machines, &state).record_move(id, activated_at).await {
                     Ok(()) => JobEnd::Done,
                     Err(error) => {
                         tracing::warn!(lease = %id, %error, "a migration is not on record yet; trying again");

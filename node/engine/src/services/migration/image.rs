@@ -23,11 +23,14 @@ use super::{
     },
     source::Source,
 };
-use crate::moves::{answer_with, inquire, never, not_now, write_message};
+use crate::{
+    moves::{answer_with, inquire, never, not_now, write_message},
+    provider::promises,
+};
 
 impl Source<'_> {
     pub(crate) async fn image_of(&self, node: B256, lease: B256) -> Result<Reply, MoveAnswer> {
-        if self.provider.bought_by(node, lease)?.is_sublet() {
+        if promises::bought_by(&self.core.store, node, lease)?.is_sublet() {
             return Err(never("the machine runs at another provider's"));
         }
         Ok(Reply::Image(self.mover()?.stands_on(lease).await.map_err(|e| not_now(&e))?.image))

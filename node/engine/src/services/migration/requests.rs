@@ -34,7 +34,7 @@ impl Migrations {
                 Box::pin(self.evacuate(node, lease, Evacuation::Replace)).await
             }
             (request, Some(provider)) => {
-                return self.host.take_migration(provider, node, request, stream).await;
+                return self.host.take_migration(provider.machines(), node, request, stream).await;
             }
             (_, None) => MoveAnswer::Refused("this node runs no machines".to_owned()),
         };
@@ -64,7 +64,9 @@ impl Migrations {
         };
         match (as_buyer, provider) {
             (Some(reply), _) => answer_with(&mut stream, &reply).await,
-            (None, Some(provider)) => self.host.take_inquiry(provider, node, inquiry, stream).await,
+            (None, Some(provider)) => {
+                self.host.take_inquiry(provider.machines(), node, inquiry, stream).await
+            }
             (None, None) => {
                 answer_with(&mut stream, &Reply::Refused("this node runs no machines".to_owned())).await
             }

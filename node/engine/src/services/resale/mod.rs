@@ -19,8 +19,8 @@
 mod backend;
 mod buy;
 mod error;
+mod reconcile;
 mod sell;
-mod tend;
 
 use std::sync::Arc;
 

@@ -12,6 +12,7 @@ use sublet_chain::Call;
 use sublet_market::{
     Accept, Decline, DeclineCode, Resources, Signed, TradeTerms, Traits, manifest::image_trait,
 };
+use sublet_runtime::Jobs;
 use sublet_store::{Promise, Purchase, Sublease};
 use tokio::time::{Instant, sleep, timeout};
 
@@ -23,11 +24,10 @@ use crate::{
     buyer::NewBid,
     error::Kind,
     provider::{
-        Provider,
-        ask::Request,
+        admission::{Admission, Request, reseller::Reseller},
         commitments::Commitments,
         declines::{busy, decline},
-        hooks::Reseller,
+        offers::Offers,
     },
 };
 
@@ -93,7 +93,7 @@ impl Resale {
 impl Reseller for Resale {
     async fn sell(
         &self,
-        provider: &Provider,
+        admission: &Admission,
         request: Request,
         mandate: Option<Signed<Accept>>,
     ) -> Result<Signed<Accept>, Decline> {
@@ -101,7 +101,7 @@ impl Reseller for Resale {
         let Some(settings) = &self.settings else {
             return no(DeclineCode::Capacity, "this provider leases no machines from others any more");
         };
-        if mandate.is_none() && !provider.may_settle(request.bid.order.settler) {
+        if mandate.is_none() && !admission.may_settle(request.bid.order.settler) {
             let text = "the machine is resold: this provider settles both leases in one transaction";
             return no(DeclineCode::Mandate, text);
         }
@@ -114,13 +114,13 @@ impl Reseller for Resale {
             return no(DeclineCode::Busy, UNDER_WAY);
         }
         // Signed for its terms only: nobody sees it before the lease is open.
-        let accept = provider.accept_for(&request, mandate.as_ref()).await?;
+        let accept = admission.accept_for(&request, mandate.as_ref()).await?;
         let bid = bid_for(&request, &accept.order, settings)?;
         let Ok(buying) = timeout(TURN_WITHIN, self.buying.lock()).await else {
             return no(DeclineCode::Busy, "the provider is leasing another machine: ask again");
         };
         // Before a partner is asked: one whose accept is not settled refuses this node for minutes.
-        Box::pin(provider.check_resale(&request, accept.order.settle_by)).await?;
+        Box::pin(admission.check_resale(&request, accept.order.settle_by)).await?;
         let bought = match self.reserve(bid, ACCEPTED_WITHIN).await {
             Ok(Some(purchase)) => purchase.id,
             Ok(None) => {
@@ -138,7 +138,7 @@ impl Reseller for Resale {
             }
             Err(error) => return Err(busy(&error)),
         };
-        let taken = Box::pin(provider.take_bid(request, mandate)).await;
+        let taken = Box::pin(admission.take_bid(request, mandate)).await;
         drop(buying);
         match taken {
             Ok(accept) => self.until_opened(accept).await,
@@ -151,7 +151,7 @@ impl Reseller for Resale {
 
     async fn check_share(
         &self,
-        provider: &Provider,
+        offers: &Offers,
         request: &Request,
         commitments: &Commitments,
     ) -> Result<(), Decline> {
@@ -165,7 +165,7 @@ impl Reseller for Resale {
             .and_then(|taken| taken.checked_mul(100));
         let share = capacity.checked_mul(percent.into());
         let fits = |(share, taken): (Resources, Resources)| share.covers(&taken);
-        let left = provider.units_left(offer.series, commitments).map_err(|e| busy(&e))?;
+        let left = offers.units_left(offer.series, commitments).map_err(|e| busy(&e))?;
         // Buying the partner's last unit withdraws our own offer.
         let is_bought = self.bought_for(request.id).map_err(|e| busy(&e))?.is_some();
         if (is_bought || left >= request.spec.units) && share.zip(taken).is_some_and(fits) {
@@ -200,7 +200,7 @@ impl Reseller for Resale {
         self.buyer.open_for_tenant(partner, id).await
     }
 
-    fn tend(self: Arc<Self>, provider: &Provider) -> Result<(), EngineError> {
-        self.tend_bought(provider)
+    fn reconcile(self: Arc<Self>, jobs: &Arc<Jobs>) -> Result<(), EngineError> {
+        self.reconcile_bought(jobs)
     }
 }

@@ -29,9 +29,9 @@ impl Target {
     pub(super) async fn connect(&self, provider: &Arc<Provider>) -> Result<Connection, TunnelRefusal> {
         let Self { route, remote, ended } = self;
         match remote {
-            None => {
-                Ok(Box::new(provider.connect_routed(route.lease, route.port, ended.token().clone()).await?))
-            }
+            None => Ok(Box::new(
+                provider.ingress().connect_routed(route.lease, route.port, ended.token().clone()).await?,
+            )),
             Some((ticket, tunnels)) => tunnels.open(ticket).await,
         }
     }

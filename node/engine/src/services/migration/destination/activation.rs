@@ -11,6 +11,7 @@ use tokio::time::timeout;
 use super::Destination;
 use crate::{
     EngineError,
+    provider::promises,
     services::migration::{error::MigrationError, record::Records},
 };
 
@@ -50,7 +51,7 @@ impl Destination<'_> {
             let Err(error) = sent else { return Ok(()) };
             tracing::info!(lease = %id, %error, "the lease is activated without the record of the migration, which follows");
         }
-        self.provider.transact(Call::Activate { id }, id).await
+        promises::transact(self.core, Call::Activate { id }, id).await
     }
 
     async fn activate_and_record(&self, order: MoveOrder, migration: Migration) -> Result<(), EngineError> {
@@ -58,7 +59,8 @@ impl Destination<'_> {
         let signed = timeout(SIGNED_WITHIN, Records { core: self.core }.signatures(order, migration)).await;
         let signatures = signed.map_err(|_| unsigned())??.ok_or_else(unsigned)?;
         let activation = self.core.account.sign_digest(self.core.chain.activation_digest(order.to)).await?;
-        self.provider.transact(Call::ActivateAndRecord { migration, signatures, activation }, order.to).await
+        promises::transact(self.core, Call::ActivateAndRecord { migration, signatures, activation }, order.to)
+            .await
     }
 
     pub(crate) async fn record_move(&self, id: B256, activated_at: u64) -> Result<(), EngineError> {

@@ -24,7 +24,7 @@ use super::Destination;
 use crate::{
     EngineError,
     moves::{ask, is_signed, never, not_now},
-    provider::{decide::comes_until, steps::order_of},
+    provider::{decide::comes_until, machines::order_of, promises},
     services::migration::error::MigrationError,
 };
 
@@ -89,7 +89,7 @@ impl Destination<'_> {
         if !promise.as_ref().is_some_and(is_meant) {
             return Err(never("no machine that is to come here is meant"));
         }
-        let noted = self.provider.update_if_there(order.to, |promise| {
+        let noted = promises::update(&self.core.store, order.to, |promise| {
             let new = Arrival { order, packed: None, release: None, recorded: false, live, or_cold };
             promise.arrival.get_or_insert(new);
         });
@@ -113,7 +113,7 @@ impl Destination<'_> {
             Ok(Err(Fault::Now(error))) => Err(error),
             Ok(Err(Fault::Ever(why))) => {
                 tracing::warn!(lease = %id, why, "a machine does not come here: its lease is given up");
-                self.provider.update_if_there(id, |promise| {
+                promises::update(&self.core.store, id, |promise| {
                     promise.trouble = Some(why);
                     promise.give_up = true;
                 })
@@ -126,9 +126,9 @@ impl Destination<'_> {
         let (id, order) = (promise.id, arrival.order);
         let lacks =
             || AdapterError::permanent("this backend takes in no machines", "migrate it to another provider");
-        let mover = self.provider.backend().capabilities().migration.ok_or_else(lacks)?;
+        let mover = self.machines.backend().capabilities().migration.ok_or_else(lacks)?;
         let wanted = order_of(promise);
-        self.provider.make_room(&wanted).await?;
+        self.machines.make_room(&wanted).await?;
         mover.expect(&wanted).await?;
         Box::pin(self.fetch_image(&order, &wanted, mover)).await?;
         let expected = mover.expect(&wanted).await?;
@@ -167,7 +167,7 @@ impl Destination<'_> {
         id: B256,
         change: impl FnOnce(&mut Arrival),
     ) -> Result<(), EngineError> {
-        self.provider.update_if_there(id, |promise| {
+        promises::update(&self.core.store, id, |promise| {
             if let Some(arrival) = &mut promise.arrival {
                 change(arrival);
             }
@@ -240,7 +240,7 @@ impl Destination<'_> {
 
     /// Sees to it that a machine that has come is started from what has come, and stops should its lease not begin.
     pub(crate) async fn ready_to_start(&self, id: B256) -> Result<(), EngineError> {
-        if self.provider.backend().describe(id).await?.is_none() {
+        if self.machines.backend().describe(id).await?.is_none() {
             let problem = "the machine that has come from another provider is gone";
             return Err(AdapterError::permanent(problem, "its first provider starts it again").into());
         }
@@ -253,7 +253,7 @@ impl Destination<'_> {
         // It has begun if the machine is only started again, as after a pause.
         let until = if lease.state == LeaseState::Active { lease.funded_until } else { lease.activate_by };
         let left = Duration::from_secs(u64::from(until).saturating_sub(self.core.now()));
-        Ok(self.provider.backend().capabilities().watchdog()?.stop_after(id, left).await?)
+        Ok(self.machines.backend().capabilities().watchdog()?.stop_after(id, left).await?)
     }
 }
 

@@ -53,7 +53,7 @@ impl Destination<'_> {
         // On disk before the machine goes on.
         self.note_arrival(order.to, |arrival| arrival.release = Some(release))?;
         failpoint::reach(&["provider.fetch.released"]);
-        self.provider.backend().provision(wanted).await?;
+        self.machines.backend().provision(wanted).await?;
         let away_ms = u128::from(release.still_ms).saturating_add(come.elapsed().as_millis());
         tracing::info!(lease = %order.to, from = %order.from, away_ms, "the machine runs here, and its other provider has let it go");
         Ok(true)

@@ -23,7 +23,7 @@ use super::Source;
 use crate::{
     EngineError,
     moves::{is_signed, never, not_now, write_message},
-    provider::step::Step,
+    provider::{promises, step::Step},
     services::migration::error::MigrationError,
 };
 
@@ -108,7 +108,7 @@ impl Source<'_> {
     }
 
     pub(crate) fn mover(&self) -> Result<&dyn Migration, MoveAnswer> {
-        self.provider
+        self.machines
             .backend()
             .capabilities()
             .migration
@@ -150,7 +150,7 @@ impl Source<'_> {
             return Err(never(&format!("the machine's disk has {} GiB", stands_on.disk_gib)));
         }
         let departure = self.departure(order).await?;
-        let noted = self.provider.update_if_there(order.from, |promise| {
+        let noted = promises::update(&self.core.store, order.from, |promise| {
             promise.departure.get_or_insert(departure);
         });
         noted.map_err(|e| not_now(&e))?;
@@ -218,12 +218,12 @@ impl Source<'_> {
             return Ok(());
         }
         let now = self.core.now();
-        let performance = self.provider.checkpoint(id, false).await?;
+        let performance = self.machines.checkpoint(id, false).await?;
         self.note_departure(id, |departure| {
             departure.stopped_at = now;
             departure.performance = performance;
         })?;
-        let Some(mover) = self.provider.backend().capabilities().migration else { return Ok(()) };
+        let Some(mover) = self.machines.backend().capabilities().migration else { return Ok(()) };
         let packed = match mover.pack(id).await {
             Ok(packed) => packed,
             Err(error) => {
@@ -241,7 +241,7 @@ impl Source<'_> {
         id: B256,
         change: impl FnOnce(&mut Departure),
     ) -> Result<(), EngineError> {
-        self.provider.update_if_there(id, |promise| {
+        promises::update(&self.core.store, id, |promise| {
             if let Some(departure) = &mut promise.departure {
                 change(departure);
             }
@@ -391,11 +391,11 @@ impl Source<'_> {
         if departure.live && departure.release.is_none() {
             return self.stay(id).await;
         }
-        let Some(mover) = self.provider.backend().capabilities().migration else { return Ok(()) };
+        let Some(mover) = self.machines.backend().capabilities().migration else { return Ok(()) };
         mover.fence(id, false).await?;
         failpoint::reach(&["provider.take_back.free"]);
         tracing::warn!(lease = %id, "the machine has not begun at its other provider: it starts here again");
-        self.provider.update_if_there(id, |promise| promise.departure = None)
+        promises::update(&self.core.store, id, |promise| promise.departure = None)
     }
 }
 

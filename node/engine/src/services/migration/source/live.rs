@@ -24,6 +24,7 @@ use super::Source;
 use crate::{
     EngineError,
     moves::{ANSWER_LIMIT, answer_with, never, not_now, write_message},
+    provider::promises,
     services::migration::{error::MigrationError, going::Stream},
 };
 
@@ -56,7 +57,7 @@ impl Source<'_> {
         if let Some(why) = here.difference(there) {
             return Err(never(&why));
         }
-        let instance = self.provider.backend().describe(order.from).await.map_err(|e| not_now(&e))?;
+        let instance = self.machines.backend().describe(order.from).await.map_err(|e| not_now(&e))?;
         if !instance.is_some_and(|instance| instance.is_running()) {
             // It may stand still for an attempt that has just failed, and goes on in a moment.
             let is_going = self.state.going.has(&order.from);
@@ -65,7 +66,8 @@ impl Source<'_> {
         }
         let who = live.traveller(order.from).await.map_err(|e| not_now(&e))?;
         let departure = Departure { live: true, ..self.departure(order).await? };
-        let noted = self.provider.update_if_there(order.from, |promise| promise.departure = Some(departure));
+        let noted =
+            promises::update(&self.core.store, order.from, |promise| promise.departure = Some(departure));
         noted.map_err(|e| not_now(&e))?;
         failpoint::reach(&["provider.leave_running.noted"]);
         tracing::info!(lease = %order.from, to = %order.to, taker = %node, "its buyer is migrating the machine to another \
@@ -130,7 +132,7 @@ impl Source<'_> {
         let Some((open, left)) = self.begin(node, order, &mut stream).await else { return };
         let sent = async {
             live.copied(lease).await?;
-            let performance = self.provider.checkpoint(lease, false).await?;
+            let performance = self.machines.checkpoint(lease, false).await?;
             self.note_departure(lease, |departure| departure.performance = performance)?;
             failpoint::reach(&["provider.serve.copied"]);
             Ok::<_, EngineError>(live.send_memory(lease, Box::new(stream)).await?)
@@ -170,11 +172,11 @@ impl Source<'_> {
 
     /// Lets a machine go on here that was to leave while it runs, and was not let go. The caller has the turn.
     pub(crate) async fn stay(&self, lease: B256) -> Result<(), EngineError> {
-        let Some(mover) = self.provider.backend().capabilities().migration else { return Ok(()) };
+        let Some(mover) = self.machines.backend().capabilities().migration else { return Ok(()) };
         mover.fence(lease, false).await?;
         if let Some(live) = mover.live() {
             live.stay(lease).await?;
         }
-        self.provider.update_if_there(lease, |promise| promise.departure = None)
+        promises::update(&self.core.store, lease, |promise| promise.departure = None)
     }
 }

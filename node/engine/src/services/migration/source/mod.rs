@@ -4,16 +4,16 @@ pub(super) mod cold;
 mod live;
 
 use super::state::State;
-use crate::{Core, provider::Provider};
+use crate::{Core, provider::machines::Machines};
 
 pub(super) struct Source<'a> {
     pub(super) core: &'a Core,
-    pub(super) provider: &'a Provider,
+    pub(super) machines: &'a Machines,
     state: &'a State,
 }
 
 impl<'a> Source<'a> {
-    pub(super) fn new(provider: &'a Provider, state: &'a State) -> Self {
-        Self { core: provider.core(), provider, state }
+    pub(super) fn new(machines: &'a Machines, state: &'a State) -> Self {
+        Self { core: machines.core(), machines, state }
     }
 }

@@ -5,18 +5,16 @@ use std::collections::VecDeque;
 use alloy_primitives::B256;
 use parking_lot::Mutex;
 use sublet_market::{
-    Accept, Decline, DeclineCode, Rule, Traits,
-    interruptible::{Consent, SignedConsent, is_interruptible, notice_of},
-    storage,
+    Accept, Decline, DeclineCode, Rule,
+    interruptible::{Consent, SignedConsent, notice_of},
 };
 use sublet_store::Reclaimable;
 
-use super::{
-    Provider,
-    ask::Request,
-    declines::{busy, decline},
+use super::Request;
+use crate::{
+    Core,
+    provider::declines::{busy, decline},
 };
-use crate::{EngineError, error::ProviderError};
 
 /// Consents that wait for their asks, which follow within a round trip; and the most of one peer.
 const MAX_WAITING: usize = 4_096;
@@ -27,7 +25,7 @@ const MAX_OF_PEER: usize = 128;
 pub(super) struct Consents(Mutex<VecDeque<(B256, SignedConsent)>>);
 
 impl Consents {
-    fn insert(&self, node: B256, signed: SignedConsent) {
+    pub(super) fn insert(&self, node: B256, signed: SignedConsent) {
         let mut all = self.0.lock();
         all.retain(|(from, old)| (*from, old.consent.lease) != (node, signed.consent.lease));
         let is_over_share = all.iter().filter(|(from, _)| *from == node).count() >= MAX_OF_PEER;
@@ -43,31 +41,12 @@ impl Consents {
         let found = all.iter().find(|(from, signed)| (*from, signed.consent.lease) == (node, lease));
         found.map(|(_, signed)| signed.clone())
     }
-}
-
-impl Provider {
-    /// Keeps what the peer `node` sends before it asks.
-    pub(crate) fn take_consent(&self, node: B256, signed: SignedConsent) {
-        self.consents.insert(node, signed);
-    }
-
-    /// Refuses an offer that says it is interruptible and cannot be.
-    pub(super) fn check_interruptible(&self, traits: &Traits) -> Result<(), EngineError> {
-        if !is_interruptible(traits) {
-            return Ok(());
-        }
-        if traits.contains(storage::TRAIT) {
-            return Err(ProviderError::NotForStorage { key: "interruptible" }.into());
-        }
-        notice_of(traits).ok_or(ProviderError::NoticeInvalid)?;
-        Ok(self.core.chain.deployment().require_reclaims()?)
-    }
 
     /// Writes the consent for an accept of an interruptible offer down, or declines.
-    pub(super) fn keep_consent(&self, request: &Request, accept: &Accept) -> Result<(), Decline> {
+    pub(super) fn keep(&self, core: &Core, request: &Request, accept: &Accept) -> Result<(), Decline> {
         let Some(notice) = notice_of(&request.offer.signed.order.traits) else { return Ok(()) };
         let refuse = |text| decline(DeclineCode::Rule(Rule::Traits), text);
-        let signed = self.consents.get(request.bid.order.node, request.id).ok_or_else(|| {
+        let signed = self.get(request.bid.order.node, request.id).ok_or_else(|| {
             refuse(
                 "the offer is interruptible, and the bid has not agreed to that: rent with --interruptible",
             )
@@ -85,11 +64,11 @@ impl Provider {
             max_rate,
             notice,
         };
-        let digest = self.core.chain.consent_digest(&needed).map_err(|e| busy(&e))?;
+        let digest = core.chain.consent_digest(&needed).map_err(|e| busy(&e))?;
         if signed.consent != needed || signed.signature.recover(digest) != Ok(request.signer) {
             return Err(refuse("the bid's consent is for other terms than this offer's"));
         }
-        self.core.store.put(&Reclaimable { signed, is_wanted: false }).map_err(|e| busy(&e))
+        core.store.put(&Reclaimable { signed, is_wanted: false }).map_err(|e| busy(&e))
     }
 }
 
@@ -113,7 +92,9 @@ mod tests {
             },
             signature,
         };
-        let (consents, honest, flooder) = (Consents::default(), B256::repeat_byte(1), B256::repeat_byte(2));
+        let consents = Consents::default();
+        let honest = B256::repeat_byte(1);
+        let flooder = B256::repeat_byte(2);
         consents.insert(honest, signed(0));
         (0..2 * MAX_WAITING).for_each(|number| consents.insert(flooder, signed(number)));
         assert_eq!(

@@ -4,13 +4,12 @@ use std::sync::Arc;
 
 use alloy_primitives::B256;
 use sublet_market::{Migration, migration::charge};
-use sublet_runtime::JobEnd;
+use sublet_runtime::{JobEnd, Jobs};
 use sublet_store::{ChainLease, Purchase};
 
 use super::{Resale, SPARE};
 use crate::{
     EngineError,
-    provider::Provider,
     services::migration::{record::Records, tracker::Tracker},
 };
 
@@ -25,7 +24,7 @@ fn missing(purchase: &Purchase, sold: &ChainLease, bought: &ChainLease) -> u128 
 
 impl Resale {
     /// Looks after what was bought for others.
-    pub(crate) fn tend_bought(self: &Arc<Self>, provider: &Provider) -> Result<(), EngineError> {
+    pub(crate) fn reconcile_bought(self: &Arc<Self>, jobs: &Arc<Jobs>) -> Result<(), EngineError> {
         for purchase in self.core.store.all::<Purchase>()? {
             let Some(serves) = purchase.serves.filter(|_| purchase.ending.is_none()) else { continue };
             let sold = self.core.store.find::<ChainLease>(serves.lease.as_slice())?;
@@ -43,7 +42,7 @@ impl Resale {
             }
             if !serves.recorded && self.core.chain.records_moves() {
                 let (engine, id) = (Arc::clone(self), purchase.id);
-                provider.start_job(id, async move {
+                jobs.start(id, async move {
                     match engine.record_place(purchase, sold.view.rate, since).await {
                         Ok(()) => JobEnd::Done,
                         Err(error) => {

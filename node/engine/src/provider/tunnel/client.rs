@@ -7,7 +7,7 @@ use sublet_store::Promise;
 
 /// Whoever wants to talk to a machine.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub(in crate::provider) enum Visitor {
+pub(in crate::provider) enum Client {
     /// A node that says that the lease is its own.
     Buyer(B256),
     /// A node that shows a ticket for a port.
@@ -20,7 +20,7 @@ pub(in crate::provider) enum Visitor {
         pass: Pass,
     },
     /// A node that speaks for an account to which the lease's buyer has granted the role `ssh`: what the chain says of that is
-    /// asked [elsewhere](crate::provider::granted).
+    /// asked [elsewhere](super::granted).
     Granted {
         /// Its key.
         node: B256,
@@ -35,23 +35,23 @@ pub(in crate::provider) enum Visitor {
     Prober(Address),
 }
 
-/// Streams of one kind of visitors.
-pub(super) struct Most {
+/// Streams of one kind of clients.
+pub(super) struct Limits {
     /// To one lease's machine.
     pub(super) of_lease: usize,
     /// To all machines: two descriptors each.
     pub(super) of_all: usize,
 }
 
-impl Visitor {
-    /// How many streams visitors of this kind have at a time. Each kind has its own, so that no stranger takes a buyer's.
-    pub(super) fn most(&self) -> Most {
+impl Client {
+    /// How many streams clients of this kind have at a time. Each kind has its own, so that no untrusted peer takes a buyer's.
+    pub(super) fn limits(&self) -> Limits {
         match self {
-            Self::Buyer(_) => Most { of_lease: 128, of_all: 1_024 },
-            Self::Guest { .. } | Self::Granted { .. } => Most { of_lease: 64, of_all: 512 },
-            Self::Public(_) | Self::Routed => Most { of_lease: 256, of_all: 512 },
+            Self::Buyer(_) => Limits { of_lease: 128, of_all: 1_024 },
+            Self::Guest { .. } | Self::Granted { .. } => Limits { of_lease: 64, of_all: 512 },
+            Self::Public(_) | Self::Routed => Limits { of_lease: 256, of_all: 512 },
             // Each has one place and nobody can take it, as a refusal would be signed as an outage. Committees bound them.
-            Self::Prober(_) => Most { of_lease: usize::MAX, of_all: usize::MAX },
+            Self::Prober(_) => Limits { of_lease: usize::MAX, of_all: usize::MAX },
         }
     }
 
@@ -59,7 +59,7 @@ impl Visitor {
         std::mem::discriminant(self) == std::mem::discriminant(other)
     }
 
-    /// Whether the buyer of a lease, the node `buyer`, lets this visitor in; `promise` is what is known of the order.
+    /// Whether the buyer of a lease, the node `buyer`, lets this client in; `promise` is what is known of the order.
     pub(super) fn check(
         &self,
         buyer: Option<B256>,

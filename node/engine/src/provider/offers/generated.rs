@@ -1,25 +1,19 @@
-//! What the backend decides by itself: offers, as it knows what its machines cost and how many there may be; and which
-//! machines it takes away.
+//! Offers that the backend generates, as it knows what its machines cost and how many there may be.
 //!
-//! Each of its wares has one template, whose series is derived from the ware's name, so that a lost store finds the same
-//! line of offers again. The operator's own offers stand beside them and are never touched.
+//! Each has one template, whose series is derived from its name, so that a lost store finds the same series again. The
+//! operator's own offers are never touched.
 
-use std::{collections::BTreeSet, sync::Arc, time::Duration};
+use std::collections::BTreeSet;
 
 use alloy_primitives::keccak256;
 use sublet_adapter::Ware;
 use sublet_market::offer_policy::OfferPolicy;
-use sublet_runtime::Runner;
 use sublet_store::{OfferTemplate, is_sublet};
-use tokio_util::sync::CancellationToken;
 
-use super::{Provider, offers::within_limit};
+use super::{Offers, templates::within_limit};
 use crate::EngineError;
 
-/// How often the backend is asked: it remembers prices, and looks at what runs.
-const WARES_INTERVAL: Duration = Duration::from_secs(10);
-
-/// Names the line of offers of a ware.
+/// The series of a generated offer.
 fn series_of(name: &str) -> u64 {
     let hash = keccak256(format!("sublet ware {name}"));
     let mut first = [0; 8];
@@ -27,49 +21,38 @@ fn series_of(name: &str) -> u64 {
     u64::from_be_bytes(first)
 }
 
-impl Provider {
-    pub(super) async fn keep_wares(self: &Arc<Self>, stop: &CancellationToken) {
-        let mut runner = Runner::every(WARES_INTERVAL, stop);
-        while runner.next().await {
-            if let Err(error) = self.give_up_leaving().await {
-                tracing::warn!(%error, "cannot tell which machines the backend takes away; trying again");
-            }
-            if let Err(error) = self.tend_wares().await {
-                tracing::warn!(%error, "the backend's own offers stay as they are; trying again");
-            }
-        }
-    }
-
-    /// Gives each ware its template as it is to be now, and withdraws what the backend does not sell any more.
-    async fn tend_wares(&self) -> Result<(), EngineError> {
+impl Offers {
+    /// Gives each generated offer its template as it is to be now, and withdraws what the backend does not sell any more.
+    pub(in crate::provider) async fn update_generated(&self) -> Result<(), EngineError> {
         if self.core.chain.deployment().is_market_v1() {
             return Ok(());
         }
         let mut sold = BTreeSet::new();
-        for ware in self.adapter.capabilities().catalog()?.wares().await? {
-            let series = series_of(&ware.name);
+        for generated in self.adapter.capabilities().catalog()?.wares().await? {
+            let series = series_of(&generated.name);
             sold.insert(series);
-            let name = ware.name.clone();
-            if let Err(error) = self.offer_ware(series, ware).await {
+            let name = generated.name.clone();
+            if let Err(error) = self.offer_generated(series, generated).await {
                 tracing::warn!(ware = name, %error, "cannot be offered");
             }
         }
         for template in self.core.store.all::<OfferTemplate>()? {
             if template.ware && !template.cancelled && !sold.contains(&template.series) {
-                self.cancel_offer(template.series)?;
+                self.cancel(template.series)?;
             }
         }
         Ok(())
     }
 
-    async fn offer_ware(&self, series: u64, ware: Ware) -> Result<(), EngineError> {
-        let mut terms = ware.terms;
+    async fn offer_generated(&self, series: u64, generated: Ware) -> Result<(), EngineError> {
+        let mut terms = generated.terms;
         let own = terms.traits.iter().map(ToOwned::to_owned);
-        // What a partner keeps is not ours to promise.
+        // What a counterparty keeps is not ours to promise.
         let kept = self.disks.offered().filter(|_| !is_sublet(&terms.traits));
-        terms.traits = within_limit(own.chain(kept).chain(self.ingress.offered()))?;
+        terms.traits = within_limit(own.chain(kept).chain(self.ingress_offered()))?;
         let known = self.core.store.get::<OfferTemplate>(&series.to_be_bytes())?;
-        let (units, price) = (terms.units, terms.price_per_second);
+        let units = terms.units;
+        let price = terms.price_per_second;
         let is_resold = is_sublet(&terms.traits);
         let policy =
             if is_resold { OfferPolicy::default() } else { self.config.policies.catalog.policy(price) };
@@ -83,7 +66,8 @@ impl Provider {
         if known.is_some() {
             // In one step: a renewal counts the versions of the same record up.
             let change = |template: &mut OfferTemplate| {
-                (template.terms, template.policy) = (terms, policy);
+                template.terms = terms;
+                template.policy = policy;
                 template.cancelled = false;
             };
             self.core.store.update(&series.to_be_bytes(), change)?;
@@ -95,8 +79,13 @@ impl Provider {
             // Nothing to sell yet.
             return Ok(());
         }
-        self.note_offers_changed();
-        tracing::info!(ware = ware.name, units, price_per_second = price, "offered by the backend's prices");
+        self.note_changed();
+        tracing::info!(
+            ware = generated.name,
+            units,
+            price_per_second = price,
+            "offered by the backend's prices"
+        );
         Ok(())
     }
 }
@@ -106,7 +95,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_ware_keeps_its_series() {
+    fn a_generated_offer_keeps_its_series() {
         assert_eq!(series_of("aws/eu-north-1/t3.micro"), series_of("aws/eu-north-1/t3.micro"));
         assert_ne!(series_of("aws/eu-north-1/t3.micro"), series_of("aws/us-east-1/t3.micro"));
     }

@@ -7,20 +7,25 @@
 //! Whoever asks gets no machine: a script of the guest (`guest/prove`) answers, which knows four questions. What comes of the answers is
 //! judged by who asks (buyer/trial.rs). A node that dies in the middle finds a machine that nothing explains, and removes it.
 
-use std::{collections::HashMap, io, time::Duration};
+use std::{collections::HashMap, io, sync::Arc, time::Duration};
 
 use alloy_primitives::{Address, B256};
 use parking_lot::Mutex;
-use sublet_adapter::{Connection, LeaseOrder};
-use sublet_market::{Manifest, Offer, Resources, TunnelRefusal, Voucher, manifest::MachineFile};
+use sublet_adapter::{Connection, LeaseOrder, backend::Backend};
+use sublet_market::{Manifest, Resources, TunnelRefusal, Voucher, manifest::MachineFile};
 use sublet_p2p::TunnelStream;
 use tokio::{
     io::{AsyncReadExt as _, AsyncWriteExt as _, copy_bidirectional},
     time::{Instant, sleep, timeout},
 };
 
-use super::Provider;
-use crate::{EngineError, random, streams::tell, vouchers::NoRole};
+use super::granted::Granted;
+use crate::{
+    Core, EngineError,
+    provider::{capacity::Capacity, disks::Disks, offers::Offers},
+    random,
+    streams::tell,
+};
 
 /// The image that can answer, and its file that says that it is to.
 const IMAGE: &str = "tiny";
@@ -33,17 +38,15 @@ const NOBODYS_KEY: &str =
 
 /// From the start of the machine to its end.
 const LASTS: Duration = Duration::from_secs(240);
-const LOOK_EVERY: Duration = Duration::from_millis(200);
-/// Who asks for it has so much money in the Market as this many seconds of the unit cost, unless he is a validator.
-const PAID_SECONDS: u128 = 600;
-/// After a trial, none begins for nine times as long: strangers have a tenth of one unit at most.
+const POLL_EVERY: Duration = Duration::from_millis(200);
+/// After a trial, none begins for nine times as long: untrusted peers have a tenth of one unit at most.
 const PAUSES: u32 = 9;
 /// How long the same account waits.
 const AGAIN_AFTER: Duration = Duration::from_secs(600);
 
 /// The unit that is being tried, and who has tried one.
 #[derive(Default)]
-pub(super) struct Trials(Mutex<State>);
+struct Turns(Mutex<State>);
 
 #[derive(Default)]
 struct State {
@@ -54,14 +57,13 @@ struct State {
 
 /// A trial's place, free again when dropped.
 struct Turn<'a> {
-    trials: &'a Trials,
+    turns: &'a Turns,
     id: B256,
     begun: Instant,
 }
 
-impl Trials {
-    /// Whether a machine is there because somebody tries it.
-    pub(super) fn explain(&self, machine: &B256) -> bool {
+impl Turns {
+    fn explain(&self, machine: &B256) -> bool {
         self.0.lock().running.as_ref() == Some(machine)
     }
 
@@ -74,28 +76,64 @@ impl Trials {
         }
         state.running = Some(id);
         state.asked.insert(account, now);
-        Some(Turn { trials: self, id, begun: now })
+        Some(Turn { turns: self, id, begun: now })
     }
 }
 
 impl Drop for Turn<'_> {
     fn drop(&mut self) {
-        let mut state = self.trials.0.lock();
+        let mut state = self.turns.0.lock();
         state.running = None;
         state.not_before = Some(Instant::now() + self.begun.elapsed().saturating_mul(PAUSES));
     }
 }
 
-impl Provider {
+/// Boots units for those who try them.
+pub(in crate::provider) struct Trials {
+    core: Arc<Core>,
+    adapter: Arc<dyn Backend>,
+    capacity: Arc<Capacity>,
+    disks: Arc<Disks>,
+    offers: Arc<Offers>,
+    is_enabled: bool,
+    turns: Turns,
+}
+
+impl Trials {
+    pub(in crate::provider) fn new(
+        core: &Arc<Core>,
+        adapter: &Arc<dyn Backend>,
+        capacity: &Arc<Capacity>,
+        disks: &Arc<Disks>,
+        offers: &Arc<Offers>,
+        is_enabled: bool,
+    ) -> Arc<Self> {
+        Arc::new(Self {
+            core: Arc::clone(core),
+            adapter: Arc::clone(adapter),
+            capacity: Arc::clone(capacity),
+            disks: Arc::clone(disks),
+            offers: Arc::clone(offers),
+            is_enabled,
+            turns: Turns::default(),
+        })
+    }
+
+    /// Whether a machine is there because somebody tries it.
+    pub(in crate::provider) fn explain(&self, machine: &B256) -> bool {
+        self.turns.explain(machine)
+    }
+
     /// Lets the peer `node` try a unit of an offer, if it may.
-    pub(super) async fn serve_trial(
+    pub(super) async fn serve(
         &self,
+        granted: &Granted,
         node: B256,
         voucher: &Voucher,
         offer: B256,
         mut stream: TunnelStream,
     ) {
-        let begun = self.begin_trial(node, voucher, offer).await;
+        let begun = self.begin(granted, node, voucher, offer).await;
         self.core.counters.tunnels.began(&begun);
         let Some((order, turn)) = tell(&mut stream, begun).await else { return };
         tracing::info!(%node, %offer, "somebody tries a unit before it is let");
@@ -111,8 +149,9 @@ impl Provider {
         }
     }
 
-    async fn begin_trial(
+    async fn begin(
         &self,
+        granted: &Granted,
         node: B256,
         voucher: &Voucher,
         offer: B256,
@@ -121,7 +160,7 @@ impl Provider {
             tracing::debug!(%node, %error, "no unit can be tried now");
             TunnelRefusal::Busy
         };
-        if !self.config.trials {
+        if !self.is_enabled {
             return Err(TunnelRefusal::Closed);
         }
         let live = self.offers.by_digest(&offer, self.core.now()).ok_or(TunnelRefusal::NotYours)?;
@@ -129,29 +168,15 @@ impl Provider {
         if offer.unit == sublet_market::storage::UNIT {
             return Err(TunnelRefusal::Closed);
         }
-        self.may_try(node, voucher, offer).await?;
-        if !self.free_capacity().await.map_err(|e| busy(&e))?.covers(&offer.unit) {
+        granted.may_try(node, voucher, offer).await?;
+        if !self.capacity.free().await.map_err(|e| busy(&e))?.covers(&offer.unit) {
             return Err(busy(&"all is let"));
         }
         let id = B256::from(random::<32>().map_err(|e| busy(&e))?);
-        let turn = self.trials.begin(id, voucher.account, Instant::now()).ok_or(TunnelRefusal::Busy)?;
-        let (provider, traits) = (self.core.account.maker(), offer.traits.clone());
+        let turn = self.turns.begin(id, voucher.account, Instant::now()).ok_or(TunnelRefusal::Busy)?;
+        let provider = self.core.account.maker();
+        let traits = offer.traits.clone();
         Ok((LeaseOrder { provider, traits, ..trial_of(offer.unit, id) }, turn))
-    }
-
-    /// Validators may, and whoever has money enough to rent one.
-    async fn may_try(&self, node: B256, voucher: &Voucher, offer: &Offer) -> Result<(), TunnelRefusal> {
-        let _turn = self.granted.turn()?;
-        if self.inspector(node, voucher, None).await.is_ok() {
-            return Ok(());
-        }
-        self.core.check_voucher(node, voucher).await.map_err(|no| match no {
-            NoRole::NotGranted(_) => TunnelRefusal::NotGranted,
-            NoRole::Unknown(_) => TunnelRefusal::Busy,
-        })?;
-        let maker = self.core.refresh_maker(voucher.account).await.map_err(|_| TunnelRefusal::Busy)?;
-        let price = u128::from(offer.price_per_second).saturating_mul(PAID_SECONDS);
-        if maker.free >= price { Ok(()) } else { Err(TunnelRefusal::NotGranted) }
     }
 
     async fn try_unit(&self, order: &LeaseOrder, stream: &mut TunnelStream) -> Result<(), EngineError> {
@@ -163,7 +188,7 @@ impl Provider {
             {
                 break unit;
             }
-            sleep(LOOK_EVERY).await;
+            sleep(POLL_EVERY).await;
         };
         // How it ends, who asks knows.
         let _ = copy_bidirectional(stream, &mut unit).await;
@@ -210,8 +235,10 @@ mod tests {
 
     #[test]
     fn strangers_have_a_tenth_of_one_unit_at_most() {
-        let (trials, now) = (Trials::default(), Instant::now());
-        let (unit, other) = (B256::repeat_byte(1), B256::repeat_byte(2));
+        let trials = Turns::default();
+        let now = Instant::now();
+        let unit = B256::repeat_byte(1);
+        let other = B256::repeat_byte(2);
         let [ada, ben] = [1, 2].map(Address::repeat_byte);
         let turn = trials.begin(unit, ada, now).unwrap();
         assert!(trials.explain(&unit) && !trials.explain(&other));

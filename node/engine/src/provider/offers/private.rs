@@ -10,8 +10,8 @@ use sublet_market::{
     reserved::{NOMINAL_RATE, PRIVATE_SERIES},
 };
 
-use super::{Provider, live_offer::LiveOffer};
-use crate::{EngineError, error::ProviderError};
+use super::Offers;
+use crate::{EngineError, provider::live_offer::LiveOffer};
 
 /// How long one can be asked for, seconds. The Market counts a lease's longest duration from its activation, so a lease may
 /// outlast its reservation by this, its settlement and its machine's boot.
@@ -51,10 +51,10 @@ fn terms_of(unit: Resources, units: u32, traits: Traits, longest: u64) -> OfferT
     }
 }
 
-impl Provider {
+impl Offers {
     /// The offer that was signed for a bid a moment ago.
     pub(crate) fn private_offer(&self, bid: B256) -> Option<Signed<Offer>> {
-        let newest = self.private_offers.0.lock().get(&bid)?.last()?.signed.clone();
+        let newest = self.private.0.lock().get(&bid)?.last()?.signed.clone();
         (newest.order.valid_until >= self.core.now() + MIN_LIFE).then_some(newest)
     }
 
@@ -65,14 +65,16 @@ impl Provider {
         (unit, units, traits): (Resources, u32, Traits),
         end: u64,
     ) -> Result<Signed<Offer>, EngineError> {
-        let (core, now) = (&self.core, self.core.now());
-        let (provider, node) = (core.account.maker(), core.node);
+        let core = &self.core;
+        let now = self.core.now();
+        let provider = core.account.maker();
+        let node = core.node;
         let version =
             OfferVersion { provider, node, series: PRIVATE_SERIES, seq: now, valid_until: now + LIFE };
         let signed =
             core.account.sign(terms_of(unit, units, traits, end.saturating_sub(now)).offer(version)).await?;
         let live = LiveOffer::unpublished(signed.order.digest(&core.chain.domain()), signed.clone());
-        let mut all = self.private_offers.0.lock();
+        let mut all = self.private.0.lock();
         all.retain(|_, versions| {
             versions.retain(|live| live.signed.order.valid_until > now);
             !versions.is_empty()
@@ -94,16 +96,8 @@ impl Provider {
         let terms = terms_of(unit, units, own, 0);
         unit.check_unit()?;
         terms.check()?;
-        self.check_size(&terms).await?;
-        let (needed, free) =
-            (self.config.floor, self.core.refresh_maker(self.core.account.maker()).await?.free);
-        if free < needed {
-            return Err(ProviderError::BondUnfunded { needed, free }.into());
-        }
-        let mut traits = self.traits_of(&terms)?;
-        for hook in &self.hooks {
-            traits = hook.offer_traits(traits).await?;
-        }
-        Ok(traits)
+        self.capacity.check_size(&terms).await?;
+        self.require_free(self.config.floor).await?;
+        self.complete_traits(&terms).await
     }
 }

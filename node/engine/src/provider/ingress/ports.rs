@@ -3,40 +3,36 @@
 use std::collections::HashSet;
 
 use alloy_primitives::B256;
-use sublet_adapter::LeaseOrder;
 use sublet_market::{
     Decline, DeclineCode, PortAction, PublishedPort,
     limits::SSH_PORT,
-    ports::{MAX_PUBLISHED, PortChange, PortSet},
+    ports::{MAX_PUBLISHED, PortChange},
 };
 use sublet_store::{OpenPorts, Promise, PublicWay, Publication};
 
-use super::{
-    Provider,
+use super::Ingress;
+use crate::provider::{
     declines::{adapter_decline, busy, decline},
+    promises,
 };
 
 /// Numbers of withdrawn tickets that are kept for one lease: far more than its buyer's node gives out at a time.
-const MOST_WITHDRAWN: usize = 1_024;
+const MAX_WITHDRAWN: usize = 1_024;
 
 fn unable(why: &str) -> Decline {
     decline(DeclineCode::Unable, why)
 }
 
-impl Provider {
-    /// Does what the peer that the bid names wants with its machine's ports, and gives those that are published then.
-    ///
-    /// # Errors
-    /// Whose machine it is not, or why that cannot be had here.
-    pub async fn set_ports(
+impl Ingress {
+    pub(in crate::provider) async fn set_ports(
         &self,
         node: B256,
         lease: B256,
         action: PortAction,
     ) -> Result<Vec<PublishedPort>, Decline> {
         // One at a time, so that no two machines get one public port, and none more than its share.
-        let _turn = self.ingress.turn.lock().await;
-        let promise = self.machine_of(node, lease)?;
+        let _turn = self.turn.lock().await;
+        let promise = promises::running(&self.core.store, node, lease)?;
         match action {
             PortAction::List => return Ok(self.published(&promise.ports)),
             PortAction::Publish { port, by_name } => self.publish(&promise, port, by_name).await?,
@@ -45,8 +41,8 @@ impl Provider {
             }
             PortAction::Withdraw(number) => self.withdraw(&promise, number)?,
         }
-        self.ingress.changed.notify_one();
-        let promise = self.machine_of(node, lease)?;
+        self.wake();
+        let promise = promises::running(&self.core.store, node, lease)?;
         Ok(self.published(&promise.ports))
     }
 
@@ -63,46 +59,30 @@ impl Provider {
         let after = |promise: &Promise| {
             change.apply(&promise.open_ports()).map_err(|error| unable(&error.to_string()))
         };
-        self.machine_of(node, lease)?;
+        promises::running(&self.core.store, node, lease)?;
         let _machine = self.port_changes.lock(lease).await;
-        after(&self.machine_of(node, lease)?)?;
+        after(&promises::running(&self.core.store, node, lease)?)?;
         let changed = async { self.adapter.capabilities().port_changes()?.change_ports(lease, change).await };
         changed.await.map_err(|error| adapter_decline(&error))?;
         // Only now: all machines share this turn, and a backend may be slow.
-        let _turn = self.ingress.turn.lock().await;
-        let open = after(&self.machine_of(node, lease)?)?;
+        let _turn = self.turn.lock().await;
+        let open = after(&promises::running(&self.core.store, node, lease)?)?;
         self.update_ports(lease, |ports| {
             ports.published.retain(|one| !change.close.tcp.contains(&one.port));
             ports.changed = Some(open);
         })?;
-        self.ingress.changed.notify_one();
+        self.wake();
         Ok(())
     }
 
-    /// Tells the backend again how the ports differ from the order, from which it may have made the machine anew.
-    pub(super) async fn restore_ports(&self, order: &LeaseOrder, ports: &PortSet) {
-        let first = PortSet::of(&order.manifest);
-        if first == *ports {
-            return;
-        }
-        let change = PortChange { open: ports.without(&first), close: first.without(ports) };
-        let changed =
-            async { self.adapter.capabilities().port_changes()?.change_ports(order.lease, &change).await };
-        if let Err(error) = changed.await {
-            tracing::warn!(lease = %order.lease, %error, "the machine runs, but may have the ports that it was rented with");
-        }
-    }
-
     fn published(&self, ports: &OpenPorts) -> Vec<PublishedPort> {
-        let one = |Publication { port, way }: &Publication| PublishedPort {
-            port: *port,
-            at: self.ingress.place(way),
-        };
+        let one =
+            |Publication { port, way }: &Publication| PublishedPort { port: *port, at: self.place(way) };
         ports.published.iter().take(MAX_PUBLISHED).map(one).collect()
     }
 
     fn update_ports(&self, lease: B256, change: impl FnOnce(&mut OpenPorts)) -> Result<(), Decline> {
-        self.update_if_there(lease, |promise| change(&mut promise.ports)).map_err(|e| busy(&e))
+        promises::update(&self.core.store, lease, |promise| change(&mut promise.ports)).map_err(|e| busy(&e))
     }
 
     fn withdraw(&self, promise: &Promise, number: u64) -> Result<(), Decline> {
@@ -110,7 +90,7 @@ impl Provider {
         if withdrawn.contains(&number) {
             return Ok(());
         }
-        if withdrawn.len() >= MOST_WITHDRAWN {
+        if withdrawn.len() >= MAX_WITHDRAWN {
             return Err(unable(
                 "too many tickets of this lease were withdrawn: let new ones end by themselves",
             ));
@@ -119,7 +99,7 @@ impl Provider {
     }
 
     async fn publish(&self, promise: &Promise, port: u16, by_name: bool) -> Result<(), Decline> {
-        let Some(settings) = &self.ingress.settings else {
+        let Some(settings) = &self.settings else {
             return Err(unable(
                 "this provider publishes no ports: rent from one that does, with --trait ingress=tcp",
             ));
@@ -135,9 +115,9 @@ impl Provider {
         if published.iter().any(|one| one.port == port && is_name(&one.way) == by_name) {
             return Ok(());
         }
-        let most = settings.most_of_machine.min(MAX_PUBLISHED);
-        if published.len() >= most {
-            let why = format!("a machine has at most {most} public ports and names here: unpublish one");
+        let max = settings.most_of_machine.min(MAX_PUBLISHED);
+        if published.len() >= max {
+            let why = format!("a machine has at most {max} public ports and names here: unpublish one");
             return Err(unable(&why));
         }
         if by_name {
@@ -152,15 +132,16 @@ impl Provider {
                 PublicWay::Name(_) => None,
             })
             .collect();
-        let Some((public, listener)) = self.ingress.open_free(&taken).await else {
+        let Some((public, listener)) = self.open_free(&taken).await else {
             return Err(decline(DeclineCode::Busy, "all public ports of this provider are taken"));
         };
-        let (way, key) = (PublicWay::Port(public), (promise.id, port, public));
+        let way = PublicWay::Port(public);
+        let key = (promise.id, port, public);
         // First, or whoever compares would find the port taken.
-        self.ingress.hand_over(key, listener);
+        self.hand_over(key, listener);
         let noted = self.update_ports(promise.id, |ports| ports.published.push(Publication { port, way }));
         if let Err(decline) = noted {
-            self.ingress.take_over(key);
+            self.take_over(key);
             return Err(decline);
         }
         tracing::info!(lease = %promise.id, port, public, "a port of a machine is published");
@@ -169,12 +150,12 @@ impl Provider {
 }
 
 /// A host name for a port: the machine's own, and enough of the lease's id that nobody else's is the same, or can be made
-/// so: ids are digests of what their buyers choose, and who finds one with a few equal bytes would be sent another's visitors.
+/// so: ids are digests of what their buyers choose, and who finds one with a few equal bytes would be sent another's clients.
 fn name(promise: &Promise, port: u16) -> String {
     /// With all parts, the longest label of a host name (63, RFC 1035) is not reached.
-    const MOST_OF_NAME: usize = 36;
+    const MAX_OF_NAME: usize = 36;
     let own = promise.manifest.hostname.as_deref().unwrap_or("machine");
-    let own = own.get(..MOST_OF_NAME).unwrap_or(own).trim_end_matches('-');
+    let own = own.get(..MAX_OF_NAME).unwrap_or(own).trim_end_matches('-');
     let id = promise.id.get(..10).map(alloy_primitives::hex::encode).unwrap_or_default();
     if port == 80 { format!("{own}-{id}") } else { format!("{own}-{port}-{id}") }
 }

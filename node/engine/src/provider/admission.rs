@@ -1,27 +1,45 @@
 //! A buyer asks: is the capacity there, for this bid, now? The answer is a signed accept that is on disk
 //! before it is sent, or a reason code.
 
+mod consents;
+mod holds;
+mod mandates;
+mod repeats;
+pub(crate) mod reseller;
+
+use std::sync::Arc;
+
 use alloy_primitives::{Address, B256};
+use sublet_adapter::backend::Backend;
 use sublet_base::{failpoint, phase::ProviderPhase};
 use sublet_chain::Work;
 use sublet_market::{
-    Accept, AccessState, Bid, Decline, DeclineCode, LeaseState, Maker, Manifest, MatchContext, Order as _,
-    Power, REMADE, Resources, Rule, Signed, Spec, check_accept, clean_text, first_miss,
+    Accept, Bid, Decline, DeclineCode, LeaseState, Maker, Manifest, MatchContext, Order as _, Power,
+    Resources, Rule, Signed, Spec, check_accept, first_miss, interruptible::SignedConsent,
     reserved::PRIVATE_SERIES,
 };
-use sublet_store::{ChainLease, Departure, OpenPorts, Promise, is_sublet};
+use sublet_store::{OpenPorts, Promise, is_sublet};
 
+use self::{consents::Consents, holds::Part, reseller::Reseller};
 use super::{
-    Provider,
-    commitments::{self, Commitments, Want},
-    declines::{adapter_decline, busy, decline, not_yours},
-    holds::Part,
+    ProviderSettings,
+    capacity::Capacity,
+    commitments::{Commitments, Want},
+    declined::Declined,
+    declines::{adapter_decline, busy, decline},
+    disks::Disks,
+    hooks::ProviderHook,
     live_offer::LiveOffer,
+    offers::Offers,
+    quotes::Quotes,
+    set_aside::SetAside,
 };
 use crate::{
-    EngineError,
+    Core, EngineError,
     reservations::{LockedTrades, Reservations},
 };
+
+pub(super) use self::holds::LAPSED_FOR;
 
 /// What a provider's side of a lease may take: settle, activate, a claim and the end. Who has accepted and cannot pay for it
 /// loses the bond.
@@ -35,10 +53,10 @@ pub(crate) struct Request {
     pub(crate) spec: Spec,
     pub(crate) manifest: Manifest,
     pub(crate) offer: LiveOffer,
-    pub(super) offer_digest: B256,
-    pub(super) signer: Address,
+    offer_digest: B256,
+    signer: Address,
     /// Whether the buyer cannot revoke the signer: it is its own key, or a voucher's holder.
-    pub(super) is_signer_fixed: bool,
+    is_signer_fixed: bool,
 }
 
 impl Request {
@@ -48,9 +66,64 @@ impl Request {
     }
 }
 
-impl Provider {
-    /// Answers an ask of the peer whose key is `node`. With a `mandate` this node settles by itself.
-    pub async fn ask(
+/// Decides which bids are accepted.
+pub(crate) struct Admission {
+    core: Arc<Core>,
+    adapter: Arc<dyn Backend>,
+    config: Arc<ProviderSettings>,
+    hooks: Vec<Arc<dyn ProviderHook>>,
+    reseller: Arc<dyn Reseller>,
+    capacity: Arc<Capacity>,
+    set_aside: Arc<SetAside>,
+    disks: Arc<Disks>,
+    offers: Arc<Offers>,
+    quotes: Arc<Quotes>,
+    /// What buyers have agreed to that are about to ask.
+    consents: Consents,
+    /// The asks that were declined lately.
+    declined: Declined,
+}
+
+impl Admission {
+    #[expect(clippy::too_many_arguments, reason = "an accept depends on all that limits a sale")]
+    pub(super) fn new(
+        core: &Arc<Core>,
+        adapter: &Arc<dyn Backend>,
+        config: &Arc<ProviderSettings>,
+        hooks: &[Arc<dyn ProviderHook>],
+        reseller: &Arc<dyn Reseller>,
+        capacity: &Arc<Capacity>,
+        set_aside: &Arc<SetAside>,
+        disks: &Arc<Disks>,
+        offers: &Arc<Offers>,
+        quotes: &Arc<Quotes>,
+    ) -> Self {
+        Self {
+            core: Arc::clone(core),
+            adapter: Arc::clone(adapter),
+            config: Arc::clone(config),
+            hooks: hooks.to_vec(),
+            reseller: Arc::clone(reseller),
+            capacity: Arc::clone(capacity),
+            set_aside: Arc::clone(set_aside),
+            disks: Arc::clone(disks),
+            offers: Arc::clone(offers),
+            quotes: Arc::clone(quotes),
+            consents: Consents::default(),
+            declined: Declined::default(),
+        }
+    }
+
+    pub(super) fn declined(&self) -> &Declined {
+        &self.declined
+    }
+
+    /// Keeps what the peer `node` sends before it asks.
+    pub(crate) fn take_consent(&self, node: B256, signed: SignedConsent) {
+        self.consents.insert(node, signed);
+    }
+
+    pub(super) async fn ask(
         &self,
         node: B256,
         bid: Signed<Bid>,
@@ -63,7 +136,7 @@ impl Provider {
         let code = answer.as_ref().err().map(|no| no.code);
         self.declined.note(code);
         if code == Some(DeclineCode::ProviderFunds) {
-            self.obstacles.check_funds_soon();
+            self.offers.recheck().check_funds_soon();
         }
         answer
     }
@@ -77,12 +150,12 @@ impl Provider {
         manifest: &[u8],
         mandate: Option<Signed<Accept>>,
     ) -> Result<Signed<Accept>, Decline> {
-        if let Some(given) = self.given_already(node, &bid, offer)? {
-            return Ok(given);
+        if let Some(accept) = self.repeated_answer(node, &bid, offer)? {
+            return Ok(accept);
         }
-        // What costs nothing to check comes first, the chain's word second, the turn for the capacity last.
+        // What costs nothing to check comes first, the chain's state second, the turn for the capacity last.
         let mut request = self.check_request(node, bid, spec, offer, manifest)?;
-        self.check_stranger(node, &request).await?;
+        self.check_untrusted(node, &request).await?;
         request.is_signer_fixed |= self.check_sponsor(&request).await?;
         for hook in self.hooks.iter().filter(|_| !request.is_reserved()) {
             hook.admit(request.bid.order.buyer).await?;
@@ -100,7 +173,7 @@ impl Provider {
 
     /// Declines what [`Self::take_bid`] would decline of a resale now, and holds nothing.
     pub(crate) async fn check_resale(&self, request: &Request, settle_by: u64) -> Result<(), Decline> {
-        self.reseller.check_share(self, request, &self.commitments()?).await?;
+        self.reseller.check_share(&self.offers, request, &self.commitments()?).await?;
         let mut locked = self.reserved()?.locked();
         let (buyer, ours) = Box::pin(self.check_chain(request)).await?;
         locked.see_all(&self.core.chain).await.map_err(|e| busy(&e))?;
@@ -121,8 +194,8 @@ impl Provider {
         let (buyer, ours) = Box::pin(self.check_chain(&request)).await?;
         locked.see_all(&self.core.chain).await.map_err(|e| busy(&e))?;
         let _turn = self.core.turns.next().await;
-        if let Some(given) = self.given_before(&request).await? {
-            return Ok(given);
+        if let Some(accept) = self.earlier_accept(&request).await? {
+            return Ok(accept);
         }
         let commitments = self.commitments()?;
         self.check_money(&request, &commitments, &locked, &buyer, &ours)?;
@@ -134,7 +207,7 @@ impl Provider {
             ));
         }
         if is_sublet(&request.offer.signed.order.traits) {
-            self.reseller.check_share(self, &request, &commitments).await?;
+            self.reseller.check_share(&self.offers, &request, &commitments).await?;
         } else {
             self.check_capacity(&request, &commitments, unknown).await?;
             self.check_settler(&request.bid.order, unknown, mandate.as_ref())?;
@@ -144,50 +217,8 @@ impl Provider {
         if mandate.is_some() {
             self.check_gate(&request.bid.order, unknown, accept.order.settle_by).await?;
         }
-        self.keep_consent(&request, &accept.order)?;
+        self.consents.keep(&self.core, &request, &accept.order)?;
         self.promise(request, accept, unknown, mandate)
-    }
-
-    /// Where the machine of `lease` is, for the peer that the bid names and nobody else.
-    pub async fn access(&self, node: B256, lease: B256) -> Result<AccessState, Decline> {
-        let promise = self.core.store.find::<Promise>(lease.as_slice()).map_err(|e| busy(&e))?;
-        let Some(promise) = promise else { return self.access_to_found(node, lease).await };
-        if promise.bid.order.node != node {
-            return Err(not_yours());
-        }
-        let gone = |reason: &str| AccessState::Gone { reason: reason.to_owned() };
-        Ok(match promise.phase {
-            ProviderPhase::Held => pending("waiting for the settlement on chain"),
-            ProviderPhase::Lapsed => gone("not settled in time"),
-            ProviderPhase::Done => gone(&self.end_of(lease)),
-            ProviderPhase::Leased if promise.remade => {
-                self.update_if_there(lease, |p| p.remade = false).map_err(|e| busy(&e))?;
-                pending(REMADE)
-            }
-            ProviderPhase::Leased if promise.departure.as_ref().is_some_and(Departure::stands_still) => {
-                pending(sublet_market::MOVING)
-            }
-            ProviderPhase::Leased if promise.awaits_machine() && promise.trouble.is_none() => {
-                match self.move_progress(lease) {
-                    Some(progress) => pending(&progress.to_string()),
-                    None => pending("the machine is about to come from its other provider"),
-                }
-            }
-            ProviderPhase::Leased if promise.power != Power::Start => {
-                return self.state_as_asked(&promise).await;
-            }
-            ProviderPhase::Leased => match (&promise.access, &promise.trouble) {
-                // What was noted at its start is not our word on it now.
-                (Some(_), _) => return self.state_of(lease).await,
-                (None, Some(trouble)) => pending(trouble),
-                (None, None) => pending("the machine is starting"),
-            },
-        })
-    }
-
-    pub(super) fn end_of(&self, lease: B256) -> String {
-        let record = self.core.store.find::<ChainLease>(lease.as_slice()).ok().flatten();
-        record.and_then(|lease| lease.end).map_or("ended", |end| end.reason.as_str()).to_owned()
     }
 
     fn check_request(
@@ -201,13 +232,14 @@ impl Provider {
         if bid.order.node != node {
             return Err(decline(DeclineCode::NotYours, "the bid names another node than the one that asks"));
         }
-        let (domain, now) = (self.core.chain.domain(), self.core.now());
+        let domain = self.core.chain.domain();
+        let now = self.core.now();
         let id = bid.order.digest(&domain);
-        let live = self.offers.by_digest(&offer, now).or_else(|| self.private_offers.find(id, offer, now));
+        let live = self.offers.for_bid(id, offer, now);
         let live = live.ok_or_else(|| {
             decline(DeclineCode::UnknownOffer, "this offer is no longer live: use its newest version")
         })?;
-        self.check_version(&live.signed.order)?;
+        self.offers.policies().check_version(&live.signed.order)?;
         let malformed = |e: &dyn std::fmt::Display| decline(DeclineCode::Malformed, &e.to_string());
         bid.order.check().map_err(|e| malformed(&e))?;
         spec.check().map_err(|e| malformed(&e))?;
@@ -226,19 +258,21 @@ impl Provider {
 
     /// Whoever has no order here that counts may be a key that was made for this ask: one question tells whether it has
     /// the money and who signs for it, in its peer's turn, before any other is asked.
-    async fn check_stranger(&self, node: B256, request: &Request) -> Result<(), Decline> {
-        let (core, bid) = (&self.core, &request.bid.order);
+    async fn check_untrusted(&self, node: B256, request: &Request) -> Result<(), Decline> {
+        let core = &self.core;
+        let bid = &request.bid.order;
         let needed = bid.budget().max(self.config.floor);
         let known = core.market.book().maker(&bid.buyer).is_some_and(|maker| maker.free >= needed);
         if !known && core.strangers.account(node, bid.buyer).await.map_err(|e| busy(&e))?.free < needed {
             let rule = Rule::BuyerFunded;
             return Err(decline(DeclineCode::Rule(rule), &format!("the offer does not fit the bid: {rule}")));
         }
-        let (buyer, signer) = (bid.buyer, request.signer);
+        let buyer = bid.buyer;
+        let signer = request.signer;
         let approved = if signer == buyer {
             true
         } else if core.market.book().is_operator(buyer, signer) {
-            // It may have been revoked in a block that is not deep enough yet.
+            // It may have been revoked in a block that is not confirmed yet.
             core.chain.is_operator(buyer, signer).await.map_err(|e| busy(&e))?
         } else {
             core.strangers.is_operator(node, buyer, signer).await.map_err(|e| busy(&e))?
@@ -251,7 +285,9 @@ impl Provider {
 
     /// Whether a voucher pays for the bid. Declines one whose terms would refuse the settlement.
     async fn check_sponsor(&self, request: &Request) -> Result<bool, Decline> {
-        let (bid, offer, now) = (&request.bid.order, &request.offer.signed.order, self.core.now());
+        let bid = &request.bid.order;
+        let offer = &request.offer.signed.order;
+        let now = self.core.now();
         let Some(voucher) =
             self.core.voucher_behind(bid.buyer, request.signer).await.map_err(|e| busy(&e))?
         else {
@@ -274,7 +310,7 @@ impl Provider {
                     core.chain.lease(request.id),
                 )
             },
-            self.lacks_gas()
+            lacks_gas(&self.core)
         );
         let (buyer, ours, lease) = read.map_err(|e| busy(&e))?;
         if lease.state != LeaseState::None {
@@ -285,15 +321,6 @@ impl Provider {
             return Err(decline(DeclineCode::ProviderFunds, "the provider has no gas"));
         }
         Ok((buyer, ours))
-    }
-
-    /// Whether the wallet cannot pay for the transactions of the open promises and of one more.
-    pub(super) async fn lacks_gas(&self) -> Result<bool, EngineError> {
-        let chain = &self.core.chain;
-        let (have, price) =
-            tokio::try_join!(chain.gas_balance(), Box::pin(chain.price_of_work(WORK_OF_A_LEASE)))?;
-        let open = self.core.store.all::<Promise>()?.len() as u128;
-        Ok(have < price.saturating_mul(open + 1))
     }
 
     fn commitments(&self) -> Result<Commitments, Decline> {
@@ -314,8 +341,11 @@ impl Provider {
     ) -> Result<(), Decline> {
         let bid = &request.bid.order;
         let now = self.core.now();
-        let (floor, kept) =
-            if request.is_reserved() { (0, 0) } else { (self.config.floor, self.kept_for_holders()) };
+        let (floor, kept) = if request.is_reserved() {
+            (0, 0)
+        } else {
+            (self.config.floor, self.set_aside.kept_for_holders())
+        };
         let context = MatchContext { now, provider: ours, buyer, floor };
         if let Some(rule) = first_miss(&request.offer.signed.order, bid, &request.spec, &context) {
             return Err(decline(DeclineCode::Rule(rule), &format!("the offer does not fit the bid: {rule}")));
@@ -344,18 +374,16 @@ impl Provider {
             sold.total().ok_or_else(|| decline(DeclineCode::Malformed, "units × resources is too large"))?;
         let need = if offer.unit == sublet_market::storage::UNIT { Resources::default() } else { need };
         let capacity = self.adapter.capacity().await.map_err(|e| busy(&e))?;
-        let free = commitments::free(capacity, commitments, &self.unexplained());
+        let free = self.capacity.left(capacity, commitments);
         let series = request.offer.signed.order.series;
         let (free, left) = if request.is_reserved() {
             (free, offer.units)
         } else {
-            let (owed, longest) = (
-                self.owed().await.map_err(|e| busy(&e))?,
-                offer.max_duration.saturating_add(offer.activate_within),
-            );
+            let owed = self.set_aside.owed().await.map_err(|e| busy(&e))?;
+            let longest = offer.max_duration.saturating_add(offer.activate_within);
             (
-                self.unreserved(free, commitments, &owed, longest),
-                self.units_left(series, commitments).map_err(|e| busy(&e))?,
+                self.set_aside.unreserved(free, commitments, &owed, longest),
+                self.offers.units_left(series, commitments).map_err(|e| busy(&e))?,
             )
         };
         if !free.covers(&need) || left < request.spec.units {
@@ -365,7 +393,10 @@ impl Provider {
             ));
         }
         if !request.is_reserved()
-            && self.trial_boots.as_ref().is_some_and(|boots| boots.withholds(series, &request.manifest.image))
+            && self
+                .capacity
+                .trial_boots()
+                .is_some_and(|boots| boots.withholds(series, &request.manifest.image))
         {
             return Err(decline(DeclineCode::Manifest, "this image has not passed its trial boot here"));
         }
@@ -387,7 +418,7 @@ impl Provider {
     async fn check_backend(&self, sold: &Spec, manifest: &Manifest) -> Result<(), Decline> {
         self.adapter.validate(sold, manifest).await.map_err(|error| {
             if !error.is_order_fault() {
-                self.obstacles.check_soon();
+                self.offers.recheck().check_soon();
             }
             adapter_decline(&error)
         })
@@ -463,13 +494,18 @@ impl Provider {
     }
 }
 
+/// Whether the wallet cannot pay for the transactions of the open promises and of one more.
+pub(super) async fn lacks_gas(core: &Core) -> Result<bool, EngineError> {
+    let chain = &core.chain;
+    let (have, price) =
+        tokio::try_join!(chain.gas_balance(), Box::pin(chain.price_of_work(WORK_OF_A_LEASE)))?;
+    let open = core.store.all::<Promise>()?.len() as u128;
+    Ok(have < price.saturating_mul(open + 1))
+}
+
 fn describe_shortage(free: &Resources, need: &Resources, left: u32, units: u32) -> String {
     format!(
         "needs {units} unit(s), {} vCPU, {} MiB, {} GiB disk; left are {left} unit(s), {} vCPU, {} MiB, {} GiB disk",
         need.vcpus, need.memory_mib, need.disk_gib, free.vcpus, free.memory_mib, free.disk_gib
     )
-}
-
-pub(super) fn pending(state: &str) -> AccessState {
-    AccessState::Pending { state: clean_text(state) }
 }

@@ -7,24 +7,14 @@ use sublet_market::{
 };
 use sublet_store::{Promise, Reclaimable};
 
-use super::Provider;
+use super::Drain;
 use crate::{EngineError, error::ProviderError, moves::inquire, node_key};
 
 /// The store's key of whether the operator has announced maintenance.
 const ANNOUNCED: &str = "maintenance_announced";
 
-impl Provider {
-    /// The trait by which offers state how long maintenance may take.
-    pub(super) fn maintenance_offered(&self) -> Option<String> {
-        let seconds = self.config.maintenance.as_secs();
-        (seconds > 0).then(|| format!("{MAINTENANCE}={seconds}s"))
-    }
-
-    /// Whether buyers get notices while this host is drained. A host that will not come back sends none.
-    ///
-    /// # Errors
-    /// The store cannot be written.
-    pub fn announce_maintenance(&self, announced: bool) -> Result<(), EngineError> {
+impl Drain {
+    pub(in crate::provider) fn announce_maintenance(&self, announced: bool) -> Result<(), EngineError> {
         Ok(self.core.store.put_meta(ANNOUNCED, &announced)?)
     }
 
@@ -37,7 +27,8 @@ impl Provider {
         let Some(seconds) = promise.offer.order.traits.seconds(MAINTENANCE).filter(|_| is_announced) else {
             return Ok(None);
         };
-        let (lease, until) = (promise.id, self.core.now().saturating_add(seconds));
+        let lease = promise.id;
+        let until = self.core.now().saturating_add(seconds);
         let signature = node_key::sign(&self.home, &MaintenanceNotice::signed(lease, until))?;
         let notice = Inquiry::Maintenance(MaintenanceNotice { lease, until, signature });
         match inquire(&self.core, promise.bid.order.node, lease, &notice).await?.0 {

@@ -1,4 +1,4 @@
-//! Bids that were accepted here before, and are asked about again.
+//! Answers repeated asks idempotently.
 //!
 //! While the accept can be settled, the answer is the same. Once it cannot, the bid is one like any other: its buyer waits
 //! if it let the accept lapse (holds.rs), and does not if a reorganisation has taken its settlement back.
@@ -8,11 +8,8 @@ use sublet_base::phase::ProviderPhase;
 use sublet_market::{Accept, Bid, Decline, DeclineCode, Order as _, Signed};
 use sublet_store::{Promise, StoreError};
 
-use super::{
-    Provider,
-    ask::Request,
-    declines::{busy, decline},
-};
+use super::{Admission, Request};
+use crate::provider::declines::{busy, decline};
 
 /// What an earlier accept for the same bid means for this ask.
 #[derive(Debug, PartialEq, Eq)]
@@ -27,7 +24,7 @@ enum Earlier {
     Over,
 }
 
-fn look_at(promise: &Promise, series: u64, now: u64) -> Earlier {
+fn classify(promise: &Promise, series: u64, now: u64) -> Earlier {
     match promise.phase {
         ProviderPhase::Lapsed => Earlier::Over,
         ProviderPhase::Held if promise.accept.order.settle_by <= now => Earlier::Unclear,
@@ -39,10 +36,10 @@ fn look_at(promise: &Promise, series: u64, now: u64) -> Earlier {
     }
 }
 
-impl Provider {
+impl Admission {
     /// The answer to a question that was answered before: it may have been lost, and this node restarted
     /// since, so that it knows the offer no more and sells what it holds for this buyer to nobody.
-    pub(super) fn given_already(
+    pub(super) fn repeated_answer(
         &self,
         node: B256,
         bid: &Signed<Bid>,
@@ -52,7 +49,7 @@ impl Provider {
         let promise = self.core.store.get::<Promise>(id.as_slice()).map_err(|e| busy(&e))?;
         Ok(promise
             .filter(|p| p.bid.order.node == node && p.phase == ProviderPhase::Held)
-            // With our word its buyer could open its lease without the partner's.
+            // With our accept its buyer could open its lease without the counterparty's.
             .filter(|p| !p.is_sublet() || p.settled_at > 0)
             .map(|p| p.accept)
             .filter(|accept| accept.order.offer == offer && accept.order.settle_by > self.core.now()))
@@ -60,13 +57,13 @@ impl Provider {
 
     /// The same bid asked twice gets the same promise while it can still be settled, for the offer that is asked now:
     /// the first answer may have been lost, and the offer renewed meanwhile.
-    pub(super) async fn given_before(&self, request: &Request) -> Result<Option<Signed<Accept>>, Decline> {
+    pub(super) async fn earlier_accept(&self, request: &Request) -> Result<Option<Signed<Accept>>, Decline> {
         let Some(promise) = self.core.store.find::<Promise>(request.id.as_slice()).map_err(|e| busy(&e))?
         else {
             return Ok(None);
         };
-        match look_at(&promise, request.offer.signed.order.series, self.core.now()) {
-            Earlier::Stands => self.give_again(request, promise.accept).await.map(Some),
+        match classify(&promise, request.offer.signed.order.series, self.core.now()) {
+            Earlier::Stands => self.renew_accept(request, promise.accept).await.map(Some),
             Earlier::Over => Ok(None),
             Earlier::Elsewhere => {
                 Err(decline(DeclineCode::Backoff, "this bid is accepted here already, for another offer"))
@@ -78,11 +75,15 @@ impl Provider {
         }
     }
 
-    async fn give_again(&self, request: &Request, given: Signed<Accept>) -> Result<Signed<Accept>, Decline> {
-        if given.order.offer == request.offer_digest {
-            return Ok(given);
+    async fn renew_accept(
+        &self,
+        request: &Request,
+        earlier: Signed<Accept>,
+    ) -> Result<Signed<Accept>, Decline> {
+        if earlier.order.offer == request.offer_digest {
+            return Ok(earlier);
         }
-        let accept = self.core.account.sign(Accept { offer: request.offer_digest, ..given.order }).await;
+        let accept = self.core.account.sign(Accept { offer: request.offer_digest, ..earlier.order }).await;
         let accept = accept.map_err(|e| busy(&e))?;
         let offer = request.offer.signed.clone();
         let renewed = accept.clone();
@@ -111,7 +112,7 @@ mod tests {
 
     #[test]
     fn a_bid_gets_one_accept_at_a_time() {
-        let at = |phase, series, now| look_at(&promise(phase), series, now);
+        let at = |phase, series, now| classify(&promise(phase), series, now);
         let series = promise(ProviderPhase::Held).series;
         assert_eq!(at(ProviderPhase::Held, series, SETTLE_BY - 1), Earlier::Stands);
         assert_eq!(at(ProviderPhase::Held, series + 1, SETTLE_BY - 1), Earlier::Elsewhere);
@@ -130,6 +131,6 @@ mod tests {
     #[test]
     fn a_bid_whose_settlement_was_taken_back_may_have_another_accept() {
         let lapsed = promise(ProviderPhase::Lapsed);
-        assert_eq!(look_at(&lapsed, lapsed.series, SETTLE_BY + 1), Earlier::Over);
+        assert_eq!(classify(&lapsed, lapsed.series, SETTLE_BY + 1), Earlier::Over);
     }
 }

@@ -9,16 +9,17 @@ use alloy_primitives::{Address, B256};
 use sublet_market::{Bid, Decline, DeclineCode, Maker, Resources};
 use sublet_store::Promise;
 
-use super::{Provider, commitments::Commitments, declines::decline};
+use super::Admission;
+use crate::provider::{commitments::Commitments, declines::decline};
 
 /// Blocks in which a settlement must find its place.
 const BLOCKS: u64 = 2;
-/// Seconds beside them: for the way to the buyer, its last look at the chain, and the way into a block.
+/// Seconds beside them: for the way to the buyer, its last read of the chain, and the way into a block.
 const MARGIN: u64 = 10;
 /// The longest hold, seconds, however slow the chain is.
 const LONGEST: u64 = 300;
 /// How long, in seconds, a promise that has lapsed is kept at least: as long as any pause after it.
-pub(super) const LAPSED_FOR: u64 = 3_600;
+pub(in crate::provider) const LAPSED_FOR: u64 = 3_600;
 
 /// A part of what this node sells: units of one series, and what they are made of.
 #[derive(Debug, Clone, Copy)]
@@ -38,7 +39,8 @@ impl Part {
 
     /// Whether it is at most so many hundredths of `whole`.
     fn is_within(&self, percent: u32, whole: &Self) -> bool {
-        let (taken, share) = (self.resources.checked_mul(100), whole.resources.checked_mul(percent));
+        let taken = self.resources.checked_mul(100);
+        let share = whole.resources.checked_mul(percent);
         u64::from(self.units) * 100 <= u64::from(whole.units) * u64::from(percent)
             && taken.zip(share).is_some_and(|(taken, share)| share.covers(&taken))
     }
@@ -81,7 +83,7 @@ fn hold(configured: u64, block_time: u64) -> u64 {
     configured.max(blocks.min(LONGEST))
 }
 
-impl Provider {
+impl Admission {
     /// The last second in which an accept of now can be settled.
     pub(super) fn settle_by(&self, bid: &Bid) -> u64 {
         let lasts = hold(self.config.settle_within.as_secs(), self.core.pace.block_time());
@@ -90,9 +92,10 @@ impl Provider {
 
     /// Whether this node deals with a buyer now.
     pub(super) fn check_buyer(&self, bid: &Bid, buyer: &Maker) -> Result<(), Decline> {
-        let (now, least) = (self.core.now(), self.config.min_buyer_points);
-        if buyer.points < least {
-            let text = format!("the buyer has {} points, this provider wants {least}", buyer.points);
+        let now = self.core.now();
+        let minimum = self.config.min_buyer_points;
+        if buyer.points < minimum {
+            let text = format!("the buyer has {} points, this provider wants {minimum}", buyer.points);
             return Err(decline(DeclineCode::BuyerPoints, &text));
         }
         match self.declined_until(&bid.buyer, &bid.node).saturating_sub(now) {
@@ -104,9 +107,9 @@ impl Provider {
         }
     }
 
-    /// Until when a buyer gets no accept, chain time; 0 if nothing keeps it waiting.
-    pub fn declined_until(&self, account: &Address, node: &B256) -> u64 {
-        let (now, backoff) = (self.core.now(), self.config.backoff.as_secs());
+    pub(in crate::provider) fn declined_until(&self, account: &Address, node: &B256) -> u64 {
+        let now = self.core.now();
+        let backoff = self.config.backoff.as_secs();
         let until = self.core.partners.backs_off_until(account, node, backoff, now);
         if now < until { until } else { 0 }
     }

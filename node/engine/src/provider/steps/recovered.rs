@@ -5,38 +5,22 @@
 //! where it is, to collect the pay, and to end the rest. What cannot be made again without the order (a lease
 //! that has not started, a machine that is gone altogether) is given back, or left to its buyer to end.
 
-use std::collections::{HashMap, HashSet};
+use std::{collections::HashMap, sync::Arc};
 
 use alloy_primitives::B256;
-use futures::{StreamExt as _, stream};
 use sublet_adapter::{Instance, InstanceState};
 use sublet_market::{
-    AccessState, Decline, LeaseState, Resources,
+    LeaseState,
     lease::{Action, Params, Party},
 };
-use sublet_store::{ChainLease, Promise};
+use sublet_store::ChainLease;
 
-use super::{
-    LONGEST_OFFLINE, Provider, Step,
-    ask::pending,
-    commitments::{self, Commitments},
-    decide::Worth,
-    declines::{busy, not_yours},
+use super::Steps;
+use crate::{
+    EngineError,
+    provider::{decide::Worth, promises, step::Step},
+    twin,
 };
-use crate::{EngineError, twin};
-
-/// Machines that are asked about at once when they cannot be listed.
-const LOOKS: usize = 16;
-
-/// What the adapter said of the machines.
-#[derive(Default)]
-pub(super) struct Look {
-    pub(super) machines: HashMap<B256, Instance>,
-    /// Of these it did not say whether they are there.
-    pub(super) unknown: HashSet<B256>,
-    /// It listed all that there are.
-    pub(super) whole: bool,
-}
 
 /// All that a decision about a lease without a promise stands on. Times are chain time in seconds.
 struct Facts<'a> {
@@ -50,68 +34,18 @@ struct Facts<'a> {
     worth: Worth,
 }
 
-impl Provider {
-    /// What there is. Where the list cannot be had, each promise's machine is asked about, so that one that
-    /// hangs holds up none of the others.
-    pub(super) async fn look(&self, open: &[Promise], sweep: bool) -> Look {
-        if !sweep && open.is_empty() {
-            return Look::default();
-        }
-        let error = match self.adapter.list().await {
-            Ok(list) => {
-                let machines = list.into_iter().map(|machine| (machine.lease, machine)).collect();
-                return Look { machines, unknown: HashSet::new(), whole: true };
-            }
-            Err(error) => error,
-        };
-        tracing::warn!(%error, "cannot list the machines; asking about them one by one");
-        let ids: Vec<B256> = open.iter().map(|promise| promise.id).collect();
-        let mut look = Look::default();
-        let looks = stream::iter(ids).map(|id| async move { (id, self.adapter.describe(id).await) });
-        let mut answers = std::pin::pin!(looks.buffer_unordered(LOOKS));
-        while let Some((id, answer)) = answers.next().await {
-            match answer {
-                Ok(machine) => look.machines.extend(machine.map(|machine| (id, machine))),
-                Err(error) => {
-                    tracing::warn!(lease = %id, %error, "cannot learn the state of this machine now");
-                    look.unknown.insert(id);
-                }
-            }
-        }
-        look
-    }
-
-    /// Counts what machines take that no promise holds capacity for.
-    pub(super) fn note_unexplained(&self, machines: &HashMap<B256, Instance>) -> Result<(), EngineError> {
-        let commitments = Commitments::read(&self.core.store)?;
-        let is_counted = |id: B256| commitments.explains(id) || self.is_trial_boot(&id);
-        let totals = machines.values().filter(|machine| !is_counted(machine.lease)).map(|m| m.total);
-        let taken = totals.fold(Resources::default(), |sum, total| sum.checked_add(&total).unwrap_or(sum));
-        *self.unexplained.lock() = taken;
-        Ok(())
-    }
-
-    /// What machines take that no promise explains.
-    pub(super) fn unexplained(&self) -> Resources {
-        let found = *self.unexplained.lock();
-        self.trial_boots.as_ref().and_then(|boots| found.checked_add(&boots.taken())).unwrap_or(found)
-    }
-
-    /// The capacity that neither promises nor such machines take.
-    pub(super) async fn free_capacity(&self) -> Result<Resources, EngineError> {
-        let capacity = self.adapter.capacity().await?;
-        Ok(commitments::free(capacity, &Commitments::read(&self.core.store)?, &self.unexplained()))
-    }
-
+impl Steps {
     /// The next step of each lease of ours that no promise explains.
-    pub(super) fn tend_recovered(
-        self: &std::sync::Arc<Self>,
+    pub(in crate::provider) fn advance_recovered(
+        self: &Arc<Self>,
         machines: &HashMap<B256, Instance>,
         offline: bool,
     ) -> Result<(), EngineError> {
         for lease in self.core.store.all::<ChainLease>()? {
             // Looked up now, not at the pass's beginning: a promise may have been given and settled since.
-            if lease.view.provider != self.core.account.maker() || self.is_promised(lease.id)? {
+            if lease.view.provider != self.core.account.maker()
+                || promises::exists(&self.core.store, lease.id)?
+            {
                 continue;
             }
             let step = decide(&Facts {
@@ -128,52 +62,6 @@ impl Provider {
             }
         }
         Ok(())
-    }
-
-    /// Starts a machine again by what the adapter knows of it.
-    pub(super) async fn resume_found(&self, id: B256) -> Result<(), EngineError> {
-        let machine = self.adapter.resume(id).await?;
-        tracing::info!(lease = %id, instance = %machine.id, "the machine of a recovered lease runs");
-        Ok(())
-    }
-
-    /// Where the machine of a lease is that no promise explains. The settlement names its buyer's node.
-    pub(super) async fn access_to_found(&self, node: B256, id: B256) -> Result<AccessState, Decline> {
-        let lease = self.core.store.find::<ChainLease>(id.as_slice()).map_err(|e| busy(&e))?;
-        let Some(lease) = lease else {
-            // What is not read yet may be a lease: a no would be taken for the machine's end.
-            return Err(if self.is_reading() { busy(&"the chain is still being read") } else { not_yours() });
-        };
-        if lease.view.provider != self.core.account.maker() || lease.buyer_node() != Some(node) {
-            return Err(not_yours());
-        }
-        if lease.view.state == LeaseState::Ended || lease.end.is_some() {
-            return Ok(AccessState::Gone { reason: self.end_of(id) });
-        }
-        self.state_of(id).await
-    }
-
-    /// This node's word on a machine that is paid for, as of now.
-    pub(super) async fn state_of(&self, id: B256) -> Result<AccessState, Decline> {
-        Ok(match self.adapter.describe(id).await.map_err(|e| busy(&e))? {
-            Some(Instance { state: InstanceState::Running, access: Some(access), .. }) => {
-                AccessState::Ready(access)
-            }
-            Some(Instance { state: InstanceState::Running, .. }) => {
-                pending("the machine does not answer its host")
-            }
-            Some(Instance {
-                state: InstanceState::Failed { reason } | InstanceState::Blocked { reason },
-                ..
-            }) => pending(&reason),
-            Some(_) => pending("the machine is starting"),
-            None => pending("the machine is gone"),
-        })
-    }
-
-    /// Whether the newest blocks have not been read yet.
-    pub(super) fn is_reading(&self) -> bool {
-        self.core.seen.caught_up_at().saturating_add(LONGEST_OFFLINE) < self.core.now()
     }
 }
 
@@ -243,7 +131,8 @@ mod tests {
     #[test]
     fn what_a_copy_of_this_home_has_agreed_to_is_left_to_it_while_it_may_start() {
         let view = view(LeaseState::Opened);
-        let (last, id) = (u64::from(view.activate_by), B256::ZERO);
+        let last = u64::from(view.activate_by);
+        let id = B256::ZERO;
         let lease = ChainLease { id, view, changed_at: None, events: Vec::new(), end: None };
         assert!(twin::may_be_served(&lease, |_| false), "who opened it is not written down yet");
         let worth = Worth { seconds: 3_000, amount: 0 };

@@ -9,22 +9,26 @@ use sublet_market::{LeaseState, MoveAnswer, MoveRequest};
 use sublet_store::{ChainLease, Promise};
 use tokio::time::{sleep, timeout};
 
-use super::{Provider, Step};
-use crate::{EngineError, error::ProviderError, follower, moves::ask};
+use super::Steps;
+use crate::{
+    EngineError,
+    error::ProviderError,
+    follower,
+    moves::ask,
+    provider::{promises, step::Step},
+};
 
 /// How long a command waits for a machine to be removed.
 const GONE_WITHIN: Duration = Duration::from_secs(60);
-const LOOK_EVERY: Duration = Duration::from_millis(200);
+const POLL_EVERY: Duration = Duration::from_millis(200);
 /// How long a machine that is taken away runs on for a buyer who rents another one, seconds: AWS gives 120, of which up to ten are
 /// over when that is seen, and the transaction takes a block or two.
 const REPLACED_WITHIN: u64 = 80;
 /// How long its buyer's node may take to say so.
 const ANSWERED_WITHIN: Duration = Duration::from_secs(10);
 
-impl Provider {
-    /// Gives a lease up that this node provides: the unused escrow goes to the buyer, and NOTICE seconds of the
-    /// bond are burned (all of it if the activation is overdue). That it is to end is on disk before the transaction.
-    pub async fn close(&self, id: B256) -> Result<TxReport, EngineError> {
+impl Steps {
+    pub(in crate::provider) async fn close(&self, id: B256) -> Result<TxReport, EngineError> {
         let closed = match self.core.chain.undisputed_lease(id).await?.view.state {
             LeaseState::Opened => self.abort(id).await,
             LeaseState::Active => {
@@ -62,18 +66,19 @@ impl Provider {
         let gone = async {
             loop {
                 self.core.wake.provider.notify_one();
-                if !self.machine_jobs.is_running(&id) && self.adapter.describe(id).await?.is_none() {
+                if !self.machine_jobs.is_running(&id) && self.machines.backend().describe(id).await?.is_none()
+                {
                     return Ok::<_, EngineError>(());
                 }
-                sleep(LOOK_EVERY).await;
+                sleep(POLL_EVERY).await;
             }
         };
         timeout(GONE_WITHIN, gone).await.unwrap_or_else(|_| Err(ProviderError::StillRemoving { id }.into()))
     }
 
     /// Sees to the leases whose machines the backend is about to take away, while they still run.
-    pub(super) async fn give_up_leaving(&self) -> Result<(), EngineError> {
-        let Some(interruptions) = self.adapter.capabilities().interruptions else { return Ok(()) };
+    pub(in crate::provider) async fn give_up_leaving(&self) -> Result<(), EngineError> {
+        let Some(interruptions) = self.machines.backend().capabilities().interruptions else { return Ok(()) };
         let leaving = interruptions.leaving().await?.into_iter();
         join_all(leaving.map(|(lease, why)| self.give_notice(lease, why))).await.into_iter().collect()
     }
@@ -93,7 +98,7 @@ impl Provider {
             matches!(asked.await, Ok(Ok((MoveAnswer::Noted, _))))
         };
         tracing::warn!(%lease, why, is_replaced, "the lease is to end: its machine will not stay");
-        self.update_if_there(lease, |promise| {
+        promises::update(&self.core.store, lease, |promise| {
             promise.closing |= !is_replaced;
             promise.give_up_by = Some(by);
             promise.trouble = Some(why);
@@ -104,7 +109,7 @@ impl Provider {
 
     /// A lease whose promise was lost can be given up all the same.
     fn note_closing(&self, id: B256, closing: bool) -> Result<(), EngineError> {
-        self.update_if_there(id, |promise| promise.closing = closing)
+        promises::update(&self.core.store, id, |promise| promise.closing = closing)
     }
 
     /// Whether a step would do what the operator's own command is doing now.
