@@ -60,6 +60,7 @@ mod surface;
 mod tokens;
 mod trial_boot;
 mod trials;
+mod type_sizes;
 mod up;
 mod usage;
 mod verify;
