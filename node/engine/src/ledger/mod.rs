@@ -1,0 +1,5 @@
+//! What may be spent.
+
+mod cost;
+
+pub use self::cost::{Cost, Renewal};
