@@ -33,6 +33,19 @@ impl Node {
         self.call("POST", path, body).await
     }
 
+    /// Calls `/v1/PATH` with an API token in place of the home's own.
+    pub async fn call_with(
+        &self,
+        token: &str,
+        method: &str,
+        path: &str,
+        body: Value,
+    ) -> anyhow::Result<Value> {
+        // The API reads only the first such header.
+        let request = Request::builder().header("authorization", format!("Bearer {token}"));
+        self.send(request, method, path, body).await
+    }
+
     /// Deletes `/v1/PATH`.
     pub async fn delete(&self, path: &str) -> anyhow::Result<Value> {
         self.call("DELETE", path, Value::Null).await

@@ -19,7 +19,7 @@
 //!
 //! Further features are [`services`], which depend on these two and join their decisions through hooks.
 //!
-//! What is reserved of the balance is counted in one place (`reservations`); what happened is counted in [`counters`].
+//! What may be spent is decided in one place ([`ledger`]); what happened is counted in [`counters`].
 //!
 //! ```no_run
 //! use sublet_engine::buyer::Buyer;
@@ -48,6 +48,7 @@ mod gap;
 mod hints;
 pub mod incidents;
 mod key_exchange;
+pub mod ledger;
 mod local_ssh;
 pub mod market_view;
 mod meters;
@@ -58,7 +59,6 @@ pub mod partners;
 pub mod prices;
 pub mod provider;
 mod register;
-mod reservations;
 #[cfg(test)]
 pub(crate) mod samples;
 pub mod services;
@@ -82,8 +82,8 @@ use sublet_store::Store;
 use tokio::sync::Notify;
 
 use self::{
-    account::Account, chain_view::ChainView, counters::Counters, market_view::MarketView, pace::Pace,
-    partners::Partners, prices::Prices, reservations::Turns, strangers::Strangers,
+    account::Account, chain_view::ChainView, counters::Counters, ledger::Ledger, market_view::MarketView,
+    pace::Pace, partners::Partners, prices::Prices, strangers::Strangers,
 };
 use crate::error::LocalError;
 
@@ -138,8 +138,8 @@ pub struct Core {
     pub prices: Prices,
     /// Who is asked about because peers named them.
     pub strangers: Strangers,
-    /// Who may reserve of the balance now.
-    pub(crate) turns: Turns,
+    /// What may be spent.
+    pub ledger: Ledger,
     /// Set once the services are there.
     pub(crate) courier: std::sync::OnceLock<std::sync::Weak<dyn errands::Courier>>,
 }
@@ -176,6 +176,7 @@ impl Core {
         let account = Account::new(chain.clone(), maker, wallet, Some(Arc::clone(&counters)));
         let partners = Partners::open(&store);
         let prices = Prices::open(&store);
+        let ledger = Ledger::new(store.clone(), chain.clone(), maker);
         Arc::new(Self {
             chain,
             p2p,
@@ -192,7 +193,7 @@ impl Core {
             market: MarketView::new(shared),
             prices,
             strangers: Strangers::default(),
-            turns: Turns::default(),
+            ledger,
             courier: std::sync::OnceLock::new(),
         })
     }

@@ -11,6 +11,7 @@ mod functions;
 mod funds;
 mod interruptions;
 mod jobs;
+mod ledger;
 mod losses;
 mod migration;
 mod paying_ahead;

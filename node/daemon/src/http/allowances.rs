@@ -14,7 +14,7 @@ use sublet_api::{
     programs::AllowanceInfo,
     types::Amount,
 };
-use sublet_engine::services::allowances::Allowance;
+use sublet_engine::ledger::Allowance;
 use sublet_store::Purchase;
 
 use super::error::ApiError;
@@ -80,8 +80,8 @@ pub(super) async fn show(
             "this token has no budget: make one with `sublet token create --scope trade --budget AMOUNT`",
         )
     })?;
-    let ((spent, left), mut info) =
-        (state.services.allowances.spent_and_left(&allowance)?, AllowanceInfo::default());
+    let (spent, left) = state.core.ledger.spent_and_left(&allowance)?;
+    let mut info = AllowanceInfo::default();
     (info.budget, info.spent, info.left) = (Amount(allowance.budget), Amount(spent), Amount(left));
     Ok(Json(info))
 }

@@ -65,7 +65,7 @@ fn table(rows: &[Vec<String>]) -> Response {
 }
 
 pub(super) async fn budget(State(state): State<ApiState>) -> Result<Json<BudgetInfo>, ApiError> {
-    let (budget, today) = state.buyer.budget()?;
+    let (budget, today) = state.core.ledger.budget()?;
     Ok(Json(BudgetInfo { per_day: budget.map(|budget| Amount(budget.per_day)), today: Amount(today) }))
 }
 
@@ -73,6 +73,6 @@ pub(super) async fn set_budget(
     State(state): State<ApiState>,
     Json(body): Json<SetBudget>,
 ) -> Result<Json<BudgetInfo>, ApiError> {
-    state.buyer.set_budget(body.per_day.map(|amount| Budget { per_day: amount.0 }))?;
+    state.core.ledger.set_budget(body.per_day.map(|amount| Budget { per_day: amount.0 }))?;
     budget(State(state)).await
 }

@@ -4,12 +4,18 @@ use std::collections::{HashMap, HashSet};
 
 use alloy_primitives::B256;
 use sublet_base::phase::BuyerPhase;
-use sublet_chain::{Call, ChainError, LeaseView, TxReport};
+use sublet_chain::{Call, ChainError, Journal as _, LeaseView, TxReport};
 use sublet_market::{LeaseState, amount::format_amount, budget::Spending};
 use sublet_store::{ChainLease, Purchase};
 
 use super::{Buyer, renewals, unsent::unsent_top_up};
-use crate::{EngineError, errands::is_worth_sending, error::LeaseError, follower};
+use crate::{
+    Core, EngineError,
+    errands::is_worth_sending,
+    error::{Kind, LeaseError, ServiceError},
+    follower,
+    ledger::Allowance,
+};
 
 /// The buyer is warned at a tenth of the time that was paid for, and at so many seconds at the latest.
 const LEAST_WARNING: u64 = 60;
@@ -19,6 +25,17 @@ const TOP_UP_MARGIN: u64 = 5;
 pub(crate) const MIN_TOP_UP: u64 = 60;
 /// Seconds by which a provider's chain time may be behind this node's.
 const PROVIDER_LAG: u64 = 60;
+
+/// A token's top-up cannot take the place of one whose outcome is unknown, because both might be paid.
+#[derive(Debug, thiserror::Error)]
+#[error("an earlier top-up of this lease may still be mined: try again later")]
+struct TopUpUnderWay;
+
+impl ServiceError for TopUpUnderWay {
+    fn kind(&self) -> Kind {
+        Kind::Unavailable
+    }
+}
 
 /// Seconds left of an active lease, if they are so few that the buyer should know.
 pub fn ending_in(lease: &LeaseView, duration: u32, now: u64) -> Option<u64> {
@@ -145,25 +162,36 @@ impl Buyer {
         told.0.retain(|id, _| ending.contains(id));
     }
 
-    /// Checks a top-up against the daily budget, and counts it at once, so that no bid or other top-up takes the same room.
-    /// Hold the result while the transaction is sent.
+    /// Checks a top-up against the daily budget and that of the `token` that asks for it. It counts at once, so that no bid or
+    /// other top-up takes the same room. Hold the result while the transaction is sent.
     async fn count_top_up(
         &self,
+        token: Option<&Allowance>,
         id: B256,
         lease: &LeaseView,
         secs: u32,
     ) -> Result<impl Send + use<'_>, EngineError> {
-        let _turn = self.core.turns.next().await;
-        let funded = u64::from(lease.funded_until);
-        let counted = self
-            .core
-            .store
-            .get::<Purchase>(id.as_slice())?
-            .map_or(0, |purchase| purchase.topped_up_to)
-            .max(funded);
+        let Core { ledger, store, .. } = &*self.core;
+        let _lock = ledger.lock().await;
+        let purchase = store.get::<Purchase>(id.as_slice())?;
+        let is_sending = self.topping_up.contains(&id);
+        let mut funded = u64::from(lease.funded_until);
+        if let Some((token, purchase)) = token.zip(purchase.as_ref()) {
+            // Another request may have been completed since `lease` was read.
+            let stored = store.get::<ChainLease>(id.as_slice())?;
+            funded = funded.max(stored.map_or(0, |stored| stored.view.funded_until.into()));
+            if !is_sending
+                && purchase.topped_up_to > funded
+                && !store.flights().is_ok_and(|all| all.is_empty())
+            {
+                return Err(TopUpUnderWay.into());
+            }
+            ledger.check_token_of_top_up(token, purchase, secs)?;
+        }
+        let counted = purchase.map_or(0, |purchase| purchase.topped_up_to).max(funded);
         // What is counted and not being sent was interrupted, and this top-up takes its place.
-        let until = if self.topping_up.contains(&id) { counted } else { funded } + u64::from(secs);
-        self.check_budget(&Spending::between(lease.rate, counted.min(until), until))?;
+        let until = if is_sending { counted } else { funded } + u64::from(secs);
+        ledger.check_day(&Spending::between(lease.rate, counted.min(until), until))?;
         self.core
             .store
             .update::<Purchase>(id.as_slice(), |p| (p.topped_up_to, p.from_backup) = (until, false))?;
@@ -201,7 +229,7 @@ impl Buyer {
             let rate = others.iter().map(|time| time.rate).fold(own.rate, u64::saturating_add);
             let fits = cost <= free
                 && sendable(purchase, lease, secs, now) > 0
-                && self.check_budget(&Spending { rate, ..own }).is_ok();
+                && self.core.ledger.check_day(&Spending { rate, ..own }).is_ok();
             if fits && self.check_voucher(lease, secs).await.is_ok() {
                 return Ok(secs);
             }
@@ -240,7 +268,7 @@ impl Buyer {
             .into());
         }
         self.check_voucher(&lease, secs).await?;
-        let _sending = self.count_top_up(id, &lease, secs).await?;
+        let _sending = self.count_top_up(None, id, &lease, secs).await?;
         let cost = u128::from(lease.rate) * u128::from(secs);
         // A deployment may have revoked it since it was read.
         let mut is_allowed = false;
@@ -272,13 +300,23 @@ impl Buyer {
 
     /// Buys more time for a lease, as its owner asks.
     pub async fn top_up(&self, id: B256, secs: u32) -> Result<TxReport, EngineError> {
+        self.top_up_within(None, id, secs).await
+    }
+
+    /// The same within the budget of a token.
+    pub(crate) async fn top_up_within(
+        &self,
+        token: Option<&Allowance>,
+        id: B256,
+        secs: u32,
+    ) -> Result<TxReport, EngineError> {
         self.until_billed(id).await?;
         let lease = self.core.chain.lease(id).await?;
         self.deduct_forgotten_top_ups(id, &lease)?;
         let means = self.core.means().await?;
         self.check_voucher(&lease, secs).await?;
         check_top_up(id, &lease, secs, self.core.now(), means.left(), &means.beside())?;
-        let _sending = self.count_top_up(id, &lease, secs).await?;
+        let _sending = self.count_top_up(token, id, &lease, secs).await?;
         let sent = self.core.execute_about(Call::TopUp { id, secs }, id).await;
         if sent.as_ref().is_err_and(|error| !error.is_unclear()) {
             self.uncount_top_up(id, secs)?;

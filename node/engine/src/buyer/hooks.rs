@@ -85,11 +85,6 @@ pub(crate) trait BuyerHook: Send + Sync {
         Ok(None)
     }
 
-    /// What a bid sets aside beside its rent. A lease without a duration renews itself.
-    fn deposit(&self, _traits: &Traits, _rate: u64, _duration: Option<u32>) -> u128 {
-        0
-    }
-
     /// What the user should know before confirming a bid.
     async fn warnings(&self, _draft: &Draft<'_>) -> Result<Vec<String>, EngineError> {
         Ok(Vec::new())

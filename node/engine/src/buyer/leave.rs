@@ -6,16 +6,10 @@ use sublet_market::lease::Params;
 use sublet_store::{ChainLease, Ending};
 
 use super::Buyer;
-use crate::EngineError;
-
-/// What it costs to reject a machine that is not there, at most: a part of the pay and of the bond that burn.
-pub(crate) fn price_of_reject(rate: u64, params: &Params) -> u128 {
-    let burned = u128::from(rate).saturating_mul(u128::from(params.hold)).saturating_mul(2);
-    burned.saturating_mul(u128::from(params.reject_bps)).div_ceil(10_000)
-}
+use crate::{EngineError, ledger::cost::price_of_reject};
 
 /// Whether the refund of a reject covers its price, so that the lease costs no more than its owner has confirmed.
-fn refund_covers_reject(lease: &LeaseView, params: &Params, now: u64) -> bool {
+pub(crate) fn refund_covers_reject(lease: &LeaseView, params: &Params, now: u64) -> bool {
     let refunded = u64::from(lease.funded_until).saturating_sub(now).saturating_sub(params.notice.into());
     // The notice is burned too, and counts towards the price.
     let burned = Params { hold: params.hold.saturating_add(params.notice), ..*params };

@@ -8,10 +8,8 @@ pub(crate) mod adopt;
 pub(crate) mod ask;
 mod auction;
 mod batches;
-mod budget;
 mod candidates;
 mod console;
-pub(crate) mod cost;
 mod decide;
 mod end;
 pub mod fund;
@@ -70,6 +68,7 @@ use crate::{
 };
 
 pub(crate) use self::ports::{NET_PORT, check_open};
+pub(crate) use self::restored::RESTORED_AT;
 pub(crate) use self::tunnel::GuestTunnels;
 pub use self::{
     console::fetch_console,
@@ -368,7 +367,7 @@ impl Buyer {
     }
 
     fn conclude(&self, id: B256, phase: BuyerPhase) -> Result<(), EngineError> {
-        self.core.turns.note_archived();
+        self.core.ledger.note_archived();
         self.update(id, |p| {
             p.phase = phase;
             p.access = None;

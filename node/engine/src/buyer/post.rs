@@ -19,8 +19,8 @@ use crate::{
     EngineError,
     admit::{self, NotAdmitted},
     error::{BidError, Unfunded},
+    ledger::{Renewal, account::Means},
     random,
-    reservations::Means,
 };
 
 /// What a bid says whose node has nothing to pay gas with.
@@ -57,6 +57,8 @@ pub struct NewBid {
     pub claim: Option<Arc<dyn Claim>>,
     /// See [`Purchase::pooled`].
     pub pooled: bool,
+    /// The node's owner has ordered it for a token's machine, so that token's budget does not limit it.
+    pub by_owner: bool,
 }
 
 impl NewBid {
@@ -77,6 +79,7 @@ impl NewBid {
             serves: None,
             claim: None,
             pooled: false,
+            by_owner: false,
         }
     }
 
@@ -184,12 +187,23 @@ impl Buyer {
         let keeper = only.map(|(provider, _)| provider);
         let bid = self.draft(&terms, terms.least_bond(), keeper, &spec, means.account.epoch)?;
         spec.check().map_err(EngineError::input)?;
-        let is_renewed = new.policy.top_up_budget > 0 || new.claim.is_some();
-        let deposit = self.deposit(&spec.traits, bid.max_rate, (!is_renewed).then_some(bid.duration));
-        self.check_budget_of_bid(&bid, deposit)?;
+        let renewal =
+            if new.claim.is_some() { Renewal::Managed } else { Renewal::UpTo(new.policy.top_up_budget) };
+        let cost = self.core.ledger.cost_of_bid(&terms, renewal);
+        self.core.ledger.check_day_of_bid(&bid, cost.deposit, || self.kept_for_renewals())?;
+        self.core.ledger.check_token_of_bid(new, &cost)?;
         let until = self.core.now() + u64::from(bid.max_activate_within) + u64::from(bid.duration);
         self.core.check_held_voucher(bid.provider, bid.budget(), until).await?;
-        Ok(Drafted { bid, spec, manifest, only, net, means, deposit, warnings })
+        Ok(Drafted { bid, spec, manifest, only, net, means, deposit: cost.deposit, warnings })
+    }
+
+    /// Whether `count` bids on these terms fit the daily budget together.
+    pub(crate) fn check_budget_of_terms(&self, terms: &TradeTerms, count: u32) -> Result<(), EngineError> {
+        let mut bid = self.imagined(terms)?.0;
+        bid.max_rate = bid.max_rate.saturating_mul(count.into());
+        let deposit =
+            self.core.ledger.cost_of_bid(terms, Renewal::Managed).deposit.saturating_mul(count.into());
+        self.core.ledger.check_day_of_bid(&bid, deposit, || self.kept_for_renewals())
     }
 
     /// Signs a bid, keeps it, gossips it and starts asking. Refuses at once what cannot be paid for.
@@ -197,7 +211,7 @@ impl Buyer {
         self.core.chain.wake().await;
         let mut new = self.completed(new).await?;
         self.limit_inherited_budget(&mut new).await?;
-        let _turn = self.core.turns.next().await;
+        let _lock = self.core.ledger.lock().await;
         let Drafted { bid, spec, manifest, only, net, means, deposit, .. } = self.drafted(&new).await?;
         self.check_funds(&bid, &means).await?;
         let without_gas = !self.core.account.has_gas().await?;

@@ -11,7 +11,7 @@ use super::{Buyer, NewBid};
 use crate::{EngineError, error::LocalError};
 
 /// The store's key of the last restore, in Unix seconds.
-const RESTORED_AT: &str = "restored_at";
+pub(crate) const RESTORED_AT: &str = "restored_at";
 
 impl Buyer {
     /// When the home was last restored, Unix seconds. Budgets from before that do not know all that they have paid for.

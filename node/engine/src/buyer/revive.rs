@@ -22,6 +22,11 @@ impl Buyer {
         duration: u32,
         max_rate: Option<u64>,
     ) -> Result<(Purchase, Explanation), EngineError> {
+        let new = self.revival(id, duration, max_rate).await?;
+        Box::pin(self.post_bid(NewBid { by_owner: true, ..new })).await
+    }
+
+    async fn revival(&self, id: B256, duration: u32, max_rate: Option<u64>) -> Result<NewBid, EngineError> {
         let old = self.core.store.find::<Purchase>(id.as_slice())?.ok_or(LeaseError::BidUnknown { id })?;
         require_terms(&old)?;
         let has_disk = |next: &Purchase| {
@@ -56,7 +61,7 @@ impl Buyer {
             Some(max_rate) => new.terms.max_rate = max_rate,
             None => new.policy.reservation = old.policy.reservation,
         }
-        Box::pin(self.post_bid(new)).await
+        Ok(new)
     }
 
     /// The name of the ended lease `id`, or if another machine has it by now, the first free one of `NAME-old`, `NAME-old2`, …
@@ -80,7 +85,9 @@ impl Buyer {
         // A crash may have come after the bid was stored.
         let is_done = store.successors(id)?.iter().any(|one| one.manifest.disk_of == Some(id));
         let Some(lease) = store.get::<ChainLease>(id.as_slice())?.filter(|_| !is_done) else { return Ok(()) };
-        match self.revive(id, time_left(&purchase, &lease).max(MIN_DURATION_SECONDS), None).await {
+        let duration = time_left(&purchase, &lease).max(MIN_DURATION_SECONDS);
+        let revived = async { Box::pin(self.post_bid(self.revival(id, duration, None).await?)).await };
+        match revived.await {
             Ok(_) => Ok(()),
             Err(error) if error.is_passing() => Err(error),
             Err(error) => {

@@ -171,7 +171,7 @@ fn billing(lease: &ChainLease) -> Option<(u64, u64)> {
     (lease.view.funded_until > 0).then_some((start, lease.view.funded_until.into()))
 }
 
-fn promise_of(traits: &Traits) -> Option<SlaTerms> {
+pub(crate) fn promise_of(traits: &Traits) -> Option<SlaTerms> {
     SlaTerms::of(traits).ok().flatten()
 }
 
@@ -184,3 +184,6 @@ fn paid_promise(purchase: &Purchase) -> Option<SlaTerms> {
 pub(crate) fn shortest_checked(terms: &SlaTerms) -> u64 {
     EPOCH.saturating_add(terms.slot.into())
 }
+
+#[cfg(test)]
+mod tests;

@@ -36,7 +36,7 @@ use super::{
 };
 use crate::{
     Core, EngineError,
-    reservations::{LockedTrades, Reservations},
+    ledger::account::{LockedTrades, Reservations},
 };
 
 pub(super) use self::holds::LAPSED_FOR;
@@ -189,18 +189,18 @@ impl Admission {
         request: Request,
         mandate: Option<Signed<Accept>>,
     ) -> Result<Signed<Accept>, Decline> {
-        let archived = self.core.turns.archived_count();
+        let archived = self.core.ledger.archived_count();
         let mut locked = self.reserved()?.locked();
         let (buyer, ours) = Box::pin(self.check_chain(&request)).await?;
         locked.see_all(&self.core.chain).await.map_err(|e| busy(&e))?;
-        let _turn = self.core.turns.next().await;
+        let _turn = self.core.ledger.lock().await;
         if let Some(accept) = self.earlier_accept(&request).await? {
             return Ok(accept);
         }
         let commitments = self.commitments()?;
         self.check_money(&request, &commitments, &locked, &buyer, &ours)?;
         let unknown = !request.is_reserved() && self.is_unknown(&request.bid.order, &buyer, &commitments);
-        if self.core.turns.archived_count() != archived {
+        if self.core.ledger.archived_count() != archived {
             return Err(decline(
                 DeclineCode::Busy,
                 "the provider's balance has changed meanwhile: ask again",

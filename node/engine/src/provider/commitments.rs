@@ -13,7 +13,7 @@ use sublet_base::phase::ProviderPhase;
 use sublet_market::{Decline, DeclineCode, LeaseState, Resources, reserved::Owed};
 use sublet_store::{ChainLease, Promise, Store, StoreError};
 
-use crate::reservations::LockedTrades;
+use crate::ledger::account::LockedTrades;
 
 /// What a bid wants to have promised.
 pub(super) struct Want {

@@ -131,7 +131,7 @@ async fn forget_consents(core: &Core) -> Result<(), EngineError> {
         let id = one.signed.consent.lease;
         if !promises::exists(&core.store, id)? {
             // A consent is written just before its promise, in the same turn.
-            let _turn = core.turns.next().await;
+            let _turn = core.ledger.lock().await;
             if !promises::exists(&core.store, id)? {
                 core.store.remove::<Reclaimable>(id.as_slice())?;
             }

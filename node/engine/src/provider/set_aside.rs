@@ -190,7 +190,7 @@ impl SetAside {
     ) -> Result<Result<Sent, u32>, EngineError> {
         let issued = self.read_issued().await?;
         let capacity = self.adapter.capacity().await?;
-        let _turn = self.core.turns.next().await;
+        let _turn = self.core.ledger.lock().await;
         let mut taken = self.owed().await?;
         taken.extend(Commitments::read(&self.core.store)?.on_demand());
         let left = peak(&taken, terms.start, terms.end())

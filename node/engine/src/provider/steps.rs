@@ -207,7 +207,7 @@ impl Steps {
         tracing::info!(lease = %id, "the lease is over and its machine is gone");
         buyers::note_buyer(&self.core, id)?;
         losses::report(&self.core, id)?;
-        self.core.turns.note_archived();
+        self.core.ledger.note_archived();
         promises::update(&self.core.store, id, |p| p.phase = ProviderPhase::Done)?;
         self.core.store.archive::<Promise>(id.as_slice())?;
         failpoint::reach(&["provider.conclude.half"]);

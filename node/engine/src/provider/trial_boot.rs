@@ -333,7 +333,7 @@ impl TrialBoots {
         self.tidy().await;
         while let Some(trial) = self.judge(&room().await?).await? {
             // In turn with the asks, which reserve the same capacity.
-            let turn = self.core.turns.next().await;
+            let turn = self.core.ledger.lock().await;
             if !room().await?.covers(&trial.size) {
                 continue;
             }

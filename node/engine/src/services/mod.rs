@@ -153,7 +153,7 @@ impl Services {
         Arc::new(Self {
             addresses: Arc::new(Addresses::new(Arc::clone(core), Arc::clone(&buyer), stop.clone())),
             grants: Arc::new(Grants::new(Arc::clone(core), Arc::clone(&buyer))),
-            allowances: Allowances::new(Arc::clone(&buyer)),
+            allowances: Allowances::new(Arc::clone(&buyer), Arc::clone(&nets)),
             jobs: BatchJobs::new(Arc::clone(&buyer), stop.clone()),
             volumes: Volumes::new(Arc::clone(core), Arc::clone(&buyer), stop.clone()),
             routes: provider.clone().zip(ingress).map(routes),

@@ -62,7 +62,7 @@ async fn an_agent_uses_its_own_machine_within_its_budget() {
         r#"fails 22 'of its budget left' api leases/$id/top-up --json '{"seconds":300}'; api leases/$id/top-up --json '{"seconds":60}'
         api allowance | jq -e '.left == "190000000000000000"'
         for path in wallet events jobs deployments leases/$id/snapshots; do fails 22 forbidden api $path; done
-        for option in '"net":"n"' '"on_failure":"rebid"' '"volumes":{"data":"/d"}' '"top_up_budget":"200000000000000000"'; do
+        for option in '"name":"web-1"' '"top_up_budget":"200000000000000000"'; do
           fails 22 token api bids --json '{"image":"tiny","unit":{"vcpus":1,"memory_mib":128,"disk_gib":1},"units":1,"traits":[],"min_points":0,
             "max_rate":"1","duration":300,"valid_for":60,"ssh_authorized_keys":'"$(api status | jq '[.ssh_public_key]'),$option}"
         done

@@ -23,7 +23,7 @@ use sublet_api::{
     types::Scope,
 };
 use sublet_base::home::{Home, HomeError};
-use sublet_engine::services::allowances::Allowance;
+use sublet_engine::ledger::Allowance;
 
 use self::{sessions::Sessions, tokens::Tokens};
 use super::{allowances::ALLOWED, error::ApiError, routes::Routes};

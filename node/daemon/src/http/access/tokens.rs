@@ -20,7 +20,7 @@ use sublet_base::{
     home::{self, HomeError, write_atomic},
     wall,
 };
-use sublet_engine::services::allowances::Allowance;
+use sublet_engine::ledger::Allowance;
 
 use super::{Access, digest};
 use crate::http::{error::ApiError, routes::Routes};

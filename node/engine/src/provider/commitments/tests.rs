@@ -25,11 +25,11 @@ use self::{
 };
 use super::{Commitments, LockedTrades, Want, free};
 use crate::{
+    ledger::account::Reservations,
     provider::{
         decide::{Facts, Worth, decide},
         step::Step,
     },
-    reservations::Reservations,
     samples,
 };
 

@@ -22,17 +22,16 @@ use super::{
     place::{Place, Taken, choose},
     pool::over_budget,
     recovery::{Disk, RESTORE_BID_LIFE},
-    sight::{Known, latest_start, provider_of},
+    sight::{Known, provider_of},
     time_limit::seconds_to_pay,
 };
 use crate::{
     EngineError,
-    buyer::{NewBid, leave::price_of_reject, units},
+    buyer::{NewBid, units},
     error::LocalError,
+    ledger::Renewal,
     services::volumes,
-    services::{
-        deployments::error::DeploymentError, migration::tracker::Tracker, uptime::validators_deposit,
-    },
+    services::{deployments::error::DeploymentError, migration::tracker::Tracker},
 };
 
 /// Seconds that a bid stands. Whoever serves it is found within seconds, or the next bid finds others.
@@ -218,15 +217,7 @@ impl Deployments {
 
     /// What a bid on these terms promises if it is paid for so many seconds.
     pub(super) fn promise_of(&self, terms: &TradeTerms, seconds: u64) -> Promised {
-        let now = self.core.now();
-        Promised {
-            rate: terms.max_rate,
-            earliest: now,
-            latest: latest_start(now.saturating_add(terms.valid_for.into()), terms.max_activate_within),
-            seconds,
-            extra: price_of_reject(terms.max_rate, self.core.chain.params())
-                .saturating_add(validators_deposit(&terms.traits, terms.max_rate, None)),
-        }
+        Promised { seconds, ..self.core.ledger.cost_of_bid(terms, Renewal::Managed).by_day() }
     }
 
     /// The providers that a machine does not move to: its own, and those that have failed to take it.

@@ -38,9 +38,8 @@ impl Deployments {
     ) -> Result<(), EngineError> {
         let Some(one) = known.iter().find(|one| one.machine.lease == lease) else { return Ok(()) };
         let Some(view) = one.lease.as_ref().map(|lease| &lease.view) else { return Ok(()) };
-        let (now, params) = (self.core.now(), self.core.chain.params());
         let spending = self.spending_without(deployment, known, Some(lease))?;
-        let before = promised(one, params, now);
+        let before = promised(one, &self.core.ledger);
         let more =
             u64::from(one.purchase.bid.order.duration.min(view.max_end.saturating_sub(view.funded_until)));
         // What is paid beyond a time limit comes back at the close.
@@ -85,19 +84,20 @@ impl Deployments {
     ) -> Option<u64> {
         let view = &one.lease.as_ref()?.view;
         let now = self.core.now();
-        let params = self.core.chain.params();
         let period = one.purchase.bid.order.duration;
         let funded_until = u64::from(view.funded_until);
         let ahead = deployment.extras.paid_ahead_of(&one.machine.group);
         let wanted = periods_to_reach(ahead, funded_until.saturating_sub(now), period)
             .min(view.max_end.saturating_sub(view.funded_until))
             .min(seconds_to_pay(deployment, funded_until));
-        let own = promised(one, params, now);
+        let own = promised(one, &self.core.ledger);
         long_top_ups(wanted, period).into_iter().map(u64::from).find(|secs| {
             let mut spending = spending.clone();
             for other in known.iter().filter(|other| other.machine.lease != one.machine.lease) {
-                spending
-                    .add(&missing_until(&promised(other, params, now), funded_until.saturating_add(*secs)));
+                spending.add(&missing_until(
+                    &promised(other, &self.core.ledger),
+                    funded_until.saturating_add(*secs),
+                ));
             }
             let extended = Promised { seconds: own.seconds.saturating_add(*secs), ..own };
             deployment.template.budget.check(&spending, &extended).is_ok()
@@ -134,7 +134,7 @@ impl Deployments {
         one: &Known,
     ) -> Result<bool, EngineError> {
         let others = self.spending_without(deployment, known, Some(one.machine.lease))?;
-        let own = promised(one, self.core.chain.params(), self.core.now());
+        let own = promised(one, &self.core.ledger);
         Ok(deployment.template.budget.check(&others, &own).is_ok())
     }
 }

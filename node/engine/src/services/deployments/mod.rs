@@ -38,7 +38,7 @@ use std::{collections::HashMap, sync::Arc, time::Duration};
 use alloy_primitives::{B256, keccak256};
 use parking_lot::Mutex;
 use sublet_base::{failpoint, home::Home};
-use sublet_infra::{Extras, Template, budget::Spending};
+use sublet_infra::{Extras, Template};
 use sublet_runtime::{JobEnd, Jobs, Runner};
 use sublet_store::{DeployedMachine, Deployment, Net};
 use tokio::{sync::Notify, time::Instant};
@@ -74,8 +74,6 @@ pub struct Deployments {
     home: Home,
     jobs: Arc<Jobs>,
     wake: Notify,
-    /// What leases that are over have cost, by deployment; read from the disk when it is not here.
-    spending: Mutex<HashMap<String, Spending>>,
     /// What keeps deployments from being as they should.
     troubles: Mutex<HashMap<String, String>>,
     /// By deployment: a place that has no provider, and since when one has had none, in chain time.
@@ -107,7 +105,6 @@ impl Deployments {
             home,
             jobs: Jobs::new(stop),
             wake: Notify::new(),
-            spending: Mutex::default(),
             troubles: Mutex::default(),
             vacancies: Mutex::default(),
             alarms,
@@ -312,7 +309,7 @@ impl Deployments {
         if before.is_none() {
             self.check_room()?;
             // What is cached is of an earlier one with this name.
-            self.forget_spending(&name);
+            self.core.ledger.forget_deployment(&name);
         }
         volumes::admit_deployment(&self.core, &name, &extras)?;
         let lacks_net = !is_pool && has_net(&template) && store.get::<Net>(name.as_bytes())?.is_none();

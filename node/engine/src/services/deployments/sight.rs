@@ -8,9 +8,7 @@ use sublet_infra::{
     Restart,
     budget::{Promised, Spending},
 };
-use sublet_market::{
-    EndReason, LeaseState, lease::Params, limits::MAX_SETTLE_AHEAD_SECONDS, traits::DISK_KEPT,
-};
+use sublet_market::{EndReason, LeaseState, traits::DISK_KEPT};
 use sublet_store::{ChainLease, DeployedMachine, Deployment, Ending, Loss, Purchase};
 
 use super::{
@@ -18,11 +16,7 @@ use super::{
     back_off::failures_after,
     decide::{Seen, State},
 };
-use crate::{
-    EngineError,
-    buyer::{fund::ending_in, leave::price_of_reject},
-    follower::reverted_leases,
-};
+use crate::{EngineError, buyer::fund::ending_in, follower::reverted_leases, ledger::Ledger};
 
 /// For so long a provider whose machine has failed is asked last, chain time in seconds.
 const AVOID_FOR: u64 = 3_600;
@@ -43,22 +37,8 @@ pub(super) struct Known {
 }
 
 /// What the machine may cost at most, whatever happens from now on.
-pub(super) fn promised(known: &Known, params: &Params, now: u64) -> Promised {
-    let Known { purchase, lease, .. } = known;
-    let bid = &purchase.bid.order;
-    let rate = rate_of(purchase);
-    let started = lease.as_ref().and_then(ChainLease::started_at);
-    let latest = latest_start(bid.valid_until, bid.max_activate_within).max(now);
-    // Its owner may have topped it up besides.
-    let open =
-        funded_seconds(lease.as_ref()).saturating_add(seconds_for(purchase.policy.top_up_budget, rate));
-    Promised {
-        rate,
-        earliest: started.unwrap_or(now),
-        latest: started.unwrap_or(latest),
-        seconds: granted_seconds(purchase).max(open),
-        extra: price_of_reject(rate, params).saturating_add(purchase.validators_deposit.unwrap_or_default()),
-    }
+pub(super) fn promised(known: &Known, ledger: &Ledger) -> Promised {
+    ledger.cost(&known.purchase, known.lease.as_ref()).by_day()
 }
 
 /// Base units a second, at most until a provider has said its price.
@@ -85,24 +65,6 @@ fn funded_seconds(lease: Option<&ChainLease>) -> u64 {
 /// The time that is paid beyond what the deployment has allowed for.
 pub(super) fn topped_up_by_hand(known: &Known) -> u64 {
     funded_seconds(known.lease.as_ref()).saturating_sub(granted_seconds(&known.purchase))
-}
-
-/// The last second in which billing may begin for a bid.
-pub(super) fn latest_start(valid_until: u64, activate_within: u32) -> u64 {
-    valid_until.saturating_add(MAX_SETTLE_AHEAD_SECONDS).saturating_add(activate_within.into())
-}
-
-/// What a lease that is over has cost; nothing if its machine never started.
-fn cost_of(lease: &ChainLease) -> Option<Promised> {
-    let started = lease.started_at()?;
-    let end = lease.end.as_ref()?;
-    Some(Promised {
-        rate: lease.view.rate,
-        earliest: started,
-        latest: started,
-        seconds: end.at.saturating_sub(started),
-        extra: crate::buyer::cost::penalty(lease),
-    })
 }
 
 /// `watched_until` is the time of the last block that was read: a top-up may be in a later one.
@@ -219,7 +181,7 @@ impl Deployments {
     /// The lease is over, or its bid was never said to anybody.
     fn put_away(&self, machine: DeployedMachine, lease: Option<ChainLease>) -> Result<(), EngineError> {
         let (store, key) = (&self.core.store, machine.lease.as_slice());
-        let cost = lease.as_ref().and_then(cost_of);
+        let cost = self.core.ledger.final_cost(machine.lease)?.map(|cost| cost.by_day());
         if lease.as_ref().is_some_and(|lease| lease.started_at().is_some() && lease.end.is_none()) {
             // Its end is not deep enough yet.
             return Ok(());
@@ -234,7 +196,7 @@ impl Deployments {
         }
         store.update::<DeployedMachine>(key, |one| one.cost = cost)?;
         store.archive::<DeployedMachine>(key)?;
-        self.forget_spending(&machine.deployment);
+        self.core.ledger.forget_deployment(&machine.deployment);
         Ok(())
     }
 
@@ -269,39 +231,20 @@ impl Deployments {
             store.all::<Purchase>()?.into_iter().filter(Purchase::is_open).map(|it| it.id).collect();
         for id in reverted_leases(&self.core)?.into_keys() {
             let counted = store.find::<DeployedMachine>(id.as_slice())?.and_then(|machine| machine.cost);
-            if counted.is_some() && counted != store.find(id.as_slice())?.as_ref().and_then(cost_of) {
+            if counted.is_some() && counted != self.core.ledger.final_cost(id)?.map(|cost| cost.by_day()) {
                 leases.push(id);
             }
         }
         for id in leases {
             let key = id.as_slice();
-            let is_put_away =
-                store.get::<DeployedMachine>(key)?.is_none() && store.find::<DeployedMachine>(key)?.is_some();
-            if is_put_away && store.restore::<DeployedMachine>(key, |one| one.cost = None)? {
-                self.spending.lock().clear();
+            if store.get::<DeployedMachine>(key)?.is_none()
+                && let Some(archived) = store.find::<DeployedMachine>(key)?
+                && store.restore::<DeployedMachine>(key, |one| one.cost = None)?
+            {
+                self.core.ledger.forget_deployment(&archived.deployment);
             }
         }
         Ok(())
-    }
-
-    /// What all leases of a deployment that are over have cost.
-    fn spent(&self, deployment: &Deployment) -> Result<Spending, EngineError> {
-        let name = &deployment.template.name;
-        // Held to the end, or a sum without a lease that ends meanwhile could stay cached.
-        let mut cache = self.spending.lock();
-        if let Some(known) = cache.get(name) {
-            return Ok(known.clone());
-        }
-        let mut spending = Spending::default();
-        for machine in self.core.store.past_machines(deployment)? {
-            machine.cost.iter().for_each(|cost| spending.add(cost));
-        }
-        cache.insert(name.clone(), spending.clone());
-        Ok(spending)
-    }
-
-    pub(super) fn forget_spending(&self, name: &str) {
-        self.spending.lock().remove(name);
     }
 
     /// What a deployment has cost and may still cost, but for one lease.
@@ -311,22 +254,17 @@ impl Deployments {
         known: &[Known],
         without: Option<B256>,
     ) -> Result<Spending, EngineError> {
-        let (store, name) = (&self.core.store, &deployment.template.name);
-        let open = store.all::<DeployedMachine>()?;
-        let mut spending = self.spent(deployment)?;
-        let (params, now) = (self.core.chain.params(), self.core.now());
-        for one in known.iter().filter(|one| Some(one.machine.lease) != without) {
-            spending.add(&promised(one, params, now));
-        }
-        // Those that are over, and that the next pass puts away.
-        let is_over = |machine: &DeployedMachine| known.iter().all(|one| one.machine.lease != machine.lease);
-        for machine in open.iter().filter(|machine| machine.deployment == *name && is_over(machine)) {
-            let lease = store.find::<ChainLease>(machine.lease.as_slice())?;
-            if let Some(cost) = lease.as_ref().and_then(cost_of) {
-                spending.add(&cost);
-            }
-        }
-        Ok(spending)
+        let store = &self.core.store;
+        let name = &deployment.template.name;
+        let open: HashMap<_, _> =
+            known.iter().map(|one| (one.machine.lease, promised(one, &self.core.ledger))).collect();
+        let machines =
+            store.all::<DeployedMachine>()?.into_iter().filter(|machine| machine.deployment == *name);
+        let ended: Vec<_> =
+            machines.map(|machine| machine.lease).filter(|lease| !open.contains_key(lease)).collect();
+        let archived =
+            || Ok(store.past_machines(deployment)?.into_iter().filter_map(|machine| machine.cost).collect());
+        self.core.ledger.deployment(name, archived, &ended, &open, without)
     }
 
     /// A machine as the decision sees it.

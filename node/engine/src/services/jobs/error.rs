@@ -44,9 +44,7 @@ pub(super) enum JobError {
         "{{out}} must be followed by a separator or by nothing, as in {{out}}.png, {{out}}-1.png or {{out}}/1.png"
     )]
     NoSeparator,
-    #[error(
-        "a job's machines have no name, network, volumes, top-up budget or uptime promise: leave those out"
-    )]
+    #[error("a job's machines have no name, network, volumes or top-up budget: leave those out")]
     MachineOption,
     #[error(
         "a job's machines take neither key_holders nor withheld: require the trait tee=sev-snp to make them confidential"

@@ -1,11 +1,12 @@
 //! A job's bids and leases, and what they cost. Amounts are base units.
 
+use alloy_primitives::B256;
 use sublet_base::phase::BuyerPhase;
 use sublet_market::LeaseState;
 use sublet_store::{ChainLease, Job, JobMachine, MachineCost, Purchase, StoreError};
 
 use super::order::LABEL;
-use crate::{Core, EngineError, buyer::cost::Cost, follower::reverted_leases};
+use crate::{Core, EngineError, follower::reverted_leases, ledger::Cost};
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) enum Stage {
@@ -31,11 +32,7 @@ pub(super) struct Lease {
     pub(super) has_run_out: bool,
     /// When its provider's notice of an interruption ends, chain time.
     pub(super) notice_ends: Option<u64>,
-    pub(super) rate: u64,
-    /// So far.
-    pub(super) spent: u128,
-    /// The most that it can cost without another grant.
-    pub(super) committed: u128,
+    pub(super) cost: Cost,
     /// Until when it is paid with the top-ups that are granted, and the latest end that its offer allows; chain time.
     pub(super) paid: Option<(u64, u64)>,
     /// The fewest seconds that can be added to it, unless they reach its latest end.
@@ -69,9 +66,9 @@ impl Lease {
         let has_run_out = lease
             .as_ref()
             .is_some_and(|it| (1..core.seen.watched_until()).contains(&it.view.funded_until.into()));
-        let Cost { rate, spent, committed } = Cost::of(&purchase, lease.as_ref(), core.now());
+        let cost = core.ledger.cost(&purchase, lease.as_ref());
         let paid = lease.as_ref().and_then(|lease| {
-            let seconds = u64::try_from(committed / u128::from(rate)).unwrap_or(u64::MAX);
+            let seconds = u64::try_from(cost.rent / u128::from(cost.rate.max(1))).unwrap_or(u64::MAX);
             Some((lease.started_at()?.saturating_add(seconds), lease.view.max_end.into()))
         });
         let is_wanted = lease.is_some() && (purchase.ending.is_none() || purchase.failure.is_some());
@@ -84,9 +81,7 @@ impl Lease {
             is_wanted,
             has_run_out,
             notice_ends: purchase.notice_ends,
-            rate,
-            spent,
-            committed,
+            cost,
             paid,
         })
     }
@@ -99,7 +94,7 @@ pub(super) fn miscounted(core: &Core) -> Result<Vec<(String, JobMachine)>, Engin
         let Some(machine) = store.find::<JobMachine>(id.as_slice())? else { continue };
         let Some(counted) = machine.cost else { continue };
         let lease = Lease::read(core, machine)?;
-        if lease.stage == Stage::Over && counted == MachineCost(lease.spent) {
+        if lease.stage == Stage::Over && counted == MachineCost(lease.cost.spent) {
             continue;
         }
         let name = store.find::<Purchase>(id.as_slice())?.and_then(|it| it.policy.labels.get(LABEL).cloned());
@@ -123,4 +118,16 @@ fn stage(purchase: &Purchase, lease: Option<&ChainLease>) -> Stage {
         _ if purchase.reached => Stage::Up,
         _ => Stage::Booting,
     }
+}
+
+/// The job's leases whose cost is in its record.
+pub(super) fn counted(core: &Core, job: &Job) -> Result<Vec<B256>, EngineError> {
+    let mut ids = Vec::new();
+    for lease in core.store.leases_since(job.created_at)? {
+        let machine = core.store.find::<JobMachine>(lease.id.as_slice())?;
+        if machine.is_some_and(|machine| machine.job == job.id && machine.cost.is_some()) {
+            ids.push(lease.id);
+        }
+    }
+    Ok(ids)
 }

@@ -78,9 +78,6 @@ impl BatchJobs {
         let mut bid = renter::bid_of(&job);
         (bid.terms.max_rate, bid.terms.min_bond) = (1, None);
         self.buyer.check_bid(&bid).await?;
-        if self.buyer.deposit(&job.terms.traits, job.terms.max_rate, None) > 0 {
-            return Err(JobError::MachineOption.into());
-        }
         self.check_folder(&job)?;
         let (buyer, status) = (Arc::clone(&self.buyer), self.views().status(job.clone())?);
         let create = move || {

@@ -10,7 +10,7 @@ use std::{
 use nix::unistd::{AccessFlags, access};
 use sublet_base::home::Home;
 use sublet_infra::job::MAX_TASKS;
-use sublet_market::{labels::Labels, limits::MIN_DURATION_SECONDS};
+use sublet_market::{TradeTerms, labels::Labels, limits::MIN_DURATION_SECONDS};
 use sublet_store::{Job, JobCommand, JobLimits, JobProgress, JobShare, JobTask};
 
 use super::{
@@ -22,6 +22,7 @@ use super::{
 use crate::{
     EngineError,
     buyer::{Buyer, NewBid},
+    ledger::Renewal,
     random,
 };
 
@@ -159,7 +160,8 @@ impl NewJob {
             return Err(JobError::KeyHolders.into());
         }
         check_command(&command)?;
-        check_limits(limits, u128::from(terms.max_rate) * u128::from(MIN_DURATION_SECONDS))?;
+        let shortest = TradeTerms { duration: MIN_DURATION_SECONDS, ..terms.clone() };
+        check_limits(limits, buyer.core().ledger.cost_of_bid(&shortest, Renewal::Managed).maximum())?;
         let count = u32::try_from(ordered.len()).unwrap_or(u32::MAX);
         within("the number of tasks", count.into(), 1..=MAX_TASKS.into())?;
         let id = u64::from_be_bytes(random()?);

@@ -51,13 +51,14 @@ impl Pool {
         let (buyer, loaded) = (Arc::clone(&self.buyer), Arc::clone(&self.loaded));
         self.bring_back()?;
         let mut leases = self.observe()?;
-        let (is_running, unspent) = loaded.with(|Scheduler { tally, .. }| {
-            (tally.progress.is_running(), tally.limits.budget.saturating_sub(tally.progress.spent))
-        });
-        if !is_running {
+        if !loaded.with(|it| it.tally.progress.is_running()) {
             return Ok(!leases.is_empty());
         }
-        let mut renter = Renter::new(&buyer, &loaded.job, &leases, unspent);
+        let (budget, spent) = loaded.with(|it| (it.tally.limits.budget, it.tally.progress.spent));
+        let ended = || super::leases::counted(buyer.core(), &loaded.job);
+        let open = leases.iter().map(|it| it.cost);
+        let left = buyer.core().ledger.left_of_job(&loaded.job, budget, spent, ended, open)?;
+        let mut renter = Renter::new(&buyer, &loaded.job, &leases, left);
         for lease in leases.iter_mut().filter(|it| matches!(it.stage, Stage::Booting | Stage::Up)) {
             renter.renew(lease)?;
         }
@@ -131,7 +132,7 @@ impl Pool {
         }
         let (ended, costs): (Vec<_>, Vec<_>) = leases
             .extract_if(.., |it| it.stage == Stage::Over)
-            .map(|it| (JobMachine { cost: Some(MachineCost(it.spent)), ..it.machine }, it.spent))
+            .map(|it| (JobMachine { cost: Some(MachineCost(it.cost.spent)), ..it.machine }, it.cost.spent))
             .unzip();
         loaded.change_with(&ended, |Scheduler { tally, .. }| {
             tally.progress.spent = costs.into_iter().fold(tally.progress.spent, u128::saturating_add);
@@ -221,7 +222,8 @@ fn drain(scheduler: &mut Scheduler, leases: &[Lease], renter: &mut Renter<'_>, o
     let up = || leases.iter().filter(|it| it.stage == Stage::Up);
     let outdone = {
         let is_outdone = sizing::is_outdone(scheduler, offers);
-        up().find(|it| is_outdone(it.machine.provider, it.rate, it.machine.slots)).map(|it| it.machine.lease)
+        up().find(|it| is_outdone(it.machine.provider, it.cost.rate, it.machine.slots))
+            .map(|it| it.machine.lease)
     };
     let (now, mean) = (scheduler.now, scheduler.tally.durations().mean().unwrap_or(0));
     let needed = |worker: &Worker| worker.time_needed(now, mean) / 1_000 + DELIVERY_MARGIN;

@@ -22,6 +22,7 @@ use super::{
 use crate::{
     EngineError,
     buyer::{Buyer, NewBid, fund::MIN_TOP_UP},
+    ledger::{Cost, Renewal},
     random,
 };
 
@@ -43,10 +44,9 @@ pub(super) fn bid_of(job: &Job) -> NewBid {
 }
 
 impl<'a> Renter<'a> {
-    /// `unspent` is the budget without what ended leases have cost.
-    pub(super) fn new(buyer: &'a Buyer, job: &'a Job, leases: &[Lease], unspent: u128) -> Self {
-        let free = leases.iter().map(|it| it.committed).fold(unspent, u128::saturating_sub);
-        let rates: u128 = leases.iter().map(|it| u128::from(it.rate)).sum();
+    /// `free` is what the ledger says is left of the budget.
+    pub(super) fn new(buyer: &'a Buyer, job: &'a Job, leases: &[Lease], free: u128) -> Self {
+        let rates: u128 = leases.iter().map(|it| it.cost.of_top_up(1)).sum();
         Self {
             buyer,
             job,
@@ -57,8 +57,14 @@ impl<'a> Renter<'a> {
         }
     }
 
-    fn seconds_at(&self, rate: u64) -> u64 {
-        u64::try_from(self.free / u128::from(rate.max(1))).unwrap_or(u64::MAX)
+    /// For how many seconds the rest of the budget pays a lease, after a `deposit`.
+    fn seconds_at(&self, cost: &Cost, deposit: u128) -> u64 {
+        u64::try_from(self.free.saturating_sub(deposit) / cost.of_top_up(1).max(1)).unwrap_or(u64::MAX)
+    }
+
+    fn cost_at(&self, max_rate: u64) -> Cost {
+        let terms = TradeTerms { max_rate, ..self.job.terms.clone() };
+        self.buyer.core().ledger.cost_of_bid(&terms, Renewal::Managed)
     }
 
     /// Sets aside what a lease needs for these seconds from now, if its offer and the budget allow them.
@@ -70,8 +76,7 @@ impl<'a> Renter<'a> {
             0 => 0,
             seconds => seconds.max(lease.shortest_top_up()),
         };
-        let cost =
-            u128::from(lease.rate) * u128::from(added(seconds.end).saturating_sub(added(seconds.start)));
+        let cost = lease.cost.of_top_up(added(seconds.end).saturating_sub(added(seconds.start)));
         let has_gap = added(seconds.end) > 0 && self.refused.contains(&lease.machine.lease);
         let fits = now + seconds.end <= latest && cost <= self.free && !has_gap;
         if fits {
@@ -89,19 +94,19 @@ impl<'a> Renter<'a> {
         let Some((until, latest)) = lease.paid.filter(|(until, _)| *until < soon) else { return Ok(()) };
         let least = lease.shortest_top_up().max(MIN_TOP_UP);
         let wanted = self.share.max(least).min(prepay.into());
-        let seconds = self.seconds_at(lease.rate).min(wanted).min(latest.saturating_sub(until));
+        let seconds = self.seconds_at(&lease.cost, 0).min(wanted).min(latest.saturating_sub(until));
         if seconds < least {
             return Ok(());
         }
-        let cost = u128::from(lease.rate) * u128::from(seconds);
-        self.free -= cost;
+        self.free = self.free.saturating_sub(lease.cost.of_top_up(seconds));
         lease.paid = Some((until + seconds, latest));
-        self.buyer.grant(lease.machine.lease, cost, prepay / 2)
+        self.buyer.grant(lease.machine.lease, u128::from(lease.cost.rate) * u128::from(seconds), prepay / 2)
     }
 
     /// Whether the shortest lease at the highest price is beyond the budget.
     pub(super) fn is_nearly_spent(&self) -> bool {
-        self.seconds_at(self.job.terms.max_rate) < MIN_DURATION_SECONDS.into()
+        let cost = self.cost_at(self.job.terms.max_rate);
+        self.seconds_at(&cost, cost.deposit) < MIN_DURATION_SECONDS.into()
     }
 
     /// The book shows offers only for a bid that is funded, so a low balance lowers the price and then the time.
@@ -173,7 +178,8 @@ impl<'a> Renter<'a> {
     ) -> Result<Option<JobMachine>, EngineError> {
         let (Candidate { provider, unit, rate, slots, .. }, prepay) = (*offer, self.job.terms.duration);
         let minimum = if is_only { MIN_DURATION_SECONDS.max(offer.min_duration) } else { prepay };
-        let affordable = self.seconds_at(rate);
+        let cost = self.cost_at(rate);
+        let affordable = self.seconds_at(&cost, cost.deposit);
         if affordable < task_seconds.max(minimum.into()) {
             return Ok(None);
         }
@@ -191,7 +197,8 @@ impl<'a> Renter<'a> {
         new.machine.name = Some(format!("{}-{}", self.job.name, hex::encode(random::<4>()?)));
         new.claim = Some(Arc::new(machine.clone()));
         new.pooled = true;
-        self.free -= u128::from(rate) * u128::from(task_seconds.max(duration.into()));
+        let needed = cost.of_top_up(task_seconds.max(duration.into())).saturating_add(cost.deposit);
+        self.free = self.free.saturating_sub(needed);
         self.starts.add(provider, Stage::Bidding);
         let lease = self.buyer.post_bid(new).await?.0.id;
         Ok(Some(JobMachine { lease, ..machine }))

@@ -86,7 +86,7 @@ impl JobViews<'_> {
             leases: leases.iter().filter(|it| it.is_open() || !job.progress.is_running()).count(),
             ready,
             running,
-            spent: leases.iter().map(|it| it.spent).fold(job.progress.spent, u128::saturating_add),
+            spent: leases.iter().map(|it| it.cost.spent).fold(job.progress.spent, u128::saturating_add),
             seconds_left: millis.map(|millis| millis.div_ceil(1_000)),
             problem: loaded.and_then(|loaded| loaded.problem.lock().clone()),
             job,

@@ -90,7 +90,8 @@ impl Migrations {
             return self.replace(&purchase, &lease).await;
         }
         if self.tracker().goes_on_in(id)?.is_none() {
-            let (bid, _) = self.migrate(id, MigrationTerms::default()).await?;
+            let (new, _lock) = self.successor(id, MigrationTerms::default()).await?;
+            let (bid, _) = self.buyer.post_bid(new).await?;
             tracing::info!(lease = %id, bid = %bid.id, "the machine's provider is draining its host; migrating to another \
              provider");
         }

@@ -49,7 +49,7 @@ impl Migrations {
         to: MigrationTerms,
     ) -> Result<(Purchase, Explanation), EngineError> {
         let (new, _turn) = self.successor(id, to).await?;
-        self.buyer.post_bid(new).await
+        self.buyer.post_bid(NewBid { by_owner: true, ..new }).await
     }
 
     /// What has to be deposited before [`Migrations::migrate`] can post its bid.
@@ -58,11 +58,11 @@ impl Migrations {
     /// The migration would be refused for another reason.
     pub async fn check(&self, id: B256, to: MigrationTerms) -> Result<BidCosts, EngineError> {
         let (new, _) = self.successor(id, to).await?;
-        self.buyer.check_bid(&new).await
+        self.buyer.check_bid(&NewBid { by_owner: true, ..new }).await
     }
 
     /// The bid for the machine's next lease, and the lock that keeps a second migration from starting.
-    async fn successor(
+    pub(super) async fn successor(
         &self,
         id: B256,
         to: MigrationTerms,

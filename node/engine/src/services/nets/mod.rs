@@ -187,7 +187,7 @@ impl Nets {
 
     /// Puts a machine that runs into a network.
     pub(crate) async fn join(&self, buyer: &Buyer, lease: B256, net: &str) -> Result<(), EngineError> {
-        let _turn = self.core.turns.next().await;
+        let _turn = self.core.ledger.lock().await;
         let place = self.free_place(net, true)?;
         buyer.update(lease, |purchase| purchase.net = Some(place))
     }

@@ -85,7 +85,7 @@ impl Redeemer {
             return Ok(());
         }
         // The bid that has woken this pass is stored when its turn ends.
-        drop(core.turns.next().await);
+        drop(core.ledger.lock().await);
         let turn = self.wallet.turn().await;
         let (purchases, uses) = self.conclude_uses().await?;
         let may_be_refunded = refunds::find_missed(core, &uses).await?;

@@ -4,26 +4,15 @@ use sublet_chain::{LEAST_SEATS, Version};
 use sublet_market::{
     Traits,
     amount::{format_about, format_at_least, format_duration},
-    sla::{EPOCH, SlaTerms},
+    sla::SlaTerms,
 };
-use sublet_store::Purchase;
+use sublet_store::{Purchase, TOKEN_LABEL};
 
 use super::{UptimeService, epoch_of};
-use crate::EngineError;
-
-/// The shortest lease in which a slot can count, seconds: slots count from the second next epoch on.
-fn shortest_checked(terms: &SlaTerms) -> u64 {
-    EPOCH.saturating_add(terms.slot.into())
-}
-
-/// What the buyer of a lease sets aside for validators, base units. Validators look only while the pay of one drawn slot is
-/// there, so it is that or nothing. `duration` is `None` for a lease that is renewed.
-pub(crate) fn validators_deposit(traits: &Traits, rate: u64, duration: Option<u32>) -> u128 {
-    let terms = SlaTerms::of(traits).ok().flatten();
-    let checked =
-        terms.filter(|terms| duration.is_none_or(|seconds| u64::from(seconds) >= shortest_checked(terms)));
-    checked.map_or(0, |terms| terms.pay(rate))
-}
+use crate::{
+    EngineError,
+    ledger::{Cost, cost::shortest_checked},
+};
 
 impl UptimeService {
     /// Why validators do not check this buyer's machines: their deposit could not be made.
@@ -34,6 +23,31 @@ impl UptimeService {
 
     pub(super) fn note_deposit_trouble(&self, trouble: Option<String>) {
         *self.state.deposit_trouble.lock() = trouble;
+    }
+
+    /// The deposits that are not refilled now, base units. Chance has drawn these leases of tokens and jobs so often that their
+    /// budgets do not cover another payout.
+    pub(super) async fn deposits_beyond_budgets(&self, version: Version) -> Result<u128, EngineError> {
+        let now = self.core.now();
+        let mut beyond = 0_u128;
+        for (lease, terms) in self.under_terms().await? {
+            let purchase = self.core.store.get::<Purchase>(lease.id.as_slice())?;
+            let has_budget = |it: &Purchase| it.pooled || it.policy.labels.contains_key(TOKEN_LABEL);
+            let cost = Cost::so_far(purchase.filter(has_budget).as_ref(), &lease, now);
+            let Some(start) = lease.started_at().filter(|_| cost.deposit > 0 && terms.version == version)
+            else {
+                continue;
+            };
+            let mut needed = cost.deposit;
+            for window in terms.window_of(start)..=terms.window_of(now) {
+                let payouts = self.core.chain.decided(version, lease.id, window).await?.paid.count_ones();
+                needed = needed.saturating_add(cost.deposit.saturating_mul(payouts as u128));
+            }
+            if needed > cost.validators() {
+                beyond = beyond.saturating_add(cost.deposit);
+            }
+        }
+        Ok(beyond)
     }
 
     /// Where the account cannot make a further `deposit` for validators. `free` is its balance in the Market, and `rent` what
@@ -111,20 +125,5 @@ impl UptimeService {
                 format_about(most)
             )
         })
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_lease_that_ends_before_a_slot_can_count_needs_no_deposit() {
-        let promised = Traits::new(["uptime=99.5"]).unwrap();
-        let pay = SlaTerms::default().pay(1_000);
-        let deposits =
-            [Some(1_199), Some(1_200), None].map(|time| validators_deposit(&promised, 1_000, time));
-        assert_eq!(deposits, [0, pay, pay]);
-        assert_eq!(validators_deposit(&Traits::default(), 1_000, None), 0);
     }
 }

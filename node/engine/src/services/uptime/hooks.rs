@@ -10,7 +10,7 @@ use sublet_market::{
     sla::{EPOCH, Percent},
 };
 
-use super::{UptimeService, validators_deposit};
+use super::UptimeService;
 use crate::{
     EngineError,
     buyer::hooks::{BuyerHook, Draft, Screen},
@@ -21,10 +21,6 @@ use crate::{
 impl BuyerHook for UptimeService {
     async fn bid_traits(&self, traits: Traits) -> Result<Traits, EngineError> {
         self.want_service_levels(&traits).await
-    }
-
-    fn deposit(&self, traits: &Traits, rate: u64, duration: Option<u32>) -> u128 {
-        validators_deposit(traits, rate, duration)
     }
 
     async fn warnings(&self, draft: &Draft<'_>) -> Result<Vec<String>, EngineError> {

@@ -42,7 +42,7 @@ pub use self::{
     totals::{FoundSlot, MachineUptime},
     validator::Validator,
 };
-pub(crate) use self::{deposit::validators_deposit, judge::judge, quorum::agreed};
+pub(crate) use self::{judge::judge, quorum::agreed};
 
 /// Epochs whose committees are remembered: those of two windows of a day, for which disputes are kept, in both versions.
 const MOST_EPOCHS: usize = 1_024;

@@ -139,8 +139,10 @@ impl UptimeService {
         let (maker, key) = (self.core.account.maker(), self.core.account.key());
         if wanted > 0 {
             let Funds { amount, free_at } = self.core.chain.funds_of(version, maker).await?;
-            if amount < wanted || free_at > 0 {
-                self.put_in(version, wanted.saturating_sub(amount)).await?;
+            let beyond = if amount < wanted { self.deposits_beyond_budgets(version).await? } else { 0 };
+            let missing = wanted.saturating_sub(beyond).saturating_sub(amount);
+            if missing > 0 || free_at > 0 {
+                self.put_in(version, missing).await?;
             }
         }
         if wanted > 0 && key == maker {
@@ -163,7 +165,7 @@ impl UptimeService {
         let missing = token.payable(missing);
         let wallet = self.core.chain.balances(key).await?.wallet;
         if wallet < missing {
-            let _turn = self.core.turns.next().await;
+            let _lock = self.core.ledger.lock().await;
             let more = token.payable(missing - wallet);
             let left = self.core.means().await?.left();
             if left < more || self.core.account.operator().is_some() {

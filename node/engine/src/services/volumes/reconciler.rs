@@ -32,7 +32,7 @@ impl Reconciler<'_> {
         while runner.next().await {
             if tended_at.elapsed() >= LEASES_INTERVAL {
                 tended_at = Instant::now();
-                if let Err(error) = self.tend_leases() {
+                if let Err(error) = self.tend_leases().await {
                     tracing::warn!(%error, "cannot look after the storage leases; trying again");
                 }
             }
@@ -59,7 +59,7 @@ impl Reconciler<'_> {
     }
 
     /// It needs no volume's lock, so that a long transfer delays no renewal.
-    fn tend_leases(&self) -> Result<(), VolumeError> {
+    async fn tend_leases(&self) -> Result<(), VolumeError> {
         for lease in self.worker.recovery.unclaimed()? {
             let (worker, stop) = (Arc::clone(self.worker), self.stop.clone());
             self.jobs.start(lease, async move {
@@ -79,7 +79,10 @@ impl Reconciler<'_> {
                 self.worker.records.update(&volume.name, |volume| volume.storage.due_at = 0)?;
             }
         }
-        Ok(volumes.iter().try_for_each(|volume| self.worker.renter().renew(volume))?)
+        for volume in &volumes {
+            self.worker.renter().renew(volume).await?;
+        }
+        Ok(())
     }
 
     fn tend(&self, volume: &Volume, machines: &[Machine]) -> Result<(), VolumeError> {

@@ -3,13 +3,14 @@
 use sublet_market::Traits;
 
 use super::Workloads;
-use crate::{buyer::leave::price_of_reject, services::uptime::validators_deposit};
+use crate::ledger::cost::{price_of_reject, promise_of};
 
 impl Workloads {
     /// What a budget holds back for a machine with these traits and this top rate, in base units: the price of a reject, and the
     /// deposit for validators.
     #[must_use]
     pub fn reserve(&self, traits: &Traits, rate: u64) -> u128 {
-        price_of_reject(rate, self.core.chain.params()).saturating_add(validators_deposit(traits, rate, None))
+        let deposit = promise_of(traits).map_or(0, |promise| promise.pay(rate));
+        price_of_reject(rate, self.core.chain.params()).saturating_add(deposit)
     }
 }

@@ -6,7 +6,9 @@ use alloy_primitives::{Address, B256, hex};
 use sublet_base::phase::OnFailure;
 use sublet_infra::BidPolicy;
 use sublet_market::{DEFAULT_ACTIVATE_WITHIN, EndReason, MachineSpec, TradeTerms, Traits, storage};
-use sublet_store::{ChainLease, Ending, Purchase, StoragePlan, Store, StoreError, Volume, VolumeCopy};
+use sublet_store::{
+    ChainLease, Ending, Purchase, StoragePlan, Store, StoreError, TOKEN_LABEL, Volume, VolumeCopy,
+};
 
 use super::{
     copies::{self, CopyStatus, PATIENCE},
@@ -64,7 +66,7 @@ pub(crate) struct Renter<'a> {
 
 impl Renter<'_> {
     /// Lets the buyer pay another half of the prepaid time when half is left. It is allowed earlier, so that missing funds show.
-    pub(crate) fn renew(&self, volume: &Volume) -> Result<(), EngineError> {
+    pub(crate) async fn renew(&self, volume: &Volume) -> Result<(), EngineError> {
         let Some(half) = volume.plan().filter(|plan| plan.copies > 0).map(|plan| plan.prepay / 2) else {
             return Ok(());
         };
@@ -73,9 +75,18 @@ impl Renter<'_> {
             let (lease, rate) = (copy.record.lease, u128::from(copy.rate));
             let has_failed = copy.has_failed() && !copy.record.is_current;
             if !has_failed
-                && copy.paid_until.is_some_and(|until| until < soon)
+                && let Some(until) = copy.paid_until.filter(|until| *until < soon)
                 && self.buyer.purchase_of(lease)?.policy.top_up_budget < rate
             {
+                let ledger = &self.records.0.ledger;
+                let _lock = ledger.lock().await;
+                if let Some(token) = ledger.token_of_volume(&volume.name)?
+                    && ledger.check_token_of_top_up(&token, &self.buyer.purchase_of(lease)?, half).is_err()
+                {
+                    let what = "will lose a copy, because its token cannot pay for more storage: give it another target";
+                    self.records.raise(&volume.name, until, what)?;
+                    continue;
+                }
                 self.buyer.grant(lease, rate * u128::from(half), half)?;
             }
         }
@@ -137,6 +148,8 @@ impl Renter<'_> {
         machine.name = Some(format!("storage-{}", hex::encode(random::<3>()?)));
         policy.on_failure = OnFailure::Keep;
         policy.labels.insert(LABEL.to_owned(), volume.name.clone());
+        let token = self.records.0.ledger.token_of_volume(&volume.name)?;
+        policy.labels.extend(token.map(|token| (TOKEN_LABEL.to_owned(), token.label)));
         let claim: Arc<dyn Claim> = Arc::new(CopyOf { name: volume.name.clone(), gib: plan.gib });
         let new = NewBid { avoid, claim: Some(claim), ..NewBid::new(terms(plan)?, machine, policy) };
         let quotes = self.buyer.quotes_once_funded(&new.terms, &new.policy)?;

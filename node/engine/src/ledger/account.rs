@@ -3,10 +3,7 @@
 //!
 //! Nothing here is remembered: each answer is read from the disk, so a crash at any moment changes none of them.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::atomic::{AtomicU64, Ordering},
-};
+use std::collections::{BTreeMap, BTreeSet};
 
 use alloy_primitives::B256;
 use sublet_base::phase::BuyerPhase;
@@ -14,12 +11,11 @@ use sublet_chain::{Chain, ChainError};
 use sublet_market::{LeaseState, Maker, amount::format_about};
 use sublet_store::{ChainLease, Promise, Store, StoreError};
 
-use super::{Core, EngineError};
-use crate::error::WalletError;
+use crate::{Core, EngineError, error::WalletError};
 
 /// Trades that were settled, and what the chain says of them.
 #[derive(Debug, Clone)]
-pub(super) struct LockedTrades {
+pub(crate) struct LockedTrades {
     /// As the store has it, before balances were read: their money was locked by then, and may have been given back.
     before: BTreeSet<B256>,
     /// What the chain says of them, after balances were read.
@@ -27,22 +23,22 @@ pub(super) struct LockedTrades {
 }
 
 impl LockedTrades {
-    pub(super) fn ids(&self) -> Vec<B256> {
+    pub(crate) fn ids(&self) -> Vec<B256> {
         self.before.iter().copied().collect()
     }
 
     /// Whether the store knew of its settlement before balances were read.
-    pub(super) fn was_before(&self, id: B256) -> bool {
+    pub(crate) fn was_before(&self, id: B256) -> bool {
         self.before.contains(&id)
     }
 
     /// The chain says in which state the lease is. The balances were read before.
-    pub(super) fn see(&mut self, id: B256, state: LeaseState) {
+    pub(crate) fn see(&mut self, id: B256, state: LeaseState) {
         self.seen.insert(id, state);
     }
 
     /// Asks the chain about all of them. The balances were read before.
-    pub(super) async fn see_all(&mut self, chain: &Chain) -> Result<(), ChainError> {
+    pub(crate) async fn see_all(&mut self, chain: &Chain) -> Result<(), ChainError> {
         let ids = self.ids();
         if ids.is_empty() {
             return Ok(());
@@ -74,11 +70,11 @@ struct Trade {
 }
 
 /// All that is promised, as of one moment.
-pub(super) struct Reservations(Vec<Trade>);
+pub(crate) struct Reservations(Vec<Trade>);
 
 impl Reservations {
     /// What is on disk now.
-    pub(super) fn read(store: &Store) -> Result<Self, StoreError> {
+    pub(crate) fn read(store: &Store) -> Result<Self, StoreError> {
         let shown = |id: B256| {
             let lease = store.get::<ChainLease>(id.as_slice())?;
             Ok::<_, StoreError>(lease.map_or(LeaseState::None, |lease| lease.view.state))
@@ -99,7 +95,7 @@ impl Reservations {
 
     /// The trades that are settled. Taken before balances are read, shown to the chain after, and handed to
     /// [`Reservations::total`].
-    pub(super) fn locked(&self) -> LockedTrades {
+    pub(crate) fn locked(&self) -> LockedTrades {
         let settled = self.0.iter().filter(|trade| trade.settled || trade.shown != LeaseState::None);
         LockedTrades { before: settled.map(|trade| trade.id).collect(), seen: BTreeMap::new() }
     }
@@ -108,7 +104,7 @@ impl Reservations {
     /// what was promised, or locked, since then may not be, even if it has ended meanwhile. A bond that an
     /// end has given back may be taken again by a reorganisation: it counts until that end lies deep. What an
     /// ended lease gave back to its buyer is the buyer's at once.
-    pub(super) fn total(&self, locked: &LockedTrades) -> u128 {
+    pub(crate) fn total(&self, locked: &LockedTrades) -> u128 {
         let seen = |trade: &Trade| locked.seen.get(&trade.id).copied().unwrap_or(LeaseState::None);
         let owed = self.0.iter().map(|trade| match trade.sum {
             Sum::Bond(_) if is_locked(seen(trade)) && is_locked(trade.shown) => 0,
@@ -130,19 +126,19 @@ impl Reservations {
 }
 
 /// Our account, and what of its free balance is promised.
-pub(super) struct Means {
-    pub(super) account: Maker,
-    pub(super) reserved: u128,
+pub(crate) struct Means {
+    pub(crate) account: Maker,
+    pub(crate) reserved: u128,
 }
 
 impl Means {
     /// What is promised to nobody.
-    pub(super) fn left(&self) -> u128 {
+    pub(crate) fn left(&self) -> u128 {
         self.account.free.saturating_sub(self.reserved)
     }
 
     /// What is promised, as part of a sentence about an amount; nothing if it is nothing.
-    pub(super) fn beside(&self) -> String {
+    pub(crate) fn beside(&self) -> String {
         match self.reserved {
             0 => String::new(),
             promised => format!(" beside {} for other bids and bonds of yours", format_about(promised)),
@@ -150,36 +146,10 @@ impl Means {
     }
 }
 
-/// One reservation at a time counts the free balance and the capacity; and how many trades were archived, which a count in
-/// between must know.
-#[derive(Default)]
-pub(crate) struct Turns {
-    turn: tokio::sync::Mutex<()>,
-    archived: AtomicU64,
-}
-
-impl Turns {
-    /// Waits for the turn; it is over when the guard goes.
-    pub(super) async fn next(&self) -> tokio::sync::MutexGuard<'_, ()> {
-        self.turn.lock().await
-    }
-
-    /// Notes that a trade is about to be put away: what it has cost is gone from the balance for good.
-    pub(super) fn note_archived(&self) {
-        self.archived.fetch_add(1, Ordering::AcqRel);
-    }
-
-    /// How many were. If it changes, a balance that was read before may hold what one of them has cost, and
-    /// nothing on disk tells so any more.
-    pub(super) fn archived_count(&self) -> u64 {
-        self.archived.load(Ordering::Acquire)
-    }
-}
-
 impl Core {
     /// Our account as the chain has it now, and what of it is promised. Who then promises more holds
-    /// [`Turns`].
-    pub(super) async fn means(&self) -> Result<Means, EngineError> {
+    /// the ledger's lock.
+    pub(crate) async fn means(&self) -> Result<Means, EngineError> {
         let mut locked = Reservations::read(&self.store)?.locked();
         let account = self.refresh_maker(self.account.maker()).await?;
         locked.see_all(&self.chain).await?;

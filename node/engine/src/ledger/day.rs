@@ -1,13 +1,14 @@
-//! The daily budget: what is promised is counted before it is promised.
+//! The node's daily budget. It counts time once it is bid or paid for, so each automatic top-up is checked when it is due.
 
 use sublet_base::phase::BuyerPhase;
+use sublet_infra::budget::DAY;
 use sublet_market::{
-    Bid, LeaseState, MarketEvent, TradeTerms, Traits,
+    Bid, LeaseState, MarketEvent,
     budget::{Budget, Spending},
 };
 use sublet_store::{ChainLease, Purchase};
 
-use super::Buyer;
+use super::Ledger;
 use crate::{
     EngineError,
     error::{BidError, WalletError},
@@ -15,17 +16,15 @@ use crate::{
 
 /// The store's key of the budget.
 const BUDGET_KEY: &str = "budget";
-const DAY: u64 = 86_400;
 
-impl Buyer {
+impl Ledger {
     /// The budget, if there is one, and what leases and bids cost today at the most.
     ///
     /// # Errors
     /// The store cannot be read.
     pub fn budget(&self) -> Result<(Option<Budget>, u128), EngineError> {
-        let budget = self.core.store.meta::<Option<Budget>>(BUDGET_KEY)?.flatten();
-        let today = Budget { per_day: 0 }.spent_on(&self.spendings()?, self.core.now());
-        Ok((budget, today))
+        let today = Budget { per_day: 0 }.spent_on(&self.spendings()?, self.chain.now());
+        Ok((self.daily_limit()?, today))
     }
 
     /// Sets the budget for what is bid for and topped up from now on, or removes it.
@@ -33,61 +32,54 @@ impl Buyer {
     /// # Errors
     /// The store cannot be written.
     pub fn set_budget(&self, budget: Option<Budget>) -> Result<(), EngineError> {
-        Ok(self.core.store.put_meta(BUDGET_KEY, &budget)?)
+        Ok(self.store.put_meta(BUDGET_KEY, &budget)?)
     }
 
-    /// Whether more may be spent beside all that this node has leased and bid for. Who then bids holds the turn for
-    /// the balance, so that two bids are not both counted alone.
-    ///
-    /// # Errors
-    /// It is beyond the budget: the text says by how much.
-    pub fn check_budget(&self, new: &Spending) -> Result<(), EngineError> {
-        let Some(budget) = self.core.store.meta::<Option<Budget>>(BUDGET_KEY)?.flatten() else {
-            return Ok(());
-        };
-        budget.check(&self.spendings()?, new).map_err(|over| EngineError::from(WalletError::OverBudget(over)))
+    fn daily_limit(&self) -> Result<Option<Budget>, EngineError> {
+        Ok(self.store.meta::<Option<Budget>>(BUDGET_KEY)?.flatten())
     }
 
-    /// Whether a bid and its deposit for validators fit the budget, beside the top-ups that running machines need soon.
-    pub(super) fn check_budget_of_bid(&self, bid: &Bid, deposit: u128) -> Result<(), EngineError> {
-        let Some(budget) = self.core.store.meta::<Option<Budget>>(BUDGET_KEY)?.flatten() else {
-            return Ok(());
-        };
-        let (mut others, rent) = (self.spendings()?, self.spending_of(bid));
-        others.extend(self.kept_for_renewals()?);
+    /// Checks more time against the daily budget.
+    pub(crate) fn check_day(&self, new: &Spending) -> Result<(), EngineError> {
+        let Some(budget) = self.daily_limit()? else { return Ok(()) };
+        Ok(budget.check(&self.spendings()?, new).map_err(WalletError::OverBudget)?)
+    }
+
+    /// Checks a bid and its deposit against the daily budget, beside the `renewals` that running machines need soon.
+    pub(crate) fn check_day_of_bid(
+        &self,
+        bid: &Bid,
+        deposit: u128,
+        renewals: impl FnOnce() -> Result<Vec<Spending>, EngineError>,
+    ) -> Result<(), EngineError> {
+        let Some(budget) = self.daily_limit()? else { return Ok(()) };
+        let mut others = self.spendings()?;
+        others.extend(renewals()?);
+        let rent = self.spending_of(bid);
         budget.check(&others, &rent).map_err(WalletError::OverBudget)?;
         others.push(rent);
-        budget
-            .check(&others, &today(deposit, self.core.now()))
-            .map_err(|over| EngineError::from(BidError::DepositOverBudget { over }))
-    }
-
-    /// Whether `count` bids on these terms fit the budget together.
-    pub(crate) fn check_budget_of_terms(&self, terms: &TradeTerms, count: u32) -> Result<(), EngineError> {
-        let bid = self.imagined(terms)?.0;
-        let deposit = self.deposit(&terms.traits, bid.max_rate, None).saturating_mul(count.into());
-        self.check_budget_of_bid(&Bid { max_rate: bid.max_rate.saturating_mul(count.into()), ..bid }, deposit)
-    }
-
-    /// What a bid sets aside beside its rent, in base units. A lease without a duration renews itself.
-    pub(crate) fn deposit(&self, traits: &Traits, rate: u64, duration: Option<u32>) -> u128 {
-        self.hooks.iter().map(|hook| hook.deposit(traits, rate, duration)).fold(0, u128::saturating_add)
+        let deposit = today(deposit, self.chain.now());
+        Ok(budget.check(&others, &deposit).map_err(|over| BidError::DepositOverBudget { over })?)
     }
 
     /// What a bid comes to at its top rate, whenever its machine starts.
-    #[must_use]
-    pub fn spending_of(&self, bid: &Bid) -> Spending {
+    fn spending_of(&self, bid: &Bid) -> Spending {
         let starts = bid.valid_until.saturating_add(bid.max_activate_within.into());
-        let (rate, seconds) = (bid.max_rate, u64::from(bid.duration));
-        Spending { rate, from: self.core.now(), until: starts.saturating_add(seconds), seconds }
+        let seconds = u64::from(bid.duration);
+        Spending {
+            rate: bid.max_rate,
+            from: self.chain.now(),
+            until: starts.saturating_add(seconds),
+            seconds,
+        }
     }
 
     /// What this node's leases cost from yesterday on, and all its bids may.
     fn spendings(&self) -> Result<Vec<Spending>, EngineError> {
         let mut all = Vec::new();
-        for lease in self.core.store.leases_since(self.core.now().saturating_sub(2 * DAY))? {
-            if lease.view.buyer == self.core.account.maker() {
-                all.extend(of_lease(&lease, self.core.now()));
+        for lease in self.store.leases_since(self.chain.now().saturating_sub(2 * DAY))? {
+            if lease.view.buyer == self.account {
+                all.extend(of_lease(&lease, self.chain.now()));
                 all.extend(lease.events.iter().filter_map(|logged| match logged.event {
                     MarketEvent::LeaseEnded { penalty, .. } if penalty > 0 => {
                         Some(today(penalty, logged.timestamp))
@@ -96,12 +88,12 @@ impl Buyer {
                 }));
             }
         }
-        for purchase in self.core.store.all::<Purchase>()?.iter().filter(|purchase| purchase.is_open()) {
+        for purchase in self.store.all::<Purchase>()?.iter().filter(|purchase| purchase.is_open()) {
             // Validators may earn all of it on any day.
-            all.extend(purchase.validators_deposit.map(|deposit| today(deposit, self.core.now())));
-            let lease = self.core.store.get::<ChainLease>(purchase.id.as_slice())?;
+            all.extend(purchase.validators_deposit.map(|deposit| today(deposit, self.chain.now())));
+            let lease = self.store.get::<ChainLease>(purchase.id.as_slice())?;
             if let Some(view) =
-                lease.as_ref().map(|lease| &lease.view).filter(|view| view.is_paid(self.core.now()))
+                lease.as_ref().map(|lease| &lease.view).filter(|view| view.is_paid(self.chain.now()))
                 && purchase.topped_up_to > view.funded_until.into()
             {
                 all.push(Spending::between(view.rate, view.funded_until.into(), purchase.topped_up_to));
@@ -121,7 +113,8 @@ impl Buyer {
 
 /// An amount that may be spent on the day of `now`, rounded up to whole base units a second.
 fn today(amount: u128, now: u64) -> Spending {
-    let (rate, midnight) = (u64::try_from(amount.div_ceil(DAY.into())).unwrap_or(u64::MAX), now - now % DAY);
+    let rate = u64::try_from(amount.div_ceil(DAY.into())).unwrap_or(u64::MAX);
+    let midnight = now - now % DAY;
     Spending::between(rate, midnight, midnight.saturating_add(DAY))
 }
 
