@@ -84,12 +84,9 @@ impl Spending {
 
 /// Why nothing more may be promised.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{}: {}", self.shortfall(), self.remedy())]
 pub enum OverBudget {
     /// The whole is used up.
-    #[error(
-        "this needs up to {}, and of the total budget of {} there is {} left: raise `total` in the deployment's budget",
-        format_about(*.needed), format_about(*.budget), format_about(*.left)
-    )]
     Total {
         /// Base units.
         needed: u128,
@@ -99,11 +96,6 @@ pub enum OverBudget {
         left: u128,
     },
     /// A day is.
-    #[error(
-        "this needs up to {} on a day whose budget of {} has {} left: it goes on the next day (UTC), or raise `per_day` in the \
-         deployment's budget",
-        format_about(*.needed), format_about(*.budget), format_about(*.left)
-    )]
     Day {
         /// Base units.
         needed: u128,
@@ -112,6 +104,34 @@ pub enum OverBudget {
         /// Base units.
         left: u128,
     },
+}
+
+impl OverBudget {
+    /// What is needed and what is left, in words.
+    #[must_use]
+    pub fn shortfall(&self) -> String {
+        let (Self::Total { needed, budget, left } | Self::Day { needed, budget, left }) = *self;
+        let [needed, budget, left] = [needed, budget, left].map(format_about);
+        match self {
+            Self::Total { .. } => {
+                format!("this needs up to {needed}, and of the total budget of {budget} there is {left} left")
+            }
+            Self::Day { .. } => {
+                format!("this needs up to {needed} on a day whose budget of {budget} has {left} left")
+            }
+        }
+    }
+
+    /// What the author of a deployment file can do.
+    #[must_use]
+    pub fn remedy(&self) -> &'static str {
+        match self {
+            Self::Total { .. } => "raise `total` in the deployment's budget",
+            Self::Day { .. } => {
+                "it goes on the next day (UTC), or raise `per_day` in the deployment's budget"
+            }
+        }
+    }
 }
 
 impl Budget {

@@ -36,6 +36,7 @@ mod findings;
 mod instances;
 pub mod job;
 pub mod model;
+pub mod quote;
 mod read;
 pub mod scaling;
 pub mod specification;

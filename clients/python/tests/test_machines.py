@@ -57,7 +57,7 @@ def test_ctrl_c_before_the_bids_response_leaves_no_lease(node):
     posted = set()
 
     def interrupt(response):
-        if response.request.method == "POST" and not posted:
+        if response.request.method == "POST" and response.request.url.path == "/v1/bids" and not posted:
             posted.update(open_bids())
             signal.raise_signal(signal.SIGINT)
 

@@ -256,6 +256,10 @@ pub struct PlanExtras {
     /// Those of the warnings that a deposit would end.
     #[serde(default)]
     pub deposit_warnings: Vec<String>,
+    /// The same warnings as in `warnings`, each with its kind.
+    #[serde(default)]
+    #[schemars(with = "Vec<schema::QuoteWarning>")]
+    pub typed_warnings: Vec<sublet_infra::quote::Warning>,
 }
 
 /// A machine whose disk a document would delete.

@@ -3,6 +3,7 @@
 
 mod credentials;
 mod pricing;
+mod quotes;
 mod usage;
 
 use std::{borrow::Cow, collections::BTreeMap};
@@ -13,6 +14,7 @@ use sublet_market::DEFAULT_ACTIVATE_WITHIN;
 
 pub use self::credentials::Requirements;
 pub use self::pricing::{OfferPolicy, Price, PriceRange, PriceRule};
+pub use self::quotes::{QuoteInfo, QuoteRefusal, QuoteRequest, QuoteWarning, QuotedMachine, TradeTerms};
 pub use self::usage::{Domain, UsageChain, UsageEntry, UsageProof, UsageReceipt, UsageRecord};
 use super::amount::Amount;
 
@@ -374,6 +376,31 @@ mod tests {
         same::<super::Partner>(Partner::new(Role::Buyer, account, hash));
         let event = MarketEvent::BidCancelled { id: hash, buyer: account };
         same::<super::LoggedEvent>(LoggedEvent { block: 1, timestamp: 1, tx: hash, log_index: 1, event });
+    }
+
+    #[test]
+    fn a_quote_is_described_as_it_is_sent() {
+        use sublet_infra::quote::{QuoteInfo, QuoteRequest, QuotedMachine, RefusalKind, WarningKind};
+
+        let mut request = QuoteRequest::default();
+        request.providers = Some(vec![alloy_primitives::Address::ZERO]);
+        let quote = QuoteInfo::new(&request, 1).unwrap();
+        same::<super::TradeTerms>(&quote.terms);
+        same::<super::QuoteInfo>(&quote);
+        same::<super::QuoteRefusal>(RefusalKind::Taken.with(""));
+        same::<super::QuoteWarning>(WarningKind::Deposit.with(""));
+        let offer = sublet_market::samples::offer_of(&sublet_market::samples::key(1), 1).terms();
+        same::<super::QuotedMachine>(QuotedMachine::new(alloy_primitives::Address::ZERO, offer, 1));
+
+        // Generated clients send every default, and the node refuses unknown fields.
+        let schema = super::QuoteRequest::json_schema(&mut SchemaGenerator::default()).to_value();
+        let mut body = json!({ "unit": Resources::default(), "duration": 0, "require": {} });
+        for (name, field) in schema["properties"].as_object().unwrap() {
+            if body.get(name).is_none() {
+                body[name] = field["default"].clone();
+            }
+        }
+        assert_eq!(serde_json::from_value::<QuoteRequest>(body).unwrap(), QuoteRequest::default());
     }
 
     /// Generated clients send the described values for what their users leave out.

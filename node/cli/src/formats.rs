@@ -5,9 +5,11 @@ pub(crate) use sublet_daemon::{
     conditions::condition,
     text::{choices, delivered, describe, is_storage, time},
 };
-pub(crate) use sublet_engine::{buyer::units, transfer};
+pub(crate) use sublet_engine::{
+    buyer::units,
+    quoter::{far_above_market, median, why_unacceptable},
+    transfer,
+};
 pub(crate) use sublet_keys::sealed;
 pub(crate) use sublet_p2p::node_key;
-pub(crate) use sublet_store::{
-    AuditEntry, AuditEvent, Ending, SCHEMA_VERSION, audit_digest, check_audit, is_sublet,
-};
+pub(crate) use sublet_store::{AuditEntry, AuditEvent, Ending, SCHEMA_VERSION, audit_digest, check_audit};

@@ -2,26 +2,8 @@
 
 use std::time::{Duration, UNIX_EPOCH};
 
-use sublet_market::{
-    Resources, Traits,
-    amount::{format_gib, format_mib},
-    interruptible::is_interruptible,
-};
-
-/// `1 vCPU, 512MiB, 1GiB disk`, and what else there is of it.
-pub fn describe(unit: &Resources) -> String {
-    if *unit == sublet_market::storage::UNIT {
-        return "1 GiB of storage".to_owned();
-    }
-    let mut text =
-        format!("{} vCPU, {}, {} disk", unit.vcpus, format_mib(unit.memory_mib), format_gib(unit.disk_gib));
-    for (count, what) in [(unit.gpus, "GPU"), (unit.disk_iops, "IOPS"), (unit.net_mbps, "Mbit/s")] {
-        if count > 0 {
-            text.push_str(&format!(", {count} {what}"));
-        }
-    }
-    text
-}
+pub use sublet_engine::quoter::describe;
+use sublet_market::{Resources, Traits, interruptible::is_interruptible};
 
 /// The machine that so many units of an offer make, and what its traits say against it.
 pub fn delivered(unit: &Resources, units: u32, traits: &Traits) -> String {

@@ -58,6 +58,7 @@ pub mod pace;
 pub mod partners;
 pub mod prices;
 pub mod provider;
+pub mod quoter;
 mod register;
 #[cfg(test)]
 pub(crate) mod samples;

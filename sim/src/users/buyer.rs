@@ -43,6 +43,29 @@ impl Buyer<'_> {
         .await
     }
 
+    /// The node's quote for one unit for ten minutes, unless `options` replace fields of the request.
+    pub async fn quote(&self, options: &Value) -> anyhow::Result<Value> {
+        let usual = json!({ "image": "tiny", "unit": unit(), "duration": 600 });
+        self.node.post("quotes", merged(usual, options)).await
+    }
+
+    /// Rents at the quoted price limit and bond. If nothing fits now, or a reservation pays, it bids as [`Self::rent`] does.
+    pub async fn rent_as_quoted(&self, name: &str, mut options: Value) -> anyhow::Result<B256> {
+        let mut request = json!({ "units": 1, "providers": options.get("provider").map(|only| [only]) });
+        for field in ["image", "traits", "duration", "max_rate", "require", "interruptible"] {
+            if let Some(value) = options.get(field) {
+                request[field] = value.clone();
+            }
+        }
+        let quote = self.quote(&request).await?;
+        if quote["refusal"].is_null() && options["reservation"].is_null() {
+            for field in ["max_rate", "min_bond"] {
+                options[field] = quote["terms"][field].clone();
+            }
+        }
+        self.rent(name, options).await
+    }
+
     /// Bids for one unit for ten minutes, unless `options` replace fields of the request.
     pub async fn rent(&self, name: &str, options: Value) -> anyhow::Result<B256> {
         let usual = json!({

@@ -91,7 +91,10 @@ impl<'a> Shopper<'a> {
         let percent = (150 / self.features.len().max(3)) as u64;
         let options = self.features.iter().filter(|_| dice::chance(percent)).fold(usual, super::merged);
         self.buyer
-            .rent(&format!("{}{:02}", self.buyer.node.host.name, self.rented), super::merged(options, more))
+            .rent_as_quoted(
+                &format!("{}{:02}", self.buyer.node.host.name, self.rented),
+                super::merged(options, more),
+            )
             .await
     }
 

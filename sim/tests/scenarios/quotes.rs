@@ -1,8 +1,8 @@
-//! Plans and checks of bids describe what is then rented.
+//! Quotes, plans and checks of bids describe what is then rented.
 
 use serde_json::{Value, json};
 use sublet_market::EndReason;
-use sublet_sim::{Buyer, RATE, pool_machine, sleep};
+use sublet_sim::{Buyer, RATE, World, pool_machine, sleep};
 
 use crate::{answering, pricing::selling, scenario, status};
 
@@ -93,6 +93,118 @@ fn a_check_warns_of_a_notice_only_if_an_interruptible_offer_fits() {
         assert!(warnings("lab=spot", true).await.contains("a notice of as little as 2m"));
         let refused = warnings("lab=spot", false).await;
         assert!(refused.contains("no offer fits now") && refused.contains("--interruptible"), "{refused}");
+        Ok(())
+    });
+}
+
+/// A provider for each price, in tenths of the usual rate, and a buyer who has heard of them.
+async fn market<'a>(world: &'a World, tenths: &[u64]) -> anyhow::Result<Buyer<'a>> {
+    for (name, tenths) in ["ada", "ben", "cleo", "dora"].into_iter().zip(tenths) {
+        selling(world, name, "", json!({ "price_per_second": (RATE / 10 * tenths).to_string() })).await?;
+    }
+    let buyer = world.buyer("kim", "").await?;
+    sleep(10).await;
+    Ok(buyer)
+}
+
+fn kinds(warnings: &Value) -> Vec<&str> {
+    warnings.as_array().unwrap().iter().map(|warning| warning["kind"].as_str().unwrap()).collect()
+}
+
+fn number(amount: &Value) -> u128 {
+    amount.as_str().unwrap().parse().unwrap()
+}
+
+#[test]
+fn the_default_limit_covers_three_providers_and_a_bid_on_the_quoted_terms_gets_the_cheapest() {
+    scenario(async |world| {
+        let buyer = market(world, &[8, 9, 10, 20]).await?;
+        let quote = buyer.quote(&json!({})).await?;
+        assert_eq!(number(&quote["terms"]["max_rate"]), u128::from(RATE), "{quote}");
+        assert_eq!(number(&quote["max_cost"]), u128::from(600 * RATE));
+        assert_eq!((&quote["providers"], &quote["warnings"]), (&json!(3), &json!([])));
+
+        let lease = buyer.rent("web", quote["terms"].clone()).await?;
+        world.until_running(lease).await?;
+        let rented: Value = buyer.node.get(&format!("leases/{lease}")).await?;
+        assert_eq!(rented["rate"], quote["cheapest"]);
+        assert_eq!(rented["provider"], quote["machines"][0]["provider"]);
+        Ok(())
+    });
+}
+
+#[test]
+fn every_kind_of_workload_gets_the_same_ceiling_and_a_typed_refusal() {
+    scenario(async |world| {
+        let buyer = market(world, &[1, 10]).await?;
+        let rent = u128::from(600 * RATE / 10 * 3);
+        for kind in ["machine", "deployment", "containers", "job", "function"] {
+            let quote = buyer.quote(&json!({ "kind": kind })).await?;
+            assert_eq!(number(&quote["terms"]["max_rate"]) * 600, rent, "{quote}");
+            assert_eq!(kinds(&quote["warnings"]), ["price_ceiling"], "{quote}");
+            // A deployment's budget also holds the price of a reject.
+            assert_eq!(number(&quote["max_cost"]) > rent, !matches!(kind, "machine" | "job"), "{quote}");
+
+            let poor = buyer.quote(&json!({ "kind": kind, "max_rate": "1" })).await?;
+            assert_eq!((&poor["refusal"]["kind"], &poor["cheapest"]), (&json!("price"), &quote["cheapest"]));
+            let unknown = buyer.quote(&json!({ "kind": kind, "image": "plan9" })).await?;
+            assert_eq!(unknown["refusal"]["kind"], "image");
+        }
+        Ok(())
+    });
+}
+
+#[test]
+fn a_generous_limit_is_quoted_the_provider_that_its_deployment_then_gets() {
+    scenario(async |world| {
+        let buyer = market(world, &[2, 10]).await?;
+        let limit = (2 * RATE).to_string();
+        let machine = buyer.quote(&json!({ "max_rate": limit })).await?;
+        assert_eq!(number(&machine["cheapest"]), u128::from(RATE / 5), "{machine}");
+        // A deployment's bond follows its limit, which the cheap provider cannot lock.
+        let quote = buyer.quote(&json!({ "kind": "deployment", "max_rate": limit })).await?;
+        assert_eq!(number(&quote["cheapest"]), u128::from(RATE), "{quote}");
+        assert_eq!(kinds(&quote["warnings"]), ["bond_excludes_offer"]);
+
+        buyer.apply("shop", topology(1, json!({ "max_price": "7.2 CTK/h" })), None).await?;
+        world.until("the machine", 120, || answering(world).len() == 1).await?;
+        let lease = answering(world)[0].order.lease;
+        assert_eq!(buyer.node.get::<Value>(&format!("leases/{lease}")).await?["rate"], quote["cheapest"]);
+        Ok(())
+    });
+}
+
+#[test]
+fn a_quote_refuses_what_it_would_have_to_ignore() {
+    scenario(async |world| {
+        let buyer = market(world, &[10]).await?;
+        for bad in [json!({ "units": 0 }), json!({ "reservation": "1:0-24" }), json!({ "max_price": "1" })] {
+            assert!(buyer.quote(&bad).await.is_err(), "{bad}");
+        }
+        // These overflow nothing.
+        let huge = json!({ "max_rate": u64::MAX.to_string(), "kind": "deployment", "duration": 86_400 });
+        assert!(kinds(&buyer.quote(&huge).await?["warnings"]).contains(&"limit_far_above_market"));
+        let endless = json!({ "max_rate": u64::MAX.to_string(), "kind": "deployment", "duration": u32::MAX });
+        assert_eq!(buyer.quote(&endless).await?["refusal"]["kind"], "other");
+        Ok(())
+    });
+}
+
+#[test]
+fn a_plan_names_the_budget_that_does_not_suffice() {
+    scenario(async |world| {
+        let buyer = market(world, &[10]).await?;
+        let mut wanted = topology(1, json!({ "max_price": "3.6 CTK/h" }));
+        let budget = json!({ "type": "sublet.policies.Budget", "properties": { "total": "0.1 CTK" } });
+        wanted["policies"] = json!([{ "budget": budget }]);
+        let planned = plan(&buyer, &wanted).await?;
+        assert_eq!(kinds(&planned["typed_warnings"]), ["total_budget"], "{planned}");
+        let text = planned["warnings"][0].as_str().unwrap();
+        assert!(
+            text.starts_with("web: the budget does not suffice for all machines: this needs up to "),
+            "{text}"
+        );
+        assert!(text.ends_with("there is 0.1 CTK left: raise `total` in the deployment's budget"), "{text}");
         Ok(())
     });
 }

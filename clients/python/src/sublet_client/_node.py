@@ -109,7 +109,7 @@ class Node:
         }
         if not request["tasks"]:
             return []
-        return run_job(self._connection, {**request, "machine": bid_for(self._connection, spec)})
+        return run_job(self._connection, {**request, "machine": bid_for(self._connection, spec, "job")})
 
     def close(self) -> None:
         """Closes the machines from `rent` that are still open, and the connections to the node."""

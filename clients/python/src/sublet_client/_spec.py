@@ -9,12 +9,6 @@ from ._amounts import Amount, base_units
 from ._connection import Connection
 from ._exceptions import SubletError
 
-# As for `sublet rent`: a bid covers the three cheapest providers, up to three times the median price.
-PROVIDERS_COVERED = 3
-MAX_TIMES_MEDIAN = 3
-BOND_SECONDS = 600
-BID_SECONDS = 300
-
 
 @dataclass(frozen=True)
 class Spec:
@@ -41,30 +35,19 @@ class Spec:
             base_units(self.max_rate, "max_rate")
 
 
-def bid_for(connection: Connection, spec: Spec) -> dict[str, Any]:
+def bid_for(connection: Connection, spec: Spec, kind: str = "machine") -> dict[str, Any]:
     """Returns a body for `POST /v1/bids` that lets the node log in."""
-    prices = _lowest_prices(connection, spec)
-    if not prices:
-        raise SubletError(f"no free offer fits {spec}: see `sublet offer list`", "refused")
-    ranked = sorted(prices.values())
-    usual = min(ranked[:PROVIDERS_COVERED][-1], MAX_TIMES_MEDIAN * ranked[(len(ranked) - 1) // 2])
-    rate = usual if spec.max_rate is None else base_units(spec.max_rate, "max_rate") // 3600
-    affordable = [provider for provider, price in prices.items() if price <= rate]
-    if not affordable:
-        hourly = ranked[0] * 3600 / 10**18
-        raise SubletError(f"the cheapest offer that fits asks {hourly:g} per hour: raise max_rate", "refused")
+    quote = _quote(connection, spec, kind)
+    if refusal := quote["refusal"]:
+        if refusal["kind"] == "price":
+            hourly = int(quote["cheapest"]) * 3600 / 10**18
+            raise SubletError(f"the cheapest offer that fits asks {hourly:g} per hour: raise max_rate", "refused")
+        raise SubletError(f"no free offer fits {spec}: {refusal['text']}", "refused")
+    affordable = list({machine["provider"] for machine in quote["machines"]})
     key = connection.call("GET", "/v1/status").get("ssh_public_key")
     return {
+        **quote["terms"],
         "image": spec.image,
-        "unit": _unit(spec),
-        "units": 1,
-        "traits": sorted(_traits(spec)),
-        "max_rate": str(rate),
-        # A generous max_rate must not raise the bond, which would shut out offers at the usual price.
-        "min_bond": str(min(rate, usual) * BOND_SECONDS),
-        "min_points": 0,
-        "duration": spec.duration,
-        "valid_for": BID_SECONDS,
         "ssh_authorized_keys": [key] if key else [],
         # A bid names one provider at most. Chance spreads concurrent bids over the allowed ones.
         "provider": None if spec.providers is None else random.choice(affordable),
@@ -72,32 +55,20 @@ def bid_for(connection: Connection, spec: Spec) -> dict[str, Any]:
     }
 
 
-def _unit(spec: Spec) -> dict[str, int]:
-    return {"vcpus": spec.cpus, "memory_mib": spec.memory_mib, "disk_gib": spec.disk_gib, "gpus": spec.gpus}
-
-
-def _traits(spec: Spec) -> set[str]:
-    is_url = spec.image.startswith(("https://", "http://"))
-    return {*spec.traits, "images=any" if is_url else f"image={spec.image.partition('@')[0]}"}
-
-
-def _lowest_prices(connection: Connection, spec: Spec) -> dict[str, int]:
-    prices: dict[str, int] = {}
-    # The node lists the cheapest first.
-    for offer in connection.call("GET", "/v1/offers"):
-        if _fits(offer, spec):
-            prices.setdefault(offer["provider"], int(offer["price_per_second"]))
-    return prices
-
-
-def _fits(offer: dict[str, Any], spec: Spec) -> bool:
-    is_allowed = spec.providers is None or (
-        offer["provider"] in map(str.lower, spec.providers) and "sublet=yes" not in offer["traits"]
-    )
-    return (
-        is_allowed
-        and not offer["mine"]
-        and offer["min_duration"] <= spec.duration <= offer["max_duration"]
-        and _traits(spec) <= set(offer["traits"])
-        and all(offer["unit"].get(part, 0) >= minimum for part, minimum in _unit(spec).items())
-    )
+def _quote(connection: Connection, spec: Spec, kind: str) -> Any:
+    request = {
+        "kind": kind,
+        "image": spec.image,
+        "unit": {"vcpus": spec.cpus, "memory_mib": spec.memory_mib, "disk_gib": spec.disk_gib, "gpus": spec.gpus},
+        "traits": sorted(set(spec.traits)),
+        "duration": spec.duration,
+        "max_rate": None if spec.max_rate is None else str(base_units(spec.max_rate, "max_rate") // 3600),
+        "providers": None if spec.providers is None else list(spec.providers),
+        "no_sublet": spec.providers is not None,
+    }
+    try:
+        return connection.call("POST", "/v1/quotes", json=request)
+    except SubletError as error:
+        if error.code == "not_found":
+            raise SubletError("the node is an earlier release, which makes no quotes: update it", "refused") from error
+        raise

@@ -1,12 +1,14 @@
 //! Endpoints for offers and bids.
 
 use alloy_primitives::{Address, B256};
+use sublet_infra::quote::{QuoteInfo, QuoteRequest};
 
 use super::declare::endpoints;
 use crate::{
     extras::{FullBid, FullBidCheck, FullDrain, FullPoints},
     pricing::PriceFeedInfo,
     providers::ProviderProfile,
+    schema,
     types::{
         BidCheck, BidInfo, BidRequest, BidsWanted, CancelledBid, CancelledOffer, ChangeOffer, Drain,
         OfferInfo, OffersWanted, Points, PostBid, PostOffer, PriceInfo, Selling, TrialInfo,
@@ -94,6 +96,13 @@ endpoints! {
     /// - response: the same; the node resumes selling
     /// - command: `sublet provider resume`
     stop_drain(): DELETE "/v1/provider/drain", needs Trade => Json FullDrain as Drain;
+
+    /// What a machine costs now: the offers that fit, the price limit and the maximum cost; nothing is posted
+    /// - request: `{"kind":"machine","unit":{"vcpus":1,"memory_mib":512},"image":"debian-12","duration":3600}`; see
+    ///   [quotes](api.md#quotes)
+    /// - response: `{"terms","traits","max_cost","cheapest","providers","machines","warnings","refusal"}`
+    /// - command: `sublet rent`, `run`, `compose up`, `job run`, `function deploy`
+    quote(): POST "/v1/quotes", needs Trade, body QuoteRequest as schema::QuoteRequest => Json QuoteInfo as schema::QuoteInfo;
 
     /// The node's bids
     /// - response: list of Bid, `explanation` null

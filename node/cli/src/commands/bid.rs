@@ -3,17 +3,17 @@
 use alloy_primitives::Address;
 use clap::{Args, Subcommand};
 use serde_json::json;
-use sublet_api::types::{BidInfo, BidsWanted, OfferInfo, OffersWanted};
+use sublet_api::types::{BidInfo, BidsWanted};
 use sublet_base::phase::BuyerPhase;
+use sublet_infra::quote::{QuoteInfo, QuoteRequest, RefusalKind, WarningKind};
 use sublet_market::{TradeTerms, amount::format_duration, pricing::Price, sla::SlaTerms};
 
 use super::{
     bid_text::{cancelled, explain, list, running, show},
     dollars,
-    fitting::{CHOOSE_IMAGE, Criteria, Wish},
     follow::{self, Wait},
     from_snapshot::FromSnapshot,
-    market_price, price_limit, quote,
+    price_limit, quote,
     start::StartArgs,
 };
 use crate::{
@@ -143,26 +143,15 @@ impl Bid {
 
 async fn post(context: &Context, args: Post) -> anyhow::Result<()> {
     let client = context.client()?;
-    let mut wish = Wish {
-        image_hint: CHOOSE_IMAGE,
-        unit: args.unit.resources(),
-        traits: values::with_uptime(args.traits, args.uptime)?,
-        image: args.start.image()?,
-        duration: args.duration,
-    };
-    let snapshot = args.from_snapshot.open(context, &mut wish, args.units).await?;
+    let traits = values::with_uptime(args.traits, args.uptime)?;
+    let mut request = QuoteRequest::new(args.unit.resources(), args.start.image()?, traits, args.duration);
+    request.units = Some(args.units);
+    let snapshot = args.from_snapshot.open(context, &mut request).await?;
     let max_rate = price_limit::in_tokens(context, args.max_rate).await?;
-    let mut offers = client.offers(&OffersWanted { taken: true, ..OffersWanted::default() }).await?;
-    let Post { provider, min_points, max_activate_within, units, .. } = args;
-    Criteria { provider, min_points, max_activate_within, unit: wish.unit, units }
-        .retain(&mut offers, &args.start.policy()?);
-    if snapshot.is_some() || args.uptime.is_some() {
-        wish.take_offered_uptime_for_bid(&offers)?;
-    }
-    let terms = TradeTerms {
-        unit: wish.unit,
+    let mut terms = TradeTerms {
+        unit: request.unit,
         units: args.units,
-        traits: wish.traits,
+        traits: request.traits.clone(),
         max_rate,
         min_bond: args.min_bond.map(|bond| bond.base_units(max_rate)),
         min_points: args.min_points,
@@ -171,12 +160,25 @@ async fn post(context: &Context, args: Post) -> anyhow::Result<()> {
         provider: args.provider,
         valid_for: args.valid_for,
     };
-    let mut body = args.start.bid(context, terms, wish.image)?;
-    if let Some(snapshot) = &snapshot {
-        snapshot.allow_any_build(&mut body, &offers)?;
+    request.max_rate = Some(max_rate);
+    request.min_bond = Some(terms.least_bond());
+    request.min_points = args.min_points;
+    request.max_activate_within = Some(args.max_activate_within);
+    request.providers = args.provider.map(|provider| vec![provider]);
+    request.policy = args.start.policy()?.provider_criteria();
+    request.higher_uptime = snapshot.is_some() || args.uptime.is_some();
+    // A taken offer counts, as it may be free again in a moment.
+    if let Some(any_build) = snapshot.as_ref().and_then(|snapshot| snapshot.with_any_build(&request))
+        && let Some(quote) = quote::if_any(&client, &any_build).await?
+        && quote.refusal.is_none_or(|refusal| refusal.kind == RefusalKind::Taken)
+    {
+        request = any_build;
     }
+    let quote = quote::if_any(&client, &request).await?;
+    terms.traits = quote.as_ref().map_or(request.traits, |quote| quote.traits.clone());
+    let body = args.start.bid(context, terms, request.image)?;
     dollars::learn(&client).await;
-    let is_far = print_quote(&body.terms, &body.machine.image, &offers);
+    let is_far = quote.as_ref().is_some_and(print_quote);
     confirm_at_terminal(args.yes || !is_far)?;
     let Some(snapshot) = snapshot else {
         let waits = Wait::WhileItStands.when(args.wait);
@@ -190,20 +192,19 @@ async fn post(context: &Context, args: Post) -> anyhow::Result<()> {
 }
 
 /// Prints what a bid would get now, if anything. Returns whether its limit is far from the market's price.
-fn print_quote(terms: &TradeTerms, image: &str, offers: &[OfferInfo]) -> bool {
-    let wish = Wish::of_bid(terms, image);
-    // The default bond of such a limit is more than offers can lock.
-    let unbonded = wish.estimate_bid(offers, &TradeTerms { min_bond: Some(0), ..terms.clone() });
-    let far = unbonded.and_then(|estimate| market_price::of_limit(estimate.top, estimate.usual));
-    match wish.estimate_bid(offers, terms).filter(|estimate| estimate.providers > 0) {
-        Some(estimate) => note(format_args!(
+fn print_quote(quote: &QuoteInfo) -> bool {
+    let terms = &quote.terms;
+    let far = quote.warning(WarningKind::LimitFarAboveMarket);
+    if quote.refusal.is_none() {
+        note(format_args!(
             "{} for {}, at most {}\n{}",
             quote::size(terms),
             format_duration(terms.duration.into()),
             quote::cost(terms.max_rate, terms.duration),
-            quote::prices(&estimate)
-        )),
-        None => far.iter().for_each(|doubt| note(format_args!("warning: {doubt}"))),
+            quote::prices(quote)
+        ));
+    } else if let Some(far) = far {
+        note(format_args!("warning: {far}"));
     }
     far.is_some()
 }

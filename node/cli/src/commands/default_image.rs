@@ -1,10 +1,10 @@
 //! The image that `sublet rent` boots when none is named.
 
 use clap::{ArgMatches, Args, Command, FromArgMatches, parser::ValueSource};
-use sublet_api::types::OfferInfo;
-use sublet_market::Resources;
+use sublet_api::client::ApiClient;
+use sublet_infra::quote::QuoteRequest;
 
-use super::{fitting::Wish, quote};
+use super::quote;
 
 /// Preferred to the flag's own default, the best first.
 const PREFERRED: [&str; 2] = ["debian-13", "debian-12"];
@@ -36,53 +36,46 @@ impl Args for ImageIsDefault {
     }
 }
 
-/// The same wish with the newest Debian that an offer has for it, and with enough disk for that.
-pub(super) fn with_debian(
-    wish: &Wish,
-    offers: &[OfferInfo],
-    peers: usize,
-    max_rate: Option<u64>,
-) -> Option<Wish> {
+/// The same request with the newest Debian that an offer has for it, and with enough disk for that.
+pub(super) async fn with_debian(
+    client: &ApiClient,
+    request: &QuoteRequest,
+) -> anyhow::Result<Option<QuoteRequest>> {
     // A default does not multiply the price.
-    let max_units = quote::estimate(wish, offers, peers, max_rate).map_or(u32::MAX, |plain| plain.units());
-    debian_wishes(wish).find_map(|mut wish| {
-        wish.take_offered_uptime(offers).ok()?;
-        quote::estimate(&wish, offers, peers, max_rate)
-            .is_ok_and(|it| it.units() <= max_units)
-            .then_some(wish)
-    })
+    let plain = quote::ask(client, request).await?;
+    let max_units = if plain.refusal.is_none() { plain.terms.units } else { u32::MAX };
+    for debian in debian_requests(request) {
+        let quote = quote::ask(client, &debian).await?;
+        if quote.refusal.is_none() && quote.terms.units <= max_units {
+            return Ok(Some(debian));
+        }
+    }
+    Ok(None)
 }
 
-/// The same wish with each Debian that its memory allows, the newest first, and with enough disk for that.
-pub(super) fn debian_wishes(wish: &Wish) -> impl Iterator<Item = Wish> {
-    let unit = Resources { disk_gib: wish.unit.disk_gib.max(MIN_DISK_GIB), ..wish.unit };
-    let images = PREFERRED.into_iter().filter(move |_| unit.memory_mib >= MIN_MEMORY_MIB);
-    images.map(move |image| Wish { image: image.into(), unit, traits: wish.traits.clone(), ..*wish })
+/// The same request with each Debian that its memory allows, the newest first, and with enough disk for that.
+pub(super) fn debian_requests(request: &QuoteRequest) -> impl Iterator<Item = QuoteRequest> {
+    let images = PREFERRED.into_iter().filter(|_| request.unit.memory_mib >= MIN_MEMORY_MIB);
+    images.map(|image| {
+        let mut debian = request.clone();
+        debian.image = image.into();
+        debian.unit.disk_gib = request.unit.disk_gib.max(MIN_DISK_GIB);
+        debian
+    })
 }
 
 #[cfg(test)]
 mod tests {
-    use super::{
-        super::fitting::tests::{offer, wish},
-        *,
-    };
+    use super::*;
 
     #[test]
-    fn the_newest_debian_that_fits_is_chosen_with_its_disk() {
-        let offers = [
-            offer(1, 1, 1, &["image=tiny"]),
-            offer(2, 2, 1, &["image=debian-12"]),
-            offer(3, 3, 1, &["image=debian-13"]),
-        ];
-        let chosen = |wish: &Wish, max_rate| {
-            with_debian(wish, &offers, 1, max_rate).map(|it| (it.image, it.unit.disk_gib))
+    fn the_newest_debian_is_tried_first_with_its_disk_if_the_memory_allows() {
+        let tried = |memory_mib| {
+            let mut request = QuoteRequest::default();
+            request.unit.memory_mib = memory_mib;
+            debian_requests(&request).map(|it| (it.image, it.unit.disk_gib)).collect::<Vec<_>>()
         };
-        assert_eq!(chosen(&wish(), None), Some(("debian-13".into(), 2)));
-        assert_eq!(chosen(&wish(), Some(2)), Some(("debian-12".into(), 2)));
-        assert_eq!(chosen(&wish(), Some(1)), None);
-        assert_eq!(
-            chosen(&Wish { unit: Resources { memory_mib: 128, ..wish().unit }, ..wish() }, None),
-            None
-        );
+        assert_eq!(tried(512), [("debian-13".into(), 2), ("debian-12".into(), 2)]);
+        assert_eq!(tried(128), []);
     }
 }

@@ -17,7 +17,7 @@ use sublet_market::{
     pricing::{DollarRate, Price},
 };
 
-use super::{market_price, price_limit};
+use super::price_limit;
 use crate::{
     ask::{confirm, confirm_at_terminal},
     context::{Context, optional},
@@ -318,7 +318,11 @@ fn planned(plan: &FullPlan) -> String {
         lines.push(format!("budget: {}; never more", budgets.join(", ")));
     }
     lines.extend(plan.groups.iter().filter_map(|group| {
-        Some(format!("warning: {}: {}", group.group, market_price::of_limit(group.most, group.cheapest?)?))
+        Some(format!(
+            "warning: {}: {}",
+            group.group,
+            crate::formats::far_above_market(group.most, group.cheapest?)?
+        ))
     }));
     lines.extend(plan.warnings.iter().map(|warning| format!("warning: {warning}")));
     lines.join("\n")

@@ -4,17 +4,11 @@ use std::path::PathBuf;
 
 use alloy_primitives::B256;
 use anyhow::Context as _;
-use sublet_api::{
-    client::ApiClient,
-    types::{BidRequest, OfferInfo},
-};
-use sublet_market::{
-    Traits,
-    manifest::{image_trait, split_image},
-    traits::TAKES_BUILDS,
-};
+use sublet_api::client::ApiClient;
+use sublet_infra::quote::QuoteRequest;
+use sublet_market::{Traits, manifest::split_image, traits::TAKES_BUILDS};
 
-use super::{fitting::Wish, parcel::Parcel};
+use super::parcel::Parcel;
 use crate::context::Context;
 
 /// Where the first disk comes from.
@@ -30,12 +24,11 @@ pub(super) struct FromSnapshot {
 pub(super) struct FirstDisk(Parcel);
 
 impl FromSnapshot {
-    /// Opens the snapshot, if one is named, and makes a machine of so many `units` fit it.
+    /// Opens the snapshot, if one is named, and makes the requested machine fit it.
     pub(super) async fn open(
         &self,
         context: &Context,
-        wish: &mut Wish,
-        units: u32,
+        request: &mut QuoteRequest,
     ) -> anyhow::Result<Option<FirstDisk>> {
         let Some(path) = &self.from_snapshot else { return Ok(None) };
         let of_machine = path.to_str().filter(|text| !path.exists() && !text.contains('/'));
@@ -43,39 +36,20 @@ impl FromSnapshot {
             None => Parcel::open(context, path)?,
             Some((machine, name)) => Parcel::fetch(context, context.lease_id(machine).await?, name).await?,
         };
-        wish.unit.disk_gib = wish.unit.disk_gib.max(parcel.head.disk_gib.div_ceil(units.max(1)));
-        wish.image.clone_from(&parcel.head.image);
+        let units = request.units.unwrap_or(1).max(1);
+        request.unit.disk_gib = request.unit.disk_gib.max(parcel.head.disk_gib.div_ceil(units));
+        request.image.clone_from(&parcel.head.image);
         Ok(Some(FirstDisk(parcel)))
     }
 }
 
 impl FirstDisk {
-    /// The wish for a provider with any build of the image, if the snapshot brings its own.
-    pub(super) fn with_any_build(&self, wish: &Wish) -> Option<Wish> {
-        let traits =
-            Traits::new(wish.traits.iter().chain([TAKES_BUILDS])).ok().filter(|_| self.0.has_image())?;
-        Some(Wish { traits, image: split_image(&wish.image).0.to_owned(), ..wish.clone() })
-    }
-
-    /// Lets a bid go to providers with any build of the image, if the snapshot brings its own and one of them has an offer that fits.
-    pub(super) fn allow_any_build(&self, bid: &mut BidRequest, offers: &[OfferInfo]) -> anyhow::Result<()> {
-        let BidRequest { terms, machine, .. } = bid;
-        let image = image_trait(&machine.image);
-        let fits = |offer: &OfferInfo| {
-            let (sold, rate) =
-                (&offer.terms, offer.terms.price_per_second.saturating_mul(terms.units.into()));
-            offer.refused.is_none()
-                && sold.unit.covers(&terms.unit)
-                && rate <= terms.max_rate
-                && sold.traits.contains(&image)
-                && sold.traits.contains(TAKES_BUILDS)
-                && sold.traits.contains_all(&terms.traits)
-        };
-        if self.0.has_image() && offers.iter().any(fits) {
-            machine.image = split_image(&machine.image).0.to_owned();
-            terms.traits = Traits::new(terms.traits.iter().chain([TAKES_BUILDS]))?;
-        }
-        Ok(())
+    /// The request for a provider with any build of the image, if the snapshot brings its own.
+    pub(super) fn with_any_build(&self, request: &QuoteRequest) -> Option<QuoteRequest> {
+        let mut any = request.clone();
+        any.traits = Traits::new(request.traits.iter().chain([TAKES_BUILDS])).ok()?;
+        any.image = split_image(&request.image).0.to_owned();
+        self.0.has_image().then_some(any)
     }
 
     /// Replaces the disk of the machine that was rented for it.

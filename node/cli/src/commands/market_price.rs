@@ -1,4 +1,4 @@
-//! Finds typed prices that are far from the market's. Most come from a wrong unit of time, or from the wrong currency.
+//! Finds a provider's typed prices that are far from the market's. Most come from a wrong unit of time or currency.
 
 use std::collections::BTreeMap;
 
@@ -14,21 +14,11 @@ use sublet_market::{
 };
 
 use super::dollars;
+use crate::formats;
 
 /// A price is far if it differs by more than this factor. The smallest slip, a day for an hour, is one of 24.
 const FAR: u64 = 10;
 const REMEDY: &str = "check its currency and its unit of time";
-
-/// The warning for a buyer's limit that is far above the `usual` price. Both are base units a second.
-pub(super) fn of_limit(limit: u64, usual: u64) -> Option<String> {
-    (usual > 0 && limit > usual.saturating_mul(FAR)).then(|| {
-        format!(
-            "the limit of {} is over {FAR} times the usual price of {}: {REMEDY}",
-            format_hourly(limit),
-            format_hourly(usual)
-        )
-    })
-}
 
 /// The warnings for a provider's price of a unit: a `fixed` one in base units a second, or a rule.
 pub(super) async fn of_offer(
@@ -80,7 +70,7 @@ fn usual(offers: &[OfferInfo], unit: &Resources) -> Option<(u64, u64)> {
     }
     let median = |mut prices: Vec<u64>| {
         prices.sort_unstable();
-        super::fitting::median(&prices)
+        formats::median(&prices)
     };
     let (lows, highs): (Vec<u64>, Vec<u64>) = lowest.into_values().unzip();
     median(lows).zip(median(highs))
@@ -105,7 +95,7 @@ fn scaled(offer: &OfferInfo, unit: &Resources) -> Option<(u64, u64)> {
 
 #[cfg(test)]
 mod tests {
-    use super::{super::fitting::tests::offer, *};
+    use super::{super::quote::tests::offer, *};
 
     #[test]
     fn a_price_is_compared_with_the_median_for_its_size() {
@@ -119,10 +109,5 @@ mod tests {
         assert_eq!(said(&unit.checked_mul(64).unwrap(), 600 * 60), "", "a larger machine costs more");
         assert_eq!(said(&Resources { gpus: 1, ..unit }, 600 * 60), "", "nobody else sells GPUs");
         assert_eq!(doubt(&[], &unit, 1), None);
-    }
-
-    #[test]
-    fn a_limit_is_doubted_only_far_above_the_usual_price() {
-        assert_eq!([100, 101].map(|limit| of_limit(limit, 10).is_some()), [false, true]);
     }
 }

@@ -15,7 +15,7 @@ use super::{
     bid_text::{posted, running},
     follow::{self, Wait},
     machine::starting::explained,
-    market_price, price_limit, provider, quote,
+    price_limit, provider, quote,
 };
 use crate::{
     ask::{can_ask, confirm_at_terminal},
@@ -74,7 +74,7 @@ impl Migrate {
         if let Some(old) = optional(client.bid(id)).await {
             note(self.describe(old.rate, max_rate.unwrap_or(old.max_rate)));
             let now = old.rate.filter(|_| !old.is_reserved());
-            let far = max_rate.zip(now).and_then(|(limit, now)| market_price::of_limit(limit, now));
+            let far = max_rate.zip(now).and_then(|(limit, now)| crate::formats::far_above_market(limit, now));
             far.iter().for_each(|doubt| note(format_args!("  warning: {doubt}")));
             confirm_at_terminal(self.yes)?;
         }

@@ -17,7 +17,6 @@ pub(crate) mod dollars;
 pub(crate) mod ending;
 pub(crate) mod events;
 pub(crate) mod everyday;
-pub(crate) mod fitting;
 pub(crate) mod follow;
 mod forward_limits;
 mod from_snapshot;

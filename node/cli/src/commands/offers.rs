@@ -232,7 +232,7 @@ pub(super) async fn whole(client: &ApiClient, series: String, only_mine: bool) -
 
 #[cfg(test)]
 mod tests {
-    use super::{super::fitting::tests::offer, *};
+    use super::{super::quote::tests::offer, *};
 
     #[test]
     fn a_remark_stands_below_the_table_and_displaces_no_column() {

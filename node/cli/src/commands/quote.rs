@@ -3,106 +3,57 @@
 use std::time::{Duration, Instant};
 
 use sublet_api::{
-    client::ApiClient,
+    client::{ApiClient, ClientError, if_supported},
     extras::FullBidCheck,
-    types::{Amount, BidRequest, MoveTokens, OfferInfo, OffersWanted, Status, Wallet},
+    types::{Amount, BidRequest, MoveTokens, OfferInfo, OffersWanted, Wallet},
 };
-use sublet_identity::Reference;
-use sublet_infra::BidPolicy;
+use sublet_infra::quote::{QuoteInfo, QuoteRequest, RefusalKind, WarningKind};
 use sublet_market::{
-    DEFAULT_ACTIVATE_WITHIN, TradeTerms, TraitError, Traits,
+    TradeTerms,
     amount::{SECONDS_PER_MONTH, format_about, format_hourly, format_monthly},
-    interruptible::{is_interruptible, notice_of},
-    manifest::image_trait,
-    sla::{Percent, Uptime},
 };
 
 use super::{
     dollars,
-    fitting::{Estimate, Wish},
     follow::Signals,
-    market_price,
     money::{held_voucher, note_relay_fee},
 };
 use crate::{
     context::Context,
     errors::{Interrupted, Refused},
-    formats::{choices, delivered, is_sublet, units},
+    formats::{choices, delivered, units},
     output::{note, short},
     values::describe,
 };
 
-/// Seconds that the bid stands.
-const BID_LIFE: u32 = 300;
 /// A node that has just started hears of the first offers within seconds.
 const HEAR_OFFERS: Duration = Duration::from_secs(10);
 const POLL: Duration = Duration::from_millis(200);
 
-/// Leaves only the offers in play that a policy accepts, as far as they show it. The others get their reason in `refused`, so that
-/// a refusal can name it.
-pub(super) fn mark_unacceptable(offers: &mut [OfferInfo], policy: &BidPolicy) {
-    for offer in offers.iter_mut().filter(|offer| offer.refused.is_none()) {
-        offer.refused = why_unacceptable(offer, policy).map(str::to_owned);
+/// The node's quote, which may hold a refusal.
+pub(super) async fn ask(client: &ApiClient, request: &QuoteRequest) -> anyhow::Result<QuoteInfo> {
+    let why = "the running node is an earlier release, which makes no quotes: restart it with this program";
+    Ok(if_supported(client.quote(request).await)?.ok_or_else(|| Refused(why.into()))?)
+}
+
+/// The quote for a command that can do without one. What is wrong with the request shows when its bid is posted.
+pub(super) async fn if_any(
+    client: &ApiClient,
+    request: &QuoteRequest,
+) -> Result<Option<QuoteInfo>, ClientError> {
+    match client.quote(request).await {
+        Err(ClientError::Refused(_)) => Ok(None),
+        answer => answer.map(Some),
     }
 }
 
-/// What follows "the offer".
-fn why_unacceptable(offer: &OfferInfo, policy: &BidPolicy) -> Option<&'static str> {
-    let traits = &offer.terms.traits;
-    if policy.no_sublet && is_sublet(traits) {
-        Some("is resold: leave out --no-sublet to take it")
-    } else if !policy.require.is_empty() && Reference::among(traits.iter()).next().is_none() {
-        Some("names no credential: leave out --require to take it")
-    } else if !Uptime::from(offer.uptime).proves(Percent(policy.min_uptime_bps)) {
-        Some("has too little attested uptime: lower --min-uptime to take it")
-    } else if is_interruptible(traits) && notice_of(traits).is_none() {
-        Some("is interruptible without a valid notice: ask for another machine")
-    } else if is_interruptible(traits) && !policy.interruptible {
-        Some("is interruptible: --interruptible takes it")
-    } else {
-        None
+/// A quote that has a machine. `image_hint` ends the refusal if no offer has the image.
+pub(super) fn available(quote: QuoteInfo, image_hint: &str) -> Result<QuoteInfo, Refused> {
+    match quote.refusal {
+        Some(refusal) if refusal.kind == RefusalKind::Image => Err(Refused(refusal.text + image_hint)),
+        Some(refusal) => Err(Refused(refusal.text)),
+        None => Ok(quote),
     }
-}
-
-/// What a machine costs, or why there is none. `peers` are connected.
-pub(super) fn estimate(
-    wish: &Wish,
-    offers: &[OfferInfo],
-    peers: usize,
-    max_rate: Option<u64>,
-) -> Result<Estimate, Refused> {
-    let estimate = wish.estimate(offers, max_rate).ok_or_else(|| Refused(wish.why_none(offers, peers)))?;
-    if estimate.top < estimate.cheapest {
-        let later = if wish.has_unavailable_offer(offers, estimate.top) {
-            ", or wait for a cheaper offer that is taken or outside its hours now"
-        } else {
-            ""
-        };
-        return Err(Refused(format!(
-            "the cheapest offer that fits asks {}, you pay at most {}: raise --max-rate{later}",
-            format_hourly(estimate.cheapest),
-            format_hourly(estimate.top)
-        )));
-    }
-    Ok(estimate)
-}
-
-/// The terms of a bid to any provider, in as many units as the estimate has.
-pub(super) fn terms(wish: &Wish, estimate: &Estimate) -> Result<TradeTerms, TraitError> {
-    let image = image_trait(&wish.image);
-    let terms = TradeTerms {
-        unit: wish.unit,
-        units: 1,
-        traits: Traits::new(wish.traits.iter().chain([image.as_str()]))?,
-        max_rate: estimate.top,
-        min_bond: Some(estimate.bond),
-        min_points: 0,
-        duration: wish.duration,
-        max_activate_within: DEFAULT_ACTIVATE_WITHIN,
-        provider: None,
-        valid_for: BID_LIFE,
-    };
-    Ok(units::split(terms, estimate.units()))
 }
 
 /// What the machine of a bid has at least, in words.
@@ -130,25 +81,22 @@ pub(super) fn cost(rate: u64, seconds: u32) -> String {
 }
 
 /// The indented lines of a quote that state the price, and the machines that it buys.
-pub(super) fn prices(estimate: &Estimate) -> String {
-    let offered = estimate
-        .machines
-        .iter()
-        .map(|one| (one.rate, delivered(&one.terms.unit, one.units, &one.terms.traits)));
+pub(super) fn prices(quote: &QuoteInfo) -> String {
+    let offered =
+        quote.machines.iter().map(|one| (one.rate, delivered(&one.offer.unit, one.units, &one.offer.traits)));
     let machines = choices(offered, "    ").map(|machines| format!("you get {machines}"));
-    let too_cheap = estimate.too_cheap.map(|rate| {
-        format!(
-            "an offer at {} cannot lock the bond of {}; a --max-rate near its price accepts it",
-            format_hourly(rate),
-            Amount(estimate.bond).about()
-        )
+    let warnings = quote.warnings.iter().filter_map(|warning| match warning.kind {
+        // It stands beside the price.
+        WarningKind::PriceCeiling => None,
+        WarningKind::BondExcludesOffer => Some(warning.to_string()),
+        _ => Some(format!("warning: {warning}")),
     });
-    let far = market_price::of_limit(estimate.top, estimate.usual).map(|doubt| format!("warning: {doubt}"));
-    let price = in_tokens(estimate) + &in_dollars(estimate).unwrap_or_default() + &dollars::footnote("\n  ");
-    [Some(price), machines, too_cheap, far].into_iter().flatten().collect::<Vec<_>>().join("\n  ")
+    let price = in_tokens(quote) + &in_dollars(quote).unwrap_or_default() + &dollars::footnote("\n  ");
+    [price].into_iter().chain(machines).chain(warnings).collect::<Vec<_>>().join("\n  ")
 }
 
-fn in_dollars(&Estimate { providers, cheapest, top, .. }: &Estimate) -> Option<String> {
+fn in_dollars(quote: &QuoteInfo) -> Option<String> {
+    let QuoteInfo { providers, cheapest, terms: TradeTerms { max_rate: top, .. }, .. } = *quote;
     let prices = |rate| {
         let [hour, day, month] =
             [3_600, 86_400, SECONDS_PER_MONTH].map(|seconds| dollars::over(rate, seconds));
@@ -162,18 +110,14 @@ fn in_dollars(&Estimate { providers, cheapest, top, .. }: &Estimate) -> Option<S
     Some(format!("\n  that is {from}{}", prices(top)?))
 }
 
-fn in_tokens(estimate: &Estimate) -> String {
+fn in_tokens(quote: &QuoteInfo) -> String {
     let prices = |rate: u64| {
         let daily = format_about(u128::from(rate) * 86_400);
         format!("{} ({daily}/day, {})", format_hourly(rate), format_monthly(rate))
     };
-    let Estimate { providers, cheapest, top, is_ceiling, .. } = *estimate;
+    let QuoteInfo { providers, cheapest, terms: TradeTerms { max_rate: top, .. }, .. } = *quote;
     let up_to = if top > cheapest { format!(", at most {}", prices(top)) } else { String::new() };
-    let ceiling = if is_ceiling {
-        "\n  there are more expensive offers: without --max-rate, the limit is three times the median price"
-    } else {
-        ""
-    };
+    let ceiling = quote.warning(WarningKind::PriceCeiling).map(|it| format!("\n  {it}")).unwrap_or_default();
     if providers == 0 {
         return format!("  no offer is free now; a machine costs at most {}", prices(top));
     }
@@ -193,9 +137,9 @@ pub(super) fn print_extras(FullBidCheck { extras, .. }: &FullBidCheck) {
     extras.warnings.iter().for_each(|warning| note(format_args!("  warning: {warning}")));
 }
 
-/// The offers in the book, those that are taken too, and how many peers are connected. Waits a moment for the first.
+/// The offers in the book, those that are taken too. Waits a moment for the first.
 /// Those that a voucher does not pay for are `refused`. The rate for the quote's dollars is learnt here too.
-pub(super) async fn heard(client: &ApiClient) -> anyhow::Result<(Vec<OfferInfo>, usize)> {
+pub(super) async fn heard(client: &ApiClient) -> anyhow::Result<Vec<OfferInfo>> {
     dollars::learn(client).await;
     let deadline = Instant::now() + HEAR_OFFERS;
     let mut has_waited = false;
@@ -203,7 +147,6 @@ pub(super) async fn heard(client: &ApiClient) -> anyhow::Result<(Vec<OfferInfo>,
         let mut offers: Vec<OfferInfo> =
             client.offers(&OffersWanted { taken: true, ..OffersWanted::default() }).await?;
         if offers.iter().any(|offer| !offer.mine) || Instant::now() > deadline {
-            let status: Status = client.status().await?;
             if let Some(voucher) = held_voucher(client).await.filter(|it| !it.providers.is_empty()) {
                 for offer in offers.iter_mut().filter(|offer| !voucher.providers.contains(&offer.provider)) {
                     offer.refused = Some(
@@ -211,7 +154,7 @@ pub(super) async fn heard(client: &ApiClient) -> anyhow::Result<(Vec<OfferInfo>,
                     );
                 }
             }
-            return Ok((offers, status.peers.len()));
+            return Ok(offers);
         }
         if !has_waited {
             note("waiting to hear of offers…");
@@ -266,13 +209,33 @@ pub(super) async fn can_deposit(context: &Context, wallet: &Wallet, missing: u12
 }
 
 #[cfg(test)]
-mod tests {
-    use sublet_market::Resources;
+pub(super) mod tests {
+    use alloy_primitives::{Address, B256};
+    use serde_json::json;
+    use sublet_infra::quote::QuotedMachine;
 
-    use super::{
-        super::fitting::tests::{offer, wish},
-        *,
-    };
+    use super::*;
+
+    pub(in crate::commands) fn offer(provider: u8, price: u64, units: u32, traits: &[&str]) -> OfferInfo {
+        serde_json::from_value(json!({
+            "digest": B256::ZERO, "mine": false, "provider": Address::repeat_byte(provider), "node": B256::ZERO,
+            "unit": {"vcpus": 1, "memory_mib": 512, "disk_gib": 2}, "units": units, "price_per_second": price.to_string(),
+            "bond_seconds": 1, "min_duration": 300, "max_duration": 86_400, "activate_within": 300, "burn": false,
+            "traits": traits, "series": "1", "points": 0, "valid_until": 0, "refused": null
+        }))
+        .unwrap()
+    }
+
+    /// What the node answers if these offers fit, each with all its units.
+    pub(in crate::commands) fn quoted(offers: &[OfferInfo], limit: u64) -> QuoteInfo {
+        let mut quote = QuoteInfo::new(&QuoteRequest::default(), limit).unwrap();
+        let machine = |it: &OfferInfo| QuotedMachine::new(it.provider, it.terms.clone(), it.terms.units);
+        quote.machines = offers.iter().filter_map(machine).collect();
+        quote.cheapest = quote.machines[0].rate;
+        quote.machines.retain(|one| one.rate <= limit);
+        quote.providers = quote.machines.len();
+        quote
+    }
 
     #[test]
     fn a_quote_names_each_kind_of_machine_that_the_bid_may_get() {
@@ -280,34 +243,28 @@ mod tests {
         let mut large = offer(2, 20, 1, &["accel=kvm", "image=debian-12", "overcommit=1"]);
         large.terms.unit.vcpus = 16;
         let offers = [slow, large];
-        let quote = |max_rate| prices(&estimate(&wish(), &offers, 1, max_rate).unwrap());
+        let quote = |limit| prices(&quoted(&offers, limit));
         let small =
             "1 vCPU, 512MiB, 2GiB disk; emulated, so several times slower; overcommitted up to 8 times";
-        assert!(quote(Some(10)).ends_with(&format!("\n  you get {small}")), "{}", quote(Some(10)));
-        let both = quote(None);
+        assert!(quote(10).ends_with(&format!("\n  you get {small}")), "{}", quote(10));
+        let both = quote(20);
         assert!(both.contains(small) && both.ends_with(": 16 vCPU, 512MiB, 2GiB disk"), "{both}");
-        assert!(!both.contains("warning") && quote(Some(600)).contains("over 10 times the usual price"));
+        assert!(
+            prices(&quoted(&[offer(1, 10, 2, &[])], 20))
+                .ends_with("you get 2 vCPU, 1GiB, 4GiB disk in 2 units")
+        );
     }
 
     #[test]
-    fn a_bid_for_several_units_has_the_size_that_was_asked_for() {
-        let wish =
-            Wish { unit: Resources { vcpus: 2, memory_mib: 768, disk_gib: 1, ..wish().unit }, ..wish() };
-        let estimate = estimate(&wish, &[offer(1, 10, 2, &["image=debian-12"])], 1, None).unwrap();
-        let terms = terms(&wish, &estimate).unwrap();
-        assert_eq!((terms.units, terms.max_rate, terms.unit.vcpus, terms.unit.memory_mib), (2, 20, 1, 384));
-        assert!(prices(&estimate).ends_with("you get 2 vCPU, 1GiB, 4GiB disk in 2 units"));
-    }
-
-    #[test]
-    fn interruptible_offers_are_advised_only_if_one_would_fit() {
-        let refusal = |image: &str| {
-            let mut offers =
-                [offer(1, 10, 1, &[image, "interruptible=120s"]), offer(2, 10, 1, &["image=tiny"])];
-            mark_unacceptable(&mut offers, &BidPolicy::default());
-            estimate(&wish(), &offers, 1, None).unwrap_err().0
-        };
-        assert!(refusal("image=debian-12").contains("--interruptible takes it"));
-        assert!(!refusal("image=arch").contains("interruptible"));
+    fn each_kind_of_warning_has_its_place() {
+        let mut quote = quoted(&[offer(1, 10, 1, &[])], 10);
+        quote.warnings = vec![
+            WarningKind::PriceCeiling.with("capped"),
+            WarningKind::BondExcludesOffer.with("no bond"),
+            WarningKind::LimitFarAboveMarket.with("far"),
+        ];
+        let said = prices(&quote);
+        let end = "\n  capped\n  you get 1 vCPU, 512MiB, 2GiB disk\n  no bond\n  warning: far";
+        assert!(said.ends_with(end), "{said}");
     }
 }

@@ -10,11 +10,14 @@ use alloy_primitives::Address;
 use clap::{ArgGroup, Args};
 use sublet_api::{
     client::ApiClient,
-    types::{Amount, BidRequest, OfferInfo},
+    types::{Amount, BidRequest},
 };
-use sublet_infra::{BidPolicy, confidential::SEV_SNP};
+use sublet_infra::{
+    BidPolicy,
+    confidential::SEV_SNP,
+    quote::{QuoteInfo, QuoteRequest},
+};
 use sublet_market::{
-    TradeTerms,
     amount::format_duration,
     pricing::Price,
     reserved::ReservationId,
@@ -25,7 +28,6 @@ use self::{funds::Funds, reserved::Paid};
 use super::{
     bid_text,
     default_image::{self, ImageIsDefault},
-    fitting::{CHOOSE_IMAGE, Estimate, Wish},
     follow::{self, Wait},
     from_snapshot::{FirstDisk, FromSnapshot},
     price_limit,
@@ -93,17 +95,13 @@ impl Rent {
         context.deployment()?.require_current()?;
         let (policy, mut traits) = (self.start.policy()?, self.traits.clone());
         traits.extend(policy.key_holders.is_some().then(|| SEV_SNP.to_owned()));
-        let mut wish = Wish {
-            image_hint: CHOOSE_IMAGE,
-            unit: self.unit.resources(),
-            traits: values::with_uptime(traits, self.uptime)?,
-            image: self.start.image()?,
-            duration: self.duration,
-        };
-        let snapshot = self.from_snapshot.open(context, &mut wish, 1).await?;
-        let (bid, funds) = match self.reservation(&client, &wish, snapshot.as_ref(), &policy).await? {
+        let traits = values::with_uptime(traits, self.uptime)?;
+        let mut request =
+            QuoteRequest::new(self.unit.resources(), self.start.image()?, traits, self.duration);
+        let snapshot = self.from_snapshot.open(context, &mut request).await?;
+        let (bid, funds) = match self.reservation(&client, &request, snapshot.as_ref(), &policy).await? {
             Some(paid) => self.plan_reserved(context, &client, &paid).await?,
-            None => self.plan_on_demand(context, &client, wish, snapshot.as_ref(), &policy).await?,
+            None => self.plan_on_demand(context, &client, request, snapshot.as_ref(), &policy).await?,
         };
         confirm(self.yes)?;
         if funds.deposit > 0 {
@@ -130,7 +128,7 @@ impl Rent {
     async fn reservation(
         &self,
         client: &ApiClient,
-        wish: &Wish,
+        request: &QuoteRequest,
         snapshot: Option<&FirstDisk>,
         policy: &BidPolicy,
     ) -> anyhow::Result<Option<Paid>> {
@@ -141,8 +139,10 @@ impl Rent {
         {
             return Ok(None);
         }
-        let debian = default_image::debian_wishes(wish).filter(|_| self.prefers_debian(snapshot, policy));
-        let as_given = Some(wish.clone()).filter(|_| !self.image_is_default.0 || policy.volumes.is_empty());
+        let debian =
+            default_image::debian_requests(request).filter(|_| self.prefers_debian(snapshot, policy));
+        let as_given =
+            Some(request.clone()).filter(|_| !self.image_is_default.0 || policy.volumes.is_empty());
         Paid::find(client, debian.chain(as_given).collect(), self.provider, self.reservation, policy).await
     }
 
@@ -153,7 +153,7 @@ impl Rent {
         client: &ApiClient,
         paid: &Paid,
     ) -> anyhow::Result<(BidRequest, Funds)> {
-        let mut bid = self.start.bid(context, paid.terms()?, paid.wish.image.clone())?;
+        let mut bid = self.start.bid(context, paid.terms()?, paid.request.image.clone())?;
         bid.policy.reservation = Some(paid.reservation.id);
         bid.policy.top_up_budget = bid.policy.top_up_budget.min(paid.top_up_budget());
         let check = quote::check(context, client, &bid).await?;
@@ -168,14 +168,17 @@ impl Rent {
         &self,
         context: &Context,
         client: &ApiClient,
-        mut wish: Wish,
+        mut request: QuoteRequest,
         snapshot: Option<&FirstDisk>,
         policy: &BidPolicy,
     ) -> anyhow::Result<(BidRequest, Funds)> {
-        let max_rate = price_limit::resolve(context, self.max_rate).await?;
-        let (offers, peers) = self.acceptable_offers(client, policy).await?;
+        request.max_rate = price_limit::resolve(context, self.max_rate).await?;
+        request.providers = self.provider.map(|provider| vec![provider]);
+        request.policy = policy.provider_criteria();
+        request.higher_uptime = true;
+        self.wait_for_offers(client).await?;
         if self.prefers_debian(snapshot, policy)
-            && let Some(debian) = default_image::with_debian(&wish, &offers, peers, max_rate)
+            && let Some(debian) = default_image::with_debian(client, &request).await?
         {
             if policy.volumes.is_empty() {
                 note(format_args!(
@@ -183,34 +186,30 @@ impl Rent {
                     debian.image
                 ));
             }
-            wish = debian;
+            request = debian;
         }
-        wish.take_offered_uptime(&offers)?;
-        let any_build = snapshot.and_then(|snapshot| snapshot.with_any_build(&wish));
-        let wish =
-            any_build.filter(|it| quote::estimate(it, &offers, peers, max_rate).is_ok()).unwrap_or(wish);
-        let estimate =
-            quote::estimate(&wish, &offers, peers, max_rate).map_err(|Refused(why)| match self.provider {
-                Some(provider) => Refused(format!("at the provider {provider}, {why}")),
-                None => Refused(why),
-            })?;
+        if let Some(any_build) = snapshot.and_then(|snapshot| snapshot.with_any_build(&request))
+            && quote::ask(client, &any_build).await?.refusal.is_none()
+        {
+            request = any_build;
+        }
+        let quote = quote::available(quote::ask(client, &request).await?, " (--image NAME)");
+        let quote = quote.map_err(|Refused(why)| match self.provider {
+            Some(provider) => Refused(format!("at the provider {provider}, {why}")),
+            None => Refused(why),
+        })?;
         // Before any money is moved: a key file that cannot be read, a name that is taken and a budget are found out here.
-        let terms = TradeTerms { provider: self.provider, ..quote::terms(&wish, &estimate)? };
-        let bid = self.start.bid(context, terms, wish.image.clone())?;
+        let bid = self.start.bid(context, quote.terms.clone(), request.image.clone())?;
         let check = quote::check(context, client, &bid).await?;
         let funds = Funds::plan(context, client, &bid, check.missing.0).await?;
-        note(self.describe(&wish, &estimate, context.deployment()?.params.notice, &funds));
+        note(self.describe(&request, &quote, context.deployment()?.params.notice, &funds));
         quote::print_extras(&check);
         Ok((bid, funds))
     }
 
-    /// The offers of the provider, or of all, with those `refused` that the flags rule out, and the number of peers.
-    async fn acceptable_offers(
-        &self,
-        client: &ApiClient,
-        policy: &BidPolicy,
-    ) -> anyhow::Result<(Vec<OfferInfo>, usize)> {
-        let (mut offers, peers) = quote::heard(client).await?;
+    /// Waits for a new node's first offers, and refuses a provider that has none.
+    async fn wait_for_offers(&self, client: &ApiClient) -> anyhow::Result<()> {
+        let offers = quote::heard(client).await?;
         if let Some(provider) = self
             .provider
             .filter(|it| offers.iter().all(|offer| offer.provider != *it || offer.refused.is_some()))
@@ -225,28 +224,25 @@ impl Rent {
             })
             .into());
         }
-        offers.retain(|offer| self.provider.is_none_or(|provider| provider == offer.provider));
-        quote::mark_unacceptable(&mut offers, policy);
-        Ok((offers, peers))
+        Ok(())
     }
 
     /// All that somebody should know before saying yes.
-    fn describe(&self, wish: &Wish, estimate: &Estimate, notice: u32, funds: &Funds) -> String {
-        let Estimate { cheapest, top, .. } = *estimate;
-        let promise = SlaTerms::of(&wish.traits).ok().flatten();
+    fn describe(&self, request: &QuoteRequest, quote: &QuoteInfo, notice: u32, funds: &Funds) -> String {
+        let promise = SlaTerms::of(&quote.traits).ok().flatten();
         let promise = promise.map(|terms| format!(", and is promised {}% uptime", Percent(terms.uptime_bps)));
         let length = format_duration(u64::from(self.duration));
         format!(
             "{} for {length}\n  boots the image {}{}\n{}\n  {length} cost {}, at most {}, paid in advance; what is not used comes back\n  ending it sooner \
              costs the time until then and {} of notice, {}\n  transactions cost gas besides, in the chain's native currency, where this wallet sends them{}",
-            describe(&wish.unit),
-            wish.image,
+            describe(&request.unit),
+            request.image,
             promise.unwrap_or_default(),
-            quote::prices(estimate),
-            cost(cheapest, self.duration),
-            cost(top, self.duration),
+            quote::prices(quote),
+            cost(quote.cheapest, self.duration),
+            cost(quote.terms.max_rate, self.duration),
             format_duration(u64::from(notice)),
-            cost(cheapest, notice),
+            cost(quote.cheapest, notice),
             funds.describe(),
         )
     }

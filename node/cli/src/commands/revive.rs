@@ -3,19 +3,17 @@
 use clap::Args;
 use sublet_api::{
     extras::{FullBid, FullLease},
-    types::{OfferInfo, Revive as Body},
+    types::Revive as Body,
 };
-use sublet_infra::BidPolicy;
+use sublet_infra::quote::{QuoteInfo, QuoteRequest};
 use sublet_market::{
-    DEFAULT_ACTIVATE_WITHIN, TradeTerms, Traits,
+    Traits,
     amount::{format_duration, format_hourly},
+    limits::MAX_ACTIVATE_WITHIN_SECONDS,
     pricing::Price,
 };
 
-use super::{
-    fitting::{Estimate, Wish},
-    follow, price_limit, quote,
-};
+use super::{follow, price_limit, quote};
 use crate::{
     ask::confirm_at_terminal,
     context::{Context, optional},
@@ -50,11 +48,12 @@ impl Revive {
         let max_rate = price_limit::resolve(context, self.max_rate).await?;
         if let Some((old, lease)) = optional(client.bid(id)).await.zip(optional(client.lease(id)).await) {
             let limit = max_rate.or((!old.is_reserved()).then_some(old.max_rate));
-            let mut estimate = None;
+            let mut quote = None;
             if let Some(limit) = limit {
-                estimate = self.estimate(&old, &lease, quote::heard(&client).await?.0, limit);
+                quote::heard(&client).await?;
+                quote = quote::if_any(&client, &self.request(&old, &lease, limit)).await?;
             }
-            note(self.describe(limit, estimate.as_ref(), lease.extras.notice));
+            note(self.describe(limit, quote.as_ref(), lease.extras.notice));
         }
         confirm_at_terminal(self.yes)?;
         let body = Body { duration: self.duration, max_rate };
@@ -62,35 +61,21 @@ impl Revive {
         follow::place(context, &client, client.revive(id, &body), None, waits).await
     }
 
-    /// What the provider that keeps the disk asks for such a machine now.
-    fn estimate(
-        &self,
-        old: &FullBid,
-        lease: &FullLease,
-        mut offers: Vec<OfferInfo>,
-        limit: u64,
-    ) -> Option<Estimate> {
-        let mut policy = BidPolicy::default();
-        policy.interruptible = lease.extras.notice.is_some();
-        offers.retain(|offer| offer.provider == lease.provider);
-        quote::mark_unacceptable(&mut offers, &policy);
-        let terms = TradeTerms {
-            unit: old.unit,
-            units: old.units,
-            traits: Traits::default(),
-            max_rate: limit,
-            min_bond: Some(0),
-            min_points: 0,
-            duration: self.duration,
-            max_activate_within: DEFAULT_ACTIVATE_WITHIN,
-            provider: Some(lease.provider),
-            valid_for: 0,
-        };
-        Wish::of_bid(&terms, lease.extras.image.as_deref()?).estimate_bid(&offers, &terms)
+    /// Such a machine, at the provider that keeps the disk.
+    fn request(&self, old: &FullBid, lease: &FullLease, limit: u64) -> QuoteRequest {
+        let image = lease.extras.image.clone().unwrap_or_default();
+        let mut request = QuoteRequest::new(old.unit, image, Traits::default(), self.duration);
+        request.units = Some(old.units);
+        request.max_rate = Some(limit);
+        request.min_bond = Some(0);
+        request.max_activate_within = Some(MAX_ACTIVATE_WITHIN_SECONDS);
+        request.providers = Some(vec![lease.provider]);
+        request.policy.interruptible = lease.extras.notice.is_some();
+        request
     }
 
     /// What it may cost. There is no `limit` if a reservation pays; `notice` is in seconds.
-    fn describe(&self, limit: Option<u64>, estimate: Option<&Estimate>, notice: Option<u32>) -> String {
+    fn describe(&self, limit: Option<u64>, quote: Option<&QuoteInfo>, notice: Option<u32>) -> String {
         let length = format_duration(self.duration.into());
         let Some(limit) = limit else { return format!("reviving it for {length}: paid by its reservation") };
         let mut lines = vec![format!(
@@ -98,12 +83,12 @@ impl Revive {
             format_hourly(limit),
             quote::cost(limit, self.duration)
         )];
-        lines.push(match estimate {
-            Some(estimate) if estimate.providers > 0 => quote::prices(estimate),
-            Some(estimate) => {
-                format!("  warning: its provider asks {} now: raise --max-rate", format_hourly(estimate.cheapest))
+        lines.push(match quote {
+            Some(quote) if quote.providers > 0 => quote::prices(quote),
+            Some(quote) if quote.cheapest > 0 => {
+                format!("  warning: its provider asks {} now: raise --max-rate", format_hourly(quote.cheapest))
             }
-            None => "  warning: no free offer of its provider is known to fit, so the bid may wait: see `sublet offer list`".into(),
+            _ => "  warning: no free offer of its provider is known to fit, so the bid may wait: see `sublet offer list`".into(),
         });
         lines.extend(notice.map(|seconds| {
             format!(
@@ -120,7 +105,7 @@ mod tests {
     use clap::FromArgMatches as _;
 
     use super::{
-        super::fitting::tests::{offer, wish},
+        super::quote::tests::{offer, quoted},
         *,
     };
 
@@ -130,8 +115,8 @@ mod tests {
         let command = Revive::augment_args(clap::Command::new("revive").no_binary_name(true));
         let revive = Revive::from_arg_matches(&command.get_matches_from(["web1", "--for", "2h"])).unwrap();
         let said = |price, notice| {
-            let estimate = wish().estimate(&[offer(1, price, 1, &["image=debian-12"])], Some(NINE));
-            revive.describe(Some(NINE), estimate.as_ref(), notice)
+            let quote = quoted(&[offer(1, price, 1, &["image=debian-12"])], NINE);
+            revive.describe(Some(NINE), Some(&quote), notice)
         };
         let usual = said(NINE, None);
         assert!(

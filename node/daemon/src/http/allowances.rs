@@ -24,13 +24,14 @@ use crate::state::ApiState;
 pub(super) type Capped = Option<Extension<Allowance>>;
 
 /// Handlers that list or spend take [`Capped`]. Where a path has a third segment, it is a bid's or lease's id.
-pub(super) static ALLOWED: LazyLock<[Description; 20]> = LazyLock::new(|| {
+pub(super) static ALLOWED: LazyLock<[Description; 21]> = LazyLock::new(|| {
     [
         api::allowance().into(),
         api::status().into(),
         api::openapi().into(),
         api::offers().into(),
         api::prices().into(),
+        api::quote().into(),
         api::bids().into(),
         api::post_bid().into(),
         api::bid().into(),

@@ -1,9 +1,11 @@
-//! The book as a whole: what two nodes compare to see whether they know the same orders, and what became of them.
+//! The book as a whole: its digest, the prices of past leases, and quotes.
 
 use axum::{Json, extract::State};
 use sublet_api::types::{Amount, BookDigest, PriceInfo};
-use sublet_engine::prices::Price;
+use sublet_engine::{prices::Price, quoter::Quoter};
+use sublet_infra::quote::{QuoteInfo, QuoteRequest};
 
+use super::error::ApiError;
 use crate::state::ApiState;
 
 pub(super) async fn digest(State(state): State<ApiState>) -> Json<BookDigest> {
@@ -19,4 +21,12 @@ pub(super) async fn prices(State(state): State<ApiState>) -> Json<Vec<PriceInfo>
         price_per_second: Amount(price.price_per_second.into()),
     };
     Json(prices.map(info).collect())
+}
+
+pub(super) async fn quote(
+    State(state): State<ApiState>,
+    Json(request): Json<QuoteRequest>,
+) -> Result<Json<QuoteInfo>, ApiError> {
+    let peers = state.core.p2p.status().await.map_err(|error| ApiError::internal(&error))?.peers.len();
+    Ok(Json(Quoter::new(&state.core, &state.buyer).quote(request, peers)?))
 }

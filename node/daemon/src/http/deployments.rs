@@ -16,7 +16,7 @@ use sublet_api::{
     types::{Amount, Scope},
 };
 use sublet_engine::services::deployments::{MachineState, Plan, Planned, ShownMachine, Status};
-use sublet_infra::{Change, ReadOptions, Reading, Template};
+use sublet_infra::{Change, ReadOptions, Reading, Template, quote::WarningKind};
 use sublet_market::pricing::DollarRate;
 use sublet_store::Note;
 
@@ -57,7 +57,8 @@ pub(super) async fn plan(
     let Reading { template, extras, warnings: doubts, .. } = read_with_dollars(&state, body).await?;
     let Plan { template, changes, rented_again, lost_disks, groups, warnings } =
         state.deployments.plan(template, extras)?;
-    let warnings = doubts.iter().map(ToString::to_string).chain(warnings).collect();
+    let doubts = doubts.iter().map(|doubt| WarningKind::Other.with(doubt.to_string()));
+    let warnings: Vec<_> = doubts.chain(warnings).collect();
     let new_machines = new_machines(&template, &changes, &groups);
     let change = |change: &Change| match change {
         Change::Keep { group } if lost_disks.iter().any(|lost| lost.group == *group) => {
@@ -73,7 +74,8 @@ pub(super) async fn plan(
         replaced: lost.replaced,
     });
     let most_machines = groups.iter().map(|one| (one.group.clone(), one.most_machines)).collect();
-    let deposit_warnings = groups.iter().filter_map(|one| one.deposit_warning.clone()).collect();
+    let deposit_warnings =
+        warnings.iter().filter(|one| one.kind == WarningKind::Deposit).map(ToString::to_string).collect();
     let group = |group: Planned| {
         let Planned { group, machines, cheapest, most, .. } = group;
         PlannedGroup { group, machines, cheapest, most }
@@ -82,7 +84,7 @@ pub(super) async fn plan(
         name: template.name,
         changes,
         groups: groups.into_iter().map(group).collect(),
-        warnings,
+        warnings: warnings.iter().map(ToString::to_string).collect(),
         budget_per_day: template.budget.per_day.map(Amount),
         budget_total: template.budget.total.map(Amount),
     };
@@ -90,6 +92,7 @@ pub(super) async fn plan(
         (extras.lost_disks, extras.new_machines, extras.most_machines) =
             (lost_disks.collect(), new_machines, most_machines);
         extras.deposit_warnings = deposit_warnings;
+        extras.typed_warnings = warnings;
     })))
 }
 

@@ -90,6 +90,7 @@ fn of_market() -> Routes<ApiState> {
         .serve(api::providers(), providers::list)
         .serve(api::provider(), providers::show)
         .serve(api::prices(), book::prices)
+        .serve(api::quote(), book::quote)
         .serve(api::price_feed(), bills::price_feed)
         .serve(api::offers(), offers::list)
         .serve(api::post_offer(), offers::create)

@@ -1,11 +1,6 @@
 //! One machine of several units. A bid names its number of units, so that is chosen from the offers before it is signed.
 
-use alloy_primitives::Address;
-use sublet_infra::BidPolicy;
 use sublet_market::{Resources, TradeTerms, Traits};
-
-use super::Buyer;
-use crate::EngineError;
 
 /// How many of `unit` make a machine of at least `size`; `None` if it lacks something altogether.
 #[must_use]
@@ -50,52 +45,6 @@ pub fn split(terms: TradeTerms, units: u32) -> TradeTerms {
 #[must_use]
 pub fn whole(terms: &TradeTerms) -> Resources {
     terms.unit.checked_mul(terms.units).unwrap_or(terms.unit)
-}
-
-/// A machine that an offer's units can make.
-pub(crate) struct Joined {
-    pub(crate) provider: Address,
-    pub(crate) units: u32,
-    /// Of all units, base units a second.
-    pub(crate) rate: u64,
-}
-
-impl Buyer {
-    /// Terms for one unit, [`split`] as today's offers require. Those of providers to `avoid` count only if there is no other.
-    pub(crate) fn in_units(
-        &self,
-        terms: TradeTerms,
-        policy: &BidPolicy,
-        avoid: &[Address],
-    ) -> Result<TradeTerms, EngineError> {
-        let unbonded = TradeTerms { min_bond: Some(0), ..terms.clone() };
-        let single = self.quotes_once_funded(&unbonded, policy)?;
-        if single.iter().any(|quote| !avoid.contains(&quote.offer.order.provider)) {
-            return Ok(terms);
-        }
-        let mut all = self.joined(&terms, policy)?;
-        all.retain(|one| one.rate <= terms.max_rate);
-        let preferred = all.iter().filter(|one| !avoid.contains(&one.provider));
-        let units = choose(preferred.map(|one| (one.units, one.rate)))
-            .or_else(|| choose(all.iter().map(|one| (one.units, one.rate))));
-        Ok(split(terms, units.unwrap_or(1)))
-    }
-
-    /// The machines that are as large as one unit of these terms. Only the price of each unit is within their limit.
-    pub(crate) fn joined(&self, terms: &TradeTerms, policy: &BidPolicy) -> Result<Vec<Joined>, EngineError> {
-        let any_size = TradeTerms { unit: Resources::default(), min_bond: Some(0), ..terms.clone() };
-        let machines = self.quotes_once_funded(&any_size, policy)?.into_iter().filter_map(|quote| {
-            let offer = &quote.offer.order;
-            let units = needed(&terms.unit, &offer.unit)?;
-            let rate = offer.rate(units)?;
-            (units <= available(offer.units, &offer.traits)).then_some(Joined {
-                provider: offer.provider,
-                units,
-                rate,
-            })
-        });
-        Ok(machines.collect())
-    }
 }
 
 #[cfg(test)]

@@ -27,6 +27,7 @@ pub(super) async fn open_ports(client: &ApiClient, lease: B256, wanted: &PortSet
 /// Whether the provider of a machine that was rented without asking for an ingress has one all the same.
 pub(super) async fn offers_ingress(client: &ApiClient, lease: Option<B256>) -> anyhow::Result<bool> {
     let Some(lease) = lease else { return Ok(false) };
-    let (provider, (offers, _)) = (client.lease(lease).await?.provider, quote::heard(client).await?);
+    let provider = client.lease(lease).await?.provider;
+    let offers = quote::heard(client).await?;
     Ok(offers.iter().any(|offer| offer.provider == provider && offer.terms.traits.contains(INGRESS)))
 }

@@ -1,7 +1,7 @@
 //! What `run` and `compose up` share: check, quote, confirm, and hand the workload to the node.
 
 use std::{
-    collections::{BTreeMap, BTreeSet},
+    collections::BTreeMap,
     time::{Duration, Instant},
 };
 
@@ -14,9 +14,12 @@ use sublet_api::{
     types::{Amount, BidRequest, OfferInfo},
     workloads::{WorkloadKind, WorkloadRequest},
 };
-use sublet_infra::{Extras, Group, ReadOptions, Reading, Restart, Template, model::Machine};
+use sublet_infra::{
+    Extras, Group, ReadOptions, Reading, Restart, Template,
+    quote::{QuoteInfo, QuoteKind, QuoteRequest, WarningKind},
+};
 use sublet_market::{
-    MachineSpec, Traits,
+    MachineSpec, Resources, Traits,
     amount::{format_duration, format_mib},
     ports::PortSet,
     route::DOMAINS,
@@ -33,12 +36,10 @@ use super::{
 };
 use crate::{
     ask::confirm,
-    commands::{
-        fitting::{Estimate, Wish},
-        quote,
-    },
+    commands::quote,
     context::Context,
     errors::Refused,
+    formats::why_unacceptable,
     output::{note, short},
     values,
 };
@@ -237,13 +238,25 @@ impl Launch {
         let budget = reading.template.budget;
         let group = group(reading)?;
         group.lease_seconds = self.market.duration.unwrap_or(group.lease_seconds);
-        let (mut offers, peers) = quote::heard(client).await?;
-        quote::mark_unacceptable(&mut offers, &policy);
+        let machine = &group.machine;
+        let mut request = QuoteRequest::new(
+            machine.unit,
+            machine.image.clone(),
+            machine.traits.clone(),
+            group.lease_seconds,
+        );
+        request.kind = QuoteKind::Containers;
+        request.max_rate = self.market.max_rate;
+        request.policy = policy.provider_criteria();
+        request.higher_uptime = true;
+        let mut offers = quote::heard(client).await?;
         let wants_ingress = !self.needs.ports.http.is_empty() && addresses.via.is_none();
         let ingress = wants_ingress.then(|| addresses.ingress_trait());
-        let (wish, estimate) = self.choose((&offers, peers), &group.machine, ingress, group.lease_seconds)?;
+        let quote = self.choose(client, &request, ingress, &offers).await?;
+        // A gateway reads the requests, so it must meet the criteria for providers too.
+        offers.retain(|offer| why_unacceptable(&policy, &offer.terms.traits, offer.uptime.into()).is_none());
         let gateway = match ingress
-            .filter(|ingress| !wish.traits.contains(ingress))
+            .filter(|ingress| !quote.traits.contains(ingress))
             .map(|_| addresses.best_gateway(&offers))
         {
             Some(None) if !addresses.domains.is_empty() => {
@@ -254,16 +267,15 @@ impl Launch {
             }
             gateway => gateway.flatten(),
         };
-        let estimate = estimate.deployed();
-        (group.machine.traits, group.max_rate) = (wish.traits.clone(), estimate.top);
-        let machine =
-            MachineSpec::new(wish.image.clone(), values::public_keys(&[context.home.ssh_public_key()])?);
-        let mut terms = quote::terms(&wish, &estimate)?;
+        group.machine.traits = quote.traits.clone();
+        group.max_rate = quote.terms.max_rate;
+        let machine = MachineSpec::new(request.image, values::public_keys(&[context.home.ssh_public_key()])?);
+        let mut terms = quote.terms.clone();
         let seconds = self.market.duration.unwrap_or(terms.duration.max(ahead));
-        terms.duration = terms::affordable(seconds, budget, estimate.top)?;
+        terms.duration = terms::affordable(seconds, budget, terms.max_rate)?;
         let seconds = terms.duration;
         let check = quote::check(context, client, &BidRequest::new(terms, machine, policy)).await?;
-        self.print_cost(&wish, &estimate, seconds, check.missing);
+        self.print_cost(&request.unit, &quote, seconds, check.missing);
         if let Some(gateway) = gateway {
             addresses.via = Some(gateway.node);
             note(format_args!(
@@ -277,15 +289,16 @@ impl Launch {
     }
 
     /// `seconds` are paid in advance, for which `missing` is to be deposited.
-    fn print_cost(&self, wish: &Wish, estimate: &Estimate, seconds: u32, missing: Amount) {
+    fn print_cost(&self, size: &Resources, quote: &QuoteInfo, seconds: u32, missing: Amount) {
         let is_renewed = self.market.duration != Some(seconds);
         let renewal = match self.kind {
             _ if !is_renewed => "",
             WorkloadKind::Compose => ", and renewed from your Market balance until `sublet compose down`",
             _ => ", and renewed from your Market balance until the container ends",
         };
-        note(format_args!("{}: {}\n{}", self.name, values::describe(&wish.unit), quote::prices(estimate)));
-        let (time, cost) = (format_duration(seconds.into()), quote::cost(estimate.top, seconds));
+        note(format_args!("{}: {}\n{}", self.name, values::describe(size), quote::prices(quote)));
+        let time = format_duration(seconds.into());
+        let cost = quote::cost(quote.terms.max_rate, seconds);
         note(format_args!(
             "  {time}, at most {cost}, is paid in advance{renewal}; what is not used comes back"
         ));
@@ -296,33 +309,25 @@ impl Launch {
     }
 
     /// Prefers a provider with the trait `ingress`, and then a machine that reaches the internet.
-    fn choose(
+    async fn choose(
         &self,
-        (offers, peers): (&[OfferInfo], usize),
-        machine: &Machine,
+        client: &ApiClient,
+        request: &QuoteRequest,
         ingress: Option<&str>,
-        duration: u32,
-    ) -> anyhow::Result<(Wish, Estimate)> {
-        let wish = |more: &[&str]| {
-            let traits =
-                Traits::new(machine.traits.iter().chain(more.iter().copied()).collect::<BTreeSet<_>>())?;
-            let image_hint = if machine.unit.gpus > 0 { "; GPUs need the image docker-gpu" } else { "" };
-            let mut wish =
-                Wish { unit: machine.unit, traits, image: machine.image.clone(), image_hint, duration };
-            wish.take_offered_uptime(offers)?;
-            anyhow::Ok(wish)
-        };
+        offers: &[OfferInfo],
+    ) -> anyhow::Result<QuoteInfo> {
         let with_ingress = ingress.into_iter().flat_map(|ingress| [vec![ingress, INTERNET], vec![ingress]]);
         for more in with_ingress.chain([vec![INTERNET]]) {
-            let wish = wish(&more)?;
-            if let Ok(estimate) = quote::estimate(&wish, offers, peers, self.market.max_rate) {
-                return Ok((wish, estimate));
+            let mut preferred = request.clone();
+            preferred.traits = Traits::new(request.traits.iter().chain(more))?;
+            let quote = quote::ask(client, &preferred).await?;
+            if quote.refusal.is_none() {
+                return Ok(quote);
             }
         }
-        let wish = wish(&[])?;
-        let estimate = quote::estimate(&wish, offers, peers, self.market.max_rate)
-            .map_err(|Refused(why)| self.needs.refusal(why, offers))?;
-        Ok((wish, estimate))
+        let image_hint = if request.unit.gpus > 0 { "; GPUs need the image docker-gpu" } else { "" };
+        let quote = quote::available(quote::ask(client, request).await?, image_hint);
+        Ok(quote.map_err(|Refused(why)| self.needs.refusal(why, offers))?)
     }
 
     /// Prints the budget, the `lines` about the containers, and what others get to see.
@@ -369,16 +374,23 @@ fn group(reading: &mut Reading) -> anyhow::Result<&mut Group> {
 
 /// The plan does not know of a deposit that follows.
 fn warn_of(plan: &FullPlan, is_deposit_coming: bool) {
-    let is_settled = |warning| is_deposit_coming && plan.extras.deposit_warnings.contains(warning);
-    for warning in plan.warnings.iter().filter(|warning| !is_settled(*warning)) {
+    let mut warnings = plan.extras.typed_warnings.clone();
+    if warnings.is_empty() {
+        // A node of an earlier release has only the texts.
+        warnings.extend(plan.warnings.iter().map(|text| WarningKind::Other.with(text)));
+    }
+    for mut warning in warnings {
         // The deployment and its group are not the user's words.
-        let warning = warning.strip_prefix(&format!("{DOCKER}: ")).unwrap_or(warning);
-        note(format_args!(
-            "  warning: {}",
-            warning
-                .replace("`per_day` in the deployment's budget", "--daily-budget")
-                .replace("`total` in the deployment's budget", "--budget")
-        ));
+        warning.group = None;
+        match warning.kind {
+            WarningKind::Deposit if is_deposit_coming => continue,
+            WarningKind::TotalBudget => warning.remedy = Some("raise --budget".into()),
+            WarningKind::DailyBudget => {
+                warning.remedy = Some("it goes on the next day (UTC), or raise --daily-budget".into());
+            }
+            _ => {}
+        }
+        note(format_args!("  warning: {warning}"));
     }
     for lost in &plan.extras.lost_disks {
         note(format_args!(

@@ -15,7 +15,7 @@ use sublet_api::{
     types::{BidInfo, BidRequest, BidsWanted, OffersWanted},
 };
 use sublet_base::phase::BuyerPhase;
-use sublet_infra::BidPolicy;
+use sublet_infra::{BidPolicy, quote::QuoteRequest};
 use sublet_market::{
     MachineSpec, Resources, Traits,
     amount::{format_about, format_hourly},
@@ -23,7 +23,7 @@ use sublet_market::{
 
 use super::progress::{MAX_TEXT_BYTES, Progress};
 use crate::{
-    commands::{fitting::Wish, follow, quote},
+    commands::{follow, quote},
     values,
 };
 
@@ -107,18 +107,16 @@ impl Machines {
     pub(super) async fn rent(&self, size: &Size) -> anyhow::Result<BidInfo> {
         let Size { cpus: vcpus, memory_mib, disk_gib, gpus, .. } = *size;
         ensure!(size.minutes >= 5, "a machine is rented for at least 5 minutes");
-        let wish = Wish {
-            unit: Resources { vcpus, memory_mib, disk_gib, gpus, ..Resources::default() },
-            traits: Traits::new(size.internet.then_some("net=internet"))?,
-            image: size.image.clone(),
-            image_hint: "",
-            duration: size.minutes.saturating_mul(60),
-        };
-        let (mut offers, peers) = quote::heard(&self.client).await?;
-        quote::mark_unacceptable(&mut offers, &BidPolicy::default());
-        let terms = quote::terms(&wish, &quote::estimate(&wish, &offers, peers, None)?)?;
+        let request = QuoteRequest::new(
+            Resources { vcpus, memory_mib, disk_gib, gpus, ..Resources::default() },
+            size.image.clone(),
+            Traits::new(size.internet.then_some("net=internet"))?,
+            size.minutes.saturating_mul(60),
+        );
+        quote::heard(&self.client).await?;
+        let terms = quote::available(quote::ask(&self.client, &request).await?, "")?.terms;
         let machine =
-            MachineSpec::new(wish.image, self.client.status().await?.ssh_public_key.into_iter().collect());
+            MachineSpec::new(request.image, self.client.status().await?.ssh_public_key.into_iter().collect());
         Ok(self.client.post_bid(&BidRequest::new(terms, machine, BidPolicy::default())).await?)
     }
 

@@ -6,7 +6,7 @@ use sublet_api::{
     reservations::ReservationInfo,
     types::BidRequest,
 };
-use sublet_infra::BidPolicy;
+use sublet_infra::{BidPolicy, quote::QuoteRequest};
 use sublet_market::{
     MachineSpec, TradeTerms, TraitError,
     amount::format_duration,
@@ -16,10 +16,6 @@ use sublet_market::{
 };
 
 use crate::{
-    commands::{
-        fitting::{Estimate, Wish},
-        quote,
-    },
     errors::Refused,
     output::note,
     values::{describe, time},
@@ -28,15 +24,15 @@ use crate::{
 /// A reservation, and the machine that it is to pay for.
 pub(super) struct Paid {
     pub(super) reservation: ReservationInfo,
-    pub(super) wish: Wish,
+    pub(super) request: QuoteRequest,
 }
 
 impl Paid {
-    /// The reservation for the first of `wishes` that has one: the smallest, and of those the one that ends first. Says why one of
+    /// The reservation for the first of `requests` that has one: the smallest, and of those the one that ends first. Says why one of
     /// the right size is not used, which is an error if it is `named`.
     pub(super) async fn find(
         client: &ApiClient,
-        wishes: Vec<Wish>,
+        requests: Vec<QuoteRequest>,
         provider: Option<Address>,
         named: Option<ReservationId>,
         policy: &BidPolicy,
@@ -53,10 +49,10 @@ impl Paid {
         held.iter_mut().for_each(|one| one.chosen |= named.is_some());
         held.sort_by_key(|one| (one.series.unit, one.end));
         let mut missed = None;
-        for wish in wishes {
-            for one in held.iter().filter(|one| has_machine(one, &wish)) {
-                let paid = Self { reservation: one.clone(), wish: wish.clone() };
-                let why = match why_not(one, wish.duration) {
+        for request in requests {
+            for one in held.iter().filter(|one| has_machine(one, &request)) {
+                let paid = Self { reservation: one.clone(), request: request.clone() };
+                let why = match why_not(one, request.duration) {
                     None => paid.unmet(client, policy).await?,
                     why => why,
                 };
@@ -90,7 +86,8 @@ impl Paid {
         }
         let mut only = BidPolicy::default();
         (only.require, only.reservation) = (policy.require.clone(), Some(self.reservation.id));
-        let bid = BidRequest::new(self.terms()?, MachineSpec::new(self.wish.image.clone(), Vec::new()), only);
+        let bid =
+            BidRequest::new(self.terms()?, MachineSpec::new(self.request.image.clone(), Vec::new()), only);
         match client.check_bid(&bid).await {
             Err(ClientError::Refused(error)) if error.code == "refused" => Ok(Some(error.error)),
             // Whatever else is wrong shows when the whole bid is checked.
@@ -100,8 +97,7 @@ impl Paid {
     }
 
     pub(super) fn terms(&self) -> Result<TradeTerms, TraitError> {
-        let (cheapest, top) = (NOMINAL_RATE, NOMINAL_RATE);
-        quote::terms(&self.wish, &Estimate { providers: 1, cheapest, top, ..Estimate::default() })
+        self.request.terms(NOMINAL_RATE)
     }
 
     /// The budget for top-ups that lasts to the reservation's end.
@@ -110,24 +106,24 @@ impl Paid {
     }
 
     pub(super) fn describe(&self) -> String {
-        let Self { reservation, wish } = self;
+        let Self { reservation, request } = self;
         format!(
             "{} for {}\n  boots the image {}\n  is paid for by the reservation {}, so it costs only gas; --no-reservation rents another machine\n  \
              can be topped up only until about {}: before then, move it with `sublet migrate --max-rate PRICE`",
             describe(&reservation.series.unit),
-            format_duration(wish.duration.into()),
-            wish.image,
+            format_duration(request.duration.into()),
+            request.image,
             reservation.id,
             time(reservation.end),
         )
     }
 }
 
-fn has_machine(held: &ReservationInfo, wish: &Wish) -> bool {
+fn has_machine(held: &ReservationInfo, request: &QuoteRequest) -> bool {
     let series = &held.series;
-    series.unit.covers(&wish.unit)
-        && series.traits.contains_all(&wish.traits)
-        && series.traits.contains(&image_trait(&wish.image))
+    series.unit.covers(&request.unit)
+        && series.traits.contains_all(&request.traits)
+        && series.traits.contains(&image_trait(&request.image))
 }
 
 fn why_not(held: &ReservationInfo, duration: u32) -> Option<String> {

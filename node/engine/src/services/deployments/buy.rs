@@ -168,7 +168,7 @@ impl Deployments {
         new.terms = self.in_units(deployment, known, wish.group, new.terms.clone(), moves)?;
         // A move that only saves money never takes a smaller bond.
         if wish.top.is_none() {
-            new.terms.min_bond = self.bond_on_offer(&new.terms, &new.policy)?;
+            new.terms.min_bond = self.quoter().bond_on_offer(&new.terms, &new.policy)?;
         }
         if let Some(old) = moves {
             // The disk takes its time.

@@ -1,11 +1,9 @@
-//! What the market offers a deployment: the units of a machine, cheaper machines than it has, the bond that offers can lock, and
-//! providers that are near.
+//! What the market offers a deployment: the units of a machine, cheaper machines than it has, and providers that are near.
 
 use std::{collections::HashMap, time::Duration};
 
 use alloy_primitives::{Address, B256};
 use futures::{StreamExt as _, stream::FuturesUnordered};
-use sublet_infra::BidPolicy;
 use sublet_market::{Quote, TradeRequest, TradeTerms};
 use sublet_store::{DeployedMachine, Deployment};
 use tokio::time::{Instant, timeout};
@@ -16,7 +14,7 @@ use super::{
     decide::is_immovable,
     sight::{Known, provider_of},
 };
-use crate::{EngineError, buyer::units};
+use crate::{EngineError, buyer::units, quoter::Quoter};
 
 /// How often is looked for cheaper offers.
 const LOOK_EVERY: Duration = Duration::from_secs(30);
@@ -28,6 +26,10 @@ const MOST_MEASURED: usize = 8;
 const ANSWER_LIMIT: Duration = Duration::from_secs(2);
 
 impl Deployments {
+    pub(super) fn quoter(&self) -> Quoter<'_> {
+        Quoter::new(&self.core, &self.buyer)
+    }
+
     /// The terms of a group, in as many units as today's offers require. A machine that `moves` with its disk keeps its number.
     pub(super) fn in_units(
         &self,
@@ -46,7 +48,7 @@ impl Deployments {
             one.purchase.ending.is_none() && deployment.template.are_apart(group, &one.machine.group)
         });
         let avoid: Vec<Address> = failed.chain(apart.filter_map(|one| provider_of(&one.purchase))).collect();
-        self.buyer.in_units(terms, &deployment.extras.providers_of(group), &avoid)
+        self.quoter().in_units(terms, &deployment.extras.providers_of(group), &avoid)
     }
 
     /// Whether no offer fits a machine's group now.
@@ -58,7 +60,7 @@ impl Deployments {
         // A lost machine's successor may take a smaller bond.
         let terms = TradeTerms { min_bond: Some(0), ..terms_of(group)? };
         let criteria = deployment.extras.providers_of(&machine.group);
-        let terms = self.buyer.in_units(terms, &criteria, &[])?;
+        let terms = self.quoter().in_units(terms, &criteria, &[])?;
         Ok(self.buyer.quotes_once_funded(&terms, &criteria)?.is_empty())
     }
 
@@ -107,22 +109,6 @@ impl Deployments {
             }
         }
         Ok(found)
-    }
-
-    /// The bond to require when `max_rate` is so generous that no offer can lock the default one: the default bond at the
-    /// rate of the dearest offer that fits otherwise. While any offer can lock the default, cheap offers cannot lower it.
-    pub(super) fn bond_on_offer(
-        &self,
-        terms: &TradeTerms,
-        policy: &BidPolicy,
-    ) -> Result<Option<u128>, EngineError> {
-        if !self.buyer.quotes_once_funded(terms, policy)?.is_empty() {
-            return Ok(None);
-        }
-        let unbonded =
-            self.buyer.quotes_once_funded(&TradeTerms { min_bond: Some(0), ..terms.clone() }, policy)?;
-        let dearest = unbonded.iter().map(|quote| quote.rate).max();
-        Ok(dearest.map(|max_rate| TradeTerms { max_rate, ..terms.clone() }.least_bond()))
     }
 
     /// How long the nodes of the best offers take to answer.

@@ -4,7 +4,11 @@ use std::collections::HashMap;
 
 use alloy_primitives::B256;
 use sublet_base::phase::BuyerPhase;
-use sublet_infra::{BidPolicy, Change, Extras, Group, Template, budget::Spending};
+use sublet_infra::{
+    BidPolicy, Change, Extras, Group, Template,
+    budget::{OverBudget, Spending},
+    quote::{Warning, WarningKind},
+};
 use sublet_market::{
     Quote, TradeTerms,
     amount::{format_amount, format_hourly},
@@ -34,8 +38,6 @@ pub struct Planned {
     pub cheapest: Option<u64>,
     /// The most that one may cost, base units a second.
     pub most: u64,
-    /// The plan's warning that a new machine lacks funds, if there is one.
-    pub deposit_warning: Option<String>,
     /// How many machines would be rented for it.
     pub new: u32,
     /// How many units each would have.
@@ -58,7 +60,7 @@ pub struct Plan {
     /// What each group would cost.
     pub groups: Vec<Planned>,
     /// What would stand in its way.
-    pub warnings: Vec<String>,
+    pub warnings: Vec<Warning>,
 }
 
 /// A machine whose disk a document would delete.
@@ -72,26 +74,6 @@ pub struct LostDisk {
     pub lease: B256,
     /// Whether a machine with an empty disk takes its place.
     pub replaced: bool,
-}
-
-/// Why a group could get no machine now.
-enum NoMachine {
-    /// With what the order book says of its terms.
-    NoOffer(String),
-    /// The base units that the Market lacks.
-    Unfunded(u128),
-}
-
-impl NoMachine {
-    fn warning(&self, group: &str) -> String {
-        match self {
-            Self::NoOffer(why) => format!("{group}: no offer fits now: {why}"),
-            Self::Unfunded(missing) => format!(
-                "{group}: a machine needs more in the Market: run `sublet wallet deposit {}`",
-                to_deposit(*missing)
-            ),
-        }
-    }
 }
 
 impl Deployments {
@@ -144,6 +126,7 @@ impl Deployments {
                 *change = Change::Keep { group: group.clone() };
             }
         }
+        let mut warnings = warnings.into_iter().map(|text| WarningKind::Other.with(text)).collect();
         let groups = self.costs(&after, &mut warnings)?;
         Ok(Plan { template: after.template, changes, rented_again, lost_disks, groups, warnings })
     }
@@ -176,7 +159,7 @@ impl Deployments {
         Ok(lost)
     }
 
-    fn costs(&self, after: &Deployment, warnings: &mut Vec<String>) -> Result<Vec<Planned>, EngineError> {
+    fn costs(&self, after: &Deployment, warnings: &mut Vec<Warning>) -> Result<Vec<Planned>, EngineError> {
         let (template, mut known, mut groups) =
             (&after.template, self.known(&after.template.name)?, Vec::new());
         known.retain(|one| !is_outdated_bid(after, one));
@@ -185,40 +168,37 @@ impl Deployments {
             let Some(group) = template.groups.get(name) else { continue };
             let (machines, policy) = (to_run(after, name), after.extras.providers_of(name));
             let mut terms = self.in_units(after, &known, name, terms_of(group)?, None)?;
-            terms.min_bond = self.bond_on_offer(&terms, &policy)?;
+            terms.min_bond = self.quoter().bond_on_offer(&terms, &policy)?;
             let staying = self.staying(after, &known, name);
-            warnings.extend(
-                staying
-                    .iter()
-                    .filter_map(|one| Some(format!("{}: {}", one.purchase.called(), too_dear(one, group)?))),
-            );
-            warnings.extend(staying.iter().filter_map(|one| unchecked(one, &policy)));
+            let dear = staying
+                .iter()
+                .filter_map(|one| Some(format!("{}: {}", one.purchase.called(), too_dear(one, group)?)));
+            let lax = staying.iter().filter_map(|one| unchecked(one, &policy));
+            warnings.extend(dear.chain(lax).map(|text| WarningKind::Other.with(text)));
             let quotes = self.buyer.quotes_once_funded(&terms, &policy)?;
             let new = machines.saturating_sub(staying.len().try_into().unwrap_or(u32::MAX));
             let may_need_offer =
                 |one: &&Known| one.purchase.phase == BuyerPhase::Seeking || unchecked(one, &policy).is_some();
-            let no_machine = if new > 0 || staying.iter().any(may_need_offer) {
-                self.why_no_machine(
-                    &self.within_budget(template, &spending, &terms),
-                    &policy,
-                    !quotes.is_empty(),
-                )?
-            } else {
-                None
-            };
-            warnings.extend(no_machine.as_ref().map(|why| why.warning(name)));
-            warnings.extend(self.over_node_budget(template, &spending, (name, &terms), new));
+            let mut of_group = Vec::new();
+            if new > 0 || staying.iter().any(may_need_offer) {
+                let terms = self.within_budget(template, &spending, &terms);
+                of_group.extend(self.why_no_machine(&terms, &policy, !quotes.is_empty())?);
+            }
+            of_group.extend(self.over_node_budget(template, &spending, &terms, new));
             // Machines that stay need more time, which costs what a new one does.
             for round in 0..new.max(machines.min(1)) {
                 match self.affordable(template, &spending, &terms) {
                     Ok(seconds) if round < new => spending.add(&self.promise_of(&terms, seconds)),
                     Ok(_) => {}
                     Err(error) => {
-                        warnings
-                            .push(format!("{name}: the budget does not suffice for all machines: {error}"));
+                        of_group.push(over_budget(&error));
                         break;
                     }
                 }
+            }
+            for mut warning in of_group {
+                warning.group = Some(name.to_owned());
+                warnings.push(warning);
             }
             let rates = || staying.iter().filter_map(|one| Some(one.purchase.accept.as_ref()?.order.rate));
             let offered =
@@ -229,9 +209,6 @@ impl Deployments {
                 most_machines: if group.scaling.is_some() { group.instances.max } else { machines },
                 cheapest: rates().chain(offered).min(),
                 most: rates().fold(group.max_rate, u64::max),
-                deposit_warning: no_machine
-                    .filter(|why| matches!(why, NoMachine::Unfunded(_)))
-                    .map(|why| why.warning(name)),
                 new,
                 units: terms.units,
                 offers: quotes,
@@ -261,9 +238,9 @@ impl Deployments {
         terms: &TradeTerms,
         policy: &BidPolicy,
         has_offer: bool,
-    ) -> Result<Option<NoMachine>, EngineError> {
+    ) -> Result<Option<Warning>, EngineError> {
         if !has_offer {
-            let joined = self.buyer.joined(terms, policy)?.into_iter().min_by_key(|one| one.rate);
+            let joined = self.quoter().joined(terms, policy)?.into_iter().min_by_key(|one| one.rate);
             let why = match joined.filter(|one| one.rate > terms.max_rate) {
                 Some(one) => format!(
                     "{} units of one would, at {}: raise max_price",
@@ -272,10 +249,14 @@ impl Deployments {
                 ),
                 None => self.buyer.why_no_offer(terms, policy)?,
             };
-            return Ok(Some(NoMachine::NoOffer(why)));
+            return Ok(Some(WarningKind::NoOffer.with(format!("no offer fits now: {why}"))));
         }
         let missing = self.buyer.lack_of_funds(terms)?;
-        Ok((missing > 0).then_some(NoMachine::Unfunded(missing)))
+        Ok((missing > 0).then(|| {
+            let amount = to_deposit(missing);
+            WarningKind::Deposit
+                .with(format!("a machine needs more in the Market: run `sublet wallet deposit {amount}`"))
+        }))
     }
 
     /// What to say where the budget of the whole node has no room for the `new` machines of a group.
@@ -283,14 +264,28 @@ impl Deployments {
         &self,
         template: &Template,
         spending: &Spending,
-        (group, terms): (&str, &TradeTerms),
+        terms: &TradeTerms,
         new: u32,
-    ) -> Option<String> {
+    ) -> Option<Warning> {
         let duration =
             self.affordable(template, spending, terms).ok().filter(|_| new > 0)?.try_into().ok()?;
         let error = self.buyer.check_budget_of_terms(&TradeTerms { duration, ..terms.clone() }, new).err()?;
-        Some(format!("{group}: this node's budget does not suffice for all machines: {error}"))
+        Some(
+            WarningKind::NodeBudget
+                .with(format!("this node's budget does not suffice for all machines: {error}")),
+        )
     }
+}
+
+fn over_budget(error: &OverBudget) -> Warning {
+    let kind = match error {
+        OverBudget::Total { .. } => WarningKind::TotalBudget,
+        OverBudget::Day { .. } => WarningKind::DailyBudget,
+    };
+    let mut warning =
+        kind.with(format!("the budget does not suffice for all machines: {}", error.shortfall()));
+    warning.remedy = Some(error.remedy().to_owned());
+    warning
 }
 
 /// What to say of the machines that have run once.

@@ -9,6 +9,7 @@ use sublet_api::{
     client::ApiClient,
     functions::{FunctionInfo, FunctionOptions, FunctionRequest},
 };
+use sublet_infra::quote::{QuoteInfo, QuoteKind};
 use sublet_market::{amount::format_about, function::FUNCTIONS, route::DOMAINS};
 
 use super::{limits::LimitArgs, text};
@@ -24,7 +25,6 @@ use crate::{
             variables::Variables,
             workload_name,
         },
-        fitting::Estimate,
         quote,
     },
     context::Context,
@@ -101,25 +101,24 @@ impl Deploy {
             }
             None => None,
         };
-        let (bid, estimate) = self
+        let (bid, quote) = self
             .machine
             .bid(
                 context,
                 client,
-                self.machine.wish(self.image.is_some(), &needs, 0)?,
+                self.machine.request(QuoteKind::Function, self.image.is_some(), &needs, 0)?,
                 &needs,
                 (sublet_infra::BidPolicy::default(), rented),
             )
             .await?;
-        let estimate = estimate.deployed();
         let mut request = FunctionRequest::new(name, self.port, via, bid, options);
         client.deploy_function(&request).await?;
 
         let check = quote::check(context, client, &request.machine).await?;
-        print_quote(&request, &estimate, &packed, &gateway, before.is_some());
+        print_quote(&request, &quote, &packed, &gateway, before.is_some());
         quote::print_extras(&check);
         let FunctionOptions { scaling, budget, daily_budget, .. } = request.options;
-        let busy = u128::from(estimate.top)
+        let busy = u128::from(quote.terms.max_rate)
             * u128::from(scaling.max)
             * u128::from(DEPOSIT_SECONDS.max(request.machine.terms.duration));
         let wanted = budget.into_iter().chain(daily_budget).map(|it| it.0).fold(busy, u128::min);
@@ -174,7 +173,8 @@ impl Deploy {
         before: Option<&FunctionInfo>,
         has_domain: bool,
     ) -> anyhow::Result<(B256, String)> {
-        let (offers, own) = (quote::heard(client).await?.0, client.status().await?.node);
+        let offers = quote::heard(client).await?;
+        let own = client.status().await?.node;
         let traits = if has_domain { &[FUNCTIONS, DOMAINS][..] } else { &[FUNCTIONS] };
         let fitting = offers.iter().filter(|offer| {
             offer.refused.is_none()
@@ -210,18 +210,18 @@ fn name_of(image: &str) -> &str {
 
 fn print_quote(
     request: &FunctionRequest,
-    estimate: &Estimate,
+    quote: &QuoteInfo,
     packed: &Packed,
     gateway: &str,
     is_update: bool,
 ) {
     let FunctionRequest { name, machine, options, .. } = request;
-    let daily = |machines: u32| format_about(u128::from(estimate.top) * u128::from(machines) * DAY);
+    let daily = |machines: u32| format_about(u128::from(quote.terms.max_rate) * u128::from(machines) * DAY);
     note(format_args!(
         "{name}: {}\n  each has {}\n{}",
         text::scaling(options.scaling),
         quote::size(&machine.terms),
-        quote::prices(estimate)
+        quote::prices(quote)
     ));
     if is_update {
         note("  replaces the image, command, variables, files and machine of the function with this name");

@@ -15,6 +15,7 @@ use sublet_api::{
     types::Amount,
 };
 use sublet_base::home;
+use sublet_infra::quote::{QuoteInfo, QuoteKind};
 
 use super::{
     file,
@@ -31,7 +32,6 @@ use crate::{
             terms::round_up,
             variables::Variables,
         },
-        fitting::Estimate,
         quote,
     },
     context::Context,
@@ -111,7 +111,7 @@ struct Spec {
 /// The request for a dry run, and what its quote shows.
 struct Draft {
     request: JobRequest,
-    estimate: Estimate,
+    quote: QuoteInfo,
     packed: Packed,
     input_sizes: Vec<u64>,
 }
@@ -122,12 +122,12 @@ impl Start {
             Some(path) => (file::read(path)?, std::path::absolute(path)?.with_file_name("").canonicalize()?),
             None => (self.spec, std::env::current_dir()?),
         };
-        let Draft { mut request, estimate, packed, input_sizes } = spec.draft(context, client, &base).await?;
+        let Draft { mut request, quote, packed, input_sizes } = spec.draft(context, client, &base).await?;
         client.start_job(&request).await?;
         let mut cheapest = request.machine.clone();
-        cheapest.terms.max_rate = estimate.cheapest;
+        cheapest.terms.max_rate = quote.cheapest;
         let check = quote::check(context, client, &cheapest).await?;
-        print_quote(&request, &estimate, &packed, &input_sizes)?;
+        print_quote(&request, &quote, &packed, &input_sizes)?;
         quote::print_extras(&check);
         let missing = funds::missing(context, client, request.budget.0, check.missing.0).await?;
         confirm(self.yes)?;
@@ -171,12 +171,12 @@ impl Spec {
         // A lost machine costs a job only its running tasks.
         let mut usual = sublet_infra::BidPolicy::default();
         usual.interruptible = true;
-        let (bid, estimate) = self
+        let (bid, quote) = self
             .machine
             .bid(
                 context,
                 client,
-                self.machine.wish(self.image.is_some(), &needs, largest)?,
+                self.machine.request(QuoteKind::Job, self.image.is_some(), &needs, largest)?,
                 &needs,
                 (usual, None),
             )
@@ -186,7 +186,7 @@ impl Spec {
         request.options = options;
         let out = Path::new(&request.out);
         request.options.shared = shared.iter().map(|one| one.record(out)).collect::<anyhow::Result<_>>()?;
-        Ok(Draft { request, estimate, packed, input_sizes })
+        Ok(Draft { request, quote, packed, input_sizes })
     }
 
     fn options(&self, base: &Path) -> anyhow::Result<JobOptions> {
@@ -218,12 +218,12 @@ fn input_sizes(tasks: &[sublet_api::jobs::TaskRequest]) -> Vec<u64> {
 
 fn print_quote(
     request: &JobRequest,
-    estimate: &Estimate,
+    quote: &QuoteInfo,
     packed: &Packed,
     input_sizes: &[u64],
 ) -> Result<(), Refused> {
     let JobRequest { name, tasks, out, budget, machine, options, .. } = request;
-    if options.verify_bps > 0 && estimate.providers < 2 {
+    if options.verify_bps > 0 && quote.providers < 2 {
         return Err(Refused(
             "--verify needs two providers, and one fits: raise --max-rate, or leave it out".into(),
         ));
@@ -234,7 +234,7 @@ fn print_quote(
         tasks.len(),
         options.machines.unwrap_or(1),
         quote::size(&machine.terms),
-        quote::prices(estimate)
+        quote::prices(quote)
     ));
     if options.verify_bps > 0 {
         note(format_args!(

@@ -2,13 +2,16 @@
 
 use clap::Args;
 use sublet_api::{client::ApiClient, types::BidRequest};
-use sublet_infra::{BidPolicy, Group, job::reserved_memory_mib};
+use sublet_infra::{
+    BidPolicy, Group,
+    job::reserved_memory_mib,
+    quote::{QuoteInfo, QuoteKind, QuoteRequest},
+};
 use sublet_market::{MachineSpec, Resources, pricing::Price};
 
 use crate::{
     commands::{
         containers::terms::{self, DOCKER, DOCKER_GPU, Needs, OfferArgs},
-        fitting::{Estimate, Wish},
         price_limit, quote,
     },
     context::Context,
@@ -49,12 +52,13 @@ pub(in super::super) struct MachineArgs {
 }
 
 impl MachineArgs {
-    pub(in super::super) fn wish(
+    pub(in super::super) fn request(
         &self,
+        kind: QuoteKind,
         has_docker: bool,
         needs: &Needs,
         largest_input: u64,
-    ) -> anyhow::Result<Wish> {
+    ) -> anyhow::Result<QuoteRequest> {
         let (gpus, reserved) = (self.gpus.unwrap_or(0), reserved_memory_mib(has_docker));
         let files = largest_input.saturating_mul(INPUT_FACTOR);
         let (minimum_memory, disk_gib) = match has_docker {
@@ -74,7 +78,9 @@ impl MachineArgs {
         let image =
             self.machine_image.as_deref().unwrap_or(if gpus > 0 { DOCKER_GPU } else { DOCKER }).to_owned();
         let traits = values::with_uptime(self.offers.traits(needs), None)?;
-        Ok(Wish { unit, traits, image, image_hint: "", duration: self.prepay.unwrap_or(DEFAULT_PREPAY) })
+        let mut request = QuoteRequest::new(unit, image, traits, self.prepay.unwrap_or(DEFAULT_PREPAY));
+        request.kind = kind;
+        Ok(request)
     }
 
     /// The bid for one machine, by today's offers. A pool that has `rented` the last such machine keeps its price.
@@ -82,27 +88,25 @@ impl MachineArgs {
         &self,
         context: &Context,
         client: &ApiClient,
-        wish: Wish,
+        mut request: QuoteRequest,
         needs: &Needs,
         (usual, rented): (BidPolicy, Option<Group>),
-    ) -> anyhow::Result<(BidRequest, Estimate)> {
+    ) -> anyhow::Result<(BidRequest, QuoteInfo)> {
         let policy = self.offers.policy(usual);
-        let max_rate = price_limit::resolve(context, self.max_rate).await?;
-        let same = rented.filter(|it| {
-            (it.machine.unit, &it.machine.image, &it.machine.traits) == (wish.unit, &wish.image, &wish.traits)
+        request.policy = policy.provider_criteria();
+        request.max_rate = price_limit::resolve(context, self.max_rate).await?;
+        let same = rented.filter(|Group { machine, .. }| {
+            (machine.unit, &machine.image, &machine.traits) == (request.unit, &request.image, &request.traits)
         });
-        let kept = same.map(|it| it.max_rate).filter(|rate| max_rate.is_none_or(|given| given >= *rate));
-        let kept = kept.map(|rate| Estimate {
-            cheapest: rate,
-            top: max_rate.unwrap_or(rate),
-            ..Estimate::default()
-        });
-        let (mut offers, peers) = quote::heard(client).await?;
-        quote::mark_unacceptable(&mut offers, &policy);
-        let estimate = quote::estimate(&wish, &offers, peers, max_rate)
-            .or_else(|Refused(why)| kept.ok_or_else(|| needs.refusal(why, &offers)))?;
-        let machine =
-            MachineSpec::new(wish.image.clone(), values::public_keys(&[context.home.ssh_public_key()])?);
-        Ok((BidRequest::new(quote::terms(&wish, &estimate)?, machine, policy), estimate))
+        let kept =
+            same.map(|it| it.max_rate).filter(|rate| request.max_rate.is_none_or(|given| given >= *rate));
+        let offers = quote::heard(client).await?;
+        let quote = match (quote::available(quote::ask(client, &request).await?, ""), kept) {
+            (Ok(quote), _) => quote,
+            (Err(_), Some(rate)) => QuoteInfo::new(&request, request.max_rate.unwrap_or(rate))?,
+            (Err(Refused(why)), None) => return Err(needs.refusal(why, &offers).into()),
+        };
+        let machine = MachineSpec::new(request.image, values::public_keys(&[context.home.ssh_public_key()])?);
+        Ok((BidRequest::new(quote.terms.clone(), machine, policy), quote))
     }
 }
