@@ -5,7 +5,7 @@ import { execFileSync } from 'node:child_process';
 import { readFileSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 
-import { go, narrow, number } from './page.mjs';
+import { fakeBook, go, narrow, number } from './page.mjs';
 
 export const RENT = 'Rent it';
 
@@ -36,8 +36,7 @@ export async function chooseMachine(page, duration) {
 /** A page whose order book also has machines with Docker, one with a GPU. No provider of the devnet has that image, so none starts. */
 async function withDocker(context) {
   const page = await context.newPage();
-  await page.route('**/v1/offers', async (route) => {
-    const offers = await (await route.fetch()).json();
+  await fakeBook(page, (offers) => {
     const offer = (n, unit, ...traits) => ({
       ...offers.find((one) => one.digest && one.unit.vcpus),
       digest: `0x${n}`,
@@ -51,7 +50,7 @@ async function withDocker(context) {
       offer(2, { vcpus: 2, memory_mib: 4096, disk_gib: 40 }, 'image=docker', 'region=south'),
       offer(9, { vcpus: 8, memory_mib: 32768, disk_gib: 200, gpus: 1 }, 'image=docker-gpu', 'region=south'),
     ];
-    await route.fulfill({ json: [...offers, ...more] });
+    return [...offers, ...more];
   });
   return page;
 }

@@ -28,3 +28,27 @@ export const narrow = async (page, name, check) => {
   await check(page, `${name} on a phone`);
   await page.setViewportSize(size);
 };
+
+/**
+ * Replaces the page's order book with what `change` makes of the real one. The node knows nothing of such offers, so quotes are
+ * faked too: they have the cheapest offer that fits.
+ */
+export async function fakeBook(page, change) {
+  let book = [];
+  await page.route('**/v1/offers', async (route) => {
+    book = change(await (await route.fetch()).json());
+    await route.fulfill({ json: book });
+  });
+  await page.route('**/v1/quotes', (route) => {
+    const { unit, image, traits, interruptible } = route.request().postDataJSON();
+    const fits = (offer) =>
+      [`image=${image}`, ...traits].every((trait) => offer.traits.includes(trait)) &&
+      Object.entries(unit).every(([part, minimum]) => (offer.unit[part] ?? 0) >= minimum) &&
+      (interruptible || !offer.traits.some((trait) => trait.startsWith('interruptible=')));
+    const offer = book.find(fits);
+    if (!offer) return route.fallback();
+    const rate = offer.price_per_second;
+    const machines = [{ provider: offer.provider, offer, units: 1, rate }];
+    return route.fulfill({ json: { terms: { max_rate: rate, min_bond: '0' }, cheapest: rate, machines, warnings: [], refusal: null } });
+  });
+}

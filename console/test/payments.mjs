@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 
 import { chooseMachine } from './launch.mjs';
 import { until } from './network.mjs';
-import { go, number } from './page.mjs';
+import { fakeBook, go, number } from './page.mjs';
 
 const CTK = 10n ** 18n;
 
@@ -13,8 +13,8 @@ export const payments = [
   ['payments: a fake interruptible offer is not counted until it is allowed', async ({ context, base, net }) => {
     await until('an offer', 20, async () => JSON.parse(await net.sublet('-o', 'json', 'offer', 'list')).length);
     const page = await context.newPage();
-    await page.route('**/v1/offers', async (route) => {
-      const one = (await (await route.fetch()).json()).find((offer) => offer.digest && offer.unit.vcpus);
+    await fakeBook(page, (offers) => {
+      const one = offers.find((offer) => offer.digest && offer.unit.vcpus);
       const offer = (perHour, ...traits) => ({
         ...one,
         digest: `0x${perHour}`,
@@ -25,7 +25,7 @@ export const payments = [
         price_per_second: String((BigInt(perHour) * CTK) / 3600n),
         traits: ['image=tiny', ...traits],
       });
-      await route.fulfill({ json: [offer(6, 'interruptible=120s'), offer(12)] });
+      return [offer(6, 'interruptible=120s'), offer(12)];
     });
     await page.route('**/v1/price-feed', (route) => route.fulfill({ json: { feed: null, usd_per_token: '0.5', updated_at: 1, problem: null } }));
     await page.goto(`${base}/#/market`);

@@ -54,10 +54,11 @@
   let stage = $state<keyof typeof texts.stages | undefined>();
   let problem = $state('');
   let raisedAt = -Infinity;
-  let before = untrack(() => ({ offers: order.offers, top: order.top }));
+  let before = untrack(() => ({ offers: order.answer?.offers, top: order.top }));
 
   $effect(() => {
-    const { offers, top } = order;
+    const offers = order.answer?.offers;
+    const top = order.top;
     if (offers !== before.offers && before.top && top > before.top) raisedAt = performance.now();
     before = { offers, top };
   });
@@ -121,7 +122,7 @@
         <Deposit amount={deposit} />
         {#each check.isGood ? (check.value?.warnings ?? []) : [] as text (text)}<Notice {text} />{/each}
       {:else if order.fit[0]}
-        {@const cheapest = BigInt(order.fit[0].price_per_second)}
+        {@const cheapest = BigInt(order.fit[0].rate)}
         <dl>
           <div><dt>{texts.cheapest(order.fit.length)}</dt><dd><Amount base={cheapest * 3600n} per={t.perHour} /></dd></div>
           {#if order.top > cheapest}<div><dt>{texts.top}</dt><dd><Amount base={order.top * 3600n} per={t.perHour} /></dd></div>{/if}
@@ -130,7 +131,7 @@
         </dl>
         <div class="total" aria-live="polite">
           <p class="soft">{order.renews ? texts.limit : texts.total}</p>
-          <p class="big" data-test="total"><Amount base={total || undefined} /></p>
+          <p class="big" aria-busy={order.isPending} data-test={order.isPending ? undefined : 'total'}><Amount base={total || undefined} /></p>
           {#if total}<Dollars base={total} />{/if}
           <p class="soft"><small>{texts.refund}{order.isCeiling ? ` ${texts.ceiling}` : ''}</small></p>
         </div>
@@ -138,12 +139,15 @@
         {#if isLimitLow}<Notice text={texts.limitLow(money(order.prepaid + extra))} />{/if}
         <Deposit amount={deposit} />
         {#each check.isGood ? (check.value?.warnings ?? []) : [] as text (text)}<Notice {text} />{/each}
-      {:else}
+      {:else if !order.isPending}
+        {@const quote = order.answer?.quote}
         <div class="stack tight total" aria-live="polite">
           <p><b>{texts.none}</b></p>
           <ul class="soft">
-            {#if order.matching[0]}
-              <li>{texts.tooDear(money(BigInt(order.matching[0].price_per_second) * 3600n))}</li>
+            {#if quote?.refusal?.kind === 'price'}
+              <li>{texts.tooDear(money(BigInt(quote.cheapest) * 3600n))}</li>
+            {:else if order.matching[0]}
+              <li>{order.answer?.problem ?? quote?.refusal?.text}</li>
             {:else}
               {#each misfits(order.offers, order.criteria) as [rule, count] (rule)}
                 <li>{texts.misfit(count, texts.rules[rule])}</li>
@@ -161,7 +165,7 @@
 
     {#if order.fit[0] && !order.reserved}
       <p class="bar" aria-hidden="true">
-        <span><Amount base={BigInt(order.fit[0].price_per_second) * 3600n} per={t.perHour} /></span>
+        <span><Amount base={BigInt(order.fit[0].rate) * 3600n} per={t.perHour} /></span>
         <span><span class="soft">{order.renews ? texts.limit : texts.total}</span> <b><Amount base={total || undefined} /></b></span>
       </p>
     {/if}

@@ -40,7 +40,13 @@
   let variables = $state<Pair[]>([]);
 
   const docker = $derived(place === 'container');
-  const order = new Order(() => ({ minimum: docker ? SMALLEST_WITH_DOCKER : SMALLEST, memoryMib: docker ? 1024 : 256, docker, prepay: PREPAY }));
+  const order = new Order(() => ({
+    kind: 'job',
+    minimum: docker ? SMALLEST_WITH_DOCKER : SMALLEST,
+    memoryMib: docker ? 1024 : 256,
+    docker,
+    prepay: PREPAY,
+  }));
   // A job runs its interrupted tasks again elsewhere.
   order.allowsInterruptible = true;
   const argv = $derived(words(command));

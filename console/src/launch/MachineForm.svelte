@@ -22,7 +22,7 @@
   import Sizes from './Sizes.svelte';
 
   const texts = t.launch.machine;
-  const order = new Order(() => ({ minimum: SMALLEST, memoryMib: 256, docker: false }));
+  const order = new Order(() => ({ kind: 'machine', minimum: SMALLEST, memoryMib: 256, docker: false }));
 
   // An offer's link: #/rent/VCPUS,MIB,GIB,IMAGE/PROVIDER
   if (route.page === 'rent') {

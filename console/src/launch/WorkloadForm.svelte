@@ -81,6 +81,7 @@
   const ingress: string = $derived(isServed ? (domain ? 'ingress=domain' : 'ingress=http') : '');
 
   const order: Order = new Order(() => ({
+    kind: 'containers',
     minimum: minimumOf(template ?? {}),
     memoryMib: Math.max(1024, template?.memoryMib ?? 0),
     docker: true,

@@ -1,14 +1,17 @@
 import { parseAmount, parseDuration } from '../lib/format';
-import { common, isConfidential, topRate } from '../lib/market';
+import { common, isConfidential } from '../lib/market';
 import { node } from '../lib/node.svelte';
 import { NOMINAL_RATE } from '../lib/reservations';
 import { route } from '../lib/route.svelte';
-import type { Offer, ReservationInfo } from '../lib/types';
+import type { Offer, QuoteInfo, QuotedMachine, ReservationInfo } from '../lib/types';
 import { type Criteria, type Size, covers, fitting, forRent, sizeOf, sizes, traitsOf } from './offers';
+import { type Answer, Quoted } from './quoted.svelte';
 import { whyNot, withMachine } from './reserved';
 
 /** What a form needs of its machine. */
 export interface Needs {
+  /** What the machine is for. */
+  kind: 'machine' | 'containers' | 'job';
   /** Smaller sizes are not listed. */
   minimum: Size;
   /** The size that is suggested has at least this much memory, if any has. */
@@ -36,7 +39,7 @@ const HOUR = 3600;
 /** Seconds that a bid stands. */
 const BID_LIFE = 300;
 
-/** The machine that a form orders, and its price by the order book as it is now. Rates are base units a second. */
+/** The machine that a form orders, and the node's quote for it. Rates are base units a second. */
 export class Order {
   /** Until somebody chooses, a size is suggested. */
   chosenSize = $state<Size | undefined>();
@@ -121,16 +124,34 @@ export class Order {
 
   /** Those that fit at any price. */
   readonly matching = $derived(fitting(this.offers, this.criteria));
-  readonly #usual = $derived(topRate(this.matching));
   readonly #ownRate = $derived((parseAmount(this.typedPrice) ?? 0n) / BigInt(HOUR));
+  readonly #quoted: Quoted = new Quoted(
+    () => ({
+      kind: this.needs.kind,
+      unit: this.size,
+      units: 1,
+      image: this.image,
+      traits: this.traits,
+      duration: this.criteria.duration,
+      max_rate: this.#ownRate ? String(this.#ownRate) : null,
+      providers: this.provider ? [this.provider] : null,
+      interruptible: this.interruptible,
+    }),
+    () => this.offers,
+  );
+  #frozenAnswer = $state.raw<Answer | undefined>();
+  readonly answer: Answer | undefined = $derived(this.#frozenAnswer ?? this.#quoted.answer);
+  readonly #quote: QuoteInfo | undefined = $derived(this.answer?.quote);
+  /** Whether the prices below are still those of an earlier choice. */
+  readonly isPending: boolean = $derived(!this.reserved && this.#quoted.isPending);
   /** The most that is bid. */
-  readonly top = $derived(this.reserved ? NOMINAL_RATE : this.#ownRate || this.#usual.top);
-  readonly isCeiling = $derived(!this.#ownRate && this.#usual.isCeiling);
-  readonly fit: Offer[] = $derived(this.matching.filter((offer) => BigInt(offer.price_per_second) <= this.top));
+  readonly top: bigint = $derived(this.reserved ? NOMINAL_RATE : BigInt(this.#quote?.terms.max_rate ?? 0));
+  readonly isCeiling = $derived(!!this.#quote?.warnings.some(({ kind }) => kind === 'price_ceiling'));
+  readonly fit: QuotedMachine[] = $derived(this.#quote?.machines ?? []);
   /** What is locked at first, at most. */
   readonly prepaid = $derived(this.top * BigInt(this.duration));
   readonly isTooSmall = $derived(!covers(this.size, this.minimum));
-  readonly isPriced = $derived((!!this.reserved || this.fit.length > 0) && this.duration > 0 && !this.isTooSmall);
+  readonly isPriced = $derived((!!this.reserved || this.fit.length > 0) && !this.isPending && this.duration > 0 && !this.isTooSmall);
 
   constructor(needs: () => Needs) {
     this.#needs = needs;
@@ -139,10 +160,12 @@ export class Order {
   /** Keeps size and price as they are while a confirmed order is carried out. */
   freeze(): void {
     this.#frozen = this.#live;
+    this.#frozenAnswer = this.#quoted.answer;
   }
 
   thaw(): void {
     this.#frozen = undefined;
+    this.#frozenAnswer = undefined;
   }
 
   /** The bid for this machine, to which a form adds its own fields. */
@@ -153,6 +176,7 @@ export class Order {
       units: 1,
       traits: [`image=${this.image}`, ...this.traits].sort(),
       max_rate: String(this.top),
+      ...(this.reserved ? {} : { min_bond: this.#quote?.terms.min_bond }),
       min_points: 0,
       duration: this.duration,
       valid_for: BID_LIFE,

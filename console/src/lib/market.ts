@@ -1,20 +1,9 @@
-// Which offers fit, and what they cost: the rules of `sublet rent`.
+// What the pages read from offers and leases. Price limits come from the node's quotes.
 
 import { parseDuration } from './format';
 import { isReserved } from './reservations';
-import type { Lease, Offer, Price, Resources } from './types';
+import type { Lease, Offer, Price } from './types';
 
-export interface Wish {
-  unit: Partial<Resources>;
-  image: string;
-  region: string;
-  duration: number;
-}
-
-/** Providers that the top rate covers: enough to get past one or two that decline. */
-const PROVIDERS_COVERED = 3;
-/** Nobody pays more than this many times the usual price, whatever is left in the book. */
-const MOST_TIMES_USUAL = 3n;
 /** Values of a trait that are listed: anybody can offer machines in ten thousand regions. */
 const MOST_VALUES = 100;
 
@@ -44,51 +33,6 @@ export function gateways(offers: Offer[]): Offer[] {
   const serving = offers.filter((offer) => offer.digest && trait(offer, 'ingress').includes('gateway'));
   const byNode = new Map(serving.map((offer) => [offer.node, offer]));
   return [...byNode.values()].sort((a, b) => Number(b.points) - Number(a.points)).slice(0, MOST_VALUES);
-}
-
-const covers = (has: Resources, wants: Partial<Resources>): boolean =>
-  (['vcpus', 'memory_mib', 'disk_gib', 'gpus', 'disk_iops', 'net_mbps'] as const).every(
-    (part) => (has[part] ?? 0) >= (wants[part] ?? 0),
-  );
-
-const wishes = [
-  ['size', (offer: Offer, wish: Wish) => covers(offer.unit, wish.unit)],
-  ['image', (offer: Offer, wish: Wish) => trait(offer, 'image').includes(wish.image)],
-  ['region', (offer: Offer, wish: Wish) => !wish.region || trait(offer, 'region').includes(wish.region)],
-  [
-    'time',
-    (offer: Offer, wish: Wish) => wish.duration >= offer.min_duration && wish.duration <= offer.max_duration,
-  ],
-] as const;
-
-export type Rule = (typeof wishes)[number][0];
-
-/** Fitting offers, the cheapest first, and how many others fail on each wish. */
-export function match(offers: Offer[], wish: Wish): { fit: Offer[]; failed: Map<Rule, number> } {
-  const failed = new Map<Rule, number>();
-  const fit = offers.filter((offer) => {
-    if (!offer.digest || offer.mine) return false;
-    const misses = wishes.filter(([, holds]) => !holds(offer, wish));
-    for (const [rule] of misses) failed.set(rule, (failed.get(rule) ?? 0) + 1);
-    return misses.length === 0;
-  });
-  return { fit: fit.sort((a, b) => Number(BigInt(a.price_per_second) - BigInt(b.price_per_second))), failed };
-}
-
-/**
- * The rate that a bid names: the price of the third cheapest provider, and at most three times the median. Each provider counts
- * once, by its lowest price: somebody with one cheap and many dear offers raises nothing.
- */
-export function topRate(fit: Offer[]): { top: bigint; isCeiling: boolean } {
-  const lowest = new Map<string, bigint>();
-  for (const { provider, price_per_second } of fit) {
-    const price = BigInt(price_per_second);
-    if (price < (lowest.get(provider) ?? price + 1n)) lowest.set(provider, price);
-  }
-  const prices = [...lowest.values()].sort((a, b) => (a < b ? -1 : 1));
-  const covered = prices[PROVIDERS_COVERED - 1] ?? prices.at(-1) ?? 0n;
-  const ceiling = (prices[Math.floor((prices.length - 1) / 2)] ?? 0n) * MOST_TIMES_USUAL;
-  return covered > ceiling ? { top: ceiling, isCeiling: true } : { top: covered, isCeiling: false };
 }
 
 /** Stretches of time that a plot of prices has at most. */

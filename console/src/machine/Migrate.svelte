@@ -6,9 +6,11 @@
   import Choices from '../launch/Choices.svelte';
   import { money } from '../launch/funds';
   import { covers, forRent } from '../launch/offers';
+  import { SMALLEST } from '../launch/order.svelte';
+  import { LONGEST_START, Quoted } from '../launch/quoted.svelte';
   import { post } from '../lib/api';
   import { duration } from '../lib/format';
-  import { isAmong, isInterruptible, topRate, trait, values } from '../lib/market';
+  import { isAmong, isInterruptible, trait, values } from '../lib/market';
   import { node } from '../lib/node.svelte';
   import { providers } from '../lib/providers.svelte';
   import { t } from '../lib/texts';
@@ -27,6 +29,8 @@
   let { lease, interruptible = false, close }: Props = $props();
   const texts = t.machine.migration;
   const MAX_PROVIDERS = 100;
+  /** Seconds. */
+  const SHORTEST_LEASE = 300;
 
   // Read once, so that the cost stays as it is shown.
   const { bid, offers, left, image } = untrack(() => {
@@ -46,7 +50,19 @@
 
   const inRegion = $derived(offers.filter((offer) => !region || trait(offer, 'region').includes(region)));
   const cheapest = $derived(inRegion.filter((offer, at) => at < MAX_PROVIDERS && inRegion.findIndex((other) => other.provider === offer.provider) === at));
-  const rate = $derived(topRate(inRegion.filter((offer) => !provider || offer.provider === provider)).top * units);
+  const quoted = new Quoted(
+    () => ({
+      unit: bid?.unit ?? SMALLEST,
+      units: Number(units),
+      traits: [...(offers[0]?.traits.includes(image) ? [image] : []), ...(region ? [`region=${region}`] : [])],
+      duration: Math.max(SHORTEST_LEASE, Math.floor(left)),
+      max_activate_within: LONGEST_START,
+      providers: provider ? [provider] : cheapest.map((offer) => offer.provider),
+      interruptible: !!lease.notice || interruptible,
+    }),
+    () => offers,
+  );
+  const rate = $derived(quoted.limit);
   const query = $derived(withoutPorts ? '?without_ports=true' : '');
   const body = $derived({
     provider: provider || null,
@@ -88,7 +104,7 @@
   </div>
   <Choices label={texts.mode} options={Object.entries(texts.modes).map(([value, [text = '', hint]]) => ({ value, text, hint }))} bind:value={mode} />
   <label class="check"><input type="checkbox" bind:checked={withoutPorts} />{texts.withoutPorts}</label>
-  {#if !rate || check.problem}<Notice alert text={check.problem || texts.none} />{/if}
+  {#if (!rate && !quoted.isPending) || check.problem}<Notice alert text={check.problem || texts.none} />{/if}
   {#each check.isGood ? (check.value?.warnings ?? []) : [] as text (text)}<Notice {text} />{/each}
   <Purchase
     label={texts.cost(duration(left), money(rate * 3600n)) + (validators ? texts.validators(money(validators)) : '')}

@@ -1,10 +1,10 @@
 <script lang="ts">
   // Rents the kept disk of an ended lease again, as `sublet lease revive` does.
   import { money } from '../launch/funds';
-  import { covers, forRent } from '../launch/offers';
+  import { SMALLEST } from '../launch/order.svelte';
+  import { LONGEST_START, Quoted } from '../launch/quoted.svelte';
   import { whyNot } from '../launch/reserved';
   import { get, post } from '../lib/api';
-  import { topRate } from '../lib/market';
   import { node } from '../lib/node.svelte';
   import { NOMINAL_RATE, isReserved } from '../lib/reservations';
   import { t } from '../lib/texts';
@@ -19,8 +19,6 @@
   const bid = $derived(node.bids.find((one) => one.id === id));
   const lease = $derived(node.leases.find((one) => one.id === id));
   const before = $derived(BigInt(bid?.max_rate ?? lease?.rate ?? 0));
-  // Where its reservation cannot pay again, the provider's own offers set the price.
-  const offers = $derived(forRent(node.offers ?? []).filter(({ provider, unit }) => provider === lease?.provider && (!bid || covers(unit, bid.unit))));
   const wasReserved = $derived(!!lease && isReserved(lease));
   let seconds = $state(3600);
 
@@ -34,7 +32,15 @@
   });
   const why = $derived(held ? whyNot(held, seconds) : '');
   const paying = $derived(why ? undefined : held);
-  const rate = $derived(paying ? NOMINAL_RATE * BigInt(bid?.units ?? 1) : wasReserved ? topRate(offers).top : before);
+  // Where its reservation cannot pay again, the provider's own offers set the price.
+  const quoted = new Quoted(
+    () =>
+      lease && wasReserved && !paying
+        ? { unit: bid?.unit ?? SMALLEST, units: bid?.units, duration: seconds, max_activate_within: LONGEST_START, providers: [lease.provider] }
+        : undefined,
+    () => node.offers,
+  );
+  const rate = $derived(paying ? NOMINAL_RATE * BigInt(bid?.units ?? 1) : wasReserved ? quoted.limit : before);
 
   /** Without a rate, the node uses the reservation again. */
   const revive = (duration: number, maxRate?: bigint) => async () => {
