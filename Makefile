@@ -85,7 +85,7 @@ sim-long: ## An hour of random markets in the simulator, optimised
 	@cp --remove-destination $(BIN)/sublet-sim $(BIN)/sim-long && scripts/sim $(BIN)/sim-long $(or $(WITH),--time 3600)
 
 # The benchmarks with real nodes. The others run in an optimised build.
-WITH_NODES := $(filter infra sizes archive start run jobs ingress,$(ONLY))
+WITH_NODES := $(filter infra sizes archive start run jobs ingress guest,$(ONLY))
 
 .PHONY: bench
 bench: $(if $(WITH_NODES),guest build) $(if $(filter run jobs,$(ONLY)),demo-container) ## Benchmarks, into reports/bench.json (QUICK=1 ONLY=tunnel)

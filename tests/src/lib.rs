@@ -16,6 +16,7 @@ pub mod experiments;
 pub mod federation;
 pub mod first_answer;
 pub mod first_hour;
+pub mod guest;
 pub mod hostile;
 pub mod infra;
 pub mod ingress;

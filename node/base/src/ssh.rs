@@ -28,12 +28,6 @@ pub fn known_hosts(lease: B256) -> String {
     format!("known_hosts.{lease}")
 }
 
-/// The name of the file for a host key that was shown in place of the one that the machine is to have.
-#[must_use]
-pub fn shown_hosts(lease: B256) -> String {
-    format!("{}.shown", known_hosts(lease))
-}
-
 /// The name of the file for the certificate that lets this home in to another's machine.
 fn certificate_file(lease: B256) -> String {
     format!("certificate.{lease}")
@@ -41,7 +35,8 @@ fn certificate_file(lease: B256) -> String {
 
 /// Removes the host keys of a lease that is over.
 pub fn forget(home: &Home, lease: B256) {
-    for name in [known_hosts(lease), shown_hosts(lease)] {
+    // Older nodes wrote the second.
+    for name in [known_hosts(lease), format!("{}.shown", known_hosts(lease))] {
         // Nobody may have logged in.
         let _ = fs::remove_file(home.path().join(name));
     }

@@ -10,6 +10,7 @@ use sublet_engine::{
     Core, Ports,
     counters::Counters,
     dispatch, follower,
+    guest::SshClient,
     services::{
         Services,
         applications::{Orchestrator, OrchestratorSettings, WorkerWatch},
@@ -24,7 +25,6 @@ use sublet_engine::{
         usage::anchors,
         workloads::Workloads,
     },
-    ssh_client::SshClient,
     stall,
 };
 use sublet_keys::WalletSigner;

@@ -7,7 +7,7 @@ use sublet_adapter::{Owner, backend::Backend};
 use sublet_aws_settings::Sdk;
 use sublet_backup::SystemRestic;
 use sublet_base::home::Home;
-use sublet_engine::ssh_client::OpenSsh;
+use sublet_engine::guest::Russh;
 use sublet_keys::WalletSigner;
 use sublet_p2p as p2p;
 use sublet_store::{Store, StoreError};
@@ -101,7 +101,7 @@ pub async fn run(
         store,
         backend: adapter,
         workers,
-        ssh: Arc::new(OpenSsh(home.clone())),
+        ssh: Arc::new(Russh::new(home.clone())),
         restic: Arc::new(SystemRestic::new(home.volume_cache())),
         domains: ingress.as_ref().and_then(ingress::HttpIngress::domains),
         outside: crate::confidential::outside(&config),

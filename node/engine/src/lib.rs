@@ -45,11 +45,11 @@ mod errands;
 pub mod error;
 pub mod follower;
 mod gap;
+pub mod guest;
 mod hints;
 pub mod incidents;
 mod key_exchange;
 pub mod ledger;
-mod local_ssh;
 pub mod market_view;
 mod meters;
 mod moves;
@@ -64,7 +64,6 @@ mod register;
 pub(crate) mod samples;
 pub mod services;
 mod sponsored;
-pub mod ssh_client;
 pub mod stall;
 pub mod strangers;
 pub mod streams;
@@ -102,7 +101,7 @@ pub struct Ports {
     /// The store.
     pub store: Store,
     /// Logs in to machines.
-    pub ssh: Arc<dyn ssh_client::SshClient>,
+    pub ssh: Arc<dyn guest::SshClient>,
     /// Keeps the backups of volumes.
     pub restic: Arc<dyn sublet_backup::Restic>,
 }
@@ -116,7 +115,7 @@ pub struct Core {
     /// What must not be forgotten.
     pub store: Store,
     /// Logs in to machines.
-    pub ssh: Arc<dyn ssh_client::SshClient>,
+    pub ssh: Arc<dyn guest::SshClient>,
     /// Keeps the backups of volumes.
     pub restic: Arc<dyn sublet_backup::Restic>,
     /// This node's libp2p identity, as orders name it.

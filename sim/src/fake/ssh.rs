@@ -1,21 +1,20 @@
-//! A host's ssh client, which speaks with the fake guests.
+//! A host's ssh client, which speaks with the fake guests. A connection carries one command, and is then lost.
 
 use std::{
-    collections::BTreeMap,
     io::{self, ErrorKind},
-    net::{Ipv4Addr, SocketAddr},
+    net::SocketAddr,
     sync::Arc,
     time::Duration,
 };
 
+use alloy::primitives::B256;
 use async_trait::async_trait;
-use futures::{StreamExt as _, channel::mpsc, stream::BoxStream};
 use parking_lot::Mutex;
 use sublet_adapter::Connection;
-use sublet_engine::ssh_client::{ReverseForward, SshClient, SshError};
+use sublet_engine::guest::{Channel, ReverseForward, Session, SshClient, SshError, Stdio};
 use sublet_market::Access;
 use tokio::{
-    io::{AsyncReadExt as _, AsyncWriteExt as _, duplex},
+    io::{AsyncReadExt as _, AsyncWriteExt as _, copy_bidirectional, duplex, join},
     time::timeout,
 };
 
@@ -27,38 +26,11 @@ const LOGIN_LIMIT: Duration = Duration::from_secs(30);
 pub(crate) struct FakeSsh {
     host: Host,
     machines: Arc<Mutex<Machines>>,
-    /// By loopback port.
-    listeners: Mutex<BTreeMap<u16, mpsc::Sender<Connection>>>,
 }
 
 impl FakeSsh {
     pub(crate) fn new(host: &Host, machines: &Arc<Mutex<Machines>>) -> Self {
-        Self { host: host.clone(), machines: Arc::clone(machines), listeners: Mutex::default() }
-    }
-
-    async fn send(&self, access: &Access, command: &str) -> io::Result<Connection> {
-        let mut stream = self
-            .connect(SocketAddr::new(access.host.parse().map_err(io::Error::other)?, access.port))
-            .await?;
-        stream.write_all(format!("{}\n", command.replace('\n', ";")).as_bytes()).await?;
-        Ok(stream)
-    }
-
-    /// Connects a client to a command until that ends.
-    async fn carry(&self, access: &Access, command: &str, mut client: Connection) -> io::Result<String> {
-        let mut server = self.send(access, command).await?;
-        // The server's banner.
-        while server.read_u8().await? != b'\n' {}
-        tokio::io::copy_bidirectional(&mut client, &mut server).await.map(|_| String::new())
-    }
-
-    /// The server's host key and the command's output.
-    async fn log_in(&self, access: &Access, command: &str) -> io::Result<(String, String)> {
-        let mut stream = self.send(access, command).await?;
-        let mut answer = String::new();
-        timeout(LOGIN_LIMIT, stream.read_to_string(&mut answer)).await??;
-        let mut parts = answer.splitn(3, '\n').skip(1).map(String::from);
-        parts.next().zip(parts.next()).ok_or(ErrorKind::ConnectionReset.into())
+        Self { host: host.clone(), machines: Arc::clone(machines) }
     }
 }
 
@@ -66,82 +38,90 @@ impl FakeSsh {
 impl SshClient for FakeSsh {
     async fn connect(&self, address: SocketAddr) -> io::Result<Connection> {
         self.host.delay(1).await;
-        if address.ip() == Ipv4Addr::LOCALHOST {
-            let (client, server) = duplex(4_096);
-            let accepted = self
-                .listeners
-                .lock()
-                .get_mut(&address.port())
-                .and_then(|it| it.try_send(Box::new(server)).ok());
-            accepted.ok_or(ErrorKind::ConnectionRefused)?;
-            return Ok(Box::new(client));
-        }
         let machines = self.machines.lock();
         let machine =
             machines.iter().find(|it| it.access.port == address.port() && self.host.has_route_to(&it.host));
         guest::connect(machine.ok_or(ErrorKind::HostUnreachable)?, &self.machines)
     }
 
-    async fn listen(&self) -> io::Result<(SocketAddr, BoxStream<'static, Connection>)> {
-        let mut listeners = self.listeners.lock();
-        listeners.retain(|_, listener| !listener.is_closed());
-        let port = (1..=u16::MAX).find(|port| !listeners.contains_key(port)).ok_or(ErrorKind::AddrInUse)?;
-        let (listener, clients) = mpsc::channel(8);
-        listeners.insert(port, listener);
-        Ok(((Ipv4Addr::LOCALHOST, port).into(), clients.boxed()))
+    async fn log_in(&self, stream: Connection, access: &Access) -> Result<Box<dyn Session>, SshError> {
+        self.host.delay(1).await;
+        let channel =
+            FakeChannel { stream, host_key: access.host_key.clone(), machines: Arc::clone(&self.machines) };
+        Ok(Box::new(FakeSession(Mutex::new(Some(channel)))))
+    }
+}
+
+struct FakeSession(Mutex<Option<FakeChannel>>);
+
+#[async_trait]
+impl Session for FakeSession {
+    async fn open(&self) -> Result<Box<dyn Channel>, SshError> {
+        Ok(Box::new(self.0.lock().take().ok_or(SshError::Lost)?))
+    }
+}
+
+struct FakeChannel {
+    stream: Connection,
+    host_key: String,
+    machines: Arc<Mutex<Machines>>,
+}
+
+impl FakeChannel {
+    async fn send(&mut self, command: &str) -> io::Result<()> {
+        self.stream.write_all(format!("{}\n", command.replace('\n', ";")).as_bytes()).await?;
+        self.stream.flush().await
     }
 
-    async fn run(&self, _: &str, access: &Access, command: &str, input: &[u8]) -> Result<String, SshError> {
-        match self.log_in(access, &format!("{command} {}", String::from_utf8_lossy(input))).await {
-            Ok((key, output)) if key == access.host_key => Ok(output),
-            Ok(_) => Err(SshError::Failed("Host key verification failed.".into())),
-            Err(error) => Err(SshError::Failed(error.to_string())),
-        }
+    /// A command's output. The server answers with its banner, its host key and that.
+    async fn run(&mut self, command: &str) -> Result<String, SshError> {
+        self.send(command).await?;
+        let mut answer = String::new();
+        timeout(LOGIN_LIMIT, self.stream.read_to_string(&mut answer)).await.map_err(io::Error::from)??;
+        let mut parts = answer.splitn(3, '\n').skip(1).map(String::from);
+        let (shown, output) = parts.next().zip(parts.next()).ok_or(SshError::Lost)?;
+        if shown == self.host_key { Ok(output) } else { Err(SshError::HostKey { shown }) }
     }
+}
 
-    /// The fake agent finds its session by the URL's token.
-    async fn run_forwarding(
-        &self,
-        name: &str,
-        access: &Access,
+#[async_trait]
+impl Channel for FakeChannel {
+    /// The fake agent of volumes needs no forward: it finds its session by the URL's token.
+    async fn exec(
+        mut self: Box<Self>,
         command: &str,
-        input: &[u8],
-        _: ReverseForward,
-    ) -> Result<String, SshError> {
-        self.run(name, access, command, input).await
-    }
-
-    async fn run_piped(
-        &self,
-        name: &str,
-        access: &Access,
-        command: &str,
-        stream: Connection,
-    ) -> Result<String, SshError> {
+        _: Option<ReverseForward>,
+        stdio: Stdio<'_>,
+    ) -> Result<u32, SshError> {
+        let Stdio { input, output, errors, .. } = stdio;
+        let mut client = join(input, output);
         let slots = command.split_once(job_session::LOGIN).and_then(|(_, rest)| rest.split(' ').next());
         let job = slots.map(|slots| format!("{}{slots}", job_session::LOGIN));
         if let Some(session) = job.as_deref().or(command.contains(guest::COUNTERS).then_some(command)) {
-            return self
-                .carry(access, session, stream)
-                .await
-                .map_err(|error| SshError::Failed(error.to_string()));
+            self.send(session).await?;
+            // The server's banner.
+            while self.stream.read_u8().await? != b'\n' {}
+            copy_bidirectional(&mut client, &mut self.stream).await?;
+        } else if command.split(' ').next().is_some_and(|word| word.parse::<B256>().is_ok()) {
+            // An unattended backup names its lease. Its restic has the standard streams, and its receipt comes as an error.
+            let (agent, mut pipe) = duplex(4_096);
+            self.machines.lock().targets.lock().pipes.insert(command.to_owned(), Box::new(agent));
+            let carry = async {
+                let _ = copy_bidirectional(&mut client, &mut pipe).await;
+                std::future::pending().await
+            };
+            let receipt = tokio::select! {
+                biased;
+                never = carry => never,
+                receipt = self.run(command) => receipt?,
+            };
+            errors.write_all(receipt.as_bytes()).await?;
+        } else {
+            let mut input = Vec::new();
+            client.read_to_end(&mut input).await?;
+            let output = self.run(&format!("{command} {}", String::from_utf8_lossy(&input))).await?;
+            client.write_all(output.as_bytes()).await?;
         }
-        self.machines.lock().targets.lock().pipes.insert(command.to_owned(), stream);
-        self.run(name, access, command, &[]).await
-    }
-
-    async fn upload(
-        &self,
-        name: &str,
-        access: &Access,
-        command: &str,
-        file: &std::path::Path,
-    ) -> Result<(), SshError> {
-        let bundle = std::fs::read(file).map_err(|error| SshError::Failed(error.to_string()))?;
-        self.run(name, access, command, &bundle).await.map(drop)
-    }
-
-    async fn host_key(&self, access: &Access) -> Option<String> {
-        Some(self.log_in(access, "true").await.ok()?.0)
+        Ok(0)
     }
 }

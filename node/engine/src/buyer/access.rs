@@ -1,13 +1,14 @@
 //! Access to the machine: its state and address as the provider gives them, and whether it answers this node.
 //! What follows from it is decided in [`machines`](super::machines).
 
-use std::{net::SocketAddr, time::Duration};
+use std::{io, net::SocketAddr, time::Duration};
 
 use alloy_primitives::B256;
+use sublet_adapter::Connection;
 use sublet_base::{history::Outcome, phase::OnFailure, reach::Reach, ssh};
 use sublet_market::{
     Access, AccessState, DeclineCode, LeaseState, Manifest, REMADE, TradeRequest, TradeResponse,
-    limits::SSH_PORT, manifest::is_own,
+    TunnelTarget, limits::SSH_PORT, manifest::is_own,
 };
 use sublet_runtime::JobEnd;
 use sublet_store::{ChainLease, Purchase};
@@ -21,7 +22,7 @@ use super::{
     machines::{FIRST_PAUSE, Known, Trouble},
     power::trouble_of_stopped,
 };
-use crate::{EngineError, error::Kind, ssh_client::SshClient};
+use crate::{EngineError, error::Kind, guest::SshError};
 
 /// How long a machine may take to greet.
 const GREETING_LIMIT: Duration = Duration::from_secs(5);
@@ -33,6 +34,14 @@ const HEAD_START: Duration = Duration::from_secs(2);
 const EXPECTED_FOR: u64 = 15;
 /// What an ssh server says first.
 const GREETING: &[u8; 4] = b"SSH-";
+
+/// How a machine's ssh server is reached.
+enum Route {
+    /// Through its provider's node, with the first stream.
+    Tunnel(Connection),
+    /// An address, because a name could lead elsewhere a moment later.
+    Direct(SocketAddr),
+}
 
 /// What is known of a machine besides what a look has shown. A first boot may last until `booted_by`.
 fn known(purchase: &Purchase, trouble: Option<&Trouble>, now: u64, booted_by: u64) -> Known {
@@ -200,17 +209,18 @@ impl Buyer {
                     Err(trouble) => return (None, Some(trouble)),
                 };
                 let place = self.place_of(&access, self.reach_of(node).await).await;
-                let (place, access, _door) = match (self.tunnels.door(purchase.id, SSH_PORT).await, place) {
-                    (Ok(door), Ok(_)) => (door.place, access, Some(door)),
+                let tunnel = self.tunnels.open(purchase.id, TunnelTarget::Port(SSH_PORT)).await;
+                let (route, access) = match (tunnel, place) {
+                    (Ok(stream), Ok(_)) => (Route::Tunnel(stream), access),
                     // Only through the tunnel: nobody is to be led to the place that the provider names.
-                    (Ok(door), Err(_)) => {
+                    (Ok(stream), Err(_)) => {
                         let host = format!("{}.sublet", purchase.id);
-                        (door.place, Access { host, port: SSH_PORT, ..access }, Some(door))
+                        (Route::Tunnel(stream), Access { host, port: SSH_PORT, ..access })
                     }
-                    (Err(_), Ok(place)) => (place, access, None),
+                    (Err(_), Ok(place)) => (Route::Direct(place), access),
                     (Err(_), Err(why)) => return (None, Some(Trouble::Unseen(why))),
                 };
-                let trouble = if looks { self.look_at(purchase, &access, place).await.err() } else { None };
+                let trouble = if looks { self.look_at(purchase, &access, route).await.err() } else { None };
                 (Some(access), trouble)
             }
             Word::None { why, answered } => {
@@ -224,7 +234,7 @@ impl Buyer {
                 // Where this node was let in before it may look again, with the provider or without it.
                 let trouble = match self.place_of(&access, Reach::Host).await {
                     Err(lost) => Some(Trouble::Absent(format!("{lost}; {why}"))),
-                    Ok(place) => match self.look_at(purchase, &access, place).await {
+                    Ok(place) => match self.look_at(purchase, &access, Route::Direct(place)).await {
                         Err(Trouble::Unseen(seen)) => {
                             let why = format!("{seen}; {why}");
                             let gone = answered || self.hears_others(node, Reach::of(place.ip())).await;
@@ -238,9 +248,13 @@ impl Buyer {
         }
     }
 
-    /// Whether the machine is there, and is what is paid for. `place` leads to where `access` says that it is.
-    async fn look_at(&self, purchase: &Purchase, access: &Access, place: SocketAddr) -> Result<(), Trouble> {
-        greeted(&*self.core.ssh, place, access).await.map_err(Trouble::Unseen)?;
+    /// Whether the machine is there, and is what is paid for. `route` leads to where `access` says that it is.
+    async fn look_at(&self, purchase: &Purchase, access: &Access, route: Route) -> Result<(), Trouble> {
+        let (greeting, direct) = match route {
+            Route::Tunnel(stream) => (greeted(async { Ok(stream) }, access).await, None),
+            Route::Direct(place) => (greeted(self.core.ssh.connect(place), access).await, Some(place)),
+        };
+        greeting.map_err(Trouble::Unseen)?;
         if !purchase.reached {
             // Its owner need not wait until it was looked into.
             let noted = self.update(purchase.id, |p| {
@@ -260,7 +274,13 @@ impl Buyer {
         }
         // The provider has checked it: the product fits.
         let paid = purchase.spec.total().unwrap_or(purchase.spec.unit);
-        match inspect(&*self.core.ssh, purchase.id, access, place, &paid).await {
+        let dial = || async {
+            Ok::<_, SshError>(match direct {
+                Some(place) => self.core.ssh.connect(place).await?,
+                None => self.tunnels.open(purchase.id, TunnelTarget::Port(SSH_PORT)).await?,
+            })
+        };
+        match inspect(&*self.core.ssh, access, dial, &paid).await {
             Finding::Right => Ok(()),
             Finding::Unknown(why) => {
                 tracing::debug!(lease = %purchase.id, why, "cannot look into the machine from here");
@@ -348,14 +368,17 @@ fn starts_as_its_owner_wrote(Purchase { manifest, policy, .. }: &Purchase) -> bo
         || manifest.migrate_from.is_some()
 }
 
-/// Whether an ssh server greets at `place`, which leads to where the machine is said to be.
-async fn greeted(ssh: &dyn SshClient, place: SocketAddr, access: &Access) -> Result<(), String> {
+/// Whether an ssh server greets on `stream`, which leads to where the machine is said to be.
+async fn greeted(
+    stream: impl Future<Output = io::Result<Connection>>,
+    access: &Access,
+) -> Result<(), String> {
     let named = format!("{}:{}", access.host, access.port);
     let look = async {
-        let mut stream = ssh.connect(place).await?;
+        let mut stream = stream.await?;
         let mut said = [0; GREETING.len()];
         stream.read_exact(&mut said).await?;
-        Ok::<_, std::io::Error>(said)
+        Ok::<_, io::Error>(said)
     };
     match tokio::time::timeout(GREETING_LIMIT, look).await {
         Ok(Ok(said)) if said == *GREETING => Ok(()),
@@ -370,13 +393,13 @@ mod tests {
     use tokio::{io::AsyncWriteExt as _, net::TcpListener};
 
     use super::*;
+    use crate::guest::SshClient as _;
 
     async fn greeted(place: SocketAddr) -> Result<(), String> {
         let (user, host_key) = (String::new(), String::new());
-        let ssh = crate::ssh_client::OpenSsh(sublet_base::home::Home::new("unused"));
+        let ssh = crate::guest::Russh::new(sublet_base::home::Home::new("unused"));
         super::greeted(
-            &ssh,
-            place,
+            ssh.connect(place),
             &Access { user, host: place.ip().to_string(), port: place.port(), host_key },
         )
         .await

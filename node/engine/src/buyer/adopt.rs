@@ -7,12 +7,11 @@ use alloy_primitives::{Address, B256};
 use sublet_base::phase::{BuyerPhase, OnFailure};
 use sublet_market::{
     Access, Bid, LeaseState, Manifest, OrderSignature, Resources, Signed, Spec, Traits,
-    limits::{MIN_DURATION_SECONDS, SSH_PORT},
-    manifest::check_host_name,
+    limits::MIN_DURATION_SECONDS, manifest::check_host_name,
 };
 use sublet_store::{ChainLease, Purchase};
 
-use super::{Buyer, inspect};
+use super::Buyer;
 use crate::{EngineError, error::LeaseError, incidents::LEASE_ADOPTED};
 
 /// Has the form of a signature and is nobody's: the rebuilt bid is never sent.
@@ -98,9 +97,7 @@ impl Buyer {
 
     /// Asks the machine of an adopted lease for its name. The next poll asks again if it does not answer.
     pub(super) async fn learn_name(&self, id: B256, access: &Access) -> Result<(), EngineError> {
-        let Ok(door) = self.tunnels.door(id, SSH_PORT).await else { return Ok(()) };
-        let said =
-            inspect::run(&*self.core.ssh, id, access, door.place, "cat /proc/sys/kernel/hostname").await;
+        let said = self.guest_at(id, access.clone()).run("cat /proc/sys/kernel/hostname").await;
         match said.map(|name| name.trim().to_owned()) {
             Ok(name) if check_host_name(&name).is_ok() => {
                 self.update(id, |p| p.manifest.hostname = Some(name))

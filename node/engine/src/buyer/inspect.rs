@@ -2,17 +2,14 @@
 //! how much memory and how much disk there is. ssh checks the host key on the way.
 //!
 //! An ssh server that greets is no machine yet: anybody can send a line and hang up. So a login that is refused or cut,
-//! or after which nothing is proven, is a finding, unless this host is at fault: then nothing was found. Where a login
-//! fails, the server is asked for its host key; if that is another one, and a server with that key lets this node in, then
-//! it is a machine that was given this node's key, and not the one that the provider named.
+//! or after which nothing is proven, is a finding, unless this host is at fault: then nothing was found. If the server
+//! shows another host key, and a server with that key lets this node in, then it is
+//! a machine that was given this node's key, and not the one that the provider named.
 
-use std::net::SocketAddr;
+use sublet_adapter::Connection;
+use sublet_market::{Access, Resources};
 
-use alloy_primitives::B256;
-use sublet_base::ssh;
-use sublet_market::{Access, Resources, clean_text};
-
-use crate::ssh_client::{SshClient, SshError};
+use crate::guest::{LIMIT, SshClient, SshError, capture, open_once, within};
 
 /// What runs in the machine. All of it works for any user and on the smallest Linux.
 const QUESTION: &str =
@@ -39,27 +36,21 @@ pub(crate) enum Finding {
     Unknown(String),
 }
 
-/// Looks at the machine of `lease`, which is to have `paid`. Its provider says that it is at `named`; `place` leads there,
-/// and is an address, as a name could lead elsewhere a moment later.
-pub(crate) async fn inspect(
+/// Inspects a machine that is to have `paid`. Its provider says that it is at `named`; `dial` opens a stream to its ssh server.
+pub(crate) async fn inspect<F: Future<Output = Result<Connection, SshError>>>(
     client: &dyn SshClient,
-    lease: B256,
     named: &Access,
-    place: SocketAddr,
+    dial: impl Fn() -> F,
     paid: &Resources,
 ) -> Finding {
-    let access = &at(named, place);
-    let why = match client.run(&ssh::known_hosts(lease), access, QUESTION, &[]).await {
+    let host_key = match ask(client, named, Box::pin(dial())).await {
         Ok(said) => return judge(&said, paid),
-        Err(SshError::Local(why)) => return Finding::Unknown(why),
-        Err(error) => error.to_string(),
-    };
-    let Some(host_key) = client.host_key(access).await.filter(|shown| *shown != access.host_key) else {
-        return Finding::Refused(why);
+        Err(error @ SshError::Unreadable { .. }) => return Finding::Unknown(error.to_string()),
+        Err(SshError::HostKey { shown }) => shown,
+        Err(error) => return Finding::Refused(error.to_string()),
     };
     let place = format!("{} port {}", named.host, named.port);
-    let shown = Access { host_key, ..access.clone() };
-    match client.run(&ssh::shown_hosts(lease), &shown, QUESTION, &[]).await {
+    match ask(client, &Access { host_key, ..named.clone() }, Box::pin(dial())).await {
         Ok(said) if parse(&said).is_some() => {
             Finding::Another(format!("the machine at {place} has another host key than the provider named"))
         }
@@ -69,30 +60,18 @@ pub(crate) async fn inspect(
     }
 }
 
-/// What a script for `sh` prints as root of a machine, to which `place` leads; or why it failed.
-pub(crate) async fn run(
+/// Uses a connection of its own, because a kept one does not prove that a login works now.
+async fn ask(
     client: &dyn SshClient,
-    lease: B256,
-    named: &Access,
-    place: SocketAddr,
-    script: &str,
-) -> Result<String, String> {
-    let access = &at(named, place);
-    client.run(&ssh::known_hosts(lease), access, &as_root(access, "sh"), script.as_bytes()).await.map_err(
-        |error| match error {
-            SshError::Failed(why) => clean_text(why.lines().last().unwrap_or("it ended early")),
-            error => error.to_string(),
-        },
-    )
-}
-
-/// The same login at the place that leads to the machine from here.
-pub(crate) fn at(named: &Access, place: SocketAddr) -> Access {
-    Access { host: place.ip().to_string(), port: place.port(), ..named.clone() }
-}
-
-pub(super) fn as_root(access: &Access, command: &str) -> String {
-    if access.user == "root" { command.to_owned() } else { format!("sudo -n {command}") }
+    access: &Access,
+    dial: impl Future<Output = Result<Connection, SshError>>,
+) -> Result<String, SshError> {
+    within(LIMIT, async {
+        let stream = dial.await?;
+        let channel = open_once(client, stream, access).await?;
+        capture(channel, QUESTION, None, &mut tokio::io::empty()).await
+    })
+    .await
 }
 
 fn judge(said: &str, paid: &Resources) -> Finding {

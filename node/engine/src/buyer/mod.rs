@@ -373,6 +373,7 @@ impl Buyer {
             p.access = None;
         })?;
         self.machines.forget(&id);
+        self.tunnels.guests.forget(id);
         ssh::forget(&self.home, id);
         self.auctions.close(&id);
         Ok(self.core.store.archive::<Purchase>(id.as_slice())?)

@@ -1,118 +1,41 @@
-//! Runs commands as root in this node's machines, through the tunnel.
+//! The [`Guest`] of each of this node's machines, reached through the tunnel.
 
-use std::path::Path;
+use std::sync::Arc;
 
 use alloy_primitives::B256;
-use sublet_adapter::Connection;
 use sublet_base::ssh;
-use sublet_market::{Access, TunnelRefusal, limits::SSH_PORT, text::clean};
-use tokio::sync::Semaphore;
+use sublet_market::{Access, TunnelRefusal, TunnelTarget, limits::SSH_PORT};
 
-use super::{Buyer, inspect, tunnel::Door};
-use crate::{
-    EngineError,
-    error::AccessError,
-    ssh_client::{OpenSsh, ReverseForward, SshError},
-};
-
-/// Scripts that run at a time: each is a process of ssh.
-const MAX_SCRIPTS: usize = 8;
-/// The first lines of a failed command's errors name the cause.
-const ERROR_LINES: usize = 2;
-
-static SCRIPTS: Semaphore = Semaphore::const_new(MAX_SCRIPTS);
+use super::Buyer;
+use crate::{EngineError, error::AccessError, guest::Guest};
 
 impl Buyer {
-    /// What a short script for `sh` prints.
-    pub(crate) async fn run_script(&self, lease: B256, script: &str) -> Result<String, EngineError> {
-        self.run_script_at(lease, &self.own_access(lease)?, script).await
-    }
-
-    /// The same in a machine whose address is not recorded yet.
-    pub(crate) async fn run_script_at(
-        &self,
-        lease: B256,
-        access: &Access,
-        script: &str,
-    ) -> Result<String, EngineError> {
-        let _permit = SCRIPTS.acquire().await;
-        let listener = self.ssh_listener(lease).await?;
-        let output = inspect::run(&*self.core.ssh, lease, access, listener.place, script).await;
-        Ok(output.map_err(|output| AccessError::Command { output })?)
-    }
-
-    /// Runs a command with a file as its input.
-    pub(crate) async fn upload(&self, lease: B256, command: &str, file: &Path) -> Result<(), EngineError> {
-        let (_listener, command, access) = self.root_login(lease, command).await?;
-        self.core.ssh.upload(&ssh::known_hosts(lease), &access, &command, file).await.map_err(failed)
-    }
-
-    /// What a script for `sh` prints that uses a forward. The caller limits its time.
-    pub(crate) async fn run_forwarding(
-        &self,
-        lease: B256,
-        script: &str,
-        forward: ReverseForward,
-    ) -> Result<String, EngineError> {
-        let (_listener, command, access) = self.root_login(lease, "sh").await?;
-        self.core
-            .ssh
-            .run_forwarding(&ssh::known_hosts(lease), &access, &command, script.as_bytes(), forward)
-            .await
-            .map_err(failed)
-    }
-
-    /// Runs a command whose input and output are a stream, and returns its errors. The caller limits its time.
-    pub(crate) async fn run_piped(
-        &self,
-        lease: B256,
-        command: &str,
-        stream: Connection,
-    ) -> Result<String, EngineError> {
-        let (_listener, command, access) = self.root_login(lease, command).await?;
-        self.core.ssh.run_piped(&ssh::known_hosts(lease), &access, &command, stream).await.map_err(failed)
-    }
-
-    /// The system's ssh, ready to run a command as root. It reaches the machine while the second value is held.
-    pub async fn ssh_as_root(
-        &self,
-        lease: B256,
-        command: &str,
-    ) -> Result<(tokio::process::Command, impl Send + use<>), EngineError> {
-        super::adopt::require_machine(&self.purchase_of(lease)?)?;
-        let (listener, command, access) = self.root_login(lease, command).await?;
-        Ok((
-            OpenSsh(self.home.clone())
-                .lasting(&ssh::known_hosts(lease), &access, &command)
-                .map_err(failed)?,
-            listener,
-        ))
-    }
-
-    /// A command and an address for ssh. The address works while the listener is held.
-    async fn root_login(&self, lease: B256, command: &str) -> Result<(Door, String, Access), EngineError> {
-        let (access, listener) = (self.own_access(lease)?, Box::pin(self.ssh_listener(lease)).await?);
-        let through = inspect::at(&access, listener.place);
-        Ok((listener, inspect::as_root(&access, command), through))
-    }
-
-    /// A local port that leads to the machine's ssh server, for a login that does not wait for other scripts.
-    pub(crate) async fn ssh_listener(&self, lease: B256) -> Result<Door, EngineError> {
-        self.tunnels.door(lease, SSH_PORT).await.map_err(about_login)
-    }
-
-    fn own_access(&self, lease: B256) -> Result<Access, EngineError> {
+    /// The machine of a lease, for running commands in it.
+    ///
+    /// # Errors
+    /// The lease has no machine that this node can log in to now.
+    pub fn guest(&self, lease: B256) -> Result<Guest, EngineError> {
         let purchase = self.purchase_of(lease)?;
+        super::adopt::require_machine(&purchase)?;
         if !ssh::may_log_in(&self.home, &purchase.manifest) {
             return Err(AccessError::NoLoginKey.into());
         }
-        Ok(purchase.access.ok_or(AccessError::NoLoginNow)?)
+        Ok(self.guest_at(lease, purchase.access.ok_or(AccessError::NoLoginNow)?))
     }
-}
 
-fn failed(error: SshError) -> EngineError {
-    let lines: Vec<String> = error.to_string().lines().take(ERROR_LINES).map(clean).collect();
-    AccessError::Command { output: lines.join("; ") }.into()
+    /// The same with a given user and host key, as for a machine whose own are not recorded yet.
+    pub(crate) fn guest_at(&self, lease: B256, access: Access) -> Guest {
+        let tunnels = Arc::clone(&self.tunnels);
+        Guest::new(&self.tunnels.guests, lease, access, move || {
+            let tunnels = Arc::clone(&tunnels);
+            async move { tunnels.open(lease, TunnelTarget::Port(SSH_PORT)).await.map_err(about_login) }
+        })
+    }
+
+    /// What a short script for `sh` prints as root.
+    pub(crate) async fn run_script(&self, lease: B256, script: &str) -> Result<String, EngineError> {
+        self.guest(lease)?.run(script).await
+    }
 }
 
 /// The refusal's own advice is for a port of the user's.

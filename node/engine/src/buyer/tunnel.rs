@@ -1,10 +1,9 @@
 //! The way to this node's machines: through the nodes of their providers, or directly where a machine has an address of
 //! its own.
 
-use std::{io, net::SocketAddr, sync::Arc, time::Duration};
+use std::{sync::Arc, time::Duration};
 
 use alloy_primitives::B256;
-use futures::StreamExt as _;
 use sublet_adapter::{ByteStream, Connection};
 use sublet_market::{
     Access, Ticket, TradeRequest, TunnelRefusal, TunnelRequest, TunnelTarget, limits::SSH_PORT,
@@ -13,13 +12,11 @@ use sublet_market::{
 use sublet_p2p::{RequestError, TunnelStream};
 use sublet_store::{ChainLease, Purchase};
 use tokio::{
-    io::{AsyncReadExt as _, AsyncWriteExt as _, copy_bidirectional},
+    io::{AsyncReadExt as _, AsyncWriteExt as _},
     net::TcpStream,
     sync::Semaphore,
-    task::JoinSet,
     time::timeout,
 };
-use tokio_util::sync::{CancellationToken, DropGuard};
 
 use super::{
     Buyer,
@@ -28,6 +25,7 @@ use super::{
 use crate::{
     Core, EngineError,
     error::{AccessError, Kind, LeaseError},
+    guest::Pool,
 };
 
 /// Streams that are being opened at a time: half of what a provider's node takes of one peer.
@@ -39,20 +37,21 @@ const DIRECT_LIMIT: Duration = Duration::from_secs(3);
 /// A provider's node that is overloaded closes a stream without an answer. So often it is asked, with pauses between.
 const ATTEMPTS: u32 = 3;
 const PAUSE: Duration = Duration::from_millis(200);
-/// Who comes through a door: this node looks for a greeting, for the host key, and logs in.
-const MOST_VISITS: usize = 4;
 
 /// Opens streams to machines through the nodes of their providers.
 pub(super) struct Tunnels {
     pub(super) core: Arc<Core>,
     opening: Semaphore,
     pub(super) others: Others,
+    /// The ssh connections that run over these tunnels.
+    pub(super) guests: Arc<Pool>,
 }
 
 impl Tunnels {
     pub(super) fn new(core: Arc<Core>) -> Arc<Self> {
         let others = Others::new(Arc::clone(&core));
-        Arc::new(Self { core, opening: Semaphore::new(MOST_OPENING), others })
+        let guests = Pool::new(Arc::clone(&core.ssh));
+        Arc::new(Self { core, opening: Semaphore::new(MOST_OPENING), others, guests })
     }
 
     /// A stream to what of the lease's machine `target` names. The lease is this node's, or this account has a role on it.
@@ -128,36 +127,6 @@ impl Tunnels {
             opened => opened,
         }
     }
-
-    /// Opens a port of this host that leads to a port of the machine, once the machine has answered there.
-    pub(super) async fn door(self: &Arc<Self>, lease: B256, port: u16) -> Result<Door, EngineError> {
-        let target = TunnelTarget::Port(port);
-        let first = self.open(lease, target).await?;
-        let failed = |error: io::Error| AccessError::CannotListen { error };
-        let (place, mut visitors) = self.core.ssh.listen().await.map_err(failed)?;
-        let stop = CancellationToken::new();
-        let tunnels = Arc::clone(self);
-        tokio::spawn(stop.clone().run_until_cancelled_owned(async move {
-            let (mut ready, mut visits) = (Some(first), JoinSet::new());
-            while let Some(mut visitor) = visitors.next().await {
-                let (ready, tunnels) = (ready.take(), Arc::clone(&tunnels));
-                visits.spawn(async move {
-                    let stream = match ready {
-                        Some(stream) => Ok(stream),
-                        None => tunnels.open(lease, target).await,
-                    };
-                    // How it ended, the visitor sees.
-                    if let Ok(mut stream) = stream {
-                        let _ = copy_bidirectional(&mut visitor, &mut stream).await;
-                    }
-                });
-                if visits.len() >= MOST_VISITS {
-                    visits.join_next().await;
-                }
-            }
-        }));
-        Ok(Door { place, _stop: stop.drop_guard() })
-    }
 }
 
 /// Opens streams by tickets, apart from the buyer's own streams and their limit.
@@ -178,13 +147,6 @@ impl GuestTunnels {
             Err(_) => Err(TunnelRefusal::NoAnswer),
         }
     }
-}
-
-/// A port of this host's loopback that leads to a machine as long as this is held. Who else comes through it finds the
-/// machine's own ssh server, and needs a key.
-pub(crate) struct Door {
-    pub(crate) place: SocketAddr,
-    _stop: DropGuard,
 }
 
 /// Says where a stream is to lead, and hears that it does. Nothing where it ends before there is an answer.

@@ -102,8 +102,6 @@ pub enum AccessError {
     TunnelsUnsupported,
     #[error("cannot reach the machine through its provider: {error}")]
     TunnelFailed { error: RequestError },
-    #[error("cannot listen on this host's loopback: {error}")]
-    CannotListen { error: std::io::Error },
     #[error("the provider's answer is invalid: it may run another version")]
     TunnelAnswerInvalid,
     #[error("no answer within {}", format_duration(*.seconds))]
@@ -141,7 +139,6 @@ impl AccessError {
             | Self::TunnelClosed
             | Self::TunnelsUnsupported
             | Self::TunnelFailed { .. }
-            | Self::CannotListen { .. }
             | Self::TunnelAnswerInvalid
             | Self::TunnelTimedOut { .. } => Kind::Unavailable,
             Self::NoLoginKey

@@ -14,7 +14,7 @@ use anyhow::{Context as _, ensure};
 use clap::{Args, ValueEnum};
 use serde_json::{Map, Value, json};
 use sublet_tests::{
-    archive, committees, first_answer,
+    archive, committees, first_answer, guest,
     hostile::Role,
     infra, ingress, job_costs,
     network::{Ended, with_network},
@@ -67,6 +67,7 @@ enum Part {
     Run,
     Ingress,
     Jobs,
+    Guest,
 }
 
 pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<Ended> {
@@ -114,6 +115,7 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<Ended> {
         Some(Part::Run) => return Box::pin(with_network("run", &mut first_answer::Bench)).await,
         Some(Part::Ingress) => return Box::pin(with_network("ingress", &mut ingress::Bench)).await,
         Some(Part::Jobs) => return Box::pin(with_network("jobs", &mut job_costs::Bench)).await,
+        Some(Part::Guest) => return Box::pin(with_network("guest", &mut guest::Bench)).await,
         Some(_) => return Ok(Ended::Told),
         None => {}
     }

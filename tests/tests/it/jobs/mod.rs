@@ -2,6 +2,7 @@
 
 mod agents;
 mod functions;
+mod guest;
 mod market;
 mod programs;
 

@@ -12,14 +12,12 @@ use axum::{
 };
 use futures::{StreamExt as _, stream};
 use sublet_api::programs::{FileWanted, FileWritten};
+use sublet_engine::guest::SSH_FAILED;
 use sublet_market::text::clean;
-use tokio::{
-    io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader},
-    process::ChildStderr,
-};
+use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader, DuplexStream};
 use tokio_util::io::ReaderStream;
 
-use super::login::{Login, SSH_FAILED};
+use super::login::Login;
 use crate::{
     http::{error::ApiError, listener::streaming},
     state::ApiState,
@@ -60,7 +58,7 @@ async fn in_time<T>(work: impl Future<Output = T>) -> Result<T, ApiError> {
     tokio::time::timeout(STALL_LIMIT, work).await.map_err(|_| unavailable("it has stalled"))
 }
 
-async fn outcome(login: Login, errors: ChildStderr, path: &str) -> Result<(), ApiError> {
+async fn outcome(login: Login, errors: DuplexStream, path: &str) -> Result<(), ApiError> {
     let mut said = Vec::new();
     // The exit code tells of a failure too.
     let _ = in_time(errors.take(1_024).read_to_end(&mut said)).await?;

@@ -1,33 +1,31 @@
 //! One running command in a machine.
 
-use std::process::Stdio;
-
 use alloy_primitives::B256;
 use axum::http::StatusCode;
 use sublet_base::ssh;
+use sublet_engine::guest::{Process, SSH_FAILED};
 use sublet_store::Purchase;
 use tokio::{
-    process::{Child, ChildStderr, ChildStdin, ChildStdout},
+    io::DuplexStream,
     sync::{Semaphore, SemaphorePermit},
 };
+use tokio_util::task::AbortOnDropHandle;
 
 use crate::{http::error::ApiError, state::ApiState};
 
 /// Half of the connections that one address may have to the API.
 const MAX_LOGINS: usize = 32;
-/// What ssh exits with when it fails itself.
-pub(super) const SSH_FAILED: u8 = 255;
 
 static LOGINS: Semaphore = Semaphore::const_new(MAX_LOGINS);
 
-/// ssh ends when this is dropped.
+/// The command is abandoned when this is dropped.
 pub(super) struct Login {
-    ssh: Child,
-    _tunnel: Box<dyn Send>,
+    exit_code: AbortOnDropHandle<u8>,
     _permit: SemaphorePermit<'static>,
 }
 
-pub(super) type Pipes = (ChildStdin, ChildStdout, ChildStderr);
+/// Standard input, output and error.
+pub(super) type Pipes = (DuplexStream, DuplexStream, DuplexStream);
 
 impl Login {
     /// Runs a script for `sh` with these arguments.
@@ -48,19 +46,11 @@ impl Login {
             ApiError::new(StatusCode::SERVICE_UNAVAILABLE, "unavailable", &text)
         })?;
         let line = format!("sh -c {} sublet {}", ssh::quoted(script), ssh::shell_words(arguments));
-        let (mut command, tunnel) = state.buyer.ssh_as_root(lease, &line).await?;
-        command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).kill_on_drop(true);
-        let mut ssh =
-            command.spawn().map_err(|error| ApiError::internal(&format!("{}: {error}", ssh::MISSING)))?;
-        let (Some(input), Some(output), Some(errors)) =
-            (ssh.stdin.take(), ssh.stdout.take(), ssh.stderr.take())
-        else {
-            return Err(ApiError::internal(&"ssh has no pipes"));
-        };
-        Ok((Self { ssh, _tunnel: Box::new(tunnel), _permit: permit }, (input, output, errors)))
+        let Process { input, output, errors, exit_code, .. } = state.buyer.guest(lease)?.spawn(&line).await?;
+        Ok((Self { exit_code, _permit: permit }, (input, output, errors)))
     }
 
-    pub(super) async fn exit_code(mut self) -> u8 {
-        self.ssh.wait().await.ok().and_then(|status| status.code()?.try_into().ok()).unwrap_or(SSH_FAILED)
+    pub(super) async fn exit_code(self) -> u8 {
+        self.exit_code.await.unwrap_or(SSH_FAILED)
     }
 }

@@ -1,4 +1,4 @@
-//! Commands and files in a machine. Each request is one ssh login as root.
+//! Commands and files in a machine. Each request is one command as root, on the kept ssh connection.
 
 pub(super) mod exec;
 pub(super) mod files;

@@ -5,17 +5,16 @@ use std::{sync::Arc, time::Duration};
 use alloy_primitives::{Address, B256};
 use sublet_adapter::{AdapterError, LeaseOrder, backend::Backend};
 use sublet_base::{home::Home, ssh};
-use sublet_market::{Access, Manifest, OfferTerms, Resources, Spec};
+use sublet_market::{Access, Manifest, OfferTerms, Resources, Spec, limits::SSH_PORT};
 use tokio::time::Instant;
 
 use super::verdicts::Cause;
 use crate::{
     EngineError,
     buyer::inspect::{Finding, inspect},
-    local_ssh,
+    guest::Russh,
     provider::hooks::ProviderHook,
     random,
-    ssh_client::OpenSsh,
 };
 
 /// Ends the id of every trial machine, so that the next process finds one that a crash has left. No bid's digest can be made to
@@ -104,25 +103,24 @@ impl TrialMachine<'_> {
     pub(super) async fn log_in(&self, id: B256, access: &Access, size: &Resources) -> Result<(), Cause> {
         let started = Instant::now();
         loop {
-            let ssh = OpenSsh(self.home.clone());
-            let login = |place| inspect(&ssh, id, access, place, size);
-            let why = match local_ssh::with_address(&ssh, self.adapter, id, login).await {
-                Ok(Finding::Right) => return Ok(()),
-                Ok(Finding::Unknown(why)) => {
+            let ssh = Russh::new(self.home.clone());
+            let dial = || async { Ok(self.adapter.connect(id, SSH_PORT).await.map_err(EngineError::from)?) };
+            let why = match inspect(&ssh, access, dial, size).await {
+                Finding::Right => return Ok(()),
+                Finding::Unknown(why) => {
                     tracing::warn!(
                         why,
                         "the trial machine's ssh server answers, but this host cannot log in"
                     );
                     return Ok(());
                 }
-                Ok(Finding::Short(why) | Finding::Another(why)) => return Err(Cause::Fault(why)),
-                Ok(Finding::Refused(why)) => {
-                    // This node's limit, or one of ssh's.
+                Finding::Short(why) | Finding::Another(why) => return Err(Cause::Fault(why)),
+                Finding::Refused(why) => {
+                    // This node's limit, or the network's.
                     let is_late = why.contains("no answer within") || why.contains("timed out");
                     let cause = if is_late { Cause::TimedOut } else { Cause::Fault };
                     cause(format!("the login as {} failed: {why}", access.user))
                 }
-                Err(error) => Cause::fault(error),
             };
             if started.elapsed() >= LOGIN_WITHIN {
                 return Err(why);

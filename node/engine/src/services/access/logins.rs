@@ -5,7 +5,7 @@
 //! (dropbear, in `tiny` and in container images) know no certificates: there the key itself stands in `authorized_keys`, and the
 //! machine takes it out again after a minute, whether this node still runs or not.
 
-use alloy_primitives::{Address, B256};
+use alloy_primitives::Address;
 use sublet_base::{
     certificate::{Authority, CertificateError, without_comment},
     ssh, wall,
@@ -15,9 +15,9 @@ use sublet_store::Purchase;
 use tokio::sync::Semaphore;
 
 use super::Grants;
-use crate::{EngineError, buyer::inspect, random};
+use crate::{EngineError, random};
 
-/// Logins that are prepared at a time: each is a process of ssh.
+/// Logins that are prepared at a time.
 const MOST: usize = 8;
 /// For so many seconds a key stands in the machine whose ssh server knows no certificates.
 const KEY_SECONDS: u32 = 60;
@@ -58,14 +58,10 @@ impl Grants {
         let _turn = LOGINS
             .try_acquire()
             .map_err(|_| Decline::new(DeclineCode::Busy, "others are being let in: try again in a moment"))?;
-        self.tell_machine(lease, &access, &script).await.map_err(unable)?;
+        let guest = self.buyer.guest_at(lease, access.clone());
+        guest.run(&script).await.map_err(|error| unable(error.to_string()))?;
         let access = Access { host: HOST.into(), port: SSH_PORT, ..access };
         Ok(Login { access, certificate })
-    }
-
-    async fn tell_machine(&self, lease: B256, access: &Access, script: &str) -> Result<(), String> {
-        let door = self.buyer.ssh_listener(lease).await.map_err(|error| error.to_string())?;
-        inspect::run(&*self.core.ssh, lease, access, door.place, script).await.map(drop)
     }
 }
 

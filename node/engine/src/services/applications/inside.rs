@@ -16,6 +16,7 @@ use sublet_adapter::backend::Backend;
 use sublet_base::{home::Home, ssh};
 use sublet_chain::Version;
 use sublet_infra::specification::{Probe, Work};
+use sublet_market::limits::SSH_PORT;
 use tokio::{
     io::{AsyncBufReadExt as _, AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, BufReader},
     time::{Instant, sleep, timeout},
@@ -23,10 +24,10 @@ use tokio::{
 
 use crate::{
     Core, EngineError,
-    buyer::{inspect, trial},
-    local_ssh,
+    buyer::trial,
+    error::AccessError,
+    guest::{Guest, Pool, SshClient},
     services::applications::error::ApplicationError,
-    ssh_client::SshClient,
 };
 
 /// What a command says that has ended well.
@@ -79,7 +80,7 @@ impl Own {
 /// A host's way into its workers' machines.
 pub(crate) struct Inside {
     adapter: Arc<dyn Backend>,
-    ssh: Arc<dyn SshClient>,
+    guests: Arc<Pool>,
     home: Home,
     /// What each machine has answered. It answers one question at a time, or two works would fight for its memory.
     machines: Mutex<HashMap<B256, Arc<tokio::sync::Mutex<Answers>>>>,
@@ -104,7 +105,7 @@ impl Answer {
 
 impl Inside {
     pub(super) fn new(adapter: Arc<dyn Backend>, ssh: Arc<dyn SshClient>, home: Home) -> Self {
-        Self { adapter, ssh, home, machines: Mutex::default() }
+        Self { adapter, guests: Pool::new(ssh), home, machines: Mutex::default() }
     }
 
     pub(super) fn adapter(&self) -> &Arc<dyn Backend> {
@@ -119,6 +120,7 @@ impl Inside {
     /// Nothing is left of a machine that is removed.
     pub(super) fn forget(&self, machine: B256) {
         self.machines.lock().remove(&machine);
+        self.guests.forget(machine);
         ssh::forget(&self.home, machine);
     }
 
@@ -139,13 +141,15 @@ impl Inside {
         said
     }
 
-    async fn run(&self, machine: B256, script: &str) -> Result<String, String> {
-        let found = self.adapter.describe(machine).await.map_err(|error| error.to_string())?;
-        let access = found.and_then(|found| found.access).ok_or("nobody can log in to it yet")?;
-        let login = |place| inspect::run(&*self.ssh, machine, &access, place, script);
-        local_ssh::with_address(&*self.ssh, &*self.adapter, machine, login)
-            .await
-            .map_err(|error| error.to_string())?
+    async fn run(&self, machine: B256, script: &str) -> Result<String, EngineError> {
+        let found = self.adapter.describe(machine).await?;
+        let access = found.and_then(|found| found.access).ok_or(AccessError::NoLoginNow)?;
+        let adapter = Arc::clone(&self.adapter);
+        let dial = move || {
+            let adapter = Arc::clone(&adapter);
+            async move { Ok(adapter.connect(machine, SSH_PORT).await?) }
+        };
+        Guest::new(&self.guests, machine, access, dial).run(script).await
     }
 
     /// Answers a validator: its question is the number of one of the `tests`, and a slot.

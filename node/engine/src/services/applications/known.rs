@@ -247,11 +247,11 @@ mod tests {
     use sublet_market::{Resources, samples::key, sla::SignedAttestation};
 
     use super::*;
-    use crate::ssh_client::OpenSsh;
+    use crate::guest::Russh;
 
     fn inside() -> Arc<Inside> {
         let (adapter, home) = (Arc::new(FakeAdapter::new(Resources::default())), Home::new("/nowhere"));
-        Arc::new(Inside::new(adapter, Arc::new(OpenSsh(home.clone())), home))
+        Arc::new(Inside::new(adapter, Arc::new(Russh::new(home.clone())), home))
     }
 
     #[test]

@@ -151,7 +151,7 @@ impl Tenant {
             )?;
         }
         if let Some(script) = set_up::script(&purchase.policy.withheld) {
-            buyer.run_script_at(purchase.id, &access, &script).await?;
+            buyer.guest_at(purchase.id, access.clone()).run(&script).await?;
         }
         let attestation = Attestation { lease: purchase.id, at: self.core.now(), report, host_key, header };
         self.core.store.put_meta(&Attestation::key(launch), &attestation)?;

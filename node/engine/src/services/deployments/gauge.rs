@@ -3,14 +3,9 @@
 //! The machine is asked and not its provider, who earns more when a group grows.
 
 use alloy_primitives::B256;
-use sublet_base::ssh;
 use tokio::io::{AsyncReadExt as _, DuplexStream, duplex};
 
-use crate::{
-    EngineError,
-    buyer::{Buyer, inspect},
-    error::AccessError,
-};
+use crate::{EngineError, buyer::Buyer, error::AccessError};
 
 /// What runs in the machine: the kernel's counters every few seconds, each time with a dot behind them. Any user may read
 /// them, on the smallest Linux too.
@@ -73,13 +68,10 @@ impl Reading {
 pub(super) async fn gauge(buyer: &Buyer, lease: B256, take: impl FnMut(Reading)) -> Result<(), EngineError> {
     let access = buyer.purchase_of(lease)?.access;
     let access = access.ok_or_else(|| unavailable("it cannot be logged in to yet"))?;
-    let door = buyer.ssh_listener(lease).await?;
-    let (way, known_hosts) = (inspect::at(&access, door.place), ssh::known_hosts(lease));
+    let guest = buyer.guest_at(lease, access);
     let (output, session) = duplex(BUFFER);
     tokio::select! {
-        ended = buyer.core().ssh.run_piped(&known_hosts, &way, SCRIPT, Box::new(session)) => {
-            ended.map(drop).map_err(unavailable)
-        }
+        ended = guest.pipe(SCRIPT, Box::new(session)) => ended.map(drop).map_err(unavailable),
         read = read_counters(output, take) => read,
     }
 }

@@ -162,11 +162,8 @@ impl Server {
             (&self.function, format!("mkdir -p {ROOT} && cd {ROOT}"));
         if let Some(bundle) = &self.bundle {
             self.buyer
-                .upload(
-                    self.lease,
-                    &shell_words(&["sh", "-c", &format!("{enter} && cat >bundle.tar")]),
-                    bundle,
-                )
+                .guest(self.lease)?
+                .upload(&shell_words(&["sh", "-c", &format!("{enter} && cat >bundle.tar")]), bundle)
                 .await?;
         }
         let has_gpus = self.buyer.purchase_of(self.lease)?.spec.unit.gpus > 0;

@@ -25,8 +25,8 @@ use super::{
 };
 use crate::{
     EngineError,
-    buyer::{Buyer, NET_PORT, inspect},
-    error::{AccessError, NetError},
+    buyer::{Buyer, NET_PORT},
+    error::NetError,
 };
 
 const LOOK_EVERY: Duration = Duration::from_secs(2);
@@ -154,10 +154,8 @@ impl Linker {
         }
         let access = purchase.access.ok_or(NetError::NoLoginYet)?;
         let script = setup::script(&net.name, member.address, known);
-        let door = self.buyer.ssh_listener(member.lease).await?;
-        let said = inspect::run(&*self.nets.core.ssh, member.lease, &access, door.place, &script).await;
-        let key = setup::public_key(&said.map_err(|output| AccessError::Command { output })?);
-        let key = key.ok_or(NetError::NoWireGuardKey)?;
+        let said = self.buyer.guest_at(member.lease, access).run(&script).await?;
+        let key = setup::public_key(&said).ok_or(NetError::NoWireGuardKey)?;
         self.nets.keys.lock().insert(member.address, key);
         Ok(())
     }

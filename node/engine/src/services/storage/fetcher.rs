@@ -3,19 +3,15 @@
 use std::{error::Error, sync::Arc, time::Duration};
 
 use alloy_primitives::B256;
-use futures::StreamExt as _;
 use sublet_backup::{Kind, Link, Objects as _, Receipt, Schedule};
-use sublet_base::ssh;
-use sublet_market::{Access, Ticket, text::clean};
+use sublet_base::ssh::HOST_ALIAS;
+use sublet_market::{Access, Ticket, limits::SSH_PORT, text::clean};
 use sublet_runtime::{JobEnd, Jobs, Runner};
-use tokio::{
-    io::copy_bidirectional,
-    time::{sleep, timeout},
-};
+use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
 use super::repository::{Leased, Record};
-use crate::{Core, buyer::GuestTunnels};
+use crate::{Core, buyer::GuestTunnels, guest};
 
 const PASS_INTERVAL: Duration = Duration::from_secs(5);
 /// Seconds: the shortest interval, and how long the buyer's node must have stayed away.
@@ -90,26 +86,21 @@ impl Fetcher {
     /// The key has a forced command, whose restic speaks with the repository over the login's standard streams.
     async fn log_in(&self, leased: &Leased, schedule: &Schedule, after: Link) -> Result<String, Failure> {
         let ticket: Ticket = schedule.ticket.parse()?;
-        let (address, mut clients) = self.core.ssh.listen().await?;
-        let (user, host_key) = (schedule.user.clone(), schedule.host_key.clone());
-        let access = Access { user, host: address.ip().to_string(), port: address.port(), host_key };
-        access.check()?;
-        let mut machine = self.tunnels.open(&ticket).await.map_err(|refusal| refusal.to_string())?;
-        let (session, stream) = leased.connect_machine()?;
-        let carry = async {
-            if let Some(mut client) = clients.next().await {
-                // ssh reports how it ended.
-                let _ = copy_bidirectional(&mut client, &mut machine).await;
-            }
-            std::future::pending().await
+        let access = Access {
+            user: schedule.user.clone(),
+            host: HOST_ALIAS.to_owned(),
+            port: SSH_PORT,
+            host_key: schedule.host_key.clone(),
         };
-        let known_hosts = ssh::known_hosts(leased.lease);
+        access.check()?;
+        let machine = self.tunnels.open(&ticket).await.map_err(|refusal| refusal.to_string())?;
+        let channel = guest::open_once(&*self.core.ssh, machine, &access).await?;
+        let (session, stream) = leased.connect_machine()?;
         let order = format!("{:x} {} {:x}", leased.lease, after.mark, after.snapshot);
         let output = tokio::select! {
             biased;
-            output = self.core.ssh.run_piped(&known_hosts, &access, &order, stream) => output.map_err(Failure::from),
+            output = guest::pipe(channel, &order, stream) => output.map_err(Failure::from),
             () = async { session.ended().await; sleep(RECEIPT_LIMIT).await } => Err("it was cut off".into()),
-            never = carry => never,
         };
         session.finish().await?;
         output

@@ -1,4 +1,4 @@
-//! One login in which a machine's restic reaches the repository, through a reverse port forward.
+//! One command in which a machine's restic reaches the repository, through a reverse port forward.
 
 use std::{ops::Range, sync::Arc, time::Duration};
 
@@ -10,7 +10,7 @@ use super::{
     agent::{self, Action, Done, Order},
     error::VolumeError,
 };
-use crate::{buyer::Buyer, random, ssh_client::ReverseForward};
+use crate::{buyer::Buyer, guest::ReverseForward, random};
 
 /// The machine listens on a random one of these, below Linux's ephemeral ports.
 const PORTS: Range<u16> = 20_000..30_000;
@@ -39,9 +39,10 @@ impl Transfer<'_> {
         let port = PORTS.start + u16::from_be_bytes(random()?) % (PORTS.end - PORTS.start);
         let forward = ReverseForward { port, to: self.buyer.core().restic.serve(&session).await? };
         let script = self.order.script(&session.url(port));
+        let run = async { self.buyer.guest(self.order.holder.lease)?.run_forwarding(&script, forward).await };
         let output = tokio::select! {
             biased;
-            output = self.buyer.run_forwarding(self.order.holder.lease, &script, forward) => output.map_err(|error| error.to_string()),
+            output = run => output.map_err(|error| error.to_string()),
             () = session.ended() => Err("the target failed".to_owned()),
             why = self.watch(&session) => Err(why.to_owned()),
         };

@@ -142,7 +142,7 @@ impl Workloads {
         let container = if workload.kind == WorkloadKind::Compose { "" } else { &workload.name };
         let install =
             ["bash", "-c", AGENT, "agent.sh", "install", &workload.revision.to_string(), &bytes, container];
-        if let Err(error) = self.buyer.upload(lease, &ssh::shell_words(&install), &bundle).await {
+        if let Err(error) = self.buyer.guest(lease)?.upload(&ssh::shell_words(&install), &bundle).await {
             let Some(cause) = report::full_disk(&error.to_string()) else { return Err(error) };
             (seen.phase, seen.problem) = (failed(workload, seen), Some(cause.to_owned()));
         }

@@ -31,8 +31,11 @@ pub(super) async fn keep(buyer: Arc<Buyer>, loaded: Arc<Loaded>, lease: B256, sl
             let Err(failure) = exchange(&buyer, &loaded, lease, own).await;
             failure
         };
-        let (mut login, exchange) =
-            (Box::pin(buyer.run_piped(lease, &command, Box::new(theirs))), Box::pin(exchange));
+        let mut login = Box::pin(async {
+            let guest = buyer.guest(lease)?;
+            guest.pipe(&guest.as_root(&command), Box::new(theirs)).await
+        });
+        let exchange = Box::pin(exchange);
         let (failure, said) = tokio::select! {
             biased;
             failure = exchange => (failure, tokio::time::timeout(ERROR_WAIT, &mut login).await.ok()),
