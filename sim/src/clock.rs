@@ -4,13 +4,25 @@ use std::{cell::Cell, future::poll_fn, task::Poll, time::Duration};
 
 /// The nodes take turns of this length, so a message between two of them takes up to this long.
 pub(crate) const TICK: Duration = Duration::from_millis(200);
+pub(crate) const DAY: u64 = 86_400;
 /// 2027-03-10 06:00 UTC.
-pub(crate) const START: u64 = 1_804_658_400;
+const USUAL_START: u64 = 1_804_658_400;
 /// The first month, as bills name it.
 pub const MONTH: &str = "2027-03";
 
 thread_local! {
     static ELAPSED: Cell<Duration> = const { Cell::new(Duration::ZERO) };
+    static START: Cell<u64> = const { Cell::new(USUAL_START) };
+}
+
+/// The Unix time at which [`elapsed`] was zero.
+pub(crate) fn start() -> u64 {
+    START.get()
+}
+
+/// Moves the date and time forward, so that midnight UTC is so many seconds away. Call it before the first node is added.
+pub fn set_midnight_in(seconds: u64) {
+    START.set(start() + (DAY - (now() + seconds) % DAY));
 }
 
 /// The time since the world began.
@@ -24,7 +36,7 @@ pub(crate) fn tick() {
 
 /// Unix seconds.
 pub fn now() -> u64 {
-    START + elapsed().as_secs()
+    start() + elapsed().as_secs()
 }
 
 /// Pauses a script. It needs no waker, because the world polls every script at every tick.

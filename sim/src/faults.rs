@@ -107,12 +107,7 @@ async fn inject(
         (Fault::ChainHalt, _) => world.halted.set(true),
         (Fault::Failpoint, None) => return crash(world, node, &OF_BUYERS).await,
         (Fault::Failpoint, Some(_)) => return crash(world, node, &OF_PROVIDERS).await,
-        (Fault::Restore, _) => {
-            let backup = node.backup();
-            sleep(seconds).await;
-            world.model().account(node.address).restored = true;
-            return node.restore(backup);
-        }
+        (Fault::Restore, _) => return restore(world, node, seconds).await,
         (Fault::Departure, _) => {
             depart(world, node).await;
             return Ok(());
@@ -160,6 +155,25 @@ async fn crash(world: &World, node: &Node, prefixes: &[&str]) -> anyhow::Result<
     }
     node.host.state().crash_at = None;
     Ok(())
+}
+
+/// Backs a node up, and restores it so many seconds later. Its user's orders return as they were.
+async fn restore(world: &World, node: &Node, seconds: u64) -> anyhow::Result<()> {
+    let backup = node.backup();
+    let backed_up_at = clock::now();
+    let mut stopped = world.model().stopped.clone();
+    stopped.retain(|machine| machine.starts_with(&*node.host.name));
+    sleep(seconds).await;
+    let model = &mut *world.model();
+    model.account(node.address).gaps.push(backed_up_at..=clock::now());
+    model.stopped.extend(stopped);
+    for (name, deployment) in &mut model.deployments {
+        if deployment.owner == node.address && deployment.changed_at >= backed_up_at {
+            deployment.machines = None;
+            model.undone.insert(name.clone());
+        }
+    }
+    node.restore(backup)
 }
 
 /// Ends a provider for good. In half of the cases it first waits for a lease that is paid and has not started.

@@ -33,7 +33,7 @@ pub const CONFIDENTIAL: &str = "[confidential]\ntrust_emulated = true\nhold_keys
 pub(crate) const NOTICE: u64 = 120;
 
 /// A new validator can be drawn from the third following epoch on, and a lease is checked from the second.
-const UNTIL_DRAWN: u64 = 1_200;
+pub(crate) const UNTIL_DRAWN: u64 = 1_200;
 
 impl World {
     /// Adds three validators, and waits until they can serve the leases that begin from then on.

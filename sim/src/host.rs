@@ -100,7 +100,7 @@ impl Host {
 impl SimulatedHost for Host {
     fn now(&self) -> SystemTime {
         UNIX_EPOCH
-            + Duration::from_secs(clock::START.saturating_add_signed(self.state().clock_offset))
+            + Duration::from_secs(clock::start().saturating_add_signed(self.state().clock_offset))
             + clock::elapsed()
     }
 

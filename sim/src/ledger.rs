@@ -1,6 +1,6 @@
 //! The leases as the final blocks show them, read without the nodes' code.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, ops::RangeInclusive};
 
 use alloy::{
     primitives::{Address, B256},
@@ -14,6 +14,9 @@ use crate::{
     fake::chain::{FINALITY, FakeChain},
     history::{self, short},
 };
+
+/// Seconds for which a bid can be settled.
+const BID_LIFE: u64 = 120;
 
 /// One lease. Amounts are base units.
 #[derive(Debug, Clone, Default)]
@@ -38,12 +41,28 @@ pub struct Lease {
     pub income: i128,
     /// What the bond has paid for missed uptime.
     pub credits: i128,
+    /// If a reseller has bought it: the lease under which that sells its machine.
+    pub(crate) sold_as: Option<B256>,
+    /// If a reseller has sold it: the provider that runs its machine.
+    pub(crate) host: Option<Address>,
 }
 
 impl Lease {
     /// Whether it is billed at that time.
     pub fn is_active(&self, now: u64) -> bool {
         self.started_at.is_some() && self.end.is_none() && now < self.funded_until
+    }
+
+    /// The time in which its bid was posted, accepted and settled.
+    pub(crate) fn traded(&self) -> RangeInclusive<u64> {
+        self.opened_at.saturating_sub(BID_LIFE)..=self.opened_at
+    }
+
+    /// The rent for the seconds that it has run between two times.
+    pub(crate) fn rent_between(&self, from: u64, until: u64) -> i128 {
+        let Some(start) = self.started_at else { return 0 };
+        let end = self.end.map_or(until, |(at, _)| at.min(until)).min(self.funded_until);
+        i128::from(self.rate) * i128::from(end.saturating_sub(start.max(from)))
     }
 
     /// What of its cost can no longer come back.
@@ -72,6 +91,7 @@ impl Ledger {
             let block = &chain.blocks[&self.next_block];
             (self.now, self.next_block) = (block.header.timestamp, self.next_block + 1);
             self.assignment.iter_mut().for_each(|assignment| assignment.follow(chain, block));
+            let mut last_opened = None;
             for log in &block.logs {
                 if log.address() == self.market
                     && let Ok(event) = MarketEvents::decode_log(&log.inner)
@@ -79,8 +99,25 @@ impl Ledger {
                 {
                     history::note("chain", format!("{} {what}", short(id)));
                     history::count(format!("lease.{what}"));
+                    if what == "opened"
+                        && let Some((tx, earlier)) = last_opened.replace((log.transaction_hash, id))
+                        && tx == log.transaction_hash
+                    {
+                        self.link_resale(earlier, id);
+                    }
                 }
             }
+        }
+    }
+
+    /// A reseller opens the lease that it buys and then the one that it sells, in one transaction.
+    fn link_resale(&mut self, bought: B256, sold: B256) {
+        let Lease { buyer, provider, .. } = self.leases[&bought];
+        if buyer == self.leases[&sold].provider {
+            self.leases.entry(bought).and_modify(|lease| lease.sold_as = Some(sold));
+            self.leases.entry(sold).and_modify(|lease| lease.host = Some(provider));
+            history::note("chain", format!("{} is resold as {}", short(bought), short(sold)));
+            history::count("lease.resold");
         }
     }
 

@@ -38,7 +38,7 @@ mod world;
 
 pub use self::{
     assignment::{Assignment, Miss},
-    clock::{MONTH, elapsed, now, sleep},
+    clock::{MONTH, elapsed, now, set_midnight_in, sleep},
     fake::{
         job::{Conduct, FakeJobs},
         machines::{Disk, FakeVolume, Machine, Machines},

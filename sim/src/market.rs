@@ -20,6 +20,8 @@ use crate::{
 
 const PROVIDERS: [&str; 3] = ["ada", "ben", "cleo"];
 const BUYERS: [&str; 2] = ["kim", "lou"];
+/// About so many seconds pass until a market's nodes are ready, without validators.
+const SET_UP: u64 = 60;
 /// Seconds without faults before users end everything, in which the nodes must recover.
 const CALM: u64 = 480;
 /// Seconds in which hosts that leave must get their stakes back: an overdue epoch and three more, each with its draw.
@@ -28,6 +30,8 @@ const WIND_UP: u64 = 5_400;
 const CROWDED_PERCENT: u64 = 20;
 /// The share of nodes whose chain watcher may rest.
 const RESTING_PERCENT: u64 = 70;
+/// The share of markets in which midnight UTC comes while users act.
+const MIDNIGHT_PERCENT: u64 = 50;
 
 /// What a seed does not choose.
 #[derive(Debug, clap::Args)]
@@ -47,6 +51,9 @@ pub struct Settings {
     /// Only these faults; none without a value
     #[arg(long, value_delimiter = ',', num_args = 0..)]
     faults: Option<Vec<Fault>>,
+    /// Whether midnight UTC comes while users act. The first buyer then has a tight daily budget
+    #[arg(long)]
+    midnight: Option<bool>,
     /// When the faults are over, note each node's memory and store. That restarts the nodes
     #[arg(long)]
     footprint: bool,
@@ -123,24 +130,47 @@ async fn populate<'a>(
     Ok((providers, buyers.into_iter().map(|buyer| Shopper::new(buyer, bids.clone())).collect()))
 }
 
+/// Puts midnight into the middle of the minutes in which users act, so that budgets are used up on both days.
+fn plan_midnight(has_validators: bool, minutes: u64) {
+    let set_up = SET_UP + if has_validators { features::UNTIL_DRAWN } else { 0 };
+    let seconds = set_up + dice::between(15 * minutes..=45 * minutes);
+    clock::set_midnight_in(seconds);
+    history::note("seed", format!("midnight is in {seconds} s"));
+    history::count("midnight");
+}
+
 /// The script of `make sim`.
 pub async fn random_market(world: &World, settings: Settings) -> anyhow::Result<()> {
     let (actions, faults) =
         (settings.actions.unwrap_or_else(|| subset(50)), settings.faults.unwrap_or_else(|| subset(22)));
     let features =
         settings.features.unwrap_or_else(|| subset(if dice::chance(CROWDED_PERCENT) { 50 } else { 12 }));
+    let has_midnight = settings.midnight.unwrap_or_else(|| dice::chance(MIDNIGHT_PERCENT));
     history::note(
         "seed",
-        format!("--actions {} --faults {} --features {}", names(&actions), names(&faults), names(&features)),
+        format!(
+            "--actions {} --faults {} --features {} --midnight {has_midnight}",
+            names(&actions),
+            names(&faults),
+            names(&features)
+        ),
     );
     world.resting_percent.set(RESTING_PERCENT);
     let has_application = features.contains(&Feature::Application);
-    if has_application || features.contains(&Feature::Uptime) {
+    let has_validators = has_application || features.contains(&Feature::Uptime);
+    if has_midnight {
+        plan_midnight(has_validators, settings.minutes);
+    }
+    if has_validators {
         world.validators().await?;
     }
     let manager = has_application.then(|| world.application(dice::between(1..=4), dice::between(1..=3)));
     let manager = OptionFuture::from(manager).await.transpose()?;
     let (providers, mut shoppers) = populate(world, &features, settings.more, manager.as_ref()).await?;
+    if has_midnight {
+        // One token pays for 17 minutes of a machine.
+        shoppers[0].buyer.set_budget(dice::between(1..=3)).await?;
+    }
     let (until, nodes) = (clock::now() + 60 * settings.minutes, world.nodes());
     // It joins after that list is taken, so only faults of the chain reach it and its provider.
     let holder = features.contains(&Feature::Reservations).then(|| world.selfish_holder(560));
@@ -163,6 +193,15 @@ pub async fn random_market(world: &World, settings: Settings) -> anyhow::Result<
         footprint::note(world).await?;
     }
     sleep(CALM).await;
+    check_and_end(world, &shoppers).await?;
+    if let Some(manager) = manager {
+        manager.wind_up(clock::now() + WIND_UP).await;
+    }
+    invariants::check_end(world, KEEP_DISKS + 900).await
+}
+
+/// Checks what must hold once the faults are over, and then has the buyers end all that they have.
+async fn check_and_end(world: &World, shoppers: &[Shopper<'_>]) -> anyhow::Result<()> {
     invariants::check_addresses(world).await?;
     invariants::check_workloads(world).await?;
     invariants::check_copies(world).await?;
@@ -174,8 +213,5 @@ pub async fn random_market(world: &World, settings: Settings) -> anyhow::Result<
         }
         sleep(30).await;
     }
-    if let Some(manager) = manager {
-        manager.wind_up(clock::now() + WIND_UP).await;
-    }
-    invariants::check_end(world, KEEP_DISKS + 900).await
+    Ok(())
 }

@@ -7,7 +7,7 @@ use std::{
 
 use alloy::primitives::{Address, B256};
 
-use crate::{clock, fake::machines::USUAL_LOAD};
+use crate::{clock, fake::machines::USUAL_LOAD, ledger::Lease};
 
 /// An interruption of up to so many seconds, such as a restart, must cost nobody anything.
 const HARMLESS: u64 = 20;
@@ -21,13 +21,15 @@ pub(crate) struct Model {
     pub(crate) stopped: BTreeSet<String>,
     /// Disks that their owner has given up.
     pub(crate) released: BTreeSet<u64>,
+    /// Names of deployments and jobs of which a restore has undone a change.
+    pub(crate) undone: BTreeSet<String>,
 }
 
 #[derive(Debug, Default)]
 pub(crate) struct Account {
     pub(crate) budget_per_day: Option<i128>,
-    /// Its node has lost its newest records, so it cannot know every order.
-    pub(crate) restored: bool,
+    /// From each backup to its restore. Its node has lost what it recorded in these times, and nothing else.
+    pub(crate) gaps: Vec<RangeInclusive<u64>>,
     /// When each subject was last among the node's conditions.
     pub(crate) told: BTreeMap<String, u64>,
     /// The last time at which its node or host could not work.
@@ -42,8 +44,6 @@ pub(crate) struct Account {
     pub(crate) head: u64,
     /// How often it had been started by then.
     pub(crate) starts: u64,
-    /// It rents machines for its own buyers.
-    pub(crate) resells: bool,
     /// For all confidential machines.
     pub(crate) holds_keys: bool,
     /// Its interruptions are announced until then.
@@ -75,6 +75,21 @@ impl Account {
     pub(crate) fn well_for(&self) -> u64 {
         clock::now() - self.impaired_at
     }
+
+    /// Whether a restore has lost records from some of this time.
+    pub(crate) fn has_lost(&self, time: &RangeInclusive<u64>) -> bool {
+        self.gaps.iter().any(|gap| gap.start() <= time.end() && time.start() <= gap.end())
+    }
+
+    /// Whether a restore has lost the records of a lease's trade.
+    pub(crate) fn has_forgotten(&self, lease: &Lease) -> bool {
+        self.has_lost(&lease.traded())
+    }
+
+    /// The last time at which it was at fault towards a lease.
+    pub(crate) fn at_fault_for(&self, lease: &Lease) -> u64 {
+        if self.has_forgotten(lease) { clock::now() } else { self.at_fault_at }
+    }
 }
 
 #[derive(Debug, Default)]
@@ -94,6 +109,10 @@ pub(crate) struct Wishes {
     pub(crate) data: Option<u64>,
     /// The lease that it migrates from.
     pub(crate) source: Option<B256>,
+    /// The other lease of a resold machine.
+    pub(crate) partner: Option<B256>,
+    /// When its provider was first seen with a volume's files.
+    pub(crate) filled_at: Option<u64>,
     /// When its machine last answered, or was meant not to.
     pub(crate) fine_at: u64,
 }
@@ -107,6 +126,10 @@ pub(crate) struct Deployment {
     /// The most machines of its group `web`, if that may scale. It then has at least one, and counts as one in `machines`.
     pub(crate) scales_to: Option<u64>,
     pub(crate) destroyed: bool,
+    /// A job's budget holds even after a restore.
+    pub(crate) is_job: bool,
+    /// When its user last changed it.
+    pub(crate) changed_at: u64,
     /// When it last had that many machines, or was changed.
     pub(crate) fine_at: u64,
 }
@@ -137,25 +160,15 @@ impl Model {
         self.released.extend(data);
     }
 
-    /// The last time at which a provider, or anyone whose machines it may resell, was at fault.
-    pub(crate) fn at_fault_at(&self, provider: Address) -> u64 {
-        let own = &self.accounts[&provider];
-        let suppliers = self.accounts.values().filter(|_| own.resells);
-        suppliers
-            .chain([own])
-            .map(|it| if it.restored { clock::now() } else { it.at_fault_at })
-            .max()
-            .unwrap_or(0)
+    /// The last time at which a lease's provider was at fault, or the host whose machine it resells.
+    pub(crate) fn provider_at_fault_at(&self, lease: &Lease) -> u64 {
+        let parties = lease.host.into_iter().chain([lease.provider]);
+        parties.map(|party| self.accounts[&party].at_fault_for(lease)).max().unwrap_or(0)
     }
 
-    /// Whether the machine was sabotaged, under this lease or under that of its reseller.
+    /// Whether the machine was sabotaged, under this lease or under the other one of its resale.
     pub(crate) fn is_sabotaged(&self, lease: &Wishes) -> bool {
-        lease.sabotaged
-            || (lease.data.is_none()
-                && self
-                    .leases
-                    .values()
-                    .any(|it| it.sabotaged && (lease.name.is_empty() || it.name == lease.name)))
+        lease.sabotaged || lease.partner.is_some_and(|id| self.leases[&id].sabotaged)
     }
 
     pub(crate) fn is_released(&self, lease: &Wishes) -> bool {

@@ -7,12 +7,44 @@ use sublet_api::{
     volumes::{CopyState, VolumeInfo},
 };
 use sublet_backup::{Kind, Object};
+use sublet_market::EndReason;
 
+use super::status::NOTICE_MACHINE;
 use crate::{
-    history::{self, violate},
+    clock,
+    history::{self, short, violate},
     node::Node,
     world::World,
 };
+
+/// Seconds from a copy's first file until its volume counts on it.
+const FILLING: u64 = 30;
+
+/// Records which leases hold copies. Called every second.
+pub(super) fn observe(world: &World) {
+    let targets = world.machines().targets.clone();
+    let mut model = world.model();
+    for (id, _) in world.ledger().leases.iter().filter(|(_, lease)| lease.end.is_none()) {
+        if targets.lock().of_lease(*id).is_some_and(|files| !files.is_empty()) {
+            model.lease(*id).filled_at.get_or_insert(clock::now());
+        }
+    }
+}
+
+/// A copy that its provider has ended, and of which a working node has not told its user.
+pub(super) fn concealed(world: &World, node: &Node) -> Option<String> {
+    let model = world.model();
+    let owner = &model.accounts[&node.address];
+    world.ledger().leases.iter().find_map(|(id, lease)| {
+        let Some((end, EndReason::ProviderClosed)) = lease.end else { return None };
+        let is_concealed = lease.buyer == node.address
+            && model.leases.get(id)?.filled_at? + FILLING < end
+            && (clock::now() - end).min(owner.well_for()) > NOTICE_MACHINE
+            && !owner.has_forgotten(lease)
+            && !owner.told.contains_key(&id.to_string());
+        is_concealed.then(|| format!("a volume has lost its copy {}", short(*id)))
+    })
+}
 
 /// The writes of the newest backup that a node has shown, by volume.
 #[derive(Default)]

@@ -88,7 +88,7 @@ fn is_broken(world: &World, id: B256) -> bool {
     let (lease, mut model) = (world.lease(id), world.model());
     lease.started_at.is_none()
         || model.lease(id).sabotaged
-        || model.at_fault_at(lease.provider) >= lease.opened_at
+        || model.provider_at_fault_at(&lease) >= lease.opened_at
 }
 
 /// A deployment whose lease ran out must not rent an empty machine from the provider that keeps its disk.
@@ -102,7 +102,7 @@ fn check_successor(world: &World, old: &Machine, new: &Machine) {
         && !old.fenced
         && !wishes.sabotaged
         && !model.is_released(wishes)
-        && !model.accounts[&lease.buyer].restored
+        && !model.accounts[&lease.buyer].has_forgotten(&lease)
         && model.accounts[&lease.provider].impaired_at < old.since
         && !model
             .leases
@@ -117,10 +117,13 @@ fn check_successor(world: &World, old: &Machine, new: &Machine) {
 }
 
 fn check_loss(world: &World, data: u64, last: &Use) {
-    let (lease, model) = (world.lease(last.lease), world.model());
-    let wishes = &model.leases[&last.lease];
+    // A resold machine's disk belongs to the reseller's buyer.
+    let id = world.lease(last.lease).sold_as.unwrap_or(last.lease);
+    let lease = world.lease(id);
+    let model = world.model();
+    let wishes = &model.leases[&id];
     let mut leases = model.leases.iter().filter(|(_, it)| it.data == Some(data)).map(|(id, _)| *id);
-    let Some(owner) = model.accounts.get(&lease.buyer).filter(|owner| !owner.resells) else { return };
+    let Some(owner) = model.accounts.get(&lease.buyer) else { return };
     let is_unused = |id| {
         let lease = world.lease(id);
         lease
@@ -133,12 +136,13 @@ fn check_loss(world: &World, data: u64, last: &Use) {
     let knows =
         |subject: &str| owner.told.get(subject).is_some_and(|at| *at >= last.at.min(lease.funded_until));
     let was_told = knows(deployment_of(&wishes.name)) || leases.any(|id| knows(&id.to_string()));
-    if lease.is_active(clock::now()) || !(was_told || owner.restored || owner.well_for() < NOTICE) {
+    let cannot_tell = owner.has_forgotten(&lease) || owner.well_for() < NOTICE;
+    if lease.is_active(clock::now()) || !(was_told || cannot_tell) {
         violate(
             "disks_survive",
             format!(
                 "the only copy of disk {data} of {} ({}) was deleted unannounced",
-                short(last.lease),
+                short(id),
                 wishes.name
             ),
         );

@@ -8,12 +8,11 @@ use sublet_api::{
 };
 
 use super::lasting;
-use crate::{history::violate, node::Node, world::World};
+use crate::{clock, history::violate, model::deployment_of, node::Node, world::World};
 
 /// For a job without leases.
 pub(crate) async fn check_job(world: &World, node: &Node, job: &JobInfo) -> anyhow::Result<()> {
-    // It does not know what has happened since its backup.
-    if world.model().account(node.address).restored {
+    if has_lost_progress(world, node, job) {
         return Ok(());
     }
     let (name, mut found) = (&job.name, BTreeMap::new());
@@ -44,6 +43,24 @@ pub(crate) async fn check_job(world: &World, node: &Node, job: &JobInfo) -> anyh
         );
     }
     Ok(())
+}
+
+/// Whether a job was retried or had a lease between a backup and its restore, so that its node lacks results and costs.
+fn has_lost_progress(world: &World, node: &Node, job: &JobInfo) -> bool {
+    let model = world.model();
+    if model.undone.contains(&job.name) {
+        return true;
+    }
+    world.ledger().leases.iter().any(|(id, lease)| {
+        // A lease that never got a machine has no name.
+        let name = &model.leases[id].name;
+        let from = job.created_at.max(*lease.traded().start());
+        let until = lease.end.map_or(clock::now(), |(at, _)| at);
+        lease.buyer == node.address
+            && (name.is_empty() || deployment_of(name) == job.name)
+            && from <= until
+            && model.accounts[&node.address].has_lost(&(from..=until))
+    })
 }
 
 /// In a market without faults, a running job has tasks that run, or says why not.

@@ -57,11 +57,15 @@ pub(crate) struct Checker {
 impl Checker {
     /// Called after every tick. The chain and the faults change only at whole seconds.
     pub(crate) fn check(&mut self, world: &World, is_new_second: bool) {
+        if is_new_second {
+            link_resales(world);
+        }
         self.disks.check(world);
         if !is_new_second {
             return;
         }
         observe(world);
+        copies::observe(world);
         money::check_spending(world);
         self.redemptions.check(world);
         self.credits.check(world);
@@ -73,6 +77,23 @@ impl Checker {
                 money::check_forfeit(world, *id, lease);
                 service::check_end(world, *id, lease);
             }
+        }
+    }
+}
+
+/// Gives the lease that a reseller has sold the name and the disk of the machine that it has bought.
+fn link_resales(world: &World) {
+    let mut model = world.model();
+    for (&bought, lease) in &world.ledger().leases {
+        let Some(sold) = lease.sold_as else { continue };
+        let wishes = model.lease(bought);
+        wishes.partner = Some(sold);
+        let machine = wishes.data.map(|data| (wishes.name.clone(), data));
+        let wishes = model.lease(sold);
+        wishes.partner = Some(bought);
+        if let Some((name, data)) = machine {
+            wishes.name = name;
+            wishes.data = Some(data);
         }
     }
 }

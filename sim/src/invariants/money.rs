@@ -5,14 +5,13 @@ use sublet_api::types::Amount;
 use sublet_market::EndReason;
 
 use crate::{
-    clock,
+    clock::{self, DAY},
     history::{short, violate},
     ledger::Lease,
     model::{Model, Wishes, deployment_of},
     world::World,
 };
 
-const DAY: u64 = 86_400;
 /// A fault excuses what happens up to so many seconds after it: the time to activate, and to act on a missed activation.
 const AFTERMATH: u64 = 600;
 /// Seconds from an accept to its settlement, in which a bid can no longer be withdrawn.
@@ -37,19 +36,29 @@ pub(super) fn check_spending(world: &World) {
             check("within_quote", &|| short(*id), lease.cost, quote);
         }
     }
-    let days = i128::from(ledger.now / DAY) - i128::from(clock::START / DAY) + 1;
+    let days = clock::start() / DAY..=ledger.now / DAY;
     for (address, account) in &model.accounts {
-        if let Some(budget) = account.budget_per_day {
-            let spent = automatic()
-                .filter(|(_, lease)| lease.buyer == *address)
-                .map(|(_, lease)| lease.spent(ledger.now));
-            check("within_budget", &|| world.name_of(*address), spent.sum(), budget * days);
+        let Some(budget) = account.budget_per_day else { continue };
+        for day in days.clone() {
+            let until = ledger.now.min((day + 1) * DAY);
+            let own = ledger.leases.values().filter(|lease| lease.buyer == *address);
+            let rent = own.map(|lease| lease.rent_between(day * DAY, until)).sum();
+            let what = || format!("day {} of {}", day - days.start() + 1, world.name_of(*address));
+            check("within_daily_budget", &what, rent, budget);
         }
+        // A penalty is paid at once, out of rent that may have been planned for the next day.
+        let spent = automatic()
+            .filter(|(_, lease)| lease.buyer == *address)
+            .map(|(_, lease)| lease.spent(ledger.now));
+        check("within_budget", &|| world.name_of(*address), spent.sum(), days.clone().map(|_| budget).sum());
     }
-    for (name, deployment) in model.deployments.iter().filter(|(_, it)| !model.accounts[&it.owner].restored) {
+    for (name, deployment) in &model.deployments {
+        let owner = &model.accounts[&deployment.owner];
         if let Some(budget) = deployment.budget {
             let own = automatic().filter(|(id, lease)| {
-                lease.buyer == deployment.owner && deployment_of(&model.leases[*id].name) == name
+                lease.buyer == deployment.owner
+                    && deployment_of(&model.leases[*id].name) == name
+                    && (deployment.is_job || !owner.has_forgotten(lease))
             });
             check(
                 "within_budget",
@@ -65,7 +74,7 @@ pub(super) fn check_spending(world: &World) {
 pub(super) fn check_forfeit(world: &World, id: B256, lease: &Lease) {
     let model = world.model();
     let (wishes, provider) = (&model.leases[&id], &model.accounts[&lease.provider]);
-    let at_fault_at = model.at_fault_at(lease.provider);
+    let at_fault_at = model.provider_at_fault_at(lease);
     let (what, is_excused) = match lease.end {
         // The Market has no free way out for a destination whose machine does not come.
         Some((_, EndReason::Aborted)) if cannot_arrive(world, &model, lease, wishes) => return,
@@ -93,11 +102,12 @@ fn cannot_arrive(world: &World, model: &Model, lease: &Lease, wishes: &Wishes) -
     let has_failed = |source: Lease| {
         let end = source.end.map_or(source.funded_until, |(at, _)| at);
         (is_late(end) && end <= clock::now())
-            || is_late(model.at_fault_at(source.provider))
+            || is_late(model.provider_at_fault_at(&source))
+            || model.accounts[&source.provider].has_forgotten(lease)
             || is_late(model.accounts[&source.provider].impaired_at)
     };
     // A destination that was never told where the machine is has made none.
     let may_migrate = wishes.source.is_some() || wishes.name.is_empty();
-    (may_migrate && is_late(model.at_fault_at(lease.buyer)))
+    (may_migrate && is_late(model.accounts[&lease.buyer].at_fault_for(lease)))
         || wishes.source.map(|id| world.lease(id)).is_some_and(has_failed)
 }

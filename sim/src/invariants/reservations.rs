@@ -51,8 +51,10 @@ impl Redemptions {
         }
         let model = world.model();
         self.open.retain(|&bid, made| {
-            let works =
-                model.accounts.get(&made.provider).is_some_and(|it| !it.restored && it.well_for() > WELL_FOR);
+            let works = model
+                .accounts
+                .get(&made.provider)
+                .is_some_and(|it| !it.has_lost(&(made.at..=made.at)) && it.well_for() > WELL_FOR);
             if now < made.at + ANSWER || !works {
                 return now < made.at + ANSWER_WITHIN;
             }

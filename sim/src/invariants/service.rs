@@ -29,9 +29,7 @@ pub(super) fn check_machines(world: &World) {
         if now > wishes.fine_at + REACTION
             && !model.is_sabotaged(wishes)
             && !lacks_holders(id)
-            // A backup also brings back an order to stop.
-            && !model.accounts[&lease.buyer].restored
-            && model.at_fault_at(lease.provider) + REACTION < now
+            && model.provider_at_fault_at(lease) + REACTION < now
             && [lease.provider, lease.buyer].iter().all(|party| model.accounts[party].well_for() > REACTION)
         {
             violate(
@@ -46,7 +44,8 @@ pub(super) fn check_machines(world: &World) {
             && lease.started_at.is_some_and(|start| now > start + HANDOVER)
             && [lease.provider, lease.buyer]
                 .iter()
-                .all(|party| model.accounts[party].well_for() > HANDOVER && !model.accounts[party].restored)
+                .map(|party| &model.accounts[party])
+                .all(|party| party.well_for() > HANDOVER && !party.has_forgotten(lease))
         {
             violate(
                 "paid_machines_run",
@@ -77,10 +76,15 @@ pub(super) fn check_end(world: &World, id: B256, lease: &Lease) {
     let was_in_use = wishes.data.is_some() && (start + UNUSED..lease.funded_until).contains(&end);
     let goes_on = model.leases.values().any(|other| other.source == Some(id));
     // A buyer that reaches nobody cannot tell whose fault that is.
-    let has_worked =
-        !wishes.sabotaged && model.at_fault_at(lease.provider).max(buyer.isolated_at) < lease.opened_at;
-    if was_in_use && has_worked && !goes_on && !model.is_released(wishes) && !buyer.restored && !buyer.resells
-    {
+    let has_worked = !model.is_sabotaged(wishes)
+        && model.provider_at_fault_at(lease).max(buyer.isolated_at) < lease.opened_at;
+    // A reseller keeps a machine for as long as its own buyer pays for it.
+    let is_unsold = lease
+        .sold_as
+        .map(|id| world.lease(id))
+        .is_some_and(|sold| sold.end.is_some() || (sold.started_at.is_some() && sold.funded_until <= end));
+    let is_wanted = !goes_on && !is_unsold && !model.is_released(wishes);
+    if was_in_use && has_worked && is_wanted && !buyer.has_forgotten(lease) {
         let invariant =
             if deployment_of(&wishes.name).is_empty() { "no_unordered_close" } else { "apply_follows_plan" };
         violate(

@@ -19,7 +19,7 @@ use crate::{
 /// Users look so often, in seconds.
 const EVERY: u64 = 20;
 /// Seconds that a working node may take to notice a dead machine, and a dead chain or an incomplete deployment.
-const NOTICE_MACHINE: u64 = 120;
+pub(super) const NOTICE_MACHINE: u64 = 120;
 const NOTICE: u64 = 420;
 /// Seconds for which a new machine needs no warning: half of its time to start, and a margin.
 const START: u64 = 160;
@@ -71,6 +71,7 @@ impl Watch {
         let earlier = self.suspicion.take();
         self.suspicion = concealed(world, node, &conditions)
             .or_else(|| super::workers::concealed(world, node, &conditions))
+            .or_else(|| super::copies::concealed(world, node))
             .or(unknown);
         if self.suspicion == earlier
             && let Some(fault) = earlier
@@ -91,9 +92,7 @@ fn concealed(world: &World, node: &Node, conditions: &[Condition]) -> Option<Str
     let account = &model.accounts[&node.address];
     let warns_of =
         |name: &str| !name.is_empty() && warnings().any(|it| it.subject == name || it.what.contains(name));
-    for (id, _) in
-        world.ledger().leases.iter().filter(|(_, lease)| lease.buyer == node.address && !account.resells)
-    {
+    for (id, _) in world.ledger().leases.iter().filter(|(_, lease)| lease.buyer == node.address) {
         let wishes = &model.leases[id];
         if (now - wishes.fine_at).min(account.well_for()) > NOTICE_MACHINE
             && !model.is_released(wishes)
@@ -102,10 +101,7 @@ fn concealed(world: &World, node: &Node, conditions: &[Condition]) -> Option<Str
             return Some(format!("{} ({}) is down", short(*id), wishes.name));
         }
     }
-    let mut own = model
-        .deployments
-        .iter()
-        .filter(|(_, it)| it.owner == node.address && !it.destroyed && !account.restored);
+    let mut own = model.deployments.iter().filter(|(_, it)| it.owner == node.address && !it.destroyed);
     // A machine that its provider has not made yet has no name.
     let is_starting = |deployment: &str| {
         world.ledger().leases.iter().any(|(id, lease)| {
@@ -129,7 +125,7 @@ async fn unknown_lease(world: &World, node: &Node) -> Option<String> {
         .model()
         .accounts
         .get(&node.address)
-        .filter(|account| account.restored && account.well_for() > NOTICE_MACHINE)?;
+        .filter(|account| !account.gaps.is_empty() && account.well_for() > NOTICE_MACHINE)?;
     let bids: Vec<BidInfo> = node.get("bids?phase=leased").await.ok()?;
     let ledger = world.ledger();
     let mut paid = ledger

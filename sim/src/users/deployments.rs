@@ -60,6 +60,8 @@ impl Buyer<'_> {
             machines,
             scales_to: None,
             destroyed: false,
+            is_job: false,
+            changed_at: clock::now(),
             fine_at: clock::now(),
         };
         self.world.model().deployments.insert(name.to_owned(), deployment);

@@ -73,7 +73,7 @@ impl Buyer<'_> {
             _ => {
                 let scaling = json!({ "concurrency": 2, "idle": dice::between(10..=200), "hold": 90 });
                 let options = json!({ "scaling": scaling, "command": [if dice::chance(90) { "serve" } else { "typo" }, "v1"] });
-                self.deploy_function(&name, 2_500, options).await?
+                self.deploy_function(&name, dice::between(1_000..=2_500), options).await?
             }
         };
         join_all((0..dice::between(1..=6)).map(|_| self.world.call(&url, dice::between(0..=20)))).await;

@@ -38,7 +38,7 @@ impl Buyer<'_> {
         let task = |(number, (seconds, code)): (u32, &(u64, u8))| json!({ "name": number.to_string(), "input": input, "parameters": [seconds.to_string(), code.to_string()] });
         let mut request = json!({
             "name": name, "command": ["work", "{1}", "{2}"], "machine": machine, "options": options,
-            "out": self.world.folder().join(name), "budget": self.allow(name, budget),
+            "out": self.world.folder().join(name), "budget": self.allow_job(name, budget),
         });
         request["tasks"] = (0..).zip(tasks).map(task).collect();
         let about = format!("{name} with {} tasks for {budget} s {options}", tasks.len());
@@ -47,7 +47,7 @@ impl Buyer<'_> {
 
     /// Lets a job go on with this budget.
     pub async fn retry_job(&self, name: &str, budget: u64, options: Value) -> anyhow::Result<()> {
-        let body = merged(json!({ "budget": self.allow(name, budget) }), &options);
+        let body = merged(json!({ "budget": self.allow_job(name, budget) }), &options);
         act(&self.node, "retry", name, self.node.post(&format!("jobs/{name}/retry"), body)).await.map(drop)
     }
 
@@ -88,6 +88,17 @@ impl Buyer<'_> {
             return self.cancel_job(&job.name).await;
         }
         self.retry_job(&job.name, u64::try_from(job.budget.0 / u128::from(RATE))? + 300, Value::Null).await
+    }
+
+    /// A job's budget never shrinks, although a restored node shows an earlier one.
+    fn allow_job(&self, name: &str, seconds: u64) -> String {
+        let earlier = self.world.model().deployments.get(name).and_then(|job| job.budget);
+        let budget = self.allow(name, seconds);
+        self.world.model().deployments.entry(name.to_owned()).and_modify(|job| {
+            job.is_job = true;
+            job.budget = job.budget.max(earlier);
+        });
+        budget
     }
 
     /// To the model, a job or a function is a deployment with a budget whose machines may end at any time.

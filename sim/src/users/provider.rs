@@ -35,9 +35,7 @@ impl World {
 
     /// Adds a provider of one unit, which resells machines of others once that is taken.
     pub async fn reseller(&self, name: &str) -> anyhow::Result<Provider<'_>> {
-        let provider = self.seller(name, "[provider.overflow]\nenabled = true\nmax_share = 100", 1).await?;
-        self.model().account(provider.node.address).resells = true;
-        Ok(provider)
+        self.seller(name, "[provider.overflow]\nenabled = true\nmax_share = 100", 1).await
     }
 
     /// Adds a provider that offers storage, and no machines.

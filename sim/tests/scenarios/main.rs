@@ -13,6 +13,7 @@ mod interruptions;
 mod jobs;
 mod ledger;
 mod losses;
+mod midnight;
 mod migration;
 mod paying_ahead;
 mod payments;
