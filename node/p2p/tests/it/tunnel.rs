@@ -99,14 +99,19 @@ async fn shares_fairly(listen: &str) {
     assert!(fairness >= 0.9, "{fairness}");
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn many_streams_over_tcp_share_their_connection_fairly() {
-    shares_fairly("/ip4/127.0.0.1/tcp/0").await;
-}
+/// These compare rates, which other tests on the same cores distort.
+mod alone {
+    use super::shares_fairly;
 
-#[tokio::test(flavor = "multi_thread")]
-async fn many_streams_over_quic_share_their_connection_fairly() {
-    shares_fairly("/ip4/127.0.0.1/udp/0/quic-v1").await;
+    #[tokio::test(flavor = "multi_thread")]
+    async fn many_streams_over_tcp_share_their_connection_fairly() {
+        shares_fairly("/ip4/127.0.0.1/tcp/0").await;
+    }
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn many_streams_over_quic_share_their_connection_fairly() {
+        shares_fairly("/ip4/127.0.0.1/udp/0/quic-v1").await;
+    }
 }
 
 /// Memory that this process has, in KiB, and its open files.
