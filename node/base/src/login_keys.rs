@@ -59,7 +59,7 @@ mod tests {
             ("---- BEGIN SSH2 PUBLIC KEY ----", "ssh-keygen -i"),
             (&format!("no-pty {ED25519}"), "options before the key (no-pty)"),
             (&format!("command=\"echo a b\" {ED25519}"), "options before the key"),
-            (&format!("ssh-rsa {} me", rsa(32_768)), "at most 4096"),
+            (&format!("ssh-rsa {} me", rsa(16_384).repeat(2)), "at most 4096"),
             ("ssh-new-kind AAAADHNzaC1uZXcta2luZA==", "ssh-new-kind"),
             ("ssh-ed25519-cert-v01@openssh.com AAAA", "certificate"),
             ("hello", "not an OpenSSH public key"),

@@ -14,6 +14,7 @@ use super::{
     deployment::Deployment,
     error::ChainError,
     lease::{self, Balances, LeaseView},
+    released::{ContractFault, faults_of},
     rpc::{Head, Rpc},
     sender::{Journal, SendOptions, Sender, TxRequest, Unwritten},
     time::{ChainTime, HeadClock, SeenHead},
@@ -250,6 +251,14 @@ impl Chain {
         )?;
         let wallet = self.deployment().unit().base_units(wallet.saturating_to());
         Ok(Balances { eth, wallet, free: maker.free, points: maker.points })
+    }
+
+    /// The known faults of this market's contracts.
+    ///
+    /// # Errors
+    /// The RPC does not answer.
+    pub async fn contract_faults(&self) -> Result<Vec<ContractFault>, ChainError> {
+        faults_of(self.rpc(), self.deployment()).await
     }
 
     /// How much the Market may take from the wallet of `owner`, in base units.

@@ -6,7 +6,7 @@
 use alloy::sol_types::SolValue as _;
 use alloy_primitives::{Address, Bytes};
 
-use super::{deployment::Deployment, released::Released};
+use super::deployment::Deployment;
 
 /// A contract whose constructor takes the Market's address, and maybe those of companions before it.
 pub(crate) struct Companion {
@@ -67,8 +67,8 @@ impl Companion {
     }
 
     /// The same with a release's bytecode in the place of this binary's.
-    pub(crate) fn creation_by(&self, released: Option<&Released>, deployment: &Deployment) -> Bytes {
-        let code = released.map_or_else(|| self.creation.to_vec(), Released::creation);
+    pub(crate) fn creation_by(&self, released: Option<Vec<u8>>, deployment: &Deployment) -> Bytes {
+        let code = released.unwrap_or_else(|| self.creation.to_vec());
         let named = |name: &&str| deployment.companions.get(*name).copied().unwrap_or_default();
         let taken = self.takes.iter().map(named);
         let arguments =

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use alloy_primitives::{Address, B256};
 use sublet_market::text;
 
-use crate::gate::Denial;
+use crate::gate::rules::Denial;
 
 /// The most of a server's error text that goes into a message of ours, in characters.
 pub(crate) const MAX_REASON: usize = 300;

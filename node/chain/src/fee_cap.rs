@@ -5,8 +5,6 @@ use std::{collections::BTreeMap, time::Duration};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use crate::client::Chain;
-
 /// What is not observed again for so long is over. Engines retry, and stuck transactions are bumped, every 30 s.
 const LASTS: Duration = Duration::from_secs(120);
 /// The calls whose delay can cost a provider's bond, or the stake or pay of a validator or an application's host.
@@ -61,14 +59,6 @@ impl HeldBack {
     #[must_use]
     pub fn guarding(&self) -> Vec<&str> {
         self.calls.iter().map(String::as_str).filter(|call| GUARDING.contains(call)).collect()
-    }
-}
-
-impl Chain {
-    /// The transactions of this key that a cap on fees holds back now. It makes no request.
-    #[must_use]
-    pub fn held_back(&self) -> Option<HeldBack> {
-        self.rpc().fee_cap.held_back()
     }
 }
 
@@ -139,7 +129,7 @@ impl FeeCap {
         state.delayed.clear();
     }
 
-    fn held_back(&self) -> Option<HeldBack> {
+    pub(crate) fn held_back(&self) -> Option<HeldBack> {
         let mut state = self.0.lock();
         let hold = state.hold()?;
         let sending = state.sending.iter().map(|call| (*call).to_owned());

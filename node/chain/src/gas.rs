@@ -2,14 +2,14 @@
 //! tiny programs, which needs no contract, no balance and no state override.
 //!
 //! A call that can be simulated is estimated as it is. This is for those that cannot be yet, such as a deposit that nobody has
-//! signed: its [`Work`] is a fact of our contracts, and [`Chain::gas_schedule`] prices it.
+//! signed: its [`Work`] is a fact of our contracts, and [`Chain::gas_schedule`](crate::Chain::gas_schedule) prices it.
 
 use std::time::Duration;
 
 use alloy::{network::TransactionBuilder as _, providers::Provider as _, rpc::types::TransactionRequest};
 use alloy_primitives::{Address, Bytes, TxKind, keccak256};
 
-use crate::{client::Chain, error::ChainError, rpc::Rpc};
+use crate::{error::ChainError, rpc::Rpc};
 
 /// How long a measured schedule is used.
 pub(crate) const SCHEDULE_LIFE: Duration = Duration::from_secs(3_600);
@@ -152,25 +152,6 @@ impl Rpc {
         request.set_kind(to);
         let asked = self.provider().estimate_gas(request);
         Ok(Box::pin(self.ask_plainly("eth_estimateGas", asked)).await?.ok())
-    }
-}
-
-impl Chain {
-    /// The chain's prices, measured within the last hour.
-    ///
-    /// # Errors
-    /// The RPC does not answer.
-    pub async fn gas_schedule(&self) -> Result<GasSchedule, ChainError> {
-        self.sender().gas_schedule(SCHEDULE_LIFE).await
-    }
-
-    /// What `work` costs at most now, in wei.
-    ///
-    /// # Errors
-    /// The RPC does not answer, or gas costs more than this node may pay.
-    pub async fn price_of_work(&self, work: Work) -> Result<u128, ChainError> {
-        let gas = self.gas_schedule().await?.gas(work);
-        self.price_of(gas, work.data_bytes).await
     }
 }
 

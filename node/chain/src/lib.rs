@@ -45,6 +45,7 @@ mod fee_cap;
 #[doc(hidden)]
 pub mod fuzzing;
 mod gas;
+mod gas_prices;
 mod gate;
 mod grant;
 mod history;

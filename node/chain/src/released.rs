@@ -12,7 +12,6 @@ use alloy_primitives::hex;
 use serde::Serialize;
 
 use crate::{
-    client::Chain,
     companions::{COMPANIONS, Companion},
     deployment::Deployment,
     error::ChainError,
@@ -161,14 +160,4 @@ pub(crate) async fn faults_of(rpc: &Rpc, deployment: &Deployment) -> Result<Vec<
         }
     }
     Ok(faults)
-}
-
-impl Chain {
-    /// The known faults of this market's contracts.
-    ///
-    /// # Errors
-    /// The RPC does not answer.
-    pub async fn contract_faults(&self) -> Result<Vec<ContractFault>, ChainError> {
-        faults_of(self.rpc(), self.deployment()).await
-    }
 }

@@ -120,8 +120,12 @@ pub async fn deploy_released(
     for companion in COMPANIONS {
         if taken.contains_key(companion.name) {
             let released = Released::all_of(companion).next();
-            let created =
-                creator.create(companion.deploying, companion.creation_by(released, deployment)).await?;
+            let created = creator
+                .create(
+                    companion.deploying,
+                    companion.creation_by(released.map(Released::creation), deployment),
+                )
+                .await?;
             deployment.companions.insert(companion.name.to_owned(), created.address);
         }
     }

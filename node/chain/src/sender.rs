@@ -33,12 +33,7 @@ use tokio::sync::Mutex;
 use tracing::{debug, warn};
 
 use super::{error::ChainError, receipt::Receipt, rpc::Rpc};
-use crate::{
-    error::clip,
-    gas::GasSchedule,
-    gate::{Denial, Gate},
-    measured::Measured,
-};
+use crate::{error::clip, gas::GasSchedule, gate::rules::Denial, gate::state::Gate, measured::Measured};
 
 pub(crate) use self::flight::Unwritten;
 pub use self::flight::{Fees, Flight, Journal};

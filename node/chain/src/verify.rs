@@ -327,7 +327,7 @@ pub(crate) async fn companion_checks(rpc: &Rpc, deployment: &Deployment) -> Resu
         if let Some(address) = deployment.companions.get(companion.name) {
             let code = rpc.code(*address).await?;
             let released = Released::of(companion, &code);
-            let creation = companion.creation_by(released, deployment);
+            let creation = companion.creation_by(released.map(Released::creation), deployment);
             let check = compare(rpc, companion.compared, *address, creation, keccak256(&code)).await?;
             checks.push(Check { faults: released.map(Released::faults).unwrap_or_default(), ..check });
         }

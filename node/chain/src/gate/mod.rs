@@ -5,23 +5,23 @@
 //! requests, dropped futures and restarts cannot hide a loss.
 
 mod demands;
-mod rules;
+pub(crate) mod rules;
+pub(crate) mod state;
 
 use std::time::Duration;
 
 use alloy_primitives::{Address, Bytes, TxKind};
 use tokio::time::timeout;
 
+pub(crate) use self::demands::work_of_relay;
 pub use self::rules::{
     Denial, Loss, Losses, MAX_LOSSES_TO_KNOWN, MAX_LOSSES_TO_STRANGERS, Purpose, Requester,
 };
-pub(crate) use self::{demands::work_of_relay, rules::check_sending};
 use crate::{
     call::{Call, TxReport, report},
     client::Chain,
     error::ChainError,
     gas::Work,
-    measured::Measured,
     rpc::Rpc,
     sender::{Pass, TxRequest},
 };
@@ -34,15 +34,6 @@ const BLOCK_TIME_LIFE: Duration = Duration::from_secs(3_600);
 const DOUBTED_AFTER: Duration = Duration::from_secs(60);
 /// The block time is the median of so many gaps, so that a halt of the chain does not count.
 const GAPS: u64 = 5;
-
-/// What the gate keeps in memory.
-#[derive(Debug, Default)]
-pub(crate) struct Gate {
-    block_time: Measured<u64>,
-    /// One of each at a time leaves the key free for the node's own transactions. Capacity bounds the settlements.
-    relay_turn: tokio::sync::Mutex<()>,
-    lease_turn: tokio::sync::Mutex<()>,
-}
 
 /// A transaction that someone else wants.
 struct Request {

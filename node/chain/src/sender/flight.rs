@@ -7,7 +7,7 @@ use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
 use super::Relayed;
-use crate::gate::Losses;
+use crate::gate::rules::Losses;
 
 /// Fees in wei per gas (EIP-1559).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]

@@ -8,7 +8,7 @@ use tokio::time::Instant;
 use tracing::warn;
 
 use super::{Broadcast, Fees, Flight, Sender};
-use crate::{error::ChainError, gate::Denial, receipt::Receipt};
+use crate::{error::ChainError, gate::rules::Denial, receipt::Receipt};
 
 /// A replacement must pay at least 10 % more (geth and its kin); 12.5 % leaves room for rounding.
 const BUMP_NUMERATOR: u128 = 9;

@@ -8,7 +8,8 @@ use tracing::warn;
 use super::{Flight, Sender};
 use crate::{
     error::ChainError,
-    gate::{Gate, Loss, Losses, Purpose, Requester, check_sending},
+    gate::rules::{Loss, Losses, Purpose, Requester, check_sending},
+    gate::state::Gate,
     receipt::Receipt,
     time::ChainTime,
 };

@@ -10,7 +10,6 @@ use sublet_api::{
     volumes::VolumeInfo,
 };
 use sublet_base::wall;
-use sublet_chain::Work;
 use sublet_market::amount::format_about;
 
 use super::{leases::is_open, money, volumes};
@@ -159,7 +158,7 @@ pub(crate) async fn look(context: &Context) -> anyhow::Result<Standing> {
     }
     let wallet = read_wallet(context, client.is_some(), node.is_some(), &mut needs).await;
     if let Some(wallet) = &wallet {
-        needs.extend(of_wallet(wallet, running, trade_price(context).await));
+        needs.extend(of_wallet(wallet, running, context.trade_price().await));
     }
     if let Some((client, wallet)) = client.as_ref().zip(wallet.as_ref()) {
         excuse_other_payers(client, wallet, &mut needs).await;
@@ -205,12 +204,6 @@ async fn read_wallet(
         }
     });
     wallet.ok()
-}
-
-/// What the gas of a trade costs now, in wei, if an endpoint tells.
-async fn trade_price(context: &Context) -> Option<u128> {
-    let (gas_price, schedule) = context.gas_prices().await?;
-    Some(gas_price.saturating_mul(schedule.gas(Work::TRADE).into()))
 }
 
 fn problem(kind: &str, what: impl Into<String>, remedy: impl Into<String>) -> Condition {

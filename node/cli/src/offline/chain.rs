@@ -1,5 +1,7 @@
 //! `sublet chain`
 
+mod extend;
+
 use std::{
     path::{Path, PathBuf},
     time::Duration,
@@ -18,7 +20,8 @@ use sublet_daemon::config::Config;
 use sublet_keys::{WalletSigner, read_wallet_key};
 use sublet_market::lease::Params;
 
-use super::{chain_extend::Extend, unlock::PassphraseArgs};
+use self::extend::Extend;
+use super::unlock::PassphraseArgs;
 use crate::{
     context::Context,
     errors::Refused,

@@ -8,7 +8,6 @@ mod background;
 pub mod backup;
 pub(crate) mod bill;
 pub(crate) mod chain;
-mod chain_extend;
 pub(crate) mod console_log;
 pub(crate) mod credentials;
 pub(crate) mod devnet;

@@ -8,7 +8,7 @@ use sublet_api::{
     types::{Amount, Operator, Wallet},
 };
 use sublet_base::home::Home;
-use sublet_chain::{Chain, ChainOptions, Deployment, GasSchedule, look_at_endpoint, read_gas_prices};
+use sublet_chain::{Chain, ChainOptions, Deployment, GasSchedule, Work, look_at_endpoint, read_gas_prices};
 use sublet_daemon::{config::Config, http::wallet::reputation, node::connect_chain};
 
 use super::unlock;
@@ -66,6 +66,12 @@ impl Context {
             }
         }
         None
+    }
+
+    /// What the gas of a trade costs now, in wei, if an endpoint tells.
+    pub(crate) async fn trade_price(&self) -> Option<u128> {
+        let (gas_price, schedule) = self.gas_prices().await?;
+        Some(gas_price.saturating_mul(schedule.gas(Work::TRADE).into()))
     }
 
     /// The home's deployment file.

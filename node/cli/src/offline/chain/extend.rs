@@ -13,13 +13,17 @@ use serde_json::json;
 use sublet_chain::{ChainOptions, Deployment, TxReport, extend, replace_faulty};
 use sublet_keys::WalletSigner;
 
-use super::{
-    chain::{check_feed, signer},
-    network_file::{Network, NetworkFile},
-    network_source::read,
-    unlock::PassphraseArgs,
+use super::{check_feed, signer};
+use crate::{
+    context::Context,
+    errors::Refused,
+    offline::{
+        network_file::{Network, NetworkFile},
+        network_source::read,
+        unlock::PassphraseArgs,
+    },
+    output::note,
 };
-use crate::{context::Context, errors::Refused, output::note};
 
 /// What to extend.
 #[derive(Debug, Args)]
