@@ -15,12 +15,17 @@ use sublet_contracts::{
     Treasury::{self, Found, Funded, Missed},
 };
 use sublet_infra::allot::Worker;
+use sublet_market::amount::BASE_UNITS_PER_CTK;
 
 use crate::{
     fake::chain::{Block, FakeChain},
     history::{self, violate},
-    users::applications::{EPOCH, PAY},
 };
+
+/// The length of an application's epoch, seconds.
+pub const EPOCH: u64 = 300;
+/// The pay of a worker for a round, base units.
+pub(crate) const PAY: u128 = BASE_UNITS_PER_CTK / 10;
 
 /// A finding against a host.
 #[derive(Debug, Clone, Copy)]

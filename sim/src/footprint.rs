@@ -4,7 +4,7 @@ use std::alloc::System;
 
 use cap::Cap;
 
-use crate::{history, ledger::Lease, world::World};
+use crate::{history, lease::Lease, world::World};
 
 #[global_allocator]
 static HEAP: Cap<System> = Cap::new(System, usize::MAX);

@@ -25,6 +25,7 @@ mod history;
 mod host;
 mod invariants;
 mod large_job;
+mod lease;
 mod ledger;
 mod market;
 mod model;
@@ -48,7 +49,7 @@ pub use self::{
     history::{History, Violation},
     host::{Host, Power, State},
     large_job::large_job,
-    ledger::Lease,
+    lease::Lease,
     market::{Settings, random_market},
     node::Node,
     price_feed::PRICE_FEED,

@@ -7,7 +7,7 @@ use std::{
 
 use alloy::primitives::{Address, B256};
 
-use crate::{clock, fake::machines::USUAL_LOAD, ledger::Lease};
+use crate::{clock, fake::machines::USUAL_LOAD, lease::Lease};
 
 /// An interruption of up to so many seconds, such as a restart, must cost nobody anything.
 const HARMLESS: u64 = 20;

@@ -9,7 +9,7 @@ use sublet_api::{
 use sublet_backup::{Kind, Object};
 use sublet_market::EndReason;
 
-use super::status::NOTICE_MACHINE;
+use super::NOTICE_MACHINE;
 use crate::{
     clock,
     history::{self, short, violate},

@@ -33,6 +33,8 @@ pub(crate) use self::{
 
 /// Seconds in which a buyer's node repeats every route and asks every workload's machine, with a margin.
 const REPAIR: u64 = 90;
+/// Seconds that a working node may take to notice a dead machine.
+const NOTICE_MACHINE: u64 = 120;
 
 /// One of the suspects that is still among them after the nodes have had time to repair it.
 async fn lasting(suspects: impl AsyncFn() -> anyhow::Result<Vec<String>>) -> anyhow::Result<Option<String>> {

@@ -7,7 +7,7 @@ use sublet_market::EndReason;
 use crate::{
     clock::{self, DAY},
     history::{short, violate},
-    ledger::Lease,
+    lease::Lease,
     model::{Model, Wishes, deployment_of},
     world::World,
 };

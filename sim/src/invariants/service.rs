@@ -7,7 +7,7 @@ use crate::{
     clock,
     features::NOTICE,
     history::{short, violate},
-    ledger::Lease,
+    lease::Lease,
     model::deployment_of,
     world::World,
 };

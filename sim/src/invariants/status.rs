@@ -8,6 +8,7 @@ use std::{
 use futures::future::{join_all, select};
 use sublet_api::types::{BidInfo, Condition, Severity};
 
+use super::NOTICE_MACHINE;
 use crate::{
     clock::{self, sleep},
     history::{self, short, violate},
@@ -18,8 +19,7 @@ use crate::{
 
 /// Users look so often, in seconds.
 const EVERY: u64 = 20;
-/// Seconds that a working node may take to notice a dead machine, and a dead chain or an incomplete deployment.
-pub(super) const NOTICE_MACHINE: u64 = 120;
+/// Seconds that a working node may take to notice a dead chain or an incomplete deployment.
 const NOTICE: u64 = 420;
 /// Seconds for which a new machine needs no warning: half of its time to start, and a margin.
 const START: u64 = 160;

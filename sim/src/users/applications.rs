@@ -15,6 +15,7 @@ use sublet_infra::Specification;
 use sublet_market::Token;
 
 use super::act;
+pub use crate::assignment::EPOCH;
 use crate::{
     clock::{self, sleep},
     dice,
@@ -22,10 +23,6 @@ use crate::{
     world::{TOKEN, World},
 };
 
-/// Seconds.
-pub const EPOCH: u64 = 300;
-/// Of a worker for a round, base units.
-pub(crate) const PAY: u128 = TOKEN / 10;
 /// Of each host.
 const SEATS: u16 = 2;
 
