@@ -77,7 +77,8 @@ contract Sla2HistoryTest is Sla2Fixture, UptimeHistory {
         Watched storage lease = leases[place];
         uint256 move = roll(12);
         if (move < 4) fail(lease);
-        else if (move < 6) probe(lease);
+        else if (move < 5 || (move < 6 && place >= 2)) probe(lease);
+        else if (move < 6) probeBoth();
         else if (move < 7) payWithoutHonestVotes(lease);
         else if (move < 9) drain(leases[LEASES - 1]);
         else if (move < 10) tendDeposit(lease);
@@ -214,6 +215,12 @@ contract Sla2HistoryTest is Sla2Fixture, UptimeHistory {
         setAside(lease.buyer, Math.saturatingSub(payoutOf(lease), fundsOf(lease.buyer)));
     }
 
+    /// @dev Both leases of the honest buyer count on one deposit, which may then be too small for the second.
+    function probeBoth() private {
+        probe(leases[0]);
+        probe(leases[1]);
+    }
+
     function tendDeposit(Watched storage lease) private {
         if (lease.buyer == buyer || oneIn(2)) return setAside(lease.buyer, roll(2 * payoutOf(lease)));
         (, uint256 freeAt) = sla.fundsOf(lease.buyer);
@@ -243,7 +250,10 @@ contract Sla2HistoryTest is Sla2Fixture, UptimeHistory {
     }
 
     function payWithoutHonestVotes(Watched storage lease) private {
-        if (lease.probed != 0 && tryPay(lease, validator(15), 5)) note(LEFT_OUT);
+        probe(lease);
+        if (lease.probed == 0) return;
+        if (oneIn(2)) waitUntil(lease.probed + 600);
+        if (tryPay(lease, validator(15), 5)) note(LEFT_OUT);
     }
 
     /// @dev Each honest validator has its share, or the deposit is too small for one and the claim stays open.
