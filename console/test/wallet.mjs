@@ -55,11 +55,12 @@ async function operator(net, account) {
 
 export async function experiments({ browser, net, check }) {
   const chain = (method, params) => rpc(net.facts.rpc_url, method, params);
-  const account = (await chain('eth_accounts')).at(-1);
   const { token } = net.facts.deployment;
   // The supply was minted to whoever deployed the token.
   const minted = { address: token, fromBlock: '0x0', topics: [TRANSFERRED, `0x${'0'.repeat(64)}`] };
   const from = `0x${(await chain('eth_getLogs', [minted]))[0].topics[2].slice(-40)}`;
+  // anvil also lists that holder once a faucet has impersonated it.
+  const account = (await chain('eth_accounts')).findLast((one) => one.toLowerCase() !== from);
   const give = async (ctk) => {
     await chain('anvil_impersonateAccount', [from]);
     const words = [account, BigInt(ctk) * 10n ** 18n].map((word) => BigInt(word).toString(16).padStart(64, '0')).join('');
