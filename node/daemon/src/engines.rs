@@ -160,9 +160,21 @@ fn assemble(
         alarms,
         stop.clone(),
     );
-    let workloads =
-        Workloads::new(Arc::clone(&core), &services, Arc::clone(&deployments), home, stop.clone());
-    let functions = Functions::new(Arc::clone(&core), &services, Arc::clone(&deployments), home);
+    let workloads = Workloads::new(
+        Arc::clone(&core),
+        Arc::clone(&services.buyer),
+        Arc::clone(&services.addresses),
+        Arc::clone(&deployments),
+        home,
+        stop.clone(),
+    );
+    let functions = Functions::new(
+        Arc::clone(&core),
+        Arc::clone(&services.buyer),
+        Arc::clone(&services.addresses),
+        Arc::clone(&deployments),
+        home,
+    );
     let (home, config, stop) = (home.clone(), Arc::new(config.clone()), stop.clone());
     ApiState {
         core,

@@ -11,6 +11,12 @@ use alloy_primitives::B256;
 use futures::{FutureExt as _, StreamExt as _, stream};
 use libp2p::PeerId;
 use parking_lot::Mutex;
+use sublet_core::{
+    Core,
+    admit::{self, NotAdmitted},
+    moves::{self, Request},
+    strangers, twin,
+};
 use sublet_market::{
     Accept, Decline, DeclineCode, OrderMessage, Signed, TradeRequest, TradeResponse, clean_lines,
     inquiry::{Inquiry, Reply},
@@ -18,16 +24,11 @@ use sublet_market::{
 use sublet_p2p::{
     Inbound, InboundOrder, InboundTrade, InboundTunnel, SyncedOrder, SyncedOrders, Verdict, node_key,
 };
+use sublet_trust::uptime::judge;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 use tokio_util::sync::CancellationToken;
 
-use crate::{
-    Core,
-    admit::{self, NotAdmitted},
-    moves::{self, Request},
-    services::{Services, uptime::judge},
-    strangers, twin,
-};
+use crate::Services;
 
 /// Batches out of peers' books that may be in work at once, each of 512 orders at most: more than the network has under
 /// way.

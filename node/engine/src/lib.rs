@@ -1,4 +1,5 @@
-//! The engines: what a node does on its own.
+//! Connects what a node does on its own: [`Services`] hooks the services into the buyer and the provider, and [`dispatch`] routes
+//! peers' messages to them.
 //!
 //! ```text
 //!  peers ──▶ dispatch ──▶ admit ──▶ the order book                                     ┌──▶ chain: settle, activate, claim, …
@@ -10,210 +11,191 @@
 //!  chain ──▶ follower ──▶ the store (leases, events)
 //! ```
 //!
-//! Inputs: peers' orders and requests ([`dispatch`]), the chain's events ([`follower`]), the local API's
-//! calls. Outputs: transactions ([`account`]), machines (the adapter), signed orders. In between stand two
-//! reconcilers, [`provider`] and [`buyer`]. Each pass compares what the store, the chain and the adapter say,
-//! asks a pure function (`decide`) for the next step of each trade, and starts it as a job of its own
-//! ([`sublet_runtime::Jobs`]). Events only wake a pass early: a pass that runs on time alone comes to the same end, and so
-//! does one after a crash between any two steps.
-//!
-//! Further features are [`services`], which depend on these two and join their decisions through hooks.
-//!
-//! What may be spent is decided in one place ([`ledger`]); what happened is counted in [`counters`].
-//!
-//! ```no_run
-//! use sublet_engine::buyer::Buyer;
-//!
-//! # async fn example(buyer: &Buyer, lease: alloy_primitives::B256) -> Result<(), Box<dyn std::error::Error>> {
-//! let report = buyer.top_up(lease, 3_600).await?;
-//! println!("paid for another hour in {}", report.hash);
-//! # Ok(())
-//! # }
-//! ```
+//! Each pass compares what the store, the chain and the adapter say, asks a pure function (`decide`) for the next step of each
+//! trade, and starts it as a job of its own. Events only wake a pass early: a pass that runs on time alone comes to the same end, and
+//! so does one after a crash between any two steps.
 
-pub mod account;
-pub mod admit;
-mod attention;
-pub mod buyer;
-mod carried;
-pub mod chain_view;
-mod counted;
-pub mod counters;
 pub mod dispatch;
-mod ending;
-mod errands;
-pub mod error;
-pub mod follower;
-mod gap;
-pub mod guest;
-mod hints;
-pub mod incidents;
-mod key_exchange;
-pub mod ledger;
-pub mod market_view;
-mod meters;
-mod moves;
-mod node_key;
-pub mod pace;
-pub mod partners;
-pub mod prices;
-pub mod provider;
-pub mod quoter;
-mod register;
-#[cfg(test)]
-pub(crate) mod samples;
-pub mod services;
-mod sponsored;
-pub mod stall;
-pub mod strangers;
-pub mod streams;
-pub mod transfer;
-mod twin;
-mod vouchers;
+pub mod interruptions;
 
-use std::{sync::Arc, time::Duration};
+// FACADE
+pub use sublet_buyer::{self as buyer, quoter};
+pub use sublet_core::*;
+pub use sublet_provider as provider;
+/// Old paths.
+pub mod services {
+    pub use crate::{Services, interruptions};
+    pub use sublet_mobility::*;
+    pub use sublet_network::*;
+    pub use sublet_payments::*;
+    pub use sublet_trust::*;
+    pub use sublet_volumes::*;
+    pub use sublet_workloads::{containers as workloads, *};
+}
+// END FACADE
 
-use alloy_primitives::{Address, B256};
-use sublet_chain::{Chain, ChainError};
-use sublet_keys::WalletSigner;
-use sublet_market::Maker;
-use sublet_p2p::{P2p, SharedBook};
-use sublet_store::Store;
-use tokio::sync::Notify;
+use std::sync::Arc;
 
-use self::{
-    account::Account, chain_view::ChainView, counters::Counters, ledger::Ledger, market_view::MarketView,
-    pace::Pace, partners::Partners, prices::Prices, strangers::Strangers,
+use sublet_adapter::backend::Backend;
+use sublet_base::home::Home;
+use sublet_buyer::{Buyer, BuyerSettings, hooks::BuyerHook};
+
+use sublet_mobility::{
+    migration::{Migrations, host::Host, tenant::Tenant},
+    resale::{Resale, ResaleSettings},
 };
-use crate::error::LocalError;
+use sublet_network::{
+    addresses::Addresses,
+    nets::Nets,
+    routes::{RouteSettings, Routes},
+};
+use sublet_payments::{
+    gasless::{Gasless, GaslessSettings},
+    reserved::Reserved,
+    sponsors::Sponsors,
+};
+use sublet_provider::{Hooks, Provider, ProviderSettings, hooks::ProviderHook};
+use sublet_trust::{
+    access::Grants,
+    applications::{Applications, Workers},
+    confidential::{Confidential, ConfidentialSettings},
+    credentials::Credentials,
+    uptime::UptimeService,
+    usage::{anchors::Anchors, receipts::Receipts, recorder::Recorder},
+};
+use sublet_volumes::volumes::{Volumes, hooks::VolumeHook};
+use sublet_workloads::{
+    allowances::Allowances,
+    deployments::manager::DeployedMachines,
+    functions::hooks::FunctionHook,
+    jobs::{BatchJobs, hooks::JobHook},
+};
+use tokio_util::sync::CancellationToken;
 
-pub use self::error::EngineError;
+use crate::interruptions::hooks::InterruptionHook;
 
-/// How often an engine looks at everything without being woken.
-pub const PASS_INTERVAL: Duration = Duration::from_millis(500);
-
-/// The engines' connections to the outside. Each can run over a simulator's stand-in.
-pub struct Ports {
-    /// The settlement chain.
-    pub chain: Chain,
-    /// The peers.
-    pub p2p: P2p,
-    /// The store.
-    pub store: Store,
-    /// Logs in to machines.
-    pub ssh: Arc<dyn guest::SshClient>,
-    /// Keeps the backups of volumes.
-    pub restic: Arc<dyn sublet_backup::Restic>,
+/// A node's buyer and provider, and the services that are hooked into them.
+pub struct Services {
+    /// Rents machines.
+    pub buyer: Arc<Buyer>,
+    /// Sells machines, on a node with a backend.
+    pub provider: Option<Arc<Provider>>,
+    /// Roles on leases.
+    pub grants: Arc<Grants>,
+    /// Private networks.
+    pub nets: Arc<Nets>,
+    /// Public addresses of rented machines.
+    pub addresses: Arc<Addresses>,
+    /// What the HTTP ingress serves, on a provider that has one.
+    pub routes: Option<Arc<Routes>>,
+    /// Applications on chain.
+    pub applications: Arc<Applications>,
+    /// Confidential machines.
+    pub confidential: Confidential,
+    /// Verifiable credentials.
+    pub credentials: Arc<Credentials>,
+    /// The budgets of API tokens.
+    pub allowances: Allowances,
+    /// Deposits and withdrawals through relayers.
+    pub gasless: Arc<Gasless>,
+    /// Vouchers.
+    pub sponsors: Arc<Sponsors>,
+    /// Reserved capacity.
+    pub reserved: Arc<Reserved>,
+    /// Batch jobs.
+    pub jobs: Arc<BatchJobs>,
+    /// Migrations.
+    pub migrations: Migrations,
+    /// Uptime promises.
+    pub uptime: Arc<UptimeService>,
+    /// Volumes and their backups.
+    pub volumes: Arc<Volumes>,
+    /// Anchors of usage records.
+    pub anchors: Arc<Anchors>,
+    pub(crate) receipts: Receipts,
+    recorder: Arc<Recorder>,
 }
 
-/// What both engines and the API share.
-pub struct Core {
-    /// The settlement chain.
-    pub chain: Chain,
-    /// The peers.
-    pub p2p: P2p,
-    /// What must not be forgotten.
-    pub store: Store,
-    /// Logs in to machines.
-    pub ssh: Arc<dyn guest::SshClient>,
-    /// Keeps the backups of volumes.
-    pub restic: Arc<dyn sublet_backup::Restic>,
-    /// This node's libp2p identity, as orders name it.
-    pub node: B256,
-    /// Wakes the engines for an early pass.
-    pub wake: Wake,
-    /// What is counted.
-    pub counters: Arc<Counters>,
-    /// Who we are on chain: what signs, sends and pays.
-    pub account: Account,
-    /// How far the chain was followed, and what it said of others.
-    pub seen: ChainView,
-    /// How fast the chain is.
-    pub pace: Pace,
-    /// What was seen of those that this node traded with.
-    pub partners: Partners,
-    /// The orders of all.
-    pub market: MarketView,
-    /// What machines were let for.
-    pub prices: Prices,
-    /// Who is asked about because peers named them.
-    pub strangers: Strangers,
-    /// What may be spent.
-    pub ledger: Ledger,
-    /// Set once the services are there.
-    pub(crate) courier: std::sync::OnceLock<std::sync::Weak<dyn errands::Courier>>,
-}
-
-/// One bell for each loop of the engines.
-#[derive(Default)]
-pub struct Wake {
-    /// The provider engine's.
-    pub provider: Notify,
-    /// The buyer engine's.
-    pub buyer: Notify,
-    /// That of the provider's answers to bids: it does not ring with the others.
-    pub quotes: Notify,
-}
-
-impl Wake {
-    /// Rings those of both engines.
-    pub fn all(&self) {
-        self.provider.notify_one();
-        self.buyer.notify_one();
-    }
-}
-
-impl Core {
-    /// Puts the parts together.
+impl Services {
+    /// Connects the parts, and starts none of them.
     pub fn new(
-        Ports { chain, p2p, store, ssh, restic }: Ports,
-        shared: Arc<SharedBook>,
-        (wallet, maker): (WalletSigner, Option<Address>),
-        counters: Arc<Counters>,
+        core: &Arc<Core>,
+        home: &Home,
+        credentials: Credentials,
+        (buying, gasless, confidential): (&BuyerSettings, GaslessSettings, ConfidentialSettings),
+        selling: Option<(Arc<dyn Backend>, ProviderSettings, Option<ResaleSettings>)>,
+        ingress: Option<RouteSettings>,
+        stop: &CancellationToken,
     ) -> Arc<Self> {
-        let maker = maker.unwrap_or(chain.address());
-        let node = p2p.node();
-        let account = Account::new(chain.clone(), maker, wallet, Some(Arc::clone(&counters)));
-        let partners = Partners::open(&store);
-        let prices = Prices::open(&store);
-        let ledger = Ledger::new(store.clone(), chain.clone(), maker);
+        let (workers, credentials) = (Arc::<Workers>::default(), Arc::new(credentials));
+        let listener = Arc::clone(&workers);
+        let uptime =
+            Arc::new(UptimeService::new(Arc::clone(core), move |attestation| listener.hear(attestation)));
+        let recorder = Arc::new(Recorder::new(Arc::clone(core)));
+        let gasless = Gasless::new(core, gasless);
+        let sponsors = Arc::new(Sponsors::new(Arc::clone(core), buying.floor));
+        let reserved = Reserved::new(core, buying.floor);
+        let backend = selling.as_ref().map(|(backend, ..)| Arc::clone(backend));
+        let confidential = Confidential::new(core, home, confidential, backend);
+        let applications = Applications::new(&uptime, workers, &confidential);
+        let nets = Arc::new(Nets::new(Arc::clone(core)));
+        let hooks: Vec<Arc<dyn BuyerHook>> = vec![
+            confidential.tenant.clone(),
+            uptime.clone(),
+            credentials.clone(),
+            Arc::new(VolumeHook(Arc::clone(core))),
+            Arc::new(JobHook(core.store.clone())),
+            Arc::new(FunctionHook(core.store.clone())),
+            Arc::new(InterruptionHook(Arc::clone(core))),
+            gasless.clone(),
+            sponsors.clone(),
+            reserved.hook(),
+            nets.clone(),
+        ];
+        let (manager, shared) = (Box::new(DeployedMachines(core.store.clone())), Arc::clone(core));
+        let buyer = Buyer::new(shared, home.clone(), buying, hooks, manager, Box::new(Tenant), stop.clone());
+        let host = Host::default();
+        let migrations = Migrations::new(Arc::clone(core), Arc::clone(&buyer), host.clone());
+        let provider = selling.map(|(backend, settings, resale)| {
+            // Credentials come first: they may refuse an offer for which the uptime service would send a transaction.
+            let mut hooks: Vec<Arc<dyn ProviderHook>> =
+                vec![credentials.clone(), uptime.clone(), applications.clone(), recorder.clone()];
+            hooks.extend(confidential.host.clone().map(|host| host as Arc<dyn ProviderHook>));
+            let resale = Resale::new(core, Arc::clone(&buyer), &backend, resale);
+            let hooks = Hooks { hooks, transfers: Box::new(host), reseller: resale.clone() };
+            Provider::new(Arc::clone(core), home.clone(), resale.backend(), settings, hooks, stop.clone())
+        });
+        let routes = |(provider, settings)| Arc::new(Routes::new(Arc::clone(core), provider, settings));
         Arc::new(Self {
-            chain,
-            p2p,
-            store,
-            ssh,
-            restic,
-            node,
-            wake: Wake::default(),
-            counters,
-            account,
-            seen: ChainView::default(),
-            pace: Pace::default(),
-            partners,
-            market: MarketView::new(shared),
-            prices,
-            strangers: Strangers::default(),
-            ledger,
-            courier: std::sync::OnceLock::new(),
+            addresses: Arc::new(Addresses::new(Arc::clone(core), Arc::clone(&buyer), stop.clone())),
+            grants: Arc::new(Grants::new(Arc::clone(core), Arc::clone(&buyer))),
+            allowances: Allowances::new(Arc::clone(&buyer), Arc::clone(&nets)),
+            jobs: BatchJobs::new(Arc::clone(&buyer), stop.clone()),
+            volumes: Volumes::new(Arc::clone(core), Arc::clone(&buyer), stop.clone()),
+            routes: provider.clone().zip(ingress).map(routes),
+            anchors: Arc::new(Anchors::new(Arc::clone(core))),
+            receipts: Receipts::new(Arc::clone(core), Arc::clone(&buyer)),
+            reserved: Arc::new(reserved.selling(core, provider.clone())),
+            buyer,
+            provider,
+            nets,
+            applications,
+            confidential,
+            credentials,
+            gasless,
+            sponsors,
+            migrations,
+            uptime,
+            recorder,
         })
     }
 
-    /// Chain time now, seconds.
-    pub fn now(&self) -> u64 {
-        self.chain.now()
+    /// Keeps usage records until `stop`.
+    pub async fn run_usage(self: Arc<Self>, stop: CancellationToken) {
+        self.receipts.forget_old_usage();
+        match &self.provider {
+            Some(provider) => self.recorder.run(provider.machines(), &stop).await,
+            None => stop.cancelled().await,
+        }
     }
-
-    /// Reads a maker's account from the chain and tells the book.
-    pub async fn refresh_maker(&self, maker: Address) -> Result<Maker, ChainError> {
-        let seen = self.chain.maker(maker).await?;
-        self.market.book().set_maker(maker, seen);
-        Ok(seen)
-    }
-}
-
-/// Bytes of the system's random number generator.
-fn random<const N: usize>() -> Result<[u8; N], EngineError> {
-    let mut bytes = [0; N];
-    getrandom::fill(&mut bytes).map_err(|_| LocalError::Random)?;
-    Ok(bytes)
 }

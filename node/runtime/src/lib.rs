@@ -1,4 +1,4 @@
-//! Schedules reconcilers: a [`Runner`] says when the next pass is due, and [`Jobs`] runs the slow steps that a pass starts.
+//! Schedules reconcilers: a [`Runner`] owns the loop and the handling of errors, and [`Jobs`] runs the slow steps that a pass starts.
 //!
 //! ```
 //! use std::time::Duration;
@@ -9,10 +9,11 @@
 //!
 //! async fn reconcile(lease: B256, stop: CancellationToken) {
 //!     let jobs = Jobs::new(stop.clone());
-//!     let mut runner = Runner::every(Duration::from_secs(1), &stop).woken_by(jobs.finished()).draining(&jobs);
-//!     while runner.next().await {
+//!     let pass = || async {
 //!         jobs.start(lease, async { JobEnd::Later(Duration::from_secs(60)) });
-//!     }
+//!         std::io::Result::Ok(())
+//!     };
+//!     Runner::every(Duration::from_secs(1), &stop).woken_by(jobs.finished()).draining(&jobs).run("the leases", pass).await;
 //! }
 //! ```
 
@@ -21,5 +22,5 @@ mod runner;
 
 pub use self::{
     jobs::{JobEnd, Jobs},
-    runner::{DRAIN_LIMIT, Runner, changed},
+    runner::{DRAIN_LIMIT, Reconciler, Runner, changed},
 };

@@ -1,9 +1,12 @@
-//! The timing and shutdown of a reconciler's passes.
+//! The loop of a reconciler: timing, errors and shutdown.
 
-use std::{future::pending, time::Duration};
+use std::{fmt::Display, future::pending, time::Duration};
 
 use futures::{StreamExt as _, future::join_all, stream::FuturesUnordered};
-use tokio::{sync::Notify, time::sleep};
+use tokio::{
+    sync::Notify,
+    time::{Instant, sleep},
+};
 use tokio_util::sync::CancellationToken;
 
 use crate::Jobs;
@@ -11,8 +14,37 @@ use crate::Jobs;
 /// How long a stopping node waits for running steps. The next start resumes the rest.
 pub const DRAIN_LIMIT: Duration = Duration::from_secs(10);
 
-/// Says when a reconciler's next pass is due. The first is due at once. A pass is never interrupted, and a wake-up that arrives
-/// during one causes another.
+/// An error that repeats is logged this often.
+const LOG_AGAIN_AFTER: Duration = Duration::from_secs(60);
+
+/// What a [`Runner`] calls. A closure that returns a future is one; a reconciler with state of its own implements the trait.
+pub trait Reconciler: Send {
+    /// Why a pass has failed.
+    type Error: Display;
+
+    /// Compares what is with what should be, and starts the steps that close the gap.
+    fn pass(&mut self) -> impl Future<Output = Result<(), Self::Error>> + Send;
+
+    /// Ends when a pass is due for a reason that the runner does not know.
+    fn trigger(&mut self) -> impl Future<Output = ()> + Send {
+        pending()
+    }
+}
+
+impl<F, P, E> Reconciler for F
+where
+    F: FnMut() -> P + Send,
+    P: Future<Output = Result<(), E>> + Send,
+    E: Display,
+{
+    type Error = E;
+
+    fn pass(&mut self) -> impl Future<Output = Result<(), E>> + Send {
+        self()
+    }
+}
+
+/// Runs a reconciler's passes. The first is due at once, and a wake-up that arrives during one causes another.
 #[must_use]
 pub struct Runner<'a> {
     stop: &'a CancellationToken,
@@ -20,6 +52,7 @@ pub struct Runner<'a> {
     wakers: Vec<&'a Notify>,
     pools: Vec<&'a Jobs>,
     is_due: bool,
+    is_interruptible: bool,
 }
 
 impl<'a> Runner<'a> {
@@ -28,14 +61,26 @@ impl<'a> Runner<'a> {
         Self { pause: Some(pause), ..Self::on_demand(stop) }
     }
 
-    /// Has no timer: passes follow only wake-ups and the triggers of [`Self::next_or`].
+    /// Has no timer: passes follow only wake-ups and [`Reconciler::trigger`].
     pub fn on_demand(stop: &'a CancellationToken) -> Self {
-        Self { stop, pause: None, wakers: Vec::new(), pools: Vec::new(), is_due: true }
+        Self {
+            stop,
+            pause: None,
+            wakers: Vec::new(),
+            pools: Vec::new(),
+            is_due: true,
+            is_interruptible: false,
+        }
     }
 
     /// Waits before the first pass too.
     pub fn delayed(self) -> Self {
         Self { is_due: false, ..self }
+    }
+
+    /// Drops a running pass when the node stops. By default the runner waits for its end.
+    pub fn interruptible(self) -> Self {
+        Self { is_interruptible: true, ..self }
     }
 
     /// Also runs a pass when `waker` is notified.
@@ -48,6 +93,26 @@ impl<'a> Runner<'a> {
     pub fn draining(mut self, jobs: &'a Jobs) -> Self {
         self.pools.push(jobs);
         self
+    }
+
+    /// Runs passes until the node stops. A failed pass is logged under the name `subject`, and the next one tries again.
+    pub async fn run(mut self, subject: &'static str, mut reconciler: impl Reconciler) {
+        let mut logged: Option<(String, Instant)> = None;
+        while self.next_or(reconciler.trigger()).await {
+            let error = tokio::select! {
+                biased;
+                result = Box::pin(reconciler.pass()) => result.err().map(|error| error.to_string()),
+                () = self.stop.cancelled(), if self.is_interruptible => None,
+            };
+            match (error, &logged) {
+                (None, _) => logged = None,
+                (Some(error), Some((last, at))) if error == *last && at.elapsed() < LOG_AGAIN_AFTER => {}
+                (Some(error), _) => {
+                    tracing::warn!(%error, "a pass over {subject} failed; the next one tries again");
+                    logged = Some((error, Instant::now()));
+                }
+            }
+        }
     }
 
     /// Waits for the next pass. Returns `false` once the node stops and the jobs are drained.
@@ -76,7 +141,7 @@ impl<'a> Runner<'a> {
     }
 }
 
-/// A trigger for [`Runner::next_or`]: the next change of a watched value. It never fires once the sender is gone.
+/// A [`Reconciler::trigger`]: the next change of a watched value. It never fires once the sender is gone.
 pub async fn changed<T>(value: &mut tokio::sync::watch::Receiver<T>) {
     if value.changed().await.is_err() {
         pending().await
@@ -102,6 +167,36 @@ mod tests {
         assert!(runner.next().await);
         assert_eq!(runner.next().now_or_never(), None);
         assert!(runner.next_or(async {}).await);
+    }
+
+    #[tokio::test]
+    async fn a_failed_pass_is_followed_by_the_next() {
+        let stop = CancellationToken::new();
+        let mut passes = 0;
+        let pass = || {
+            passes += 1;
+            if passes == 3 {
+                stop.cancel();
+            }
+            std::future::ready(Err("the store is full"))
+        };
+        Runner::every(Duration::ZERO, &stop).run("tests", pass).await;
+        assert_eq!(passes, 3);
+    }
+
+    #[test]
+    fn a_stop_ends_only_an_interruptible_pass() {
+        for is_interruptible in [false, true] {
+            let stop = CancellationToken::new();
+            let pass = || {
+                stop.cancel();
+                pending::<Result<(), &str>>()
+            };
+            let runner = Runner { is_interruptible, ..Runner::on_demand(&stop) };
+            let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap();
+            let _entered = runtime.enter();
+            assert_eq!(runner.run("tests", pass).now_or_never().is_some(), is_interruptible);
+        }
     }
 
     #[tokio::test]

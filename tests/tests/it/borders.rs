@@ -9,7 +9,7 @@ use std::{
 
 /// Each floor may use the ones above it in this list, and of its own only what [`BESIDE`] names. What is alone on its
 /// floor is named alone.
-const FLOORS: [&[&str]; 14] = [
+const FLOORS: [&[&str]; 19] = [
     &["sublet-market", "sublet-identity", "sublet-attestation"],
     &["sublet-base", "sublet-contracts", "sublet-infra", "sublet-guest"],
     &["sublet-adapter"],
@@ -18,6 +18,11 @@ const FLOORS: [&[&str]; 14] = [
     &["sublet-adapter-hypervisor", "sublet-adapter-aws", "sublet-adapter-incus", "sublet-signer-kms"],
     &["sublet-keys", "sublet-chain", "sublet-p2p", "sublet-store", "sublet-backup"],
     &["sublet-runtime"],
+    &["sublet-core"],
+    &["sublet-buyer", "sublet-provider"],
+    &["sublet-fleet"],
+    &["sublet-network", "sublet-volumes", "sublet-trust", "sublet-payments", "sublet-mobility"],
+    &["sublet-workloads"],
     &["sublet-engine"],
     &["sublet-api"],
     &["sublet-daemon"],
@@ -25,6 +30,11 @@ const FLOORS: [&[&str]; 14] = [
     &["sublet"],
     &["sublet-tests", "sublet-moto", "sublet-fuzz", "sublet-sim"],
 ];
+
+/// The crates in `node/` that hold the services.
+const SERVICES: [&str; 6] = ["network", "volumes", "trust", "payments", "mobility", "workloads"];
+/// The crates in `node/` on which the services stand.
+const BELOW_SERVICES: [&str; 4] = ["core", "buyer", "provider", "fleet"];
 
 /// Steps on one floor: who uses whom.
 const BESIDE: [(&str, &str); 3] =
@@ -151,18 +161,18 @@ fn files_with(name: &str, texts: &[&str]) -> Vec<String> {
 fn the_command_line_uses_the_typed_client_outside_its_offline_module() {
     let with_paths = files_with("cli", &["\"/v1/"]);
     assert!(with_paths.is_empty(), "{with_paths:?} must use the typed client");
-    let internals =
-        ["daemon", "engine", "runtime", "store", "chain", "p2p", "keys", "contracts", "adapter_", "signer_"]
-            .map(|name| format!("sublet_{name}"));
-    let mut found = files_with("cli", &internals.each_ref().map(String::as_str));
+    let others =
+        ["daemon", "engine", "runtime", "store", "chain", "p2p", "keys", "contracts", "adapter_", "signer_"];
+    let internals: Vec<_> =
+        others.iter().chain(&SERVICES).chain(&BELOW_SERVICES).map(|name| format!("sublet_{name}")).collect();
+    let mut found = files_with("cli", &internals.iter().map(String::as_str).collect::<Vec<_>>());
     found.retain(|file| !file.starts_with("offline/") && !file.starts_with("devnet/"));
     assert_eq!(found, ["formats.rs"]);
 }
 
 #[test]
-fn the_core_names_no_service_and_touches_none_of_their_tables() {
+fn the_crates_below_the_services_touch_none_of_their_tables() {
     let names = [
-        "services::",
         "DeployedMachine",
         "<Deployment>",
         "HeldCredential",
@@ -174,20 +184,15 @@ fn the_core_names_no_service_and_touches_none_of_their_tables() {
         "<Net>",
         "AuditNote",
     ];
-    let mut found = files_with("engine", &names);
-    found.retain(|file| !file.starts_with("services/"));
-    // It routes peers' requests to all of them.
-    assert_eq!(found, ["dispatch.rs"], "add a hook instead");
+    let found = BELOW_SERVICES.map(|name| files_with(name, &names)).concat();
+    assert!(found.is_empty(), "{found:?} must use a hook instead");
 }
 
 #[test]
 fn only_the_lists_that_users_ask_for_read_a_whole_archive() {
-    let found = ["engine", "daemon"].map(|name| files_with(name, &["all_and_past"]));
-    assert_eq!(
-        found.concat(),
-        ["http/bids.rs", "http/jobs.rs", "http/leases.rs"],
-        "give the store an index instead"
-    );
+    let crates = ["engine", "daemon"].iter().chain(&SERVICES).chain(&BELOW_SERVICES);
+    let found: Vec<_> = crates.flat_map(|name| files_with(name, &["all_and_past"])).collect();
+    assert_eq!(found, ["http/bids.rs", "http/jobs.rs", "http/leases.rs"], "give the store an index instead");
 }
 
 #[test]

@@ -175,8 +175,8 @@ mod waiting {
     #[test]
     fn the_table_knows_both_sides_of_every_step_and_three_of_every_transaction() {
         let mut places = Vec::new();
-        for (engine, file) in [("buyer", "buyer/decide.rs"), ("provider", "provider/step.rs")] {
-            let steps = names_in(&format!("node/engine/src/{file}"));
+        for (engine, file) in [("buyer", "decide.rs"), ("provider", "step.rs")] {
+            let steps = names_in(&format!("node/{engine}/src/{file}"));
             assert!(steps.len() >= 12, "only {steps:?}");
             for step in steps.iter().filter(|step| *step != "wait" && !OF_MOVES.contains(&step.as_str())) {
                 places.extend(["before", "after"].map(|side| format!("{engine}.{step}.{side}")));

@@ -1,4 +1,4 @@
-//! No type under `node/` has too many methods, or has them in too many files.
+//! No type under `node/` has too many methods, or has them in too many files, and no crate below the daemon is too long.
 //!
 //! It reads the sources as rustfmt lays them out. Every function of an inherent `impl` counts, and tests do not. Types of one
 //! crate that share a name are told apart by where they are defined.
@@ -13,6 +13,8 @@ use crate::borders::sources;
 
 const MAX_METHODS: usize = 60;
 const MAX_FILES: usize = 4;
+/// Tests included.
+const MAX_CRATE_LINES: usize = 20_000;
 
 /// The types that are still too large: crate, name, and the most methods and files that each may have. Only lower these.
 const TOO_LARGE: &[(&str, &str, usize, usize)] = &[
@@ -138,6 +140,22 @@ fn no_type_has_too_many_methods_or_files() {
         unused.iter().map(|one| format!("{} is not too large any more: remove it from the list", one.1)),
     );
     assert!(faults.is_empty(), "{faults:#?}");
+}
+
+#[test]
+fn no_crate_below_the_daemon_is_too_long() {
+    let mut measured = 0;
+    for entry in fs::read_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join("../node")).unwrap() {
+        let dir = entry.unwrap().path();
+        if dir.is_dir() && !["daemon", "cli", "binary"].iter().any(|above| dir.ends_with(above)) {
+            let files = sources(&dir.join("src"));
+            let lines: usize =
+                files.iter().map(|file| fs::read_to_string(file).unwrap().lines().count()).sum();
+            assert!(lines <= MAX_CRATE_LINES, "{} has {lines} lines: split it", dir.display());
+            measured += 1;
+        }
+    }
+    assert!(measured > 10);
 }
 
 #[test]

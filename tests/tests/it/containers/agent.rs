@@ -2,7 +2,7 @@
 
 use std::{fs, os::unix::fs::MetadataExt as _, path::Path, process::Command};
 
-const AGENT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../node/engine/src/services/workloads/agent.sh");
+const AGENT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../node/workloads/src/containers/agent.sh");
 
 fn shell(dir: &Path, script: &str) -> String {
     let done =

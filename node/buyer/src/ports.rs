@@ -1,0 +1,141 @@
+//! Letting others reach ports of a machine: single nodes by tickets, everybody by its provider's ingress.
+//!
+//! A ticket is signed here and needs nobody's consent. That it is withdrawn is on disk before the provider is told, and is
+//! said again at each look at the machine until the provider has confirmed it.
+
+use alloy_primitives::B256;
+use sublet_core::{EngineError, error::AccessError, node_key, random};
+use sublet_market::{Pass, PortAction, PublishedPort, Ticket, TradeRequest, TradeResponse, limits::SSH_PORT};
+use sublet_p2p::peer_id;
+use sublet_store::{GivenTicket, Purchase};
+
+use super::{Buyer, power::Told};
+
+/// The UDP port that a machine needs open to join a private network.
+pub const NET_PORT: u16 = 51_820;
+/// Tickets of one lease that hold at a time.
+const MOST_TICKETS: usize = 64;
+
+/// Refuses a TCP port that is not among the machine's open ones.
+pub fn check_open(purchase: &Purchase, port: u16) -> Result<(), AccessError> {
+    if purchase.open_ports().tcp.contains(&port) { Ok(()) } else { Err(AccessError::PortClosed { port }) }
+}
+
+impl Buyer {
+    /// Signs a ticket by which the node `guest` reaches a port of a running lease's machine, for some seconds or as long as
+    /// the lease lasts.
+    ///
+    /// # Errors
+    /// No such machine or port, or a key that is no node's.
+    pub async fn share(
+        &self,
+        id: B256,
+        port: u16,
+        guest: B256,
+        seconds: Option<u32>,
+    ) -> Result<GivenTicket, EngineError> {
+        let (purchase, provider) = self.started(id).await?;
+        if port != SSH_PORT {
+            check_open(&purchase, port)?;
+        }
+        peer_id(guest).map_err(EngineError::input)?;
+        if [self.core.node, provider].contains(&guest) {
+            return Err(AccessError::NeedsNoTicket.into());
+        }
+        let now = self.core.now();
+        let number = u64::from_be_bytes(random()?);
+        let until = seconds.map_or(0, |seconds| now.saturating_add(u64::from(seconds)));
+        let signature = node_key::sign(&self.home, &Pass::signed(number, until, id, port, guest))?.0;
+        let ticket = Ticket { lease: id, provider, port, pass: Pass { number, until, signature } };
+        let given = GivenTicket::new(&ticket, guest);
+        let mut has_room = false;
+        self.update(id, |purchase| {
+            purchase.tickets.retain(|one| one.until == 0 || one.until > now);
+            has_room = purchase.tickets.len() < MOST_TICKETS;
+            if has_room {
+                purchase.tickets.push(given.clone());
+            }
+        })?;
+        if has_room {
+            return Ok(given);
+        }
+        Err(AccessError::TooManyTickets { max: MOST_TICKETS }.into())
+    }
+
+    /// A guest's ticket without an end, which is signed if there is none yet.
+    pub async fn lasting_ticket(&self, id: B256, port: u16, guest: B256) -> Result<GivenTicket, EngineError> {
+        match self.tickets(id)?.into_iter().find(|it| (it.guest, it.port, it.until) == (guest, port, 0)) {
+            Some(ticket) => Ok(ticket),
+            None => self.share(id, port, guest, None).await,
+        }
+    }
+
+    /// The tickets to a lease's machine that hold.
+    ///
+    /// # Errors
+    /// No such lease.
+    pub fn tickets(&self, id: B256) -> Result<Vec<GivenTicket>, EngineError> {
+        let now = self.core.now();
+        let all = self.running(id)?.0.tickets.into_iter();
+        Ok(all.filter(|one| !one.withdrawn && (one.until == 0 || one.until > now)).collect())
+    }
+
+    /// Makes a ticket void; streams that it led in end.
+    ///
+    /// # Errors
+    /// No such ticket. Where its provider cannot be reached now, it is told once it can.
+    pub async fn unshare(&self, id: B256, number: u64) -> Result<(), EngineError> {
+        let (purchase, provider) = self.running(id)?;
+        if !purchase.tickets.iter().any(|one| one.number == number) {
+            return Err(AccessError::NoTicket { number, id }.into());
+        }
+        self.update(id, |purchase| {
+            purchase
+                .tickets
+                .iter_mut()
+                .filter(|one| one.number == number)
+                .for_each(|one| one.withdrawn = true);
+        })?;
+        self.tell_withdrawn(id, provider, number)
+            .await
+            .map_err(|why| EngineError::from(AccessError::WithdrawalPending { why }))
+    }
+
+    async fn tell_withdrawn(&self, lease: B256, provider: B256, number: u64) -> Result<(), String> {
+        let request = TradeRequest::Ports { lease, action: PortAction::Withdraw(number) };
+        match self.tell(provider, request).await {
+            Told::Taken(_) => {
+                let known =
+                    self.update(lease, |purchase| purchase.tickets.retain(|one| one.number != number));
+                known.map_err(|error| error.to_string())
+            }
+            Told::NotNow(why) | Told::Refused(why) => Err(why),
+        }
+    }
+
+    /// Says again which tickets are void, if the provider has not heard it.
+    pub(super) async fn repeat_withdrawals(&self, purchase: &Purchase, provider: B256) {
+        for ticket in purchase.tickets.iter().filter(|one| one.withdrawn) {
+            if let Err(why) = self.tell_withdrawn(purchase.id, provider, ticket.number).await {
+                tracing::debug!(lease = %purchase.id, why, "the provider was not told that a ticket is void");
+                return;
+            }
+        }
+    }
+
+    /// Publishes ports of a machine, or takes that back, and gives those that everybody reaches then.
+    ///
+    /// # Errors
+    /// No such machine, or why its provider does not do it.
+    pub async fn publish(&self, id: B256, action: PortAction) -> Result<Vec<PublishedPort>, EngineError> {
+        let (_, provider) = self.started(id).await?;
+        match self.tell(provider, TradeRequest::Ports { lease: id, action }).await {
+            Told::Taken(answer) => match *answer {
+                TradeResponse::Ports(all) => Ok(all),
+                _ => Err(AccessError::ProviderAnswerInvalid.into()),
+            },
+            Told::Refused(why) => Err(AccessError::ProviderRefuses { why }.into()),
+            Told::NotNow(why) => Err(AccessError::ProviderBusy { why }.into()),
+        }
+    }
+}

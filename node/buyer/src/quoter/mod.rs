@@ -1,0 +1,161 @@
+//! Quotes: which offers fit a machine, its price limit, bond and maximum cost, or why there is none.
+//!
+//! [`Quoter`] reads the book. `fit`, `price` and `refusal` are pure functions of what it has read.
+
+mod fit;
+mod price;
+mod refusal;
+#[cfg(test)]
+mod tests;
+
+use alloy_primitives::Address;
+use sublet_core::{
+    Core, EngineError,
+    ledger::{Cost, Renewal},
+};
+use sublet_infra::{
+    BidPolicy,
+    quote::{QuoteInfo, QuoteKind, QuoteRequest, QuotedMachine},
+};
+use sublet_market::{Resources, TradeTerms, given, storage};
+
+use self::fit::Listing;
+pub use self::{
+    fit::why_unacceptable,
+    price::{far_above_market, median},
+    refusal::describe,
+};
+use crate::{Buyer, units};
+
+/// Machines that a quote lists. Anybody can post ten thousand offers.
+const MAX_MACHINES: usize = 256;
+/// What follows "the offer".
+const UNPAID_PROVIDER: &str = "is of a provider that the voucher does not pay: ask for another machine";
+
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "of a bid's options, a quote takes only require, min_uptime_bps, no_sublet and interruptible: leave the others out"
+)]
+struct UnknownOption;
+
+/// Whether a deployment rents the machine.
+fn is_deployed(kind: QuoteKind) -> bool {
+    matches!(kind, QuoteKind::Deployment | QuoteKind::Containers | QuoteKind::Function)
+}
+
+/// Prices machines by the order book. It has no state, and neither signs nor stores anything.
+#[derive(Clone, Copy)]
+pub struct Quoter<'a> {
+    core: &'a Core,
+    buyer: &'a Buyer,
+}
+
+impl<'a> Quoter<'a> {
+    /// The quoter of a node.
+    #[must_use]
+    pub fn new(core: &'a Core, buyer: &'a Buyer) -> Self {
+        Self { core, buyer }
+    }
+
+    /// What a machine costs now. `peers` are connected, which explains an empty book.
+    ///
+    /// # Errors
+    /// The request is invalid, or the store cannot be read. That no offer fits is no error, but the quote's `refusal`.
+    pub fn quote(self, mut request: QuoteRequest, peers: usize) -> Result<QuoteInfo, EngineError> {
+        given::UNITS.check(request.units.unwrap_or(1))?;
+        if request.policy != request.policy.provider_criteria() {
+            return Err(EngineError::input(UnknownOption));
+        }
+        let offers = self.listings(&request)?;
+        if request.higher_uptime {
+            request.traits = fit::with_offered_uptime(&request, &offers).map_err(EngineError::input)?;
+        }
+        let mut quote = price::quote(&request, &offers, peers).map_err(EngineError::input)?;
+        // A deployment stores no bond, and chooses one at each bid.
+        if is_deployed(request.kind) && quote.refusal.is_none() {
+            let terms = TradeTerms { min_bond: None, ..quote.terms.clone() };
+            request.min_bond =
+                Some(self.bond_on_offer(&terms, &request.policy)?.unwrap_or(terms.least_bond()));
+            let deployed = price::quote(&request, &offers, peers).map_err(EngineError::input)?;
+            if deployed.refusal.is_none() {
+                quote = deployed;
+            }
+        }
+        quote.max_cost = self.max_cost(request.kind, &quote.terms);
+        quote.machines.truncate(MAX_MACHINES);
+        Ok(quote)
+    }
+
+    /// What the budget of such a workload counts for one lease.
+    fn max_cost(self, kind: QuoteKind, terms: &TradeTerms) -> u128 {
+        let renewal = if kind == QuoteKind::Machine { Renewal::UpTo(0) } else { Renewal::Managed };
+        let cost = Cost::of_bid(terms, renewal, self.core.chain.params(), self.core.now());
+        if is_deployed(kind) { cost.by_day().total() } else { cost.maximum() }
+    }
+
+    /// Others' offers of machines, the taken ones too, from the providers that a request allows. The cheapest is first.
+    fn listings(self, request: &QuoteRequest) -> Result<Vec<Listing>, EngineError> {
+        let uptimes = self.core.store.uptimes(self.core.now())?;
+        let voucher = self.core.account.known_voucher();
+        let book = self.core.market.book();
+        let mut offers: Vec<_> =
+            book.offers().filter(|(_, it)| it.order.units > 0).chain(book.taken()).collect();
+        offers.retain(|(_, it)| {
+            let provider = &it.order.provider;
+            *provider != self.core.account.maker()
+                && it.order.unit != storage::UNIT
+                && request.providers.as_ref().is_none_or(|allowed| allowed.contains(provider))
+                && book.maker(provider).map_or(0, |maker| maker.points) >= request.min_points
+        });
+        drop(book);
+        offers.sort_by_key(|(digest, it)| (it.order.price_per_second, *digest));
+        let listings = offers.into_iter().map(|(_, it)| {
+            let provider = it.order.provider;
+            let uptime = uptimes.get(&provider).copied().unwrap_or_default();
+            let unpaid = voucher.is_some_and(|voucher| !voucher.pays(provider)).then_some(UNPAID_PROVIDER);
+            let refused = unpaid.or_else(|| why_unacceptable(&request.policy, &it.order.traits, uptime));
+            Listing { provider, terms: it.order.terms(), refused }
+        });
+        Ok(listings.collect())
+    }
+
+    /// The bond to require when `max_rate` is so generous that no offer can lock the default one: the default bond at the
+    /// rate of the dearest offer that fits otherwise. While any offer can lock the default, cheap offers cannot lower it.
+    pub fn bond_on_offer(self, terms: &TradeTerms, policy: &BidPolicy) -> Result<Option<u128>, EngineError> {
+        if !self.buyer.quotes_once_funded(terms, policy)?.is_empty() {
+            return Ok(None);
+        }
+        let unbonded =
+            self.buyer.quotes_once_funded(&TradeTerms { min_bond: Some(0), ..terms.clone() }, policy)?;
+        Ok(unbonded.iter().map(|quote| quote.rate).max().map(price::bond_at))
+    }
+
+    /// Terms for one unit, split as today's offers require. Those of providers to `avoid` count only if there is no other.
+    pub fn in_units(
+        self,
+        terms: TradeTerms,
+        policy: &BidPolicy,
+        avoid: &[Address],
+    ) -> Result<TradeTerms, EngineError> {
+        let unbonded = TradeTerms { min_bond: Some(0), ..terms.clone() };
+        let single = self.buyer.quotes_once_funded(&unbonded, policy)?;
+        if single.iter().any(|quote| !avoid.contains(&quote.offer.order.provider)) {
+            return Ok(terms);
+        }
+        let mut all = self.joined(&terms, policy)?;
+        all.retain(|one| one.rate <= terms.max_rate);
+        let preferred = all.iter().filter(|one| !avoid.contains(&one.provider));
+        let units = units::choose(preferred.map(|one| (one.units, one.rate)))
+            .or_else(|| units::choose(all.iter().map(|one| (one.units, one.rate))));
+        Ok(units::split(terms, units.unwrap_or(1)))
+    }
+
+    /// The machines that are as large as one unit of these terms. Only the price of each unit is within their limit.
+    pub fn joined(self, terms: &TradeTerms, policy: &BidPolicy) -> Result<Vec<QuotedMachine>, EngineError> {
+        let any_size = TradeTerms { unit: Resources::default(), min_bond: Some(0), ..terms.clone() };
+        let offers = self.buyer.quotes_once_funded(&any_size, policy)?.into_iter().map(|it| it.offer.order);
+        Ok(offers
+            .filter_map(|offer| fit::machine(offer.provider, &offer.terms(), &terms.unit, None))
+            .collect())
+    }
+}

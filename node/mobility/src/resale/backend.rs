@@ -1,0 +1,352 @@
+//! Machines of partners beside those of this host, as one backend: what is done to a machine that is sublet is done by the lease in
+//! which it stands.
+
+use std::{sync::Arc, time::Duration};
+
+use alloy_primitives::B256;
+use async_trait::async_trait;
+use sublet_adapter::{
+    AdapterError, Connection, Instance, InstanceState, KeptDisk, LeaseOrder, Ware,
+    backend::{
+        Backend, Capabilities, Catalog, Isolation, KeptDisks, Meter, PortChanges, PreBoot, SerialConsole,
+        Snapshots, Udp, Watchdog,
+    },
+};
+use sublet_core::EngineError;
+use sublet_market::{
+    LeaseState, Manifest, Power, Resources, Snapshot, SnapshotAction, Spec, TunnelTarget, Usage,
+    ports::PortChange,
+};
+use sublet_store::{ChainLease, Purchase, UsageLog, is_sublet};
+use tokio::time::{Instant, sleep};
+
+use super::Resale;
+
+/// How long one call waits for a partner's machine: then the engine asks again.
+const STARTS_WITHIN: Duration = Duration::from_secs(60);
+const LOOK_EVERY: Duration = Duration::from_millis(250);
+
+/// This host's backend with the machines of partners.
+pub(crate) struct Partners {
+    resale: Arc<Resale>,
+}
+
+fn passing(error: EngineError) -> AdapterError {
+    match error {
+        EngineError::Adapter(error) => error,
+        error => AdapterError::retryable(
+            format!("the upstream provider's machine: {error}"),
+            "it is tried again; `sublet lease list` has the lease",
+        ),
+    }
+}
+
+fn gone() -> AdapterError {
+    AdapterError::permanent("the upstream provider has ended its lease", "see `sublet lease list` for why")
+}
+
+impl Partners {
+    pub(crate) fn new(resale: Arc<Resale>) -> Self {
+        Self { resale }
+    }
+
+    fn own(&self) -> &dyn Backend {
+        self.resale.own.as_ref()
+    }
+
+    fn bought(&self, lease: B256) -> Result<Option<Purchase>, AdapterError> {
+        self.resale.bought_for(lease).map_err(passing)
+    }
+
+    fn state_of(&self, purchase: &Purchase) -> Result<LeaseState, AdapterError> {
+        let record = self.resale.core.store.get::<ChainLease>(purchase.id.as_slice());
+        Ok(record.map_err(|e| passing(e.into()))?.map_or(LeaseState::None, |lease| lease.view.state))
+    }
+
+    /// The machine of a purchase, as the backend of the lease that it serves shows it.
+    fn instance(&self, purchase: &Purchase) -> Result<Option<Instance>, AdapterError> {
+        let state = match self.state_of(purchase)? {
+            LeaseState::None | LeaseState::Ended => return Ok(None),
+            LeaseState::Active if purchase.stopped => InstanceState::Stopped,
+            LeaseState::Active if purchase.access.is_some() => InstanceState::Running,
+            LeaseState::Opened | LeaseState::Active => InstanceState::Starting,
+        };
+        Ok(purchase.serves.map(|serves| Instance {
+            lease: serves.lease,
+            id: purchase.id.to_string(),
+            state,
+            access: purchase.access.clone(),
+            total: Resources::default(),
+        }))
+    }
+
+    /// Waits until the partner's machine runs.
+    async fn until_running(&self, lease: B256) -> Result<Instance, AdapterError> {
+        let deadline = Instant::now() + STARTS_WITHIN;
+        while Instant::now() < deadline {
+            let purchase = self.bought(lease)?.ok_or_else(gone)?;
+            if self.state_of(&purchase)? == LeaseState::Ended {
+                return Err(gone());
+            }
+            if purchase.stopped {
+                self.set_power(lease, Power::Start).await?;
+            }
+            match self.instance(&purchase)? {
+                Some(instance) if instance.is_running() => return Ok(instance),
+                _ => sleep(LOOK_EVERY).await,
+            }
+        }
+        Err(AdapterError::retryable(
+            "the upstream provider's machine does not run yet",
+            "it is asked for again",
+        ))
+    }
+
+    async fn set_power(&self, lease: B256, power: Power) -> Result<(), AdapterError> {
+        let Some(purchase) = self.bought(lease)? else { return Ok(()) };
+        if self.state_of(&purchase)? != LeaseState::Active {
+            return Ok(());
+        }
+        self.resale.buyer.set_power(purchase.id, power).await.map_err(passing)
+    }
+
+    /// Lets the lease end in which a machine stands. Whether there was one.
+    fn release(&self, lease: B256) -> Result<bool, AdapterError> {
+        let Some(purchase) = self.bought(lease)? else { return Ok(false) };
+        self.resale.buyer.release(purchase.id).map_err(passing)?;
+        Ok(true)
+    }
+}
+
+#[async_trait]
+impl Backend for Partners {
+    fn kind(&self) -> &'static str {
+        self.own().kind()
+    }
+
+    fn facts(&self, largest: Option<&Resources>) -> Vec<String> {
+        self.own().facts(largest)
+    }
+
+    /// A resold machine may have capabilities that this host lacks. For those, each call finds out.
+    fn capabilities(&self) -> Capabilities<'_> {
+        let mut can = self.own().capabilities();
+        can.catalog = Some(self);
+        can.pre_boot = can.pre_boot.and(Some(self));
+        can.watchdog = can.watchdog.and(Some(self));
+        can.port_changes = Some(self);
+        can.udp = Some(self);
+        can.console = Some(self);
+        can.isolation = Some(self);
+        can.meter = Some(self);
+        can.snapshots = Some(self);
+        can.kept_disks = can.kept_disks.and(Some(self));
+        can
+    }
+
+    async fn check(&self) -> Result<(), AdapterError> {
+        self.own().check().await
+    }
+
+    async fn capacity(&self) -> Result<Resources, AdapterError> {
+        self.own().capacity().await
+    }
+
+    /// The partner judges what is sublet, when it is asked.
+    async fn validate(&self, spec: &Spec, manifest: &Manifest) -> Result<(), AdapterError> {
+        if is_sublet(&spec.traits) { Ok(()) } else { self.own().validate(spec, manifest).await }
+    }
+
+    async fn provision(&self, order: &LeaseOrder) -> Result<Instance, AdapterError> {
+        if is_sublet(&order.traits) {
+            return self.until_running(order.lease).await;
+        }
+        self.own().provision(order).await
+    }
+
+    async fn resume(&self, lease: B256) -> Result<Instance, AdapterError> {
+        if self.bought(lease)?.is_some() {
+            return self.until_running(lease).await;
+        }
+        self.own().resume(lease).await
+    }
+
+    async fn describe(&self, lease: B256) -> Result<Option<Instance>, AdapterError> {
+        match self.bought(lease)? {
+            Some(purchase) => self.instance(&purchase),
+            None => self.own().describe(lease).await,
+        }
+    }
+
+    async fn list(&self) -> Result<Vec<Instance>, AdapterError> {
+        let mut all = self.own().list().await?;
+        let bought = self.resale.core.store.all::<Purchase>().map_err(|e| passing(e.into()))?;
+        for purchase in
+            bought.iter().filter(|purchase| purchase.serves.is_some() && purchase.ending.is_none())
+        {
+            all.extend(self.instance(purchase)?);
+        }
+        all.sort_by_key(|instance| instance.lease);
+        Ok(all)
+    }
+
+    async fn logs(&self, lease: B256, lines: usize) -> Result<Vec<String>, AdapterError> {
+        let Some(purchase) = self.bought(lease)? else { return self.own().logs(lease, lines).await };
+        let mut all = self.resale.buyer.console(purchase.id).await.map_err(passing)?;
+        Ok(all.split_off(all.len().saturating_sub(lines)))
+    }
+
+    async fn connect(&self, lease: B256, port: u16) -> Result<Connection, AdapterError> {
+        match self.bought(lease)? {
+            Some(purchase) => self.resale.buyer.connect(purchase.id, port).await.map_err(passing),
+            None => self.own().connect(lease, port).await,
+        }
+    }
+
+    async fn stop(&self, lease: B256) -> Result<(), AdapterError> {
+        if self.bought(lease)?.is_some() {
+            return self.set_power(lease, Power::Stop).await;
+        }
+        self.own().stop(lease).await
+    }
+
+    async fn reboot(&self, lease: B256) -> Result<Instance, AdapterError> {
+        if self.bought(lease)?.is_none() {
+            return self.own().reboot(lease).await;
+        }
+        self.set_power(lease, Power::Reboot).await?;
+        self.until_running(lease).await
+    }
+
+    async fn deprovision(&self, lease: B256) -> Result<(), AdapterError> {
+        if self.release(lease)? { Ok(()) } else { self.own().deprovision(lease).await }
+    }
+}
+
+#[async_trait]
+impl Catalog for Partners {
+    async fn wares(&self) -> Result<Vec<Ware>, AdapterError> {
+        let mut wares = match self.own().capabilities().catalog {
+            Some(catalog) => catalog.wares().await?,
+            None => Vec::new(),
+        };
+        wares.extend(self.resale.wares().await.map_err(passing)?);
+        Ok(wares)
+    }
+}
+
+#[async_trait]
+impl PreBoot for Partners {
+    async fn prepare(&self, order: &LeaseOrder) -> Result<(), AdapterError> {
+        if is_sublet(&order.traits) {
+            Ok(())
+        } else {
+            self.own().capabilities().pre_boot()?.prepare(order).await
+        }
+    }
+}
+
+#[async_trait]
+impl Watchdog for Partners {
+    /// What is bought ends by itself when its funds do.
+    async fn stop_after(&self, lease: B256, left: Duration) -> Result<(), AdapterError> {
+        if self.bought(lease)?.is_some() {
+            Ok(())
+        } else {
+            self.own().capabilities().watchdog()?.stop_after(lease, left).await
+        }
+    }
+}
+
+#[async_trait]
+impl PortChanges for Partners {
+    async fn change_ports(&self, lease: B256, change: &PortChange) -> Result<(), AdapterError> {
+        let Some(purchase) = self.bought(lease)? else {
+            return self.own().capabilities().port_changes()?.change_ports(lease, change).await;
+        };
+        self.resale.buyer.change_ports(purchase.id, change).await.map(drop).map_err(passing)
+    }
+}
+
+#[async_trait]
+impl Udp for Partners {
+    async fn connect_udp(&self, lease: B256, port: u16) -> Result<Connection, AdapterError> {
+        let Some(purchase) = self.bought(lease)? else {
+            return self.own().capabilities().udp()?.connect_udp(lease, port).await;
+        };
+        self.resale.buyer.open(purchase.id, TunnelTarget::UdpPort(port)).await.map_err(passing)
+    }
+}
+
+#[async_trait]
+impl SerialConsole for Partners {
+    async fn console(&self, lease: B256) -> Result<Connection, AdapterError> {
+        let Some(purchase) = self.bought(lease)? else {
+            return self.own().capabilities().console()?.console(lease).await;
+        };
+        self.resale.buyer.open(purchase.id, TunnelTarget::Console).await.map_err(passing)
+    }
+}
+
+#[async_trait]
+impl Isolation for Partners {
+    async fn isolate(&self, lease: B256, isolated: bool) -> Result<(), AdapterError> {
+        if self.bought(lease)?.is_none() {
+            return self.own().capabilities().isolation()?.isolate(lease, isolated).await;
+        }
+        let problem = format!("the machine of lease {lease} is another provider's, who alone can cut it off");
+        Err(AdapterError::permanent(problem, "end the lease with `sublet lease close`"))
+    }
+}
+
+#[async_trait]
+impl Meter for Partners {
+    /// What the partner has last signed of it.
+    async fn usage(&self, lease: B256) -> Result<Usage, AdapterError> {
+        let Some(purchase) = self.bought(lease)? else {
+            return self.own().capabilities().meter()?.usage(lease).await;
+        };
+        let store = &self.resale.core.store;
+        let last = || -> Result<Option<Usage>, EngineError> {
+            let log = store.find::<UsageLog>(purchase.id.as_slice())?;
+            let Some(number) = log.and_then(|log| log.next.checked_sub(1)) else { return Ok(None) };
+            Ok(store.usage_entry(purchase.id, number)?.map(|entry| entry.signed.record.usage))
+        };
+        let none = || {
+            AdapterError::retryable(
+                "the upstream provider has not reported the machine's usage yet",
+                "ask again later",
+            )
+        };
+        last().map_err(passing)?.ok_or_else(none)
+    }
+}
+
+#[async_trait]
+impl Snapshots for Partners {
+    fn max_snapshots(&self) -> Option<u32> {
+        self.own().capabilities().snapshots?.max_snapshots()
+    }
+
+    async fn snapshots(&self, lease: B256, action: SnapshotAction) -> Result<Vec<Snapshot>, AdapterError> {
+        let Some(purchase) = self.bought(lease)? else {
+            return self.own().capabilities().snapshots()?.snapshots(lease, action).await;
+        };
+        self.resale.buyer.snapshots(purchase.id, action).await.map_err(passing)
+    }
+}
+
+#[async_trait]
+impl KeptDisks for Partners {
+    async fn retire(&self, lease: B256) -> Result<(), AdapterError> {
+        if self.release(lease)? {
+            Ok(())
+        } else {
+            self.own().capabilities().kept_disks()?.retire(lease).await
+        }
+    }
+
+    async fn kept(&self) -> Result<Vec<KeptDisk>, AdapterError> {
+        self.own().capabilities().kept_disks()?.kept().await
+    }
+}

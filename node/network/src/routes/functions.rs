@@ -1,0 +1,169 @@
+//! The gateway's side of functions. See docs/design/workloads.md.
+
+use std::{sync::Arc, time::Duration};
+
+use alloy_primitives::{Address, B256};
+use sublet_adapter::Connection;
+use sublet_core::{Core, EngineError, random, vouchers::NoRole};
+use sublet_market::{
+    TunnelRefusal, Voucher,
+    function::{HOLD_SECONDS, Replica, ReplicaSet},
+    inquiry::Reply,
+    route::{Route, host_label},
+};
+use sublet_store::{HostedFunction, HostedRoute};
+
+use super::{
+    Routes,
+    balancer::{Balancer, Invocation, Rejection},
+    replies::{not_now, refused},
+    target::Target,
+};
+
+/// How long an owner's node waits for a first request at a time. It gives an answer 30 seconds.
+const LONG_POLL: Duration = Duration::from_secs(20);
+
+/// A function as this ingress serves it.
+#[derive(Clone)]
+pub(super) struct Served {
+    pub(super) balancer: Arc<Balancer>,
+    targets: Vec<Target>,
+}
+
+impl Served {
+    /// Takes over the requests and connections of `before`.
+    pub(super) fn new(core: &Arc<Core>, set: &ReplicaSet, before: Option<Self>) -> Result<Self, EngineError> {
+        let Self { balancer, targets } =
+            before.unwrap_or_else(|| Self { balancer: Balancer::new(), targets: Vec::new() });
+        let target = |route: Route| {
+            targets.iter().find(|it| it.route == route).cloned().map_or_else(|| Target::new(core, route), Ok)
+        };
+        let targets = set.replicas.iter().map(route_to).map(target).collect::<Result<_, _>>()?;
+        balancer.configure(set, u64::from_be_bytes(random()?));
+        Ok(Self { balancer, targets })
+    }
+}
+
+fn route_to(replica: &Replica) -> Route {
+    let mut route = Route::default();
+    (route.lease, route.port, route.ticket) = (replica.lease, replica.port, replica.ticket.clone());
+    route
+}
+
+/// A function whose owner has sent no replicas yet.
+pub(super) fn new_function(account: Address) -> HostedFunction {
+    let mut set = ReplicaSet::default();
+    set.hold_seconds = *HOLD_SECONDS.end();
+    HostedFunction { account, set }
+}
+
+impl Routes {
+    /// A function has no lease to show, so its owner shows an account that could pay for one.
+    pub(super) async fn check_owner(&self, buyer: B256, voucher: &Voucher) -> Result<(), Reply> {
+        self.core.check_voucher(buyer, voucher).await.map_err(|error| match error {
+            NoRole::NotGranted(why) => refused(why),
+            NoRole::Unknown(error) => not_now(error),
+        })?;
+        match self.core.chain.maker(voucher.account).await.map_err(not_now)?.free {
+            0 => Err(Reply::NotNow(
+                "it sees no funds of yours in the Market: run `sublet wallet deposit`".to_owned(),
+            )),
+            _ => Ok(()),
+        }
+    }
+
+    /// Sets the replicas of a function of the node `buyer`, and answers with its load.
+    pub async fn set_replicas(&self, buyer: B256, label: &str, mut set: ReplicaSet) -> Result<Reply, Reply> {
+        let (name, mut problem) = (host_label(buyer, label), None);
+        let served = self.served(&name)?;
+        if !set.is_valid() {
+            return Err(refused("the function is beyond its limits"));
+        }
+        for mut replica in std::mem::take(&mut set.replicas) {
+            let route = route_to(&replica);
+            let checked = match &route.ticket {
+                _ if served.targets.iter().any(|known| known.route == route) => Ok(()),
+                _ if replica.paused => {
+                    // Its lease may have ended, and its counters are still wanted.
+                    let known = served.targets.iter().find(|known| known.route.lease == replica.lease);
+                    let Some(Target { route, .. }) = known else { continue };
+                    (replica.port, replica.ticket) = (route.port, route.ticket.clone());
+                    Ok(())
+                }
+                None => self.check_own(buyer, &route),
+                Some(ticket) => self.check_remote(buyer, &route, ticket).await,
+            };
+            match checked {
+                Ok(()) => set.replicas.push(replica),
+                Err(why) => problem = Some(why.to_string()),
+            }
+        }
+        self.store_replicas(&name, set).map_err(not_now)?;
+        let mut load = served.balancer.report();
+        load.problem = problem;
+        Ok(Reply::Load(load))
+    }
+
+    fn store_replicas(&self, name: &str, set: ReplicaSet) -> Result<(), EngineError> {
+        let _changing = self.changing.lock();
+        if let Some(mut hosted) = self.core.store.get::<HostedRoute>(name.as_bytes())?
+            && let Some(function) = hosted.function.as_mut().filter(|it| it.set != set)
+        {
+            function.set = set;
+            self.core.store.put(&hosted)?;
+            self.reload()?;
+        }
+        Ok(())
+    }
+
+    /// Answers when a function of the node `buyer` has had a request, or after [`LONG_POLL`].
+    pub async fn await_request(&self, buyer: B256, label: &str) -> Result<Reply, Reply> {
+        let balancer = self.served(&host_label(buyer, label))?.balancer;
+        let _ = tokio::time::timeout(LONG_POLL, balancer.until_request()).await;
+        Ok(Reply::Noted)
+    }
+
+    pub(super) fn served(&self, name: &str) -> Result<Served, Reply> {
+        self.functions
+            .lock()
+            .get(&self.host(name))
+            .cloned()
+            .ok_or_else(|| refused("it does not know the function"))
+    }
+
+    /// Begins a request, if the host name is a function's.
+    ///
+    /// # Errors
+    /// Too many wait already.
+    pub fn invoke(&self, host: &str) -> Result<Option<Invocation>, Rejection> {
+        self.functions
+            .lock()
+            .get(host)
+            .filter(|_| !self.is_blocked(host))
+            .map(|it| it.balancer.enter())
+            .transpose()
+    }
+
+    /// Whether the function of a request still has its route.
+    pub fn serves(&self, invocation: &Invocation) -> bool {
+        self.functions.lock().values().any(|it| invocation.is_for(&it.balancer))
+    }
+
+    /// Connects to the replica that a request was assigned. Its host name may be gone by now.
+    ///
+    /// # Errors
+    /// Why there is no way to it.
+    pub async fn connect_replica(
+        &self,
+        invocation: &Invocation,
+        lease: B256,
+    ) -> Result<Connection, TunnelRefusal> {
+        let target = self
+            .functions
+            .lock()
+            .values()
+            .find(|it| invocation.is_for(&it.balancer))
+            .and_then(|it| it.targets.iter().find(|it| it.route.lease == lease).cloned());
+        target.ok_or(TunnelRefusal::Closed)?.connect(&self.provider).await.inspect(|_| invocation.connected())
+    }
+}

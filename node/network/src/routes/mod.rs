@@ -1,0 +1,237 @@
+//! The routes that this node's HTTP ingress serves for buyers. See docs/design/networking.md, "Ingress".
+
+mod admit;
+mod balancer;
+mod functions;
+mod replies;
+mod target;
+
+use std::{
+    collections::{HashMap, HashSet},
+    sync::Arc,
+    time::Duration,
+};
+
+use alloy_primitives::B256;
+use async_trait::async_trait;
+use parking_lot::Mutex;
+use sublet_adapter::Connection;
+use sublet_core::{Core, EngineError};
+use sublet_market::{LeaseState, TunnelRefusal, route};
+use sublet_provider::Provider;
+use sublet_runtime::Runner;
+use sublet_store::HostedRoute;
+use tokio::time::Instant;
+use tokio_util::sync::CancellationToken;
+
+pub use self::balancer::{Invocation, Rejection};
+use self::{functions::Served, target::Target};
+
+/// How often routes of ended leases are deleted. They lead nowhere in the meantime.
+const SWEEP_EVERY: Duration = Duration::from_secs(60);
+/// A function ends when its owner's node has been silent for so long, and the functions' new names are counted for as long.
+const DAY: Duration = Duration::from_secs(86_400);
+
+/// What an ingress needs to serve buyers' own domains.
+#[async_trait]
+pub trait Domains: Send + Sync {
+    /// The TXT records of a name.
+    ///
+    /// # Errors
+    /// Why DNS gave no answer.
+    async fn txt_records(&self, name: &str) -> Result<Vec<String>, String>;
+
+    /// Has a host's certificate issued or renewed if that is due, and waits some seconds for it.
+    ///
+    /// # Errors
+    /// Why there is none, or why it is not renewed.
+    async fn certify(&self, host: &str) -> Result<(), String>;
+}
+
+/// What the operator of an HTTP ingress has configured.
+pub struct RouteSettings {
+    /// The domain below which routes get their names, in lower case.
+    pub domain: String,
+    /// The ingress's public port.
+    pub port: u16,
+    /// Whether it speaks TLS.
+    pub tls: bool,
+    /// The most routes to one machine.
+    pub per_machine: usize,
+    /// The most routes to machines of other providers.
+    pub gateway_routes: usize,
+    /// The most functions.
+    pub functions: usize,
+    /// Host names that are not served, in lower case.
+    pub blocked_names: Vec<String>,
+    /// Without it, buyers' domains are refused.
+    pub domains: Option<Arc<dyn Domains>>,
+}
+
+/// How connections for a host name are served.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Site {
+    /// The ingress reads the requests.
+    Http,
+    /// The machine gets the TLS connection as it is.
+    Passthrough,
+}
+
+/// Knows which host name leads to which machine.
+pub struct Routes {
+    core: Arc<Core>,
+    provider: Arc<Provider>,
+    settings: RouteSettings,
+    /// The stored routes, by each of their host names.
+    targets: Mutex<HashMap<String, Target>>,
+    /// The same for functions.
+    functions: Mutex<HashMap<String, Served>>,
+    /// Held while routes are changed. It has the host names that each lease has had, and under zero those of functions.
+    changing: Mutex<HashMap<B256, HashSet<String>>>,
+}
+
+impl Routes {
+    pub fn new(core: Arc<Core>, provider: Arc<Provider>, settings: RouteSettings) -> Self {
+        let routes = Self {
+            core,
+            provider,
+            settings,
+            targets: Mutex::default(),
+            functions: Mutex::default(),
+            changing: Mutex::default(),
+        };
+        // Before the ingress listens, or its first visitors would get 404. The first sweep repeats it, and reports a failure.
+        let _ = routes.reload();
+        routes
+    }
+
+    /// Loads the stored routes, and deletes those of ended leases until `stop`.
+    pub async fn run(self: Arc<Self>, stop: CancellationToken) {
+        let (mut runner, mut counted_since) = (Runner::every(SWEEP_EVERY, &stop), Instant::now());
+        while runner.next().await {
+            if counted_since.elapsed() >= DAY {
+                self.changing.lock().remove(&B256::ZERO);
+                counted_since = Instant::now();
+            }
+            if let Some(Err(error)) = stop.run_until_cancelled(self.sweep()).await {
+                tracing::warn!(%error, "cannot tell which routes have ended; trying again");
+            }
+        }
+    }
+
+    async fn sweep(&self) -> Result<(), EngineError> {
+        let mut leases: Vec<B256> = {
+            let changing = self.changing.lock();
+            for HostedRoute { name, .. } in self.core.store.all()? {
+                if self.served(&name).is_ok_and(|it| it.balancer.silence() >= DAY) {
+                    self.core.store.remove::<HostedRoute>(name.as_bytes())?;
+                }
+            }
+            self.reload()?.iter().map(|hosted| hosted.route.lease).chain(changing.keys().copied()).collect()
+        };
+        leases.retain(|lease| !lease.is_zero());
+        leases.sort_unstable();
+        leases.dedup();
+        if leases.is_empty() {
+            return Ok(());
+        }
+        let views = self.core.chain.leases(leases.clone()).await?;
+        let ended = leases.into_iter().zip(views).filter(|(_, view)| view.state == LeaseState::Ended);
+        let ended: Vec<B256> = ended.map(|(lease, _)| lease).collect();
+        if ended.is_empty() {
+            return Ok(());
+        }
+        let mut changing = self.changing.lock();
+        changing.retain(|lease, _| !ended.contains(lease));
+        for hosted in self.core.store.all::<HostedRoute>()? {
+            if ended.contains(&hosted.route.lease) {
+                self.core.store.remove::<HostedRoute>(hosted.name.as_bytes())?;
+            }
+        }
+        self.reload().map(drop)
+    }
+
+    /// Makes `targets` what the store says, and returns that. The caller holds `changing`.
+    fn reload(&self) -> Result<Vec<HostedRoute>, EngineError> {
+        let (all, mut targets, mut functions) =
+            (self.core.store.all::<HostedRoute>()?, HashMap::new(), HashMap::new());
+        for hosted in &all {
+            match &hosted.function {
+                Some(function) if self.settings.functions > 0 => {
+                    let served = Served::new(&self.core, &function.set, self.served(&hosted.name).ok())?;
+                    functions.extend(self.hosts(hosted).into_iter().map(|host| (host, served.clone())));
+                }
+                None if hosted.route.ticket.is_none() || self.settings.gateway_routes > 0 => {
+                    let mut route = hosted.route.clone();
+                    route.domain = None;
+                    for host in self.hosts(hosted) {
+                        let known =
+                            self.targets.lock().get(&host).filter(|target| target.route == route).cloned();
+                        targets
+                            .insert(host, known.map_or_else(|| Target::new(&self.core, route.clone()), Ok)?);
+                    }
+                }
+                _ => {}
+            }
+        }
+        *self.functions.lock() = functions;
+        *self.targets.lock() = targets;
+        Ok(all)
+    }
+
+    /// The host names under which a route is served.
+    fn hosts(&self, HostedRoute { name, route, .. }: &HostedRoute) -> Vec<String> {
+        (!route.passthrough).then(|| self.host(name)).into_iter().chain(route.domain.clone()).collect()
+    }
+
+    fn host(&self, name: &str) -> String {
+        format!("{name}.{}", self.settings.domain)
+    }
+
+    /// `web1` of `web1.DOMAIN`.
+    fn below_domain<'a>(&self, host: &'a str) -> Option<&'a str> {
+        route::below(&self.settings.domain, host)
+    }
+
+    fn is_blocked(&self, host: &str) -> bool {
+        self.settings.blocked_names.iter().any(|name| name == host)
+    }
+
+    /// How a host name is served, if at all. The names that `lease publish` gives count too.
+    pub fn site(&self, host: &str) -> Option<Site> {
+        let is_function = || self.functions.lock().contains_key(host) && !self.is_blocked(host);
+        self.look_up(host).map(|(site, _)| site).or_else(|| is_function().then_some(Site::Http))
+    }
+
+    /// The lease and port to which HTTP requests for a host name go.
+    pub fn destination(&self, host: &str) -> Option<(B256, u16)> {
+        self.look_up(host).filter(|(site, _)| *site == Site::Http).map(|(_, destination)| destination)
+    }
+
+    fn look_up(&self, host: &str) -> Option<(Site, (B256, u16))> {
+        if self.is_blocked(host) {
+            return None;
+        }
+        let routed = self.targets.lock().get(host).map(|Target { route, .. }| {
+            (if route.passthrough { Site::Passthrough } else { Site::Http }, (route.lease, route.port))
+        });
+        routed.or_else(|| Some((Site::Http, self.provider.ingress().named(self.below_domain(host)?)?)))
+    }
+
+    /// Connects to the port that a host name leads to, if it is served as `site`.
+    ///
+    /// # Errors
+    /// It is not, or why there is no way to the machine.
+    pub async fn connect(&self, host: &str, site: Site) -> Result<Connection, TunnelRefusal> {
+        if self.site(host) != Some(site) {
+            return Err(TunnelRefusal::Closed);
+        }
+        let target = self.targets.lock().get(host).cloned();
+        match target {
+            None => Ok(Box::new(
+                self.provider.ingress().connect_by_name(self.below_domain(host).unwrap_or_default()).await?,
+            )),
+            Some(target) => target.connect(&self.provider).await,
+        }
+    }
+}

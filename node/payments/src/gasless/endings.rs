@@ -1,0 +1,98 @@
+//! Ends a lease for a buyer without gas whose provider does not: through a relayer, or a voucher's sponsor.
+//!
+//! A voucher pays no fee, and it is its sponsor's money that the end saves.
+
+use alloy_primitives::{Address, B256};
+use async_trait::async_trait;
+use sublet_chain::{Call, ChainError, Requester, TxReport, read_end};
+use sublet_core::{
+    EngineError,
+    errands::{Courier, valid_until},
+    moves::inquire,
+};
+use sublet_market::{
+    SignedCall,
+    inquiry::{Inquiry, Reply},
+    lease::{Action, Party},
+    relay::{EndCall, LeaseEnd},
+};
+
+use super::{Errand, Gasless, RelayError};
+
+#[async_trait]
+impl Courier for Gasless {
+    async fn end_lease(&self, end: LeaseEnd) -> Result<TxReport, EngineError> {
+        let (core, id) = (&self.core, end.lease);
+        let lease = core.chain.lease(id).await?;
+        if core.account.known_voucher().is_some() {
+            let call = Call::from(end);
+            return self.ask_sponsor(&call, id, valid_until(&call, &lease, core.now())).await;
+        }
+        core.account.require_own_key("withdraw")?;
+        let refunded_seconds = match end.call {
+            EndCall::Abort => lease.duration.into(),
+            _ => u64::from(lease.funded_until)
+                .saturating_sub(core.now() + u64::from(core.chain.params().notice)),
+        };
+        // Nothing else would ever end a lease that its provider has not started or finished, so the balance pays that fee too.
+        let is_abandoned = end.call == EndCall::Abort
+            || lease.allows(Action::Finish, Party::Buyer, core.now(), core.chain.params());
+        let balance = if is_abandoned { core.means().await?.left() } else { 0 };
+        let worth = balance.saturating_add(u128::from(lease.rate) * u128::from(refunded_seconds));
+        Ok(Box::pin(self.relay(Errand::End { end, worth })).await?.0)
+    }
+}
+
+impl Gasless {
+    async fn ask_sponsor(&self, call: &Call, lease: B256, until: u64) -> Result<TxReport, EngineError> {
+        let (core, name) = (&self.core, call.name());
+        let node = self.sponsor.ok_or(RelayError::SponsorUnknown)?;
+        let call = core.chain.to_sign(call, until);
+        let signature = core.account.sign_digest(call.digest(&core.chain.domain())).await?;
+        let inquiry =
+            Inquiry::EndSponsored { account: core.account.maker(), call: SignedCall { call, signature } };
+        match inquire(core, node, lease, &inquiry).await?.0 {
+            Reply::Sent(hash) => Ok(core.chain.report_of(name, hash).await?),
+            refusal => Err(RelayError::SponsorRefused { why: refusal.to_string() }.into()),
+        }
+    }
+
+    /// Sends the end of a lease that a voucher of this account pays for. The contract checks who has signed a close or reject.
+    pub(super) async fn end_sponsored(
+        &self,
+        node: B256,
+        account: Address,
+        call: SignedCall,
+    ) -> Result<Reply, Reply> {
+        let not_now = |error: ChainError| {
+            if let ChainError::Denied(denial) = error {
+                return Reply::NotNow(denial.to_string());
+            }
+            tracing::warn!(voucher = %account, %error, "cannot end a lease for a voucher's holder");
+            Reply::NotNow("the sponsor's node cannot send it now".to_owned())
+        };
+        let refused = || Reply::Refused("this node ends only leases of its own vouchers".to_owned());
+        let inner = read_end(&call.call.data).ok_or_else(refused)?;
+        let id = inner.lease_end().ok_or_else(refused)?.lease;
+        let voucher = self.core.chain.voucher(account).await.map_err(not_now)?;
+        if voucher.is_none_or(|voucher| voucher.sponsor != self.core.account.maker()) {
+            return Err(refused());
+        }
+        let lease = self.core.chain.lease(id).await.map_err(not_now)?;
+        let call = match inner {
+            _ if lease.buyer != account => return Err(refused()),
+            // Anyone may abort a late lease, so no signature counts. A block must show that it is late, because the Market takes
+            // an earlier abort from a sponsor that is also the provider.
+            Call::Abort { .. } => {
+                let now = self.core.chain.head().await.map_err(not_now)?.timestamp;
+                if !lease.allows(Action::Abort, Party::Buyer, now, self.core.chain.params()) {
+                    return Err(Reply::NotNow("the lease is not overdue".to_owned()));
+                }
+                inner
+            }
+            _ => Call::Sponsored { account, call, inner: Box::new(inner) },
+        };
+        let holder = Requester { account, node, is_known: true };
+        Ok(Reply::Sent(self.core.send_for(call, holder).await.map_err(not_now)?.hash))
+    }
+}

@@ -1,0 +1,109 @@
+//! Accounts for the host's capacity.
+
+use std::{collections::HashMap, sync::Arc};
+
+use alloy_primitives::B256;
+use parking_lot::Mutex;
+use sublet_adapter::{Instance, backend::Backend};
+use sublet_core::{Core, EngineError, error::ProviderError};
+use sublet_market::{OfferTerms, Resources, storage};
+use tokio_util::sync::CancellationToken;
+
+use super::{
+    commitments::{self, Commitments},
+    drain::is_draining,
+    trial_boot::{TrialBoots, is_trial},
+};
+
+/// What the backend has, and what promises, trial boots and unexplained machines take of it.
+pub(super) struct Capacity {
+    core: Arc<Core>,
+    adapter: Arc<dyn Backend>,
+    trial_boots: Option<TrialBoots>,
+    /// What machines take that no promise explains.
+    unexplained: Mutex<Resources>,
+}
+
+impl Capacity {
+    pub(super) fn new(
+        core: &Arc<Core>,
+        adapter: &Arc<dyn Backend>,
+        trial_boots: Option<TrialBoots>,
+    ) -> Arc<Self> {
+        Arc::new(Self {
+            core: Arc::clone(core),
+            adapter: Arc::clone(adapter),
+            trial_boots,
+            unexplained: Mutex::default(),
+        })
+    }
+
+    /// Which images work, unless they are sold untried.
+    pub(super) fn trial_boots(&self) -> Option<&TrialBoots> {
+        self.trial_boots.as_ref()
+    }
+
+    /// Counts what machines take that no promise holds capacity for.
+    pub(super) fn note_unexplained(&self, machines: &HashMap<B256, Instance>) -> Result<(), EngineError> {
+        let commitments = Commitments::read(&self.core.store)?;
+        let is_counted = |id: B256| commitments.explains(id) || self.is_trial_boot(&id);
+        let totals = machines.values().filter(|machine| !is_counted(machine.lease)).map(|m| m.total);
+        let taken = totals.fold(Resources::default(), |sum, total| sum.checked_add(&total).unwrap_or(sum));
+        *self.unexplained.lock() = taken;
+        Ok(())
+    }
+
+    /// What machines take that no promise explains.
+    pub(super) fn unexplained(&self) -> Resources {
+        let found = *self.unexplained.lock();
+        self.trial_boots.as_ref().and_then(|boots| found.checked_add(&boots.taken())).unwrap_or(found)
+    }
+
+    /// What promises and such machines leave of `capacity`.
+    pub(super) fn left(&self, capacity: Resources, commitments: &Commitments) -> Resources {
+        commitments::free(capacity, commitments, &self.unexplained())
+    }
+
+    /// The capacity that neither promises nor such machines take.
+    pub(super) async fn free(&self) -> Result<Resources, EngineError> {
+        let capacity = self.adapter.capacity().await?;
+        Ok(self.left(capacity, &Commitments::read(&self.core.store)?))
+    }
+
+    pub(super) async fn total_and_held(&self) -> Result<(Resources, Resources), EngineError> {
+        let held = Commitments::read(&self.core.store)?.held().unwrap_or_default();
+        let held = held.checked_add(&self.unexplained()).unwrap_or(held);
+        Ok((self.adapter.capacity().await?, held))
+    }
+
+    pub(super) async fn check_size(
+        &self,
+        OfferTerms { unit, units, .. }: &OfferTerms,
+    ) -> Result<(), EngineError> {
+        if *unit == storage::UNIT {
+            let max = self.adapter.capabilities().storage()?.capacity_gib().await?;
+            return if *units > max { Err(ProviderError::TooMuchStorage { max }.into()) } else { Ok(()) };
+        }
+        let capacity = self.adapter.capacity().await?;
+        match capacity.units_of(unit) {
+            max if *units <= max => Ok(()),
+            0 => Err(ProviderError::UnitTooLarge { capacity }.into()),
+            max => Err(ProviderError::TooManyUnits { units: *units, max, capacity }.into()),
+        }
+    }
+
+    /// Whether the trial boots count and remove this machine.
+    pub(super) fn is_trial_boot(&self, machine: &B256) -> bool {
+        self.trial_boots.is_some() && is_trial(machine)
+    }
+
+    pub(super) async fn run_trial_boots(&self, stop: &CancellationToken) {
+        if let Some(boots) = &self.trial_boots {
+            boots.run(|| self.room_for_trials(), stop).await;
+        }
+    }
+
+    async fn room_for_trials(&self) -> Result<Resources, EngineError> {
+        if is_draining(&self.core.store)? { Ok(Resources::default()) } else { self.free().await }
+    }
+}

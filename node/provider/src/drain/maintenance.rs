@@ -1,0 +1,39 @@
+//! Announces maintenance to buyers, so that they wait for their machines while the host restarts.
+
+use sublet_core::{EngineError, error::ProviderError, moves::inquire, node_key};
+use sublet_market::{
+    inquiry::{Inquiry, Reply},
+    maintenance::MaintenanceNotice,
+    traits::MAINTENANCE,
+};
+use sublet_store::{Promise, Reclaimable};
+
+use super::Drain;
+
+/// The store's key of whether the operator has announced maintenance.
+const ANNOUNCED: &str = "maintenance_announced";
+
+impl Drain {
+    pub(crate) fn announce_maintenance(&self, announced: bool) -> Result<(), EngineError> {
+        Ok(self.core.store.put_meta(ANNOUNCED, &announced)?)
+    }
+
+    /// Sends a notice for the time that the lease's offer stated. Returns until when its buyer waits, if it does.
+    pub(super) async fn send_notice(&self, promise: &Promise) -> Result<Option<u64>, EngineError> {
+        // A machine that is being taken back will not return.
+        let is_reclaimed =
+            self.core.store.get::<Reclaimable>(promise.id.as_slice())?.is_some_and(|one| one.is_wanted);
+        let is_announced = self.core.store.meta::<bool>(ANNOUNCED)?.unwrap_or_default() && !is_reclaimed;
+        let Some(seconds) = promise.offer.order.traits.seconds(MAINTENANCE).filter(|_| is_announced) else {
+            return Ok(None);
+        };
+        let lease = promise.id;
+        let until = self.core.now().saturating_add(seconds);
+        let signature = node_key::sign(&self.home, &MaintenanceNotice::signed(lease, until))?;
+        let notice = Inquiry::Maintenance(MaintenanceNotice { lease, until, signature });
+        match inquire(&self.core, promise.bid.order.node, lease, &notice).await?.0 {
+            Reply::Noted => Ok(Some(until)),
+            no => Err(ProviderError::NoticeRefused(Box::new(no)).into()),
+        }
+    }
+}

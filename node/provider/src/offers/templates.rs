@@ -1,0 +1,185 @@
+//! Posts, changes and cancels the templates from which offers are signed.
+
+use std::collections::BTreeSet;
+
+use sublet_adapter::backend::offer_traits;
+use sublet_core::{EngineError, error::ProviderError, random};
+use sublet_market::{
+    OfferTerms, Order as _, Shard, Traits,
+    interruptible::{is_interruptible, notice_of},
+    limits::MAX_TRAITS,
+    offer_policy::OfferPolicy,
+    shard::regions_of,
+    storage,
+    traits::{LIVE, MAINTENANCE, TAKES_BUILDS},
+};
+use sublet_store::{OfferTemplate, is_sublet};
+
+use super::Offers;
+
+impl Offers {
+    pub(crate) async fn post(
+        &self,
+        terms: OfferTerms,
+        policy: OfferPolicy,
+    ) -> Result<OfferTemplate, EngineError> {
+        self.core.chain.deployment().require_current()?;
+        let mut template = OfferTemplate::new(u64::from_be_bytes(random()?), terms, policy);
+        self.policies.adopt(&mut template, None).await?;
+        let mut terms = template.terms;
+        terms.check()?;
+        if is_sublet(&terms.traits) {
+            return Err(ProviderError::ReservedTrait.into());
+        }
+        self.check_interruptible(&terms.traits)?;
+        terms.traits = self.complete_traits(&terms).await?;
+        template.terms = terms;
+        self.check_template(&template).await?;
+        self.core.store.put(&template)?;
+        self.note_changed();
+        Ok(template)
+    }
+
+    pub async fn change(
+        &self,
+        series: u64,
+        price_per_second: Option<u64>,
+        units: Option<u32>,
+        policy: Option<OfferPolicy>,
+    ) -> Result<OfferTemplate, EngineError> {
+        let key = series.to_be_bytes();
+        let known = self.core.store.get::<OfferTemplate>(&key)?.filter(|template| !template.cancelled);
+        let mut wanted = known.ok_or_else(|| no_such_offer(series))?;
+        let rule = wanted.policy.price;
+        wanted.policy = policy.unwrap_or(wanted.policy);
+        wanted.terms.units = units.unwrap_or(wanted.terms.units);
+        if let Some(price) = price_per_second {
+            wanted.terms.price_per_second = price;
+            wanted.policy.price = None;
+        }
+        self.policies.adopt(&mut wanted, rule).await?;
+        wanted.terms.check()?;
+        self.check_template(&wanted).await?;
+        let changed = self.core.store.update::<OfferTemplate>(&key, |template| {
+            template.terms.price_per_second = wanted.terms.price_per_second;
+            template.terms.units = wanted.terms.units;
+            template.policy = wanted.policy;
+        })?;
+        self.note_changed();
+        changed.ok_or_else(|| no_such_offer(series))
+    }
+
+    pub fn cancel(&self, series: u64) -> Result<(), EngineError> {
+        let key = series.to_be_bytes();
+        let cancelled =
+            self.core.store.update::<OfferTemplate>(&key, |template| template.cancelled = true)?;
+        self.note_changed();
+        cancelled.map(|_| ()).ok_or_else(|| no_such_offer(series))
+    }
+
+    pub(super) fn note_changed(&self) {
+        self.recheck.check_soon();
+        self.core.wake.provider.notify_one();
+        if let Some(boots) = self.capacity.trial_boots() {
+            boots.wake();
+        }
+    }
+
+    /// The operator's traits with those of the host and of the services.
+    pub(super) async fn complete_traits(&self, terms: &OfferTerms) -> Result<Traits, EngineError> {
+        let mut traits = self.traits_of(terms)?;
+        for hook in &self.hooks {
+            traits = hook.offer_traits(traits).await?;
+        }
+        Ok(traits)
+    }
+
+    /// The operator's traits with those of the host.
+    fn traits_of(&self, terms: &OfferTerms) -> Result<Traits, EngineError> {
+        if terms.unit == storage::UNIT {
+            let is_of_machines = |key: &str| terms.traits.value(key).is_some();
+            return match ["image", "uptime"].into_iter().find(|key| is_of_machines(key)) {
+                Some(key) => Err(ProviderError::NotForStorage { key }.into()),
+                None => Ok(terms.traits.clone()),
+            };
+        }
+        let own = terms.traits.iter().map(ToOwned::to_owned);
+        let largest = terms.unit.checked_mul(terms.units).unwrap_or(terms.unit);
+        let traits =
+            offer_traits(self.adapter.as_ref(), Some(&largest)).into_iter().chain(self.disks.offered());
+        let traits = traits.chain(self.ingress_offered()).chain(self.maintenance_offered()).chain(own);
+        within_limit(traits)
+    }
+
+    /// The trait by which offers state how long maintenance may take.
+    fn maintenance_offered(&self) -> Option<String> {
+        let seconds = self.config.maintenance.as_secs();
+        (seconds > 0).then(|| format!("{MAINTENANCE}={seconds}s"))
+    }
+
+    /// The traits by which offers state that ports can be published.
+    pub(super) fn ingress_offered(&self) -> Vec<String> {
+        let Some(settings) = &self.config.ingress else { return Vec::new() };
+        settings.traits.iter().cloned().chain(["ingress=tcp".to_owned()]).collect()
+    }
+
+    /// Refuses an offer that says it is interruptible and cannot be.
+    fn check_interruptible(&self, traits: &Traits) -> Result<(), EngineError> {
+        if !is_interruptible(traits) {
+            return Ok(());
+        }
+        if traits.contains(storage::TRAIT) {
+            return Err(ProviderError::NotForStorage { key: "interruptible" }.into());
+        }
+        notice_of(traits).ok_or(ProviderError::NoticeInvalid)?;
+        Ok(self.core.chain.deployment().require_reclaims()?)
+    }
+
+    pub(super) async fn check_template(&self, template: &OfferTemplate) -> Result<(), EngineError> {
+        self.core.chain.deployment().require_current()?;
+        let now = self.core.now();
+        let offer = self.offer_of(
+            template,
+            template.terms.units,
+            now.saturating_add(self.config.offer_lifetime.as_secs()),
+        );
+        offer.check().map_err(EngineError::input)?;
+        let unheard = |region: &&str| !self.core.p2p.follows(Shard::of_region(region));
+        if let Some(region) = regions_of(&template.terms.traits).find(unheard) {
+            return Err(ProviderError::RegionNotFollowed { region: region.to_owned() }.into());
+        }
+        self.core.account.require_gas().await?;
+        self.capacity.check_size(&template.terms).await?;
+        let bond = u128::from(template.terms.price_per_second) * u128::from(template.terms.bond_seconds);
+        self.require_free(bond.max(self.config.floor)).await
+    }
+
+    /// Fails unless the free balance is at least `needed`, in base units.
+    pub(super) async fn require_free(&self, needed: u128) -> Result<(), EngineError> {
+        let free = self.core.refresh_maker(self.core.account.maker()).await?.free;
+        if free < needed {
+            return Err(ProviderError::BondUnfunded { needed, free }.into());
+        }
+        Ok(())
+    }
+}
+
+/// The traits of an offer. Those that only help buyers give way where there are too many: one place is kept for the arbiter.
+pub(super) fn within_limit(traits: impl Iterator<Item = String>) -> Result<Traits, EngineError> {
+    let mut traits: BTreeSet<String> = traits.collect();
+    for optional in [
+        sublet_market::route::ROUTES.to_owned(),
+        TAKES_BUILDS.to_owned(),
+        format!("{LIVE}="),
+        format!("{MAINTENANCE}="),
+    ] {
+        if traits.len() >= MAX_TRAITS {
+            traits.retain(|one| !one.starts_with(&optional));
+        }
+    }
+    Traits::new(traits).map_err(EngineError::input)
+}
+
+fn no_such_offer(series: u64) -> EngineError {
+    ProviderError::UnknownSeries { series }.into()
+}

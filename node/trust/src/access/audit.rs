@@ -1,0 +1,211 @@
+//! The audit log: what was granted on this node's leases, and what was used or refused.
+//!
+//! Grants are read off the chain, because other nodes and wallets of this account grant too.
+
+use std::{collections::HashMap, sync::Arc, time::Duration};
+
+use alloy_primitives::{Address, B256};
+use parking_lot::Mutex;
+use sublet_chain::GrantLog;
+use sublet_core::{EngineError, follower::applied_block};
+use sublet_market::{GrantedAction, Voucher, clean_text};
+use sublet_runtime::Runner;
+use sublet_store::{AuditEvent, AuditNote, ChainLease, Purchase, StoreError};
+use tokio::time::Instant;
+use tokio_util::sync::CancellationToken;
+
+use super::Grants;
+
+/// How often the chain is read for the audit log.
+const READ_EVERY: Duration = Duration::from_secs(5);
+/// The same while the chain watcher rests.
+const READ_AT_REST: Duration = Duration::from_secs(600);
+/// Leases that one question names.
+const LEASES: usize = 100;
+/// Blocks after which the position in the chain is stored, also without news.
+const NOTED_EVERY: u64 = 1_000;
+/// Refusals that are noted in an hour: strangers shall not fill the disk.
+const MOST_REFUSALS: u64 = 60;
+const HOUR: u64 = 3_600;
+const MINUTE: u64 = 60;
+/// Uses that are remembered before those of earlier minutes are forgotten.
+const MOST_USES: usize = 1_024;
+
+/// A lease, who uses it, and for what.
+type Use = (B256, Address, String);
+
+/// Uses that were noted in the last minute: who asks again and again for the same is noted once.
+#[derive(Debug, Default)]
+pub(super) struct Uses(Mutex<HashMap<Use, (u64, u64)>>);
+
+impl Uses {
+    /// Whether one more is to be noted: how many like it were not since the last that was.
+    fn count(&self, lease: B256, account: Address, action: &str, now: u64) -> Option<u64> {
+        let mut noted = self.0.lock();
+        if noted.len() >= MOST_USES {
+            noted.retain(|_, (at, _)| at.saturating_add(MINUTE) > now);
+        }
+        let (at, left_out) = noted.entry((lease, account, action.to_owned())).or_default();
+        if at.saturating_add(MINUTE) > now {
+            *left_out = left_out.saturating_add(1);
+            return None;
+        }
+        *at = now;
+        Some(std::mem::take(left_out))
+    }
+}
+
+/// How many refusals were noted in this hour.
+#[derive(Debug, Default)]
+pub(super) struct Refusals(Mutex<Count>);
+
+#[derive(Debug, Default)]
+struct Count {
+    hour: u64,
+    noted: u64,
+    left_out: u64,
+}
+
+impl Refusals {
+    /// Whether one more is to be noted: how many before it were not.
+    fn count(&self, now: u64) -> Option<u64> {
+        let mut count = self.0.lock();
+        let hour = now / HOUR;
+        if count.hour != hour {
+            (count.hour, count.noted) = (hour, 0);
+        }
+        if count.noted >= MOST_REFUSALS {
+            count.left_out = count.left_out.saturating_add(1);
+            return None;
+        }
+        count.noted = count.noted.saturating_add(1);
+        Some(std::mem::take(&mut count.left_out))
+    }
+}
+
+impl Grants {
+    pub(super) fn note_use(
+        &self,
+        node: B256,
+        lease: B256,
+        account: Address,
+        action: &GrantedAction,
+    ) -> Result<(), StoreError> {
+        let (at, action) = (self.core.now(), action.to_string());
+        let Some(left_out) = self.uses.count(lease, account, &action, at) else { return Ok(()) };
+        let event = AuditEvent::Used { action, node, left_out };
+        self.core.store.add_to_audit(vec![AuditNote { at, lease, account, event }], None)
+    }
+
+    pub(super) fn note_refusal(
+        &self,
+        node: B256,
+        lease: B256,
+        voucher: &Voucher,
+        action: &GrantedAction,
+        why: &str,
+    ) {
+        let (at, account) = (self.core.now(), voucher.account);
+        let Some(left_out) = self.refusals.count(at) else { return };
+        let event = AuditEvent::Refused { action: action.to_string(), node, why: clean_text(why), left_out };
+        if let Err(error) = self.core.store.add_to_audit(vec![AuditNote { at, lease, account, event }], None)
+        {
+            tracing::warn!(%lease, %account, %error, "cannot note a refusal in the audit log");
+        }
+    }
+
+    /// Reads what is granted on this node's leases into the audit log, until `stop`.
+    pub async fn run(self: Arc<Self>, stop: CancellationToken) {
+        if !self.core.chain.has_grants() {
+            return stop.cancelled().await;
+        }
+        let mut read = None;
+        let mut caught_up_at = Instant::now();
+        let mut watched = HashMap::new();
+        let mut runner = Runner::every(READ_EVERY, &stop);
+        while runner.next().await {
+            if self.core.chain.is_resting() && caught_up_at.elapsed() < READ_AT_REST {
+                continue;
+            }
+            match self.read_grants(read, &mut watched).await {
+                Ok(until) => {
+                    read = Some(until);
+                    if applied_block(&self.core).is_ok_and(|last| until >= last) {
+                        caught_up_at = Instant::now();
+                    }
+                }
+                Err(error) => tracing::debug!(%error, "cannot read grants for the audit log; trying again"),
+            }
+        }
+    }
+
+    /// Reads on behind the block `read`, as far as the chain is sure, and says how far that is. `watched` has the leases that
+    /// were open at the last read, with their first blocks: one that has ended since may have unread grants.
+    async fn read_grants(
+        &self,
+        read: Option<u64>,
+        watched: &mut HashMap<B256, u64>,
+    ) -> Result<u64, EngineError> {
+        let store = &self.core.store;
+        let noted = if read.is_none() { store.audit_read_until()? } else { None };
+        let read = read.or(noted).unwrap_or(self.core.chain.deployment().block);
+        let mut sure = applied_block(&self.core)?;
+        if sure <= read {
+            return Ok(read);
+        }
+        let mut open = HashMap::new();
+        for purchase in store.all::<Purchase>()? {
+            if let Some(lease) = store.get::<ChainLease>(purchase.id.as_slice())? {
+                open.insert(lease.id, lease.opening().map_or(0, |opened| opened.block));
+            }
+        }
+        watched.extend(open.clone());
+        let leases: Vec<B256> = watched.keys().copied().collect();
+        let first = watched.values().copied().fold(sure, u64::min);
+        let mut logs = Vec::new();
+        for leases in leases.chunks(LEASES) {
+            let (found, until) =
+                self.core.chain.grant_logs(leases.to_vec(), first.max(read + 1), sure).await?;
+            logs.extend(found);
+            sure = until;
+        }
+        let notes: Vec<_> = logs.into_iter().filter(|log| log.block <= sure).map(note).collect();
+        if !notes.is_empty() || read / NOTED_EVERY < sure / NOTED_EVERY {
+            store.add_to_audit(notes, Some(sure))?;
+        }
+        *watched = open;
+        Ok(sure)
+    }
+}
+
+fn note(log: GrantLog) -> AuditNote {
+    let GrantLog { lease, account, grant, by, timestamp: at, tx, .. } = log;
+    let event = match grant {
+        Some(grant) => AuditEvent::Granted { by, grant, tx },
+        None => AuditEvent::Revoked { by, tx },
+    };
+    AuditNote { at, lease, account, event }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn strangers_do_not_fill_the_log_and_what_was_left_out_is_said() {
+        let refusals = Refusals::default();
+        let noted = (0..1_000).filter_map(|_| refusals.count(HOUR)).collect::<Vec<_>>();
+        assert_eq!(noted, vec![0; 60]);
+        assert_eq!(refusals.count(2 * HOUR), Some(940));
+        assert_eq!(refusals.count(2 * HOUR), Some(0));
+    }
+
+    #[test]
+    fn who_asks_for_the_same_again_and_again_is_noted_once_a_minute() {
+        let (uses, lease, account) = (Uses::default(), B256::ZERO, Address::ZERO);
+        let noted = (0..6_000).filter_map(|n| uses.count(lease, account, "read the console", 100 + n / 100));
+        assert_eq!(noted.collect::<Vec<_>>(), [0]);
+        assert_eq!(uses.count(lease, account, "log in", 159), Some(0), "something else");
+        assert_eq!(uses.count(lease, account, "read the console", 160), Some(5_999));
+    }
+}

@@ -1,0 +1,207 @@
+//! Letting somebody else's ssh key in to a machine of ours, for some minutes.
+//!
+//! This node logs in as the machine's owner could, and tells it whom to trust. OpenSSH trusts the lease's certificate
+//! authority from then on, by a line in `authorized_keys`, and the guest has a certificate that is over soon. Other ssh servers
+//! (dropbear, in `tiny` and in container images) know no certificates: there the key itself stands in `authorized_keys`, and the
+//! machine takes it out again after a minute, whether this node still runs or not.
+
+use alloy_primitives::Address;
+use sublet_base::{
+    certificate::{Authority, CertificateError, without_comment},
+    ssh, wall,
+};
+use sublet_core::{EngineError, random};
+use sublet_market::{Access, Decline, DeclineCode, Login, limits::SSH_PORT};
+use sublet_store::Purchase;
+use tokio::sync::Semaphore;
+
+use super::Grants;
+
+/// Logins that are prepared at a time.
+const MOST: usize = 8;
+/// For so many seconds a key stands in the machine whose ssh server knows no certificates.
+const KEY_SECONDS: u32 = 60;
+/// What the machine is called to those who reach it by the tunnel alone.
+const HOST: &str = "machine.sublet";
+
+static LOGINS: Semaphore = Semaphore::const_new(MOST);
+
+impl Grants {
+    /// Lets the ssh key of `account` in to the machine of a lease, and says how it logs in.
+    pub(super) async fn admit(
+        &self,
+        purchase: &Purchase,
+        account: Address,
+        key: &str,
+    ) -> Result<Login, Decline> {
+        let unable = |why: String| Decline::new(DeclineCode::Unable, why);
+        if !ssh::may_log_in(self.buyer.home(), &purchase.manifest) {
+            return Err(unable(
+                "its buyer's node cannot log in to the machine: it was rented without the node's ssh key"
+                    .into(),
+            ));
+        }
+        let access =
+            purchase.access.clone().ok_or_else(|| unable("the machine cannot be reached now".into()))?;
+        let malformed = |error: CertificateError| Decline::new(DeclineCode::Malformed, error.to_string());
+        let key = without_comment(key).map_err(malformed)?;
+        let (lease, user) = (purchase.id, &access.user);
+        let authority = Authority::of(self.buyer.home(), lease).map_err(|error| unable(error.to_string()))?;
+        let name = account.to_string();
+        let certificate = authority.certify(&key, user, &name, wall::unix_seconds()).map_err(malformed)?;
+        let script = script(
+            user,
+            &authority.public_key().map_err(malformed)?,
+            &key,
+            &mark().map_err(|e| unable(e.to_string()))?,
+        );
+        let _turn = LOGINS
+            .try_acquire()
+            .map_err(|_| Decline::new(DeclineCode::Busy, "others are being let in: try again in a moment"))?;
+        let guest = self.buyer.guest_at(lease, access.clone());
+        guest.run(&script).await.map_err(|error| unable(error.to_string()))?;
+        let access = Access { host: HOST.into(), port: SSH_PORT, ..access };
+        Ok(Login { access, certificate })
+    }
+}
+
+/// Tells one line from others with the same key.
+fn mark() -> Result<String, EngineError> {
+    Ok(alloy_primitives::hex::encode(random::<8>()?))
+}
+
+/// What the machine runs as root. `authority` and `key` are type and key, `user` is a login name. Only what every shell or the
+/// machine's busybox has is used: a container image may bring nothing else. Who logs in to one is in its root and not in the
+/// machine's, which is that of its first process.
+///
+/// Guests take turns with the file, for who reads it while another writes it loses the owner's keys. A lock that is five seconds
+/// old was left by a power cut.
+fn script(user: &str, authority: &str, key: &str, mark: &str) -> String {
+    format!(
+        "set -e
+umask 077
+root=/proc/1/root
+[ -r $root/etc/passwd ] || root=
+while IFS=: read -r name _ _ _ _ home _; do [ \"$name\" != '{user}' ] || break; done <$root/etc/passwd
+file=$root$home/.ssh/authorized_keys
+[ -f \"$file\" ] || {{ echo \"there is no $file in the machine\" >&2; exit 1; }}
+if [ -x $root/usr/sbin/sshd ]; then
+  trust='cert-authority {authority} sublet'
+  while IFS= read -r line; do [ \"$line\" != \"$trust\" ] || exit 0; done <\"$file\"
+  printf '\\n%s\\n' \"$trust\" >>\"$file\"
+  exit 0
+fi
+tool() {{ if command -v \"$1\" >/dev/null; then \"$@\"; else $root/bin/busybox \"$@\"; fi; }}
+lock() {{
+  tries=0
+  until tool mkdir \"$file.lock\" 2>/dev/null || [ $tries = 50 ]; do tries=$((tries + 1)); tool sleep 0.1 || :; done
+}}
+unlock() {{ tool rmdir \"$file.lock\" 2>/dev/null || :; }}
+guest='{key} {mark}'
+lock
+printf '\\n%s\\n' \"$guest\" >>\"$file\"
+unlock
+(
+  trap '' HUP
+  sleep {KEY_SECONDS} || $root/bin/busybox sleep {KEY_SECONDS}
+  lock
+  left=
+  while IFS= read -r line || [ -n \"$line\" ]; do
+    case $line in '' | \"$guest\") ;; *) left=\"$left$line
+\" ;; esac
+  done <\"$file\"
+  printf %s \"$left\" >\"$file\"
+  unlock
+) </dev/null >/dev/null 2>&1 &
+"
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use std::{
+        fs,
+        path::PathBuf,
+        process::{Child, Command},
+        time::{Duration, Instant},
+    };
+
+    use super::*;
+
+    const OWNER: &str = "ssh-ed25519 OWNER me\n";
+
+    /// A folder that looks like a machine's root.
+    struct FakeMachine {
+        root: tempfile::TempDir,
+        keys: PathBuf,
+    }
+
+    impl FakeMachine {
+        fn with_keys(text: &str) -> Self {
+            let root = tempfile::tempdir().unwrap();
+            for folder in ["etc", "usr/sbin", "home/debian/.ssh", "bin"] {
+                fs::create_dir_all(root.path().join(folder)).unwrap();
+            }
+            let users = "root:x:0:0:root:/root:/bin/sh\ndebian:x:1:1::/home/debian:/bin/sh\n";
+            fs::write(root.path().join("etc/passwd"), users).unwrap();
+            let keys = root.path().join("home/debian/.ssh/authorized_keys");
+            fs::write(&keys, text).unwrap();
+            Self { root, keys }
+        }
+
+        /// Lets so many guests in at once, for two seconds.
+        fn admit(&self, guests: u32) {
+            let start = |mark: u32| {
+                let script = script("debian", "ssh-ed25519 CA", "ssh-ed25519 GUEST", &mark.to_string())
+                    .replace("/proc/1/root", &self.root.path().display().to_string())
+                    .replace("sleep 60", "sleep 2");
+                Command::new("sh").arg("-c").arg(script).spawn().unwrap()
+            };
+            for mut script in (0..guests).map(start).collect::<Vec<Child>>() {
+                assert!(script.wait().unwrap().success());
+            }
+        }
+
+        fn keys(&self) -> String {
+            fs::read_to_string(&self.keys).unwrap()
+        }
+
+        fn until_keys_are(&self, wanted: &str) {
+            let deadline = Instant::now() + Duration::from_secs(30);
+            while self.keys() != wanted {
+                assert!(Instant::now() < deadline, "{}", self.keys());
+                std::thread::sleep(Duration::from_millis(100));
+            }
+        }
+    }
+
+    #[test]
+    fn openssh_trusts_the_leases_authority_and_is_told_once() {
+        let machine = FakeMachine::with_keys(OWNER.trim_end());
+        fs::copy("/bin/true", machine.root.path().join("usr/sbin/sshd")).unwrap();
+        machine.admit(1);
+        machine.admit(1);
+        let at_once = machine.keys();
+        assert_eq!(at_once, format!("{OWNER}cert-authority ssh-ed25519 CA sublet\n"));
+        // Longer than a guest's key would stay.
+        std::thread::sleep(Duration::from_secs(3));
+        assert_eq!(machine.keys(), at_once);
+    }
+
+    #[test]
+    fn another_ssh_server_has_the_key_for_a_minute_whatever_lock_was_left() {
+        let machine = FakeMachine::with_keys(OWNER.trim_end());
+        fs::create_dir(machine.keys.with_extension("lock")).unwrap();
+        machine.admit(1);
+        assert_eq!(machine.keys(), format!("{OWNER}ssh-ed25519 GUEST 0\n"));
+        machine.until_keys_are(OWNER);
+    }
+
+    #[test]
+    fn guests_who_leave_at_once_take_their_keys_along_and_no_other() {
+        let owners = OWNER.repeat(500);
+        let machine = FakeMachine::with_keys(&owners);
+        machine.admit(8);
+        machine.until_keys_are(&owners);
+    }
+}

@@ -1,0 +1,106 @@
+//! Roles on this node's leases: granting them, doing what those who have them ask, and the audit log of both.
+//!
+//! A request is checked against the chain, and noted before it is done.
+
+mod audit;
+mod granting;
+mod logins;
+mod requests;
+
+use std::{sync::Arc, time::Duration};
+
+use alloy_primitives::{Address, B256};
+use sublet_buyer::Buyer;
+use sublet_core::{Core, EngineError, vouchers::NoRole};
+use sublet_market::{Decline, DeclineCode, GrantedAction, TradeResponse, Voucher, clean_lines, given};
+use sublet_store::{ChainLease, Purchase};
+
+use self::audit::{Refusals, Uses};
+
+/// How long a machine's power may take while somebody waits; what takes longer is done all the same.
+const POWER_LIMIT: Duration = Duration::from_secs(10);
+
+/// The access service.
+pub struct Grants {
+    core: Arc<Core>,
+    buyer: Arc<Buyer>,
+    refusals: Refusals,
+    uses: Uses,
+}
+
+impl Grants {
+    pub fn new(core: Arc<Core>, buyer: Arc<Buyer>) -> Self {
+        Self { core, buyer, refusals: Refusals::default(), uses: Uses::default() }
+    }
+
+    /// Does what somebody with a role on a lease of ours asks, or says why not.
+    pub async fn take_granted(
+        &self,
+        node: B256,
+        lease: B256,
+        voucher: Voucher,
+        action: GrantedAction,
+    ) -> TradeResponse {
+        let Ok((purchase, _)) = self.buyer.running(lease) else {
+            if self.is_starting(lease) {
+                let why = "it has not seen the lease begin yet: try again in a moment";
+                return TradeResponse::Declined(Decline::new(DeclineCode::Busy, why));
+            }
+            let why = "this node has not bought a lease with this id, or it is over";
+            return TradeResponse::Declined(Decline::new(DeclineCode::NotYours, why));
+        };
+        let done = match self.core.check_role(node, lease, &voucher, action.role()).await {
+            Ok(()) => self.use_role(node, &purchase, voucher.account, action).await,
+            Err(NoRole::NotGranted(why)) => {
+                self.note_refusal(node, lease, &voucher, &action, &why);
+                Err(Decline::new(DeclineCode::NotGranted, why))
+            }
+            Err(error @ NoRole::Unknown(_)) => Err(Decline::new(DeclineCode::Busy, error.to_string())),
+        };
+        done.unwrap_or_else(TradeResponse::Declined)
+    }
+
+    /// Whether a purchase is open, and its lease's start is not confirmed here yet.
+    fn is_starting(&self, lease: B256) -> bool {
+        let known = self.core.store.find::<ChainLease>(lease.as_slice());
+        self.buyer.purchase_of(lease).is_ok_and(|purchase| purchase.is_open())
+            && known.is_ok_and(|known| known.is_none_or(|lease| lease.started_at().is_none()))
+    }
+
+    async fn use_role(
+        &self,
+        node: B256,
+        purchase: &Purchase,
+        account: Address,
+        action: GrantedAction,
+    ) -> Result<TradeResponse, Decline> {
+        let lease = purchase.id;
+        // What cannot be noted is not done.
+        self.note_use(node, lease, account, &action)
+            .map_err(|error| Decline::new(DeclineCode::Busy, error.to_string()))?;
+        tracing::info!(%lease, %account, %action, "a role was used");
+        let failed = |error: EngineError| {
+            let code = if error.is_passing() { DeclineCode::Busy } else { DeclineCode::Unable };
+            Decline::new(code, error.to_string())
+        };
+        match action {
+            GrantedAction::LogIn(key) => {
+                self.admit(purchase, account, &key).await.map(|login| TradeResponse::Login(Box::new(login)))
+            }
+            GrantedAction::Console => {
+                let lines = self.buyer.console(lease).await.map_err(failed)?;
+                Ok(TradeResponse::Console(clean_lines(&lines)))
+            }
+            GrantedAction::Power(power) => {
+                // The order is given at once, and repeated until it is carried out.
+                let set = tokio::time::timeout(POWER_LIMIT, self.buyer.set_power(lease, power)).await;
+                set.unwrap_or(Ok(())).map_err(failed)?;
+                Ok(TradeResponse::Noted)
+            }
+            GrantedAction::TopUp(seconds) => {
+                given::TOP_UP.check(seconds).map_err(|error| failed(error.into()))?;
+                Ok(TradeResponse::Sent(self.buyer.top_up(lease, seconds).await.map_err(failed)?.hash))
+            }
+        }
+    }
+}

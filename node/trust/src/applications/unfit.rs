@@ -1,0 +1,205 @@
+//! A host that cannot run a document keeps its stake: it stops reporting, so it is dealt no more seats, and resigns where even the
+//! seats that it has could cost it.
+
+use sublet_adapter::ErrorKind;
+use sublet_chain::Application;
+use sublet_contracts::{Application as Contract, IApplication};
+use sublet_core::{EngineError, error::Kind};
+
+use super::{
+    Applications, Orchestrator,
+    decide::is_staying,
+    plan::{Plan, Seat},
+};
+
+/// A host's last report puts it into this round and the next, so it can still be missed twice.
+const ROUNDS_LEFT: u32 = 2;
+/// Those two, and enough more that a later miss does not count together with them.
+const PAUSE_ROUNDS: u32 = ROUNDS_LEFT + 3;
+
+/// A confidential worker that waits for others: its key holders, or the server of its artifacts.
+#[derive(Debug, Clone)]
+pub(super) struct Stall {
+    /// Chain time.
+    since: u64,
+    worker: String,
+    /// Of the last attempt.
+    error: Option<String>,
+}
+
+impl Stall {
+    fn why(&self) -> String {
+        let error = self.error.as_deref().unwrap_or("its keys or artifacts are slow to arrive");
+        format!("the worker {} has not started: {error}", self.worker)
+    }
+}
+
+/// What this node cannot run. It holds until the document or its images change, or the node starts again.
+#[derive(Debug, Clone)]
+pub(super) struct Unfit {
+    version: u32,
+    release: u32,
+    why: String,
+    must_resign: bool,
+    /// After a [`Stall`], it also ends in this round, or when the workers are up.
+    until_round: Option<u32>,
+}
+
+/// Whether the misses that can still come would burn a stake.
+fn is_at_risk(misses: u32, most_misses: u8) -> bool {
+    most_misses > 0 && misses.saturating_add(ROUNDS_LEFT) >= most_misses.into()
+}
+
+/// Whether trying again cannot help.
+fn is_lasting(error: &EngineError) -> bool {
+    match error {
+        _ if error.kind() == Kind::Invalid => true,
+        EngineError::Adapter(error) => {
+            matches!(error.kind(), ErrorKind::Permanent | ErrorKind::Configuration)
+        }
+        _ => false,
+    }
+}
+
+impl Orchestrator {
+    /// Records that a worker of this epoch could not be started, if the cause will last.
+    pub(super) async fn note_unfit(
+        &self,
+        application: &Application,
+        epoch: &IApplication::Epoch,
+        error: &EngineError,
+    ) -> Result<(), EngineError> {
+        if !is_lasting(error) {
+            return Ok(());
+        }
+        self.stay_out(application, epoch, error.to_string(), None).await
+    }
+
+    /// Counts a confidential worker as stalled until a `start` succeeds, or fails for good.
+    pub(super) async fn waiting_for(
+        &self,
+        seat: &Seat,
+        start: impl Future<Output = Result<(), EngineError>>,
+    ) -> Result<(), EngineError> {
+        let stall = Stall { since: self.core.now(), worker: seat.name.clone(), error: None };
+        let stall = self.workers.stalls().entry(seat.id).or_insert(stall).clone();
+        let started = start.await;
+        match &started {
+            Err(error) if !is_lasting(error) => {
+                self.workers.stalls().insert(seat.id, Stall { error: Some(error.to_string()), ..stall })
+            }
+            _ => self.workers.stalls().remove(&seat.id),
+        };
+        started
+    }
+
+    /// Pauses this host once a worker has waited for a quarter of an epoch, before validators miss it. Its stake must not pay for
+    /// others' outages.
+    pub(super) async fn review_stalls(
+        &self,
+        application: &Application,
+        epoch: &IApplication::Epoch,
+        plan: &Plan,
+    ) -> Result<(), EngineError> {
+        let down = &plan.ids() - &self.lock().up;
+        let has_recovered = down.is_empty() && !plan.seats.is_empty();
+        self.workers
+            .unfit()
+            .take_if(|unfit| unfit.until_round.is_some_and(|round| has_recovered || epoch.round >= round));
+        self.workers.stalls().retain(|machine, _| down.contains(machine));
+        let is_long = |stall: &&Stall| self.core.now().saturating_sub(stall.since) >= plan.epoch_seconds / 4;
+        let Some(why) = self.workers.stalls().values().find(is_long).map(Stall::why) else {
+            return Ok(());
+        };
+        self.stay_out(application, epoch, why, Some(epoch.round.saturating_add(PAUSE_ROUNDS))).await
+    }
+
+    async fn stay_out(
+        &self,
+        application: &Application,
+        epoch: &IApplication::Epoch,
+        why: String,
+        until_round: Option<u32>,
+    ) -> Result<(), EngineError> {
+        if self.workers.unfit().is_some() {
+            return Ok(());
+        }
+        let (release, _) = application.artifacts().await?;
+        let must_resign = self.is_at_risk(application).await?;
+        *self.workers.unfit() =
+            Some(Unfit { version: epoch.version, release, why, must_resign, until_round });
+        Ok(())
+    }
+
+    async fn is_at_risk(&self, application: &Application) -> Result<bool, EngineError> {
+        let settings = application.ask(Contract::settingsCall {}).await?;
+        Ok(is_at_risk(application.misses(self.core.chain.address()).await?, settings.mostMisses))
+    }
+
+    /// Whether staying would cost a stake. Validators reach workers through the node that a report names, so a manager who
+    /// blocks the first one has them miss workers that run.
+    pub(super) async fn is_trapped(
+        &self,
+        application: &Application,
+        own: &IApplication::HostView,
+    ) -> Result<bool, EngineError> {
+        if !is_staying(own) || own.node == self.core.node {
+            self.lock().is_report_blocked = false;
+            return Ok(false);
+        }
+        // Only the report shows that a worker's address is blocked.
+        let is_refused = self.lock().is_report_blocked;
+        Ok((is_refused || application.shuts_out(own).await?) && self.is_at_risk(application).await?)
+    }
+
+    /// Gives another document, or other images, a new try.
+    pub(super) fn forget_unfit_before(&self, version: u32, release: u32) {
+        self.workers.unfit().take_if(|unfit| (unfit.version, unfit.release) != (version, release));
+    }
+
+    /// `None` while this node can run the document; otherwise whether it has to resign.
+    pub(super) fn must_resign(&self) -> Option<bool> {
+        self.workers.unfit().as_ref().map(|unfit| unfit.must_resign)
+    }
+}
+
+impl Applications {
+    /// Why a confidential worker of this node waits.
+    #[must_use]
+    pub fn stalled_worker(&self) -> Option<String> {
+        self.workers.stalls().values().find(|stall| stall.error.is_some()).map(Stall::why)
+    }
+
+    /// Why no host can run a group of confidential workers. The other groups run.
+    #[must_use]
+    pub fn unsealed_group(&self) -> Option<String> {
+        self.workers.unsealed().clone()
+    }
+
+    /// Why this node does not run the workers of its application, for its owner.
+    #[must_use]
+    pub fn unfit_host(&self) -> Option<String> {
+        let Unfit { version, why, must_resign, until_round, .. } = self.workers.unfit().clone()?;
+        let outcome = if must_resign {
+            "resigns, as more misses would burn its stake"
+        } else if until_round.is_some() {
+            "takes no slots for a few epochs, to keep its stake"
+        } else {
+            "takes no more slots, to keep its stake"
+        };
+        Some(format!("this node cannot run version {version} of its application and {outcome}: {why}"))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_host_resigns_only_where_two_more_misses_would_burn_its_stake() {
+        let cases = [(0, 3, false), (1, 3, true), (0, 2, true), (0, 1, true), (9, 0, false), (2, 5, false)];
+        for (misses, most, is_risky) in cases {
+            assert_eq!(is_at_risk(misses, most), is_risky, "{misses} of {most}");
+        }
+    }
+}

@@ -1,0 +1,43 @@
+//! Verifiable credentials: those that this node issues and holds, and those that it requires of others.
+
+pub mod error;
+mod held;
+mod issuers;
+mod of_buyers;
+mod of_providers;
+mod selling;
+
+use std::sync::Arc;
+
+use sublet_core::Core;
+use sublet_identity::Requirements;
+
+pub use self::{
+    held::{NewCredential, check_status},
+    issuers::{Documents, Issuers},
+};
+
+/// The credentials service.
+pub struct Credentials {
+    core: Arc<Core>,
+    issuers: Issuers,
+    disclosed: Vec<String>,
+    required: Requirements,
+    presented: of_buyers::Presented,
+    /// Held while a place in the status list is assigned or revoked.
+    issuing: tokio::sync::Mutex<()>,
+}
+
+impl Credentials {
+    /// `disclosed` names the claims that providers may see. `required` is what buyers' credentials must say.
+    pub fn new(core: Arc<Core>, issuers: Issuers, disclosed: Vec<String>, required: Requirements) -> Self {
+        Self {
+            core,
+            issuers,
+            disclosed,
+            required,
+            presented: Default::default(),
+            issuing: Default::default(),
+        }
+    }
+}

@@ -1,0 +1,194 @@
+//! A validator's stakes: in which versions of the contracts it has them, and the reveals that the second one demands.
+
+use std::sync::Arc;
+
+use alloy_primitives::{B256, U256};
+use sublet_chain::{Duty, HashChain, TrustCall, Version};
+use sublet_core::{Core, EngineError, error::LocalError};
+use sublet_market::amount::format_amount;
+
+use super::{UptimeService, epoch_of};
+use crate::uptime::error::UptimeError;
+
+/// Where a node is to be a validator.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Staking {
+    /// In the newest version, unless it has a stake in the first one only: it locks one stake, not two.
+    Once,
+    /// In these versions; it leaves the others.
+    In(Vec<Version>),
+}
+
+/// The stakes of this node.
+pub(super) struct Stakes {
+    core: Arc<Core>,
+    wanted: Staking,
+    /// The newest epoch in which there is nothing left to reveal.
+    revealed: u64,
+    /// The chain of hashes, with the number of its stake.
+    chain: Option<(u64, HashChain)>,
+}
+
+impl UptimeService {
+    /// What keeps this node from being a validator, for its owner.
+    #[must_use]
+    pub fn validator_trouble(&self) -> Option<String> {
+        self.state.stake_trouble.lock().clone()
+    }
+
+    /// Notes it, and logs what is new.
+    pub(super) fn note_validator_trouble(&self, trouble: Option<String>) {
+        let mut known = self.state.stake_trouble.lock();
+        if let Some(problem) = trouble.as_ref().filter(|_| *known != trouble) {
+            tracing::warn!(problem, "this node does not serve as a validator as it should");
+        }
+        *known = trouble;
+    }
+}
+
+impl Stakes {
+    pub(super) fn new(core: Arc<Core>, wanted: Staking) -> Self {
+        Self { core, wanted, revealed: 0, chain: None }
+    }
+
+    /// Joins, or leaves and takes a stake back when it is free.
+    pub(super) async fn tend(&mut self) -> Result<(), EngineError> {
+        // A reorganisation may have taken a reveal back.
+        self.revealed = 0;
+        let wanted = self.wanted_versions().await?;
+        let mut done = Ok(());
+        // The newest first, where the wallet has only one stake.
+        for version in self.core.chain.deployment().versions().iter().rev() {
+            done = done.and(self.tend_in(*version, wanted.contains(version)).await);
+        }
+        done
+    }
+
+    /// What the owner should know of stakes that are in order otherwise.
+    pub(super) async fn remark(&self) -> Result<Option<String>, EngineError> {
+        let (chain, key) = (&self.core.chain, self.core.account.key());
+        if chain.deployment().newest() == Version::First {
+            return Ok(None);
+        }
+        if self.wanted == Staking::Once && self.wanted_versions().await? == [Version::First] {
+            return Ok(Some(
+                "this validator serves old leases and applications only: set validator.versions = [1, 2] to lock a second \
+                 stake, or [2] to switch"
+                    .to_owned(),
+            ));
+        }
+        let (is_seated, free_at, _) = chain.validator(Version::Second, key).await?;
+        let is_wanted = self.wanted_versions().await?.contains(&Version::Second);
+        if is_seated || free_at == 0 || !is_wanted {
+            return Ok(None);
+        }
+        let left = format_amount(chain.stake_of(key).await?.0);
+        Ok(Some(format!(
+            "this validator has left, or was put out for missed reveals: {left} come back within a week, and it joins again then"
+        )))
+    }
+
+    async fn wanted_versions(&self) -> Result<Vec<Version>, EngineError> {
+        let (chain, key) = (&self.core.chain, self.core.account.key());
+        let newest = chain.deployment().newest();
+        if let Staking::In(versions) = &self.wanted {
+            return match versions.iter().find(|version| **version > newest) {
+                Some(missing) => Err(UptimeError::NoValidators { version: missing.number() }.into()),
+                None => Ok(versions.clone()),
+            };
+        }
+        let mut seated = Vec::new();
+        for version in chain.deployment().versions() {
+            if chain.validator(*version, key).await?.0 {
+                seated.push(*version);
+            }
+        }
+        Ok(if seated.is_empty() { vec![newest] } else { seated })
+    }
+
+    async fn tend_in(&mut self, version: Version, stay: bool) -> Result<(), EngineError> {
+        let core = Arc::clone(&self.core);
+        let (is_seated, free_at, coins) = core.chain.validator(version, core.account.key()).await?;
+        let is_free = free_at > 0 && free_at <= core.now();
+        let calls = match (stay, is_seated) {
+            (_, false) if is_free => vec![TrustCall::TakeStake],
+            (true, false) if free_at == 0 => self.joining(version, coins).await?,
+            (false, true) => vec![TrustCall::Quit],
+            _ => return Ok(()),
+        };
+        for call in calls {
+            let done = core.account.execute(version.call(call)).await?;
+            let version = version.number();
+            tracing::info!(call = done.call, version, tx = %done.hash, "the stake of this validator");
+        }
+        Ok(())
+    }
+
+    async fn joining(&mut self, version: Version, coins: U256) -> Result<Vec<TrustCall>, EngineError> {
+        let (core, key) = (Arc::clone(&self.core), self.core.account.key());
+        if core.chain.slashed(version).await?.contains(&key) {
+            return Err(UptimeError::StakeBurned { key }.into());
+        }
+        let stake = core.chain.deployment().unit().base_units(coins.saturating_to());
+        let wallet = core.chain.balances(key).await?.wallet;
+        if wallet < stake {
+            return Err(UptimeError::StakeUnfunded { stake, version: version.number(), key, wallet }.into());
+        }
+        let join = match version {
+            Version::First => TrustCall::Join,
+            Version::Second => {
+                let number = core.chain.stake_of(key).await?.1.saturating_add(1);
+                TrustCall::JoinWith { commitment: self.chain_of(number).await?.commitment() }
+            }
+        };
+        Ok(vec![TrustCall::ApproveStake { coins }, join])
+    }
+
+    /// Reveals if this node is drawn for that, also in the epochs after it has left.
+    pub(super) async fn reveal(&mut self) -> Result<(), EngineError> {
+        let core = Arc::clone(&self.core);
+        if core.chain.deployment().newest() == Version::First || self.revealed >= epoch_of(core.now()) {
+            return Ok(());
+        }
+        let (epoch, duty) = core.chain.duty(core.account.key()).await?;
+        if let Some(Duty { commitment, stake }) = duty {
+            match self.chain_of(stake).await?.before(commitment) {
+                Some(link) => {
+                    core.account.execute(Version::Second.call(TrustCall::Reveal { epoch, link })).await?;
+                }
+                None => {
+                    tracing::warn!(
+                        "this validator's hash chain is used up or lost: it leaves, and joins again in a week"
+                    );
+                    self.tend_in(Version::Second, false).await?;
+                }
+            }
+        }
+        self.revealed = epoch;
+        Ok(())
+    }
+
+    async fn chain_of(&mut self, stake: u64) -> Result<&HashChain, EngineError> {
+        let chain = match self.chain.take().filter(|(known, _)| *known == stake) {
+            Some((_, chain)) => chain,
+            None => {
+                let secret = self.secret_of(stake).await?;
+                let made = tokio::task::spawn_blocking(move || HashChain::new(secret)).await;
+                made.map_err(LocalError::Task)?
+            }
+        };
+        Ok(&self.chain.insert((stake, chain)).1)
+    }
+
+    /// Stored before it is used, as a KMS would sign another one the next time.
+    async fn secret_of(&self, stake: u64) -> Result<B256, EngineError> {
+        let (core, market) = (&self.core, self.core.chain.deployment().market);
+        let key = format!("beacon_secret_{market:#x}_{stake}");
+        if let Some(secret) = core.store.meta(&key)? {
+            return Ok(secret);
+        }
+        let secret = core.account.beacon_secret(stake).await?;
+        core.store.put_meta(&key, &secret)?;
+        Ok(secret)
+    }
+}

@@ -1,0 +1,340 @@
+//! A node that is a validator: locks its stake, finds the slots in whose committees it sits, looks once in each, and signs what
+//! it found.
+//!
+//! It never says two things of one slot: what it has looked at is remembered, and after a start it leaves out all slots that an
+//! earlier run may have signed.
+
+use std::{
+    collections::{BTreeSet, HashMap},
+    future::pending,
+    hash::{BuildHasher as _, RandomState},
+    sync::{Arc, atomic::Ordering},
+    time::Duration,
+};
+
+use alloy_primitives::{Address, B256};
+use parking_lot::Mutex;
+use serde::{Deserialize, Serialize};
+use sublet_buyer::Buyer;
+use sublet_core::{Core, EngineError, follower::applied_block, key_exchange};
+use sublet_market::{
+    LeaseState,
+    sla::{Attestation, SlaTerms},
+};
+use sublet_runtime::{JobEnd, Jobs, Runner};
+use tokio::time::{Instant, timeout};
+use tokio_util::sync::CancellationToken;
+
+use super::{
+    Judged, UptimeService, contain,
+    excuse::Parties,
+    stake::{Stakes, Staking},
+};
+use crate::uptime::error::UptimeError;
+
+/// How often leases are looked at.
+const PASS: Duration = Duration::from_secs(2);
+/// Passes between two looks at the stake: a minute.
+const STAKE_PASSES: u32 = 30;
+/// Blocks after which the position in the chain is stored.
+const STORED_EVERY: u64 = 1_000;
+/// Leases that one question names.
+const AT_ONCE: usize = 100;
+/// Leases that are watched at most; more are another validator's.
+const MOST_WATCHED: usize = 10_000;
+/// Leases that were opened and for which nobody has asked for validators yet: 96 bytes each.
+const MOST_OPENED: usize = 100_000;
+/// From the last look in a slot to its end, beside the longest answer, seconds: what was found is heard within the slot.
+const MARGIN: u64 = 4;
+/// Looks in a longer slot are as far apart as they may be and still be news, seconds.
+const LONGEST_SPREAD: u64 = 1_800;
+
+/// The validator engine.
+pub struct Validator {
+    core: Arc<Core>,
+    uptime: Arc<UptimeService>,
+    buyer: Arc<Buyer>,
+    staking: Staking,
+    jobs: Arc<Jobs>,
+    /// The host keys that were seen first, by lease.
+    keys: Mutex<HashMap<B256, Vec<u8>>>,
+    /// Leases that were over when their machines did not answer.
+    over: Mutex<BTreeSet<B256>>,
+    /// By what nobody else knows when this node looks.
+    secret: RandomState,
+}
+
+/// A lease under terms of service.
+#[derive(Debug, Clone, Copy)]
+struct Watched {
+    nodes: Parties,
+    buyer: Address,
+    rate: u64,
+    terms: Judged,
+    /// The first second that counts.
+    from: u64,
+    /// Its funds end here, as far as is known.
+    until: u64,
+    /// The last slot that was looked at.
+    last: u64,
+}
+
+impl Watched {
+    fn next_slot(&self, now: u64) -> u64 {
+        self.terms.slot_at(now).saturating_add(self.terms.slot.into())
+    }
+}
+
+/// What a pass remembers for the next.
+#[derive(Default, Serialize, Deserialize)]
+struct Memory {
+    next_block: u64,
+    /// The nodes of the parties of leases.
+    opened: HashMap<B256, Parties>,
+    begun: Vec<(B256, u64)>,
+    #[serde(skip)]
+    watched: HashMap<B256, Watched>,
+}
+
+impl Memory {
+    /// What the next process starts with: it reads the watched leases again, as if they had just begun.
+    fn to_store(&self) -> Self {
+        let (mut opened, mut begun) = (self.opened.clone(), self.begun.clone());
+        opened.extend(self.watched.iter().map(|(lease, watched)| (*lease, watched.nodes)));
+        begun.extend(self.watched.iter().map(|(lease, watched)| (*lease, watched.from)));
+        Self { next_block: self.next_block, opened, begun, watched: HashMap::new() }
+    }
+}
+
+impl Validator {
+    /// An engine; nothing happens before [`Validator::run`].
+    #[must_use]
+    pub fn new(
+        uptime: Arc<UptimeService>,
+        buyer: Arc<Buyer>,
+        staking: Staking,
+        stop: CancellationToken,
+    ) -> Arc<Self> {
+        let (keys, over) = (Mutex::default(), Mutex::default());
+        Arc::new(Self {
+            core: Arc::clone(&uptime.core),
+            uptime,
+            buyer,
+            staking,
+            jobs: Jobs::new(stop),
+            keys,
+            over,
+            secret: RandomState::new(),
+        })
+    }
+
+    /// Looks at machines until `stop`.
+    pub async fn run(self: Arc<Self>, stop: CancellationToken) {
+        let Some(began) = self.uptime.attests_after() else { return stop.cancelled().await };
+        self.uptime.state.earnings.is_validator.store(true, Ordering::Relaxed);
+        let stored = self.core.store.meta(&self.memory_key()).unwrap_or_else(|error| {
+            tracing::warn!(%error, "cannot read the validator's position in the chain: reading all of it");
+            None
+        });
+        let mut memory = stored.unwrap_or_else(|| Memory {
+            next_block: self.core.chain.deployment().block,
+            ..Memory::default()
+        });
+        let looking = async {
+            let (mut runner, mut is_behind) = (Runner::every(PASS, &stop), false);
+            while runner.next_or(self.until_free(is_behind)).await {
+                if let Err(error) = self.read_news(&mut memory).await {
+                    tracing::warn!(%error, "cannot tell which machines to look at; trying again");
+                    continue;
+                }
+                is_behind = !self.start_looks(&mut memory, began).await;
+            }
+        };
+        // Side by side: a transaction that waits for its block holds up no probe.
+        tokio::select! {
+            biased;
+            () = stop.cancelled() => {}
+            () = self.keep_stakes(&stop) => {}
+            () = looking => {}
+        }
+    }
+
+    /// A market that was extended has logs in further contracts, also in blocks that were read.
+    fn memory_key(&self) -> String {
+        format!("validator_memory_{}", self.core.chain.deployment().versions().len())
+    }
+
+    async fn keep_stakes(&self, stop: &CancellationToken) {
+        let mut stakes = Stakes::new(Arc::clone(&self.core), self.staking.clone());
+        let mut of_stakes = None;
+        let mut runner = Runner::every(PASS, stop);
+        let mut passes = (0..STAKE_PASSES).cycle();
+        while runner.next().await {
+            if passes.next() == Some(0) {
+                let tended = async {
+                    stakes.tend().await?;
+                    stakes.remark().await
+                };
+                of_stakes = tended
+                    .await
+                    .unwrap_or_else(|error| Some(format!("this validator cannot join or leave: {error}")));
+            }
+            let of_reveal = stakes.reveal().await.err();
+            let of_reveal = of_reveal.map(|error| {
+                format!("this validator cannot reveal, which is fined at the end of the epoch: {error}")
+            });
+            self.uptime.note_validator_trouble(of_reveal.or_else(|| of_stakes.clone()));
+        }
+    }
+
+    /// A look that had to wait starts as soon as another ends, because its slot may be almost over.
+    async fn until_free(&self, is_behind: bool) {
+        if is_behind { self.jobs.finished().notified().await } else { pending().await }
+    }
+
+    async fn read_news(&self, memory: &mut Memory) -> Result<(), EngineError> {
+        let news = self.core.chain.trust_news(memory.next_block, applied_block(&self.core)?).await?;
+        let is_due = memory.next_block / STORED_EVERY < news.next_block / STORED_EVERY;
+        memory.next_block = news.next_block;
+        if memory.opened.len() > MOST_OPENED {
+            memory.opened.clear();
+        }
+        memory.opened.extend(
+            news.opened.into_iter().map(|(lease, buyer, provider)| (lease, Parties { buyer, provider })),
+        );
+        memory.begun.extend(news.begun);
+        self.watch_new(memory).await?;
+        self.leave_ended(memory).await?;
+        if is_due {
+            self.core.store.put_meta(&self.memory_key(), &memory.to_store())?;
+        }
+        Ok(())
+    }
+
+    /// Starts the looks that are due. Returns false if one has to wait: a provider takes one probe of a lease at a time.
+    async fn start_looks(self: &Arc<Self>, memory: &mut Memory, began: u64) -> bool {
+        let (now, key) = (self.core.now(), self.core.account.key());
+        let mut are_all_started = true;
+        for (lease, watched) in &mut memory.watched {
+            let terms = watched.terms;
+            let slot = terms.slot_at(now);
+            let is_new = slot > watched.last && slot > began;
+            let counts = slot >= watched.from && slot.saturating_add(terms.slot.into()) <= watched.until;
+            if !is_new || !counts || now < slot.saturating_add(self.moment(*lease, slot, &terms)) {
+                continue;
+            }
+            let is_drawn = self.uptime.is_drawn((*lease, slot), &terms, key).await;
+            let Some(is_drawn) = contain(*lease, "read the committee of a slot", is_drawn) else { continue };
+            if watched.nodes.provider != self.core.node && is_drawn {
+                let (validator, lease, watched) = (Arc::clone(self), *lease, *watched);
+                if !self.jobs.try_start(lease, async move { validator.look(lease, watched, slot).await }) {
+                    are_all_started = false;
+                    continue;
+                }
+            }
+            watched.last = slot;
+        }
+        are_all_started
+    }
+
+    /// When this node looks, in seconds of the slot. Nobody else can tell, so that a provider has to keep its promise all the time.
+    fn moment(&self, lease: B256, slot: u64, terms: &SlaTerms) -> u64 {
+        let answer = u64::from(terms.latency_ms).div_ceil(1_000);
+        let spread = u64::from(terms.slot).saturating_sub(answer + MARGIN).clamp(1, LONGEST_SPREAD);
+        self.secret.hash_one((lease, slot)).checked_rem(spread).unwrap_or_default()
+    }
+
+    /// Watches leases for which somebody has asked for validators.
+    async fn watch_new(&self, memory: &mut Memory) -> Result<(), EngineError> {
+        while !memory.begun.is_empty() {
+            let part: Vec<(B256, u64)> = memory.begun.iter().take(AT_ONCE).copied().collect();
+            let ids = part.iter().map(|(lease, _)| *lease).collect();
+            for ((lease, from), (view, arbiter)) in part.iter().zip(self.core.chain.judged_leases(ids).await?)
+            {
+                let Some(nodes) = memory.opened.remove(lease) else { continue };
+                if view.state == LeaseState::Active
+                    && memory.watched.len() < MOST_WATCHED
+                    && let Some(terms) = self.uptime.terms_of(arbiter).await?
+                {
+                    let until = view.funded_until.into();
+                    let (buyer, rate, from) = (view.buyer, view.rate, *from);
+                    memory
+                        .watched
+                        .insert(*lease, Watched { nodes, buyer, rate, terms, from, until, last: 0 });
+                }
+            }
+            memory.begun.drain(..part.len());
+        }
+        Ok(())
+    }
+
+    /// Leaves out leases that are over. Those whose funds seem to have ended may have been prolonged.
+    async fn leave_ended(&self, memory: &mut Memory) -> Result<(), EngineError> {
+        for lease in std::mem::take(&mut *self.over.lock()) {
+            memory.watched.remove(&lease);
+            self.keys.lock().remove(&lease);
+        }
+        let now = self.core.now();
+        let ending = memory.watched.iter().filter(|(_, watched)| watched.until < watched.next_slot(now));
+        let ids: Vec<B256> = ending.map(|(lease, _)| *lease).take(AT_ONCE).collect();
+        if ids.is_empty() {
+            return Ok(());
+        }
+        for (lease, (view, _)) in ids.iter().zip(self.core.chain.judged_leases(ids.clone()).await?) {
+            let until = u64::from(view.funded_until);
+            if view.state == LeaseState::Ended || until < now {
+                self.over.lock().insert(*lease);
+            } else if let Some(watched) = memory.watched.get_mut(lease) {
+                watched.until = until;
+            }
+        }
+        Ok(())
+    }
+
+    /// Looks once, and says what it found.
+    async fn look(&self, lease: B256, watched: Watched, slot: u64) -> JobEnd {
+        let Watched { nodes, buyer, rate, terms, .. } = watched;
+        let funds = self.core.chain.funds_of(terms.version, buyer).await;
+        if funds.is_ok_and(|funds| funds.counted() < terms.pay(rate)) {
+            tracing::debug!(%lease, slot, %buyer, "nobody pays for a look at this machine");
+            return JobEnd::Done;
+        }
+        let (begun, moment) = (Instant::now(), self.core.now());
+        let limit = Duration::from_millis(terms.latency_ms.into());
+        let visit = async {
+            let mut stream = self.buyer.open_probe(nodes.provider, lease).await?;
+            key_exchange::exchange(&mut stream)
+                .await
+                .map_err(|error| EngineError::from(UptimeError::KeyExchange(error)))
+        };
+        let found = timeout(limit, visit).await.unwrap_or_else(|_| Err(UptimeError::ProbeTimedOut.into()));
+        let up = match &found {
+            Ok(key) => self.keys.lock().entry(lease).or_insert_with(|| key.clone()) == key,
+            Err(_) => false,
+        };
+        if !up && !self.may_blame(lease).await {
+            return JobEnd::Done;
+        }
+        if !up && self.uptime.is_excused(lease, nodes, moment).await {
+            tracing::info!(%lease, slot, "abstaining: the machine is down by its buyer's wish");
+            return JobEnd::Done;
+        }
+        let latency_ms = if up { u32::try_from(begun.elapsed().as_millis()).unwrap_or(u32::MAX) } else { 0 };
+        let why = found.err().map(|error| error.to_string());
+        tracing::info!(%lease, slot, up, latency_ms, why, "looked at a machine");
+        if let Err(error) = self.uptime.attest(Attestation { lease, slot, up, latency_ms }).await {
+            tracing::warn!(%lease, slot, %error, "cannot say what was found");
+        }
+        JobEnd::Done
+    }
+
+    /// Whether it is the machine that is missing: its lease runs, and this node reaches others.
+    async fn may_blame(&self, lease: B256) -> bool {
+        let Ok(view) = self.core.chain.lease(lease).await else { return false };
+        if view.state == LeaseState::Ended {
+            self.over.lock().insert(lease);
+        }
+        view.is_paid(self.core.now())
+            && self.core.p2p.status().await.is_ok_and(|status| !status.peers.is_empty())
+    }
+}

@@ -1,0 +1,170 @@
+//! Usage records on the chain: one root for all that were made since the last time, and proofs under it.
+
+use std::{collections::HashMap, sync::Arc, time::Duration};
+
+use alloy_primitives::B256;
+use sublet_base::failpoint;
+use sublet_chain::{Call, Deployment};
+use sublet_core::{Core, EngineError};
+use sublet_market::{
+    Domain,
+    usage::{UsageProof, merkle},
+};
+use sublet_runtime::Runner;
+use sublet_store::{ChainLease, Store, StoreError, UsageAnchor, UsageLog};
+use tokio_util::sync::CancellationToken;
+
+use crate::usage::error::UsageError;
+
+/// How often it is looked whether it is time.
+const LOOK_EVERY: Duration = Duration::from_secs(10);
+/// The interval of usage records.
+const PAUSE_WITHOUT_RECORDS: Duration = Duration::from_secs(300);
+/// What keeps a transaction from being sent, a chain that is away or no gas money, is seldom over sooner.
+const PAUSE_AFTER_FAILURE: Duration = Duration::from_secs(600);
+/// Seconds by which this node's chain time may have lagged, or a reorganisation may have moved a lease's start.
+const CLOCK_MARGIN: u64 = 86_400;
+
+/// Anchors this node's usage records by itself, once in `every`, until `stop`.
+pub async fn run(anchors: Arc<Anchors>, every: Duration, stop: CancellationToken) {
+    let mut pause = LOOK_EVERY;
+    let mut runner = Runner::on_demand(&stop).delayed();
+    while runner.next_or(tokio::time::sleep(pause)).await {
+        pause = match anchors.anchor_when_due(every).await {
+            Ok(true) => LOOK_EVERY,
+            Ok(false) => PAUSE_WITHOUT_RECORDS,
+            Err(error) => {
+                tracing::warn!(%error, "cannot anchor usage records; trying again in ten minutes");
+                PAUSE_AFTER_FAILURE
+            }
+        };
+    }
+}
+
+/// Anchors usage records on chain.
+pub struct Anchors {
+    core: Arc<Core>,
+    /// One anchor at a time.
+    anchoring: tokio::sync::Mutex<()>,
+}
+
+impl Anchors {
+    pub fn new(core: Arc<Core>) -> Self {
+        Self { core, anchoring: Default::default() }
+    }
+
+    /// Gives `false` where it is time and there is nothing to anchor.
+    async fn anchor_when_due(&self, every: Duration) -> Result<bool, EngineError> {
+        let last = self.core.store.last_anchored_at()?.unwrap_or(0);
+        let is_due = self.core.now() >= last.saturating_add(every.as_secs());
+        Ok(!is_due || self.anchor_usage().await?.is_some())
+    }
+
+    /// Anchors the root over all usage records that this node has and has not anchored, by one transaction. `None` where
+    /// there are none.
+    ///
+    /// # Errors
+    /// The network has no Ledger, or the transaction fails.
+    pub async fn anchor_usage(&self) -> Result<Option<UsageAnchor>, EngineError> {
+        let _turn = self.anchoring.lock().await;
+        let logs = self.core.store.usage_logs_to_anchor()?;
+        let earlier = anchors_over(&self.core.store, &logs)?;
+        let pending = earlier.iter().find(|anchor| anchor.tx.is_none()).cloned();
+        let mut anchor = match pending {
+            // A transaction may have been sent for it: once more costs gas, and another root would leave records out.
+            Some(anchor) => anchor,
+            None => match self.next_anchor(logs, earlier)? {
+                Some(anchor) => anchor,
+                None => return Ok(None),
+            },
+        };
+        self.core.store.put(&anchor)?;
+        failpoint::reach(&["anchor.noted"]);
+        let report =
+            self.core.account.execute(Call::Anchor { root: anchor.root, count: anchor.count }).await?;
+        anchor.tx = Some(report.hash);
+        self.core.store.put(&anchor)?;
+        tracing::info!(root = %anchor.root, records = anchor.count, tx = %report.hash, gas = report.gas_used, "anchored usage records");
+        Ok(Some(anchor))
+    }
+
+    /// All of the `earlier` anchors must be on chain.
+    fn next_anchor(
+        &self,
+        logs: Vec<UsageLog>,
+        earlier: Vec<UsageAnchor>,
+    ) -> Result<Option<UsageAnchor>, EngineError> {
+        let mut done: HashMap<B256, u64> = HashMap::new();
+        for (lease, _, end) in earlier.into_iter().flat_map(|anchor| anchor.leases) {
+            let known = done.entry(lease).or_default();
+            *known = end.max(*known);
+        }
+        let first = |log: &UsageLog| done.get(&log.lease).copied().unwrap_or(0);
+        let (new, anchored): (Vec<_>, Vec<_>) = logs.into_iter().partition(|log| first(log) < log.next);
+        self.core.store.mark_anchored(&anchored)?;
+        let leases: Vec<_> = new.iter().map(|log| (log.lease, first(log), log.next)).collect();
+        let digests = digests(&self.core.store, &self.core.chain.domain(), &leases)?;
+        let (at, account) = (self.core.now(), self.core.account.key());
+        let count = u64::try_from(digests.len()).unwrap_or(u64::MAX);
+        Ok(merkle::root(&digests).map(|root| UsageAnchor { at, root, count, leases, account, tx: None }))
+    }
+}
+
+/// The anchors that may cover records of these logs: none is older than their leases.
+fn anchors_over(store: &Store, logs: &[UsageLog]) -> Result<Vec<UsageAnchor>, StoreError> {
+    let mut oldest = u64::MAX;
+    for log in logs {
+        let lease = store.find::<ChainLease>(log.lease.as_slice())?;
+        oldest = oldest.min(lease.and_then(|lease| lease.started_at()).unwrap_or(0));
+    }
+    store.anchors_since(oldest.saturating_sub(CLOCK_MARGIN))
+}
+
+/// The digests of the records that an anchor is over.
+fn digests(store: &Store, domain: &Domain, leases: &[(B256, u64, u64)]) -> Result<Vec<B256>, StoreError> {
+    let mut digests = Vec::new();
+    for (lease, first, end) in leases {
+        let records = store.usage_of(*lease)?.into_iter().map(|entry| entry.signed.record);
+        let meant = records.filter(|record| (*first..*end).contains(&record.number));
+        digests.extend(meant.map(|record| record.digest(domain)));
+    }
+    Ok(digests)
+}
+
+/// That a usage record was there when its root was anchored.
+///
+/// # Errors
+/// There is no such record, or it is not anchored yet.
+pub fn prove(
+    store: &Store,
+    deployment: &Deployment,
+    lease: B256,
+    number: u64,
+) -> Result<UsageProof, EngineError> {
+    let known = store.find::<ChainLease>(lease.as_slice())?;
+    let (Some(entry), Some(ChainLease { view, .. })) = (store.usage_entry(lease, number)?, known) else {
+        return Err(UsageError::NoRecord { number, lease }.into());
+    };
+    let covers = |anchor: &UsageAnchor| {
+        anchor.leases.iter().any(|(id, first, end)| *id == lease && (*first..*end).contains(&number))
+    };
+    let anchors = store.all::<UsageAnchor>()?.into_iter().filter(covers);
+    let found = anchors.filter_map(|anchor| anchor.tx.map(|tx| (anchor, tx))).next();
+    let Some((anchor, tx)) = found else {
+        return Err(UsageError::NotAnchored { number, lease }.into());
+    };
+    let domain = deployment.domain();
+    let digests = digests(store, &domain, &anchor.leases)?;
+    let path = merkle::proof(&digests, entry.signed.record.digest(&domain)).unwrap_or_default();
+    Ok(UsageProof {
+        domain,
+        buyer: view.buyer,
+        provider: view.provider,
+        entry,
+        path,
+        root: anchor.root,
+        ledger: deployment.ledger()?,
+        account: anchor.account,
+        tx,
+    })
+}

@@ -1,0 +1,122 @@
+//! The pass over all volumes.
+
+use std::{sync::Arc, time::Duration};
+
+use alloy_primitives::keccak256;
+use sublet_core::PASS_INTERVAL;
+use sublet_runtime::{JobEnd, Jobs, Runner};
+use sublet_store::Volume;
+use tokio::time::Instant;
+use tokio_util::sync::CancellationToken;
+
+use super::{
+    decide::{Step, Work},
+    error::VolumeError,
+    machines::{self, Machine},
+    market::copies,
+    worker::Worker,
+};
+
+const LEASES_INTERVAL: Duration = Duration::from_secs(5);
+
+pub(super) struct Reconciler<'a> {
+    pub(super) worker: &'a Arc<Worker>,
+    pub(super) jobs: &'a Arc<Jobs>,
+    pub(super) stop: CancellationToken,
+}
+
+impl Reconciler<'_> {
+    pub(super) async fn run(self) {
+        let mut runner = Runner::every(PASS_INTERVAL, &self.stop).draining(self.jobs);
+        let mut tended_at = Instant::now();
+        while runner.next().await {
+            if tended_at.elapsed() >= LEASES_INTERVAL {
+                tended_at = Instant::now();
+                if let Err(error) = self.tend_leases().await {
+                    tracing::warn!(%error, "cannot look after the storage leases; trying again");
+                }
+            }
+            if let Err(error) = self.pass() {
+                tracing::warn!(%error, "a pass over the volumes failed; the next one tries again");
+            }
+        }
+    }
+
+    fn pass(&self) -> Result<(), VolumeError> {
+        let store = &self.worker.records.0.store;
+        let volumes = store.all::<Volume>()?;
+        let machines = machines::all(store, &volumes)?;
+        let wanted = machines.iter().filter(|one| !one.state.is_ending()).flat_map(|one| one.mounts.keys());
+        for name in wanted.filter(|name| volumes.iter().all(|volume| volume.name != **name)) {
+            self.start(name, true);
+        }
+        for volume in &volumes {
+            if let Err(error) = self.tend(volume, &machines) {
+                tracing::warn!(volume = volume.name, %error, "cannot record a volume's machine; trying again");
+            }
+        }
+        Ok(())
+    }
+
+    /// It needs no volume's lock, so that a long transfer delays no renewal.
+    async fn tend_leases(&self) -> Result<(), VolumeError> {
+        for lease in self.worker.recovery.unclaimed()? {
+            let (worker, stop) = (Arc::clone(self.worker), self.stop.clone());
+            self.jobs.start(lease, async move {
+                let Some(Err(error)) =
+                    stop.run_until_cancelled(worker.recovery.claim(lease, &worker.locks)).await
+                else {
+                    return JobEnd::Done;
+                };
+                tracing::warn!(%lease, %error, "cannot tell which volume a storage lease belongs to");
+                JobEnd::Failed
+            });
+        }
+        let volumes = self.worker.records.0.store.all::<Volume>()?;
+        for volume in volumes.iter().filter(|volume| volume.storage.due_at > 0) {
+            // A copy whose lease has ended is replaced before the next regular poll.
+            if copies::of(&self.worker.records.0, volume)?.len() < volume.storage.copies.len() {
+                self.worker.records.update(&volume.name, |volume| volume.storage.due_at = 0)?;
+            }
+        }
+        for volume in &volumes {
+            self.worker.renter().renew(volume).await?;
+        }
+        Ok(())
+    }
+
+    fn tend(&self, volume: &Volume, machines: &[Machine]) -> Result<(), VolumeError> {
+        let (records, name) = (&self.worker.records, &volume.name);
+        match self.worker.next_step(volume, machines) {
+            Step::Wait => return Ok(()),
+            Step::Run(work) => {
+                // A closing lease does not wait out the pause after an earlier failure.
+                if work == Work::Close && volume.holder.as_ref().is_some_and(|holder| holder.failed_for == 0)
+                {
+                    self.jobs.hurry(keccak256(name));
+                }
+                self.start(name, false);
+                return Ok(());
+            }
+            Step::Abandon(lease) => records.abandon(name, lease)?,
+            Step::Assign(holder) => records.update(name, |stored| {
+                if stored.holder == volume.holder {
+                    (stored.holder, stored.problem, stored.storage.due_at) = (Some(holder), None, 0);
+                }
+            })?,
+        };
+        self.jobs.hurry(keccak256(name));
+        Ok(())
+    }
+
+    fn start(&self, name: &str, is_new: bool) {
+        let (worker, name, stop) = (Arc::clone(self.worker), name.to_owned(), self.stop.clone());
+        self.jobs.start(keccak256(&name), async move {
+            let step = async { if is_new { worker.declare(&name).await } else { worker.step(&name).await } };
+            stop.run_until_cancelled(step).await.unwrap_or(Ok(JobEnd::Done)).unwrap_or_else(|error| {
+                tracing::warn!(volume = name, %error, "cannot record a step of a volume");
+                JobEnd::Failed
+            })
+        });
+    }
+}

@@ -1,0 +1,83 @@
+//! Requests of API tokens with a budget. They reach nothing else of the owner's, and the ledger limits what they cost.
+
+use std::sync::Arc;
+
+use alloy_primitives::{B256, hex};
+use sublet_buyer::{Buyer, NewBid};
+use sublet_chain::TxReport;
+use sublet_core::{
+    EngineError,
+    error::{Kind, ServiceError},
+    ledger::Allowance,
+};
+use sublet_market::Explanation;
+use sublet_network::nets::Nets;
+use sublet_store::{Net, Purchase, TOKEN_LABEL};
+
+/// Such a machine could keep a deployment from replacing its own of that name.
+#[derive(Debug, thiserror::Error)]
+#[error("a token with a budget cannot use a name that ends in a hyphen and a number: choose another")]
+struct NumberedName;
+
+impl ServiceError for NumberedName {
+    fn kind(&self) -> Kind {
+        Kind::Invalid
+    }
+}
+
+/// Spends on behalf of tokens. Its futures must run to their end, or a payment could be sent and not counted.
+pub struct Allowances {
+    buyer: Arc<Buyer>,
+    nets: Arc<Nets>,
+}
+
+impl Allowances {
+    pub fn new(buyer: Arc<Buyer>, nets: Arc<Nets>) -> Self {
+        Self { buyer, nets }
+    }
+
+    /// Posts a bid with the token's label, and with its own private network and volumes.
+    pub async fn post_bid(
+        &self,
+        token: &Allowance,
+        mut new: NewBid,
+    ) -> Result<(Purchase, Explanation), EngineError> {
+        let core = self.buyer.core();
+        if new.machine.name.as_ref().and_then(|name| name.rsplit_once('-')?.1.parse::<u32>().ok()).is_some() {
+            return Err(NumberedName.into());
+        }
+        let series = match new.policy.reservation {
+            Some(id) => core.chain.series(id.series).await?,
+            None => None,
+        };
+        core.ledger.open_token(token, series.as_ref())?;
+        // So that the owner can tell whose machine it is.
+        let name = format!(
+            "{}-x{}",
+            token.label.rsplit_once('-').map_or("token", |it| it.0),
+            hex::encode(sublet_core::random::<3>()?)
+        );
+        new.machine.name.get_or_insert(name);
+        new.policy.labels.insert(TOKEN_LABEL.to_owned(), token.label.clone());
+        let namespace = token.namespace();
+        let prefix = format!("{namespace}-");
+        // A token may repeat the name that its lease shows.
+        let own = |name: &str| format!("{prefix}{}", name.strip_prefix(&prefix).unwrap_or(name));
+        new.policy.volumes =
+            new.policy.volumes.iter().map(|(name, path)| (own(name), path.clone())).collect();
+        if new.net.is_some() {
+            let _lock = core.ledger.lock().await;
+            if core.store.get::<Net>(namespace.as_bytes())?.is_none() {
+                self.nets.create(&namespace)?;
+            }
+            new.net = Some(namespace);
+        }
+        self.buyer.post_bid(new).await
+    }
+
+    /// Buys more time for one of the token's leases.
+    pub async fn top_up(&self, token: &Allowance, id: B256, seconds: u32) -> Result<TxReport, EngineError> {
+        self.buyer.purchase_of(id)?;
+        self.buyer.top_up_within(Some(token), id, seconds).await
+    }
+}

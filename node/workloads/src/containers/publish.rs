@@ -1,0 +1,125 @@
+//! Opens a running workload's ports, and gives the HTTP ones their public addresses.
+
+use alloy_primitives::B256;
+use sublet_core::EngineError;
+use sublet_market::{
+    PortAction, PublishedPort,
+    ports::{PortChange, PortSet},
+    route::{self, Route},
+};
+use sublet_network::addresses::takes_routes;
+use sublet_store::{PublicAddress, Workload, WorkloadObservation};
+
+use super::{Workloads, error::WorkloadError};
+
+impl Workloads {
+    /// Ends the addresses of workloads that have ended, and of ports that are no longer public, whatever the machine does.
+    pub(super) fn end_unwanted_addresses(&self) -> Result<(), EngineError> {
+        for address in self
+            .addresses
+            .all()?
+            .into_iter()
+            .filter(|address| !address.ending && !address.route.is_function())
+        {
+            let Some(name) = &address.workload else { continue };
+            let workload = self.core.store.get::<Workload>(name.as_bytes())?;
+            if workload.is_none_or(|workload| !workload.http_ports.contains(&address.route.port)) {
+                self.addresses.end(&address)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Checks that no workload would open these ports of a lease again.
+    ///
+    /// # Errors
+    /// One would.
+    pub fn check_unused(&self, lease: B256, ports: &PortSet) -> Result<(), EngineError> {
+        let uses = |workload: &Workload| {
+            workload.observed.lease == Some(lease) && ports.without(&workload.ports) != *ports
+        };
+        self.all()?
+            .into_iter()
+            .find(uses)
+            .map_or(Ok(()), |it| Err(WorkloadError::PortInUse { name: it.name }.into()))
+    }
+
+    /// Opens the ports that the machine lacks. Those of earlier revisions stay open, with nothing behind them.
+    pub(super) async fn open_ports(&self, workload: &Workload, lease: B256) -> Result<(), EngineError> {
+        let open = workload.ports.without(&self.buyer.purchase_of(lease)?.open_ports());
+        if !open.is_empty() {
+            Box::pin(self.buyer.change_ports(lease, &PortChange { open, ..PortChange::default() })).await?;
+        }
+        Ok(())
+    }
+
+    /// Publishes the wanted ports, and withdraws those of earlier revisions. What its owner has published stays.
+    pub(super) async fn publish(
+        &self,
+        workload: &Workload,
+        lease: B256,
+        seen: &mut WorkloadObservation,
+    ) -> Result<(), EngineError> {
+        let known = self.addresses.of_workload(&workload.name)?;
+        let has_gateway = workload.via.is_some()
+            || known
+                .iter()
+                .any(|address| address.served.as_ref().is_some_and(|(_, status)| status.is_gateway));
+        if std::mem::take(&mut seen.has_routes) {
+            seen.addresses.clear();
+        }
+        if takes_routes(&self.buyer.purchase_of(lease)?) || has_gateway || !workload.domains.is_empty() {
+            self.publish_names(&[], lease, seen).await?;
+            seen.has_routes = true;
+            self.publish_routes(workload, &known, lease, seen).await
+        } else {
+            known.iter().try_for_each(|address| self.addresses.end(address))?;
+            self.publish_names(&workload.http_ports, lease, seen).await
+        }
+    }
+
+    /// The addresses' own service keeps them served, and reports their problems.
+    async fn publish_routes(
+        &self,
+        workload: &Workload,
+        known: &[PublicAddress],
+        lease: B256,
+        seen: &mut WorkloadObservation,
+    ) -> Result<(), EngineError> {
+        let name = &workload.name;
+        for &port in &workload.http_ports {
+            let (mut route, domain) =
+                (Route::default(), workload.domains.iter().find(|domain| domain.port == port));
+            (route.label, route.lease, route.port) = (route::label(name, port), lease, port);
+            (route.domain, route.passthrough) =
+                (domain.map(|it| it.name.clone()), domain.is_some_and(|it| it.passthrough));
+            let address =
+                match known.iter().find(|address| address.route == route && address.via == workload.via) {
+                    Some(address) => address.clone(),
+                    None => Box::pin(self.addresses.set(route, workload.via, Some(name.clone()))).await?,
+                };
+            seen.addresses.extend(address.urls().into_iter().map(|at| PublishedPort { port, at }));
+        }
+        Ok(())
+    }
+
+    /// For a provider without routes, whose names last as long as the lease.
+    async fn publish_names(
+        &self,
+        ports: &[u16],
+        lease: B256,
+        seen: &mut WorkloadObservation,
+    ) -> Result<(), EngineError> {
+        while let Some(old) = seen.addresses.iter().position(|one| !ports.contains(&one.port)) {
+            self.buyer.publish(lease, PortAction::Unpublish(seen.addresses[old].port)).await?;
+            seen.addresses.remove(old);
+        }
+        for &port in ports {
+            if seen.addresses.iter().all(|one| one.port != port) {
+                let all = self.buyer.publish(lease, PortAction::Publish { port, by_name: true }).await?;
+                seen.addresses.extend(all.into_iter().find(|one| one.port == port && one.at.contains("://")));
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,212 @@
+//! Starts a function's server in one machine, and waits until it answers. The provider can forge all that is read here.
+
+use std::{path::PathBuf, sync::Arc, time::Duration};
+
+use alloy_primitives::B256;
+use sublet_base::ssh::{quoted, shell_words};
+use sublet_buyer::Buyer;
+use sublet_core::EngineError;
+use sublet_market::{amount::format_duration, text::clean};
+use sublet_store::{Function, FunctionSettings};
+use tokio::{
+    io::{AsyncReadExt as _, AsyncWriteExt as _},
+    time::{Instant, sleep, timeout},
+};
+
+use crate::containers::report::known_cause;
+
+const AGENT: &str = include_str!("agent.sh");
+/// The image `tiny` has its disk at /data.
+const ROOT: &str = "/data/sublet-function";
+/// Asks about the server as a whole (RFC 9110, section 9.3.7), so that it matches none of the function's paths.
+const PROBE: &[u8] = b"OPTIONS * HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\n\r\n";
+const PROBE_LIMIT: Duration = Duration::from_secs(10);
+const PROBE_PAUSE: Duration = Duration::from_millis(250);
+/// The shortest pause between two logins. After a slow one it is four times as long as that took.
+const LOGIN_PAUSE: Duration = Duration::from_secs(3);
+/// A server that exits so often without an answer is given up.
+const MAX_EXITS: u32 = 3;
+
+/// Why a machine cannot serve.
+pub(super) struct Failure {
+    /// It has no words of the log, which may hold secrets.
+    pub(super) why: String,
+    pub(super) log: Vec<String>,
+}
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+enum State {
+    #[default]
+    Preparing,
+    Unfit,
+    /// With the number of its exits, and the last one's code.
+    Started {
+        exits: u32,
+        code: u8,
+    },
+}
+
+/// What the agent says.
+#[derive(Debug, Default)]
+pub(super) struct Report {
+    revision: Option<B256>,
+    state: State,
+    pub(super) log: Vec<String>,
+}
+
+impl Report {
+    pub(super) async fn of(buyer: &Buyer, lease: B256) -> Result<Self, EngineError> {
+        let output = buyer
+            .run_script(lease, &format!("cd {ROOT} 2>/dev/null && sh agent.sh report 2>/dev/null; true"))
+            .await?;
+        let mut lines = output.lines();
+        let revision = lines.next().and_then(|line| line.parse().ok());
+        let state = match lines.next().unwrap_or_default().split(' ').collect::<Vec<_>>()[..] {
+            ["unfit"] => State::Unfit,
+            ["started"] => State::Started { exits: 0, code: 0 },
+            ["exited", code, exits] => {
+                State::Started { exits: exits.parse().unwrap_or(0), code: code.parse().unwrap_or(u8::MAX) }
+            }
+            _ => State::Preparing,
+        };
+        Ok(Self { revision, state, log: lines.map(clean).collect() })
+    }
+
+    /// Why it is no use to wait. `earlier` exits do not count.
+    fn fault(&self, earlier: u32) -> Option<String> {
+        match self.state {
+            State::Unfit => Some(
+                known_cause(&self.log.join("\n"))
+                    .unwrap_or("its image or files could not be installed")
+                    .to_owned(),
+            ),
+            State::Started { exits, code } if exits.saturating_sub(earlier) >= MAX_EXITS => {
+                Some(match code {
+                    0 => "its server keeps exiting with code 0: it must stay in the foreground".to_owned(),
+                    137 => "its server keeps being killed: give it more with --memory".to_owned(),
+                    code => format!("its server keeps exiting with code {code}"),
+                })
+            }
+            _ => None,
+        }
+    }
+}
+
+/// The server of one machine.
+pub(super) struct Server {
+    pub(super) buyer: Arc<Buyer>,
+    pub(super) function: Function,
+    pub(super) bundle: Option<PathBuf>,
+    pub(super) lease: B256,
+    pub(super) port: u16,
+    /// Whether it has answered before. It is then installed again only after a reboot.
+    pub(super) was_ready: bool,
+}
+
+impl Server {
+    /// Returns when the server answers, or after `limit` seconds.
+    pub(super) async fn until_ready(self, limit: u32) -> Result<(), Failure> {
+        let mut last = Failure { why: "its machine does not answer".to_owned(), log: Vec::new() };
+        let why = match timeout(Duration::from_secs(limit.into()), self.watch(&mut last)).await {
+            Ok(Ok(())) => return Ok(()),
+            Ok(Err(why)) => why,
+            Err(_) => format!("after {}, {}", format_duration(limit.into()), last.why),
+        };
+        Err(Failure { why, log: last.log })
+    }
+
+    /// Keeps in `last` what it waits for.
+    async fn watch(&self, last: &mut Failure) -> Result<(), String> {
+        let (mut is_installed, mut login_at, mut earlier) =
+            (self.was_ready, Instant::now(), (!self.was_ready).then_some(0));
+        while !(is_installed && self.answers().await) {
+            if let began = Instant::now()
+                && began >= login_at
+            {
+                let report = Report::of(&self.buyer, self.lease).await;
+                let pause = LOGIN_PAUSE.max(4 * began.elapsed());
+                match report {
+                    Ok(report)
+                        if report
+                            .revision
+                            .is_some_and(|it| self.was_ready || it == self.function.revision) =>
+                    {
+                        if let State::Started { exits, .. } = report.state {
+                            earlier.get_or_insert(exits);
+                            last.why = format!(
+                                "nothing answers HTTP on port {}: check --port, and listen on 0.0.0.0",
+                                self.port
+                            );
+                        }
+                        let fault = report.fault(earlier.unwrap_or(0));
+                        (is_installed, last.log) = (true, report.log);
+                        fault.map_or(Ok(()), Err)?;
+                    }
+                    Ok(_) => {
+                        "its image or files are still being installed: raise --start-timeout"
+                            .clone_into(&mut last.why);
+                        is_installed = Box::pin(self.install())
+                            .await
+                            .map_err(|error| last.why = error.to_string())
+                            .is_ok();
+                    }
+                    Err(error) => last.why = error.to_string(),
+                }
+                login_at = Instant::now() + pause;
+            }
+            sleep(PROBE_PAUSE).await;
+        }
+        Ok(())
+    }
+
+    async fn install(&self) -> Result<(), EngineError> {
+        let (Function { settings, revision, .. }, enter) =
+            (&self.function, format!("mkdir -p {ROOT} && cd {ROOT}"));
+        if let Some(bundle) = &self.bundle {
+            self.buyer
+                .guest(self.lease)?
+                .upload(&shell_words(&["sh", "-c", &format!("{enter} && cat >bundle.tar")]), bundle)
+                .await?;
+        }
+        let has_gpus = self.buyer.purchase_of(self.lease)?.spec.unit.gpus > 0;
+        let [agent, start, image] =
+            [AGENT, &start_script(settings, has_gpus), settings.image.as_deref().unwrap_or_default()]
+                .map(quoted);
+        let script = format!(
+            "{enter} && rm -f agent.sh && printf %s {agent} >agent.sh && printf %s {start} >start && sh agent.sh install {revision} {image}"
+        );
+        self.buyer.run_script(self.lease, &script).await.map(drop)
+    }
+
+    /// QEMU and Docker accept a connection before anything listens behind them, so only an answer counts. Its status does not.
+    async fn answers(&self) -> bool {
+        let ask = async {
+            let (mut stream, mut head) = (self.buyer.connect(self.lease, self.port).await.ok()?, [0; 5]);
+            stream.write_all(PROBE).await.ok()?;
+            stream.flush().await.ok()?;
+            stream.read_exact(&mut head).await.ok().map(|_| head)
+        };
+        timeout(PROBE_LIMIT, Box::pin(ask)).await == Ok(Some(*b"HTTP/"))
+    }
+}
+
+fn start_script(
+    FunctionSettings { image, command, environment, port, .. }: &FunctionSettings,
+    has_gpus: bool,
+) -> String {
+    let variables = std::iter::once(format!("PORT={port}")).chain(environment.iter().cloned());
+    let mut words: Vec<String> = match image {
+        None => ["env".to_owned()].into_iter().chain(variables).collect(),
+        Some(image) => {
+            let run = format!(
+                "docker run --rm --pull=never --log-driver=none --name=function --publish={port}:{port} --volume={ROOT}/bundle/files:/shared:ro"
+            );
+            let run = run.split(' ').chain(has_gpus.then_some("--gpus=all")).map(str::to_owned);
+            run.chain(variables.map(|it| format!("--env={it}")))
+                .chain(["--".to_owned(), image.clone()])
+                .collect()
+        }
+    };
+    words.extend_from_slice(command);
+    format!("exec {}\n", shell_words(&words))
+}

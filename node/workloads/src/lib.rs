@@ -1,0 +1,8 @@
+//! What buyers run on rented machines: [`deployments`], [`containers`] and [`functions`] on top of them, and batch [`jobs`].
+//! [`allowances`] limits what an API token may start.
+
+pub mod allowances;
+pub mod containers;
+pub mod deployments;
+pub mod functions;
+pub mod jobs;
